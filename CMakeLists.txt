@@ -12,6 +12,7 @@ endif()
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/base/cmake)
 include(FlotillaTargets)
 include(FlotillaDependencies)
+include(FlotillaPrecompiled)
 
 option(FLOTILLA_TESTS "Build the tests, the simulator and the benchmark" ON)
 

@@ -64,10 +64,10 @@ def included(path, seen):
 
 
 def flags(build):
-    """What a source that sees everything is compiled with."""
+    """What a source that sees everything is compiled with, less the precompiled headers."""
     for command in json.loads((build / "compile_commands.json").read_text()):
         if command["file"].endswith("cmd/kvd/server.cc"):
-            words = command["command"].split()
+            words = re.sub(r" -Xclang \S+", "", command["command"]).split()
             words = words[next(i for i, word in enumerate(words) if "clang++" in word):]
             return words[:words.index("-o")] + ["-fsyntax-only", "-x", "c++-header",
                                                 "-Wno-pragma-once-outside-header"]
