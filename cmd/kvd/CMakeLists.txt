@@ -21,9 +21,9 @@ flotilla_library(flotilla_kvd_lib
     server.cc
     transactions_service.cc
   DEPS
-    flotilla_kvd_api flotilla_raft_transport flotilla_grpc
-    "-Wl,--no-as-needed" grpc++_reflection "-Wl,--as-needed"
+    flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection
     CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core civetweb::civetweb)
 
 flotilla_binary(kvd SOURCES main.cc allocator.cc
   DEPS flotilla_kvd_lib flotilla_allocator absl::synchronization)
+set_target_properties(kvd PROPERTIES FLOTILLA_ARCHIVES ON)

@@ -59,6 +59,7 @@ flotilla_library(flotilla_sim_lib
 
 flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)
+set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 
 flotilla_test(history_test SOURCES history_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(ownership_watch_test SOURCES ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)

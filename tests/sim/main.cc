@@ -13,10 +13,10 @@
 #include "tests/sim/hunt.h"
 #include "tests/sim/simulation.h"
 
-// The allocator keeps what it has got: each run needs it again.
+// The allocator keeps what it has got: each run needs it again. In huge pages, as kvd has it.
 extern "C" {
 extern const char* const malloc_conf;
-const char* const malloc_conf = "dirty_decay_ms:-1,muzzy_decay_ms:-1";
+const char* const malloc_conf = "thp:always,dirty_decay_ms:-1,muzzy_decay_ms:-1";
 }
 
 namespace {
