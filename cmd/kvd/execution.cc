@@ -123,12 +123,17 @@ void Execution::Run(std::size_t next) {
             [self = shared_from_this(), next](StatusOr<Got> got) {
               if (!got.ok()) return self->Failed(got.status());
               for (kv::GetResult& one : *got) self->result_.results.push_back(std::move(one));
-              // Too much for an answer is found out before the commit.
-              if (const Status fits = CheckResults(self->result_.results); !fits.ok()) {
-                return self->Failed(fits);
-              }
+              if (const Status fits = self->CheckAnswer(); !fits.ok()) return self->Failed(fits);
               self->Run(next);
             });
+}
+
+Status Execution::CheckAnswer() const {
+  RETURN_IF_ERROR(CheckResults(result_.results));
+  std::size_t bytes = 0;
+  for (const kv::GetResult& one : result_.results) bytes += one.value.size();
+  if (!world_.has_room || world_.has_room(bytes)) return absl::OkStatus();
+  return Error(Reason::kOverloaded, "there is no room for the answer: take earlier answers first");
 }
 
 void Execution::Commit() {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -24,11 +25,15 @@ namespace flotilla {
 
 class Execution : public std::enable_shared_from_this<Execution> {
  public:
+  // Whether the answer may carry so many bytes of values; asked before the commit. If not, nothing
+  // is written and the answer is OVERLOADED.
+  using HasRoom = std::function<bool(std::size_t bytes)>;
   struct World {
     Transactions* transactions = nullptr;
     Gateway* gateway = nullptr;
     Strand* timers = nullptr;
     const Clock* clock = nullptr;
+    HasRoom has_room = {};  // null: always
   };
   struct Result {
     bool succeeded = false;
@@ -57,6 +62,8 @@ class Execution : public std::enable_shared_from_this<Execution> {
   // where the values are large.
   void Compare(std::size_t next, std::size_t at_once);
   void Run(std::size_t next);
+  // Too much for an answer is found out before the commit.
+  Status CheckAnswer() const;
   void Commit();
   // Once more, if that may help and there is time; else this is the answer.
   void Failed(const Status& status);

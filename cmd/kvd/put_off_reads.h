@@ -45,6 +45,13 @@ class PutOffReads {
     std::lock_guard lock(mutex_);
     waiting_.push_back({std::move(read), room});
   }
+  // Room for one that was not put off, if there is some now and nobody waits for it.
+  bool Take(std::size_t room) {
+    std::lock_guard lock(mutex_);
+    if (behind() || !waiting_.empty() || taken_ + room > room_bytes_) return false;
+    taken_ += room;
+    return true;
+  }
   void GiveBack(std::size_t room) {
     std::lock_guard lock(mutex_);
     taken_ -= room;

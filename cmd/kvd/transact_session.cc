@@ -298,8 +298,12 @@ void TransactSession::Finish(const LanePtr& lane, const Step& step, v1::TxnRespo
     lane->alone = false;
   }
   Advance(number, lane, lock);
-  if (step.room == 0) return;
   lock.unlock();
+  GiveRoomBack(step);
+}
+
+void TransactSession::GiveRoomBack(const Step& step) {
+  if (step.room == 0) return;
   put_off_.GiveBack(step.room);
   AskAgain();
 }
@@ -311,8 +315,13 @@ void TransactSession::FinishRead(const LanePtr& lane, const std::shared_ptr<Step
     return Finish(lane, *step, std::move(response));
   }
   response.Clear();
-  put_off_.GiveBack(std::exchange(step->room, bytes));
-  put_off_.Add({lane, step}, bytes);
+  PutOff(lane, step, bytes);
+}
+
+void TransactSession::PutOff(const LanePtr& lane, const std::shared_ptr<Step>& step,
+                             std::size_t room) {
+  put_off_.GiveBack(std::exchange(step->room, room));
+  put_off_.Add({lane, step}, room);
   AskAgain();
 }
 
@@ -320,7 +329,12 @@ void TransactSession::AskAgain() {
   put_off_.AskAgain([this](const std::vector<PutOffRead>& reads) {
     const MonoTime now = clock_->Now();
     for (const auto& [lane, step] : reads) {
-      if (step->deadline > now) {
+      const bool in_time = step->deadline > now;
+      if (lane == nullptr && in_time) {
+        RunPlan(step, *step->plan);
+      } else if (lane == nullptr) {
+        Executed(*step, PutOffTooLong());
+      } else if (in_time) {
         Run(lane, step);
       } else {
         Finish(lane, *step, PutOffTooLong());

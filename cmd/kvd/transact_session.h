@@ -7,7 +7,9 @@
 //        └───────▶ one that is a single request ──▶ Execute ─────────────────────────▲
 //
 // While answers pile up at the wire, those of large reads are dropped: the reads keep their place,
-// and are made again when the client has taken what there is.
+// and are made again when the client has taken what there is. A transaction that is one request
+// cannot be made again once it is committed: it takes the room for its answer before, or is put
+// off.
 //
 // The owner brings the messages: cmd/kvd over gRPC, the simulator over its network.
 #pragma once
@@ -48,7 +50,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::TransactResponse)>;
   // Runs a transaction that is one request (cmd/kvd/execution.h).
-  using Execute = std::function<void(DecodedExecute plan, MonoTime deadline, Execution::Callback)>;
+  using Execute = std::function<void(DecodedExecute plan, MonoTime deadline, Execution::HasRoom,
+                                     Execution::Callback)>;
 
   // All outlive it.
   TransactSession(const Options& options, Transactions* transactions, Gateway* gateway,
@@ -83,7 +86,10 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     MonoTime deadline;
     std::size_t bytes = 0;
     std::shared_ptr<Transaction> txn = {};  // whose it is, once it runs
-    std::size_t room = 0;                   // of a read that was put off
+    std::size_t room = 0;                   // that it has taken for its answer
+    // Of a transaction that is one request, if it reads.
+    std::unique_ptr<const DecodedExecute> plan = {};
+    std::size_t room_wanted = 0;  // in vain
   };
   // The transactions that have one number, one after the other.
   struct Lane {
@@ -103,7 +109,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   };
   using LanePtr = std::shared_ptr<Lane>;
   struct PutOffRead {
-    LanePtr lane;
+    LanePtr lane;  // null: a transaction that is one request
     std::shared_ptr<Step> step;
   };
   using Lock = std::unique_lock<std::mutex>;
@@ -117,6 +123,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
 
   // transact_steps.cc
   void RunAlone(const std::shared_ptr<Step>& step);
+  void RunPlan(const std::shared_ptr<Step>& step, DecodedExecute plan);
+  bool TakeRoom(Step& step, std::size_t bytes);
   void Executed(const Step& step, StatusOr<Execution::Result> result);
   void Begin(const LanePtr& lane, const std::shared_ptr<Step>& step);
   void Begun(const LanePtr& lane, const std::shared_ptr<Step>& step, const DecodedBegin& decoded,
@@ -137,6 +145,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   void Finish(const LanePtr& lane, const Step& step, const Status& status);
   // The same, unless there is no room for the answer: then the read is put off.
   void FinishRead(const LanePtr& lane, const std::shared_ptr<Step>& step, v1::TxnResponse response);
+  void PutOff(const LanePtr& lane, const std::shared_ptr<Step>& step, std::size_t room);
+  void GiveRoomBack(const Step& step);
   void Refuse(const v1::TxnRequest& request, MonoTime arrived, const Status& status);
   void Count(const v1::TxnRequest& request, MonoTime arrived, const Status& status);
   void Emit(v1::TransactResponse response);

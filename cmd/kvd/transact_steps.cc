@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -10,6 +11,14 @@
 #include "cmd/kvd/transact_session.h"
 
 namespace flotilla {
+namespace {
+
+bool Reads(const std::vector<DecodedExecute::Operation>& side) {
+  return std::ranges::any_of(
+      side, [](const auto& one) { return std::holds_alternative<DecodedGet>(one); });
+}
+
+}  // namespace
 
 template <class Decode, class Then>
 void TransactSession::Decoded(const std::shared_ptr<Step>& step, Decode decode, Then then) {
@@ -37,12 +46,34 @@ void TransactSession::RunAlone(const std::shared_ptr<Step>& step) {
       [step](KeyspaceNames& names) { return Decode(*step->request.mutable_execute(), names); },
       [self = shared_from_this(), step](StatusOr<DecodedExecute> plan) {
         if (!plan.ok()) return self->Executed(*step, plan.status());
-        // The plan has views into the request.
-        self->execute_(*std::move(plan), step->deadline,
-                       [self, step](StatusOr<Execution::Result> result) {
-                         self->Executed(*step, std::move(result));
-                       });
+        if (Reads(plan->success) || Reads(plan->failure)) {
+          step->plan = std::make_unique<DecodedExecute>(*plan);
+        }
+        self->RunPlan(step, *std::move(plan));
       });
+}
+
+// The plan has views into the step's request.
+void TransactSession::RunPlan(const std::shared_ptr<Step>& step, DecodedExecute plan) {
+  // The second closure keeps both alive for the first.
+  execute_(
+      std::move(plan), step->deadline,
+      [this, open = step.get()](std::size_t bytes) { return TakeRoom(*open, bytes); },
+      [self = shared_from_this(), step](StatusOr<Execution::Result> result) {
+        if (step->room_wanted == 0) return self->Executed(*step, std::move(result));
+        self->PutOff(nullptr, step, std::exchange(step->room_wanted, 0));
+      });
+}
+
+bool TransactSession::TakeRoom(Step& step, std::size_t bytes) {
+  if (bytes <= std::max(step.room, kRoomBytesMin)) return true;
+  if (put_off_.Take(bytes - step.room)) {
+    step.room = bytes;
+    return true;
+  }
+  // It may read more yet: it is not to begin anew for each of its reads.
+  step.room_wanted = std::max(bytes, 2 * step.room);
+  return false;
 }
 
 void TransactSession::Executed(const Step& step, StatusOr<Execution::Result> result) {
@@ -51,13 +82,17 @@ void TransactSession::Executed(const Step& step, StatusOr<Execution::Result> res
     --requests_;
     bytes_ -= step.bytes;
   }
-  if (!result.ok()) return Refuse(step.request, step.arrived, result.status());
+  if (!result.ok()) {
+    Refuse(step.request, step.arrived, result.status());
+    return GiveRoomBack(step);
+  }
   Count(step.request, step.arrived, absl::OkStatus());
   v1::TransactResponse message;
   v1::TxnResponse& response = *message.add_responses();
   response.set_id(step.request.id());
   EncodeExecuted(*result, *response.mutable_executed());
   Emit(std::move(message));
+  GiveRoomBack(step);
 }
 
 void TransactSession::Begin(const LanePtr& lane, const std::shared_ptr<Step>& step) {

@@ -32,19 +32,22 @@ Random TransactionsService::NextRandom() {
 grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* TransactionsService::Transact(
     grpc::CallbackServerContext*) {
   return BatchReactor<TransactSession>::Start(metrics_, [this](TransactSession::Send send) {
-    const auto execute = [this](DecodedExecute plan, MonoTime deadline, Execution::Callback done) {
-      Run(std::move(plan), deadline, std::move(done));
+    const auto execute = [this](DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
+                                Execution::Callback done) {
+      Run(std::move(plan), deadline, std::move(has_room), std::move(done));
     };
     return std::make_shared<TransactSession>(options_, &node_->transactions(), &node_->gateway(),
                                              clock_, execute, std::move(send));
   });
 }
 
-void TransactionsService::Run(DecodedExecute plan, MonoTime deadline, Execution::Callback done) {
+void TransactionsService::Run(DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
+                              Execution::Callback done) {
   Execution::Start({.transactions = &node_->transactions(),
                     .gateway = &node_->gateway(),
                     .timers = timers_.get(),
-                    .clock = clock_},
+                    .clock = clock_,
+                    .has_room = std::move(has_room)},
                    std::move(plan), deadline, NextRandom(), std::move(done));
 }
 
@@ -69,7 +72,7 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
   DecodeOrRefresh(node_->gateway(), deadline, decode,
                   [this, plan, deadline, answer](const Status& status) {
                     if (!status.ok()) return answer(status);
-                    Run(std::move(*plan), deadline, answer);
+                    Run(std::move(*plan), deadline, nullptr, answer);
                   });
   return reactor;
 }

@@ -44,7 +44,8 @@ class TransactionsService final : public v1::Transactions::CallbackService {
  private:
   Random NextRandom();
   // Of Execute, and of the streams' requests that are the same.
-  void Run(DecodedExecute plan, MonoTime deadline, Execution::Callback done);
+  void Run(DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
+           Execution::Callback done);
 
   const TransactSession::Options options_;
   Node* const node_;

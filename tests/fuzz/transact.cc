@@ -35,11 +35,13 @@ void Fuzz(std::string_view input) {
   const auto session = std::make_shared<TransactSession>(
       TransactSession::Options{.transactions_max = 4, .requests_max = 16},
       &node.node().transactions(), &node.node().gateway(), &node.clock(),
-      [&](DecodedExecute plan, MonoTime deadline, Execution::Callback done) {
+      [&](DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
+          Execution::Callback done) {
         Execution::Start({.transactions = &node.node().transactions(),
                           .gateway = &node.node().gateway(),
                           .timers = timers.get(),
-                          .clock = &node.clock()},
+                          .clock = &node.clock(),
+                          .has_room = std::move(has_room)},
                          std::move(plan), deadline, Random(1), std::move(done));
       },
       [&](const v1::TransactResponse& answers) {

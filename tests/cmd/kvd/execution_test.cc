@@ -36,14 +36,15 @@ class HandStrand final : public Strand {
 
 class ExecutionTest : public ::testing::Test {
  protected:
-  Status Start(const std::string& text) {
+  Status Start(const std::string& text, Execution::HasRoom has_room = {}) {
     EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request_)) << text;
     KeyspaceNames names(&gateway_);
     ASSIGN_OR_RETURN(DecodedExecute plan, Decode(request_, names));
     Execution::Start({.transactions = &transactions_,
                       .gateway = &gateway_,
                       .timers = &strand_,
-                      .clock = &clock_},
+                      .clock = &clock_,
+                      .has_room = std::move(has_room)},
                      std::move(plan), clock_.now + std::chrono::seconds(1), Random(1),
                      [this](StatusOr<Execution::Result> result) { result_ = std::move(result); });
     return absl::OkStatus();
@@ -112,6 +113,15 @@ TEST_F(ExecutionTest, WhenAllHoldsTheOneSideIsRun) {
   EXPECT_EQ((*result_)->results.front().value, "2");
   EXPECT_EQ(transactions_.TakeJournal(),
             (Journal{"1: get 1 a b", "1: put a", "1: get 1 a", "1: delete b", "1: commit"}));
+}
+
+TEST_F(ExecutionTest, WithoutRoomForTheAnswerNothingIsCommitted) {
+  ASSERT_TRUE(Start(kSwap, [](std::size_t bytes) { return bytes < 5; }).ok());
+  Give({{.found = true, .value = "1"}, {}});
+  Give({{.found = true, .value = "12345"}});
+  ASSERT_TRUE(result_);
+  EXPECT_EQ(ReasonOf(result_->status()), Reason::kOverloaded);
+  EXPECT_TRUE(transactions_.commits.empty());
 }
 
 TEST_F(ExecutionTest, WhenOneDoesNotTheOtherSideIsRun) {

@@ -23,8 +23,10 @@ class TransactSessionTest : public ::testing::Test {
   void Open(const TransactSession::Options& options) {
     session_ = std::make_shared<TransactSession>(
         options, &transactions_, &gateway_, &clock_,
-        [this](DecodedExecute plan, MonoTime, Execution::Callback done) {
+        [this](DecodedExecute plan, MonoTime, Execution::HasRoom has_room,
+               Execution::Callback done) {
           plans_.push_back(std::move(plan));
+          has_room_.push_back(std::move(has_room));
           executions_.push_back(std::move(done));
         },
         [this](v1::TransactResponse message) {
@@ -83,6 +85,7 @@ class TransactSessionTest : public ::testing::Test {
   FakeTransactions transactions_;
   StillClock clock_;
   std::vector<DecodedExecute> plans_;
+  std::vector<Execution::HasRoom> has_room_;
   std::vector<Execution::Callback> executions_;
   std::map<std::uint64_t, v1::TxnResponse> answers_;
   std::vector<std::uint64_t> order_;  // in which they came
@@ -470,6 +473,36 @@ TEST_F(TransactSessionTest, AnEmptyMessageIsAnsweredAtOnce) {
   gateway_.newest = Timestamp(42);
   Send("");
   EXPECT_EQ(timestamp_, 42u);
+}
+
+TEST_F(TransactSessionTest, OneShotsWaitForRoomForTheirAnswersBeforeTheyCommit) {
+  constexpr std::size_t kCount = 40;
+  constexpr std::size_t kBytes = 10'000;
+  constexpr std::size_t kRoom = 3 * kBytes;
+  Open({.room_bytes = kRoom});
+  for (std::size_t id = 1; id <= kCount; ++id) {
+    Send("requests { id: " + std::to_string(id) + R"( execute { success { get { key: "a" } } } })");
+  }
+  std::size_t commits = 0;
+  for (std::size_t round = 0; round < 2 * kCount; ++round) {
+    if (executions_.empty()) ReadAnswers();
+    // All have read before any commits.
+    std::vector<bool> fits;
+    for (const auto& has_room : std::exchange(has_room_, {})) fits.push_back(has_room(kBytes));
+    std::vector<Execution::Callback> running = std::exchange(executions_, {});
+    for (std::size_t i = 0; i < running.size(); ++i) {
+      if (!fits[i]) {
+        running[i](Error(Reason::kOverloaded, "no room"));
+        continue;
+      }
+      ++commits;
+      running[i](Execution::Result{.results = {{.value = std::string(kBytes, '.')}}});
+    }
+  }
+  EXPECT_EQ(commits, kCount);
+  for (std::size_t id = 1; id <= kCount; ++id) EXPECT_EQ(Answer(id), "executed") << id;
+  EXPECT_LT(unread_bytes_most_, kUnreadBytesMax + kRoom + kBytes);
+  EXPECT_EQ(std::get<DecodedGet>(plans_.back().success.front()).keys.front(), "a");
 }
 
 }  // namespace
