@@ -1,6 +1,7 @@
 // put, get, delete, cas.
 #include <fmt/format.h>
 
+#include <cctype>
 #include <charconv>
 
 #include "cmd/kvctl/app.h"
@@ -13,6 +14,17 @@
 namespace flotilla::kvctl {
 namespace {
 
+// With --hex, digits: in lines as `kvctl get` and `xxd -p` write them.
+StatusOr<std::string> ValueIn(const Session& session, const std::string& file) {
+  ASSIGN_OR_RETURN(std::string content, Session::ReadFile(file));
+  if (!session.flags.hex) return content;
+  std::erase_if(content, [](unsigned char c) { return std::isspace(c) != 0; });
+  if (auto bytes = FromHex(content)) return *std::move(bytes);
+  return Error(Reason::kBadRequest,
+               fmt::format("{} is not hexadecimal, and --hex is given: pass it through `xxd -p`",
+                           file == "-" ? "standard input" : file));
+}
+
 // A value given as an argument, "-" for standard input, or a file.
 struct ValueArgument {
   std::optional<std::string> text;
@@ -22,9 +34,9 @@ struct ValueArgument {
     if (!file.empty() && text) {
       return Error(Reason::kBadRequest, "a value and --file are given: choose one");
     }
-    if (!file.empty()) return Session::ReadFile(file);
+    if (!file.empty()) return ValueIn(session, file);
     if (!text) return Error(Reason::kBadRequest, "no value: give VALUE, - or --file");
-    if (*text == "-") return Session::ReadFile("-");
+    if (*text == "-") return ValueIn(session, "-");
     return session.Argument(*text);
   }
 };

@@ -110,6 +110,16 @@ TEST_F(KvctlCommands, HexBothWays) {
   EXPECT_EQ(Run({"--hex", "get", "xyz"}).exit_code, 2);
 }
 
+TEST_F(KvctlCommands, HexIsOfValuesInFilesToo) {
+  const std::string path = ::testing::TempDir() + "kvctl_hex_value";
+  std::ofstream(path) << "6162\r\n63\n";
+  EXPECT_EQ(Run({"--hex", "put", "6b", "--file", path}).exit_code, 0);
+  std::ofstream(path) << "no digits";
+  EXPECT_EQ(Run({"--hex", "put", "6b", "--file", path}).exit_code, 2);
+  EXPECT_EQ(Run({"get", "k"}).out, "abc");
+  std::remove(path.c_str());
+}
+
 TEST_F(KvctlCommands, CasTellsAConflictAndTheActualVersion) {
   EXPECT_EQ(Run({"cas", "k", "v1", "--if-absent"}).exit_code, 0);
   const Outcome again = Run({"cas", "k", "v2", "--if-absent"});
