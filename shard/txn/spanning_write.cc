@@ -84,7 +84,7 @@ class Effects {
     const std::optional<kv::GetResult> own = writes_.Find(command_.keyspace, key);
     if (!(own ? own->found : was_there)) return absl::OkStatus();
     ++affected_;
-    return AddDelete(key);
+    return writes_.Add({{.keyspace = command_.keyspace, .deletes = true, .key = key}});
   }
   Status DeleteRange(const kv::WriteOp& op, const std::vector<std::string>& were_there) {
     std::vector<std::string> doomed = were_there;
@@ -97,19 +97,11 @@ class Effects {
     for (const std::string& key : doomed) RETURN_IF_ERROR(Delete(key, true));
     return absl::OkStatus();
   }
-  // The anchor has an intent, also where there was nothing to delete.
-  Status Hold(const std::string& anchor) {
-    return writes_.Find(command_.keyspace, anchor) ? absl::OkStatus() : AddDelete(anchor);
-  }
 
   std::uint64_t affected() const { return affected_; }
   WriteBuffer& writes() { return writes_; }
 
  private:
-  Status AddDelete(const std::string& key) {
-    return writes_.Add({{.keyspace = command_.keyspace, .deletes = true, .key = key}});
-  }
-
   const kv::CommandView& command_;
   WriteBuffer writes_;
   std::uint64_t affected_ = 0;
@@ -177,8 +169,6 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
     }
     if (!added.ok()) break;
   }
-  const std::string anchor = AnchorOf(command);
-  if (added.ok()) added = effects.Hold(anchor);
   if (too_large(added)) {
     const kv::TxnDecline decline{.session = command.session,
                                  .outcome = kv::WriteOutcome::kTooLarge,
@@ -187,6 +177,8 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
     co_return declined;
   }
   if (!added.ok()) co_return Failed(added);
+  const std::string anchor = AnchorOf(command);
+  effects.writes().Anchor({command.keyspace, anchor});
   CommitRequest request;
   request.txn = kv::TxnId(attempt->start.value());
   // What it has not read may be as it will.

@@ -10,11 +10,10 @@
 namespace flotilla {
 namespace {
 
-constexpr std::size_t kOverheadBytes = 64;
 constexpr std::size_t kSavepointsMax = 1'000;
 
 std::size_t WeightOf(const WriteBuffer::Key& key, const WriteBuffer::Write& write) {
-  return key.second.size() + write.value.size() + kOverheadBytes;
+  return key.second.size() + write.value.size();
 }
 
 std::size_t UndoWeight(const std::pair<WriteBuffer::Key, std::optional<WriteBuffer::Write>>& one) {
@@ -42,7 +41,7 @@ Status WriteBuffer::Add(std::vector<TxnMutation> mutations) {
   std::size_t more_keys = 0;
   for (const TxnMutation& one : mutations) {
     RETURN_IF_ERROR(Check(one));
-    more_bytes += one.key.size() + one.value.size() + kOverheadBytes;
+    more_bytes += one.key.size() + one.value.size();
     const auto before = writes_.find({one.keyspace, one.key});
     if (before == writes_.end()) {
       ++more_keys;
@@ -70,6 +69,10 @@ Status WriteBuffer::Add(std::vector<TxnMutation> mutations) {
     Set(key, Write{.deletes = one.deletes, .value = std::move(one.value), .ttl_ms = one.ttl_ms});
   }
   return absl::OkStatus();
+}
+
+void WriteBuffer::Anchor(const Key& key) {
+  if (!writes_.contains(key)) Set(key, Write{.deletes = true});
 }
 
 void WriteBuffer::Set(const Key& key, std::optional<Write> write) {

@@ -27,11 +27,15 @@ class WriteBuffer {
 
   // BATCH_TOO_LARGE, KEY_TOO_LARGE, VALUE_TOO_LARGE, BAD_REQUEST; then it stays as it was.
   Status Add(std::vector<TxnMutation> mutations);
+  // Deletes a key that is not there, unless it is written, so that it gets an intent. The last
+  // change before the commit; no limit counts it.
+  void Anchor(const Key& key);
   Status SetSavepoint(const std::string& name);
   Status RollBackTo(const std::string& name);
 
   bool empty() const { return writes_.empty(); }
-  std::size_t bytes() const { return bytes_; }
+  // About how many a commit sends; the limit is of keys and values alone.
+  std::size_t bytes() const { return bytes_ + kOverheadBytes * writes_.size(); }
   const Writes& writes() const { return writes_; }
   Writes TakeWrites() { return std::move(writes_); }
 
@@ -41,6 +45,8 @@ class WriteBuffer {
   void Overlay(const kv::ScanRequest& request, kv::ScanPage& page) const;
 
  private:
+  static constexpr std::size_t kOverheadBytes = 64;
+
   void Set(const Key& key, std::optional<Write> write);
 
   Writes writes_;

@@ -689,6 +689,24 @@ class Transactions(Base):
         self.assertEqual((answer.value, answer.version), (b"1", committed))
         self.assertEqual(self.reason(ask(get=txns.TxnGet(key=b"k"))), "TXN_NOT_FOUND")
 
+    def test_the_most_keys_and_bytes_are_committed_and_one_more_is_refused(self):
+        keys, header = 100_000, kv.RequestHeader(keyspace="wide")
+        share, longer = divmod(64 << 20, keys)
+        self.stream.ask(begin=txns.TxnBegin(keyspace="wide"))
+        for first in range(0, keys, 10_000):
+            sent = self.stream.send_all([
+                dict(put=txns.TxnPut(key=b"most/%05d" % i, value=bytes(share - 10 + (i < longer))))
+                for i in range(first, first + 10_000)])
+            self.assertFalse(self.stream.wait(sent[-1]).HasField("error"))
+        self.stream.ask(set_savepoint=txns.TxnSetSavepoint(name="full"))
+        self.assertEqual(self.reason(self.stream.ask(put=txns.TxnPut(key=b"k"))), "BATCH_TOO_LARGE")
+        self.stream.ask(roll_back_to=txns.TxnRollBackTo(name="full"))
+        end = self.stream.ask(timeout_ms=50_000, **COMMIT)
+        self.assertTrue(end.HasField("committed"), end)
+        gone = self.kv.DeleteRange(
+            kv.DeleteRangeRequest(header=header, start=b"most/", end=b"most0"), timeout=60)
+        self.assertEqual(gone.deleted, keys)
+
     def test_one_message_holds_many_transactions(self):
         requests = []
         for number in range(1, 51):

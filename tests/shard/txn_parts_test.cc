@@ -75,6 +75,23 @@ TEST(WriteBuffer, APageShowsOwnWritesWhereItSpeaksOfThem) {
   EXPECT_EQ(Rows(other), "");
 }
 
+TEST(WriteBuffer, TakesAllThatABatchMayHaveAndItsAnchor) {
+  WriteBuffer writes;
+  std::size_t left = kv::kBatchBytesMax;
+  for (std::size_t keys = kv::kBatchOpsMax; keys > 0; --keys) {
+    const std::string key = std::to_string(keys);
+    const std::size_t bytes = left / keys;
+    ASSERT_TRUE(writes.Add({Put(key, std::string(bytes - key.size(), 'v'))}).ok()) << keys;
+    left -= bytes;
+  }
+  const std::string longer = writes.Find(kSpace, "1")->value + 'v';
+  EXPECT_EQ(ReasonOf(writes.Add({Put("1", longer)})), Reason::kBatchTooLarge);
+  writes.Anchor({kSpace, "1"});
+  EXPECT_TRUE(writes.Find(kSpace, "1")->found);
+  writes.Anchor({kSpace, "anchor"});
+  EXPECT_EQ(writes.writes().size(), kv::kBatchOpsMax + 1);
+}
+
 TEST(WriteBuffer, WhatIsTooMuchChangesNothing) {
   WriteBuffer writes;
   EXPECT_EQ(ReasonOf(writes.Add({Put("", "x")})), Reason::kBadRequest);
