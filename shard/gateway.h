@@ -59,6 +59,8 @@ struct ScanCall {
   kv::Consistency consistency = kv::Consistency::kLinearizable;
   kv::ScanRequest request;
   // As above: what the page speaks of is locked, or, skipping what others have locked, its rows.
+  // In a hash keyspace those rows are only found: no shard knows which of its own the page will
+  // have.
   std::optional<LockRequest> lock = {};
   LockOwner reader = {};
 };

@@ -302,7 +302,12 @@ GatewayAnswer Replica::ScanLocked(const Ticket& ticket, std::optional<kv::Obstac
     answer.status = page.status();
     return answer;
   }
-  if (skips) {
+  if (skips && kv::IsHashed(request.keyspace)) {
+    std::erase_if(page->rows, [&](const kv::ScanRow& row) {
+      return !locks_.IsFree(lock, SpanOf(request.keyspace, row.key, lock.strength));
+    });
+    kv::LimitPage(call.request, *page);
+  } else if (skips) {
     again = !SkipLocked(ticket, limit, *page, answers);
   } else {
     const LockSpan span = SpanOf(request, *page, lock.strength);

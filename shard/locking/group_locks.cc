@@ -54,6 +54,11 @@ bool GroupLocks::Holds(kv::TxnId txn, const LockSpan& span) const {
   return table_.Holds(txn, span);
 }
 
+bool GroupLocks::IsFree(const LockRequest& request, const LockSpan& span) const {
+  std::lock_guard lock(mutex_);
+  return table_.IsFree(request, span);
+}
+
 void GroupLocks::Freed::Add(Freed more) {
   std::move(more.reads.begin(), more.reads.end(), std::back_inserter(reads));
   std::move(more.go_on.begin(), more.go_on.end(), std::back_inserter(go_on));

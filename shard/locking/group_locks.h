@@ -53,6 +53,8 @@ class GroupLocks {
   // Of a write, before it is proposed; likewise. One that has come back holds what it needs.
   Taken Pass(const Ticket& ticket, MonoTime now);
   bool Holds(kv::TxnId txn, const LockSpan& span) const;
+  // Whether it would get this without waiting.
+  bool IsFree(const LockRequest& request, const LockSpan& span) const;
 
   // A write has taken effect, or failed, or is to wait for something else.
   Freed Done(const Ticket& ticket);

@@ -197,6 +197,12 @@ LockTable::Outcome LockTable::Acquire(const LockRequest& wanted, std::vector<Loc
   return {.answer = Answer::kWaits, .number = number};
 }
 
+bool LockTable::IsFree(const LockRequest& wanted, const LockSpan& span) const {
+  const Request request{
+      .owner = wanted.owner, .spans = {}, .early = wanted.early, .since = {}, .until = {}};
+  return !BlockedAt(request, next_, span);
+}
+
 LockTable::Outcome LockTable::Pass(const LockOwner& owner, std::vector<LockSpan> spans,
                                    MonoTime now) {
   const Number number = next_;

@@ -89,6 +89,8 @@ class LockTable {
 
   // Whether the transaction holds this, with that strength or more.
   bool Holds(kv::TxnId txn, const LockSpan& span) const;
+  // Whether it would get this without waiting.
+  bool IsFree(const LockRequest& wanted, const LockSpan& span) const;
   // Of locks and of requests.
   std::size_t size() const { return locks_ + requests_.size(); }
   bool waits() const { return waiting_ > 0; }

@@ -127,6 +127,11 @@ class TransactionImpl final : public Transaction,
   void GetLocked(kv::KeyspaceId keyspace, std::vector<std::string> keys, const TxnLock& lock,
                  bool keys_only, MonoTime deadline, GetDone done);
   void ScanLocked(kv::ScanRequest request, const TxnLock& lock, MonoTime deadline, ScanDone done);
+  // Skipping what is locked in a hash keyspace: rows that are free are found, and then locked.
+  struct LockedScan;
+  void FindFreeRows(const std::shared_ptr<LockedScan>& scan, kv::ScanRequest rest);
+  void LockRows(const std::shared_ptr<LockedScan>& scan, kv::ScanPage free);
+  void EndScan(LockedScan& scan, GatewayAnswer answer);
   // One keyspace after the other, and then the writes.
   struct LockedWrite;
   void LockToWrite(std::shared_ptr<LockedWrite> write);

@@ -9,6 +9,7 @@
 #include "base/planted.h"
 #include "kv/key_codec.h"
 #include "kv/limits.h"
+#include "kv/page_overlay.h"
 #include "shard/one_answer.h"
 #include "shard/txn/transaction.h"
 
@@ -22,6 +23,20 @@ Status Overtaken() {
   return Error(Reason::kTxnConflict,
                "what the transaction locked was changed after its first read, which does not see "
                "that: begin it anew, and lock before you read");
+}
+
+// As they were found when they were read again, one result for each.
+std::vector<kv::ScanRow> RowsThatWereGot(std::vector<kv::ScanRow> rows,
+                                         std::vector<kv::GetResult> got) {
+  std::vector<kv::ScanRow> found;
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    if (!got[i].found) continue;
+    found.push_back({.key = std::move(rows[i].key),
+                     .value = std::move(got[i].value),
+                     .version = got[i].version,
+                     .expires_at_ms = got[i].expires_at_ms});
+  }
+  return found;
 }
 
 }  // namespace
@@ -135,7 +150,7 @@ Status TransactionImpl::NoteGot(kv::KeyspaceId keyspace, const std::vector<std::
 
 Status TransactionImpl::NotePage(const kv::ScanRequest& request, const TxnLock& lock,
                                  const kv::ScanPage& page, Timestamp seen_by) {
-  // Each shard has locked a page of its own, of which this one has taken what comes first.
+  // A row that was gone when it was locked is not in the page.
   if (kv::IsHashed(request.keyspace) && lock.patience == LockPatience::kSkipLocked) {
     failed_to_lock_ = true;
   }
@@ -193,6 +208,13 @@ void TransactionImpl::GetLocked(kv::KeyspaceId keyspace, std::vector<std::string
        });
 }
 
+struct TransactionImpl::LockedScan {
+  kv::ScanRequest request;
+  TxnLock lock;
+  MonoTime deadline;
+  ScanDone done;
+};
+
 void TransactionImpl::ScanLocked(kv::ScanRequest request, const TxnLock& lock, MonoTime deadline,
                                  ScanDone done) {
   const Status begun = BeginLocking(request);
@@ -200,22 +222,58 @@ void TransactionImpl::ScanLocked(kv::ScanRequest request, const TxnLock& lock, M
     done(begun);
     return;
   }
-  ScanCall call{.request = request, .lock = RequestOf(lock)};
-  Read(std::move(call), deadline,
-       [self = shared_from_this(), request = std::move(request), lock,
-        done = std::move(done)](GatewayAnswer answer) mutable {
-         auto* const page = std::get_if<kv::ScanPage>(&answer.result);
-         Status status = self->EndLocking(answer, [&] {
-           Status noted = self->NotePage(request, lock, *page, answer.origin.timestamp);
-           if (noted.ok()) self->writes_.Overlay(request, *page);
-           return noted;
-         });
-         if (status.ok()) {
-           done(std::move(*page));
-         } else {
-           done(std::move(status));
-         }
+  const auto scan = std::make_shared<LockedScan>(request, lock, deadline, std::move(done));
+  if (kv::IsHashed(request.keyspace) && lock.patience == LockPatience::kSkipLocked) {
+    return FindFreeRows(scan, std::move(request));
+  }
+  Read(ScanCall{.request = std::move(request), .lock = RequestOf(lock)}, deadline,
+       [self = shared_from_this(), scan](GatewayAnswer answer) {
+         self->EndScan(*scan, std::move(answer));
        });
+}
+
+void TransactionImpl::FindFreeRows(const std::shared_ptr<LockedScan>& scan, kv::ScanRequest rest) {
+  Read(ScanCall{.request = std::move(rest), .lock = RequestOf(scan->lock)}, scan->deadline,
+       [self = shared_from_this(), scan](GatewayAnswer answer) {
+         auto* const page = std::get_if<kv::ScanPage>(&answer.result);
+         if (!answer.status.ok() || page->rows.empty() || self->ended()) {
+           return self->EndScan(*scan, std::move(answer));
+         }
+         self->LockRows(scan, std::move(*page));
+       });
+}
+
+void TransactionImpl::LockRows(const std::shared_ptr<LockedScan>& scan, kv::ScanPage free) {
+  BatchGetCall call{.keyspace = scan->request.keyspace, .keys = {}, .lock = RequestOf(scan->lock)};
+  call.lock->keys_only = scan->request.keys_only;
+  for (const kv::ScanRow& row : free.rows) call.keys.push_back(row.key);
+  Read(std::move(call), scan->deadline,
+       [self = shared_from_this(), scan, page = std::move(free)](GatewayAnswer answer) mutable {
+         if (!answer.status.ok()) return self->EndScan(*scan, std::move(answer));
+         page.rows = RowsThatWereGot(std::move(page.rows), std::get<Got>(std::move(answer.result)));
+         if (page.rows.empty() && page.more) {  // others were quicker
+           kv::ScanRequest rest = scan->request;
+           (rest.reverse ? rest.end : rest.start) = std::move(page.resume_key);
+           return self->FindFreeRows(scan, std::move(rest));
+         }
+         kv::LimitPage(scan->request, page);  // values may have grown
+         answer.result = std::move(page);
+         self->EndScan(*scan, std::move(answer));
+       });
+}
+
+void TransactionImpl::EndScan(LockedScan& scan, GatewayAnswer answer) {
+  auto* const page = std::get_if<kv::ScanPage>(&answer.result);
+  Status status = EndLocking(answer, [&] {
+    Status noted = NotePage(scan.request, scan.lock, *page, answer.origin.timestamp);
+    if (noted.ok()) writes_.Overlay(scan.request, *page);
+    return noted;
+  });
+  if (status.ok()) {
+    scan.done(std::move(*page));
+  } else {
+    scan.done(std::move(status));
+  }
 }
 
 struct TransactionImpl::LockedWrite {

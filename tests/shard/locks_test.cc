@@ -163,6 +163,31 @@ TEST_F(LocksTest, SkippingWhatIsLockedMakesAQueueOfJobs) {
   EXPECT_EQ(CommitReason(three), "OK");
 }
 
+// Each shard has rows for the page that the page has no room for.
+TEST_F(LocksTest, WorkersWhoComeAtOnceEachGetAJobOfAHashKeyspace) {
+  keyspace_ = Make({.name = "h", .partitioning = Partitioning::kHash, .shards = 4});
+  constexpr int kJobs = 8;
+  for (int i = 0; i < kJobs; ++i) PutPlain("job" + std::to_string(i), "open");
+  for (const bool reverse : {false, true}) {
+    const kv::ScanRequest next{.keyspace = keyspace_, .reverse = reverse, .limit = 1};
+    std::vector<Txn> workers;
+    for (int i = 0; i < kJobs; ++i) workers.push_back(Begin(i % 3));
+    std::vector<Slot<StatusOr<kv::ScanPage>>> pages;
+    for (const Txn& worker : workers) pages.push_back(BeginScan(worker, next, kSkipLocked));
+    std::set<std::string> taken;
+    for (const auto& slot : pages) {
+      const StatusOr<kv::ScanPage> page = Wait(slot);
+      ASSERT_TRUE(page.ok()) << page.status();
+      ASSERT_EQ(page->rows.size(), 1u);
+      EXPECT_EQ(page->rows[0].value, "open");
+      EXPECT_TRUE(taken.insert(page->rows[0].key).second);
+    }
+    EXPECT_EQ(Rows(Begin(0), next, kSkipLocked), "");
+    for (const Txn& worker : workers) EXPECT_EQ(CommitReason(worker), "OK");
+    world_.RunFor(milliseconds(10));
+  }
+}
+
 TEST_F(LocksTest, ALockedRangeTakesNoInsertions) {
   MakeTwoShards();
   for (const char* key : {"b", "d", "f"}) PutPlain(key, "0");
@@ -282,6 +307,7 @@ TEST_F(LocksTest, ADeadlockWithACommitIsBroken) {
   EXPECT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(ReasonOf(end.status()), Reason::kDeadlock) << "it is the younger: " << end.status();
   EXPECT_EQ(CommitReason(pessimistic), "OK");
+  EXPECT_EQ(Read("a") + Read("z"), "00");
 }
 
 // What was deleted has no version that would tell when.

@@ -561,8 +561,7 @@ TEST_F(Transacting, LargeOnesArePartedAndCommitAsAWhole) {
   EXPECT_EQ(CommitReason(reads), "OK");
 }
 
-// Workers who take one job each. Every shard locks a page of its own, of which a worker gets no
-// more than what comes first of all.
+// Workers who take one job each.
 TEST_F(Transacting, WhatWasSkippedInAHashKeyspaceIsFreeAfterTheCommit) {
   keyspace_ = Make({.name = "h", .partitioning = Partitioning::kHash, .shards = 4});
   for (int i = 0; i < 8; ++i) PutPlain("job" + std::to_string(i), "open");
