@@ -199,12 +199,10 @@ void Scatter::OnAnswers(std::vector<GatewayAnswer> answers) {
         again.push_back(part);
         continue;
       }
-      const Timestamp newest = std::max(answer_.origin.timestamp, answer.origin.timestamp);
-      const std::optional<Duration> oldest =
-          std::max(answer_.origin.staleness, answer.origin.staleness);
-      answer_.origin = answer.origin;
-      answer_.origin.timestamp = newest;
-      answer_.origin.staleness = oldest;
+      // It names no group and no node: several have answered.
+      AnswerOrigin& origin = answer_.origin;
+      origin.timestamp = std::max(origin.timestamp, answer.origin.timestamp);
+      origin.staleness = std::max(origin.staleness, answer.origin.staleness);
       if (answer.status.ok()) Take(part, answer);
       if (!answer.status.ok()) answer_.status = answer.status;
     }

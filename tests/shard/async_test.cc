@@ -110,7 +110,7 @@ TEST_F(Asynchronous, WritesAndReadsGoOnWithoutAnyFollower) {
 }
 
 // The oracle has yet to come to their leader's timestamps, or cannot be asked at all.
-TEST_F(Asynchronous, SoDoScansOverSeveralShards) {
+TEST_F(Asynchronous, SoDoScansAndBatchGetsOverSeveralShards) {
   keyspace_ = Make({.name = "hashed",
                     .partitioning = Partitioning::kHash,
                     .shards = 2,
@@ -131,6 +131,12 @@ TEST_F(Asynchronous, SoDoScansOverSeveralShards) {
   const auto& rows = std::get<kv::ScanPage>(answer.result).rows;
   EXPECT_EQ(rows.size(), 10u);
   for (const kv::ScanRow& row : rows) EXPECT_EQ(row.value, "1") << row.key;
+  BatchGetCall gets{.keyspace = keyspace_, .keys = {}};
+  for (const kv::ScanRow& row : rows) gets.keys.push_back(row.key);
+  const GatewayAnswer got = Ask(leader_, gets);
+  ASSERT_TRUE(got.status.ok()) << got.status;
+  for (const auto& one : std::get<std::vector<kv::GetResult>>(got.result))
+    EXPECT_EQ(one.value, "1");
 }
 
 // It has gone on without the oracle, and then nobody wrote for long.

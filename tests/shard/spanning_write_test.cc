@@ -306,5 +306,12 @@ TEST_F(SpanningWrites, ARepetitionAfterShardsHaveChangedIsDoneOnce) {
   at_both(2, of_one);
 }
 
+TEST_F(SpanningWrites, TheAnswerOfSeveralShardsNamesNone) {
+  MakeTwoShards();
+  const GatewayAnswer got = Ask(0, BatchGetCall{.keyspace = keyspace_, .keys = {"a", "z"}});
+  ASSERT_TRUE(got.status.ok()) << got.status;
+  EXPECT_EQ(got.origin.group, GroupId());
+}
+
 }  // namespace
 }  // namespace flotilla
