@@ -47,6 +47,7 @@ enum class PeerMethod : std::uint32_t {
   // Of members again:
   kReplication = 20,  // a policy has changed: shard/replication_watch.h
   kLostWrites = 21,   // what is kept of them: shard/lost_writes_calls.h
+  kSurvey = 22,       // the load of all shards, of the directory's leader: shard/node_stats.h
 };
 
 class PeerCalls {

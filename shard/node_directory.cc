@@ -115,7 +115,12 @@ Task<> NodeImpl::Changed(DirectoryCall call, MonoTime deadline,
   DirectoryAnswer answer;
   if (std::holds_alternative<PlanCall>(call) || std::holds_alternative<SurveyCall>(call)) {
     LookAt(call, answer);
-    done(std::move(answer));
+    const NodeId leader = LeaderNamedBy(answer.status);
+    if (leader && leader != identity_.node && std::holds_alternative<SurveyCall>(call)) {
+      AskForSurvey(leader, deadline, std::move(done));
+    } else {
+      done(std::move(answer));
+    }
     co_return;
   }
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {

@@ -34,6 +34,7 @@
 #include "shard/replica.h"
 #include "shard/replication_watch.h"
 #include "shard/request_router.h"
+#include "shard/store_clock.h"
 #include "shard/txn/registry.h"
 #include "shard/vacuum/vacuum.h"
 
@@ -205,6 +206,8 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
 
   // node_load.cc
   void StartTelling();
+  // What the directory's leader, which is another node, has heard of all shards.
+  void AskForSurvey(NodeId leader, MonoTime deadline, UniqueFunction<void(DirectoryAnswer)> done);
   void TellRegularly();
   void TellSoon();
   void Tell();
@@ -290,6 +293,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
 
   const NodeOptions options_;
   const World world_;
+  StoreClock store_clock_{world_.clock};
   Random random_;
   std::atomic<NodeState> state_{NodeState::kForming};
   std::mutex fatal_mutex_;

@@ -42,6 +42,25 @@ void NodeImpl::StartTelling() {
       watch_.Note(from, std::move(stats), world_.clock->Now());
     });
   });
+  // Also if it has just ceased to lead: it knows more than its successor then.
+  calls_->Handle(raft::PeerMethod::kSurvey,
+                 [this](NodeId, std::uint64_t, const Bytes&, raft::PeerCalls::Reply reply) {
+                   control_->Post([this, reply = std::move(reply)]() mutable {
+                     reply(Bytes(EncodeSurvey(watch_.Survey(*map_.image()))));
+                   });
+                 });
+}
+
+void NodeImpl::AskForSurvey(NodeId leader, MonoTime deadline,
+                            UniqueFunction<void(DirectoryAnswer)> done) {
+  calls_->Call(leader, raft::PeerMethod::kSurvey, Bytes(), deadline - world_.clock->Now(), {},
+               [done = std::move(done)](const StatusOr<Bytes>& body) mutable {
+                 auto shards = body.ok() ? DecodeSurvey(body->view()) : body.status();
+                 DirectoryAnswer answer;
+                 answer.status = shards.status();
+                 if (shards.ok()) answer.shards = *std::move(shards);
+                 done(std::move(answer));
+               });
 }
 
 void NodeImpl::TellRegularly() {
@@ -120,6 +139,7 @@ void NodeImpl::MeasureLoad(Duration since_last) {
   std::vector<std::shared_ptr<Replica>> to_measure;
   for (const std::shared_ptr<Replica>& replica : Replicas()) {
     if (replica->id() == kDirectoryGroup) continue;
+    store_clock_.Note(replica->store().last_timestamp());
     const LoadMeter::Load load = replica->load().Take(since_last);
     ShardStats& known = measured_[replica->id()];
     const bool busy = load.writes_per_s >= 1;

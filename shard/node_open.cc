@@ -294,7 +294,7 @@ Status NodeImpl::OpenGroup(GroupId group, const raft::RecoveredGroup& logged) {
   }
   Replica::World world;
   world.executor = world_.executor;
-  world.clock = world_.clock;
+  world.clock = &store_clock_;
   world.host = this;
   world.logger = world_.logger;
   if (group != kDirectoryGroup) world.timestamps = timestamps_.get();

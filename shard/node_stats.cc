@@ -20,15 +20,28 @@ bool ReadRate(Reader& reader, double& rate) {
   return true;
 }
 
-bool ReadShard(Reader& reader, ShardStats& shard) {
+// What ShardStats and ShardSurvey have in common.
+template <class Shard>
+void AppendLoad(std::string& out, const Shard& shard) {
+  AppendVarint(out, shard.group.value());
+  AppendVarint(out, shard.bytes);
+  AppendVarint(out, shard.keys);
+  AppendVarint(out, Milli(shard.reads_per_s));
+  AppendVarint(out, Milli(shard.writes_per_s));
+}
+
+template <class Shard>
+bool ReadLoad(Reader& reader, Shard& shard) {
   std::uint64_t group = 0;
-  std::uint64_t behind = 0;
-  if (!reader.Varint(group) || !reader.Varint(shard.bytes) || !reader.Varint(shard.keys) ||
-      !ReadRate(reader, shard.reads_per_s) || !ReadRate(reader, shard.writes_per_s) ||
-      !reader.Varint(behind) || behind > kMembersMax) {
-    return false;
-  }
+  if (!reader.Varint(group)) return false;
   shard.group = GroupId(group);
+  return reader.Varint(shard.bytes) && reader.Varint(shard.keys) &&
+         ReadRate(reader, shard.reads_per_s) && ReadRate(reader, shard.writes_per_s);
+}
+
+bool ReadShard(Reader& reader, ShardStats& shard) {
+  std::uint64_t behind = 0;
+  if (!ReadLoad(reader, shard) || !reader.Varint(behind) || behind > kMembersMax) return false;
   for (std::uint64_t i = 0; i < behind; ++i) {
     std::uint64_t node = 0;
     if (!reader.Varint(node)) return false;
@@ -48,11 +61,7 @@ std::string EncodeNodeStats(const NodeStats& stats) {
   if (stats.same) return out;
   AppendVarint(out, stats.leads.size());
   for (const ShardStats& shard : stats.leads) {
-    AppendVarint(out, shard.group.value());
-    AppendVarint(out, shard.bytes);
-    AppendVarint(out, shard.keys);
-    AppendVarint(out, Milli(shard.reads_per_s));
-    AppendVarint(out, Milli(shard.writes_per_s));
+    AppendLoad(out, shard);
     AppendVarint(out, shard.behind.size());
     for (const NodeId node : shard.behind) AppendVarint(out, node.value());
     AppendPrefixed(out, shard.load_median);
@@ -75,6 +84,33 @@ StatusOr<NodeStats> DecodeNodeStats(std::string_view body) {
     return Error(Reason::kBadRequest, "a node's report of its shards is malformed");
   }
   return stats;
+}
+
+std::string EncodeSurvey(const std::vector<ShardSurvey>& shards) {
+  std::string out;
+  AppendVarint(out, shards.size());
+  for (const ShardSurvey& shard : shards) {
+    AppendLoad(out, shard);
+    AppendVarint(out, shard.leader.value());
+  }
+  return out;
+}
+
+StatusOr<std::vector<ShardSurvey>> DecodeSurvey(std::string_view body) {
+  Reader reader(body);
+  std::vector<ShardSurvey> shards;
+  std::uint64_t count = 0;
+  bool good = reader.Varint(count) && count <= kGroupsMax;
+  for (std::uint64_t i = 0; good && i < count; ++i) {
+    ShardSurvey& shard = shards.emplace_back();
+    std::uint64_t leader = 0;
+    good = ReadLoad(reader, shard) && reader.Varint(leader);
+    shard.leader = NodeId(leader);
+  }
+  if (!good || !reader.empty()) {
+    return Error(Reason::kBadRequest, "a node's survey of all shards is malformed");
+  }
+  return shards;
 }
 
 }  // namespace flotilla

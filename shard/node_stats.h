@@ -10,6 +10,7 @@
 
 #include "base/status.h"
 #include "base/types.h"
+#include "shard/directory/calls.h"
 
 namespace flotilla {
 
@@ -34,5 +35,9 @@ struct NodeStats {
 std::string EncodeNodeStats(const NodeStats& stats);
 // BAD_REQUEST when malformed.
 StatusOr<NodeStats> DecodeNodeStats(std::string_view body);
+
+// What the directory's leader has made of those, for other nodes. BAD_REQUEST when malformed.
+std::string EncodeSurvey(const std::vector<ShardSurvey>& shards);
+StatusOr<std::vector<ShardSurvey>> DecodeSurvey(std::string_view body);
 
 }  // namespace flotilla

@@ -74,7 +74,7 @@ void NodeImpl::MakeTransactions() {
 std::vector<LockInfo> NodeImpl::Locks(std::size_t count) const {
   std::vector<LockInfo> infos;
   const MonoTime now = world_.clock->Now();
-  const std::uint64_t now_ms = MillisecondsOf(world_.clock->WallNow());
+  const std::uint64_t now_ms = MillisecondsOf(store_clock_.WallNow());
   for (const std::shared_ptr<Replica>& replica : Replicas()) {
     if (!replica->leads()) continue;
     for (LockTable::Listed& one : replica->locks().List(now, count - infos.size())) {
@@ -115,7 +115,7 @@ void NodeImpl::OnObstacle(GroupId group, const kv::Obstacle& obstacle) {
 void NodeImpl::LookAtLocks() {
   transactions_->Expire();
   lock_watch_->Look();
-  const std::uint64_t now_ms = MillisecondsOf(world_.clock->WallNow());
+  const std::uint64_t now_ms = MillisecondsOf(store_clock_.WallNow());
   for (const std::shared_ptr<Replica>& replica : Replicas()) {
     if (!replica->leads()) continue;
     const kv::Locks& locks = replica->store().locks();

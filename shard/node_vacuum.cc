@@ -24,7 +24,7 @@ void NodeImpl::MakeVacuum() {
   vacuum_ = std::make_unique<Vacuum>(
       options_.vacuum,
       Vacuum::World{
-          .clock = world_.clock,
+          .clock = &store_clock_,
           .scope = flows_.get(),
           .slices = slices_.get(),
           .replicas = [this] { return Replicas(); },

@@ -209,6 +209,26 @@ TEST(OracleOfNodes, KeysExpireInTheOraclesTime) {
   EXPECT_TRUE(world.Await([&] { return world.Read(1, "short") == "(none)"; }, seconds(5)));
 }
 
+TEST(OracleOfNodes, KeysExpireInAQuietGroupWhoseLeadersClockIsBehind) {
+  NodeOptions options;
+  options.balance = false;
+  NodeWorld world(options);
+  const int slow = (world.AwaitLeader(-1, kDirectoryGroup) + 1) % 3;
+  world.cluster().SetWallOffset(slow, -kHour);
+  kv::CommandView command;
+  command.ops.push_back({.key = "short", .value = "lived", .ttl_ms = 20'000});
+  const WriteCall call{.command = Bytes(kv::EncodeCommand(command))};
+  ASSERT_TRUE(world.Wait(world.Begin(0, call)).status.ok());
+  world.node(slow).TransferLeadership(kFirstDataGroup, world.IdentityOf(slow),
+                                      world.loop().now() + seconds(2),
+                                      [](const StatusOr<NodeId>&) {});
+  world.RunFor(seconds(19));
+  ASSERT_TRUE(world.node(slow).Leads(kFirstDataGroup));
+  EXPECT_EQ(world.Read(slow, "short"), "lived");
+  world.RunFor(seconds(4));
+  EXPECT_EQ(world.Read(slow, "short"), "(none)");
+}
+
 // More than one entry makes expire; and nobody writes.
 TEST(OracleOfNodes, ManyKeysThatExpireAtOnceKeepNoneAlive) {
   NodeWorld world;

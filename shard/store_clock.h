@@ -1,0 +1,46 @@
+// StoreClock: a node's clock, put forward where it is behind the store's own time.
+//
+// Keys expire, and old versions go, by the oracle's timestamps. Nothing brings those to a group
+// that nobody writes to, so its leader has to know when to ask for one. Its wall clock may say so
+// hours too late; the newest timestamp that it has seen, and the monotonic time since, do not.
+//
+// Place in the picture: one per node; the clock of its replicas and of its vacuum.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+
+#include "base/clock.h"
+#include "base/timestamp.h"
+
+namespace flotilla {
+
+class StoreClock final : public Clock {
+ public:
+  // `own` outlives it.
+  explicit StoreClock(const Clock* own) : own_(own) {}
+
+  // The oracle has given this out, at some time before now. One call at a time.
+  void Note(Timestamp given) {
+    if (given <= newest_) return;
+    newest_ = given;
+    beyond_monotonic_.store(std::chrono::milliseconds(MillisecondsOf(given)) - Monotonic());
+  }
+
+  MonoTime Now() const override { return own_->Now(); }
+  std::chrono::microseconds WallNow() const override {
+    return std::max(own_->WallNow(), Monotonic() + beyond_monotonic_.load());
+  }
+
+ private:
+  std::chrono::microseconds Monotonic() const {
+    return std::chrono::duration_cast<std::chrono::microseconds>(Now().time_since_epoch());
+  }
+
+  const Clock* const own_;
+  Timestamp newest_;
+  std::atomic<std::chrono::microseconds> beyond_monotonic_{};
+};
+
+}  // namespace flotilla
