@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "base/owed.h"
@@ -17,6 +18,8 @@ constexpr Duration kHelloTimeout = std::chrono::seconds(2);
 // An answer may get lost on its way (the asker's address has changed, say): what may be asked
 // again is, after this.
 constexpr Duration kAttemptMax = std::chrono::seconds(1);
+// After the deadline: whoever minds it himself knows better what to say.
+constexpr Duration kGrace = std::chrono::milliseconds(500);
 
 // A second execution changes nothing. Not so a transfer to whomever is best.
 bool Repeatable(const AdminRequest& request) {
@@ -144,17 +147,40 @@ void Admin::Execute(AdminRequest request, MonoTime deadline, Done done) {
     return;
   }
   if (OnNodeNamed(request.verb)) {
-    RunOnNode(replica, request, std::move(done));
+    RunOnNode(replica, request, InTime(replica->id(), deadline, std::move(done)));
     return;
   }
   const NodeId leader = replica->leader();
   if (replica->leads()) {
-    RunOnLeader(replica, std::move(request), deadline, std::move(done));
+    RunOnLeader(replica, std::move(request), deadline,
+                InTime(replica->id(), deadline, std::move(done)));
   } else if (leader && leader != self) {
     RunThere(leader, std::move(request), deadline, std::move(done));
   } else {
     Again(std::move(request), deadline, std::move(done), NotLeaderError(replica->id(), NodeId()));
   }
+}
+
+Admin::Done Admin::InTime(GroupId group, MonoTime deadline, Done done) {
+  struct First {
+    Done done;
+    std::atomic<bool> answered{false};
+    void Answer(AdminResult result) {
+      if (!answered.exchange(true)) std::exchange(done, nullptr)(std::move(result));
+    }
+  };
+  auto first = std::make_shared<First>();
+  first->done = std::move(done);
+  strand_->After(deadline - clock_->Now() + kGrace, [group, weak = std::weak_ptr(first)] {
+    const std::shared_ptr<First> open = weak.lock();
+    if (!open) return;
+    open->Answer(
+        Failed(Error(Reason::kOutcomeUnknown,
+                     fmt::format("group {} waits for a disk or for a majority of its voters, and "
+                                 "may still do what it was asked: see `kvctl status`",
+                                 group.value()))));
+  });
+  return [first](AdminResult result) { first->Answer(std::move(result)); };
 }
 
 void Admin::RunHere(const std::shared_ptr<Replica>& replica, AdminRequest request,

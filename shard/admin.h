@@ -98,6 +98,9 @@ class Admin {
                Done done);
   void RunOnLeader(const std::shared_ptr<Replica>& replica, AdminRequest request, MonoTime deadline,
                    Done done);
+  // Answers soon after the deadline, should nobody have by then: a replica of this node may wait
+  // for its disk, or for a quorum, for ever.
+  Done InTime(GroupId group, MonoTime deadline, Done done);
   void RunThere(NodeId node, AdminRequest request, MonoTime deadline, Done done);
   void Again(AdminRequest request, MonoTime deadline, Done done, const Status& why);
   void AddAddress(const std::shared_ptr<Replica>& replica, AdminRequest request, MonoTime deadline,

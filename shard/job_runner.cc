@@ -181,7 +181,7 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
   const ShardDescriptor* shard = image->Find(job.group);
   if (shard == nullptr) co_return End(JobState::kFailed, "the shard has gone");
   if (job.state == JobState::kCancelling) {
-    Step cancelled = co_await CancelSplit(*shard);
+    Step cancelled = co_await CancelByFence(*shard);
     co_return cancelled;
   }
   if (job.key.empty()) {
@@ -220,8 +220,8 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
   }
 }
 
-// A split that is on its way through the log must not happen later: the shard gets another epoch.
-Task<JobRunner::Step> JobRunner::CancelSplit(ShardDescriptor shard) {
+// A change that is on its way through the log must not happen later: the shard gets another epoch.
+Task<JobRunner::Step> JobRunner::CancelByFence(ShardDescriptor shard) {
   const AdminResult fenced = co_await Ask(Fence(shard));
   if (!fenced.status.ok()) co_return Again(Failed(fenced.status));
   if (fenced.outcome == kv::ControlOutcome::kApplied) co_return End(JobState::kCancelled);
@@ -239,6 +239,10 @@ Task<JobRunner::Step> JobRunner::DoMove(JobRecord job) {
   if (arrived && (!job.from || !shard.Has(job.from))) co_return End(JobState::kDone);
   // Once the new replica counts, the way forward is the shorter one.
   if (job.state == JobState::kCancelling && !(arrived && job.to)) {
+    if (job.promotes) {
+      Step fenced = co_await CancelByFence(shard);
+      co_return fenced;
+    }
     Step cancelled = co_await CancelMove(std::move(job), shard, End(JobState::kCancelled));
     co_return cancelled;
   }

@@ -66,7 +66,7 @@ class JobRunner {
   Task<> Run(JobId id);
   Task<Step> Do(JobRecord job);
   Task<Step> DoSplit(JobRecord job);
-  Task<Step> CancelSplit(ShardDescriptor shard);
+  Task<Step> CancelByFence(ShardDescriptor shard);
   Task<Step> DoMove(JobRecord job);
   Task<Step> CancelMove(JobRecord job, ShardDescriptor shard, Step end);
   Task<Step> DoDrop(JobRecord job);

@@ -236,7 +236,8 @@ struct Encoder {
         .Put(one.error)
         .Put(one.created)
         .Put(one.updated);
-    if (one.learner) row.Put(one.learner);
+    if (one.learner || one.promotes) row.Put(one.learner);
+    if (one.promotes) row.Put(one.promotes);
     return row.Take();
   }
   std::string operator()(const Counters& one) const {
@@ -303,6 +304,7 @@ void Decode(Fields& in, JobRecord& one) {
       .Get(one.created)
       .Get(one.updated);
   if (in.more()) in.Get(one.learner);
+  if (in.more()) in.Get(one.promotes);
 }
 
 void Decode(Fields& in, Counters& one) {

@@ -145,7 +145,8 @@ struct JobRecord {
   std::string error;   // kFailed
   Timestamp created;
   Timestamp updated;
-  bool learner = false;  // kMove: `to` becomes one, and stays one
+  bool learner = false;   // kMove: `to` becomes one, and stays one
+  bool promotes = false;  // kMove: `to` was a learner before, and stays one if this is cancelled
 
   bool operator==(const JobRecord&) const = default;
 };

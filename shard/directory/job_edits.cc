@@ -169,6 +169,7 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
   job.from = call.from;
   job.to = call.to;
   job.learner = learner && call.to;
+  job.promotes = shard->learners.contains(call.to);
   job.keyspace = shard->keyspace;
   job.reason = reason;
   DirectoryEdit edit = Begin(image, std::move(job), image.counters(), now);

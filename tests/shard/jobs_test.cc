@@ -139,6 +139,68 @@ TEST_F(Shards, ALostShardKeepsItsKeyspaceFromGoingForAMinute) {
   EXPECT_EQ(AwaitJob(0, dropped.job)->state, JobState::kDone);
 }
 
+TEST_F(Shards, ALearnerStaysWhenTheMoveThatWasToMakeItVoteIsCancelled) {
+  const kv::KeyspaceId keyspace = Make({.name = "a", .replicas = 1});
+  const ShardDescriptor shard =
+      *world_.node(0).DirectoryView()->Locate(kv::KeyspaceStart(keyspace));
+  const NodeId from = *shard.voters.begin();
+  const int node = from == NodeId(2) ? 2 : 1;
+  const NodeId to = world_.IdentityOf(node);
+  const JobId added =
+      Change(0, MoveCall{.group = shard.group, .from = {}, .to = to, .learner = true}).job;
+  ASSERT_EQ(AwaitJob(0, added)->state, JobState::kDone);
+  world_.cluster().Crash(node);
+  world_.AwaitLeader(node, kDirectoryGroup);
+  ASSERT_TRUE(Ask(0, Puts(keyspace, {{"k", "v"}})).status.ok());
+  world_.RunFor(seconds(2));
+  const JobId moved = Change(0, MoveCall{.group = shard.group, .from = from, .to = to}).job;
+  world_.RunFor(seconds(1));
+  ASSERT_TRUE(Change(0, CancelJobCall{moved}).status.ok());
+  EXPECT_EQ(AwaitJob(0, moved)->state, JobState::kCancelled);
+  EXPECT_EQ(image_->Find(shard.group)->voters, shard.voters);
+  EXPECT_EQ(image_->Find(shard.group)->learners, std::set{to});
+}
+
+// An asynchronous leader leads on without a majority, and commits nothing.
+TEST_F(Shards, AJobSaysWhatItWaitsForThoughThatIsOnItsOwnNode) {
+  const kv::KeyspaceId keyspace =
+      Make({.name = "a",
+            .replicas = 2,
+            .replication = {.mode = ReplicationMode::kAsync, .lag_max = {}}});
+  const ShardDescriptor shard =
+      *world_.node(0).DirectoryView()->Locate(kv::KeyspaceStart(keyspace));
+  const int leader = world_.AwaitLeader(-1, shard.group);
+  const NodeId id = world_.IdentityOf(leader);
+  world_.node(leader).TransferLeadership(kDirectoryGroup, id, world_.loop().now() + seconds(2),
+                                         [](const StatusOr<NodeId>&) {});
+  world_.RunFor(seconds(2));
+  ASSERT_TRUE(world_.node(leader).Leads(kDirectoryGroup));
+  const NodeId other = id == *shard.voters.begin() ? *shard.voters.rbegin() : *shard.voters.begin();
+  const int away = static_cast<int>(other.value()) - 1;
+  world_.cluster().Crash(away);
+  const JobId job =
+      Change(leader, SplitCall{.group = shard.group, .key = kv::EncodeKey(keyspace, "m")}).job;
+  world_.RunFor(seconds(11));
+  const std::string step = world_.node(leader).DirectoryView()->Find(job)->step;
+  EXPECT_NE(step.find("majority of its voters"), std::string::npos) << step;
+  ASSERT_TRUE(world_.cluster().Start(away)) << world_.cluster().failure();
+  EXPECT_EQ(AwaitJob(leader, job)->state, JobState::kDone);
+}
+
+TEST_F(Shards, AnyNodeTellsTheLoadOfAllShards) {
+  const NodeId leader = world_.IdentityOf(world_.AwaitLeader());
+  for (int i = 0; i < 40; ++i) {
+    ASSERT_TRUE(world_.Put(0, "k", "v").status.ok());
+    world_.RunFor(std::chrono::milliseconds(100));
+  }
+  for (int node = 0; node < 5; ++node) {
+    const DirectoryAnswer survey = Change(node, SurveyCall{});
+    ASSERT_EQ(survey.shards.size(), 1u) << survey.status;
+    EXPECT_EQ(survey.shards[0].leader, leader);
+    EXPECT_GT(survey.shards[0].writes_per_s, 1);
+  }
+}
+
 class ShardsThatMove : public Shards {
  protected:
   ShardsThatMove() : Shards(5, Soon()) {}
