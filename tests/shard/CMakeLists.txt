@@ -49,6 +49,7 @@ flotilla_test(txn_coordination_test
   SOURCES
     isolation_test.cc
     early_reads_test.cc
+    snapshot_rules_test.cc
     locks_test.cc
     spanning_write_test.cc
     transactions_test.cc
