@@ -1,4 +1,4 @@
-// bank ENDPOINTS KEYSPACE (client_load.h): moves money between accounts.
+// bank ENDPOINTS KEYSPACE [SCALE] (client_load.h): moves money between accounts.
 //
 // Every transfer is a transaction of the C++ client; others read all accounts at once, whose sum
 // must not change.
@@ -23,11 +23,11 @@ constexpr int kAuditors = 2;
 
 class Bank final : public ClientLoad {
  public:
-  explicit Bank(Client* client) : client_(client) {}
+  Bank(Client* client, int scale) : client_(client), scale_(scale) {}
 
-  int threads() const override { return kTellers + kAuditors; }
+  int threads() const override { return kTellers * scale_ + kAuditors; }
   void Work(int thread, Random random) override {
-    if (thread < kTellers) {
+    if (thread < kTellers * scale_) {
       Transfer(random);
     } else {
       Check(random);
@@ -41,8 +41,8 @@ class Bank final : public ClientLoad {
   Status Open() override {
     return client_
         ->Transact({},
-                   [](Transaction& txn) -> Status {
-                     for (int i = 0; i < kAccounts; ++i) {
+                   [this](Transaction& txn) -> Status {
+                     for (int i = 0; i < accounts_; ++i) {
                        RETURN_IF_ERROR(txn.Put(Account(i), fmt::format("{}", kEach)));
                      }
                      return absl::OkStatus();
@@ -53,8 +53,8 @@ class Bank final : public ClientLoad {
  private:
   void Transfer(Random random) {
     while (!stopped()) {
-      const auto from = static_cast<int>(random.Below(kAccounts));
-      const auto to = static_cast<int>((from + 1 + random.Below(kAccounts - 1)) % kAccounts);
+      const auto from = static_cast<int>(random.Below(accounts_));
+      const auto to = static_cast<int>((from + 1 + random.Below(accounts_ - 1)) % accounts_);
       const auto amount = static_cast<std::int64_t>(random.Between(1, 50));
       // Snapshot isolation is enough for this one: both are written.
       const auto isolation =
@@ -94,13 +94,14 @@ class Bank final : public ClientLoad {
         total = 0;
         seen = 0;
         if (scans) {
-          ASSIGN_OR_RETURN(const auto rows, txn.Scan({.prefix = "account/", .page_size = 7}));
+          ASSIGN_OR_RETURN(const auto rows,
+                           txn.Scan({.prefix = "account/", .page_size = 7u * scale_}));
           for (const Row& row : rows) total += std::stoll(row.value);
           seen = static_cast<int>(rows.size());
           return absl::OkStatus();
         }
         std::vector<std::string> keys;
-        for (int i = 0; i < kAccounts; ++i) keys.push_back(Account(i));
+        for (int i = 0; i < accounts_; ++i) keys.push_back(Account(i));
         ASSIGN_OR_RETURN(const auto all, txn.BatchGet(std::move(keys)));
         for (const GetResult& one : all) {
           total += one.found ? std::stoll(one.value) : 0;
@@ -113,9 +114,9 @@ class Bank final : public ClientLoad {
         continue;
       }
       ++checked_;
-      if (total == kAccounts * kEach && seen == kAccounts) continue;
+      if (total == accounts_ * kEach && seen == accounts_) continue;
       Wrong(fmt::format("{} accounts have {} together at {}, not {} ({}{})", seen, total,
-                        end->value(), kAccounts * kEach, scans ? "scan" : "get",
+                        end->value(), accounts_ * kEach, scans ? "scan" : "get",
                         options.transaction.read_only ? ", read-only" : ""));
     }
   }
@@ -123,6 +124,8 @@ class Bank final : public ClientLoad {
   static std::string Account(int number) { return fmt::format("account/{:03}", number); }
 
   Client* const client_;
+  const int scale_;
+  const int accounts_ = kAccounts * scale_;
   std::atomic<std::uint64_t> committed_{0};
   std::atomic<std::uint64_t> unknown_{0};
   std::atomic<std::uint64_t> failed_{0};
@@ -134,5 +137,6 @@ class Bank final : public ClientLoad {
 
 int main(int argc, char** argv) {
   using namespace flotilla::client;
-  return RunLoad(argc, argv, [](Client* client) { return std::make_unique<Bank>(client); });
+  return RunLoad(argc, argv,
+                 [](Client* client, int scale) { return std::make_unique<Bank>(client, scale); });
 }

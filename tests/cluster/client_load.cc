@@ -1,5 +1,6 @@
 #include "tests/cluster/client_load.h"
 
+#include <absl/strings/numbers.h>
 #include <absl/strings/str_split.h>
 #include <fmt/format.h>
 
@@ -28,15 +29,17 @@ void ClientLoad::Note(const Status& status) {
 }
 
 int RunLoad(int argc, char** argv,
-            const std::function<std::unique_ptr<ClientLoad>(Client*)>& make) {
-  if (argc != 3) return 2;
+            const std::function<std::unique_ptr<ClientLoad>(Client*, int scale)>& make) {
+  int scale = 1;
+  const bool scaled = argc == 4 && absl::SimpleAtoi(argv[3], &scale) && scale > 0;
+  if (argc != 3 && !scaled) return 2;
   ClientOptions options;
   options.endpoints = absl::StrSplit(argv[1], ',');
   options.keyspace = argv[2];
   options.timeout = std::chrono::seconds(30);
   auto client = Client::Create(options);
   if (!client.ok()) return 2;
-  const std::unique_ptr<ClientLoad> load = make(client->get());
+  const std::unique_ptr<ClientLoad> load = make(client->get(), scale);
   if (const Status open = load->Open(); !open.ok()) {
     fmt::print("not opened: {}\n", MessageOf(open));
     return 2;

@@ -1,7 +1,7 @@
 // ClientLoad: threads that use one client until the program's input ends, and look at what they
 // see.
 //
-//   PROGRAM ENDPOINTS KEYSPACE
+//   PROGRAM ENDPOINTS KEYSPACE [SCALE]    SCALE: so many times its threads and its keys
 //
 // For every line of input it prints a line of counts. It exits with 1, and says why, when something
 // was wrong.
@@ -51,6 +51,7 @@ class ClientLoad {
 };
 
 // The program, whole.
-int RunLoad(int argc, char** argv, const std::function<std::unique_ptr<ClientLoad>(Client*)>& make);
+int RunLoad(int argc, char** argv,
+            const std::function<std::unique_ptr<ClientLoad>(Client*, int scale)>& make);
 
 }  // namespace flotilla::client

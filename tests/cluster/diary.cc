@@ -92,5 +92,5 @@ class Diary final : public ClientLoad {
 
 int main(int argc, char** argv) {
   using namespace flotilla::client;
-  return RunLoad(argc, argv, [](Client* client) { return std::make_unique<Diary>(client); });
+  return RunLoad(argc, argv, [](Client* client, int) { return std::make_unique<Diary>(client); });
 }

@@ -313,10 +313,10 @@ class Writer:
 class Load:
     """A program of checked transactions (client_load.h), under way."""
 
-    def __init__(self, name, endpoints, keyspace):
+    def __init__(self, name, endpoints, keyspace, scale=1):
         self.name = name
         self.process = subprocess.Popen(
-            [program(f"../tests/{name}"), endpoints, keyspace],
+            [program(f"../tests/{name}"), endpoints, keyspace, str(scale)],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def counts(self):

@@ -1,6 +1,6 @@
-// lists ENDPOINTS KEYSPACE (client_load.h): transactions at every level that read lists and append
-// to them; what they saw is checked for anomalies (tests/sim/list_check.h), some ten thousand
-// transactions at a time, which have lists of their own.
+// lists ENDPOINTS KEYSPACE [SCALE] (client_load.h): transactions at every level that read lists and
+// append to them; what they saw is checked for anomalies (tests/sim/list_check.h), some ten
+// thousand transactions at a time, which have lists of their own.
 #include <absl/strings/numbers.h>
 #include <absl/strings/str_join.h>
 #include <absl/strings/str_split.h>
@@ -64,7 +64,7 @@ List Decode(const std::string& value) {
 // Transactions on the same lists.
 class Era {
  public:
-  explicit Era(std::uint64_t number) : number_(number) {}
+  Era(std::uint64_t number, std::size_t slots) : number_(number), slots_(slots) {}
 
   // The list that a slot has now, counted.
   std::uint64_t ListIn(std::size_t slot) const {
@@ -79,7 +79,7 @@ class Era {
     return next_element_++;
   }
   std::string NameOf(std::size_t slot, std::uint64_t list) const {
-    return fmt::format("list{:02}-{:06}-{:06}", slot, number_, list);
+    return fmt::format("list{:02}-{}-{:06}-{:06}", slot % kSlots, slot / kSlots, number_, list);
   }
   void Note(ListTxn txn) {
     std::lock_guard lock(mutex_);
@@ -106,7 +106,7 @@ class Era {
   };
   const std::uint64_t number_;
   mutable std::mutex mutex_;
-  std::array<Slot, kSlots> slots_;
+  std::vector<Slot> slots_;
   ListElement next_element_ = 1;
   std::vector<ListTxn> history_;
 };
@@ -114,9 +114,10 @@ class Era {
 class Lists final : public ClientLoad {
  public:
   // Names of another run are never met again.
-  explicit Lists(Client* client) : client_(client), era_(NewEra(SeedFromSystem() % 1'000'000)) {}
+  Lists(Client* client, int scale)
+      : client_(client), scale_(scale), era_(NewEra(SeedFromSystem() % 1'000'000)) {}
 
-  int threads() const override { return kThreads; }
+  int threads() const override { return kThreads * scale_; }
   void Work(int, Random random) override {
     while (!stopped()) {
       const std::shared_ptr<Era> era = Current();
@@ -145,7 +146,7 @@ class Lists final : public ClientLoad {
 
  private:
   std::shared_ptr<Era> NewEra(std::uint64_t number) {
-    return {new Era(number), [this](Era* era) {
+    return {new Era(number, kSlots * scale_), [this](Era* era) {
               const std::unique_ptr<Era> owned(era);
               if (const auto found = owned->Check()) {
                 Wrong(fmt::format("{}: {}", sim::NameOf(found->kind), found->how));
@@ -172,7 +173,7 @@ class Lists final : public ClientLoad {
     const std::unique_ptr<Transaction> txn = client_->Begin(options);
     for (std::size_t i = random.Between(1, kStepsMax); i > 0; --i) {
       const double act = random.Unit();
-      const std::size_t slot = random.Below(kSlots);
+      const std::size_t slot = random.Below(kSlots * scale_);
       const Status done = act < 0.85 ? Read(era, *txn, slot, act < 0.5, random, run)
                                      : Scan(era, *txn, slot, random, run);
       if (!done.ok()) return ListFate::kAborted;
@@ -227,6 +228,7 @@ class Lists final : public ClientLoad {
   }
 
   Client* const client_;
+  const int scale_;
   const RealClock clock_;
   std::mutex mutex_;
   std::shared_ptr<Era> era_;
@@ -241,5 +243,6 @@ class Lists final : public ClientLoad {
 
 int main(int argc, char** argv) {
   using namespace flotilla::client;
-  return RunLoad(argc, argv, [](Client* client) { return std::make_unique<Lists>(client); });
+  return RunLoad(argc, argv,
+                 [](Client* client, int scale) { return std::make_unique<Lists>(client, scale); });
 }

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Checked transactions over real processes that are killed and paused meanwhile.
 
-usage: txn_hunt.py BIN_DIRECTORY [--transactions N] [--rounds N] [--nodes N] [--seed N]
+usage: txn_hunt.py BIN_DIRECTORY [--transactions N] [--rounds N] [--nodes N] [--seed N] [--scale N]
 
 In each round the bank (bank.cc) and the lists (lists.cc) run while one fault follows another, until
 they have had their share of the transactions. After the round's last fault they end, and every lock
 has to be gone within 15 s. Exits non-zero when money was made or lost, an anomaly was found, or a
 lock stayed.
+
+--scale: so many times the threads, over so many times the keys. They meet as often, and their requests
+travel in batches, which makes the hunt quicker.
 """
 
 import argparse
@@ -64,9 +67,10 @@ class TxnHunt(harness.Measurement):
             time.sleep(0.05)
         return time.monotonic() - healed
 
-    def round(self, share):
+    def round(self, share, scale):
         """Committed and checked transactions of both, and how long locks stayed."""
-        loads = [Load("bank", self.endpoints(), "money"), Load("lists", self.endpoints(), "lists")]
+        loads = [Load("bank", self.endpoints(), "money", scale),
+                 Load("lists", self.endpoints(), "lists", scale)]
         for load in loads:
             self.addCleanup(load.process.kill)
 
@@ -84,7 +88,7 @@ class TxnHunt(harness.Measurement):
             self.assertEqual(end, (0, ""), load.name)
         gone = self.wait_until_unlocked(healed)
         rows = self.rows("account/", keyspace="money")
-        self.assertEqual(sum(int(value) for value in rows.values()), ACCOUNTS_TOTAL)
+        self.assertEqual(sum(int(value) for value in rows.values()), ACCOUNTS_TOTAL * scale)
         return counts, gone
 
 
@@ -94,6 +98,7 @@ def main():
     parser.add_argument("--transactions", type=int, default=500_000)
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--nodes", type=int, default=3)
+    parser.add_argument("--scale", type=int, default=16)
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 30))
     arguments = parser.parse_args()
     print(f"seed {arguments.seed}", flush=True)
@@ -102,7 +107,7 @@ def main():
     with TxnHunt() as hunt:
         hunt.prepare(arguments.nodes, arguments.seed)
         for number in range(1, arguments.rounds + 1):
-            counts, gone = hunt.round(arguments.transactions // arguments.rounds)
+            counts, gone = hunt.round(arguments.transactions // arguments.rounds, arguments.scale)
             total += sum(one["committed"] for one in counts)
             longest = max(longest, gone)
             print(f"round {number}: bank {counts[0]}, lists {counts[1]}; locks gone after "
