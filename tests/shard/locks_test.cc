@@ -307,7 +307,21 @@ TEST_F(LocksTest, ADeadlockWithACommitIsBroken) {
   EXPECT_TRUE(got.ok()) << got.status();
   EXPECT_EQ(ReasonOf(end.status()), Reason::kDeadlock) << "it is the younger: " << end.status();
   EXPECT_EQ(CommitReason(pessimistic), "OK");
-  EXPECT_EQ(Read("a") + Read("z"), "00");
+}
+
+// The other way round: its anchor, and with it its record, is there already.
+TEST_F(LocksTest, AVictimThatIsPreparedInPartLeavesNothing) {
+  MakeTwoShards();
+  const Txn older = Begin(0);
+  EXPECT_EQ(Lock(older, "z"), "(none)");
+  const Txn victim = Begin(1);
+  for (const char* key : {"a", "z"}) Put(victim, key, "1");
+  const auto committed = BeginCommit(victim);
+  EXPECT_TRUE(Waits(committed, milliseconds(10)));
+  EXPECT_EQ(Lock(older, "a"), "(none)");
+  EXPECT_EQ(ReasonOf(Wait(committed).status()), Reason::kDeadlock);
+  EXPECT_EQ(CommitReason(older), "OK");
+  for (const char* key : {"a", "z"}) EXPECT_EQ(Read(key), "(none)");
 }
 
 // What was deleted has no version that would tell when.

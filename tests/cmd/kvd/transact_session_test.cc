@@ -496,7 +496,8 @@ TEST_F(TransactSessionTest, OneShotsWaitForRoomForTheirAnswersBeforeTheyCommit) 
         continue;
       }
       ++commits;
-      running[i](Execution::Result{.results = {{.value = std::string(kBytes, '.')}}});
+      running[i](
+          Execution::Result{.results = {{.found = true, .value = std::string(kBytes, '.')}}});
     }
   }
   EXPECT_EQ(commits, kCount);
