@@ -698,9 +698,9 @@ class Transactions(Base):
                 dict(put=txns.TxnPut(key=b"most/%05d" % i, value=bytes(share - 10 + (i < longer))))
                 for i in range(first, first + 10_000)])
             self.assertFalse(self.stream.wait(sent[-1]).HasField("error"))
-        self.stream.ask(set_savepoint=txns.TxnSetSavepoint(name="full"))
+        self.stream.ask(set_savepoint=txns.TxnSetSavepoint(name=b"full"))
         self.assertEqual(self.reason(self.stream.ask(put=txns.TxnPut(key=b"k"))), "BATCH_TOO_LARGE")
-        self.stream.ask(roll_back_to=txns.TxnRollBackTo(name="full"))
+        self.stream.ask(roll_back_to=txns.TxnRollBackTo(name=b"full"))
         end = self.stream.ask(timeout_ms=50_000, **COMMIT)
         self.assertTrue(end.HasField("committed"), end)
         gone = self.kv.DeleteRange(
