@@ -299,6 +299,7 @@ void Group::OnTick() {
   if (--ticks_until_housekeeping_ > 0) return;
   ticks_until_housekeeping_ = kHousekeepingTicks;
   persister_->RetryIfFull();
+  EndNeedlessSnapshots();
   SendDelayedSnapshots();
   if (install_again_) InstallSnapshot(*std::exchange(install_again_, std::nullopt));
   if (!held_log_.empty()) held_log_.Forget(core_->Status());

@@ -223,6 +223,7 @@ class Group {
 
   // group_snapshots.cc
   void WantSnapshot(NodeId to);
+  void EndNeedlessSnapshots();
   void SendDelayedSnapshots();
   void SendSnapshot(NodeId to);
   void EndSnapshot(NodeId to, const std::shared_ptr<std::atomic<bool>>& wanted, bool delivered,

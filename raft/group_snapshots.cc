@@ -41,6 +41,20 @@ void Group::WantSnapshot(NodeId to) {
   }
 }
 
+// To those who have an earlier one after all, and go on from the log.
+void Group::EndNeedlessSnapshots() {
+  if (sending_.empty() && delayed_snapshots_.empty()) return;
+  const CoreStatus status = core_->Status();
+  for (const FollowerProgress& follower : status.followers) {
+    if (follower.state == FollowerProgress::State::kSnapshot || !follower.match) continue;
+    delayed_snapshots_.erase(follower.node);
+    if (const auto sent = sending_.extract(follower.node)) {
+      sent.mapped()->store(false);
+      held_log_.CatchesUp(follower.node, follower.match);
+    }
+  }
+}
+
 void Group::SendDelayedSnapshots() {
   std::vector<NodeId> due;
   for (auto& [to, looks] : delayed_snapshots_) {
@@ -53,7 +67,8 @@ void Group::SendDelayedSnapshots() {
 }
 
 void Group::SendSnapshot(NodeId to) {
-  held_log_.Sending(to, std::min(applied_, ahead_->base() ? world_.machine->durable() : applied_));
+  held_log_.Sending(to, std::min(applied_, ahead_->base() ? world_.machine->durable() : applied_),
+                    core_->Status());
   // It may have left the group and come back: one that is still under way would undo this one.
   std::shared_ptr<std::atomic<bool>>& newest = sending_[to];
   if (newest) newest->store(false);

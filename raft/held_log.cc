@@ -4,6 +4,12 @@
 
 namespace flotilla::raft {
 
+void HeldLog::Sending(NodeId to, Index applied, const CoreStatus& status) {
+  Forget(status);
+  Receiver& receiver = receivers_.try_emplace(to, Receiver{.from = applied}).first->second;
+  receiver = {.from = std::min(receiver.from, applied), .under_way = true};
+}
+
 void HeldLog::Sent(NodeId to, bool delivered) {
   const auto found = receivers_.find(to);
   if (found == receivers_.end()) return;

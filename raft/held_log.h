@@ -28,8 +28,12 @@ class HeldLog {
   // `caught_up_bytes`: who lacks no more than that of the log is no receiver any more.
   explicit HeldLog(std::size_t caught_up_bytes) : caught_up_bytes_(caught_up_bytes) {}
 
-  // A follower is to be sent a snapshot of a state that has `applied`, or a later one.
-  void Sending(NodeId to, Index applied) { receivers_[to] = {.from = applied}; }
+  // A follower is to be sent a snapshot of a state that has `applied`, or a later one. What is held
+  // for an earlier one stays: the follower may have refused an append only because that one was not
+  // yet in place.
+  void Sending(NodeId to, Index applied, const CoreStatus& status);
+  // It needs its snapshot no more, but the log after `match`.
+  void CatchesUp(NodeId who, Index match) { receivers_[who] = {.from = match, .under_way = false}; }
   void Sent(NodeId to, bool delivered);
   void Clear() { receivers_.clear(); }
   // Those that are receivers no more. Now and then, however little log there is to let go.

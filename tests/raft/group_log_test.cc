@@ -94,12 +94,20 @@ class Learner final : public IdleTransport {
     }
   }
 
+  void Accept(Term term) const {
+    AppendReply reply;
+    reply.accepted = true;
+    reply.match = has;
+    Reply(term, reply);
+  }
+
   Group* group = nullptr;
   PeerCalls* calls = nullptr;
-  bool hears = true;     // messages
-  bool receives = true;  // snapshots
-  bool appends = true;   // entries
-  bool full = false;     // its disk, for snapshots
+  bool hears = true;       // messages
+  bool receives = true;    // snapshots
+  bool appends = true;     // entries
+  bool full = false;       // its disk, for snapshots
+  bool overtaken = false;  // its next snapshot is announced after the append that follows it
   int heard_calls = 0;
   std::set<Index> opened;  // snapshots
   Index has;
@@ -126,13 +134,21 @@ class Learner final : public IdleTransport {
     } else if (const auto* snapshot = std::get_if<SnapshotRequest>(&message.body)) {
       has = std::max(has, snapshot->mark.index);
     } else if (const auto* append = std::get_if<AppendRequest>(&message.body)) {
+      if (has && std::exchange(overtaken, false)) {
+        Reject(message.term, append->previous_index);
+        return;
+      }
       if (!appends || append->previous_index > has) return;
       has = std::max(has, append->previous_index + append->entries.size());
-      AppendReply reply;
-      reply.accepted = true;
-      reply.match = has;
-      Reply(message.term, reply);
+      Accept(message.term);
     }
+  }
+  // Whatever other snapshot comes of it takes long.
+  void Reject(Term term, Index rejected) {
+    receives = false;
+    AppendReply reply;
+    reply.rejected = rejected;
+    Reply(term, reply);
   }
   void Reply(Term term, MessageBody body) const {
     std::vector<Message> messages(1);
@@ -199,6 +215,17 @@ class GroupLog : public testing::Test {
     Pass(seconds(15));
     ASSERT_EQ(learner.has, last());
     learner.appends = learner.receives = false;
+  }
+
+  // The learner is being sent a second snapshot while it installs the first, and then says so.
+  void OvertakeSnapshot() {
+    AddLearner();
+    Write(8 * kCompactAfter);
+    learner.receives = learner.overtaken = true;
+    Pass(seconds(15));
+    ASSERT_EQ(machine.snapshots, 2);
+    learner.Accept(group_->core().term());
+    Pass(seconds(1));
   }
 
   void Change(const std::set<NodeId>& learners, const std::set<NodeId>& voters = {kSelf}) {
@@ -472,6 +499,21 @@ TEST_F(GroupLog, IsNotKeptForWhoGotItsSnapshotAndWentAway) {
   learner.hears = false;
   Write(1 << 10);
   EXPECT_GT(log_start() + 2 * kCompactAfter / 1024, last());
+}
+
+TEST_F(GroupLog, IsKeptForASnapshotThatAnAppendHasOvertaken) {
+  Start();
+  OvertakeSnapshot();
+  EXPECT_EQ(learner.has, last());
+  EXPECT_EQ(machine.snapshots, 2);
+}
+
+TEST_F(GroupLog, ASnapshotIsNotSentOnToWhoFollowsTheLogAgain) {
+  Start();
+  OvertakeSnapshot();
+  const int calls = learner.heard_calls;
+  Pass(seconds(60));
+  EXPECT_EQ(learner.heard_calls, calls);
 }
 
 }  // namespace

@@ -73,7 +73,7 @@ foreach(piece 1..50 51..100 101..150 151..200)
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 900)
 endforeach()
 # Seeds that once found something.
-foreach(seed 436 1047 1548)
+foreach(seed 436 1047 1548 3524 3852)
   add_test(NAME sim_kept_seed_${seed} COMMAND flotilla_sim --seed ${seed} --one-shard --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 300)
