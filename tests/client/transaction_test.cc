@@ -469,7 +469,7 @@ TEST_F(TransactionTest, ALargeMessageMayTakeItsTimeOnTheWay) {
 
 // Its transaction begins at once each time, and then the value is on its way.
 TEST_F(TransactionTest, AnAnswerToSomethingSmallSaysNothingOfWhatIsLarge) {
-  Duration waited[2];
+  Duration waited[2] = {};
   for (Duration& one : waited) {
     const auto txn = client_->Begin();
     EXPECT_TRUE(txn->Put("a", std::string(8 << 20, 'x')).ok());
@@ -485,7 +485,7 @@ TEST_F(TransactionTest, AnAnswerToSomethingSmallSaysNothingOfWhatIsLarge) {
 
 // A large value is on its way to the one, and the answer to any question behind it.
 TEST_F(TransactionTest, ALargeAnswerIsWaitedForLongerFromTryToTry) {
-  Duration waited[2];
+  Duration waited[2] = {};
   std::size_t accepted = 0;
   for (Duration& one : waited) {
     const auto large = client_->Begin();
