@@ -249,14 +249,9 @@ void RequestRouter::ServeScattered(const Ticket& ticket) {
   }
   // What is locked stays as it is until all parts have been read. Leaders that replicate
   // asynchronously give timestamps which the oracle has yet to come to: a read is to see them.
-  const auto* const scan = std::get_if<ScanCall>(&request.call);
-  const std::shared_ptr<const DirectoryImage> image = directory_->image();
-  const KeyspaceDescriptor* const keyspace = image->Find(
-      scan != nullptr ? scan->request.keyspace : std::get<BatchGetCall>(request.call).keyspace);
-  const bool as_it_is = keyspace != nullptr && keyspace->replication.asynchronous();
   const bool newest = request.read_by != ReadBy::kAnyReplica && LockOf(request) == nullptr &&
                       ConsistencyOf(request) == kv::Consistency::kLinearizable && !AsOf(request) &&
-                      !as_it_is;
+                      !MeetsAsynchronous(request, *directory_->image());
   if (newest) {
     ScatterAsOfNow(ticket, 0);
   } else {

@@ -15,7 +15,7 @@ namespace flotilla {
 namespace {
 
 // Before a part that was turned away is parted again: the directory needs a moment.
-constexpr Duration kPause = std::chrono::milliseconds(10);
+constexpr Duration kScatterPause = std::chrono::milliseconds(10);
 
 class ScatteredGets final : public Scatter {
  public:
@@ -162,6 +162,21 @@ class ScatteredScan final : public Scatter {
 
 }  // namespace
 
+bool MeetsAsynchronous(const GatewayRequest& request, const DirectoryImage& image) {
+  const auto asynchronous = [&](const ShardDescriptor* shard) {
+    return shard != nullptr && image.ReplicationOf(shard->group).asynchronous();
+  };
+  if (const auto* const gets = std::get_if<BatchGetCall>(&request.call)) {
+    return std::ranges::any_of(gets->keys, [&](const auto& key) {
+      return asynchronous(image.Locate(kv::EncodeKey(gets->keyspace, key)));
+    });
+  }
+  const kv::ScanRequest& scan = std::get<ScanCall>(request.call).request;
+  return std::ranges::any_of(image.Overlapping(kv::SlotBound(scan.keyspace, scan.first_slot),
+                                               kv::SlotBound(scan.keyspace, scan.past_last_slot)),
+                             asynchronous);
+}
+
 void Scatter::Start(const World& world, const GatewayRequest& request, Done done) {
   std::shared_ptr<Scatter> scatter;
   if (std::holds_alternative<BatchGetCall>(request.call)) {
@@ -221,7 +236,7 @@ void Scatter::OnAnswers(std::vector<GatewayAnswer> answers) {
     done(std::move(answer_));
     return;
   }
-  world_.strand->After(kPause,
+  world_.strand->After(kScatterPause,
                        [self = shared_from_this(), again = std::move(again)] { self->Ask(again); });
 }
 

@@ -88,4 +88,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
   GatewayAnswer answer_;
 };
 
+// Whether one of the shards that such a request is parted among replicates asynchronously.
+bool MeetsAsynchronous(const GatewayRequest& request, const DirectoryImage& image);
+
 }  // namespace flotilla

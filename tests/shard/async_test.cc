@@ -109,12 +109,17 @@ TEST_F(Asynchronous, WritesAndReadsGoOnWithoutAnyFollower) {
   EXPECT_TRUE(world_.Await([&] { return Read("brief", leader_) == "(none)"; }));
 }
 
+// The parameter: each shard was made so on its own, in a keyspace that is not.
+class AsynchronousShards : public Asynchronous, public testing::WithParamInterface<bool> {};
+INSTANTIATE_TEST_SUITE_P(OnTheirOwn, AsynchronousShards, testing::Bool());
+
 // The oracle has yet to come to their leader's timestamps, or cannot be asked at all.
-TEST_F(Asynchronous, SoDoScansAndBatchGetsOverSeveralShards) {
+TEST_P(AsynchronousShards, ScansAndBatchGetsOverSeveralGoOnWithoutAnyFollower) {
+  const ReplicationMode mode = GetParam() ? ReplicationMode::kSync : ReplicationMode::kAsync;
   keyspace_ = Make({.name = "hashed",
                     .partitioning = Partitioning::kHash,
                     .shards = 2,
-                    .replication = {.mode = ReplicationMode::kAsync, .lag_max = {.bytes = 0}}});
+                    .replication = {.mode = mode, .lag_max = {.bytes = 0}}});
   for (int i = 0; i < 10; ++i) PutPlain(std::to_string(i), "0");
   leader_ = world_.AwaitLeader(-1, kDirectoryGroup);
   std::set<GroupId> groups;
@@ -122,7 +127,12 @@ TEST_F(Asynchronous, SoDoScansAndBatchGetsOverSeveralShards) {
     if (shard.keyspace == keyspace_) groups.insert(group);
   }
   ASSERT_EQ(groups.size(), 2u);
-  for (const GroupId group : groups) Lead(group, leader_);
+  for (const GroupId group : groups) {
+    Lead(group, leader_);
+    if (!GetParam()) continue;
+    const ReplicationChange change{.mode = ReplicationMode::kAsync};
+    ASSERT_TRUE(Change(leader_, SetReplicationCall{.group = group, .change = change}).status.ok());
+  }
   world_.RunFor(seconds(2));
   CrashOthers(leader_);
   for (int i = 0; i < 10; ++i) ASSERT_EQ(Put(leader_, std::to_string(i), "1"), "OK");
