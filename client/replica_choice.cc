@@ -16,7 +16,7 @@ constexpr double kLeads = 1;
 // One that looks bad is drawn all the same now and then: it may be better by now.
 constexpr double kSecondLook = 0.02;
 
-double Seconds(Duration duration) { return std::chrono::duration<double>(duration).count(); }
+double InSeconds(Duration duration) { return std::chrono::duration<double>(duration).count(); }
 
 }  // namespace
 
@@ -44,8 +44,8 @@ void ReplicaChoice::Answered(const std::string& address, Duration took, Duration
   const auto [at, fresh] = known_.try_emplace(address);
   Known& known = at->second;
   const double weight = fresh ? 1 : kNewest;
-  known.took += weight * (Seconds(took) - known.took);
-  known.staleness += weight * (Seconds(staleness) - known.staleness);
+  known.took += weight * (InSeconds(took) - known.took);
+  known.staleness += weight * (InSeconds(staleness) - known.staleness);
 }
 
 }  // namespace flotilla::client

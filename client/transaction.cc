@@ -21,8 +21,7 @@ namespace {
 constexpr std::size_t kHeldBytesMax = 1 << 20;
 constexpr std::size_t kHeldCallsMax = 1'000;
 
-constexpr auto kBounded = Transactor::Admission::kBounded;
-constexpr auto kAlways = Transactor::Admission::kAlways;
+using Admission = Transactor::Admission;
 
 Status Ended() { return Error(Reason::kBadRequest, "the transaction has ended: begin another"); }
 
@@ -129,7 +128,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
       if (held_bytes_ < held_bytes_max_ && held_.size() < kHeldCallsMax) return absl::OkStatus();
       calls = TakeHeld();
     }
-    transactor_->Send(seat_, std::move(calls), kAlways);
+    transactor_->Send(seat_, std::move(calls), Admission::kAlways);
     return absl::OkStatus();
   }
 
@@ -144,7 +143,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
       if (goes_on && unanswered_ > 0) flushes_.push_back(std::exchange(done, nullptr));
     }
     if (done) done(std::move(known));
-    if (!calls.empty()) transactor_->Send(seat_, std::move(calls), kAlways);
+    if (!calls.empty()) transactor_->Send(seat_, std::move(calls), Admission::kAlways);
   }
 
   void Commit(Transactor::Admission admission, Callback<Timestamp> done) {
@@ -332,7 +331,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
     if (confirmed) call->deadline = std::min(deadline_, call->deadline);
     call->done = std::move(confirmed);
     calls.push_back(std::move(call));
-    transactor_->Send(seat_, std::move(calls), kAlways);
+    transactor_->Send(seat_, std::move(calls), Admission::kAlways);
   }
 
   const std::shared_ptr<Transactor> transactor_;
@@ -374,43 +373,43 @@ Transaction::~Transaction() { state_->Leave(); }
 
 StatusOr<GetResult> Transaction::Get(std::string key, const TxnCallOptions& options) {
   Waiter<GetResult> waiter;
-  state_->Read<GetResult>(GetOf(std::move(key), options), options, kAlways, waiter.Done(),
-                          DecodeGet);
+  state_->Read<GetResult>(GetOf(std::move(key), options), options, Admission::kAlways,
+                          waiter.Done(), DecodeGet);
   return waiter.Wait();
 }
 
 void Transaction::GetAsync(std::string key, const TxnCallOptions& options,
                            Callback<GetResult> done) {
-  state_->Read<GetResult>(GetOf(std::move(key), options), options, kBounded, std::move(done),
-                          DecodeGet);
+  state_->Read<GetResult>(GetOf(std::move(key), options), options, Admission::kBounded,
+                          std::move(done), DecodeGet);
 }
 
 StatusOr<std::vector<GetResult>> Transaction::BatchGet(std::vector<std::string> keys,
                                                        const TxnCallOptions& options) {
   Waiter<std::vector<GetResult>> waiter;
-  state_->Read<std::vector<GetResult>>(BatchGetOf(std::move(keys), options), options, kAlways,
-                                       waiter.Done(), DecodeBatchGet);
+  state_->Read<std::vector<GetResult>>(BatchGetOf(std::move(keys), options), options,
+                                       Admission::kAlways, waiter.Done(), DecodeBatchGet);
   return waiter.Wait();
 }
 
 void Transaction::BatchGetAsync(std::vector<std::string> keys, const TxnCallOptions& options,
                                 Callback<std::vector<GetResult>> done) {
-  state_->Read<std::vector<GetResult>>(BatchGetOf(std::move(keys), options), options, kBounded,
-                                       std::move(done), DecodeBatchGet);
+  state_->Read<std::vector<GetResult>>(BatchGetOf(std::move(keys), options), options,
+                                       Admission::kBounded, std::move(done), DecodeBatchGet);
 }
 
 StatusOr<ScanPage> Transaction::GetPage(const ScanOptions& range, const std::string& token,
                                         const TxnCallOptions& options) {
   Waiter<ScanPage> waiter;
-  state_->Read<ScanPage>(ScanOf(range, token, options), options, kAlways, waiter.Done(),
+  state_->Read<ScanPage>(ScanOf(range, token, options), options, Admission::kAlways, waiter.Done(),
                          DecodePage);
   return waiter.Wait();
 }
 
 void Transaction::ScanPageAsync(const ScanOptions& range, const std::string& token,
                                 const TxnCallOptions& options, Callback<ScanPage> done) {
-  state_->Read<ScanPage>(ScanOf(range, token, options), options, kBounded, std::move(done),
-                         DecodePage);
+  state_->Read<ScanPage>(ScanOf(range, token, options), options, Admission::kBounded,
+                         std::move(done), DecodePage);
 }
 
 StatusOr<std::vector<Row>> Transaction::Scan(const ScanOptions& range,
@@ -465,12 +464,12 @@ void Transaction::FlushAsync(UniqueFunction<void(Status)> done) { state_->Flush(
 
 StatusOr<Timestamp> Transaction::Commit() {
   Waiter<Timestamp> waiter;
-  state_->Commit(kAlways, waiter.Done());
+  state_->Commit(Admission::kAlways, waiter.Done());
   return waiter.Wait();
 }
 
 void Transaction::CommitAsync(Callback<Timestamp> done) {
-  state_->Commit(kBounded, std::move(done));
+  state_->Commit(Admission::kBounded, std::move(done));
 }
 
 void Transaction::RollBack() { state_->RollBack(); }

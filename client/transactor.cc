@@ -16,7 +16,7 @@ namespace {
 // given up after so many times as long.
 constexpr int kSilentTimes = 2;
 // Between two questions for the members.
-constexpr Duration kMembersInterval = std::chrono::seconds(30);
+constexpr Duration kMembersRefresh = std::chrono::seconds(30);
 // Of one message: a node takes the rest in while these are under way.
 constexpr std::size_t kRequestsTogether = 512;
 
@@ -309,7 +309,7 @@ void Transactor::Connected(TxnLane& lane) {
 
 void Transactor::AskForMembers(const std::string& address, MonoTime now) {
   if (now < members_due_) return;
-  members_due_ = now + kMembersInterval;
+  members_due_ = now + kMembersRefresh;
   connector_->ListMembers(
       address, options_.connection_timeout,
       [weak = weak_from_this()](const StatusOr<std::vector<MemberAddress>>& members) {

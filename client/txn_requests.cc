@@ -34,7 +34,7 @@ void SetLock(const TxnCallOptions& options, Request& request) {
   }
 }
 
-std::uint32_t PageRows(const ScanOptions& range) {
+std::uint32_t TxnPageRows(const ScanOptions& range) {
   const std::uint32_t page = std::clamp<std::uint32_t>(range.page_size, 1, 10'000);
   return range.limit == 0 ? page
                           : static_cast<std::uint32_t>(std::min<std::uint64_t>(page, range.limit));
@@ -82,7 +82,7 @@ v1::TxnRequest ScanOf(const ScanOptions& range, const std::string& token,
   scan.set_end(range.end);
   scan.set_reverse(range.reverse);
   scan.set_keys_only(range.keys_only);
-  scan.set_limit(PageRows(range));
+  scan.set_limit(TxnPageRows(range));
   scan.set_continuation_token(token);
   SetKeyspace(options, scan);
   SetLock(options, scan);

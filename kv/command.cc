@@ -14,7 +14,7 @@ constexpr std::uint8_t kVersion = 1;
 constexpr std::uint8_t kHasSession = 1;
 constexpr std::uint8_t kHasSince = 2;
 
-Status Malformed(std::string_view what) {
+Status MalformedCommand(std::string_view what) {
   return Error(Reason::kBadRequest, fmt::format("a malformed command: {}", what));
 }
 
@@ -63,26 +63,26 @@ Status ReadHead(Reader& reader, CommandView& command, std::uint64_t& ops) {
   std::uint8_t version = 0;
   std::uint8_t flags = 0;
   std::uint64_t keyspace = 0;
-  if (!reader.Byte(version) || version != kVersion) return Malformed("unknown version");
+  if (!reader.Byte(version) || version != kVersion) return MalformedCommand("unknown version");
   if (!reader.Byte(flags) || flags > (kHasSession | kHasSince) || !reader.Varint(keyspace) ||
       keyspace > UINT32_MAX) {
-    return Malformed("its head");
+    return MalformedCommand("its head");
   }
   command.keyspace = KeyspaceId(static_cast<std::uint32_t>(keyspace));
   if ((flags & kHasSession) != 0) {
     std::uint64_t client = 0;
     if (!reader.Fixed64(client) || !reader.Varint(command.session.sequence) ||
         !reader.Varint(command.session.acknowledged_below)) {
-      return Malformed("its session");
+      return MalformedCommand("its session");
     }
     command.session.client = ClientId(client);
   }
   if ((flags & kHasSince) != 0) {
     std::uint64_t since = 0;
-    if (!reader.Fixed64(since)) return Malformed("its session");
+    if (!reader.Fixed64(since)) return MalformedCommand("its session");
     command.session.since = Timestamp(since);
   }
-  if (!reader.Varint(ops) || ops > kBatchOpsMax) return Malformed("its count of operations");
+  if (!reader.Varint(ops) || ops > kBatchOpsMax) return MalformedCommand("its count of operations");
   return absl::OkStatus();
 }
 
@@ -220,9 +220,9 @@ Status DecodeCommand(std::string_view bytes, CommandView& command) {
   std::uint64_t count = 0;
   RETURN_IF_ERROR(ReadHead(reader, command, count));
   for (std::uint64_t i = 0; i < count; ++i) {
-    if (!ReadOp(reader, command.ops.emplace_back())) return Malformed("an operation");
+    if (!ReadOp(reader, command.ops.emplace_back())) return MalformedCommand("an operation");
   }
-  if (!reader.empty()) return Malformed("bytes after its end");
+  if (!reader.empty()) return MalformedCommand("bytes after its end");
   return absl::OkStatus();
 }
 

@@ -10,9 +10,9 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 0x81;
+constexpr std::uint8_t kControlVersion = 0x81;
 
-enum class Kind : std::uint8_t {
+enum class ControlKind : std::uint8_t {
   kSetRange = 1,
   kSplit = 2,
   kFreeze = 3,
@@ -22,32 +22,32 @@ enum class Kind : std::uint8_t {
 };
 
 // Appends kind, epoch and fields.
-class Encoder {
+class ControlEncoder {
  public:
-  Encoder(std::string& out, Epoch epoch) : out_(out), epoch_(epoch) {}
+  ControlEncoder(std::string& out, Epoch epoch) : out_(out), epoch_(epoch) {}
 
   void operator()(const SetRange& change) {
-    Head(Kind::kSetRange);
+    Head(ControlKind::kSetRange);
     AppendPrefixed(out_, change.start);
     AppendPrefixed(out_, change.end);
   }
   void operator()(const Split& change) {
-    Head(Kind::kSplit);
+    Head(ControlKind::kSplit);
     AppendVarint(out_, change.child.value());
     AppendPrefixed(out_, change.split_key);
   }
-  void operator()(const Freeze&) { Head(Kind::kFreeze); }
-  void operator()(const Unfreeze&) { Head(Kind::kUnfreeze); }
-  void operator()(const Close&) { Head(Kind::kClose); }
+  void operator()(const Freeze&) { Head(ControlKind::kFreeze); }
+  void operator()(const Unfreeze&) { Head(ControlKind::kUnfreeze); }
+  void operator()(const Close&) { Head(ControlKind::kClose); }
   void operator()(const Absorb& change) {
-    Head(Kind::kAbsorb);
+    Head(ControlKind::kAbsorb);
     AppendVarint(out_, change.right.value());
     AppendPrefixed(out_, EncodeShardRange(change.held));
     AppendVarint(out_, change.frozen_at.value());
   }
 
  private:
-  void Head(Kind kind) {
+  void Head(ControlKind kind) {
     out_.push_back(static_cast<char>(kind));
     AppendVarint(out_, epoch_.value());
   }
@@ -59,27 +59,27 @@ class Encoder {
 bool ReadChange(Reader& reader, std::uint8_t kind, ControlCommand& command) {
   std::string_view first;
   std::string_view second;
-  switch (static_cast<Kind>(kind)) {
-    case Kind::kSetRange:
+  switch (static_cast<ControlKind>(kind)) {
+    case ControlKind::kSetRange:
       if (!reader.Prefixed(first) || !reader.Prefixed(second)) return false;
       command.change = SetRange{.start = std::string(first), .end = std::string(second)};
       return true;
-    case Kind::kSplit: {
+    case ControlKind::kSplit: {
       std::uint64_t child = 0;
       if (!reader.Varint(child) || !reader.Prefixed(first)) return false;
       command.change = Split{.child = GroupId(child), .split_key = std::string(first)};
       return true;
     }
-    case Kind::kFreeze:
+    case ControlKind::kFreeze:
       command.change = Freeze{};
       return true;
-    case Kind::kUnfreeze:
+    case ControlKind::kUnfreeze:
       command.change = Unfreeze{};
       return true;
-    case Kind::kClose:
+    case ControlKind::kClose:
       command.change = Close{};
       return true;
-    case Kind::kAbsorb: {
+    case ControlKind::kAbsorb: {
       std::uint64_t right = 0;
       std::uint64_t index = 0;
       Absorb absorb;
@@ -165,8 +165,8 @@ class Evaluation {
 }  // namespace
 
 std::string EncodeControl(const ControlCommand& command) {
-  std::string out(1, static_cast<char>(kVersion));
-  std::visit(Encoder(out, command.expected_epoch), command.change);
+  std::string out(1, static_cast<char>(kControlVersion));
+  std::visit(ControlEncoder(out, command.expected_epoch), command.change);
   return out;
 }
 
@@ -176,8 +176,8 @@ StatusOr<ControlCommand> DecodeControl(std::string_view bytes) {
   std::uint8_t kind = 0;
   std::uint64_t epoch = 0;
   ControlCommand command;
-  if (!reader.Byte(version) || version != kVersion || !reader.Byte(kind) || !reader.Varint(epoch) ||
-      !ReadChange(reader, kind, command) || !reader.empty()) {
+  if (!reader.Byte(version) || version != kControlVersion || !reader.Byte(kind) ||
+      !reader.Varint(epoch) || !ReadChange(reader, kind, command) || !reader.empty()) {
     return Error(Reason::kDataDamaged, "a log entry is not a control command of this version");
   }
   command.expected_epoch = Epoch(epoch);

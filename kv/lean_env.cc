@@ -10,7 +10,7 @@
 namespace flotilla::kv {
 namespace {
 
-class Files final : public rocksdb::FileSystemWrapper {
+class LeanFiles final : public rocksdb::FileSystemWrapper {
  public:
   using FileSystemWrapper::FileSystemWrapper;
 
@@ -30,7 +30,7 @@ class Files final : public rocksdb::FileSystemWrapper {
 bool IsOptionsFile(std::string_view path) { return path.find("/OPTIONS-") != path.npos; }
 
 LeanEnv::LeanEnv(rocksdb::Env* base) : EnvWrapper(base) {
-  file_system_ = std::make_shared<Files>(GuardManifest(base->GetFileSystem()));
+  file_system_ = std::make_shared<LeanFiles>(GuardManifest(base->GetFileSystem()));
   system_clock_ = base->GetSystemClock();
 }
 

@@ -34,7 +34,7 @@ class Manifest final : public NotedFile {
   const Doubt doubt_;
 };
 
-class Files final : public rocksdb::FileSystemWrapper {
+class GuardedFiles final : public rocksdb::FileSystemWrapper {
  public:
   using FileSystemWrapper::FileSystemWrapper;
 
@@ -68,7 +68,7 @@ class Files final : public rocksdb::FileSystemWrapper {
 }  // namespace
 
 std::shared_ptr<rocksdb::FileSystem> GuardManifest(std::shared_ptr<rocksdb::FileSystem> files) {
-  return std::make_shared<Files>(std::move(files));
+  return std::make_shared<GuardedFiles>(std::move(files));
 }
 
 }  // namespace flotilla::kv

@@ -14,7 +14,7 @@ namespace flotilla::kv {
 namespace {
 
 constexpr std::size_t kRowsRead = 20'000;
-constexpr int kStepsMax = 64;
+constexpr int kHalvingsMax = 64;
 
 // Between two strings: as many bytes as they share, and the mean of the eight that follow.
 std::string Between(std::string_view low, std::string_view high) {
@@ -96,7 +96,7 @@ StatusOr<std::string> StoreImpl::MiddleKey() {
     return bytes;
   };
   const std::uint64_t half = below(high) / 2;
-  for (int step = 0; step < kStepsMax; ++step) {
+  for (int step = 0; step < kHalvingsMax; ++step) {
     const std::string middle = Between(low, high);
     if (middle <= low || middle >= high) break;
     (below(middle) < half ? low : high) = middle;

@@ -7,7 +7,7 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 1;
+constexpr std::uint8_t kRangeVersion = 1;
 constexpr std::uint8_t kFrozen = 1;
 constexpr std::uint8_t kClosed = 2;
 
@@ -27,7 +27,7 @@ std::string Hexadecimal(std::string_view key) {
 
 std::string EncodeShardRange(const ShardRange& range) {
   std::string out;
-  out.push_back(static_cast<char>(kVersion));
+  out.push_back(static_cast<char>(kRangeVersion));
   out.push_back(static_cast<char>((range.frozen ? kFrozen : 0) | (range.closed ? kClosed : 0)));
   AppendVarint(out, range.epoch.value());
   AppendPrefixed(out, range.start);
@@ -42,7 +42,7 @@ bool DecodeShardRange(std::string_view bytes, ShardRange& range) {
   std::uint64_t epoch = 0;
   std::string_view start;
   std::string_view end;
-  if (!reader.Byte(version) || version != kVersion || !reader.Byte(flags) ||
+  if (!reader.Byte(version) || version != kRangeVersion || !reader.Byte(flags) ||
       flags > (kFrozen | kClosed) || !reader.Varint(epoch) || !reader.Prefixed(start) ||
       !reader.Prefixed(end) || !reader.empty()) {
     return false;

@@ -61,7 +61,7 @@ VacuumSlice SliceOf(const Cluster& cluster, int output_level, bool complete) {
 }
 
 // Those of the levels from 1 to `level_max` that overlap the cluster, and what overlaps them.
-void Close(const std::vector<VersionTable>& tables, int level_max, Cluster& cluster) {
+void AddOverlapping(const std::vector<VersionTable>& tables, int level_max, Cluster& cluster) {
   for (bool grown = true; grown;) {
     grown = false;
     for (const VersionTable& table : tables) {
@@ -91,7 +91,7 @@ std::optional<VacuumSlice> Level0(const std::vector<VersionTable>& tables,
   }
   if (cluster.tables.empty()) return std::nullopt;
   const bool worthwhile = Worthwhile(cluster, rules) || HoldsUpDeletions(tables, rules);
-  Close(tables, rules.base_level, cluster);
+  AddOverlapping(tables, rules.base_level, cluster);
   if ((!worthwhile && !Worthwhile(cluster, rules)) || cluster.busy()) return std::nullopt;
   VacuumSlice slice = SliceOf(cluster, rules.base_level, rules.base_level == rules.last_level);
   slice.after.from.clear();
@@ -122,7 +122,7 @@ std::optional<VacuumSlice> PlanSlice(const std::vector<VersionTable>& tables,
     if (!past.empty() && table->first <= past) continue;  // of the cluster before
     Cluster cluster;
     cluster.Add(*table);
-    Close(tables, rules.last_level, cluster);
+    AddOverlapping(tables, rules.last_level, cluster);
     past = cluster.last;
     const bool complete = !UnderLevel0(tables, cluster);
     if (!cluster.busy() && Worthwhile(cluster, rules, complete)) {

@@ -34,4 +34,6 @@ flotilla_generate(sources
 # Not held to our warnings: the generator writes it.
 add_library(flotilla_proto STATIC ${sources})
 target_include_directories(flotilla_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(flotilla_proto PUBLIC flotilla_grpc)
+target_link_libraries(flotilla_proto PUBLIC flotilla_grpc PRIVATE flotilla_flags spdlog::spdlog)
+target_compile_options(flotilla_proto PRIVATE -w)
+flotilla_use_precompiled(flotilla_proto product)

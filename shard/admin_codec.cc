@@ -7,7 +7,7 @@
 namespace flotilla {
 namespace {
 
-Status Malformed() {
+Status MalformedAdmin() {
   return Error(Reason::kBadRequest, "a peer sent a malformed administrative call");
 }
 
@@ -43,11 +43,11 @@ StatusOr<AdminRequest> DecodeAdminRequest(std::string_view body, Duration& left)
       !reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Byte(promote) ||
       !reader.Prefixed(control) || !reader.Varint(left_ms) || verb < 1 ||
       verb > static_cast<std::uint8_t>(AdminVerb::kReplaceVoter) || left_ms > 86'400'000) {
-    return Malformed();
+    return MalformedAdmin();
   }
   request.verb = static_cast<AdminVerb>(verb);
   std::uint64_t replaced = 0;
-  if (request.verb == AdminVerb::kReplaceVoter && !reader.Varint(replaced)) return Malformed();
+  if (request.verb == AdminVerb::kReplaceVoter && !reader.Varint(replaced)) return MalformedAdmin();
   request.replaced = NodeId(replaced);
   request.group = GroupId(group);
   request.node = NodeId(node);
@@ -98,7 +98,7 @@ StatusOr<AdminResult> DecodeAdminResult(std::string_view body) {
       !reader.Varint(durable) || !reader.Prefixed(durable_range) ||
       !kv::DecodeShardRange(durable_range, result.durable_range) || !reader.Varint(count) ||
       count > 10'000) {
-    return Malformed();
+    return MalformedAdmin();
   }
   result.node = NodeId(node);
   result.key = key;
@@ -112,7 +112,7 @@ StatusOr<AdminResult> DecodeAdminResult(std::string_view body) {
     std::string_view address;
     if (!reader.Varint(id) || !reader.Prefixed(address) || !reader.Varint(match) ||
         !reader.Byte(flags)) {
-      return Malformed();
+      return MalformedAdmin();
     }
     result.members.push_back({.node = NodeId(id),
                               .address = std::string(address),

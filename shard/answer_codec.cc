@@ -13,7 +13,7 @@
 namespace flotilla {
 namespace {
 
-constexpr std::uint8_t kFormat = 1;
+constexpr std::uint8_t kAnswerFormat = 1;
 
 enum class AnswerKind : std::uint8_t {
   kError = 1,
@@ -314,7 +314,7 @@ bool ReadStatus(Reader& reader, Status& status) {
 
 std::string EncodeForwardedAnswers(const std::vector<GatewayAnswer>& answers) {
   std::string out;
-  AppendByte(out, kFormat);
+  AppendByte(out, kAnswerFormat);
   AppendVarint(out, answers.size());
   for (const GatewayAnswer& answer : answers) {
     AppendVarint(out, answer.id);
@@ -335,7 +335,8 @@ StatusOr<std::vector<GatewayAnswer>> DecodeForwardedAnswers(std::string_view bod
   Reader reader(body);
   std::uint8_t format = 0;
   std::uint64_t count = 0;
-  if (!reader.Byte(format) || format != kFormat || !reader.Varint(count) || count > kForwardedMax) {
+  if (!reader.Byte(format) || format != kAnswerFormat || !reader.Varint(count) ||
+      count > kForwardedMax) {
     return Malformed();
   }
   std::vector<GatewayAnswer> answers;

@@ -9,17 +9,15 @@
 #include <charconv>
 #include <cstring>
 
+#include "raft/log/io_status.h"
+
 namespace flotilla {
 namespace {
 
 // Behind the name of a group that is being removed.
 constexpr std::string_view kGone = ".gone";
 
-Status FromIO(const rocksdb::IOStatus& status, std::string_view path) {
-  if (status.ok()) return absl::OkStatus();
-  return Error(status.IsNoSpace() ? Reason::kDiskFull : Reason::kInternal,
-               fmt::format("{}: {}", path, status.ToString()));
-}
+using raft::log::FromIo;
 
 // RocksDB tells these apart by their text only.
 bool Refused(const rocksdb::IOStatus& status) {
@@ -29,7 +27,7 @@ bool Refused(const rocksdb::IOStatus& status) {
 
 // Of what is made when a node starts: the first to notice whose directory it is.
 Status FromMaking(const rocksdb::IOStatus& status, std::string_view path) {
-  if (status.ok() || !Refused(status)) return FromIO(status, path);
+  if (status.ok() || !Refused(status)) return FromIo(status, path);
   return Error(Reason::kBadRequest,
                fmt::format("{} is not writable by uid {}: give the data directory to that user "
                            "(`chown -R`), have its disk mounted for writing, or choose another "
@@ -52,8 +50,8 @@ StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
   const std::string parent = slash == std::string::npos ? "." : path.substr(0, slash + 1);
   for (const std::string& synced : {parent, path}) {
     std::unique_ptr<rocksdb::FSDirectory> handle;
-    RETURN_IF_ERROR(FromIO(directory->files_->NewDirectory(synced, io, &handle, nullptr), synced));
-    RETURN_IF_ERROR(FromIO(handle->Fsync(io, nullptr), synced));
+    RETURN_IF_ERROR(FromIo(directory->files_->NewDirectory(synced, io, &handle, nullptr), synced));
+    RETURN_IF_ERROR(FromIo(handle->Fsync(io, nullptr), synced));
   }
   const std::string lock = path + "/LOCK";
   const rocksdb::IOStatus locked =
@@ -92,7 +90,7 @@ Status DataDirectory::StoreIdentity(const Identity& identity) const {
 StatusOr<std::vector<GroupId>> DataDirectory::ListGroups() const {
   std::vector<std::string> names;
   RETURN_IF_ERROR(
-      FromIO(files_->GetChildren(groups(), rocksdb::IOOptions(), &names, nullptr), groups()));
+      FromIo(files_->GetChildren(groups(), rocksdb::IOOptions(), &names, nullptr), groups()));
   std::vector<GroupId> ids;
   for (const std::string& name : names) {
     std::uint64_t id = 0;
@@ -106,7 +104,7 @@ StatusOr<std::vector<GroupId>> DataDirectory::ListGroups() const {
 StatusOr<std::uint64_t> DataDirectory::FreeBytes() const {
   std::uint64_t bytes = 0;
   RETURN_IF_ERROR(
-      FromIO(files_->GetFreeSpace(path_, rocksdb::IOOptions(), &bytes, nullptr), path_));
+      FromIo(files_->GetFreeSpace(path_, rocksdb::IOOptions(), &bytes, nullptr), path_));
   return bytes;
 }
 
@@ -115,7 +113,7 @@ StatusOr<bool> DataDirectory::HasFiles(const std::string& folder) const {
   const rocksdb::IOStatus listed =
       files_->GetChildren(folder, rocksdb::IOOptions(), &names, nullptr);
   if (listed.IsNotFound() || listed.IsPathNotFound()) return false;
-  RETURN_IF_ERROR(FromIO(listed, folder));
+  RETURN_IF_ERROR(FromIo(listed, folder));
   return std::any_of(names.begin(), names.end(),
                      [](const std::string& name) { return name != "." && name != ".."; });
 }
@@ -125,36 +123,36 @@ Status DataDirectory::RemoveTree(const std::string& path) const {
   std::vector<std::string> names;
   const rocksdb::IOStatus listed = files_->GetChildren(path, io, &names, nullptr);
   if (listed.IsNotFound() || listed.IsPathNotFound()) return absl::OkStatus();
-  RETURN_IF_ERROR(FromIO(listed, path));
+  RETURN_IF_ERROR(FromIo(listed, path));
   for (const std::string& name : names) {
     if (name == "." || name == "..") continue;
     const std::string child = path + "/" + name;
     bool is_directory = false;
-    RETURN_IF_ERROR(FromIO(files_->IsDirectory(child, io, &is_directory, nullptr), child));
+    RETURN_IF_ERROR(FromIo(files_->IsDirectory(child, io, &is_directory, nullptr), child));
     if (is_directory) {
       RETURN_IF_ERROR(RemoveTree(child));
     } else {
-      RETURN_IF_ERROR(FromIO(files_->DeleteFile(child, io, nullptr), child));
+      RETURN_IF_ERROR(FromIo(files_->DeleteFile(child, io, nullptr), child));
     }
   }
-  return FromIO(files_->DeleteDir(path, io, nullptr), path);
+  return FromIo(files_->DeleteDir(path, io, nullptr), path);
 }
 
 Status DataDirectory::RemoveUnfounded() const {
   RETURN_IF_ERROR(RemoveTree(wal()));
   RETURN_IF_ERROR(RemoveTree(groups()));
   const rocksdb::IOOptions io;
-  RETURN_IF_ERROR(FromIO(files_->CreateDirIfMissing(groups(), io, nullptr), groups()));
+  RETURN_IF_ERROR(FromIo(files_->CreateDirIfMissing(groups(), io, nullptr), groups()));
   std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIO(files_->NewDirectory(path_, io, &handle, nullptr), path_));
-  return FromIO(handle->Fsync(io, nullptr), path_);
+  RETURN_IF_ERROR(FromIo(files_->NewDirectory(path_, io, &handle, nullptr), path_));
+  return FromIo(handle->Fsync(io, nullptr), path_);
 }
 
 Status DataDirectory::SyncGroups() const {
   const rocksdb::IOOptions io;
   std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIO(files_->NewDirectory(groups(), io, &handle, nullptr), groups()));
-  return FromIO(handle->Fsync(io, nullptr), groups());
+  RETURN_IF_ERROR(FromIo(files_->NewDirectory(groups(), io, &handle, nullptr), groups()));
+  return FromIo(handle->Fsync(io, nullptr), groups());
 }
 
 Status DataDirectory::RemoveGroup(GroupId id) const {
@@ -164,7 +162,7 @@ Status DataDirectory::RemoveGroup(GroupId id) const {
   if (files_->FileExists(group(id), rocksdb::IOOptions(), nullptr).IsNotFound()) {
     return SyncGroups();
   }
-  RETURN_IF_ERROR(FromIO(files_->RenameFile(group(id), gone, rocksdb::IOOptions(), nullptr), gone));
+  RETURN_IF_ERROR(FromIo(files_->RenameFile(group(id), gone, rocksdb::IOOptions(), nullptr), gone));
   RETURN_IF_ERROR(SyncGroups());
   return RemoveTree(gone);
 }
@@ -172,7 +170,7 @@ Status DataDirectory::RemoveGroup(GroupId id) const {
 Status DataDirectory::RemoveLeavings() const {
   std::vector<std::string> names;
   RETURN_IF_ERROR(
-      FromIO(files_->GetChildren(groups(), rocksdb::IOOptions(), &names, nullptr), groups()));
+      FromIo(files_->GetChildren(groups(), rocksdb::IOOptions(), &names, nullptr), groups()));
   for (const std::string& name : names) {
     if (name.ends_with(kGone)) RETURN_IF_ERROR(RemoveTree(groups() + "/" + name));
   }
@@ -182,7 +180,7 @@ Status DataDirectory::RemoveLeavings() const {
 Status DataDirectory::MakeGroup(GroupId id) const {
   const rocksdb::IOOptions io;
   const std::string path = group(id);
-  RETURN_IF_ERROR(FromIO(files_->CreateDirIfMissing(path, io, nullptr), path));
+  RETURN_IF_ERROR(FromIo(files_->CreateDirIfMissing(path, io, nullptr), path));
   return SyncGroups();
 }
 

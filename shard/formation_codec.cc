@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::uint64_t kHeardOfMax = 1000;
 
-Status Malformed() {
+Status MalformedFormation() {
   return Error(Reason::kBadRequest, "a node that is no member sent a malformed request");
 }
 
@@ -39,15 +39,15 @@ StatusOr<Hello> DecodeHello(std::string_view body) {
   if (!reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Varint(expect) ||
       expect > UINT32_MAX || !reader.Fixed64(cluster) || !reader.Prefixed(founding) ||
       !reader.Varint(heard_of) || heard_of > kHeardOfMax) {
-    return Malformed();
+    return MalformedFormation();
   }
   for (std::uint64_t i = 0; i < heard_of; ++i) {
     std::string_view one;
-    if (!reader.Prefixed(one)) return Malformed();
+    if (!reader.Prefixed(one)) return MalformedFormation();
     hello.heard_of.emplace_back(one);
   }
   std::string_view members;
-  if (!reader.Prefixed(members)) return Malformed();
+  if (!reader.Prefixed(members)) return MalformedFormation();
   ASSIGN_OR_RETURN(hello.members, DecodeMembers(members));
   hello.uuid = NodeUuid(uuid);
   hello.address = address;
@@ -67,7 +67,7 @@ std::string EncodeFoundingCall(const FoundingCall& call) {
 StatusOr<FoundingCall> DecodeFoundingCall(std::string_view body) {
   Reader reader(body);
   std::uint64_t coordinator = 0;
-  if (!reader.Fixed64(coordinator)) return Malformed();
+  if (!reader.Fixed64(coordinator)) return MalformedFormation();
   ASSIGN_OR_RETURN(Founding founding, DecodeFounding(reader.rest()));
   return FoundingCall{.coordinator = NodeUuid(coordinator), .founding = std::move(founding)};
 }
@@ -89,7 +89,7 @@ StatusOr<JoinCall> DecodeJoinCall(std::string_view body) {
   std::uint64_t member = 0;
   if (!reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Byte(promote) ||
       !reader.Fixed64(member) || uuid == 0) {
-    return Malformed();
+    return MalformedFormation();
   }
   return JoinCall{.uuid = NodeUuid(uuid),
                   .address = std::string(address),
@@ -114,7 +114,7 @@ StatusOr<Admission> DecodeAdmission(std::string_view body) {
   std::string_view members;
   if (!ReadStatus(reader, admission.status) || !reader.Fixed64(cluster) || !reader.Varint(node) ||
       !reader.Prefixed(members)) {
-    return Malformed();
+    return MalformedFormation();
   }
   admission.cluster = ClusterId(cluster);
   admission.node = NodeId(node);

@@ -14,7 +14,7 @@ namespace flotilla {
 namespace {
 
 // 1 had no answer_bytes_max.
-constexpr std::uint8_t kFormat = 3;
+constexpr std::uint8_t kRequestFormat = 3;
 
 constexpr std::uint64_t kLockMsMax = 24ull * 3600 * 1000;
 
@@ -314,7 +314,7 @@ std::size_t WeightOf(const GatewayRequest& request) {
 std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
                                     MonoTime now) {
   std::string out;
-  AppendByte(out, kFormat);
+  AppendByte(out, kRequestFormat);
   AppendVarint(out, group.value());
   AppendVarint(out, tickets.size());
   for (std::size_t i = 0; i < tickets.size(); ++i) {
@@ -334,8 +334,8 @@ StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime 
   std::uint8_t format = 0;
   std::uint64_t group = 0;
   std::uint64_t count = 0;
-  if (!reader.Byte(format) || format != kFormat || !reader.Varint(group) || !reader.Varint(count) ||
-      count > kForwardedMax) {
+  if (!reader.Byte(format) || format != kRequestFormat || !reader.Varint(group) ||
+      !reader.Varint(count) || count > kForwardedMax) {
     return Malformed();
   }
   ForwardedRequests forwarded;
@@ -361,7 +361,7 @@ std::size_t CountOfOtherFormat(std::string_view body) {
   std::uint8_t format = 0;
   std::uint64_t group = 0;
   std::uint64_t count = 0;
-  const bool other = reader.Byte(format) && format != 0 && format != kFormat &&
+  const bool other = reader.Byte(format) && format != 0 && format != kRequestFormat &&
                      reader.Varint(group) && reader.Varint(count) && count <= kForwardedMax &&
                      count <= reader.rest().size();
   return other ? count : 0;

@@ -9,7 +9,7 @@ namespace flotilla {
 namespace {
 
 // What is larger stays by itself: the requests of a batch are kept until the last is answered.
-constexpr std::size_t kGatheredBytesMax = 16 << 10;
+constexpr std::size_t kSubmitBytesMax = 16 << 10;
 
 bool IsLarge(const std::vector<GatewayRequest>& requests) {
   std::size_t bytes = 0;
@@ -18,7 +18,7 @@ bool IsLarge(const std::vector<GatewayRequest>& requests) {
     if (const auto* gets = std::get_if<BatchGetCall>(&request.call))
       bytes += 64 * gets->keys.size();
   }
-  return bytes > kGatheredBytesMax;
+  return bytes > kSubmitBytesMax;
 }
 
 }  // namespace

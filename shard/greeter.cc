@@ -10,9 +10,9 @@
 namespace flotilla {
 namespace {
 
-constexpr Duration kRoundPause = std::chrono::milliseconds(1000);
-constexpr Duration kHelloTimeout = std::chrono::milliseconds(800);
-constexpr Duration kJoinTimeout = std::chrono::seconds(5);
+constexpr Duration kGreetingPause = std::chrono::milliseconds(1000);
+constexpr Duration kGreetingTimeout = std::chrono::milliseconds(800);
+constexpr Duration kRejoinTimeout = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -44,7 +44,7 @@ std::vector<std::string> Greeter::Others() const {
 
 void Greeter::Call(const std::string& address, raft::PeerMethod method, std::string body,
                    std::function<void(std::string_view)> then) {
-  const Duration timeout = method == raft::PeerMethod::kJoin ? kJoinTimeout : kHelloTimeout;
+  const Duration timeout = method == raft::PeerMethod::kJoin ? kRejoinTimeout : kGreetingTimeout;
   CallOnStrand(world_.transport, world_.strand, address, method, std::move(body), timeout,
                [self = shared_from_this(), then = std::move(then)](const StatusOr<Bytes>& answer) {
                  if (answer.ok() && !self->ended_) then(answer->view());
@@ -72,7 +72,7 @@ void Greeter::Round() {
   }
   if (!on_record) Announce();
   GreetAll();
-  const Duration pause = kRoundPause + kRoundPause * random_.Below(20) / 100;
+  const Duration pause = kGreetingPause + kGreetingPause * random_.Below(20) / 100;
   world_.strand->After(pause, [self = shared_from_this()] { self->Round(); });
 }
 

@@ -9,17 +9,14 @@
 #include <sstream>
 
 #include "base/crc32c.h"
+#include "raft/log/io_status.h"
 
 namespace flotilla {
 namespace {
 
 constexpr std::string_view kHeader = "flotilla-identity 1";
 
-Status FromIO(const rocksdb::IOStatus& status, std::string_view path) {
-  if (status.ok()) return absl::OkStatus();
-  return Error(status.IsNoSpace() ? Reason::kDiskFull : Reason::kInternal,
-               fmt::format("{}: {}", path, status.ToString()));
-}
+using raft::log::FromIo;
 
 std::string ToHex(std::string_view bytes) {
   return absl::BytesToHexString(absl::string_view(bytes.data(), bytes.size()));
@@ -85,9 +82,9 @@ StatusOr<std::optional<Identity>> LoadIdentity(rocksdb::FileSystem& files,
   if (exists.IsNotFound()) return std::optional<Identity>();
   std::string text;
   if (exists.ok()) {
-    RETURN_IF_ERROR(FromIO(rocksdb::ReadFileToString(&files, path, &text), path));
+    RETURN_IF_ERROR(FromIo(rocksdb::ReadFileToString(&files, path, &text), path));
   } else {
-    RETURN_IF_ERROR(FromIO(exists, path));
+    RETURN_IF_ERROR(FromIo(exists, path));
   }
   StatusOr<Identity> identity = DecodeIdentity(text);
   if (!identity.ok()) {
@@ -104,12 +101,12 @@ Status StoreIdentity(rocksdb::FileSystem& files, const std::string& directory,
   const rocksdb::IOOptions io;
   const std::string path = directory + "/IDENTITY";
   const std::string temporary = path + ".new";
-  RETURN_IF_ERROR(FromIO(
+  RETURN_IF_ERROR(FromIo(
       rocksdb::WriteStringToFile(&files, EncodeIdentity(identity), temporary, true), temporary));
-  RETURN_IF_ERROR(FromIO(files.RenameFile(temporary, path, io, nullptr), path));
+  RETURN_IF_ERROR(FromIo(files.RenameFile(temporary, path, io, nullptr), path));
   std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIO(files.NewDirectory(directory, io, &handle, nullptr), directory));
-  return FromIO(handle->Fsync(io, nullptr), directory);
+  RETURN_IF_ERROR(FromIo(files.NewDirectory(directory, io, &handle, nullptr), directory));
+  return FromIo(handle->Fsync(io, nullptr), directory);
 }
 
 }  // namespace flotilla

@@ -15,7 +15,7 @@
 namespace flotilla {
 namespace {
 
-constexpr std::uint8_t kFormat = 1;
+constexpr std::uint8_t kSuffixFormat = 1;
 
 Status Foreign(const raft::Entry& entry, std::string_view what) {
   return Error(Reason::kDataDamaged,
@@ -138,7 +138,7 @@ LostSuffix DescribeLost(GroupId group, const std::vector<raft::Entry>& entries) 
 }
 
 std::string EncodeLostSuffix(const LostSuffix& suffix) {
-  std::string contents(1, static_cast<char>(kFormat));
+  std::string contents(1, static_cast<char>(kSuffixFormat));
   AppendVarint(contents, suffix.group.value());
   AppendVarint(contents, suffix.term.value());
   AppendVarint(contents, suffix.first.value());
@@ -161,7 +161,7 @@ bool DecodeLostSuffix(std::string_view contents, LostSuffix& suffix) {
   std::uint8_t format = 0;
   std::uint64_t oldest = 0;
   std::uint64_t newest = 0;
-  if (!reader.Byte(format) || format != kFormat || !reader.Varint(suffix.group) ||
+  if (!reader.Byte(format) || format != kSuffixFormat || !reader.Varint(suffix.group) ||
       !reader.Varint(suffix.term) || !reader.Varint(suffix.first) ||
       !reader.Varint(suffix.entries) || !reader.Varint(suffix.writes) ||
       !reader.Varint(suffix.bytes) || !reader.Fixed64(oldest) || !reader.Fixed64(newest)) {

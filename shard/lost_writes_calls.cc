@@ -18,9 +18,9 @@ constexpr std::size_t kPageBytes = 1 << 20;
 // Some time is left for whoever is told that a node does not answer.
 constexpr Duration kListTimeoutMax = std::chrono::seconds(2);
 
-class Gathering {
+class LossGathering {
  public:
-  Gathering(std::size_t count, UniqueFunction<void(LostListing)> done)
+  LossGathering(std::size_t count, UniqueFunction<void(LostListing)> done)
       : missing_(count), done_(std::move(done)) {}
 
   void Take(NodeId node, const LostAnswer& answer) {
@@ -83,7 +83,7 @@ void AppendSuffix(std::string& out, const LostSuffix& suffix) {
   AppendPrefixed(out, std::string_view(EncodeLostSuffix(suffix)).substr(kLostFrameBytes));
 }
 
-bool ReadSuffix(Reader& reader, LostSuffix& suffix) {
+bool ReadListedSuffix(Reader& reader, LostSuffix& suffix) {
   std::uint8_t damaged = 0;
   std::string_view contents;
   if (!reader.Byte(damaged) || damaged > 1 || !reader.Prefixed(contents)) return false;
@@ -148,7 +148,7 @@ StatusOr<LostAnswer> DecodeLostAnswer(std::string_view bytes) {
   Reader reader(bytes);
   LostAnswer answer;
   std::uint8_t more = 0;
-  if (!ReadStatus(reader, answer.status) || !ReadList(reader, answer.suffixes, ReadSuffix) ||
+  if (!ReadStatus(reader, answer.status) || !ReadList(reader, answer.suffixes, ReadListedSuffix) ||
       !ReadList(reader, answer.page.writes, ReadWrite) || !reader.Byte(more) || more > 1 ||
       !ReadCursor(reader, answer.page.next) || !reader.empty()) {
     return Malformed();
@@ -217,7 +217,7 @@ void LostWritesCalls::List(MonoTime deadline, UniqueFunction<void(LostListing)> 
   nodes.insert(world_.self());
   const MonoTime now = world_.clock->Now();
   const MonoTime until = now + std::min<Duration>((deadline - now) / 2, kListTimeoutMax);
-  const auto gathering = std::make_shared<Gathering>(nodes.size(), std::move(done));
+  const auto gathering = std::make_shared<LossGathering>(nodes.size(), std::move(done));
   for (const NodeId node : nodes) {
     AskNode(node, {}, until,
             [gathering, node](const LostAnswer& answer) { gathering->Take(node, answer); });

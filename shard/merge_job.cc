@@ -31,8 +31,8 @@ constexpr Duration kShortPause = std::chrono::milliseconds(2);
 // Entries that a member may be behind when the right is frozen.
 constexpr std::uint64_t kLagMax = 256;
 // Between attempts; then twice as long each time.
-constexpr Duration kFirstPause = std::chrono::milliseconds(500);
-constexpr Duration kPauseMax = std::chrono::seconds(30);
+constexpr Duration kFirstMergePause = std::chrono::milliseconds(500);
+constexpr Duration kMergePauseMax = std::chrono::seconds(30);
 
 constexpr char kUntold[] = "waiting for the shards to be told of";
 
@@ -264,7 +264,7 @@ Task<> JobRunner::Cancel(JobId id) {
 JobRunner::Step JobRunner::Postpone(JobId id, std::string why) {
   const MonoTime now = world_.clock->Now();
   Pause& pause = pauses_.try_emplace(id, Pause{.since = now}).first->second;
-  pause.time = std::clamp(2 * pause.time, kFirstPause, kPauseMax);
+  pause.time = std::clamp(2 * pause.time, kFirstMergePause, kMergePauseMax);
   pause.until = now + pause.time;
   pause.why = std::move(why);
   return Again(pause.why);

@@ -14,8 +14,8 @@
 namespace flotilla {
 namespace {
 
-constexpr Duration kPause = std::chrono::milliseconds(20);
-constexpr Duration kFullDiskPause = std::chrono::seconds(5);
+constexpr Duration kLeavingPause = std::chrono::milliseconds(20);
+constexpr Duration kLeavingFullDiskPause = std::chrono::seconds(5);
 
 Status GoesOn(NodeId node, const JobRecord* job) {
   return Error(Reason::kOutcomeUnknown,
@@ -86,8 +86,8 @@ Task<Status> NodeImpl::Decommission(NodeId node, MonoTime deadline) {
       co_return Error(Reason::kCancelled,
                       fmt::format("node {} stays: its removal was cancelled", node.value()));
     }
-    if (world_.clock->Now() + kPause >= deadline) co_return GoesOn(node, job);
-    const bool go_on = co_await SleepFor(kPause);
+    if (world_.clock->Now() + kLeavingPause >= deadline) co_return GoesOn(node, job);
+    const bool go_on = co_await SleepFor(kLeavingPause);
     if (!go_on) co_return StoppingError();
   }
 }
@@ -147,7 +147,7 @@ void NodeImpl::KeepLeftBehind() {
   if (failed.ok() || stopping_.load() || !has_left_.load()) return;
   world_.logger->warn("lost writes cannot be kept yet, which is tried again: {}",
                       MessageOf(failed));
-  disk_->After(kFullDiskPause, [this] { KeepLeftBehind(); });
+  disk_->After(kLeavingFullDiskPause, [this] { KeepLeftBehind(); });
 }
 
 }  // namespace flotilla

@@ -19,7 +19,7 @@ constexpr Duration kConfirmTimeout = std::chrono::seconds(5);
 // Whoever has changed a policy is told in time who has yet to hear of it.
 constexpr Duration kPatienceMax = std::chrono::seconds(2);
 // Between two looks at what a majority has.
-constexpr Duration kPause = std::chrono::milliseconds(5);
+constexpr Duration kWatchPause = std::chrono::milliseconds(5);
 constexpr std::uint64_t kPatienceMsMax = 60'000;
 
 // On the raft strand of a leader. Its copy of the directory is as new as it must be.
@@ -193,7 +193,7 @@ Task<Status> ReplicationWatch::Follow(ReplicationNews news) {
         }
       });
     }
-    const bool go_on = co_await SleepFor(kPause);
+    const bool go_on = co_await SleepFor(kWatchPause);
     std::erase_if(pending, [](const auto& one) { return one->settled.load(); });
     if (pending.empty()) break;
     if (!go_on || world_.clock->Now() >= deadline) {
@@ -234,10 +234,10 @@ Task<std::vector<UnsettledNode>> ReplicationWatch::Settle(ReplicationConcern abo
     if (record.role != NodeRole::kDecommissioned) nodes.insert(node);
   }
   if (nodes.empty() || world_.scope->stopping()) co_return std::vector<UnsettledNode>();
-  const ReplicationNews news{
-      .about = about,
-      .version = version,
-      .patience = std::clamp<Duration>((deadline - world_.clock->Now()) / 2, kPause, kPatienceMax)};
+  const ReplicationNews news{.about = about,
+                             .version = version,
+                             .patience = std::clamp<Duration>((deadline - world_.clock->Now()) / 2,
+                                                              kWatchPause, kPatienceMax)};
   std::vector<UnsettledNode> unsettled = co_await AwaitCallback<std::vector<UnsettledNode>>(
       [&](Completion<std::vector<UnsettledNode>> done) {
         const auto answers = std::make_shared<Answers>(nodes.size(), std::move(done));

@@ -24,7 +24,7 @@ Status ListJobs(Session& session, bool all) {
   const Format format = session.FormatFor(true);
   if (format == Format::kJson) {
     JsonArray json;
-    for (const v1::Job& job : jobs) json.Add(ToJson(job).str());
+    for (const v1::Job& job : jobs) json.Add(JobJson(job).str());
     session.PrintLine(JsonObject().Raw("jobs", json.str()).str());
     return absl::OkStatus();
   }
@@ -48,7 +48,7 @@ Status WatchJobs(Session& session, std::uint64_t job_id) {
   return admin->WatchJobs({}, [&](const v1::WatchJobsResponse& news) {
     for (const v1::Job& job : news.jobs()) {
       const std::string state = Lower(v1::JobState_Name(job.state()), "JOB_STATE_");
-      Report(session, ToJson(job),
+      Report(session, JobJson(job),
              fmt::format("{}\t{}\t{}\t{}", job.job_id(), Describe(job), state,
                          job.error().empty() ? job.step() : job.error()));
     }
@@ -71,7 +71,7 @@ Status CancelJob(Session& session, std::uint64_t job_id) {
     return false;
   }));
   if (HasEnded(job)) {
-    Report(session, ToJson(job),
+    Report(session, JobJson(job),
            fmt::format("job {} has ended: {}", job_id,
                        Lower(v1::JobState_Name(job.state()), "JOB_STATE_")));
     return absl::OkStatus();

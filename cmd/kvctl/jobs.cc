@@ -38,7 +38,7 @@ std::string Describe(const v1::Job& job) {
   }
 }
 
-JsonObject ToJson(const v1::Job& job) {
+JsonObject JobJson(const v1::Job& job) {
   JsonObject json;
   json.Number64("job_id", job.job_id())
       .Text("kind", Lower(v1::JobKind_Name(job.kind()), "JOB_KIND_"))
@@ -81,7 +81,7 @@ Status FollowJob(Session& session, std::uint64_t job_id) {
     return Error(Reason::kCancelled,
                  fmt::format("job {} ({}) was cancelled", job_id, Describe(last)));
   }
-  Report(session, ToJson(last), fmt::format("done: {}", Describe(last)));
+  Report(session, JobJson(last), fmt::format("done: {}", Describe(last)));
   return absl::OkStatus();
 }
 

@@ -13,7 +13,7 @@ namespace flotilla::kvctl {
 
 // "split shard 7 into 7 and 12", "move a replica of shard 7 from n1 to n3".
 std::string Describe(const v1::Job& job);
-JsonObject ToJson(const v1::Job& job);
+JsonObject JobJson(const v1::Job& job);
 bool HasEnded(const v1::Job& job);
 
 // Shows the job's steps on a terminal until it has ended, and then how. A job that failed or was

@@ -17,7 +17,7 @@
 namespace flotilla::kvctl {
 namespace {
 
-using Stub = v1::Cluster::Stub;
+using ClusterStub = v1::Cluster::Stub;
 
 struct LostFlags {
   std::string name;
@@ -28,13 +28,14 @@ struct LostFlags {
   bool yes = false;
 };
 
-std::string TimeOf(std::uint64_t timestamp) {
+std::string TimeOrDash(std::uint64_t timestamp) {
   return timestamp == 0 ? "-" : UtcTime(MillisecondsOf(Timestamp(timestamp)));
 }
 
 StatusOr<v1::ListLostWritesResponse> FetchAll(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
-  ASSIGN_OR_RETURN(v1::ListLostWritesResponse all, admin->Cluster(&Stub::ListLostWrites, {}));
+  ASSIGN_OR_RETURN(v1::ListLostWritesResponse all,
+                   admin->Cluster(&ClusterStub::ListLostWrites, {}));
   for (const std::uint64_t node : all.silent_node_ids()) {
     session.Note(fmt::format("n{} does not answer, and may have more", node));
   }
@@ -62,7 +63,7 @@ Status Read(Session& session, const v1::LostWrites& of,
   request.set_node_id(of.node_id());
   do {
     ASSIGN_OR_RETURN(const v1::ReadLostWritesResponse page,
-                     admin->Cluster(&Stub::ReadLostWrites, request));
+                     admin->Cluster(&ClusterStub::ReadLostWrites, request));
     for (const v1::LostWrite& write : page.writes()) {
       if (!take(write)) return absl::OkStatus();
     }
@@ -90,11 +91,12 @@ Status List(Session& session) {
                  .str());
     if (format == Format::kPlain) {
       session.PrintLine(fmt::format("{}\tn{}\t{}\t{}\t{}\t{}", one.name(), one.node_id(),
-                                    one.group_id(), writes, TimeOf(one.oldest()),
-                                    TimeOf(one.newest())));
+                                    one.group_id(), writes, TimeOrDash(one.oldest()),
+                                    TimeOrDash(one.newest())));
     }
     table.Add({one.name(), fmt::format("n{}", one.node_id()), fmt::format("{}", one.group_id()),
-               writes, HumanBytes(one.bytes()), TimeOf(one.oldest()), TimeOf(one.newest())});
+               writes, HumanBytes(one.bytes()), TimeOrDash(one.oldest()),
+               TimeOrDash(one.newest())});
   }
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("lost", json.str()).str());
   if (format == Format::kTable) session.Print(table.Render(session.Color()));
@@ -118,7 +120,7 @@ std::string NoteOf(const v1::LostWrite& write) {
 std::string ToJson(const v1::LostWrite& write) {
   JsonObject json;
   json.Number64("version", write.timestamp())
-      .Text("time", TimeOf(write.timestamp()))
+      .Text("time", TimeOrDash(write.timestamp()))
       .Text("keyspace", write.keyspace())
       .Text("kind", KindOf(write))
       .Bytes("key", write.key());
@@ -146,7 +148,7 @@ Status Show(Session& session, const LostFlags& flags) {
                                     KindOf(write), session.Show(write.key()), Shown(session, write),
                                     NoteOf(write)));
     } else {
-      table.Add({TimeOf(write.timestamp()), keyspace, KindOf(write), session.Show(write.key()),
+      table.Add({TimeOrDash(write.timestamp()), keyspace, KindOf(write), session.Show(write.key()),
                  Shown(session, write), NoteOf(write)});
     }
     return true;
@@ -298,7 +300,7 @@ Status Discard(Session& session, const LostFlags& flags) {
   v1::DiscardLostWritesRequest request;
   request.set_name(of.name());
   request.set_node_id(of.node_id());
-  RETURN_IF_ERROR(admin->Cluster(&Stub::DiscardLostWrites, request).status());
+  RETURN_IF_ERROR(admin->Cluster(&ClusterStub::DiscardLostWrites, request).status());
   Report(session, JsonObject().Text("name", of.name()), fmt::format("discarded {}", of.name()));
   return absl::OkStatus();
 }

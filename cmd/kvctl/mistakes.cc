@@ -26,7 +26,7 @@ std::string Meant(const std::string& nearest) {
   return nearest.empty() ? "" : fmt::format("; did you mean {}?", nearest);
 }
 
-std::vector<std::string> CommandsOf(const CLI::App& app) {
+std::vector<std::string> SubcommandsOf(const CLI::App& app) {
   std::vector<std::string> names;
   for (const CLI::App* command : app.get_subcommands([](const CLI::App*) { return true; })) {
     names.push_back(command->get_name());
@@ -85,7 +85,7 @@ std::string Explain(const CLI::App& app, const CLI::ParseError& error,
     const std::string name = flag->substr(0, flag->find('='));
     return fmt::format("unknown option {}{}", name, Meant(Nearest(name, FlagsOf(innermost))));
   }
-  const auto commands = CommandsOf(*innermost);
+  const auto commands = SubcommandsOf(*innermost);
   if (!commands.empty()) {
     if (extras.empty()) return words.empty() ? "no command given" : "the command is not complete";
     return fmt::format("unknown command '{}'{}", extras.front(),

@@ -10,13 +10,13 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr std::uint8_t kVersion = 2;
+constexpr std::uint8_t kTxnVersion = 2;
 
 enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline };
 
 constexpr std::uint8_t kDeletes = 1;
 constexpr std::uint8_t kOnePhase = 1;
-constexpr std::uint8_t kHasSession = 2;
+constexpr std::uint8_t kTxnHasSession = 2;
 constexpr std::uint8_t kNarrow = 4;   // its ranges have user's keys
 constexpr std::uint8_t kExpires = 8;  // some of what it writes does
 
@@ -30,8 +30,8 @@ struct Encoder {
     const bool expires = std::any_of(prepare.writes.begin(), prepare.writes.end(),
                                      [](const TxnWrite& write) { return write.ttl_ms != 0; });
     out.push_back(static_cast<char>((prepare.one_phase ? kOnePhase : 0) |
-                                    (prepare.session ? kHasSession : 0) | (narrow ? kNarrow : 0) |
-                                    (expires ? kExpires : 0)));
+                                    (prepare.session ? kTxnHasSession : 0) |
+                                    (narrow ? kNarrow : 0) | (expires ? kExpires : 0)));
     AppendPrefixed(out, prepare.anchor);
     AppendVarint(out, prepare.part);
     AppendVarint(out, prepare.valid_until_ms);
@@ -166,7 +166,7 @@ bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
     return false;
   }
   prepare.isolation = static_cast<Isolation>(isolation);
-  if (!reader.Byte(flags) || flags > (kOnePhase | kHasSession | kNarrow | kExpires)) {
+  if (!reader.Byte(flags) || flags > (kOnePhase | kTxnHasSession | kNarrow | kExpires)) {
     return false;
   }
   prepare.one_phase = (flags & kOnePhase) != 0;
@@ -181,7 +181,7 @@ bool Read(Reader& reader, TxnPrepare& prepare) {
   const auto read_range = (flags & kNarrow) != 0 ? ReadNarrowRange : ReadRange;
   return ReadAll(reader, prepare.writes, ReadWrite) && ReadAll(reader, prepare.checks, ReadCheck) &&
          ReadAll(reader, prepare.ranges, read_range) && ReadTxnParts(reader, prepare.parts) &&
-         ((flags & kHasSession) == 0 || ReadTxnSession(reader, prepare.session));
+         ((flags & kTxnHasSession) == 0 || ReadTxnSession(reader, prepare.session));
 }
 
 bool Read(Reader& reader, TxnFence& fence) {
@@ -226,8 +226,8 @@ bool ReadStep(Reader& reader, TxnCommand& command) {
 bool ReadHead(Reader& reader, std::uint8_t& kind, std::string_view& key, TxnId& txn) {
   std::uint8_t version = 0;
   std::uint64_t id = 0;
-  if (!reader.Byte(version) || version != kVersion || !reader.Byte(kind) || !reader.Prefixed(key) ||
-      !reader.Fixed64(id)) {
+  if (!reader.Byte(version) || version != kTxnVersion || !reader.Byte(kind) ||
+      !reader.Prefixed(key) || !reader.Fixed64(id)) {
     return false;
   }
   txn = TxnId(id);
@@ -278,12 +278,12 @@ bool MayHave(Timestamp at, const PrepareHead& head) {
 }  // namespace
 
 bool IsTxnCommand(std::string_view encoded) {
-  return !encoded.empty() && static_cast<std::uint8_t>(encoded.front()) == kVersion;
+  return !encoded.empty() && static_cast<std::uint8_t>(encoded.front()) == kTxnVersion;
 }
 
 std::string EncodeTxnCommand(const TxnCommand& command) {
   std::string out;
-  out.push_back(static_cast<char>(kVersion));
+  out.push_back(static_cast<char>(kTxnVersion));
   out.push_back(static_cast<char>(command.step.index()));
   AppendPrefixed(out, command.key);
   AppendFixed64(out, command.txn.value());

@@ -9,12 +9,12 @@ namespace {
 constexpr std::size_t kTxnBytes = 8;
 constexpr std::uint64_t kPartsMax = 4'096;
 // Added to a holder's part if its first expiry follows: an intent's value has no length of its own.
-constexpr std::uint64_t kExpires = kPartsMax;
+constexpr std::uint64_t kRowExpires = kPartsMax;
 
 void AppendHolder(std::string& out, const LockHolder& holder) {
   AppendFixed64(out, holder.prepared.value());
   AppendVarint(out, holder.valid_until_ms);
-  AppendVarint(out, holder.part + (holder.first_expiry_ms != 0 ? kExpires : 0));
+  AppendVarint(out, holder.part + (holder.first_expiry_ms != 0 ? kRowExpires : 0));
   AppendVarint(out, holder.coordinator.value());
   AppendPrefixed(out, holder.anchor);
   if (holder.first_expiry_ms != 0) AppendVarint(out, holder.first_expiry_ms);
@@ -26,13 +26,13 @@ bool ReadHolder(Reader& reader, LockHolder& holder) {
   std::uint64_t coordinator = 0;
   std::string_view anchor;
   if (!reader.Fixed64(prepared) || !reader.Varint(holder.valid_until_ms) || !reader.Varint(part) ||
-      part >= kExpires + kPartsMax || !reader.Varint(coordinator) || !reader.Prefixed(anchor)) {
+      part >= kRowExpires + kPartsMax || !reader.Varint(coordinator) || !reader.Prefixed(anchor)) {
     return false;
   }
   holder.first_expiry_ms = 0;
-  if (part >= kExpires && !reader.Varint(holder.first_expiry_ms)) return false;
+  if (part >= kRowExpires && !reader.Varint(holder.first_expiry_ms)) return false;
   holder.prepared = Timestamp(prepared);
-  holder.part = static_cast<std::uint32_t>(part % kExpires);
+  holder.part = static_cast<std::uint32_t>(part % kRowExpires);
   holder.coordinator = NodeId(coordinator);
   holder.anchor = anchor;
   return true;

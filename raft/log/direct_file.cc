@@ -4,13 +4,13 @@
 #include <cstring>
 
 #include "base/check.h"
+#include "raft/log/io_status.h"
 
 namespace flotilla::raft::log {
 namespace {
 
 // What a huge batch takes is given back.
-constexpr std::size_t kBufferBytesKept = 4 << 20;
-const rocksdb::IOOptions kIo;
+constexpr std::size_t kAlignedBytesKept = 4 << 20;
 
 }  // namespace
 
@@ -42,13 +42,13 @@ rocksdb::IOStatus DirectFile::Write(std::uint64_t offset, std::string_view bytes
   CHECK_EQ(offset % kSectorBytes, 0u);
   CHECK_EQ(bytes.size() % kSectorBytes, 0u);
   if (bytes.size() > buffer_bytes_) {
-    buffer_bytes_ = std::max(RoundUp(bytes.size(), kPageBytes), kBufferBytesKept / 4);
+    buffer_bytes_ = std::max(RoundUp(bytes.size(), kPageBytes), kAlignedBytesKept / 4);
     buffer_ = AllocatePages(buffer_bytes_);
   }
   std::memcpy(buffer_.get(), bytes.data(), bytes.size());
   rocksdb::IOStatus status =
       file_->PositionedAppend(rocksdb::Slice(buffer_.get(), bytes.size()), offset, kIo, nullptr);
-  if (buffer_bytes_ > kBufferBytesKept) {
+  if (buffer_bytes_ > kAlignedBytesKept) {
     buffer_ = nullptr;
     buffer_bytes_ = 0;
   }

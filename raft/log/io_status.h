@@ -2,6 +2,7 @@
 #pragma once
 
 #include <fmt/format.h>
+#include <rocksdb/file_system.h>
 #include <rocksdb/io_status.h>
 
 #include <string_view>
@@ -9,6 +10,8 @@
 #include "base/status.h"
 
 namespace flotilla::raft::log {
+
+inline const rocksdb::IOOptions kIo;
 
 // OK, DISK_FULL when there is no space, INTERNAL otherwise. `what` names the attempt and the file.
 inline Status FromIo(const rocksdb::IOStatus& status, std::string_view what) {

@@ -10,7 +10,6 @@ namespace {
 
 constexpr std::uint64_t kRunBytesMax = 1 << 20;
 constexpr std::uint64_t kHoleBytesMax = 16 << 10;
-const rocksdb::IOOptions kIo;
 
 std::uint64_t EndOf(const IndexItem& item) {
   return std::uint64_t{item.offset} + item.bytes + kRecordOverheadMax;

@@ -21,7 +21,6 @@ namespace {
 constexpr std::size_t kReadBytes = 4 << 20;
 // Checksum and length (8), and one byte each for both kinds, group, term and index.
 constexpr std::size_t kEntryBytesMin = 13;
-const rocksdb::IOOptions kIo;
 
 class Recoverer {
  public:

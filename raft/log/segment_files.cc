@@ -21,7 +21,6 @@ constexpr std::string_view kSegmentSuffix = ".log";
 constexpr std::string_view kSpareSuffix = ".spare";
 constexpr std::string_view kFillingSuffix = ".filling";
 constexpr std::string_view kSummarySuffix = ".summary";
-const rocksdb::IOOptions kIo;
 
 rocksdb::FileOptions PlainOptions() {
   rocksdb::FileOptions options;

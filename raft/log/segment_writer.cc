@@ -12,7 +12,6 @@
 namespace flotilla::raft::log {
 namespace {
 
-const rocksdb::IOOptions kIo;
 // Pages are dropped from memory in runs of so many bytes.
 constexpr std::uint64_t kForgetBytes = 1 << 20;
 // Summaries that wait; without one a segment is read whole.

@@ -13,7 +13,7 @@ namespace {
 constexpr Duration kBetween = std::chrono::milliseconds(250);
 // So long after the last read times are closed for it. A replica that is read from less often asks
 // about twice for each read: for more, asking costs more than it saves.
-constexpr Duration kPatience = 2 * kBetween;
+constexpr Duration kClosingPatience = 2 * kBetween;
 // Answers to rounds before these come too late.
 constexpr std::size_t kRoundsMax = 16;
 
@@ -69,7 +69,7 @@ void Closer::Round() {
     std::lock_guard lock(mutex_);
     std::erase_if(read_, [&](const std::weak_ptr<Replica>& weak) {
       std::shared_ptr<Replica> replica = weak.lock();
-      if (!replica || !replica->closed().StillWanted(now, kPatience)) return true;
+      if (!replica || !replica->closed().StillWanted(now, kClosingPatience)) return true;
       const NodeId leader = replica->leads() ? NodeId() : replica->leader();
       if (leader) by_leader[leader].push_back(std::move(replica));
       return false;

@@ -5,7 +5,7 @@
 namespace flotilla {
 namespace {
 
-constexpr std::uint64_t kGroupsMax = 100'000;
+constexpr std::uint64_t kClosedGroupsMax = 100'000;
 
 }  // namespace
 
@@ -25,7 +25,7 @@ StatusOr<CloseMessage> DecodeCloseMessage(std::string_view body) {
   CloseMessage message;
   std::uint64_t timestamp = 0;
   std::uint64_t count = 0;
-  bool good = reader.Fixed64(timestamp) && reader.Varint(count) && count <= kGroupsMax;
+  bool good = reader.Fixed64(timestamp) && reader.Varint(count) && count <= kClosedGroupsMax;
   message.timestamp = Timestamp(timestamp);
   for (std::uint64_t i = 0; good && i < count; ++i) {
     auto& [group, number] = message.groups.emplace_back();

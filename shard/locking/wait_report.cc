@@ -12,7 +12,7 @@ namespace flotilla {
 namespace {
 
 // One format, by which nodes of one version know each other.
-constexpr std::uint8_t kFormat = 1;
+constexpr std::uint8_t kReportFormat = 1;
 constexpr std::uint64_t kCountMax = 100'000;
 
 std::string Readable(std::string_view encoded) {
@@ -24,7 +24,7 @@ std::string Readable(std::string_view encoded) {
 
 template <class One, class Append>
 std::string Encode(const std::vector<One>& all, Append append) {
-  std::string out(1, static_cast<char>(kFormat));
+  std::string out(1, static_cast<char>(kReportFormat));
   AppendVarint(out, all.size());
   for (const One& one : all) append(out, one);
   return out;
@@ -45,13 +45,14 @@ StatusOr<std::vector<One>> Decode(std::string_view bytes, Read read) {
   Reader reader(bytes);
   std::uint8_t format = 0;
   std::vector<One> all;
-  if (reader.Byte(format) && format == kFormat && ReadAll(reader, all, read) && reader.empty()) {
+  if (reader.Byte(format) && format == kReportFormat && ReadAll(reader, all, read) &&
+      reader.empty()) {
     return all;
   }
   return Error(Reason::kBadRequest, "a peer sent a malformed report of locks");
 }
 
-bool ReadTxn(Reader& reader, kv::TxnId& txn) {
+bool ReadFixedTxn(Reader& reader, kv::TxnId& txn) {
   std::uint64_t id = 0;
   if (!reader.Fixed64(id)) return false;
   txn = kv::TxnId(id);
@@ -68,7 +69,8 @@ void AppendLockOwner(std::string& out, const LockOwner& owner) {
 
 bool ReadLockOwner(Reader& reader, LockOwner& owner) {
   std::uint64_t node = 0;
-  if (!ReadTxn(reader, owner.txn) || !reader.Varint(node) || !ReadTxn(reader, owner.since)) {
+  if (!ReadFixedTxn(reader, owner.txn) || !reader.Varint(node) ||
+      !ReadFixedTxn(reader, owner.since)) {
     return false;
   }
   owner.coordinator = NodeId(node);
@@ -104,7 +106,7 @@ std::string EncodeDeadlocks(const std::vector<Deadlock>& deadlocks) {
 
 StatusOr<std::vector<Deadlock>> DecodeDeadlocks(std::string_view bytes) {
   return Decode<Deadlock>(bytes, [](Reader& reader, Deadlock& deadlock) {
-    return ReadTxn(reader, deadlock.victim) &&
+    return ReadFixedTxn(reader, deadlock.victim) &&
            ReadAll(reader, deadlock.cycle, [](Reader& steps, Deadlock::Step& step) {
              return ReadLockOwner(steps, step.waiter) && ReadText(steps, step.key);
            });
@@ -116,7 +118,7 @@ std::string EncodeTxnIds(const std::vector<kv::TxnId>& txns) {
 }
 
 StatusOr<std::vector<kv::TxnId>> DecodeTxnIds(std::string_view bytes) {
-  return Decode<kv::TxnId>(bytes, ReadTxn);
+  return Decode<kv::TxnId>(bytes, ReadFixedTxn);
 }
 
 Status DeadlockError(const Deadlock& deadlock) {

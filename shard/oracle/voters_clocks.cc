@@ -14,7 +14,7 @@
 namespace flotilla {
 namespace {
 
-constexpr Duration kCallTimeout = std::chrono::milliseconds(300);
+constexpr Duration kClockTimeout = std::chrono::milliseconds(300);
 
 using Done = UniqueFunction<void(std::optional<std::chrono::microseconds>)>;
 
@@ -67,7 +67,7 @@ void AskClocks(const VotersClocks& world, Done done) {
       continue;
     }
     world.calls->Call(voter, raft::PeerMethod::kTimestamps, Bytes(EncodeTimestampRequest({})),
-                      kCallTimeout, {}, [poll, own_ms](const StatusOr<Bytes>& answer) {
+                      kClockTimeout, {}, [poll, own_ms](const StatusOr<Bytes>& answer) {
                         if (!answer.ok()) return poll->Take(0);
                         const StatusOr<Timestamp> clock = DecodeTimestampAnswer(answer->view());
                         // An older version does not know the question, and is of no other mind.

@@ -13,7 +13,7 @@ namespace {
 // Of a step that is repeated when it fails.
 constexpr Duration kStepWithin = std::chrono::seconds(2);
 // Before a part that was turned away is looked at again: the directory needs a moment.
-constexpr Duration kPause = std::chrono::milliseconds(10);
+constexpr Duration kCallPause = std::chrono::milliseconds(10);
 
 // Gathers the answers to requests 0, 1, ... until all are there.
 class AllAnswers final : public AnswerSink {
@@ -112,7 +112,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
     }
     open = std::move(again);
     if (open.empty()) break;
-    const bool go_on = co_await SleepFor(kPause);
+    const bool go_on = co_await SleepFor(kCallPause);
     const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
     const bool whole = std::all_of(open.begin(), open.end(), [&](std::size_t part) {
       return IsWhole(parts[part].span, *image);

@@ -15,9 +15,9 @@ constexpr Duration kMoment = std::chrono::milliseconds(20);
 // As many do not wait for more.
 constexpr std::size_t kTogetherMax = 256;
 constexpr std::size_t kHurriedMax = 1'000;
-constexpr int kTriesMax = 8;
-constexpr Duration kFirstPause = std::chrono::milliseconds(50);
-constexpr Duration kPauseMax = std::chrono::seconds(2);
+constexpr int kFinishTriesMax = 8;
+constexpr Duration kFirstFinishPause = std::chrono::milliseconds(50);
+constexpr Duration kFinishPauseMax = std::chrono::seconds(2);
 
 const kv::TxnPart* PartFrom(const std::vector<kv::TxnPart>& spans, const std::string& key) {
   const auto found = std::find_if(spans.begin(), spans.end(),
@@ -182,8 +182,8 @@ Task<> Finisher::ForgetAll(std::vector<Ending> endings) {
 }
 
 Task<> Finisher::Settle(Ending ending) {
-  Duration pause = kFirstPause;
-  for (int i = 0; i < kTriesMax; ++i) {
+  Duration pause = kFirstFinishPause;
+  for (int i = 0; i < kFinishTriesMax; ++i) {
     if (!ending.decided) {
       const MonoTime within = calls_->world().clock->Now() + std::chrono::seconds(2);
       std::string anchor = ending.anchor;
@@ -205,7 +205,7 @@ Task<> Finisher::Settle(Ending ending) {
     // Whoever meets what is left settles it as well.
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
-    pause = std::min(2 * pause, kPauseMax);
+    pause = std::min(2 * pause, kFinishPauseMax);
   }
   --settling_;
 }

@@ -11,12 +11,12 @@ namespace flotilla {
 namespace {
 
 // For its coordinator to resolve what it has decided.
-constexpr Duration kPatience = std::chrono::milliseconds(100);
-constexpr Duration kPauseMax = std::chrono::seconds(1);
+constexpr Duration kSettlePatience = std::chrono::milliseconds(100);
+constexpr Duration kSettlePauseMax = std::chrono::seconds(1);
 // Of transactions that are watched; others are met again.
 constexpr std::size_t kWatchedMax = 10'000;
 // For the settling of one that nobody waits for.
-constexpr int kTriesMax = 10;
+constexpr int kSettleTriesMax = 10;
 
 }  // namespace
 
@@ -44,7 +44,7 @@ void Settler::Leave(std::string anchor, kv::TxnId txn) {
 
 Task<> Settler::Watch(Met met) {
   const Known known(met.group, met.obstacle.holder.txn);
-  Duration pause = kPatience;
+  Duration pause = kSettlePatience;
   for (;;) {
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
@@ -53,7 +53,7 @@ Task<> Settler::Watch(Met met) {
     world_.lingers(met.group, met.obstacle);
     const bool settled = co_await Settle(met, *std::move(held));
     if (settled) break;
-    pause = std::min(2 * pause, kPauseMax);
+    pause = std::min(2 * pause, kSettlePauseMax);
   }
   std::lock_guard lock(mutex_);
   met_.erase(known);
@@ -140,8 +140,8 @@ Task<bool> Settler::Recover(kv::TxnId txn, std::string anchor, kv::TxnRecord rec
 }
 
 Task<> Settler::Clear(std::string anchor, kv::TxnId txn) {
-  Duration pause = kPatience;
-  for (int i = 0; i < kTriesMax; ++i) {
+  Duration pause = kSettlePatience;
+  for (int i = 0; i < kSettleTriesMax; ++i) {
     std::string at = anchor;
     const StatusOr<std::optional<kv::TxnRecord>> known =
         co_await world_.calls->Record(txn, std::move(at));
@@ -163,7 +163,7 @@ Task<> Settler::Clear(std::string anchor, kv::TxnId txn) {
     }
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
-    pause = std::min(2 * pause, kPauseMax);
+    pause = std::min(2 * pause, kSettlePauseMax);
   }
   std::lock_guard lock(mutex_);
   met_.erase(Known(GroupId(), txn));

@@ -21,7 +21,7 @@ constexpr Duration kPauseMax = std::chrono::milliseconds(100);
 // Keys that are read in one request.
 constexpr std::size_t kKeysAtOnce = 1'000;
 
-GatewayAnswer Failed(Status status) {
+GatewayAnswer FailedWrite(Status status) {
   GatewayAnswer answer;
   answer.status = std::move(status);
   return answer;
@@ -114,12 +114,12 @@ Task<GatewayAnswer> SpanningWrite::Run(Bytes encoded, MonoTime deadline) {
   for (;;) {
     const StatusOr<Timestamp> start = co_await AwaitCallback<StatusOr<Timestamp>>(
         [&](Completion<StatusOr<Timestamp>> done) { timestamp_(deadline, std::move(done)); });
-    if (!start.ok()) co_return Failed(start.status());
+    if (!start.ok()) co_return FailedWrite(start.status());
     auto attempt = std::make_shared<Attempt>();
     attempt->start = *start;
     attempt->begun = calls_->world().clock->Now();
     const Status decoded = kv::DecodeCommand(encoded.view(), attempt->command);
-    if (!decoded.ok()) co_return Failed(decoded);
+    if (!decoded.ok()) co_return FailedWrite(decoded);
     GatewayAnswer answer = co_await Try(std::move(attempt), deadline);
     if (!RunsAgain(answer.status)) co_return answer;
     if (calls_->world().clock->Now() + pause >= deadline) {
@@ -130,7 +130,7 @@ Task<GatewayAnswer> SpanningWrite::Run(Bytes encoded, MonoTime deadline) {
       co_return answer;
     }
     const bool go_on = co_await SleepFor(pause);
-    if (!go_on) co_return Failed(StoppingError());
+    if (!go_on) co_return FailedWrite(StoppingError());
     pause = std::min(2 * pause, kPauseMax);
   }
 }
@@ -138,12 +138,12 @@ Task<GatewayAnswer> SpanningWrite::Run(Bytes encoded, MonoTime deadline) {
 Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTime deadline) {
   const kv::CommandView& command = attempt->command;
   const Status keys_read = co_await ReadKeys(attempt, deadline);
-  if (!keys_read.ok()) co_return Failed(keys_read);
+  if (!keys_read.ok()) co_return FailedWrite(keys_read);
   const Status ranges_read = co_await ReadRanges(attempt, deadline);
   const auto too_large = [](const Status& status) {
     return ReasonOf(status) == Reason::kBatchTooLarge;
   };
-  if (!ranges_read.ok() && !too_large(ranges_read)) co_return Failed(ranges_read);
+  if (!ranges_read.ok() && !too_large(ranges_read)) co_return FailedWrite(ranges_read);
   for (std::size_t i = 0; i < command.ops.size(); ++i) {
     const kv::WriteOp& op = command.ops[i];
     if (op.condition == kv::ConditionKind::kNone) continue;
@@ -176,7 +176,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
     GatewayAnswer declined = co_await Decline(std::move(attempt), decline, deadline);
     co_return declined;
   }
-  if (!added.ok()) co_return Failed(added);
+  if (!added.ok()) co_return FailedWrite(added);
   const std::string anchor = AnchorOf(command);
   effects.writes().Anchor({command.keyspace, anchor});
   CommitRequest request;
@@ -195,7 +195,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   request.session = {.session = command.session, .affected = effects.affected()};
   const StatusOr<kv::WriteResult> end =
       co_await coordinator_->CommitWrite(std::move(request), deadline);
-  if (!end.ok()) co_return Failed(end.status());
+  if (!end.ok()) co_return FailedWrite(end.status());
   GatewayAnswer answer;
   answer.origin.timestamp = end->timestamp;
   answer.result = kv::WriteResult{.timestamp = end->timestamp, .affected = end->affected};
@@ -288,7 +288,7 @@ Task<GatewayAnswer> SpanningWrite::Decline(std::shared_ptr<Attempt> attempt, kv:
                            .timestamp = decline.seen_at,
                            .failed_op = decline.failed_op,
                            .actual_version = decline.actual_version};
-    GatewayAnswer answer = Failed(Declined(result));
+    GatewayAnswer answer = FailedWrite(Declined(result));
     answer.origin.timestamp = decline.seen_at;
     co_return answer;
   }

@@ -11,7 +11,7 @@ namespace {
 constexpr Duration kListenFor = std::chrono::seconds(5);
 constexpr Duration kGapMax = std::chrono::seconds(5);
 // Whoever is cut off may be back; a node that died must not hold up others for long.
-constexpr Duration kSilenceMax = std::chrono::minutes(1);
+constexpr Duration kReadersSilenceMax = std::chrono::minutes(1);
 constexpr std::size_t kNodesMax = 4096;
 
 }  // namespace
@@ -47,7 +47,7 @@ void ReaderWatch::Note(NodeId node, const std::optional<OldestReader>& reader, M
 void ReaderWatch::Look(MonoTime now) {
   if (now - looked_at_ > kGapMax) listens_since_ = now;
   looked_at_ = now;
-  std::erase_if(heard_, [&](const auto& one) { return now - one.second.at > kSilenceMax; });
+  std::erase_if(heard_, [&](const auto& one) { return now - one.second.at > kReadersSilenceMax; });
 }
 
 bool ReaderWatch::knows(MonoTime now) const { return now - listens_since_ >= kListenFor; }

@@ -17,7 +17,7 @@ constexpr Duration kPrepareEvery = std::chrono::seconds(10);
 // A run that others' compactions are in the way of.
 constexpr int kRefusalsMax = 20;
 constexpr Duration kRefusedPause = std::chrono::milliseconds(500);
-constexpr Duration kPauseMax = std::chrono::seconds(10);
+constexpr Duration kVacuumPauseMax = std::chrono::seconds(10);
 // How long a run waits for the group's time to come.
 constexpr Duration kTimeWithin = std::chrono::seconds(3);
 constexpr Duration kTimePause = std::chrono::milliseconds(20);
@@ -248,7 +248,7 @@ Task<Status> Vacuum::TakeSlices(std::weak_ptr<Replica> weak, kv::VacuumPass pass
     if (sliced.more.ok()) {
       if (!*sliced.more) co_return absl::OkStatus();
       const double took = static_cast<double>((world_.clock->Now() - begun).count());
-      rest = std::min(Duration(static_cast<std::int64_t>(pause * took)), kPauseMax);
+      rest = std::min(Duration(static_cast<std::int64_t>(pause * took)), kVacuumPauseMax);
       pass = std::move(sliced.pass);
     } else if (ReasonOf(sliced.more.status()) != Reason::kShardBusy || ++refusals > kRefusalsMax) {
       co_return sliced.more.status();

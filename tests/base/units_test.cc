@@ -8,7 +8,7 @@
 namespace flotilla {
 namespace {
 
-constexpr std::uint64_t kMax = std::numeric_limits<std::uint64_t>::max();
+constexpr std::uint64_t kBytesMax = std::numeric_limits<std::uint64_t>::max();
 
 std::optional<std::uint64_t> Size(std::string_view text) {
   const StatusOr<std::uint64_t> size = ParseSize(text);
@@ -37,7 +37,7 @@ TEST(ParseSize, EveryUnit) {
 }
 
 TEST(ParseSize, TheLargestFitsAndTheNextDoesNot) {
-  EXPECT_EQ(Size("18446744073709551615"), kMax);
+  EXPECT_EQ(Size("18446744073709551615"), kBytesMax);
   EXPECT_EQ(Size("18446744073709551616"), std::nullopt);
   EXPECT_EQ(Size("16777215TiB"), 16777215ull << 40);
   EXPECT_EQ(Size("16777216TiB"), std::nullopt);

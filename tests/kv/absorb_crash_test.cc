@@ -7,12 +7,8 @@
 namespace flotilla::kv {
 namespace {
 
-Session Numbered(std::uint64_t sequence) {
-  return {.client = ClientId(5), .sequence = sequence, .acknowledged_below = 1, .since = {}};
-}
-
 // A log that ends with an absorption, which nobody has applied.
-void Prepare(Machine& machine) {
+void PrepareAbsorb(Machine& machine) {
   for (int i = 0; i < 12; ++i) {
     machine.Write(kParent, Put("k" + std::to_string(10 + i), std::to_string(i), 1'000'000));
   }
@@ -45,7 +41,7 @@ void ExpectOne(Machine& machine, std::uint64_t hash) {
 
 std::uint64_t HashOfWhole() {
   Machine whole;
-  Prepare(whole);
+  PrepareAbsorb(whole);
   EXPECT_TRUE(whole.Replay(kParent).ok());
   const std::uint64_t hash = whole.Hash();
   ExpectOne(whole, hash);
@@ -61,7 +57,7 @@ TEST(AbsorbCrash, APowerCutAtAnyCallLeavesOneGroupInTheEnd) {
     for (std::uint64_t seed = 1; seed <= 2; ++seed) {
       SCOPED_TRACE(testing::Message() << "cut at call " << at << ", seed " << seed);
       Machine machine;
-      Prepare(machine);
+      PrepareAbsorb(machine);
       machine.CutAt(at);
       done = machine.Replay(kParent).ok();
       machine.PowerCut(at * 2 + seed);
@@ -82,7 +78,7 @@ TEST(AbsorbCrash, AFullDiskHoldsItUpAtAnyStep) {
   for (std::uint64_t full_at = 1;; ++full_at) {
     SCOPED_TRACE(full_at);
     Machine machine;
-    Prepare(machine);
+    PrepareAbsorb(machine);
     const std::uint64_t before = machine.disk().calls();
     bool met = false;
     machine.disk().SetCallHook([&](const sim::DiskCall& call) {
@@ -121,7 +117,7 @@ TEST(AbsorbCrash, ASyncThatFailsIsGotOverByTheNextProcess) {
   for (int fail_at = 1;; ++fail_at) {
     SCOPED_TRACE(fail_at);
     Machine machine;
-    Prepare(machine);
+    PrepareAbsorb(machine);
     int syncs = 0;
     machine.disk().SetCallHook([&](const sim::DiskCall& call) {
       const bool fails = call.operation == sim::DiskOperation::kSync && ++syncs == fail_at;

@@ -10,15 +10,6 @@
 namespace flotilla::kv {
 namespace {
 
-Session Of(std::uint64_t client, std::uint64_t sequence, std::uint64_t acknowledged_below = 1) {
-  return {.client = ClientId(client),
-          .sequence = sequence,
-          .acknowledged_below = acknowledged_below,
-          .since = {}};
-}
-
-std::string Key(int i) { return "k" + std::to_string(100 + i); }
-
 // Keys of all kinds, wherever they are.
 void Fill(Machine& machine, int round) {
   for (int i = 0; i < 60; ++i) {
@@ -31,7 +22,7 @@ void Fill(Machine& machine, int round) {
   }
 }
 
-std::map<std::string, std::string> Both(Machine& machine) {
+std::map<std::string, std::string> Together(Machine& machine) {
   std::map<std::string, std::string> all = machine.All(kParent);
   all.merge(machine.All(kChild));
   return all;
@@ -46,7 +37,7 @@ TEST(Absorb, TheLeftHasAllOfBoth) {
   Fill(machine, 1);
   machine.Control(kParent, SplitAt(Key(30)));
   Fill(machine, 2);
-  const auto wanted = Both(machine);
+  const auto wanted = Together(machine);
   machine.Control(kParent, SplitAt(Key(10), GroupId(4)));  // an epoch more
   machine.Remove(GroupId(4));
   machine.Control(kParent, SetRange{.start = "", .end = Encoded(Key(30))});

@@ -7,8 +7,6 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr KeyspaceId kHashed{7 | kHashedBit};
-
 AggregatePage Of(Machine& machine, const AggregateRequest& request) {
   const auto page = machine.store().Aggregate(request);
   EXPECT_TRUE(page.ok()) << page.status();

@@ -7,7 +7,7 @@
 namespace flotilla::kv {
 namespace {
 
-std::string Key(int i) { return "key-" + std::to_string(i); }
+std::string TableKey(int i) { return "key-" + std::to_string(i); }
 
 TEST(ChangeTable, KnowsNothingOfTheTimeBeforeItBegan) {
   ChangeTable changes;
@@ -20,19 +20,19 @@ TEST(ChangeTable, KnowsNothingOfTheTimeBeforeItBegan) {
 TEST(ChangeTable, NeverCallsUnchangedWhatHasChanged) {
   ChangeTable changes;
   changes.Begin(Timestamp(10));
-  for (int i = 0; i < 100'000; ++i) changes.Note(Key(i), Timestamp(11 + i));
+  for (int i = 0; i < 100'000; ++i) changes.Note(TableKey(i), Timestamp(11 + i));
   for (int i = 0; i < 100'000; ++i) {
-    ASSERT_FALSE(changes.IsUnchangedAfter(Key(i), Timestamp(10 + i))) << i;
+    ASSERT_FALSE(changes.IsUnchangedAfter(TableKey(i), Timestamp(10 + i))) << i;
   }
 }
 
 TEST(ChangeTable, OfAThousandChangesFewAreTakenForThoseOfOthers) {
   ChangeTable changes;
   changes.Begin(Timestamp(10));
-  for (int i = 0; i < 1'000; ++i) changes.Note(Key(i), Timestamp(11));
+  for (int i = 0; i < 1'000; ++i) changes.Note(TableKey(i), Timestamp(11));
   int looks = 0;
   for (int i = 1'000; i < 101'000; ++i) {
-    looks += changes.IsUnchangedAfter(Key(i), Timestamp(10)) ? 0 : 1;
+    looks += changes.IsUnchangedAfter(TableKey(i), Timestamp(10)) ? 0 : 1;
   }
   EXPECT_LT(looks, 1'000) << "of 100,000";
 }

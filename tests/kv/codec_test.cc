@@ -9,7 +9,7 @@
 namespace flotilla::kv {
 namespace {
 
-std::string RandomKey(Random& random) {
+std::string RandomUserKey(Random& random) {
   std::string key;
   for (std::uint64_t i = random.Below(6); i > 0; --i) {
     key.push_back(
@@ -22,8 +22,8 @@ std::string RandomKey(Random& random) {
 TEST(KeyCodec, KeepsTheOrderAndComesBack) {
   Random random(1);
   for (int round = 0; round < 20'000; ++round) {
-    const std::string a = RandomKey(random);
-    const std::string b = RandomKey(random);
+    const std::string a = RandomUserKey(random);
+    const std::string b = RandomUserKey(random);
     const std::string encoded_a = EncodeKey(kDefaultKeyspace, a);
     const std::string encoded_b = EncodeKey(kDefaultKeyspace, b);
     EXPECT_EQ(a < b, encoded_a < encoded_b);
@@ -38,7 +38,7 @@ TEST(KeyCodec, KeepsTheOrderAndComesBack) {
   }
 }
 
-constexpr KeyspaceId kHashed{7 | kHashedBit};
+constexpr KeyspaceId kHashedSpace{7 | kHashedBit};
 
 // Keys in production lie in these slots: they never change.
 TEST(Slots, AKeysSlotIsTheSameForEver) {
@@ -54,40 +54,40 @@ TEST(Slots, TakeKeysThatLookAlikeApart) {
 }
 
 TEST(Slots, StandBeforeTheKeysOfAHashedKeyspace) {
-  EXPECT_TRUE(IsHashed(kHashed));
+  EXPECT_TRUE(IsHashed(kHashedSpace));
   EXPECT_FALSE(IsHashed(kDefaultKeyspace));
-  const std::string encoded = EncodeKey(kHashed, "abc");
+  const std::string encoded = EncodeKey(kHashedSpace, "abc");
   EXPECT_EQ(encoded, std::string("\x80\x00\x00\x07\x44\xBC"
                                  "abc\x00\x01",
                                  11));
   EXPECT_EQ(SlotOfEncoded(encoded), Slot(0x44BC));
-  EXPECT_EQ(SlotOfEncoded(SlotStart(kHashed, Slot(0x1234))), Slot(0x1234));
-  EXPECT_EQ(SlotOfEncoded(KeyspaceStart(kHashed)), std::nullopt);
-  EXPECT_EQ(SlotBound(kHashed, 3), SlotStart(kHashed, Slot(3)));
-  EXPECT_EQ(SlotBound(kHashed, kSlots), KeyspaceEnd(kHashed));
+  EXPECT_EQ(SlotOfEncoded(SlotStart(kHashedSpace, Slot(0x1234))), Slot(0x1234));
+  EXPECT_EQ(SlotOfEncoded(KeyspaceStart(kHashedSpace)), std::nullopt);
+  EXPECT_EQ(SlotBound(kHashedSpace, 3), SlotStart(kHashedSpace, Slot(3)));
+  EXPECT_EQ(SlotBound(kHashedSpace, kSlots), KeyspaceEnd(kHashedSpace));
 }
 
 TEST(Slots, KeepTheOrderOfTheirKeysAndComeBack) {
   Random random(2);
   for (int round = 0; round < 20'000; ++round) {
-    const std::string a = RandomKey(random);
-    const std::string b = RandomKey(random);
-    const std::string encoded_a = EncodeKey(kHashed, a);
-    const std::string encoded_b = EncodeKey(kHashed, b);
+    const std::string a = RandomUserKey(random);
+    const std::string b = RandomUserKey(random);
+    const std::string encoded_a = EncodeKey(kHashedSpace, a);
+    const std::string encoded_b = EncodeKey(kHashedSpace, b);
     EXPECT_EQ(std::pair(SlotOf(a), a) < std::pair(SlotOf(b), b), encoded_a < encoded_b);
     EXPECT_TRUE(a == b || !encoded_b.starts_with(encoded_a));
-    EXPECT_LT(KeyspaceStart(kHashed), encoded_a);
-    EXPECT_LT(encoded_a, KeyspaceEnd(kHashed));
+    EXPECT_LT(KeyspaceStart(kHashedSpace), encoded_a);
+    EXPECT_LT(encoded_a, KeyspaceEnd(kHashedSpace));
     KeyspaceId keyspace;
     std::string decoded;
     ASSERT_TRUE(DecodeKey(encoded_a, keyspace, decoded));
     EXPECT_EQ(decoded, a);
-    EXPECT_EQ(keyspace, kHashed);
+    EXPECT_EQ(keyspace, kHashedSpace);
   }
 }
 
 TEST(Slots, AKeyInAnotherSlotThanItsOwnIsNone) {
-  std::string encoded = EncodeKey(kHashed, "abc");
+  std::string encoded = EncodeKey(kHashedSpace, "abc");
   KeyspaceId keyspace;
   std::string decoded;
   EXPECT_FALSE(DecodeKey(std::string_view(encoded).substr(0, 5), keyspace, decoded));
@@ -102,9 +102,9 @@ TEST(KeyCodec, ABoundaryIsAUserKey) {
             std::string_view("a\0", 2));
   EXPECT_EQ(UserKeyAt(KeyspaceStart(kDefaultKeyspace)), "");
   for (int round = 0; round < 20'000; ++round) {
-    std::string boundary = EncodeKey(kDefaultKeyspace, RandomKey(random));
+    std::string boundary = EncodeKey(kDefaultKeyspace, RandomUserKey(random));
     if (random.Chance(0.5)) boundary.resize(random.Between(kKeyspaceBytes, boundary.size()));
-    const std::string key = RandomKey(random);
+    const std::string key = RandomUserKey(random);
     EXPECT_EQ(key >= UserKeyAt(boundary), EncodeKey(kDefaultKeyspace, key) >= boundary);
   }
 }

@@ -8,8 +8,6 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr KeyspaceId kHashed{7 | kHashedBit};
-
 WriteResult Write(Machine& machine, std::vector<WriteOp> ops, const Session& session = {}) {
   return machine.Write(kParent, {{.keyspace = kHashed, .session = session, .ops = std::move(ops)}})
       .front();
@@ -20,8 +18,6 @@ std::optional<std::string> Get(Machine& machine, std::string_view key) {
   EXPECT_TRUE(result.ok()) << result.status();
   return result.ok() && result->found ? std::optional(result->value) : std::nullopt;
 }
-
-std::string Key(int i) { return "k" + std::to_string(100 + i); }
 
 void PutKeys(Machine& machine, int count) {
   for (int i = 0; i < count; ++i) Write(machine, {Put(Key(i), "v" + std::to_string(i))});

@@ -22,6 +22,21 @@
 
 namespace flotilla::kv {
 
+inline std::string Key(int i) { return "k" + std::to_string(100 + i); }
+
+inline Session Of(std::uint64_t client, std::uint64_t sequence,
+                  std::uint64_t acknowledged_below = 1) {
+  return {.client = ClientId(client),
+          .sequence = sequence,
+          .acknowledged_below = acknowledged_below,
+          .since = {}};
+}
+
+inline Session Numbered(std::uint64_t sequence) {
+  return {.client = ClientId(5), .sequence = sequence, .acknowledged_below = 1, .since = {}};
+}
+
+inline constexpr KeyspaceId kHashed{7 | kHashedBit};
 inline constexpr GroupId kParent{2};
 inline constexpr GroupId kChild{3};
 

@@ -13,8 +13,6 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr std::uint64_t kHourMs = 3'600'000;
-
 // With memtables that hold all that a test writes.
 StoreOptions Roomy() {
   StoreOptions options;

@@ -12,8 +12,6 @@
 namespace flotilla::kv {
 namespace {
 
-constexpr KeyspaceId kHashed{7 | kHashedBit};
-
 std::string RandomKey(Random& random) {
   std::string key;
   for (std::uint64_t i = random.Between(1, 4); i > 0; --i) {

@@ -7,12 +7,8 @@
 namespace flotilla::kv {
 namespace {
 
-Session Numbered(std::uint64_t sequence) {
-  return {.client = ClientId(5), .sequence = sequence, .acknowledged_below = 1, .since = {}};
-}
-
 // A log that ends with a split, which nobody has applied.
-void Prepare(Machine& machine) {
+void PrepareSplit(Machine& machine) {
   for (int i = 0; i < 12; ++i) {
     machine.Write(kParent, Put("k" + std::to_string(10 + i), std::to_string(i), 1'000'000));
   }
@@ -51,7 +47,7 @@ TEST(SplitCrash, APowerCutAtAnyCallLeavesOneSplitInTheEnd) {
   Hashes hashes;
   {
     Machine whole;
-    Prepare(whole);
+    PrepareSplit(whole);
     ASSERT_TRUE(whole.Replay(kParent).ok());
     hashes = HashesOf(whole);
     ExpectSplit(whole, hashes);
@@ -63,7 +59,7 @@ TEST(SplitCrash, APowerCutAtAnyCallLeavesOneSplitInTheEnd) {
     for (std::uint64_t seed = 1; seed <= 2; ++seed) {
       SCOPED_TRACE(testing::Message() << "cut at call " << at << ", seed " << seed);
       Machine machine;
-      Prepare(machine);
+      PrepareSplit(machine);
       machine.CutAt(at);
       done = machine.Replay(kParent).ok();
       machine.PowerCut(at * 2 + seed);
@@ -89,14 +85,14 @@ void CutWhenTheChildIsTouched(Machine& machine) {
 // The child's part of it: whoever opens it is cut short, again and again.
 TEST(SplitCrash, APowerCutAtAnyCallOfTheChildsBirthIsMadeGood) {
   Machine whole;
-  Prepare(whole);
+  PrepareSplit(whole);
   ASSERT_TRUE(whole.Replay(kParent).ok());
   const Hashes hashes = HashesOf(whole);
   int unfinished = 0;
   for (std::uint64_t at = 1;; ++at) {
     SCOPED_TRACE(at);
     Machine machine;
-    Prepare(machine);
+    PrepareSplit(machine);
     CutWhenTheChildIsTouched(machine);
     if (machine.TryPowerCut(at, at)) break;
     ++unfinished;
@@ -110,14 +106,14 @@ TEST(SplitCrash, APowerCutAtAnyCallOfTheChildsBirthIsMadeGood) {
 
 TEST(SplitCrash, AFullDiskHoldsUpASplitAtAnyStep) {
   Machine whole;
-  Prepare(whole);
+  PrepareSplit(whole);
   ASSERT_TRUE(whole.Replay(kParent).ok());
   const Hashes hashes = HashesOf(whole);
   int held_up = 0;
   for (std::uint64_t full_at = 1;; ++full_at) {
     SCOPED_TRACE(full_at);
     Machine machine;
-    Prepare(machine);
+    PrepareSplit(machine);
     const std::uint64_t before = machine.disk().calls();
     bool met = false;
     machine.disk().SetCallHook([&](const sim::DiskCall& call) {
@@ -151,7 +147,7 @@ TEST(SplitCrash, AFullDiskHoldsUpASplitAtAnyStep) {
 // The parent has not flushed the split when the power goes; its child has lived meanwhile.
 TEST(SplitCrash, AChildThatHasGoneOnIsNotTakenForANewOne) {
   Machine machine;
-  Prepare(machine);
+  PrepareSplit(machine);
   machine.disk().SetCallHook([&](const sim::DiskCall& call) {
     if (call.operation == sim::DiskOperation::kRename && call.path == "/groups/2/child") {
       machine.disk().SetCapacity(machine.disk().used_bytes());
@@ -184,7 +180,7 @@ TEST(SplitCrash, AChildThatHasGoneOnIsNotTakenForANewOne) {
 // What it has of its own is in its log alone when the power goes, and so is its birth.
 TEST(SplitCrash, ABirthIsRepeatedUntilItIsFlushed) {
   Machine machine;
-  Prepare(machine);
+  PrepareSplit(machine);
   ASSERT_TRUE(machine.Replay(kParent).ok());
   machine.Write(kChild, Put("k20", "of its own"), Numbered(3));
   const Hashes hashes = HashesOf(machine);
@@ -204,7 +200,7 @@ TEST(SplitCrash, ABirthIsRepeatedUntilItIsFlushed) {
 // A copy of its files would still be the parent's.
 TEST(SplitCrash, ASnapshotOfAChildHasItsBirth) {
   Machine machine;
-  Prepare(machine);
+  PrepareSplit(machine);
   ASSERT_TRUE(machine.Replay(kParent).ok());
   const Hashes hashes = HashesOf(machine);
   const auto snapshot = machine.store(kChild).TakeSnapshot();
@@ -221,7 +217,7 @@ TEST(SplitCrash, ASnapshotOfAChildHasItsBirth) {
 
 TEST(SplitCrash, ADamagedBirthIsNotTakenForAGroup) {
   Machine machine;
-  Prepare(machine);
+  PrepareSplit(machine);
   machine.disk().SetCallHook([&](const sim::DiskCall& call) {
     if (!call.path.starts_with("/groups/3/")) return rocksdb::IOStatus::OK();
     return rocksdb::IOStatus::IOError("not now");

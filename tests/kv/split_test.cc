@@ -10,15 +10,6 @@
 namespace flotilla::kv {
 namespace {
 
-Session Of(std::uint64_t client, std::uint64_t sequence, std::uint64_t acknowledged_below = 1) {
-  return {.client = ClientId(client),
-          .sequence = sequence,
-          .acknowledged_below = acknowledged_below,
-          .since = {}};
-}
-
-std::string Key(int i) { return "k" + std::to_string(100 + i); }
-
 // Keys of all kinds, in several files.
 void Fill(Machine& machine) {
   for (int round = 0; round < 3; ++round) {

@@ -20,6 +20,8 @@
 
 namespace flotilla::kv {
 
+inline constexpr std::uint64_t kHourMs = 3'600'000;
+
 class Bench {
  public:
   explicit Bench(StoreOptions options = {}) : options_(std::move(options)) {

@@ -13,10 +13,10 @@ namespace {
 
 using std::chrono::milliseconds;
 
-constexpr NodeId kSelf{1};
+constexpr NodeId kFollower{1};
 constexpr NodeId kLeader{2};
 
-class Counting final : public IdleMachine {
+class CountingSteps final : public IdleMachine {
  public:
   Status Apply(std::vector<AppliedEntry>& entries) override {
     ++steps;
@@ -31,10 +31,10 @@ class Follower : public testing::Test {
   void SetUp() override {
     GroupOptions options;
     options.group = GroupId(7);
-    options.core.self = kSelf;
+    options.core.self = kFollower;
     options.late_apply_ticks = 5;
     RestoredState restored;
-    restored.snapshot.configuration.voters = {kSelf, kLeader, NodeId(3)};
+    restored.snapshot.configuration.voters = {kFollower, kLeader, NodeId(3)};
     Group::World world;
     world.transport = &transport_;
     world.machine = &machine;
@@ -56,12 +56,12 @@ class Follower : public testing::Test {
   }
   void Hear(MessageBody body) {
     std::vector<Message> messages(1);
-    messages[0] = {.from = kLeader, .to = kSelf, .term = Term(1), .body = std::move(body)};
+    messages[0] = {.from = kLeader, .to = kFollower, .term = Term(1), .body = std::move(body)};
     group_->Receive(std::move(messages));
     group_.Pass(milliseconds(10));
   }
 
-  Counting machine;
+  CountingSteps machine;
   Index last;
   SimulatedGroup group_;
 

@@ -13,8 +13,8 @@
 namespace flotilla::raft {
 namespace {
 
-constexpr GroupId kGroup{7};
-constexpr NodeId kSelf{1};
+constexpr GroupId kItsGroup{7};
+constexpr NodeId kDeposed{1};
 
 // What became of a proposal.
 struct Told {
@@ -52,7 +52,7 @@ class Voters final : public IdleTransport {
       if (request == nullptr) continue;
       std::vector<Message> replies(1);
       replies[0] = {.from = one.to,
-                    .to = kSelf,
+                    .to = kDeposed,
                     .term = message.term,
                     .body = VoteReply{.pre_vote = request->pre_vote, .granted = true}};
       group->Receive(std::move(replies));
@@ -67,8 +67,8 @@ class OverwrittenOfFive : public testing::Test {
   // Leads in term 1, and has proposed a write, which is entry 2.
   void SetUp() override {
     GroupOptions options;
-    options.group = kGroup;
-    options.core.self = kSelf;
+    options.group = kItsGroup;
+    options.core.self = kDeposed;
     RestoredState restored;
     for (std::uint64_t node = 1; node <= 5; ++node) {
       restored.snapshot.configuration.voters.insert(NodeId(node));
@@ -103,7 +103,7 @@ class OverwrittenOfFive : public testing::Test {
     }
     std::vector<Message> messages(1);
     messages[0] = {
-        .from = NodeId(from), .to = kSelf, .term = Term(term), .body = std::move(request)};
+        .from = NodeId(from), .to = kDeposed, .term = Term(term), .body = std::move(request)};
     group_->Receive(std::move(messages));
     group_.Run(std::chrono::milliseconds(100));
   }

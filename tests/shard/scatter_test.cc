@@ -18,7 +18,7 @@
 namespace flotilla {
 namespace {
 
-constexpr kv::KeyspaceId kSpace{7 | kv::kHashedBit};
+constexpr kv::KeyspaceId kHashedSpace{7 | kv::kHashedBit};
 
 class ScatterTest : public ::testing::Test {
  protected:
@@ -32,16 +32,16 @@ class ScatterTest : public ::testing::Test {
     const auto note = [&](const DirectoryRow& row) {
       rows.push_back({RowKey(row), EncodeRow(row)});
     };
-    note(KeyspaceDescriptor{.id = kSpace,
+    note(KeyspaceDescriptor{.id = kHashedSpace,
                             .name = "h",
                             .partitioning = Partitioning::kHash,
                             .apart = {},
                             .require = {}});
     std::uint64_t group = 10;
-    const std::vector<KeyRange> ranges = *SplitIntoSlotRuns(kSpace, 4);
+    const std::vector<KeyRange> ranges = *SplitIntoSlotRuns(kHashedSpace, 4);
     for (const KeyRange& range : ranges) {
       note(ShardDescriptor{.group = GroupId(group++),
-                           .keyspace = kSpace,
+                           .keyspace = kHashedSpace,
                            .start = range.start,
                            .end = range.end,
                            .epoch = Epoch(2),
@@ -111,7 +111,7 @@ class ScatterTest : public ::testing::Test {
   }
 
   static BatchGetCall Gets() {
-    BatchGetCall call{.keyspace = kSpace, .keys = {}};
+    BatchGetCall call{.keyspace = kHashedSpace, .keys = {}};
     for (int i = 0; i < 40; ++i) call.keys.push_back(std::to_string(i));
     return call;
   }
@@ -159,7 +159,7 @@ TEST_F(ScatterTest, APartThatIsAskedForAnewIsWaitedFor) {
 TEST_F(ScatterTest, APageHasNoMoreBytesThanThatOfOneShard) {
   for (const bool reverse : {false, true}) {
     std::vector<std::string> seen;
-    kv::ScanRequest scan{.keyspace = kSpace, .reverse = reverse, .limit = 1'000};
+    kv::ScanRequest scan{.keyspace = kHashedSpace, .reverse = reverse, .limit = 1'000};
     for (bool more = true; more;) {
       parts_.clear();
       answers_.clear();

@@ -21,7 +21,7 @@ namespace {
 
 constexpr kv::KeyspaceId kSpace{7};
 
-TxnMutation Put(std::string key, std::string value) {
+TxnMutation PutOf(std::string key, std::string value) {
   return {.keyspace = kSpace, .key = std::move(key), .value = std::move(value)};
 }
 TxnMutation Delete(std::string key) {
@@ -36,7 +36,8 @@ std::string Rows(const kv::ScanPage& page) {
 
 TEST(WriteBuffer, APageShowsOwnWritesWhereItSpeaksOfThem) {
   WriteBuffer writes;
-  ASSERT_TRUE(writes.Add({Put("b", "own"), Delete("c"), Put("e", "own"), Put("x", "own")}).ok());
+  ASSERT_TRUE(
+      writes.Add({PutOf("b", "own"), Delete("c"), PutOf("e", "own"), PutOf("x", "own")}).ok());
   const auto page = [] {
     kv::ScanPage page;
     for (const char* key : {"a", "c", "d"}) page.rows.push_back({.key = key, .value = "0"});
@@ -63,7 +64,7 @@ TEST(WriteBuffer, APageShowsOwnWritesWhereItSpeaksOfThem) {
   // Large ones of its own make a page shorter.
   WriteBuffer large;
   for (const char* key : {"f", "g", "h"}) {
-    ASSERT_TRUE(large.Add({Put(key, std::string(kv::kScanBytesMax / 2, 'v'))}).ok());
+    ASSERT_TRUE(large.Add({PutOf(key, std::string(kv::kScanBytesMax / 2, 'v'))}).ok());
   }
   kv::ScanPage heavy;
   large.Overlay({.keyspace = kSpace, .keys_only = false}, heavy);
@@ -81,11 +82,11 @@ TEST(WriteBuffer, TakesAllThatABatchMayHaveAndItsAnchor) {
   for (std::size_t keys = kv::kBatchOpsMax; keys > 0; --keys) {
     const std::string key = std::to_string(keys);
     const std::size_t bytes = left / keys;
-    ASSERT_TRUE(writes.Add({Put(key, std::string(bytes - key.size(), 'v'))}).ok()) << keys;
+    ASSERT_TRUE(writes.Add({PutOf(key, std::string(bytes - key.size(), 'v'))}).ok()) << keys;
     left -= bytes;
   }
   const std::string longer = writes.Find(kSpace, "1")->value + 'v';
-  EXPECT_EQ(ReasonOf(writes.Add({Put("1", longer)})), Reason::kBatchTooLarge);
+  EXPECT_EQ(ReasonOf(writes.Add({PutOf("1", longer)})), Reason::kBatchTooLarge);
   writes.Anchor({kSpace, "1"});
   EXPECT_TRUE(writes.Find(kSpace, "1")->found);
   writes.Anchor({kSpace, "anchor"});
@@ -94,23 +95,25 @@ TEST(WriteBuffer, TakesAllThatABatchMayHaveAndItsAnchor) {
 
 TEST(WriteBuffer, WhatIsTooMuchChangesNothing) {
   WriteBuffer writes;
-  EXPECT_EQ(ReasonOf(writes.Add({Put("", "x")})), Reason::kBadRequest);
-  EXPECT_EQ(ReasonOf(writes.Add({Put("a", "1"), Put(std::string(kv::kKeyBytesMax + 1, 'k'), "")})),
-            Reason::kKeyTooLarge);
-  EXPECT_EQ(ReasonOf(writes.Add({Put("a", std::string(kv::kValueBytesMax + 1, 'v'))})),
+  EXPECT_EQ(ReasonOf(writes.Add({PutOf("", "x")})), Reason::kBadRequest);
+  EXPECT_EQ(
+      ReasonOf(writes.Add({PutOf("a", "1"), PutOf(std::string(kv::kKeyBytesMax + 1, 'k'), "")})),
+      Reason::kKeyTooLarge);
+  EXPECT_EQ(ReasonOf(writes.Add({PutOf("a", std::string(kv::kValueBytesMax + 1, 'v'))})),
             Reason::kValueTooLarge);
   EXPECT_TRUE(writes.empty());
   const std::string large(kv::kValueBytesMax, 'v');
   Status status;
   int kept = 0;
-  for (; status.ok() && kept < 100; ++kept) status = writes.Add({Put(std::to_string(kept), large)});
+  for (; status.ok() && kept < 100; ++kept)
+    status = writes.Add({PutOf(std::to_string(kept), large)});
   EXPECT_EQ(ReasonOf(status), Reason::kBatchTooLarge);
   EXPECT_LE(writes.bytes(), kv::kBatchBytesMax);
   // What is written again takes the place of what was there, but for what a savepoint remembers.
-  EXPECT_TRUE(writes.Add({Put("2", large)}).ok());
+  EXPECT_TRUE(writes.Add({PutOf("2", large)}).ok());
   ASSERT_TRUE(writes.SetSavepoint("s").ok());
-  EXPECT_TRUE(writes.Add({Put("1", "small")}).ok());
-  EXPECT_EQ(ReasonOf(writes.Add({Put("2", large)})), Reason::kBatchTooLarge);
+  EXPECT_TRUE(writes.Add({PutOf("1", "small")}).ok());
+  EXPECT_EQ(ReasonOf(writes.Add({PutOf("2", large)})), Reason::kBatchTooLarge);
   EXPECT_TRUE(writes.RollBackTo("s").ok());
   EXPECT_EQ(writes.Find(kSpace, "1")->value, large);
 }
@@ -240,7 +243,7 @@ CommitRequest Request(std::vector<TxnMutation> mutations) {
 
 TEST(CommitPlan, OfOneShardIsOneEntry) {
   const DirectoryImage image = TwoShards();
-  CommitRequest request = Request({Put("b", "1"), Delete("a")});
+  CommitRequest request = Request({PutOf("b", "1"), Delete("a")});
   ASSERT_TRUE(request.reads.AddKey(kv::EncodeKey(kSpace, "c")).ok());
   ASSERT_TRUE(request.reads.AddKey(kv::EncodeKey(kSpace, "b")).ok());
   const auto plan = PlanCommit(request, image);
@@ -256,7 +259,7 @@ TEST(CommitPlan, OfOneShardIsOneEntry) {
 
 TEST(CommitPlan, OfTwoShardsHasAnAnchorAndRangesCutWhereShardsEnd) {
   const DirectoryImage image = TwoShards();
-  CommitRequest request = Request({Put("x", "1")});
+  CommitRequest request = Request({PutOf("x", "1")});
   ASSERT_TRUE(request.reads.AddRange(kv::EncodeKey(kSpace, "k"), kv::EncodeKey(kSpace, "p")).ok());
   const auto plan = PlanCommit(request, image);
   ASSERT_TRUE(plan.ok()) << plan.status();
@@ -280,7 +283,7 @@ TEST(CommitPlan, ALargeShareOfAGroupIsSeveralEntries) {
   const DirectoryImage image = TwoShards();
   std::vector<TxnMutation> mutations;
   for (int i = 0; i < 300; ++i) {
-    mutations.push_back(Put("a" + std::to_string(i), std::string(10'000, 'v')));
+    mutations.push_back(PutOf("a" + std::to_string(i), std::string(10'000, 'v')));
   }
   const auto plan = PlanCommit(Request(std::move(mutations)), image);
   ASSERT_TRUE(plan.ok()) << plan.status();
@@ -300,7 +303,8 @@ TEST(CommitPlan, WhatIsLockedAndWrittenIsOfOnePart) {
   const DirectoryImage image = TwoShards();
   std::vector<TxnMutation> mutations;
   for (int i = 0; i < 40; ++i) {
-    mutations.push_back(Put("a" + std::to_string(i), std::string(i % 3 == 0 ? 600'000 : 10, 'v')));
+    mutations.push_back(
+        PutOf("a" + std::to_string(i), std::string(i % 3 == 0 ? 600'000 : 10, 'v')));
   }
   CommitRequest request = Request(std::move(mutations));
   for (const auto& [key, write] : request.writes) {

@@ -6,7 +6,7 @@ namespace flotilla::sim {
 namespace {
 
 constexpr Duration kPause = std::chrono::milliseconds(50);
-constexpr Duration kWithin = std::chrono::seconds(2);
+constexpr Duration kKeptWithin = std::chrono::seconds(2);
 
 }  // namespace
 
@@ -24,7 +24,7 @@ void KeptWrites::List() {
   for (const auto& [id, record] : cluster_->node(*node)->DirectoryView()->nodes()) {
     if (record.role != NodeRole::kDecommissioned) members_.insert(id);
   }
-  cluster_->node(*node)->ListLostWrites(cluster_->process(*node)->Now() + kWithin,
+  cluster_->node(*node)->ListLostWrites(cluster_->process(*node)->Now() + kKeptWithin,
                                         [this, alive = std::weak_ptr(alive_)](LostListing listing) {
                                           if (alive.expired()) return;
                                           if (!listing.silent.empty())
@@ -41,7 +41,7 @@ void KeptWrites::ReadNext(const LostCursor& from) {
   const auto& [keeper, suffix] = unread_.back();
   cluster_->node(*node)->AskLostWrites(
       keeper, {.verb = LostVerb::kRead, .name = NameOf(suffix), .from = from},
-      cluster_->process(*node)->Now() + kWithin,
+      cluster_->process(*node)->Now() + kKeptWithin,
       [this, from, alive = std::weak_ptr(alive_)](LostAnswer answer) {
         if (alive.expired()) return;
         if (!answer.status.ok()) return Soon([this, from] { ReadNext(from); });

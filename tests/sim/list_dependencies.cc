@@ -136,7 +136,7 @@ void ListDependencies::Add(ListDependency::Kind kind, std::size_t from, std::siz
 }
 
 void ListDependencies::Depend() {
-  using Kind = ListDependency::Kind;
+  using Edge = ListDependency::Kind;
   std::map<Place, std::set<std::size_t>> followed_by;  // who wrote the versions after it
   for (std::size_t txn = 0; txn < history_.size(); ++txn) {
     if (!committed_[txn]) continue;
@@ -151,12 +151,12 @@ void ListDependencies::Depend() {
       if (last != 0) {
         const std::size_t writer = versions_.at(last).writer;
         if (committed_[writer]) {
-          if (seen.appended) Add(Kind::kWw, writer, txn, key);
-          Add(Kind::kWr, writer, txn, key);
+          if (seen.appended) Add(Edge::kWw, writer, txn, key);
+          Add(Edge::kWr, writer, txn, key);
         }
       }
       for (const std::size_t next : followed_by[seen.version]) {
-        Add(Kind::kRw, txn, next, key);
+        Add(Edge::kRw, txn, next, key);
         const ListTxn& writer = history_[next];
         if (next != txn && writer.ended && *writer.ended < history_[txn].begun) {
           Report(ListAnomalyKind::kStaleRead,

@@ -14,16 +14,16 @@
 namespace flotilla::sim {
 namespace {
 
-constexpr std::uint32_t kAct = 54;
-constexpr std::size_t kLanes = 4;
+constexpr std::uint32_t kListAct = 54;
+constexpr std::size_t kListLanes = 4;
 constexpr std::size_t kSlots = 5;
 constexpr int kAppendsMax = 10;
 constexpr std::size_t kStepsMax = 4;
-constexpr Duration kThinkMax = std::chrono::milliseconds(10);
-constexpr Duration kBetweenMax = std::chrono::milliseconds(100);
-constexpr Duration kWithin = std::chrono::seconds(4);
+constexpr Duration kListThinkMax = std::chrono::milliseconds(10);
+constexpr Duration kBetweenListsMax = std::chrono::milliseconds(100);
+constexpr Duration kListWithin = std::chrono::seconds(4);
 // Of a transaction whose node has gone nothing more is heard.
-constexpr Duration kGiveUp = std::chrono::seconds(15);
+constexpr Duration kListGiveUp = std::chrono::seconds(15);
 
 std::string Encode(const List& list) { return absl::StrJoin(list, ","); }
 
@@ -45,11 +45,11 @@ ListLoad::ListLoad(EventLoop* loop, SimCluster* cluster, std::vector<std::string
       cluster_(cluster),
       keyspaces_(std::move(keyspaces)),
       random_(seed),
-      lanes_(kLanes),
+      lanes_(kListLanes),
       slots_(kSlots) {}
 
 void ListLoad::Start() {
-  for (std::size_t lane = 0; lane < kLanes; ++lane) Next(lane);
+  for (std::size_t lane = 0; lane < kListLanes; ++lane) Next(lane);
 }
 
 bool ListLoad::idle() const {
@@ -72,7 +72,7 @@ int ListLoad::AnyNode() {
   return knows ? node : -1;
 }
 
-MonoTime ListLoad::Deadline(int node) const { return cluster_->process(node)->Now() + kWithin; }
+MonoTime ListLoad::Deadline(int node) const { return cluster_->process(node)->Now() + kListWithin; }
 
 kv::KeyspaceId ListLoad::KeyspaceOf(int node, std::size_t slot) const {
   const std::string& name = keyspaces_[slot % keyspaces_.size()];
@@ -95,8 +95,8 @@ auto ListLoad::Guard(std::size_t lane, Do then) {
 
 void ListLoad::Later(std::size_t lane) {
   const auto wait = static_cast<std::int64_t>(
-      random_.Below(static_cast<std::uint64_t>(Duration(kThinkMax).count()) + 1));
-  loop_->At(loop_->now() + Duration(wait), kNoProcess, kAct,
+      random_.Below(static_cast<std::uint64_t>(Duration(kListThinkMax).count()) + 1));
+  loop_->At(loop_->now() + Duration(wait), kNoProcess, kListAct,
             [this, lane, generation = lanes_[lane].generation] {
               if (lanes_[lane].generation == generation) Step(lane);
             });
@@ -104,8 +104,8 @@ void ListLoad::Later(std::size_t lane) {
 
 void ListLoad::Next(std::size_t lane) {
   const auto between = static_cast<std::int64_t>(
-      random_.Below(static_cast<std::uint64_t>(Duration(kBetweenMax).count()) + 1));
-  loop_->At(loop_->now() + Duration(between), kNoProcess, kAct, [this, lane] {
+      random_.Below(static_cast<std::uint64_t>(Duration(kBetweenListsMax).count()) + 1));
+  loop_->At(loop_->now() + Duration(between), kNoProcess, kListAct, [this, lane] {
     Lane& own = lanes_[lane];
     if (own.busy && loop_->now() >= own.give_up) {
       Ended(lane, own.committing ? ListFate::kUnknown : ListFate::kAborted);
@@ -124,7 +124,7 @@ void ListLoad::Begin(std::size_t lane) {
   own.committing = false;
   own.node = node;
   own.life = cluster_->life(node);
-  own.give_up = loop_->now() + kGiveUp;
+  own.give_up = loop_->now() + kListGiveUp;
   own.run = ListTxn();
   own.run.number = next_number_++;
   own.run.begun = loop_->now();

@@ -5,16 +5,16 @@
 namespace flotilla::sim {
 namespace {
 
-constexpr std::uint32_t kAct = 54;
+constexpr std::uint32_t kLongReadAct = 54;
 constexpr Duration kLasts = std::chrono::seconds(12);
 constexpr Duration kBetween = std::chrono::milliseconds(400);
-constexpr Duration kWithin = std::chrono::seconds(4);
-constexpr int kKeys = 8;
+constexpr Duration kLongReadWithin = std::chrono::seconds(4);
+constexpr int kLongReadKeys = 8;
 
-std::vector<std::string> Keys() {
+std::vector<std::string> LongReadKeys() {
   std::vector<std::string> keys;
-  for (int key = 0; key < kKeys; ++key) keys.push_back(fmt::format("key{}", key));
-  for (int key = 0; key < kKeys; ++key) keys.push_back(fmt::format("txn{}", key));
+  for (int key = 0; key < kLongReadKeys; ++key) keys.push_back(fmt::format("key{}", key));
+  for (int key = 0; key < kLongReadKeys; ++key) keys.push_back(fmt::format("txn{}", key));
   return keys;
 }
 
@@ -28,12 +28,12 @@ auto LongReader::WhileAlive(Do then) {
 }
 
 void LongReader::After(Duration pause, void (LongReader::*then)()) {
-  loop_->At(loop_->now() + pause, kNoProcess, kAct, [weak = std::weak_ptr(self_), then] {
+  loop_->At(loop_->now() + pause, kNoProcess, kLongReadAct, [weak = std::weak_ptr(self_), then] {
     if (const auto self = weak.lock()) ((*self)->*then)();
   });
 }
 
-MonoTime LongReader::Deadline() const { return cluster_->process(node_)->Now() + kWithin; }
+MonoTime LongReader::Deadline() const { return cluster_->process(node_)->Now() + kLongReadWithin; }
 
 void LongReader::Start() { Begin(); }
 
@@ -81,7 +81,7 @@ void LongReader::Read(std::size_t keyspace, const std::shared_ptr<Rows>& rows) {
     return;
   }
   txn_->Get(
-      *id, Keys(), Deadline(),
+      *id, LongReadKeys(), Deadline(),
       WhileAlive<StatusOr<std::vector<kv::GetResult>>>(
           [keyspace, rows](LongReader& reader, const StatusOr<std::vector<kv::GetResult>>& got) {
             reader.OnRead(keyspace, rows, got);
@@ -102,7 +102,7 @@ void LongReader::OnRead(std::size_t keyspace, const std::shared_ptr<Rows>& rows,
     After(kBetween, &LongReader::Look);
     return;
   }
-  const std::vector<std::string> keys = Keys();
+  const std::vector<std::string> keys = LongReadKeys();
   for (std::size_t i = 0; i < keys.size(); ++i) {
     (*rows)[keyspaces_[keyspace] + "/" + keys[i]] =
         (*got)[i].found ? (*got)[i].version : Timestamp();

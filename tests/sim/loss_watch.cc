@@ -12,7 +12,7 @@ namespace {
 
 constexpr char kName[] = "loose";
 constexpr std::uint32_t kWrite = 55;
-constexpr Duration kWithin = std::chrono::seconds(2);
+constexpr Duration kLossWithin = std::chrono::seconds(2);
 constexpr std::uint64_t kPauseMsMax = 80;
 constexpr double kMovesChance = 0.02;
 constexpr std::uint64_t kSwitchMsMax = 6'000;
@@ -29,7 +29,8 @@ constexpr Duration kOneStretch = std::chrono::milliseconds(500);
 LossWatch::LossWatch(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
     : loop_(loop),
       cluster_(cluster),
-      roamer_({.seed = seed, .event = kWrite, .between_max = {}, .within = kWithin}, loop, cluster),
+      roamer_({.seed = seed, .event = kWrite, .between_max = {}, .within = kLossWithin}, loop,
+              cluster),
       kept_(cluster, &roamer_),
       streams_(kPlainStreams + kPairStreams) {
   for (std::size_t i = kPlainStreams; i < streams_.size(); ++i) streams_[i].pairs = true;
@@ -69,10 +70,10 @@ void LossWatch::Switch() {
       // Of two that are asked for at a time either may come last. A node that dies says no more.
       std::erase_if(asked_, [this](const auto& one) { return one.second < loop_->now(); });
       const bool alone = asked_.empty();
-      asked_.emplace(++switches_, loop_->now() + 2 * kWithin);
+      asked_.emplace(++switches_, loop_->now() + 2 * kLossWithin);
       cluster_->node(*node)->ChangeDirectory(
           AlterKeyspaceCall{.name = kName, .replication = ReplicationChange{.mode = mode}},
-          cluster_->process(*node)->Now() + kWithin,
+          cluster_->process(*node)->Now() + kLossWithin,
           [this, alive = std::weak_ptr<bool>(alive_), alone,
            number = switches_](const DirectoryAnswer& answer) {
             if (alive.expired()) return;

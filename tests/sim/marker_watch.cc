@@ -11,9 +11,9 @@ namespace flotilla::sim {
 namespace {
 
 constexpr std::uint32_t kMark = 51;
-constexpr Duration kBetweenMax = std::chrono::milliseconds(400);
-constexpr Duration kWithin = std::chrono::seconds(2);
-constexpr Duration kPause = std::chrono::milliseconds(20);
+constexpr Duration kBetweenMarkersMax = std::chrono::milliseconds(400);
+constexpr Duration kMarkerWithin = std::chrono::seconds(2);
+constexpr Duration kMarkerPause = std::chrono::milliseconds(20);
 // Of a pass that gets no answers, one after the other.
 constexpr int kAttempts = 40;
 constexpr std::uint64_t kPageMax = 12;
@@ -37,8 +37,11 @@ std::string MarkerWatch::KeyOf(int marker) { return fmt::format("mark{:02}", mar
 
 MarkerWatch::MarkerWatch(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
     : loop_(loop),
-      roamer_({.seed = seed, .event = kMark, .between_max = kBetweenMax, .within = kWithin}, loop,
-              cluster) {}
+      roamer_({.seed = seed,
+               .event = kMark,
+               .between_max = kBetweenMarkersMax,
+               .within = kMarkerWithin},
+              loop, cluster) {}
 
 bool MarkerWatch::Ask(GatewayCall call, UniqueFunction<void(GatewayAnswer)> done) {
   const std::optional<int> node = roamer_.AnyNode();
@@ -56,7 +59,7 @@ void MarkerWatch::Mark(kv::KeyspaceId keyspace) {
 
 void MarkerWatch::Write(kv::KeyspaceId keyspace, int marker) {
   const auto again = [this, keyspace, marker] {
-    roamer_.After(kPause, [this, keyspace, marker] { Write(keyspace, marker); });
+    roamer_.After(kMarkerPause, [this, keyspace, marker] { Write(keyspace, marker); });
   };
   const std::string key = KeyOf(marker);
   const std::string value = std::to_string(marker + 1);
@@ -94,7 +97,7 @@ void MarkerWatch::AskPage(const std::shared_ptr<Pass>& pass) {
   } else {
     call = ScanCall{.request = pass->scan};
   }
-  const auto again = [this, pass] { roamer_.After(kPause, [this, pass] { AskPage(pass); }); };
+  const auto again = [this, pass] { roamer_.After(kMarkerPause, [this, pass] { AskPage(pass); }); };
   const bool asked = Ask(std::move(call), [this, pass, again](GatewayAnswer answer) {
     if (answer.status.ok()) {
       TakePage(pass, std::move(answer));
@@ -122,7 +125,7 @@ void MarkerWatch::TakePage(const std::shared_ptr<Pass>& pass, GatewayAnswer answ
   loop_->Trace(pass->seen.size());
   if (!more) return Check(*pass);
   // Not from within the answer: nodes may fall meanwhile.
-  roamer_.After(kPause, [this, pass] { AskPage(pass); });
+  roamer_.After(kMarkerPause, [this, pass] { AskPage(pass); });
 }
 
 void MarkerWatch::Check(const Pass& pass) {

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::uint32_t kOperate = 45;
 constexpr Duration kPollInterval = std::chrono::milliseconds(100);
-constexpr Duration kPatience = std::chrono::seconds(3);
+constexpr Duration kOperatorPatience = std::chrono::seconds(3);
 constexpr Duration kLinger = std::chrono::seconds(5);
 // Who is let in hears of it sooner.
 constexpr Duration kStrandedAfter = std::chrono::seconds(5);
@@ -271,7 +271,7 @@ void Operator::AskToRemove(int node, Departure& departure, int asked) {
     if (found != departing_.end() && found->second.node == leaves) found->second.asking = false;
   };
   cluster_->node(asked)->RemoveReplica(GroupId(), leaves,
-                                       cluster_->process(asked)->Now() + kPatience,
+                                       cluster_->process(asked)->Now() + kOperatorPatience,
                                        [this, node, leaves, again](const Status& status) {
                                          if (status.ok()) {
                                            Removed(node, leaves);
@@ -280,7 +280,7 @@ void Operator::AskToRemove(int node, Departure& departure, int asked) {
                                          }
                                        });
   // Should the asked one die, nobody answers.
-  loop_->At(loop_->now() + 2 * kPatience, kNoProcess, kOperate, again);
+  loop_->At(loop_->now() + 2 * kOperatorPatience, kNoProcess, kOperate, again);
 }
 
 // In an event of the node that was asked, which may be the very one. An answer may be so late that

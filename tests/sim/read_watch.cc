@@ -9,10 +9,10 @@
 namespace flotilla::sim {
 namespace {
 
-constexpr std::uint32_t kAct = 55;
-constexpr Duration kBetweenMax = std::chrono::milliseconds(30);
-constexpr Duration kWithin = std::chrono::seconds(4);
-constexpr int kKeys = 3;
+constexpr std::uint32_t kReadAct = 55;
+constexpr Duration kBetweenReadsMax = std::chrono::milliseconds(30);
+constexpr Duration kReadWithin = std::chrono::seconds(4);
+constexpr int kReadKeys = 3;
 constexpr char kPrefix[] = "watched";
 constexpr std::array kNames = {"linearizable", "session", "bounded"};
 constexpr std::array<Duration, 4> kStaleness = {Duration(0), std::chrono::milliseconds(50),
@@ -25,7 +25,10 @@ ReadWatch::ReadWatch(const Options& options, EventLoop* loop, SimCluster* cluste
     : options_(options),
       loop_(loop),
       cluster_(cluster),
-      roamer_({.seed = options.seed, .event = kAct, .between_max = kBetweenMax, .within = kWithin},
+      roamer_({.seed = options.seed,
+               .event = kReadAct,
+               .between_max = kBetweenReadsMax,
+               .within = kReadWithin},
               loop, cluster) {}
 
 std::uint64_t ReadWatch::answered() const {
@@ -42,10 +45,10 @@ void ReadWatch::Act() {
             .staleness_max = kStaleness[random.Below(kStaleness.size())]};
   const bool put = random.Chance(0.3);
   look.scan = random.Chance(0.2);
-  const std::size_t first = random.Below(kKeys);
-  const std::size_t count = look.scan ? kKeys : random.Between(1, 2);
+  const std::size_t first = random.Below(kReadKeys);
+  const std::size_t count = look.scan ? kReadKeys : random.Between(1, 2);
   for (std::size_t i = 0; i < count; ++i) {
-    look.keys.push_back(kPrefix + std::to_string((first + i) % kKeys));
+    look.keys.push_back(kPrefix + std::to_string((first + i) % kReadKeys));
   }
   const bool taken = (put || look.level == Level::kSession) && sessions_[session].busy;
   if (!node || taken) return;
@@ -59,7 +62,7 @@ void ReadWatch::Act() {
 void ReadWatch::Put(int node, std::size_t number, const std::string& keyspace) {
   const auto id = cluster_->node(node)->gateway().FindKeyspace(keyspace);
   if (!id) return;
-  const std::string key = kPrefix + std::to_string(roamer_.random().Below(kKeys));
+  const std::string key = kPrefix + std::to_string(roamer_.random().Below(kReadKeys));
   const std::string value = std::to_string(next_value_++);
   kv::CommandView command{.keyspace = *id, .session = {}, .ops = {}};
   command.ops.push_back({.key = key, .value = value});

@@ -9,7 +9,7 @@
 namespace flotilla::sim {
 namespace {
 
-enum TraceKind : std::uint32_t {
+enum ClientTraceKind : std::uint32_t {
   kConnect = 20,
   kRequests = 21,
   kResponses = 22,

@@ -45,7 +45,7 @@ constexpr int kKeysOfSharded = 8;
 // Machines for nodes that join later.
 constexpr int kSpares = 2;
 constexpr Duration kSlice = std::chrono::milliseconds(100);
-constexpr Duration kKeepAlive = std::chrono::milliseconds(500);
+constexpr Duration kKeepAlivePeriod = std::chrono::milliseconds(500);
 
 class Simulation {
  public:
@@ -83,7 +83,7 @@ class Simulation {
                 .drift_ppm_max = climate_.drift_ppm_max,
                 .seed = random_.Next()},
                &loop_, &cluster_) {
-    if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlive);
+    if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
     network_.SetObserver([this](const raft::PeerMessage& message, std::uint64_t life) {
       watch_.Note(message, life);
     });

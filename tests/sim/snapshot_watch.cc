@@ -8,12 +8,12 @@
 namespace flotilla::sim {
 namespace {
 
-constexpr std::uint32_t kAct = 52;
-constexpr Duration kBetweenMax = std::chrono::milliseconds(60);
-constexpr Duration kWithin = std::chrono::seconds(5);
+constexpr std::uint32_t kSnapshotAct = 52;
+constexpr Duration kBetweenSnapshotsMax = std::chrono::milliseconds(60);
+constexpr Duration kSnapshotWithin = std::chrono::seconds(5);
 // Those that are read once more are mostly among the last.
 constexpr std::size_t kRecent = 6;
-constexpr int kKeys = 8;
+constexpr int kSnapshotKeys = 8;
 constexpr std::uint32_t kRowsPerPage = 3;
 
 }  // namespace
@@ -23,8 +23,11 @@ SnapshotWatch::SnapshotWatch(EventLoop* loop, SimCluster* cluster,
     : loop_(loop),
       cluster_(cluster),
       keyspaces_(std::move(keyspaces)),
-      roamer_({.seed = seed, .event = kAct, .between_max = kBetweenMax, .within = kWithin}, loop,
-              cluster) {}
+      roamer_({.seed = seed,
+               .event = kSnapshotAct,
+               .between_max = kBetweenSnapshotsMax,
+               .within = kSnapshotWithin},
+              loop, cluster) {}
 
 void SnapshotWatch::Act() {
   Random& random = roamer_.random();
@@ -71,7 +74,7 @@ void SnapshotWatch::Ask(int node, const std::shared_ptr<Look>& look) {
   GatewayCall what = ScanCall{.request = look->scan};
   if (look->gets) {
     BatchGetCall call{.keyspace = look->scan.keyspace, .keys = {}, .as_of = look->scan.as_of};
-    for (int key = 0; key < kKeys; ++key) call.keys.push_back("key" + std::to_string(key));
+    for (int key = 0; key < kSnapshotKeys; ++key) call.keys.push_back("key" + std::to_string(key));
     what = std::move(call);
   }
   GatewayRequest request;

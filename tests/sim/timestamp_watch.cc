@@ -10,15 +10,18 @@ namespace flotilla::sim {
 namespace {
 
 constexpr std::uint32_t kAsk = 50;
-constexpr Duration kBetweenMax = std::chrono::milliseconds(20);
-constexpr Duration kWithin = std::chrono::seconds(2);
+constexpr Duration kBetweenTimestampsMax = std::chrono::milliseconds(20);
+constexpr Duration kTimestampWithin = std::chrono::seconds(2);
 
 }  // namespace
 
 TimestampWatch::TimestampWatch(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
     : loop_(loop),
-      roamer_({.seed = seed, .event = kAsk, .between_max = kBetweenMax, .within = kWithin}, loop,
-              cluster) {}
+      roamer_({.seed = seed,
+               .event = kAsk,
+               .between_max = kBetweenTimestampsMax,
+               .within = kTimestampWithin},
+              loop, cluster) {}
 
 void TimestampWatch::Ask() {
   const std::optional<int> node = roamer_.AnyNode();

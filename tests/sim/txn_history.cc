@@ -12,7 +12,7 @@ namespace {
 
 constexpr char kDeleted[] = "deleted";
 
-struct Value {
+struct TxnValue {
   std::uint64_t number = 0;
   bool final = true;
 };
@@ -20,9 +20,9 @@ struct Value {
 bool IsDeletion(const std::string& value) { return value.substr(value.rfind(':') + 1) == kDeleted; }
 
 // Nothing: it is no transaction's.
-std::optional<Value> Parse(const std::string& value) {
+std::optional<TxnValue> Parse(const std::string& value) {
   const std::vector<std::string> parts = absl::StrSplit(value, ':');
-  Value parsed;
+  TxnValue parsed;
   if (parts.size() != 3 || !absl::SimpleAtoi(parts[0], &parsed.number)) return std::nullopt;
   parsed.final = parts[1] == "final";
   return parsed;
@@ -71,7 +71,7 @@ std::string TxnHistory::CheckValues() {
   std::map<std::uint64_t, std::pair<Timestamp, std::string>> committed_at;
   for (const auto& [key, versions] : versions_) {
     for (const auto& [version, value] : versions) {
-      const std::optional<Value> parsed = Parse(value);
+      const std::optional<TxnValue> parsed = Parse(value);
       if (!parsed) continue;
       if (!parsed->final) {
         return fmt::format("'{}' has a value that transaction {} overwrote itself", key,

@@ -29,7 +29,7 @@ constexpr std::uint64_t kFirstClient = 1ull << 40;
 // Of a transaction whose node has gone nothing more is heard.
 constexpr Duration kGiveUp = std::chrono::seconds(15);
 
-bool Perhaps(const Status& status) {
+bool PerhapsCommitted(const Status& status) {
   const Reason reason = ReasonOf(status);
   return reason == Reason::kOutcomeUnknown || reason == Reason::kInternal;
 }
@@ -474,7 +474,7 @@ void TxnLoad::PutPlain(std::size_t lane) {
             if (answer.status.ok()) {
               run.commit = std::get<kv::WriteResult>(answer.result).timestamp;
             } else {
-              run.refused = !Perhaps(answer.status);
+              run.refused = !PerhapsCommitted(answer.status);
             }
             load.Ended(lane);
           })));
@@ -497,7 +497,7 @@ void TxnLoad::Commit(std::size_t lane) {
       load.opened_ |= opens;
       load.NoteProposed(lane);
     } else {
-      run.refused = !Perhaps(end.status());
+      run.refused = !PerhapsCommitted(end.status());
     }
     load.Ended(lane);
   };

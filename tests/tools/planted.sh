@@ -20,7 +20,7 @@ planted() {
     python3 tests/tools/planted_tests.py build/planted "$name" || status=1
   fi
   if ((!has_test)); then
-    cmake --build build/planted --target flotilla_sim
+    compile build/planted --target flotilla_sim
     build/planted/bin/flotilla_sim --planted "$name" --except "$scripted" --seeds 1..1000 \
       "${options[@]}" || status=1
   fi

@@ -29,7 +29,7 @@ run_sanitized() {
   local build=build/$preset
   mapfile -t targets < <(ctest --test-dir "$build" -N -R "^($pattern)\$" |
     sed -n 's/^ *Test *#[0-9]*: //p')
-  cmake --build "$build" --target "${targets[@]}"
+  compile "$build" --target "${targets[@]}"
   sanitizer_options
   ctest --test-dir "$build" -R "^($pattern)\$" --output-on-failure -j "$(nproc)"
 }
@@ -37,7 +37,7 @@ run_sanitized() {
 # All tests under AddressSanitizer and UndefinedBehaviorSanitizer, leaks included.
 asan() {
   configure_preset asan
-  cmake --build build/asan
+  compile build/asan
   sanitizer_options
   ctest --test-dir build/asan --output-on-failure -j "$(nproc)" "$@"
 }
@@ -68,7 +68,7 @@ sanitized_share() {
 
 asan_share() {
   configure_preset asan
-  cmake --build build/asan --target flotilla_sim
+  compile build/asan --target flotilla_sim
   local all
   all=$(ctest --test-dir build/asan -N -LE 'cluster|sim' -E "^($searches|$elsewhere)\$" |
     sed -n 's/^ *Test *#[0-9]*: //p' | paste -sd '|')
@@ -89,7 +89,7 @@ fuzz() {
   local names=("$name")
   [[ -n $name ]] || mapfile -t names < <(ls tests/fuzz/corpus)
   configure_preset asan
-  cmake --build build/asan --target "${names[@]/#/fuzz_}"
+  compile build/asan --target "${names[@]/#/fuzz_}"
   for name in "${names[@]}"; do
     echo "--- $name"
     tests/fuzz/run.sh "build/asan/tests/fuzz_$name" "$seconds"
@@ -98,6 +98,6 @@ fuzz() {
 
 corrupt() {
   configure_preset release
-  cmake --build build --target flotilla_corruption
+  compile build --target flotilla_corruption
   exec build/bin/flotilla_corruption "$@"
 }

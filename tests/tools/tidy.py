@@ -19,32 +19,20 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TIDY = "clang-tidy-19"
+INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
 
 
-def sources(build):
-    """Each of our translation units once, with its object as ninja knows it."""
+def commands(build):
+    """By source: how it would be compiled alone, where the build takes several as one."""
     found = {}
     for command in json.loads((build / "compile_commands.json").read_text()):
-        path = pathlib.Path(command["file"])
-        if path.is_relative_to(ROOT) and not path.is_relative_to(build):
-            found.setdefault(path, re.search(r" -o (\S+)", command["command"]).group(1))
+        unit = pathlib.Path(command["file"])
+        names = INCLUDE.findall(unit.read_text()) if unit.parent.name == "Unity" else [unit]
+        for path in map(pathlib.Path, names):
+            if path.is_relative_to(ROOT) and not path.is_relative_to(build):
+                alone = command["command"].replace(str(unit), str(path))
+                found.setdefault(path, {**command, "file": str(path), "command": alone})
     return found
-
-
-def dependencies(build):
-    """Of every object: the project's files that it was made from."""
-    listed = subprocess.run(["ninja", "-C", str(build), "-t", "deps"], text=True,
-                            capture_output=True, check=True).stdout
-    by_object = {}
-    current = None
-    for line in listed.splitlines():
-        if line.startswith("    "):
-            path = pathlib.Path(os.path.normpath(build / line.strip()))
-            if current is not None and path.is_relative_to(ROOT):
-                current.append(path)
-        elif ":" in line:
-            current = by_object.setdefault(line.split(":")[0], [])
-    return by_object
 
 
 def headers():
@@ -54,24 +42,21 @@ def headers():
 
 
 def included(path, seen):
-    """The project's files that a header includes, and what those include."""
+    """The project's files that a file includes, and what those include."""
     if path in seen or not path.exists():
         return seen
     seen.add(path)
-    for name in re.findall(r'^#include "([^"]+)"', path.read_text(), re.M):
+    for name in INCLUDE.findall(path.read_text()):
         included(ROOT / name, seen)
     return seen
 
 
-def flags(build):
+def flags(by_source):
     """What a source that sees everything is compiled with, less the precompiled headers."""
-    for command in json.loads((build / "compile_commands.json").read_text()):
-        if command["file"].endswith("cmd/kvd/server.cc"):
-            words = re.sub(r" -Xclang \S+", "", command["command"]).split()
-            words = words[next(i for i, word in enumerate(words) if "clang++" in word):]
-            return words[:words.index("-o")] + ["-fsyntax-only", "-x", "c++-header",
-                                                "-Wno-pragma-once-outside-header"]
-    sys.exit("error: cmd/kvd/server.cc is not in compile_commands.json")
+    words = re.sub(r" -Xclang \S+", "", by_source[ROOT / "cmd/kvd/server.cc"]["command"]).split()
+    words = words[next(i for i, word in enumerate(words) if "clang++" in word):]
+    return words[:words.index("-o")] + ["-fsyntax-only", "-x", "c++-header",
+                                        "-Wno-pragma-once-outside-header"]
 
 
 def digest(paths):
@@ -93,15 +78,16 @@ def main():
     wanted = {(ROOT / name).resolve() for name in sys.argv[2:]}
     stamps = build / "tidy"
     stamps.mkdir(exist_ok=True)
-    made_from = dependencies(build)
-    compiler = flags(build)
+    by_source = commands(build)
+    (stamps / "compile_commands.json").write_text(json.dumps(list(by_source.values())))
+    compiler = flags(by_source)
 
     def compile_alone(path):
         done = subprocess.run([*compiler, str(path)], text=True, capture_output=True, cwd=build)
         return done.returncode == 0, done.stderr
 
-    work = [(path, [path, *made_from.get(output, [])], lambda path: tidy(build, path))
-            for path, output in sorted(sources(build).items())]
+    work = [(path, included(path, set()), lambda path: tidy(stamps, path))
+            for path in sorted(by_source)]
     work += [(path, included(path, set()), compile_alone) for path in headers()]
     todo = []
     for path, parts, look in work:

@@ -18,7 +18,7 @@ using ::testing::IsEmpty;
 using ::testing::SizeIs;
 using ::testing::StartsWith;
 using ::testing::UnorderedElementsAre;
-using Action = ConfigResult::Action;
+using Asked = ConfigResult::Action;
 using Words = std::vector<std::string>;
 using Variables = std::map<std::string, std::string>;
 
@@ -44,7 +44,7 @@ class ConfigTest : public ::testing::Test {
 TEST_F(ConfigTest, DefaultsHoldWhenNothingIsSaid) {
   const ConfigResult got = Load({"--bootstrap-expect", "1"});
   EXPECT_THAT(got.mistakes, IsEmpty());
-  EXPECT_EQ(got.action, Action::kRun);
+  EXPECT_EQ(got.action, Asked::kRun);
   EXPECT_EQ(got.config.data_dir, "flotilla-data");
   EXPECT_EQ(got.config.listen, "127.0.0.1:7101");
   EXPECT_EQ(got.config.http_listen, "127.0.0.1:7201");
@@ -266,7 +266,7 @@ TEST_F(ConfigTest, PrintConfigSaysWhatHoldsAndWhereItCameFrom) {
   WriteFile("\ndata_dir = \"a\\\"b\"\n");
   const ConfigResult got =
       LoadFile({"--print-config", "--replace-after=1h"}, {{"FLOTILLA_THREADS", "2"}});
-  EXPECT_EQ(got.action, Action::kPrintConfig);
+  EXPECT_EQ(got.action, Asked::kPrintConfig);
   const auto line = [&](const std::string& key) {
     const std::size_t at = got.text.find(key + " ");
     return at == std::string::npos ? "" : got.text.substr(at, got.text.find('\n', at) - at);
@@ -285,16 +285,16 @@ TEST_F(ConfigTest, PrintConfigSaysWhatHoldsAndWhereItCameFrom) {
 }
 
 TEST_F(ConfigTest, CheckConfigOnlyChecks) {
-  EXPECT_EQ(Load({"--check-config", "--bootstrap-expect=1"}).action, Action::kCheckConfig);
+  EXPECT_EQ(Load({"--check-config", "--bootstrap-expect=1"}).action, Asked::kCheckConfig);
   EXPECT_THAT(Load({"--check-config"}).mistakes, SizeIs(1));
 }
 
 TEST_F(ConfigTest, HelpAndVersionEndAtOnce) {
   const ConfigResult help = Load({"--help"});
-  EXPECT_EQ(help.action, Action::kExit);
+  EXPECT_EQ(help.action, Asked::kExit);
   EXPECT_THAT(help.text, AllOf(HasSubstr("--data-dir"), HasSubstr("[flotilla-data]")));
   const ConfigResult version = Load({"--version"});
-  EXPECT_EQ(version.action, Action::kExit);
+  EXPECT_EQ(version.action, Asked::kExit);
   EXPECT_EQ(version.text, "flotilla 1.2.3\n");
 }
 

@@ -1,5 +1,4 @@
 // Requests of flotilla.v1 as plain structs: every kind, every limit at its edge, every refusal.
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include "base/session_token.h"
@@ -7,19 +6,13 @@
 #include "kv/command.h"
 #include "kv/limits.h"
 #include "tests/cmd/kvd/fake_gateway.h"
+#include "tests/cmd/kvd/text_request.h"
 
 namespace flotilla {
 namespace {
 
 const std::string kLongKey(kv::kKeyBytesMax, 'k');
 const std::string kLongValue(kv::kValueBytesMax, 'v');
-
-template <class Request>
-Request Parse(const std::string& text) {
-  Request request;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request)) << text;
-  return request;
-}
 
 // By a node that knows `default` and `other`.
 template <class Request>
@@ -31,14 +24,14 @@ Status DecodeIn(Request& request, GatewayRequest& call) {
 }
 
 template <class Request>
-Reason Decode(Request request) {
+Reason ReasonAgainst(Request request) {
   GatewayRequest call;
   return ReasonOf(DecodeIn(request, call));
 }
 
 template <class Request>
 Reason DecodeText(const std::string& text) {
-  return Decode(Parse<Request>(text));
+  return ReasonAgainst(Parse<Request>(text));
 }
 
 // A decoded write; keeps the bytes that it views.
@@ -151,17 +144,17 @@ TEST(DecodeRequest, BatchGet) {
 TEST(DecodeRequest, BatchGetIsBoundedInKeysAndBytes) {
   v1::BatchGetRequest request;
   for (std::size_t i = 0; i < kv::kBatchOpsMax; ++i) request.add_keys("k");
-  EXPECT_EQ(Decode(request), Reason::kNone);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kNone);
   request.add_keys("k");
-  EXPECT_EQ(Decode(request), Reason::kBatchTooLarge);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kBatchTooLarge);
 
   request.clear_keys();
   for (std::size_t i = 0; i < kv::kBatchBytesMax / kv::kKeyBytesMax; ++i) {
     request.add_keys(kLongKey);
   }
-  EXPECT_EQ(Decode(request), Reason::kNone);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kNone);
   request.add_keys("k");
-  EXPECT_EQ(Decode(request), Reason::kBatchTooLarge);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kBatchTooLarge);
 }
 
 TEST(DecodeRequest, Put) {
@@ -273,9 +266,9 @@ TEST(DecodeRequest, EmptyKeysAreRefusedEverywhere) {
 template <class Request, class Set>
 void ExpectKeyLimit(Request request, Set set) {
   set(request, kLongKey);
-  EXPECT_EQ(Decode(request), Reason::kNone) << Request::descriptor()->name();
+  EXPECT_EQ(ReasonAgainst(request), Reason::kNone) << Request::descriptor()->name();
   set(request, kLongKey + "k");
-  EXPECT_EQ(Decode(request), Reason::kKeyTooLarge) << Request::descriptor()->name();
+  EXPECT_EQ(ReasonAgainst(request), Reason::kKeyTooLarge) << Request::descriptor()->name();
 }
 
 TEST(DecodeRequest, KeysAreBoundedEverywhere) {
@@ -309,20 +302,20 @@ TEST(DecodeRequest, KeysAreBoundedEverywhere) {
 TEST(DecodeRequest, ValuesAreBoundedEverywhere) {
   v1::PutRequest put = Parse<v1::PutRequest>("key: 'k'");
   put.set_value(kLongValue);
-  EXPECT_EQ(Decode(put), Reason::kNone);
+  EXPECT_EQ(ReasonAgainst(put), Reason::kNone);
   put.set_value(kLongValue + "v");
-  EXPECT_EQ(Decode(put), Reason::kValueTooLarge);
+  EXPECT_EQ(ReasonAgainst(put), Reason::kValueTooLarge);
   auto cas = Parse<v1::CompareAndSetRequest>("key: 'k' condition { absent: true }");
   cas.set_value(kLongValue + "v");
-  EXPECT_EQ(Decode(cas), Reason::kValueTooLarge);
+  EXPECT_EQ(ReasonAgainst(cas), Reason::kValueTooLarge);
   cas.clear_value();
   cas.mutable_condition()->set_value(kLongValue + "v");
-  EXPECT_EQ(Decode(cas), Reason::kValueTooLarge);
+  EXPECT_EQ(ReasonAgainst(cas), Reason::kValueTooLarge);
   v1::BatchRequest batch;
   auto& operation = *batch.add_operations()->mutable_put();
   operation.set_key("k");
   operation.set_value(kLongValue + "v");
-  EXPECT_EQ(Decode(batch), Reason::kValueTooLarge);
+  EXPECT_EQ(ReasonAgainst(batch), Reason::kValueTooLarge);
 }
 
 TEST(DecodeRequest, BatchesAreBoundedInBytesAndOperations) {
@@ -332,17 +325,17 @@ TEST(DecodeRequest, BatchesAreBoundedInBytesAndOperations) {
     put.set_key("k");
     put.set_value(std::string_view(kLongValue).substr(1).data(), kLongValue.size() - 1);
   }
-  EXPECT_EQ(Decode(batch), Reason::kNone);
+  EXPECT_EQ(ReasonAgainst(batch), Reason::kNone);
   batch.add_operations()->mutable_delete_()->set_key("k");
-  EXPECT_EQ(Decode(batch), Reason::kBatchTooLarge);
+  EXPECT_EQ(ReasonAgainst(batch), Reason::kBatchTooLarge);
 
   batch.clear_operations();
   for (std::size_t i = 0; i < kv::kBatchOpsMax; ++i) {
     batch.add_operations()->mutable_delete_()->set_key("k");
   }
-  EXPECT_EQ(Decode(batch), Reason::kNone);
+  EXPECT_EQ(ReasonAgainst(batch), Reason::kNone);
   batch.add_operations()->mutable_delete_()->set_key("k");
-  EXPECT_EQ(Decode(batch), Reason::kBatchTooLarge);
+  EXPECT_EQ(ReasonAgainst(batch), Reason::kBatchTooLarge);
 }
 
 TEST(DecodeRequest, EveryKindGoesToTheKeyspaceThatItNames) {
@@ -474,16 +467,16 @@ TEST(DecodeRequest, AScanGoesOnByItsTokenAndByNoOther) {
   EXPECT_EQ(std::get<ScanCall>(call.call).request.end, "z");
 
   request.set_reverse(true);
-  EXPECT_EQ(Decode(request), Reason::kBadToken);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kBadToken);
   request.set_continuation_token(EncodeScanToken(backwards, "m"));
   ASSERT_TRUE(DecodeIn(request, call).ok());
   EXPECT_EQ(std::get<ScanCall>(call.call).request.start, "a");
   EXPECT_EQ(std::get<ScanCall>(call.call).request.end, "m");
 
   request.set_end("y");
-  EXPECT_EQ(Decode(request), Reason::kBadToken);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kBadToken);
   request.set_continuation_token("x");
-  EXPECT_EQ(Decode(request), Reason::kBadToken);
+  EXPECT_EQ(ReasonAgainst(request), Reason::kBadToken);
 }
 
 }  // namespace

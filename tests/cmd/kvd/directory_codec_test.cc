@@ -1,7 +1,6 @@
 #include "cmd/kvd/directory_codec.h"
 
 #include <gmock/gmock.h>
-#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include "cmd/kvd/explain.h"
@@ -9,6 +8,7 @@
 #include "kv/key_codec.h"
 #include "kv/slots.h"
 #include "tests/cmd/kvd/fake_node.h"
+#include "tests/cmd/kvd/text_request.h"
 
 namespace flotilla {
 namespace {
@@ -16,13 +16,6 @@ namespace {
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::SizeIs;
-
-template <class Request>
-Request Parse(const std::string& text) {
-  Request request;
-  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request)) << text;
-  return request;
-}
 
 // `words` in three ranges, and `users` in four runs of slots.
 class DirectoryCodecTest : public ::testing::Test {

@@ -14,8 +14,8 @@
 namespace flotilla::raft {
 namespace {
 
-unsigned long current_seed = 0;
-void NameTheSeed(int) { std::fprintf(stderr, "seed %lu\n", current_seed); }
+unsigned long lease_seed = 0;
+void NameTheLeaseSeed(int) { std::fprintf(stderr, "seed %lu\n", lease_seed); }
 
 // Time in thousandths of a tick.
 class DriftingWorld {
@@ -87,10 +87,10 @@ class DriftingWorld {
 };
 
 TEST(RaftLeases, ConfirmNothingStaleUnderBoundedDrift) {
-  std::signal(SIGABRT, NameTheSeed);
+  std::signal(SIGABRT, NameTheLeaseSeed);
   int by_lease = 0;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
-    current_seed = seed;
+    lease_seed = seed;
     DriftingWorld world(seed);
     world.Run(500'000);
     by_lease += world.by_lease();

@@ -21,9 +21,6 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::SizeIs;
 
-constexpr NodeId kA{1};
-constexpr NodeId kB{2};
-
 PeerMessage CallTo(NodeId to, std::size_t bytes, bool bulk) {
   return {.from = kA,
           .to = to,

@@ -11,9 +11,6 @@
 namespace flotilla::raft {
 namespace {
 
-constexpr NodeId kA{1};
-constexpr NodeId kB{2};
-
 // Sends on both streams, and asks the address, until it is destroyed.
 class Traffic {
  public:

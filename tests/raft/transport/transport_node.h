@@ -16,6 +16,8 @@
 
 namespace flotilla::raft {
 
+inline constexpr NodeId kA{1};
+inline constexpr NodeId kB{2};
 inline constexpr ClusterId kCluster{0xc1};
 
 class TransportNode final : public TransportHandler {

@@ -6,8 +6,6 @@
 namespace flotilla::gossip {
 namespace {
 
-constexpr std::uint64_t kPeriod = GossipCoreOptions{}.period_ticks;
-
 Rumour ProfileOf(std::uint64_t node, std::uint64_t version, std::string address) {
   return ProfileRumour{.node = NodeId(node),
                        .profile = std::make_shared<const Profile>(

@@ -5,7 +5,6 @@
 namespace flotilla::gossip {
 namespace {
 
-constexpr std::uint64_t kPeriod = GossipCoreOptions{}.period_ticks;
 constexpr std::uint64_t kTimeout = GossipCoreOptions{}.probe_timeout_ticks;
 
 TEST(GossipProbe, AsksHelpersWhenThereIsNoAnswerInTime) {

@@ -14,6 +14,8 @@
 
 namespace flotilla::gossip {
 
+inline constexpr std::uint64_t kPeriod = GossipCoreOptions{}.period_ticks;
+
 inline Standing Alive(std::uint64_t incarnation) {
   return {.incarnation = Incarnation(incarnation), .state = MemberState::kAlive};
 }

@@ -5,7 +5,6 @@ namespace flotilla::gossip {
 namespace {
 
 // Of a script with one other member, or two.
-constexpr std::uint64_t kPeriod = GossipCoreOptions{}.period_ticks;
 constexpr std::uint64_t kSuspicion = GossipCoreOptions{}.suspicion_factor * 2 * kPeriod;
 
 TEST(GossipStanding, OneWhoDoesNotAnswerIsSuspectedThenDead) {

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "base/timestamp.h"
+
 namespace flotilla {
 namespace {
 
@@ -12,9 +14,6 @@ using std::chrono::seconds;
 
 constexpr microseconds kNow = hours(500'000);
 
-std::uint64_t MillisecondsOf(Timestamp timestamp) {
-  return timestamp.value() >> kTimestampCounterBits;
-}
 Timestamp At(microseconds wall) {
   return Timestamp(static_cast<std::uint64_t>(wall.count() / 1000) << kTimestampCounterBits);
 }
