@@ -493,6 +493,20 @@ TEST_F(LocksTest, ACoordinatorThatWasSilentOnceIsNotTakenForDeadLater) {
   }
 }
 
+TEST_F(LocksTest, ALongTransactionKeepsItsLocksWithoutAWordFromItsClient) {
+  MakeTwoShards();
+  TxnOptions options;
+  options.timeout = seconds(300);
+  const Txn txn = Begin((LeaderOf(GroupOf("a")) + 1) % 3, options);
+  for (const char* key : {"a", "z"}) EXPECT_EQ(Lock(txn, key), "(none)");
+  world_.RunFor(seconds(120));
+  for (const char* key : {"a", "z"}) {
+    EXPECT_EQ(Lock(Begin(0), key, kNoWait), "LOCK_TIMEOUT");
+    Put(txn, key, "1");
+  }
+  EXPECT_EQ(CommitReason(txn), "OK");
+}
+
 // Snapshot isolation: what is locked after the first read must not be newer than it.
 TEST_F(LocksTest, ALockFindsOutThatTheSnapshotIsOld) {
   MakeTwoShards();

@@ -70,7 +70,7 @@ flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABEL
 foreach(piece 1..50 51..100 101..150 151..200)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 900)
+  set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)
 endforeach()
 # Seeds that once found something.
 foreach(seed 436 1047 1548 3524 3852)

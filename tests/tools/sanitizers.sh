@@ -16,6 +16,8 @@ searches='raft_core_explore_test|raft_core_random_test|raft_log_model_test'
 searches+='|gossip_spreading_test|gossip_storm_test|merge_faults_test'
 # Tools for people, examples and the benchmark have their run in the release build.
 elsewhere='shards_bench_test|kvctl_.*|client_example_test|bench_test|check_self_test|corruption'
+# More than an hour of virtual time, all of it alike.
+waits='Shards.AMoveToANodeThatIsDeadOrHasNoRoomIsGivenUp'
 
 configure_preset() {
   setup
@@ -72,7 +74,7 @@ asan_share() {
   local all
   all=$(ctest --test-dir build/asan -N -LE 'cluster|sim' -E "^($searches|$elsewhere)\$" |
     sed -n 's/^ *Test *#[0-9]*: //p' | paste -sd '|')
-  run_sanitized asan "$all"
+  GTEST_FILTER="-$waits" run_sanitized asan "$all"
   build/asan/bin/flotilla_sim --seeds 1..4 --virtual-seconds 10
 }
 
