@@ -11,7 +11,11 @@
 
 namespace flotilla::kv {
 
-StatusOr<std::optional<RowChange>> StoreImpl::ReadIntent(const Obstacle& intent) {
+StatusOr<std::optional<RowChange>> StoreImpl::ReadIntent(const Obstacle& intent,
+                                                         InTheWay obstacle) {
+  // Before the intent, so that it is not the version that the intent becomes meanwhile.
+  Timestamp newest;
+  RETURN_IF_ERROR(ReadKeys({intent.key}, {}, newest).status());
   rocksdb::PinnableSlice row;
   const rocksdb::Status read =
       database_->db().Get(rocksdb::ReadOptions(), database_->locks(),
@@ -19,6 +23,12 @@ StatusOr<std::optional<RowChange>> StoreImpl::ReadIntent(const Obstacle& intent)
   // It is about to be written, or has become a version.
   if (read.IsNotFound()) return std::optional<RowChange>();
   RETURN_IF_ERROR(Located(FromRocks(read, "reading an intent")));
+  // A prepare that came once more after its commit leaves an intent that is older than the versions
+  // beneath it. Only the transaction's record tells that from one that is yet to be committed.
+  if (newest > Timestamp(intent.holder.txn.value())) {
+    if (obstacle != nullptr) *obstacle = intent;
+    return Locked(intent);
+  }
   LockValue lock;
   RowChange change;
   KeyspaceId keyspace;
@@ -31,7 +41,7 @@ StatusOr<std::optional<RowChange>> StoreImpl::ReadIntent(const Obstacle& intent)
 
 // Intents are looked up before versions are read: whoever finds none finds what it has become.
 StatusOr<std::vector<GetResult>> StoreImpl::ProvisionalGet(
-    KeyspaceId keyspace, const std::vector<std::string_view>& keys) {
+    KeyspaceId keyspace, const std::vector<std::string_view>& keys, InTheWay obstacle) {
   std::vector<std::pair<std::size_t, RowChange>> changes;
   std::size_t bytes = 0;  // of their values
   if (!locks_.empty()) {
@@ -40,7 +50,7 @@ StatusOr<std::vector<GetResult>> StoreImpl::ProvisionalGet(
     for (std::size_t i = 0; i < keys.size(); ++i) {
       const auto intent = locks_.IntentOn(EncodeKey(keyspace, keys[i]), {});
       if (!intent) continue;
-      ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(*intent));
+      ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(*intent, obstacle));
       if (!change) continue;
       if (change->value) bytes += change->value->size();
       if (bytes > kBatchBytesMax) return ValuesTooLarge(keys.size());
@@ -57,7 +67,7 @@ StatusOr<std::vector<GetResult>> StoreImpl::ProvisionalGet(
   return results;
 }
 
-StatusOr<ScanPage> StoreImpl::ProvisionalScan(const ScanRequest& request) {
+StatusOr<ScanPage> StoreImpl::ProvisionalScan(const ScanRequest& request, InTheWay obstacle) {
   std::shared_lock lock(database_mutex_);
   RETURN_IF_ERROR(CheckOpen());
   if (range_.frozen) return WrongShard(options_.group, range_);
@@ -71,7 +81,7 @@ StatusOr<ScanPage> StoreImpl::ProvisionalScan(const ScanRequest& request) {
   std::vector<RowChange> changes;
   for (const Obstacle& intent : intents) {
     if (range.PlaceOf(intent.key) != UserRange::Place::kInside) continue;
-    ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(intent));
+    ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(intent, obstacle));
     if (!change) {
       // Perhaps it has become a version behind the page's back.
       ASSIGN_OR_RETURN(change, ReadNewest(intent.key));

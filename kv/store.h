@@ -220,10 +220,13 @@ class Store : public raft::StateMachine {
   virtual StatusOr<HistoryPage> History(const HistoryRequest& request,
                                         InTheWay obstacle = nullptr) = 0;
   // The newest, and what transactions are about to make of it, which may yet be rolled back. Such
-  // values have no version.
-  virtual StatusOr<std::vector<GetResult>> ProvisionalGet(
-      KeyspaceId keyspace, const std::vector<std::string_view>& keys) = 0;
-  virtual StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request) = 0;
+  // values have no version. An intent is in the way only where its key has changed since its
+  // transaction began.
+  virtual StatusOr<std::vector<GetResult>> ProvisionalGet(KeyspaceId keyspace,
+                                                          const std::vector<std::string_view>& keys,
+                                                          InTheWay obstacle = nullptr) = 0;
+  virtual StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request,
+                                             InTheWay obstacle = nullptr) = 0;
   // What the anchor, an encoded key, has of a transaction.
   virtual StatusOr<std::optional<TxnRecord>> Record(std::string_view anchor, TxnId txn) = 0;
 

@@ -64,9 +64,10 @@ class StoreImpl final : public Store {
   StatusOr<ScanPage> Scan(const ScanRequest& request, InTheWay obstacle) override;
   StatusOr<AggregatePage> Aggregate(const AggregateRequest& request, InTheWay obstacle) override;
   StatusOr<HistoryPage> History(const HistoryRequest& request, InTheWay obstacle) override;
-  StatusOr<std::vector<GetResult>> ProvisionalGet(
-      KeyspaceId keyspace, const std::vector<std::string_view>& keys) override;
-  StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request) override;
+  StatusOr<std::vector<GetResult>> ProvisionalGet(KeyspaceId keyspace,
+                                                  const std::vector<std::string_view>& keys,
+                                                  InTheWay obstacle) override;
+  StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request, InTheWay obstacle) override;
   StatusOr<std::optional<TxnRecord>> Record(std::string_view anchor, TxnId txn) override;
   ShardRange range() const override;
   StatusOr<std::string> MiddleKey() override;
@@ -120,7 +121,7 @@ class StoreImpl final : public Store {
   Status Located(const Status& status);
 
   // provisional.cc; with the database's lock held. Nothing: it is no intent any more.
-  StatusOr<std::optional<RowChange>> ReadIntent(const Obstacle& intent);
+  StatusOr<std::optional<RowChange>> ReadIntent(const Obstacle& intent, InTheWay obstacle);
   // Without a value: it is not there. Under the lock of the database.
   StatusOr<std::optional<RowChange>> ReadNewest(const std::string& encoded_key);
 

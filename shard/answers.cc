@@ -147,7 +147,7 @@ class ReadServer {
     };
     const bool provisional = ConsistencyOf(request) == kv::Consistency::kProvisional;
     if (const auto* get = std::get_if<GetCall>(&request.call); get != nullptr && provisional) {
-      auto results = store_.ProvisionalGet(get->keyspace, {get->key});
+      auto results = store_.ProvisionalGet(get->keyspace, {get->key}, obstacle);
       if (results.ok()) answer.result = std::move(results->front());
       answer.status = results.status();
     } else if (get != nullptr) {
@@ -158,13 +158,13 @@ class ReadServer {
       answer.status = results.status();
     } else if (const auto* batch = std::get_if<BatchGetCall>(&request.call)) {
       const std::vector<std::string_view> keys(batch->keys.begin(), batch->keys.end());
-      take(provisional ? store_.ProvisionalGet(batch->keyspace, keys)
+      take(provisional ? store_.ProvisionalGet(batch->keyspace, keys, obstacle)
                        : store_.BatchGet(batch->keyspace, keys,
                                          {.as_of = as_of,
                                           .obstacle = obstacle,
                                           .bytes_max = request.answer_bytes_max}));
     } else if (const auto* scan = std::get_if<ScanCall>(&request.call)) {
-      take(provisional ? store_.ProvisionalScan(scan->request)
+      take(provisional ? store_.ProvisionalScan(scan->request, obstacle)
                        : store_.Scan(Then(scan->request), obstacle));
     } else if (const auto* aggregate = std::get_if<AggregateCall>(&request.call)) {
       take(store_.Aggregate(Then(aggregate->request), obstacle));

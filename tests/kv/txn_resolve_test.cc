@@ -104,5 +104,32 @@ TEST(TxnResolve, ReadsOfWhatIsNotCommittedMissNothingThatIs) {
   EXPECT_EQ(stale, 0);
 }
 
+TEST(TxnResolve, APrepareThatComesAgainAfterwardsHidesNothingNewer) {
+  Machine machine;
+  const TxnId txn = machine.Begin();
+  const std::string anchor = Encoded("a");
+  const std::string key = Encoded("k");
+  const auto step = [&](decltype(TxnCommand::step) one) {
+    return machine.Step(kParent, {{.key = key, .txn = txn, .step = std::move(one)}}).front();
+  };
+  TxnPrepare prepare{.isolation = Isolation::kReadCommitted,
+                     .anchor = anchor,
+                     .part = 1,
+                     .valid_until_ms = 1'000'000'000'000};
+  prepare.writes.push_back({.key = key, .value = "old"});
+  const TxnResolve resolve{.commit = step(prepare).timestamp, .last = key};
+  step(resolve);
+  machine.Write(Put("k", "new"));
+  ASSERT_EQ(step(prepare).outcome, WriteOutcome::kApplied);
+  Store& store = machine.store();
+  std::optional<Obstacle> of_get;
+  std::optional<Obstacle> of_scan;
+  EXPECT_FALSE(store.ProvisionalGet(kDefaultKeyspace, {"k"}, &of_get).ok());
+  EXPECT_FALSE(store.ProvisionalScan({.start = "k"}, &of_scan).ok());
+  EXPECT_TRUE(of_get && of_scan) << "they wait for it";
+  step(resolve);
+  EXPECT_EQ(store.ProvisionalGet(kDefaultKeyspace, {"k"})->front().value, "new");
+}
+
 }  // namespace
 }  // namespace flotilla::kv

@@ -65,11 +65,14 @@ class Interrupted final : public Store {
   StatusOr<kv::HistoryPage> History(const kv::HistoryRequest&, InTheWay) override {
     return Unused();
   }
-  StatusOr<std::vector<kv::GetResult>> ProvisionalGet(
-      kv::KeyspaceId, const std::vector<std::string_view>&) override {
+  StatusOr<std::vector<kv::GetResult>> ProvisionalGet(kv::KeyspaceId,
+                                                      const std::vector<std::string_view>&,
+                                                      InTheWay) override {
     return Unused();
   }
-  StatusOr<kv::ScanPage> ProvisionalScan(const kv::ScanRequest&) override { return Unused(); }
+  StatusOr<kv::ScanPage> ProvisionalScan(const kv::ScanRequest&, InTheWay) override {
+    return Unused();
+  }
   StatusOr<std::optional<kv::TxnRecord>> Record(std::string_view, kv::TxnId) override {
     return Unused();
   }

@@ -73,11 +73,15 @@ foreach(piece 1..50 51..100 101..150 151..200)
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)
 endforeach()
 # Seeds that once found something.
-foreach(seed 436 1047 1548 3524 3852)
-  add_test(NAME sim_kept_seed_${seed} COMMAND flotilla_sim --seed ${seed} --one-shard --virtual-seconds 60
-           WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 300)
-endforeach()
+function(flotilla_kept_seeds world)
+  foreach(seed IN LISTS ARGN)
+    add_test(NAME sim_kept_seed_${seed} COMMAND flotilla_sim --seed ${seed} ${world} --virtual-seconds 60
+             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+    set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 300)
+  endforeach()
+endfunction()
+flotilla_kept_seeds(--one-shard 436 1047 1548 3524 3852)
+flotilla_kept_seeds(--sharded 2647)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 600)
