@@ -30,4 +30,4 @@ set(precompiled
   <rocksdb/db.h> <rocksdb/file_system.h>)
 flotilla_precompile(product ${precompiled})
 flotilla_precompile(tests ${precompiled} <gmock/gmock.h>)
-target_link_libraries(flotilla_precompiled_tests PRIVATE GTest::gmock)
+target_link_libraries(flotilla_precompiled_tests PRIVATE flotilla_test_flags GTest::gmock)

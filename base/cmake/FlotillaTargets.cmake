@@ -29,6 +29,12 @@ if(FLOTILLA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
+# Under sanitizers it takes longer to optimize the code of a test than to run it as it is.
+add_library(flotilla_test_flags INTERFACE)
+if(FLOTILLA_SANITIZE)
+  target_compile_options(flotilla_test_flags INTERFACE -O0 -fno-sanitize=fuzzer-no-link)
+endif()
+
 option(FLOTILLA_PLANTED "Build with planted bugs that the simulator can switch on" OFF)
 if(FLOTILLA_PLANTED)
   add_compile_definitions(FLOTILLA_PLANTED)
@@ -58,7 +64,8 @@ endfunction()
 function(flotilla_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "SOURCES;DEPS;LABELS;ARGS")
   add_executable(${name} ${arg_SOURCES})
-  target_link_libraries(${name} PRIVATE flotilla_flags ${arg_DEPS} GTest::gmock GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE
+    flotilla_flags flotilla_test_flags ${arg_DEPS} GTest::gmock GTest::gtest_main)
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
   flotilla_use_precompiled(${name} tests)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)

@@ -23,7 +23,7 @@ constexpr std::size_t kPairs = 200;
 constexpr std::uint64_t kEntries = 1'000;
 constexpr int kReaders = 3;
 
-std::string KeyOf(std::size_t j) { return "key" + std::to_string(1000 + j); }
+std::string WrittenKey(std::size_t j) { return "key" + std::to_string(1000 + j); }
 
 class ConcurrentReads : public ::testing::Test {
  protected:
@@ -46,8 +46,8 @@ class ConcurrentReads : public ::testing::Test {
     const std::string value = std::to_string(index);
     for (std::uint64_t i = random.Between(1, 20); i > 0; --i) {
       const std::size_t j = random.Below(kPairs);
-      const std::string one = KeyOf(j);
-      const std::string other = KeyOf(j + kPairs);
+      const std::string one = WrittenKey(j);
+      const std::string other = WrittenKey(j + kPairs);
       writer.Add(
           EncodeCommand({.ops = {{.key = one, .value = value}, {.key = other, .value = value}}}));
     }
@@ -74,7 +74,7 @@ class ConcurrentReads : public ::testing::Test {
   void Get(Random& random) {
     const Values before = Seen();
     const std::size_t j = random.Below(2 * kPairs);
-    const auto result = store_->Get(kDefaultKeyspace, KeyOf(j));
+    const auto result = store_->Get(kDefaultKeyspace, WrittenKey(j));
     ASSERT_TRUE(result.ok());
     See(j, result->found ? std::stoull(result->value) : 0, before);
   }
@@ -84,7 +84,7 @@ class ConcurrentReads : public ::testing::Test {
     ScanRequest request;
     // All, or some.
     const bool all = random.Chance(0.3);
-    if (!all) request.start = KeyOf(random.Below(2 * kPairs));
+    if (!all) request.start = WrittenKey(random.Below(2 * kPairs));
     request.limit = static_cast<std::uint32_t>(all ? 1000 : random.Between(1, 150));
     request.reverse = random.Chance(0.2);
     const auto page = store_->Scan(request);
