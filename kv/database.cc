@@ -525,7 +525,7 @@ void Database::EndCompactions() { rocksdb::CancelAllBackgroundWork(db_.get(), /*
 void Database::PrepareForLoad(bool reads) {
   const std::string keep = reads ? "kFlushOnly" : "kDisable";
   db_->SetOptions(versions_,
-                  {{"memtable_prefix_bloom_size_ratio", "0.05"},
+                  {{"memtable_prefix_bloom_size_ratio", "0.01"},
                    {"block_based_table_factory", "{prepopulate_block_cache=" + keep + ";}"}})
       .PermitUncheckedError();
 }

@@ -18,6 +18,15 @@ constexpr std::size_t kTrailerBytes = 8;
 constexpr std::size_t kLine = 64;
 // A longer prefix leaves more of the heads to tell keys apart, but has to be read from the keys.
 constexpr int kHeadBytesAlikeMax = 2;
+// Of an entry that is about to be read; the processor follows a longer one by itself.
+constexpr std::size_t kEntryBytesFetched = 6 * kLine;
+
+// Has memory brought near, all its lines at once, instead of one wait after the other.
+void Fetch(const void* start, std::size_t bytes) {
+  for (std::size_t at = 0; at < bytes; at += kLine) {
+    __builtin_prefetch(static_cast<const char*>(start) + at);
+  }
+}
 
 std::size_t CommonPrefix(std::string_view a, std::string_view b) {
   const std::size_t shorter = std::min(a.size(), b.size());
@@ -93,9 +102,7 @@ struct MemtableTree::Inner : Node {
     const auto& child =
         position < 0 ? first : children[static_cast<std::size_t>(order.slot(position))];
     Node* const node = child.load(std::memory_order_acquire);
-    // All its lines at once, instead of one wait after the other.
-    const char* const lines = reinterpret_cast<const char*>(node);
-    for (std::size_t at = 0; at < sizeof(Inner); at += kLine) __builtin_prefetch(lines + at);
+    Fetch(node, sizeof(Inner));
     return node;
   }
 };
@@ -147,8 +154,7 @@ void MemtableTree::FetchAlike(const Node& node, const EntryKey& key) {
        ++slot) {
     if (node.heads[slot] != head) continue;
     // What it is sorted by lies in one line, or in two.
-    __builtin_prefetch(node.keys[slot]);
-    __builtin_prefetch(node.keys[slot] + kLine);
+    Fetch(node.keys[slot], 2 * kLine);
   }
 }
 
@@ -387,8 +393,8 @@ bool MemtableTree::Contains(const EntryKey& key) const {
 
 // ---- reading --------------------------------------------------------------------------------
 
-const char* MemtableCursor::entry() const {
-  return leaf_->keys[static_cast<std::size_t>(order_.slot(position_))];
+const char* MemtableCursor::EntryAt(int position) const {
+  return leaf_->keys[static_cast<std::size_t>(order_.slot(position))];
 }
 
 void MemtableCursor::Descend(const EntryKey& key, bool or_equal) {
@@ -433,13 +439,25 @@ void MemtableCursor::SeekBefore(const EntryKey& key, bool or_equal) {
 }
 
 void MemtableCursor::Next() {
-  if (++position_ < count_) return;
+  if (++position_ < count_) {
+    FetchAhead();
+    return;
+  }
   if (high_ == nullptr) {
     leaf_ = nullptr;
     return;
   }
   // The key that the next leaf begins with: it is there.
   Seek(EntryKey::Of(high_));
+  if (!valid()) return;
+  for (int i = position_; i < count_; ++i) Fetch(EntryAt(i), 2 * kLine);
+  if (high_ != nullptr) Fetch(high_, 2 * kLine);
+  FetchAhead();
+}
+
+void MemtableCursor::FetchAhead() const {
+  const char* const next = position_ + 1 < count_ ? EntryAt(position_ + 1) : high_;
+  if (next != nullptr) Fetch(next, kEntryBytesFetched);
 }
 
 void MemtableCursor::Prev() {

@@ -126,7 +126,7 @@ class MemtableCursor {
   explicit MemtableCursor(const MemtableTree* tree) : tree_(tree) {}
 
   bool valid() const { return leaf_ != nullptr; }
-  const char* entry() const;
+  const char* entry() const { return EntryAt(position_); }
   void Next();
   void Prev();
   // To the first entry at or after `key`; none: not valid.
@@ -137,6 +137,9 @@ class MemtableCursor {
   void SeekToLast();
 
  private:
+  const char* EntryAt(int position) const;
+  // Entries lie in the order in which they came: who goes by keys would wait for each of them.
+  void FetchAhead() const;
   void SeekBefore(const EntryKey& key, bool or_equal);
   // Goes down to the leaf whose range holds `key`, or what lies just before it.
   void Descend(const EntryKey& key, bool or_equal);
