@@ -6,6 +6,7 @@
 
 #include "base/coding.h"
 #include "kv/limits.h"
+#include "kv/txn/command.h"
 
 namespace flotilla::kv {
 namespace {
@@ -177,6 +178,7 @@ bool PeekCommand(std::string_view encoded, KeyspaceId& keyspace, std::string_vie
 }
 
 bool DeletesRanges(std::string_view encoded) {
+  if (IsTxnCommand(encoded)) return false;
   Reader reader(encoded);
   CommandView command;
   std::uint64_t ops = 0;
@@ -229,6 +231,11 @@ Status DecodeCommand(std::string_view bytes, CommandView& command) {
 CommandBatchWriter::CommandBatchWriter(Timestamp first) {
   payload_.push_back(static_cast<char>(kVersion));
   AppendFixed64(payload_, first.value());
+}
+
+void CommandBatchWriter::Reserve(std::size_t commands, std::size_t bytes) {
+  constexpr std::size_t kLengthBytesMax = 4;
+  payload_.reserve(payload_.size() + commands * kLengthBytesMax + bytes);
 }
 
 void CommandBatchWriter::Add(std::string_view encoded_command) {

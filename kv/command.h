@@ -51,6 +51,8 @@ Status DecodeCommand(std::string_view bytes, CommandView& command);
 class CommandBatchWriter {
  public:
   explicit CommandBatchWriter(Timestamp first);
+  // Room for so many commands, of so many bytes in all.
+  void Reserve(std::size_t commands, std::size_t bytes);
   void Add(std::string_view encoded_command);
   std::size_t count() const { return count_; }
   std::size_t bytes() const { return payload_.size(); }

@@ -13,6 +13,8 @@ namespace flotilla::kv {
 namespace {
 
 constexpr char kPrefix = 's';
+// As a rule no more, nor has a chunk's head.
+constexpr std::size_t kResultBytes = 32;
 
 std::string ChunkKey(ClientId client, std::uint64_t number) {
   std::string key(1, kPrefix);
@@ -138,12 +140,12 @@ void Sessions::Record(const Session& session, Timestamp now, const WriteResult& 
   Client& client = found->second;
   // Forgotten since, it comes back with a transaction that had begun before.
   if (added && session.since && session.since <= forgotten_) client.unsure_until = forgotten_;
-  by_activity_.erase({client.last_active, session.client});
+  std::vector<std::uint64_t>& sequences = touched_[session.client];
+  if (sequences.empty()) by_activity_.erase({client.last_active, session.client});
+  sequences.push_back(session.sequence);
   client.last_active = now;
-  by_activity_.emplace(now, session.client);
   client.acknowledged_below = std::max(client.acknowledged_below, session.acknowledged_below);
-  client.results[session.sequence] = result;
-  touched_[session.client].push_back(session.sequence);
+  client.results.insert_or_assign(client.results.end(), session.sequence, result);
 }
 
 void Sessions::Prune(Client& client) const {
@@ -158,6 +160,7 @@ void Sessions::Prune(Client& client) const {
 void Sessions::FinishEntry(Timestamp now, const Database& database, rocksdb::WriteBatch& batch) {
   for (auto& [id, sequences] : touched_) {
     Client& client = clients_[id];
+    by_activity_.emplace(client.last_active, id);
     Prune(client);
     std::sort(sequences.begin(), sequences.end());
     std::erase_if(sequences, [&](std::uint64_t one) { return !client.results.contains(one); });
@@ -177,6 +180,7 @@ void Sessions::FinishEntry(Timestamp now, const Database& database, rocksdb::Wri
 void Sessions::WriteChunk(ClientId id, Client& client, const std::vector<std::uint64_t>& sequences,
                           const Database& database, rocksdb::WriteBatch& batch) {
   std::string chunk;
+  chunk.reserve(kResultBytes * (1 + sequences.size()));
   AppendVarint(chunk, client.acknowledged_below);
   AppendVarint(chunk, client.pruned_below);
   AppendFixed64(chunk, client.last_active.value());

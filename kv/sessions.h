@@ -22,6 +22,8 @@
 // Apply strand.
 #pragma once
 
+#include <absl/container/btree_map.h>
+
 #include <cstdint>
 #include <deque>
 #include <map>
@@ -88,7 +90,7 @@ class Sessions {
     // Writes may have been answered and forgotten until then (absorbed groups only).
     Timestamp unsure_until;
     Timestamp last_active;
-    std::map<std::uint64_t, WriteResult> results;
+    absl::btree_map<std::uint64_t, WriteResult> results;
     std::deque<Chunk> chunks;
   };
 
@@ -105,7 +107,7 @@ class Sessions {
   // The last write of any client that was forgotten.
   Timestamp forgotten_;
   std::map<ClientId, Client> clients_;
-  std::set<std::pair<Timestamp, ClientId>> by_activity_;
+  std::set<std::pair<Timestamp, ClientId>> by_activity_;  // but for those in touched_
   // Clients of the entry being applied, and their new sequences.
   std::map<ClientId, std::vector<std::uint64_t>> touched_;
 };

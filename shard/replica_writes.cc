@@ -49,6 +49,10 @@ constexpr Duration kExpireAgainPause = std::chrono::milliseconds(100);
 // Between looks for requests that nobody waits for any more.
 constexpr Duration kForgetPause = std::chrono::milliseconds(100);
 
+const Bytes& CommandOf(const Ticket& write) {
+  return std::get<WriteCall>(write.request().call).command;
+}
+
 }  // namespace
 
 // The proposal of one entry: command i of its batch answers ticket i.
@@ -183,7 +187,7 @@ std::uint64_t Replica::GatherBegun(std::size_t begin, Timestamp at, std::uint64_
   const auto first = writes_.begin() + static_cast<std::ptrdiff_t>(begin);
   std::vector<Ticket> others;
   const auto next = std::remove_if(first, writes_.end(), [&](Ticket& ticket) {
-    const Bytes& command = std::get<WriteCall>(ticket.request().call).command;
+    const Bytes& command = CommandOf(ticket);
     if (kv::MayCommitAt(command.view(), at) || Planted(Plant::kSpareForLater)) return false;
     others.push_back(std::move(ticket));
     return true;
@@ -209,7 +213,7 @@ void Replica::ProposeBrought() {
   if (writes_.size() != 1 || !last_was_lone_ || taking_ != 0 || EntriesInFlight() > 0) return;
   if (in_force_.asynchronous() || world_.timestamps == nullptr) return;
   if (group_->core().last_index() != last_proposed_) return;
-  const Bytes& command = std::get<WriteCall>(writes_.front().request().call).command;
+  const Bytes& command = CommandOf(writes_.front());
   const Timestamp brought = kv::BroughtTimestamp(command.view());
   if (!brought) return;
   settled_at_.store(0);  // before the look at what was closed
@@ -296,7 +300,7 @@ void Replica::ProposeStamped(Timestamp first, std::uint64_t count) {
         --count;
         continue;
       }
-      const Bytes& command = std::get<WriteCall>(ticket.request().call).command;
+      const Bytes& command = CommandOf(ticket);
       const std::size_t size =
           std::max(command.size(), kv::DeletesRanges(command.view()) ? kRangesBytes : 0);
       if (!batch.empty() && bytes + size > kEntryBytesMax) break;
@@ -317,10 +321,11 @@ void Replica::ProposeStamped(Timestamp first, std::uint64_t count) {
 bool Replica::ProposeEntry(Timestamp first, std::vector<Ticket> tickets) {
   CHECK(first > last_timestamp_);
   const Timestamp last = first + (tickets.empty() ? 0 : tickets.size() - 1);
+  std::size_t command_bytes = 0;
+  for (const Ticket& ticket : tickets) command_bytes += CommandOf(ticket).size();
   kv::CommandBatchWriter writer(first);
-  for (const Ticket& ticket : tickets) {
-    writer.Add(std::get<WriteCall>(ticket.request().call).command.view());
-  }
+  writer.Reserve(tickets.size(), command_bytes);
+  for (const Ticket& ticket : tickets) writer.Add(CommandOf(ticket).view());
   last_was_lone_ = tickets.size() == 1;
   HurryFor(tickets);
   auto entry = std::make_unique<EntryProposal>(this, std::move(tickets));

@@ -93,6 +93,20 @@ struct Encoder {
   }
 };
 
+// Enough for most, so that values are copied once.
+std::size_t RoomFor(const TxnCommand& command) {
+  constexpr std::size_t kHeadBytes = 48;
+  constexpr std::size_t kWriteHeadBytes = 8;
+  std::size_t bytes = kHeadBytes + 2 * command.key.size();
+  const auto* const prepare = std::get_if<TxnPrepare>(&command.step);
+  if (prepare == nullptr) return bytes;
+  for (const TxnWrite& write : prepare->writes) {
+    bytes += kWriteHeadBytes + write.key.size() + write.value.size();
+  }
+  for (const TxnPart& part : prepare->parts) bytes += part.first.size() + part.last.size();
+  return bytes;
+}
+
 bool ReadBool(Reader& reader, bool& value) {
   std::uint8_t byte = 0;
   if (!reader.Byte(byte) || byte > 1) return false;
@@ -283,6 +297,7 @@ bool IsTxnCommand(std::string_view encoded) {
 
 std::string EncodeTxnCommand(const TxnCommand& command) {
   std::string out;
+  out.reserve(RoomFor(command));
   out.push_back(static_cast<char>(kTxnVersion));
   out.push_back(static_cast<char>(command.step.index()));
   AppendPrefixed(out, command.key);

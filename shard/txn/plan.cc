@@ -44,6 +44,7 @@ bool IsDropping(const std::string& key, const DirectoryImage& image) {
 // All items; ranges are cut where shards end.
 StatusOr<std::vector<Item>> ItemsOf(const CommitRequest& request, const DirectoryImage& image) {
   std::vector<Item> items;
+  items.reserve(request.writes.size());
   for (const auto& [key, write] : request.writes) {
     items.push_back({.start = kv::EncodeKey(key.first, key.second), .write = &write});
   }
@@ -136,6 +137,7 @@ class Parting {
     plan.anchor = anchor_;
     plan.valid_until_ms = request_.valid_until_ms;
     const bool one_phase = parts_.size() == 1;
+    plan.parts.reserve(parts_.size());
     for (std::size_t i = 0; i < parts_.size(); ++i) {
       kv::TxnPrepare& prepare = parts_[i];
       prepare.anchor = anchor_;
