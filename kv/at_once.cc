@@ -73,7 +73,7 @@ bool AtOnce::Resolves(TxnId txn, std::string_view first, std::string_view last, 
     if (kind == LockKind::kShared) return true;
     const std::string row_key = LockRowKey(LockTag::kLock, key, txn);
     return IsKnownSince(key, commit.Previous()) &&
-           (intents_.Find(row_key) != nullptr || database_.IsInMemory(database_.locks(), row_key));
+           (intents_.Has(row_key) || database_.IsInMemory(database_.locks(), row_key));
   });
 }
 

@@ -5,7 +5,6 @@
 #include <bit>
 #include <utility>
 
-#include "base/check.h"
 #include "base/coding.h"
 #include "base/planted.h"
 #include "kv/key_codec.h"
@@ -28,6 +27,10 @@ constexpr std::size_t kExpireSliceMax = 4096;
 // together.
 constexpr std::size_t kGatheredBytesMax = 8 << 20;
 
+// Room for a small batch, which then need not grow step by step.
+constexpr std::size_t kRowsExpected = 64;
+constexpr std::size_t kKeyBytesExpected = 48;
+
 // When a key is looked at that expires then. Who renews a session's key again and again must not
 // leave a row in the index each time: those of about a sixteenth of a long life have one, and the
 // last of them gets its exact time when that row is due.
@@ -37,24 +40,6 @@ std::uint64_t LookAt(std::uint64_t expires_at_ms, std::uint64_t put_at_ms) {
   if (life_ms < kLongMs) return expires_at_ms;
   const std::uint64_t step_ms = std::bit_floor(life_ms / 16);
   return expires_at_ms / step_ms * step_ms;
-}
-
-bool Reads(const CommandView& command) {
-  return std::any_of(command.ops.begin(), command.ops.end(), [](const WriteOp& op) {
-    return op.kind != WriteKind::kPut || op.condition != ConditionKind::kNone;
-  });
-}
-
-// Whether any command that is left in the batch reads; `command` is for reuse.
-StatusOr<bool> AnyReads(CommandBatchReader& batch, CommandView& command) {
-  std::string_view encoded;
-  Timestamp timestamp;
-  while (batch.Next(encoded, timestamp)) {
-    if (IsTxnCommand(encoded)) return true;
-    RETURN_IF_ERROR(DecodeCommand(encoded, command));
-    if (Reads(command)) return true;
-  }
-  return false;
 }
 
 rocksdb::Slice ToSlice(std::string_view text) { return {text.data(), text.size()}; }
@@ -95,6 +80,8 @@ Evaluator::~Evaluator() = default;
 
 void Evaluator::Reserve(std::size_t bytes) {
   batch_ = rocksdb::WriteBatch(bytes + bytes / 4 + 512);
+  rows_to_write_.reserve(kRowsExpected);
+  keys_.reserve(kRowsExpected * kKeyBytesExpected);
 }
 
 void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
@@ -107,34 +94,30 @@ void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::s
   row.header_offset = static_cast<std::uint32_t>(headers_.size());
   row.header_size = static_cast<std::uint32_t>(header.size());
   headers_.append(header);
+  row.timestamp = timestamp;
   row.value = value;
   gathered_bytes_ += sizeof(Row) + encoded_key.size() + value.size();
   changes_.Note(encoded_key, timestamp);
 }
 
 Status Evaluator::Finish() {
-  const auto key_of = [this](const Row& row) {
-    return std::string_view(keys_).substr(row.key_offset, row.key_size);
-  };
   // The newest version of a key first, which is what the cache goes by. A batch may put a key
   // twice, at one timestamp: the later one counts.
   std::sort(rows_to_write_.begin(), rows_to_write_.end(), [&](const Row& a, const Row& b) {
-    const int order = key_of(a).compare(key_of(b));
+    const int order = VersionKeyOf(a).compare(VersionKeyOf(b));
     return order != 0 ? order < 0 : a.key_offset < b.key_offset;
   });
   const bool ranges_want_it = ranges_.wants_writes();
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
     const Row& row = rows_to_write_[i];
-    const std::string_view version_key = key_of(row);
-    if (i + 1 < rows_to_write_.size() && key_of(rows_to_write_[i + 1]) == version_key) continue;
-    const std::string_view header =
-        std::string_view(headers_).substr(row.header_offset, row.header_size);
-    std::string_view encoded;
-    Timestamp timestamp;
-    CHECK(SplitVersionKey(version_key, encoded, timestamp));
-    cache_.BeginWrite(encoded, timestamp, header, row.value);
+    const std::string_view version_key = VersionKeyOf(row);
+    if (i + 1 < rows_to_write_.size() && VersionKeyOf(rows_to_write_[i + 1]) == version_key)
+      continue;
+    const std::string_view header = HeaderOf(row);
+    const std::string_view encoded = EncodedKeyOf(row);
+    cache_.BeginWrite(encoded, row.timestamp, header, row.value);
     if (followed_ != nullptr) followed_->Note(encoded, header, row.value);
-    if (ranges_want_it) range_writes_.push_back({encoded, timestamp, header, row.value});
+    if (ranges_want_it) range_writes_.push_back({encoded, row.timestamp, header, row.value});
     const rocksdb::Slice key = ToSlice(version_key);
     const std::array<rocksdb::Slice, 2> value{ToSlice(header), ToSlice(row.value)};
     Check(batch_.Put(database_.versions(), rocksdb::SliceParts(&key, 1),
@@ -173,12 +156,7 @@ StatusOr<bool> Evaluator::MustStartAfresh(std::string_view payload, std::uint64_
   next_expiry_ms_ = next_expiry_ms;
   // The index is read as the database has it: what the batch has changed in it would be met again,
   // and what it has added would go with the old rows.
-  if (expiry_due_ && !empty) return true;
-  if (tracking_) return false;
-  ASSIGN_OR_RETURN(const bool reads, AnyReads(reader, command_));
-  if (reads && !empty) return true;
-  tracking_ = reads || expiry_due_;
-  return false;
+  return expiry_due_ && !empty;
 }
 
 Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>& results,
@@ -354,7 +332,7 @@ void Evaluator::Put(const CommandView& command, const WriteOp& op, Timestamp tim
   AddPut(key_, timestamp, expires_at_ms, TxnId(), op.value);
 }
 
-void Evaluator::AddPut(const std::string& encoded, Timestamp timestamp, std::uint64_t expires_at_ms,
+void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms,
                        TxnId txn, std::string_view value) {
   AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value()), value);
   if (expires_at_ms != 0) {
@@ -364,22 +342,14 @@ void Evaluator::AddPut(const std::string& encoded, Timestamp timestamp, std::uin
     Check(batch_.Put(database_.meta(), ExpiryKey(look_ms, encoded), row), "gathering writes");
     if (earliest_expiry_ms_ == 0 || look_ms < earliest_expiry_ms_) earliest_expiry_ms_ = look_ms;
   }
-  if (!tracking_) return;
-  Newest& newest = written_[encoded];
-  newest.present = true;
-  newest.timestamp = timestamp;
-  newest.tombstone = false;
-  newest.expires_at_ms = expires_at_ms;
-  newest.value = value;
 }
 
-void Evaluator::WriteVersion(const TxnWrite& write, const std::string& encoded, Timestamp commit,
-                             TxnId txn) {
+void Evaluator::WriteVersion(const TxnWrite& write, Timestamp commit, TxnId txn) {
   if (write.deletes) {
-    Tombstone(encoded, commit, txn);
+    Tombstone(write.key, commit, txn);
     return;
   }
-  AddPut(encoded, commit, write.ttl_ms == 0 ? 0 : MillisecondsOf(commit) + write.ttl_ms, txn,
+  AddPut(write.key, commit, write.ttl_ms == 0 ? 0 : MillisecondsOf(commit) + write.ttl_ms, txn,
          write.value);
 }
 
@@ -387,26 +357,24 @@ void Evaluator::WriteLock(const std::string& row_key, std::string_view row) {
   Check(batch_.Put(database_.locks(), row_key, ToSlice(row)), "gathering locks");
 }
 
-void Evaluator::WriteIntent(const std::string& row_key, std::string row) {
+void Evaluator::WriteIntent(std::string row_key, std::string row) {
   WriteLock(row_key, row);
-  intents_.Put(row_key, std::move(row));
+  intents_.Put(std::move(row_key), std::move(row));
 }
 
 void Evaluator::RemoveLock(const std::string& row_key) {
   Check(batch_.Delete(database_.locks(), row_key), "gathering locks");
-  intents_.Remove(row_key);
 }
 
-bool Evaluator::ReadIntent(const std::string& row_key, std::string& row) {
-  if (const std::string* recent = intents_.Find(row_key)) {
-    row = *recent;
-    return true;
+std::string_view Evaluator::TakeIntent(const std::string& row_key) {
+  if (std::optional<std::string> recent = intents_.Take(row_key)) {
+    return taken_.emplace_front(*std::move(recent));
   }
+  std::string& row = taken_.emplace_front();
   const rocksdb::Status read =
       database_.db().Get(rocksdb::ReadOptions(), database_.locks(), row_key, &row);
-  if (read.IsNotFound()) return false;
-  Check(read, "reading a lock");
-  return read.ok();
+  if (!read.IsNotFound()) Check(read, "reading a lock");
+  return read.ok() ? row : std::string_view();
 }
 
 std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestamp limit,
@@ -418,8 +386,9 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
     return only == nullptr ? UserRange::Place::kInside : only->PlaceOf(encoded);
   };
   const std::uint64_t now_ms = MillisecondsOf(now);
-  for (auto one = written_.lower_bound(start); one != written_.end() && one->first < end; ++one) {
-    const Timestamp changed = one->second.ChangedAt(now_ms);
+  const RowsByKey& written = Written();
+  for (auto one = written.lower_bound(start); one != written.end() && one->first < end; ++one) {
+    const Timestamp changed = ReadWritten(one->second, false).ChangedAt(now_ms);
     const bool counts = changed > limit && place_of(one->first) == UserRange::Place::kInside;
     if (counts) return std::pair(one->first, changed);
   }
@@ -437,7 +406,7 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
       only->SkipForward(rows, encoded, place);
       continue;
     }
-    if (!written_.contains(encoded)) {
+    if (!written.contains(encoded)) {
       Newest newest;
       Take(timestamp, {rows.value().data(), rows.value().size()}, newest, false);
       const Timestamp changed = newest.ChangedAt(now_ms);
@@ -465,18 +434,28 @@ std::optional<Obstacle> Evaluator::ObstacleTo(const CommandView& command) const 
   return std::nullopt;
 }
 
-void Evaluator::Tombstone(const std::string& encoded, Timestamp timestamp, TxnId txn,
+void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn,
                           std::uint64_t expired_at_ms) {
   AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {});
-  Newest& newest = written_[encoded];
-  newest = Newest();
-  newest.present = true;
-  newest.timestamp = timestamp;
-  newest.tombstone = true;
-  newest.expires_at_ms = expired_at_ms;
 }
 
-bool Evaluator::IsUnchangedAfter(const std::string& encoded, Timestamp limit, Timestamp now) {
+const Evaluator::RowsByKey& Evaluator::Written() {
+  for (; rows_in_written_ < rows_to_write_.size(); ++rows_in_written_) {
+    const Row& row = rows_to_write_[rows_in_written_];
+    written_.insert_or_assign(std::string(EncodedKeyOf(row)), rows_in_written_);
+  }
+  return written_;
+}
+
+Evaluator::Newest Evaluator::ReadWritten(std::size_t number, bool want_value) {
+  const Row& row = rows_to_write_[number];
+  Newest newest;
+  Take(row.timestamp, HeaderOf(row), newest, false);
+  if (want_value) newest.value = row.value;
+  return newest;
+}
+
+bool Evaluator::IsUnchangedAfter(std::string_view encoded, Timestamp limit, Timestamp now) {
   changes_.Begin(now);
   for (const std::uint64_t expiry_ms : {next_expiry_ms_, earliest_expiry_ms_}) {
     if (expiry_ms != 0 && expiry_ms <= MillisecondsOf(now)) return false;
@@ -484,11 +463,11 @@ bool Evaluator::IsUnchangedAfter(const std::string& encoded, Timestamp limit, Ti
   return changes_.IsUnchangedAfter(encoded, limit);
 }
 
-Evaluator::Newest Evaluator::Read(const std::string& encoded, bool want_value) {
-  CHECK(tracking_);
-  if (const auto found = written_.find(encoded);
-      found != written_.end() && !Planted(Plant::kBatchBlind)) {
-    return found->second;
+Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
+  const RowsByKey& written = Written();
+  if (const auto found = written.find(encoded);
+      found != written.end() && !Planted(Plant::kBatchBlind)) {
+    return ReadWritten(found->second, want_value);
   }
   Newest newest;
   const bool cached = cache_.Find(encoded, [&](Timestamp timestamp, std::string_view stored) {
@@ -533,10 +512,11 @@ void Evaluator::AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t 
                           std::vector<std::string>& doomed, std::size_t doomed_max) {
   const UserRange range(keyspace, op.key, op.end);
   // What the batch has written lies over what the database has.
-  for (auto one = written_.lower_bound(range.first());
-       one != written_.end() && one->first < range.past_last(); ++one) {
+  const RowsByKey& written = Written();
+  for (auto one = written.lower_bound(range.first());
+       one != written.end() && one->first < range.past_last(); ++one) {
     const bool inside = range.PlaceOf(one->first) == UserRange::Place::kInside;
-    if (inside && one->second.Exists(now_ms)) doomed.push_back(one->first);
+    if (inside && ReadWritten(one->second, false).Exists(now_ms)) doomed.push_back(one->first);
   }
   rocksdb::Iterator& rows = Rows();
   VisibleRows newest_rows(rows);
@@ -552,7 +532,7 @@ void Evaluator::AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t 
       range.SkipForward(rows, encoded, place);
       continue;
     }
-    if (!written_.contains(encoded)) {
+    if (!written.contains(encoded)) {
       Newest newest;
       ReadAt(rows, newest, false);
       if (newest.Exists(now_ms)) doomed.emplace_back(encoded);

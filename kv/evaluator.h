@@ -10,7 +10,7 @@
 #include <rocksdb/write_batch.h>
 
 #include <cstdint>
-#include <deque>
+#include <forward_list>
 #include <memory>
 #include <optional>
 #include <string>
@@ -22,6 +22,7 @@
 #include "kv/command.h"
 #include "kv/database.h"
 #include "kv/followed_rows.h"
+#include "kv/key_codec.h"
 #include "kv/range_cache.h"
 #include "kv/recent_intents.h"
 #include "kv/row_cache.h"
@@ -53,10 +54,9 @@ class Evaluator {
   // Reserves memory for an entry's payload; a hint.
   void Reserve(std::size_t bytes);
 
-  // True when this entry would read what the batch wrote without keeping track of it, when keys are
-  // to expire with it, which is seen to with an empty batch only, or when the batch has grown
-  // large: the caller then commits it and goes on with a fresh evaluator. `next_expiry_ms` as the
-  // store has it: no row of the expiry index lies before.
+  // True when keys are to expire with this entry, which is seen to with an empty batch only, or
+  // when the batch has grown large: the caller then commits it and goes on with a fresh evaluator.
+  // `next_expiry_ms` as the store has it: no row of the expiry index lies before.
   StatusOr<bool> MustStartAfresh(std::string_view payload, std::uint64_t next_expiry_ms);
 
   // All commands of an entry, in order; results as WriteProposal::Complete() takes them. Call
@@ -79,19 +79,19 @@ class Evaluator {
   // ---- for the steps of transactions (kv/txn/steps.h) ------------------------------------------
 
   // Whether the key has a version from `at` on, be it a tombstone.
-  bool HasVersionFrom(const std::string& encoded, Timestamp at) {
+  bool HasVersionFrom(std::string_view encoded, Timestamp at) {
     return !changes_.IsUnchangedAfter(encoded, at.Previous()) &&
            Read(encoded, false).timestamp >= at;
   }
   // When the key last changed; zero: never, as far as is known. A key that has expired has changed
   // then: whether that has been written down yet differs between replicas.
   // `limit`: of a change before, or at that time, no more is said than that.
-  Timestamp LastChange(const std::string& encoded, Timestamp limit, Timestamp now) {
+  Timestamp LastChange(std::string_view encoded, Timestamp limit, Timestamp now) {
     if (IsUnchangedAfter(encoded, limit, now)) return limit;
     return Read(encoded, false).ChangedAt(MillisecondsOf(now));
   }
   // Zero: there is nothing at that time.
-  Timestamp VersionAt(const std::string& encoded, Timestamp now) {
+  Timestamp VersionAt(std::string_view encoded, Timestamp now) {
     const Newest newest = Read(encoded, false);
     return newest.Exists(MillisecondsOf(now)) ? newest.timestamp : Timestamp();
   }
@@ -102,15 +102,15 @@ class Evaluator {
                                                                std::string_view end, Timestamp now,
                                                                const UserRange* only = nullptr);
   // What a transaction wrote, as a version of the key. The value stays until Finish().
-  void WriteVersion(const TxnWrite& write, const std::string& encoded, Timestamp commit, TxnId txn);
-  // Keeps it until then.
-  std::string_view Own(std::string value) { return owned_.emplace_back(std::move(value)); }
+  void WriteVersion(const TxnWrite& write, Timestamp commit, TxnId txn);
   // Rows of the `locks` family; those of intents are read again.
   void WriteLock(const std::string& row_key, std::string_view row);
-  void WriteIntent(const std::string& row_key, std::string row);
+  void WriteIntent(std::string row_key, std::string row);
   void RemoveLock(const std::string& row_key);
-  // False: there is none.
-  bool ReadIntent(const std::string& row_key, std::string& row);
+  // Of an intent that is about to be removed, one or the other. The row stays until Finish();
+  // empty: there is none.
+  std::string_view TakeIntent(const std::string& row_key);
+  void DropIntent(const std::string& row_key) { intents_.Take(row_key); }
   void Damaged(std::string_view what) { Check(rocksdb::Status::Corruption(std::string(what)), ""); }
 
  private:
@@ -138,11 +138,27 @@ class Evaluator {
     std::uint32_t key_size = 0;
     std::uint32_t header_offset = 0;  // in headers_
     std::uint32_t header_size = 0;
-    std::string_view value;  // in the entry's payload
+    Timestamp timestamp;
+    std::string_view value;  // in the entry's payload, or in taken_
   };
+  // By encoded key, the number of its last row.
+  using RowsByKey = absl::btree_map<std::string, std::size_t, std::less<>>;
+
+  std::string_view VersionKeyOf(const Row& row) const {
+    return {keys_.data() + row.key_offset, row.key_size};
+  }
+  std::string_view EncodedKeyOf(const Row& row) const {
+    return VersionKeyOf(row).substr(0, row.key_size - kTimestampBytes);
+  }
+  std::string_view HeaderOf(const Row& row) const {
+    return {headers_.data() + row.header_offset, row.header_size};
+  }
+  // What this batch has written. It is put in order when somebody reads, which in most nobody does.
+  const RowsByKey& Written();
+  Newest ReadWritten(std::size_t number, bool want_value);
 
   // False: perhaps it has. Keys that expire do so without being written.
-  bool IsUnchangedAfter(const std::string& encoded, Timestamp limit, Timestamp now);
+  bool IsUnchangedAfter(std::string_view encoded, Timestamp limit, Timestamp now);
   // Keys whose time has come by `now` become tombstones of that timestamp; so many of them at most.
   // Readers hide the rest by themselves.
   Status ExpireDue(Timestamp now, std::size_t slice_max);
@@ -156,12 +172,12 @@ class Evaluator {
   bool ConditionHolds(const WriteOp& op, const Newest& newest, std::uint64_t now_ms) const;
   void Put(const CommandView& command, const WriteOp& op, Timestamp timestamp);
   // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
-  void Tombstone(const std::string& encoded, Timestamp timestamp, TxnId txn = {},
+  void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
                  std::uint64_t expired_at_ms = 0);
   // Keys that a deletion of a range has to delete; once there are more than so many, not all.
   void AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t now_ms,
                  std::vector<std::string>& doomed, std::size_t doomed_max);
-  Newest Read(const std::string& encoded, bool want_value);
+  Newest Read(std::string_view encoded, bool want_value);
   void ReadAt(rocksdb::Iterator& rows, Newest& newest, bool want_value);
   void Take(Timestamp timestamp, std::string_view stored, Newest& newest, bool want_value);
   // Over all rows, and over the versions of one key at a time, which looks into fewer files.
@@ -173,8 +189,8 @@ class Evaluator {
   // A command some of whose keys somebody has locked.
   std::optional<Obstacle> ObstacleTo(const CommandView& command) const;
   // A key gets a value, or loses it.
-  void AddPut(const std::string& encoded, Timestamp timestamp, std::uint64_t expires_at_ms,
-              TxnId txn, std::string_view value);
+  void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
+              std::string_view value);
 
   const Database& database_;
   RowCache& cache_;
@@ -193,9 +209,8 @@ class Evaluator {
   std::size_t gathered_bytes_ = 0;  // of rows_to_write_, with keys and values
   std::unique_ptr<rocksdb::Iterator> rows_;
   std::unique_ptr<rocksdb::Iterator> points_;
-  // What this batch has written, by encoded key; kept only once something reads (`tracking_`).
-  absl::btree_map<std::string, Newest, std::less<>> written_;
-  bool tracking_ = false;
+  RowsByKey written_;
+  std::size_t rows_in_written_ = 0;  // the first so many of rows_to_write_
   bool expiry_due_ = false;
   std::uint64_t next_expiry_ms_ = 0;  // before the entry
   std::uint64_t earliest_expiry_ms_ = 0;
@@ -204,7 +219,7 @@ class Evaluator {
   std::string key_;  // reused
   CommandView command_;
   TxnCommand txn_command_;
-  std::deque<std::string> owned_;
+  std::forward_list<std::string> taken_;  // rows of intents
 };
 
 // Keys may have expired by the time of the batch. `next_expiry_ms`: as the store has it.

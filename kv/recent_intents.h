@@ -9,6 +9,7 @@
 #include <absl/container/flat_hash_map.h>
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -16,22 +17,19 @@ namespace flotilla::kv {
 
 class RecentIntents {
  public:
-  void Put(const std::string& row_key, std::string row) {
-    std::string& place = rows_[row_key];
+  void Put(std::string row_key, std::string row) {
+    std::string& place = rows_[std::move(row_key)];
     bytes_ += row.size() - place.size();
     place = std::move(row);
   }
-  void Remove(const std::string& row_key) {
-    const auto found = rows_.find(row_key);
-    if (found == rows_.end()) return;
-    bytes_ -= found->second.size();
-    rows_.erase(found);
+  // Nothing: it is in the database, if anywhere.
+  std::optional<std::string> Take(const std::string& row_key) {
+    auto row = rows_.extract(row_key);
+    if (row.empty()) return std::nullopt;
+    bytes_ -= row.mapped().size();
+    return std::move(row.mapped());
   }
-  // Null: it is in the database, if anywhere.
-  const std::string* Find(const std::string& row_key) const {
-    const auto found = rows_.find(row_key);
-    return found == rows_.end() ? nullptr : &found->second;
-  }
+  bool Has(const std::string& row_key) const { return rows_.contains(row_key); }
 
   // All that was put is in the database.
   void Settle() {

@@ -53,12 +53,16 @@ Obstacle Locks::ObstacleOf(std::string_view key, const Held& held) {
   return {.key = std::string(key), .kind = held.kind, .holder = held.holder};
 }
 
+std::span<const Locks::Held> Locks::HeldAt(std::string_view key) const {
+  const auto found = by_hash_.find(key);
+  if (found == by_hash_.end()) return {};
+  return found->second->second;
+}
+
 std::optional<Obstacle> Locks::IntentOn(std::string_view key, Timestamp as_of, TxnId self) const {
   if (empty()) return std::nullopt;
   std::shared_lock lock(mutex_);
-  const auto found = keys_.find(key);
-  if (found == keys_.end()) return std::nullopt;
-  for (const Held& held : found->second) {
+  for (const Held& held : HeldAt(key)) {
     if (held.kind == LockKind::kShared || held.holder.txn == self) continue;
     if (as_of && held.holder.prepared > as_of) continue;
     return ObstacleOf(key, held);
@@ -96,10 +100,7 @@ std::vector<Obstacle> Locks::IntentsIn(std::string_view start, std::string_view 
 
 std::optional<TxnRecord> Locks::Record(std::string_view anchor, TxnId txn) const {
   std::shared_lock lock(mutex_);
-  if (const auto open = Find(open_, anchor, txn); open != open_.end()) return open->second.record;
-  if (const auto ended = Find(ended_, anchor, txn); ended != ended_.end()) {
-    return ended->second.record;
-  }
+  if (const TxnRecord* const own = OwnRecord(anchor, txn)) return *own;
   const auto commit = commits_.find(txn);
   if (commit == commits_.end()) return std::nullopt;
   return TxnRecord{.state = TxnState::kCommitted,
@@ -153,7 +154,7 @@ std::vector<Obstacle> Locks::Holders(std::size_t count) const {
     if (found.size() >= count) break;
     Obstacle one;
     if (!own.keys.empty()) {
-      const auto& held = keys_.find(*own.keys.begin())->second;
+      const std::span<const Held> held = HeldAt(*own.keys.begin());
       const auto mine = std::find_if(held.begin(), held.end(),
                                      [&](const Held& each) { return each.holder.txn == txn; });
       one = ObstacleOf(*own.keys.begin(), *mine);
@@ -170,11 +171,9 @@ std::vector<Obstacle> Locks::Holders(std::size_t count) const {
 
 std::optional<Obstacle> Locks::AgainstWrite(std::string_view key, TxnId self) const {
   if (empty()) return std::nullopt;
-  if (const auto found = keys_.find(key); found != keys_.end()) {
-    for (const Held& held : found->second) {
-      if (held.kind == LockKind::kShared && Planted(Plant::kReadersPassed)) continue;
-      if (held.holder.txn != self && !held.leaving) return ObstacleOf(key, held);
-    }
+  for (const Held& held : HeldAt(key)) {
+    if (held.kind == LockKind::kShared && Planted(Plant::kReadersPassed)) continue;
+    if (held.holder.txn != self && !held.leaving) return ObstacleOf(key, held);
   }
   for (const auto& [place, range] : ranges_) {
     if (place.first > key || Planted(Plant::kReadersPassed)) break;
@@ -200,9 +199,7 @@ std::optional<Obstacle> Locks::AgainstWriteIn(std::string_view start, std::strin
 }
 
 std::optional<Obstacle> Locks::AgainstRead(std::string_view key, TxnId self) const {
-  const auto found = keys_.find(key);
-  if (found == keys_.end()) return std::nullopt;
-  for (const Held& held : found->second) {
+  for (const Held& held : HeldAt(key)) {
     const bool intent = held.kind != LockKind::kShared && !held.leaving;
     if (intent && held.holder.txn != self) return ObstacleOf(key, held);
   }
@@ -219,19 +216,15 @@ std::optional<Obstacle> Locks::AgainstReadIn(std::string_view start, std::string
 }
 
 bool Locks::HasIntent(std::string_view key, TxnId txn) const {
-  const auto found = keys_.find(key);
-  return found != keys_.end() &&
-         std::any_of(found->second.begin(), found->second.end(), [&](const Held& held) {
-           return held.kind != LockKind::kShared && held.holder.txn == txn && !held.leaving;
-         });
+  return std::ranges::any_of(HeldAt(key), [&](const Held& held) {
+    return held.kind != LockKind::kShared && held.holder.txn == txn && !held.leaving;
+  });
 }
 
 std::optional<LockHolder> Locks::PartAt(std::string_view first, TxnId txn,
                                         std::uint32_t part) const {
-  if (const auto found = keys_.find(first); found != keys_.end()) {
-    for (const Held& held : found->second) {
-      if (held.holder.txn == txn && held.holder.part == part && !held.leaving) return held.holder;
-    }
+  for (const Held& held : HeldAt(first)) {
+    if (held.holder.txn == txn && held.holder.part == part && !held.leaving) return held.holder;
   }
   const auto range = ranges_.find({std::string(first), txn});
   if (range == ranges_.end() || range->second.leaving || range->second.holder.part != part) {
@@ -245,19 +238,29 @@ std::optional<std::uint64_t> Locks::FenceAt(std::string_view key, TxnId txn) con
   return found == fences_.end() ? std::nullopt : std::optional(found->second);
 }
 
-void Locks::AddLock(std::string_view key, LockKind kind, const LockHolder& holder) {
+const TxnRecord* Locks::OwnRecord(std::string_view anchor, TxnId txn) const {
+  for (const Records* const records : {&open_, &ended_}) {
+    const auto found = Find(*records, anchor, txn);
+    if (found != records->end()) return &found->second.record;
+  }
+  return nullptr;
+}
+
+void Locks::AddLock(std::string_view key, LockKind kind, LockHolder holder) {
   std::unique_lock lock(mutex_);
-  std::vector<Held>& held = keys_[std::string(key)];
+  const auto [place, first] = keys_.try_emplace(std::string(key));
+  auto& [kept_key, held] = *place;
+  if (first) by_hash_.emplace(kept_key, place);
   Txn& txn = txns_[holder.txn];
   if (kind != LockKind::kShared) txn.first_intent = std::min(txn.first_intent, holder.prepared);
   const auto own = std::find_if(held.begin(), held.end(),
                                 [&](const Held& one) { return one.holder.txn == holder.txn; });
   if (own != held.end()) {
-    *own = {.kind = kind, .holder = holder};
+    *own = {.kind = kind, .holder = std::move(holder)};
     return;
   }
-  held.push_back({.kind = kind, .holder = holder});
-  txn.keys.emplace(key);
+  held.push_back({.kind = kind, .holder = std::move(holder)});
+  txn.keys.insert(kept_key);
   ++count_;
   ++added_;
 }
@@ -332,9 +335,9 @@ void Locks::SetFence(std::string_view key, TxnId txn, std::uint64_t valid_until_
 
 void Locks::RemoveLock(std::string_view key, TxnId txn) {
   std::unique_lock lock(mutex_);
-  const auto found = keys_.find(key);
-  if (found == keys_.end()) return;
-  for (Held& held : found->second) {
+  const auto found = by_hash_.find(key);
+  if (found == by_hash_.end()) return;
+  for (Held& held : found->second->second) {
     if (held.holder.txn != txn) continue;
     held.leaving = true;
     keys_leaving_.emplace_back(key, txn);
@@ -386,17 +389,16 @@ Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last,
   const auto found = txns_.find(txn);
   if (found == txns_.end()) return own;
   const Txn& all = found->second;
-  const auto in_span = [&](const std::string& key) { return key >= first && key <= last; };
-  for (const std::string& key : all.keys) {
+  for (auto key = all.keys.lower_bound(first); key != all.keys.end() && *key <= last; ++key) {
     if (own.keys.size() >= count) return own;
-    if (!in_span(key)) continue;
-    for (const Held& held : keys_.find(key)->second) {
-      if (held.holder.txn == txn && !held.leaving) own.keys.emplace_back(key, held.kind);
+    for (const Held& held : HeldAt(*key)) {
+      if (held.holder.txn == txn && !held.leaving) own.keys.emplace_back(*key, held.kind);
     }
   }
   for (const std::string& start : all.ranges) {
     if (own.keys.size() + own.ranges.size() >= count) return own;
-    if (in_span(start) && !ranges_.find({start, txn})->second.leaving) own.ranges.push_back(start);
+    if (start < first || start > last) continue;
+    if (!ranges_.find({start, txn})->second.leaving) own.ranges.push_back(start);
   }
   return own;
 }
@@ -405,31 +407,35 @@ std::vector<TxnId> Locks::Publish() {
   std::vector<TxnId> gone;
   if (keys_leaving_.empty() && ranges_leaving_.empty()) return gone;
   std::unique_lock lock(mutex_);
-  const auto left = [&](TxnId txn) {
-    const auto own = txns_.find(txn);
+  const auto left = [&](auto own) {
+    --count_;
     if (!own->second.keys.empty() || !own->second.ranges.empty()) return;
+    gone.push_back(own->first);
     txns_.erase(own);
-    gone.push_back(txn);
   };
   for (const auto& [key, txn] : std::exchange(keys_leaving_, {})) {
-    const auto found = keys_.find(key);
-    if (found == keys_.end()) continue;
-    const std::size_t erased = std::erase_if(found->second, [&, id = txn](const Held& held) {
-      return held.holder.txn == id && held.leaving;
-    });
-    if (erased == 0) continue;  // named twice, or locked anew
-    if (found->second.empty()) keys_.erase(found);
-    --count_;
-    txns_[txn].keys.erase(key);
-    left(txn);
+    const auto found = by_hash_.find(key);
+    if (found == by_hash_.end()) continue;
+    const Keys::iterator place = found->second;
+    auto& held = place->second;
+    const auto leaving = std::ranges::find_if(
+        held, [id = txn](const Held& one) { return one.holder.txn == id && one.leaving; });
+    if (leaving == held.end()) continue;  // named twice, or locked anew
+    held.erase(leaving);
+    const auto own = txns_.find(txn);
+    own->second.keys.erase(key);
+    left(own);
+    if (!held.empty()) continue;
+    by_hash_.erase(found);
+    keys_.erase(place);
   }
   for (const Place& place : std::exchange(ranges_leaving_, {})) {
     const auto found = ranges_.find(place);
     if (found == ranges_.end() || !found->second.leaving) continue;
     ranges_.erase(found);
-    --count_;
-    txns_[place.second].ranges.erase(place.first);
-    left(place.second);
+    const auto own = txns_.find(place.second);
+    own->second.ranges.erase(place.first);
+    left(own);
   }
   return gone;
 }
@@ -437,6 +443,7 @@ std::vector<TxnId> Locks::Publish() {
 void Locks::Become(Locks&& other) {
   std::unique_lock lock(mutex_);
   keys_ = std::move(other.keys_);
+  by_hash_ = std::move(other.by_hash_);
   ranges_ = std::move(other.ranges_);
   txns_ = std::move(other.txns_);
   open_ = std::move(other.open_);

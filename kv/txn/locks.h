@@ -14,6 +14,7 @@
 #include <absl/container/btree_map.h>
 #include <absl/container/btree_set.h>
 #include <absl/container/flat_hash_map.h>
+#include <absl/container/inlined_vector.h>
 
 #include <atomic>
 #include <cstdint>
@@ -21,6 +22,7 @@
 #include <optional>
 #include <set>
 #include <shared_mutex>
+#include <span>
 #include <string>
 #include <string_view>
 #include <tuple>
@@ -100,8 +102,11 @@ class Locks {
   // The transaction's own lock that begins with this key.
   std::optional<LockHolder> PartAt(std::string_view first, TxnId txn, std::uint32_t part) const;
   std::optional<std::uint64_t> FenceAt(std::string_view key, TxnId txn) const;
+  // As Record(), of those that have a row of their own; null: none. Good until it is set or
+  // removed.
+  const TxnRecord* OwnRecord(std::string_view anchor, TxnId txn) const;
 
-  void AddLock(std::string_view key, LockKind kind, const LockHolder& holder);
+  void AddLock(std::string_view key, LockKind kind, LockHolder holder);
   void AddRange(std::string_view start, std::string_view end, const LockHolder& holder);
   void SetRecord(std::string_view anchor, TxnId txn, TxnRecord record);
   // One of those of the log entry whose first timestamp is `entry`.
@@ -125,7 +130,7 @@ class Locks {
 
   // Its locks on keys in [first, last], and its ranges that begin there, up to so many.
   struct Own {
-    std::vector<std::pair<std::string, LockKind>> keys;
+    absl::InlinedVector<std::pair<std::string_view, LockKind>, 4> keys;  // good until Publish()
     std::vector<std::string> ranges;
   };
   Own Of(TxnId txn, std::string_view first, std::string_view last, std::size_t count) const;
@@ -146,11 +151,12 @@ class Locks {
     LockHolder holder;
     bool leaving = false;
   };
+  using Keys = std::map<std::string, absl::InlinedVector<Held, 1>, std::less<>>;
   using Place = std::pair<std::string, TxnId>;
   using Expiry = std::tuple<std::uint64_t, LockTag, Place>;
   struct Txn {
     Timestamp first_intent{UINT64_MAX};
-    absl::btree_set<std::string, std::less<>> keys;
+    absl::btree_set<std::string_view> keys;  // those of keys_
     absl::btree_set<std::string, std::less<>> ranges;
   };
   struct Recorded {
@@ -163,17 +169,21 @@ class Locks {
     Timestamp entry;
   };
   static Obstacle ObstacleOf(std::string_view key, const Held& held);
+  std::span<const Held> HeldAt(std::string_view key) const;
   static Records::iterator Find(Records& records, std::string_view anchor, TxnId txn);
   static Records::const_iterator Find(const Records& records, std::string_view anchor, TxnId txn);
   void DropRecord(std::string_view anchor, TxnId txn);
 
   mutable std::shared_mutex mutex_;
-  absl::btree_map<std::string, std::vector<Held>, std::less<>> keys_;
+  // In order for ranges, and by hash for single keys, which a commit asks for again and again.
+  Keys keys_;
+  absl::flat_hash_map<std::string_view, Keys::iterator> by_hash_;
   std::map<Place, Range> ranges_;  // by start
-  absl::btree_map<TxnId, Txn> txns_;
+  std::map<TxnId, Txn> txns_;
   Records open_;   // records of transactions of which something may be left elsewhere
   Records ended_;  // others, in `expiring_`
-  absl::flat_hash_map<TxnId, Commit> commits_;
+  // Many; they come, are asked for and go nearly in this order, which keeps to a few cache lines.
+  absl::btree_map<TxnId, Commit> commits_;
   std::map<Timestamp, TxnCommits> entries_;  // what each has committed
   std::map<Place, std::uint64_t> fences_;
   std::set<Expiry> expiring_;

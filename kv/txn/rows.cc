@@ -10,6 +10,17 @@ constexpr std::size_t kTxnBytes = 8;
 constexpr std::uint64_t kPartsMax = 4'096;
 // Added to a holder's part if its first expiry follows: an intent's value has no length of its own.
 constexpr std::uint64_t kRowExpires = kPartsMax;
+// Room for the numbers of a lock or a record, as large as they come.
+constexpr std::size_t kNumbersBytes = 48;
+
+// The beginning of a row or of its key, with room for so many bytes more.
+template <class Enum>
+std::string BeginWith(Enum first, std::size_t bytes) {
+  std::string out;
+  out.reserve(1 + bytes);
+  out.push_back(static_cast<char>(first));
+  return out;
+}
 
 void AppendHolder(std::string& out, const LockHolder& holder) {
   AppendFixed64(out, holder.prepared.value());
@@ -51,6 +62,7 @@ void AppendTxnParts(std::string& out, const std::vector<TxnPart>& parts) {
 bool ReadTxnParts(Reader& reader, std::vector<TxnPart>& parts) {
   std::uint64_t count = 0;
   if (!reader.Varint(count) || count > kPartsMax) return false;
+  parts.reserve(count);
   for (std::uint64_t i = 0; i < count; ++i) {
     std::string_view first;
     std::string_view last;
@@ -89,7 +101,7 @@ bool ReadTxnSession(Reader& reader, TxnSession& session) {
 }
 
 std::string LockRowKey(LockTag tag, std::string_view key, TxnId txn) {
-  std::string out(1, static_cast<char>(tag));
+  std::string out = BeginWith(tag, key.size() + kTxnBytes);
   out.append(key);
   AppendOrdered64(out, txn.value());
   return out;
@@ -104,7 +116,8 @@ bool SplitLockRowKey(std::string_view row_key, LockTag& tag, std::string_view& k
 }
 
 std::string EncodeLock(const LockValue& lock) {
-  std::string out(1, static_cast<char>(lock.kind));
+  std::string out =
+      BeginWith(lock.kind, kNumbersBytes + lock.holder.anchor.size() + lock.value.size());
   AppendHolder(out, lock.holder);
   if (lock.kind == LockKind::kPut) {
     AppendVarint(out, lock.ttl_ms);
@@ -140,7 +153,9 @@ bool DecodeRangeLock(std::string_view bytes, LockHolder& holder, std::string_vie
 }
 
 std::string EncodeTxnRecord(const TxnRecord& record) {
-  std::string out(1, static_cast<char>(record.state));
+  std::size_t bytes = kNumbersBytes;
+  for (const TxnPart& part : record.parts) bytes += part.first.size() + part.last.size();
+  std::string out = BeginWith(record.state, bytes);
   out.push_back(record.resolved ? 1 : 0);
   AppendFixed64(out, record.timestamp.value());
   AppendVarint(out, record.valid_until_ms);

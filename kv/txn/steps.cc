@@ -89,7 +89,7 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnPrepare& prepare) {
     return result;
   }
   for (const TxnWrite& write : prepare.writes) {
-    versions_.WriteVersion(write, std::string(write.key), context.at, context.txn);
+    versions_.WriteVersion(write, context.at, context.txn);
   }
   // Looking twice does no harm.
   if (prepare.writes.empty()) return result;
@@ -188,17 +188,16 @@ bool TxnSteps::IsObstructed(const Context& context, const TxnPrepare& prepare,
 
 bool TxnSteps::HasChanged(const Context& context, const TxnPrepare& prepare, const TxnCheck& check,
                           WriteResult& result) {
-  const std::string encoded(check.key);
   const Timestamp limit = check.version;
-  const Timestamp newest = check.exact ? versions_.VersionAt(encoded, context.at)
-                                       : versions_.LastChange(encoded, limit, context.at);
+  const Timestamp newest = check.exact ? versions_.VersionAt(check.key, context.at)
+                                       : versions_.LastChange(check.key, limit, context.at);
   if (check.exact ? newest != limit : newest > limit) {
     result = ChangedTo(newest, check.key, context.at);
     return true;
   }
   if (prepare.one_phase || !limit) return false;
   const Timestamp then =
-      versions_.LastChange(encoded, limit, LooksUpTo(context.at, prepare, result));
+      versions_.LastChange(check.key, limit, LooksUpTo(context.at, prepare, result));
   if (then > limit) result.affected = MillisecondsOf(then);
   return false;
 }
@@ -231,13 +230,13 @@ void TxnSteps::Lock(const Context& context, const TxnPrepare& prepare,
                           .prepared = context.at,
                           .valid_until_ms = prepare.valid_until_ms,
                           .first_expiry_ms = first_expiry_ms};
-  const auto lock = [&](std::string_view key, const LockValue& value) {
-    locks_.AddLock(key, value.kind, holder);
+  const auto lock = [&](std::string_view key, LockValue value) {
     if (value.kind == LockKind::kShared) {
       Put(LockTag::kLock, key, context.txn, EncodeLock(value));
     } else {
       versions_.WriteIntent(LockRowKey(LockTag::kLock, key, context.txn), EncodeLock(value));
     }
+    locks_.AddLock(key, value.kind, std::move(value.holder));
   };
   // First the shared ones: a write of the same key takes the place of its own.
   for (const TxnCheck& check : prepare.checks) {
@@ -296,8 +295,9 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnDecide& decide) {
   record->timestamp = decide.commit ? decide.commit : context.at;
   const TxnSession session = std::exchange(record->session, {});
   if (decide.commit) Remember(session, decide.commit, context.at);
-  SetRecord(context.key, context.txn, *record);
-  return ResolveAs(context, *record, decide.last);
+  const TxnRecord end{.state = record->state, .timestamp = record->timestamp};
+  SetRecord(context.key, context.txn, *std::move(record));
+  return ResolveAs(context, end, decide.last);
 }
 
 WriteResult TxnSteps::ResolveAs(const Context& context, const TxnRecord& record,
@@ -323,23 +323,24 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
     // A prepare that came late may have locked it anew: the version is there.
     const bool writes =
         commit && kind != LockKind::kShared && !forgotten && !versions_.HasVersionFrom(key, commit);
+    const std::string row_key = LockRowKey(LockTag::kLock, key, context.txn);
     if (writes) {
-      std::string row;
       LockValue lock;
-      if (!versions_.ReadIntent(LockRowKey(LockTag::kLock, key, context.txn), row) ||
-          !DecodeLock(row, lock)) {
+      if (!DecodeLock(versions_.TakeIntent(row_key), lock)) {
         versions_.Damaged("an intent is not there, or malformed");
         return result;
       }
       bytes += key.size() + lock.value.size();
       versions_.WriteVersion({.deletes = kind == LockKind::kDelete,
                               .key = key,
-                              .value = versions_.Own(std::string(lock.value)),
+                              .value = lock.value,
                               .ttl_ms = lock.ttl_ms},
-                             key, commit, context.txn);
+                             commit, context.txn);
+    } else {
+      versions_.DropIntent(row_key);
     }
     locks_.RemoveLock(key, context.txn);
-    Remove(LockTag::kLock, key, context.txn);
+    versions_.RemoveLock(row_key);
   }
   for (const std::string& start : own.ranges) {
     locks_.RemoveRange(start, context.txn);
@@ -353,8 +354,8 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
 }
 
 bool TxnSteps::Forget(std::string_view anchor, TxnId txn, Timestamp entry) {
-  std::optional<TxnRecord> record = locks_.Record(anchor, txn);
-  if (!record || record->state == TxnState::kStaged || record->resolved) return false;
+  const TxnRecord* const record = locks_.OwnRecord(anchor, txn);
+  if (record == nullptr || record->state == TxnState::kStaged || record->resolved) return false;
   if (record->state == TxnState::kCommitted) {
     // One row for all that the entry forgets, as for what is committed at once. First that one, for
     // whoever asks meanwhile.
@@ -363,9 +364,10 @@ bool TxnSteps::Forget(std::string_view anchor, TxnId txn, Timestamp entry) {
     Remove(LockTag::kRecord, anchor, txn);
     return true;
   }
-  record->resolved = true;
-  record->parts.clear();
-  SetRecord(anchor, txn, *std::move(record));
+  TxnRecord aborted = *record;
+  aborted.resolved = true;
+  aborted.parts.clear();
+  SetRecord(anchor, txn, std::move(aborted));
   return true;
 }
 
