@@ -11,6 +11,10 @@ namespace flotilla {
 
 using Duration = std::chrono::nanoseconds;
 
+constexpr double InSeconds(Duration duration) {
+  return std::chrono::duration<double>(duration).count();
+}
+
 // A point on the monotonic clock of one process; meaningless in another.
 struct MonotonicTag {};
 using MonoTime = std::chrono::time_point<MonotonicTag, Duration>;

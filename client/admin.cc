@@ -27,8 +27,7 @@ Status ToStatus(const grpc::Status& status, const std::string& address, Duration
   if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED &&
       status.error_details().empty()) {
     return Error(Reason::kDeadlineExceeded,
-                 fmt::format("{} gave no answer within {:g} s", address,
-                             std::chrono::duration<double>(timeout).count()));
+                 fmt::format("{} gave no answer within {:g} s", address, InSeconds(timeout)));
   }
   return FromGrpc(static_cast<int>(status.error_code()), status.error_message(),
                   status.error_details(), address);
@@ -127,7 +126,7 @@ Status Admin::Each(
   for (const std::string& endpoint : endpoints_) {
     if (!Connects(endpoint)) {
       errors += fmt::format("{}no connection to {} within {:g} s", errors.empty() ? "" : "; ",
-                            endpoint, std::chrono::duration<double>(timeout_).count());
+                            endpoint, InSeconds(timeout_));
       continue;
     }
     grpc::ClientContext context;

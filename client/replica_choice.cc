@@ -16,8 +16,6 @@ constexpr double kLeads = 1;
 // One that looks bad is drawn all the same now and then: it may be better by now.
 constexpr double kSecondLook = 0.02;
 
-double InSeconds(Duration duration) { return std::chrono::duration<double>(duration).count(); }
-
 }  // namespace
 
 double ReplicaChoice::CostOf(const Candidate& candidate) const {

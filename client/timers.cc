@@ -12,8 +12,6 @@ namespace {
 
 constexpr int kTimesWhenAlone = 8;
 
-double Seconds(Duration duration) { return std::chrono::duration<double>(duration).count(); }
-
 }  // namespace
 
 // One timer is pending that matters: the one for armed_for_. Earlier ones that were overtaken find
@@ -90,7 +88,7 @@ void Dispatcher::CheckLanes(MonoTime now) {
         due = lane->heard + options_.connection_timeout;
         error =
             Error(Reason::kUnreachable, fmt::format("no connection to {} within {:g} s", address,
-                                                    Seconds(options_.connection_timeout)));
+                                                    InSeconds(options_.connection_timeout)));
       } else if (lane->Owes()) {
         Duration patience = patience_.With(lane->owed_bytes, now);
         due = lane->heard + patience;
@@ -105,7 +103,7 @@ void Dispatcher::CheckLanes(MonoTime now) {
           if (lane->probing) due = lane->heard + patience;
         }
         error = Error(Reason::kUnreachable,
-                      fmt::format("{} has been silent for {:g} s", address, Seconds(patience)));
+                      fmt::format("{} has been silent for {:g} s", address, InSeconds(patience)));
       } else if (spare > 0) {
         --spare;
         due = lane->heard + options_.idle_timeout;

@@ -13,7 +13,7 @@ namespace flotilla::kv {
 namespace {
 
 constexpr char kPrefix = 's';
-// As a rule no more, nor has a chunk's head.
+// Room for a usual result, or for the head of a chunk.
 constexpr std::size_t kResultBytes = 32;
 
 std::string ChunkKey(ClientId client, std::uint64_t number) {

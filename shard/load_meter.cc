@@ -51,7 +51,7 @@ void LoadMeter::Count(const std::vector<Ticket>& tickets) {
 }
 
 LoadMeter::Load LoadMeter::Take(Duration since_last) {
-  const double seconds = std::chrono::duration<double>(since_last).count();
+  const double seconds = InSeconds(since_last);
   const auto smooth = [seconds](double& rate, std::uint64_t count) {
     rate += kNewest * (static_cast<double>(count) / seconds - rate);
     if (count == 0 && rate < kNothing) rate = 0;

@@ -29,11 +29,10 @@ class LastingCounts {
     std::lock_guard lock(mutex_);
     for (auto& [id, one] : groups_) one.was_here = std::exchange(one.here, false);
     for (const GroupInfo& group : groups) {
-      const Counts now{
-          .commands = static_cast<double>(group.counts.applied_commands),
-          .vacuums = static_cast<double>(group.vacuum.runs),
-          .vacuum_seconds = std::chrono::duration<double>(group.vacuum.took_total).count(),
-          .collected = static_cast<double>(group.counts.versions_collected)};
+      const Counts now{.commands = static_cast<double>(group.counts.applied_commands),
+                       .vacuums = static_cast<double>(group.vacuum.runs),
+                       .vacuum_seconds = InSeconds(group.vacuum.took_total),
+                       .collected = static_cast<double>(group.counts.versions_collected)};
       Group& one = groups_[group.group];
       one.here = true;
       // It is back, as a replica of its own.

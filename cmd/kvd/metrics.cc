@@ -121,7 +121,7 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
             static_cast<double>(worst.bytes));
   out.Gauge("flotilla_groups_follower_lag_seconds_max",
             "The age of the oldest entry that a follower has yet to acknowledge",
-            std::chrono::duration<double>(worst.time).count());
+            InSeconds(worst.time));
   out.Counter("flotilla_groups_applied_commands_total", "Commands applied by all groups",
               counts.commands);
   out.Gauge("flotilla_vacuum_dead_versions",
@@ -194,7 +194,7 @@ void AddGroup(Families& out, const GroupInfo& group) {
               static_cast<double>(member.lag->bytes), of_follower);
     out.Gauge("flotilla_raft_follower_lag_seconds",
               "The age of the oldest entry that a follower has yet to acknowledge",
-              std::chrono::duration<double>(member.lag->time).count(), of_follower);
+              InSeconds(member.lag->time), of_follower);
   }
 }
 
@@ -308,7 +308,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
               static_cast<double>(node.log.entries));
   out.Counter("flotilla_log_syncs_total", "Syncs of the log", static_cast<double>(node.log.syncs));
   out.Counter("flotilla_log_sync_seconds_total", "Time spent in syncs of the log",
-              std::chrono::duration<double>(node.log.sync_time_total).count());
+              InSeconds(node.log.sync_time_total));
   out.Gauge(
       "flotilla_lost_writes",
       "Writes that were lost with asynchronous leaders here, and are kept (`kvctl lost-writes`)",

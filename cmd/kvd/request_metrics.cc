@@ -12,7 +12,7 @@ void RequestMetrics::Count(std::optional<Method> method, const Status& status, D
   PerMethod& one = methods_[static_cast<std::size_t>(*method)];
   (status.ok() ? one.ok : one.failed).fetch_add(requests, kRelaxed);
   one.nanoseconds.fetch_add(static_cast<std::uint64_t>(took.count()) * requests, kRelaxed);
-  const double seconds = std::chrono::duration<double>(took).count();
+  const double seconds = InSeconds(took);
   std::size_t bucket = 0;
   while (bucket < kBounds.size() && seconds > kBounds[bucket]) ++bucket;
   one.buckets[bucket].fetch_add(requests, kRelaxed);

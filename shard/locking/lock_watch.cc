@@ -11,7 +11,7 @@ namespace {
 constexpr Duration kWatchPeriod = std::chrono::milliseconds(50);
 // What lasts shorter is no deadlock.
 constexpr Duration kReportedAfter = std::chrono::milliseconds(20);
-constexpr Duration kWaitReportTimeout = std::chrono::milliseconds(300);
+constexpr Duration kLockCallTimeout = std::chrono::milliseconds(300);
 // Locks that somebody waits for are asked after every so many ticks, when they are that old.
 constexpr int kTicksBetweenQuestions = 20;
 constexpr Duration kHeldLong = std::chrono::seconds(1);
@@ -80,8 +80,8 @@ void LockWatch::Report(std::vector<ReportedWait> waits) {
     Break(Judge(leader, waits));
     return;
   }
-  world_.calls->Call(leader, raft::PeerMethod::kWaits, Bytes(EncodeWaits(waits)),
-                     kWaitReportTimeout, {},
+  world_.calls->Call(leader, raft::PeerMethod::kWaits, Bytes(EncodeWaits(waits)), kLockCallTimeout,
+                     {},
                      [this, alive = std::weak_ptr<bool>(alive_)](const StatusOr<Bytes>& answer) {
                        if (alive.expired() || !answer.ok()) return;
                        StatusOr<std::vector<Deadlock>> found = DecodeDeadlocks(answer->view());
@@ -143,8 +143,7 @@ void LockWatch::AskForHolders(Duration held, bool wanted) {
     }
     if (!asking_.insert(node).second) continue;
     Bytes question(EncodeTxnIds(asked));
-    world_.calls->Call(node, raft::PeerMethod::kOpenTxns, std::move(question), kWaitReportTimeout,
-                       {},
+    world_.calls->Call(node, raft::PeerMethod::kOpenTxns, std::move(question), kLockCallTimeout, {},
                        [this, alive = std::weak_ptr<bool>(alive_), node,
                         asked = std::move(asked)](const StatusOr<Bytes>& answer) mutable {
                          if (alive.expired()) return;

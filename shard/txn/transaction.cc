@@ -411,7 +411,7 @@ Status TransactionImpl::NoteFailure(Status status) {
   const bool outlived =
       ReasonOf(status) == Reason::kTimestampTooOld && ReadsAtStart() && !options_.read_timestamp;
   if (!outlived) return status;
-  const double age_s = std::chrono::duration<double>(world_->clock->Now() - begun_).count();
+  const double age_s = InSeconds(world_->clock->Now() - begun_);
   Status why = Error(
       Reason::kTxnAborted,
       fmt::format("the transaction reads as of its beginning, {:.0f} s ago, which is longer than "
