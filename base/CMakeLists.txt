@@ -4,6 +4,7 @@ flotilla_library(flotilla_base
     crc32c.cc
     log_file.cc
     logger.cc
+    long_work_pace.cc
     planted.cc
     random.cc
     real_clock.cc

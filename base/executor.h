@@ -86,8 +86,9 @@ class Executor {
   virtual void Post(Closure closure) = 0;
 
   // The same for long work that may wait for a disk: its threads leave the processor to all others
-  // that want it, but for a thirtieth of a core.
-  virtual void PostLong(Closure closure) { Post(std::move(closure)); }
+  // that want it, but for a thirtieth of a core. While the process is busy it is also held back
+  // (base/long_work_pace.h), for `patience` at most.
+  virtual void PostLong(Duration patience, Closure closure) { Post(std::move(closure)); }
 };
 
 }  // namespace flotilla

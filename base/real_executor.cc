@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <condition_variable>
+#include <ctime>
 #include <deque>
 #include <map>
 #include <mutex>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/long_work_pace.h"
 #include "base/turn.h"
 
 namespace flotilla {
@@ -29,6 +31,12 @@ constexpr std::size_t kTurnMax = 64;
 // Of threads for long work. Linux gives one with it a thirtieth of what it gives a busy thread
 // without.
 constexpr int kNiceness = 15;
+
+Duration CpuTime(clockid_t whose) {
+  timespec time{};
+  clock_gettime(whose, &time);
+  return std::chrono::seconds(time.tv_sec) + Duration(time.tv_nsec);
+}
 
 void NameThisThread(std::string_view name) {
   pthread_setname_np(pthread_self(), std::string(name.substr(0, 15)).c_str());
@@ -530,6 +538,8 @@ RealExecutor::RealExecutor(std::size_t threads)
       Pool::Options{.name = "blocking-", .threads_at_first = 0, .threads_max = kBlockingThreads});
   long_pool_ = std::make_shared<Pool>(Pool::Options{
       .name = "long-", .threads_at_first = 0, .threads_max = 2 * threads, .niceness = kNiceness});
+  long_pace_ =
+      std::make_unique<LongWorkPace>(threads, RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID));
 }
 
 RealExecutor::~RealExecutor() { Stop(); }
@@ -554,7 +564,17 @@ std::unique_ptr<Strand> RealExecutor::NewThreadStrand(std::string_view name) {
 
 void RealExecutor::Post(Closure closure) { pool_->Add(std::move(closure)); }
 
-void RealExecutor::PostLong(Closure closure) { long_pool_->Add(std::move(closure)); }
+void RealExecutor::PostLong(Duration patience, Closure closure) {
+  const MonoTime latest = RealClock().Now() + std::min(patience, LongWorkPace::kPauseMax);
+  long_pool_->Add([this, latest, closure = std::move(closure)]() mutable {
+    const MonoTime now = RealClock().Now();
+    const Duration pause = long_pace_->Pause(now, CpuTime(CLOCK_PROCESS_CPUTIME_ID));
+    std::this_thread::sleep_for(std::min(pause, latest - now));
+    const Duration before = CpuTime(CLOCK_THREAD_CPUTIME_ID);
+    closure();
+    long_pace_->Worked(RealClock().Now(), CpuTime(CLOCK_THREAD_CPUTIME_ID) - before);
+  });
+}
 
 void RealExecutor::Stop() {
   timers_->Stop();

@@ -14,6 +14,8 @@
 
 namespace flotilla {
 
+class LongWorkPace;
+
 class RealExecutor final : public Executor {
  public:
   // `threads`: of the pool; 0: one per core.
@@ -26,7 +28,7 @@ class RealExecutor final : public Executor {
   std::unique_ptr<Strand> NewBlockingStrand(std::string_view name) override;
   std::unique_ptr<Strand> NewThreadStrand(std::string_view name) override;
   void Post(Closure closure) override;
-  void PostLong(Closure closure) override;
+  void PostLong(Duration patience, Closure closure) override;
 
   // Any thread but the executor's own. Idempotent.
   void Stop();
@@ -43,6 +45,7 @@ class RealExecutor final : public Executor {
   std::shared_ptr<Pool> pool_;
   std::shared_ptr<Pool> blocking_pool_;
   std::shared_ptr<Pool> long_pool_;
+  std::unique_ptr<LongWorkPace> long_pace_;
   std::shared_ptr<Timers> timers_;
   std::shared_ptr<Registry> registry_;
 };

@@ -26,6 +26,14 @@ bool ReadsMuch(const GatewayRequest& request) {
   return scan != nullptr && kv::LimitOf(scan->request) > kQuickRowsMax;
 }
 
+// For how long such a read may be held back. All pages of an aggregate have one deadline, and next
+// to nothing to send.
+Duration PatienceOf(const GatewayRequest& request, MonoTime now) {
+  constexpr int kPartOfTimeLeft = 20;
+  if (std::holds_alternative<AggregateCall>(request.call)) return Duration(0);
+  return (request.deadline - now) / kPartOfTimeLeft;
+}
+
 }  // namespace
 
 Replica::Replica(const raft::GroupOptions& options, const World& world,
@@ -296,8 +304,11 @@ void Replica::OnReadRefused(const raft::ReadRefused& read) {
 void Replica::ServeReads(std::vector<Ticket> tickets) {
   std::erase_if(tickets, [this](Ticket& ticket) {
     if (!ReadsMuch(ticket.request())) return false;
-    world_.executor->PostLong([this, hold = group_->Hold(),
-                               page = std::vector<Ticket>{std::move(ticket)}] { ReadLocal(page); });
+    const Duration patience = PatienceOf(ticket.request(), world_.clock->Now());
+    world_.executor->PostLong(
+        patience, [this, hold = group_->Hold(), page = std::vector<Ticket>{std::move(ticket)}] {
+          ReadLocal(page);
+        });
     return true;
   });
   // In portions, for as many threads as there are.

@@ -4,6 +4,7 @@ flotilla_test(base_test
     coding_test.cc
     crc32c_test.cc
     logger_test.cc
+    long_work_pace_test.cc
     random_test.cc
     session_token_test.cc
     stable_hash_test.cc

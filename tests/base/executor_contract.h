@@ -258,7 +258,7 @@ TEST_P(ExecutorContract, ExecutorRunsEachClosureOnceAndOnNoStrand) {
     if (i % 2 == 0) {
       world->executor().Post(std::move(closure));
     } else {
-      world->executor().PostLong(std::move(closure));
+      world->executor().PostLong(Duration(0), std::move(closure));
     }
   }
   world->Await(done);

@@ -66,7 +66,7 @@ TEST(RealExecutor, LongWorkGivesWayToTheRest) {
     done.count_down();
   };
   executor.Post([&] { note(pool); });
-  executor.PostLong([&] { note(long_work); });
+  executor.PostLong(Duration(0), [&] { note(long_work); });
   done.wait();
   EXPECT_GE(long_work, std::min(pool + 15, 19));
 }
