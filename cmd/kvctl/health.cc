@@ -7,6 +7,8 @@
 #include <set>
 #include <tuple>
 
+#include "base/types.h"
+
 namespace flotilla::kvctl {
 namespace {
 
@@ -46,9 +48,9 @@ const StatusLine* LeaderOf(const std::vector<StatusLine>& lines, std::uint64_t g
 }
 
 void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>& members) {
-  std::set<std::uint64_t> groups;
   std::set<std::uint64_t> clusters;
-  for (const StatusLine& line : view.lines) {
+  for (const NodeSummary& node : NodesOf(view)) {
+    const StatusLine& line = *node.first;
     const std::string name =
         line.node_id != 0 ? fmt::format("n{} {}", line.node_id, line.address) : line.address;
     if (!line.reachable) {
@@ -62,10 +64,14 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
     } else if (line.node.state() != v1::NODE_STATE_SERVING) {
       view.problems.push_back(name + " is not serving");
     }
-    if (line.group.group_id() != 0) groups.insert(line.group.group_id());
-    if (line.lag && *line.lag > kLagEntriesMax) {
-      view.problems.push_back(fmt::format("{} is {} entries behind", name, *line.lag));
+    if (node.slowest != nullptr && node.slowest->lag > kLagEntriesMax) {
+      view.problems.push_back(fmt::format("{} is {} entries behind in group {}", name,
+                                          *node.slowest->lag, node.slowest->group.group_id()));
     }
+  }
+  std::set<std::uint64_t> groups;
+  for (const StatusLine& line : view.lines) {
+    if (line.group.group_id() != 0 && !HasLeft(line.node)) groups.insert(line.group.group_id());
   }
   for (const std::uint64_t group : groups) {
     if (LeaderOf(view.lines, group) == nullptr) {
@@ -106,6 +112,26 @@ std::string Wanted(const v1::Keyspace& keyspace, bool there_are_others) {
 }
 
 }  // namespace
+
+std::vector<NodeSummary> NodesOf(const ClusterView& view) {
+  std::vector<NodeSummary> nodes;
+  for (const StatusLine& line : view.lines) {
+    if (nodes.empty() || nodes.back().first->address != line.address) {
+      nodes.push_back({.first = &line});
+    }
+    NodeSummary& node = nodes.back();
+    if (line.lag && (node.slowest == nullptr || line.lag > node.slowest->lag)) node.slowest = &line;
+    node.disk_bytes += line.group.disk_bytes();
+    if (GroupId(line.group.group_id()) == kDirectoryGroup) {
+      node.directory = &line;
+    } else if (line.group.group_id() != 0) {
+      ++node.shards;
+      if (line.group.role() == v1::ROLE_LEADER) ++node.leads;
+      node.keys_estimate += line.group.keys_estimate();
+    }
+  }
+  return nodes;
+}
 
 std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers) {
   std::vector<std::string> unasked;

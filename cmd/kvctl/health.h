@@ -17,7 +17,7 @@ struct NodeAnswer {
   StatusOr<v1::StatusResponse> status;
 };
 
-// One line of the table: one node's part in one group, or a node that did not answer.
+// One node's part in one group, or a node that did not answer.
 struct StatusLine {
   std::string address;
   std::uint64_t node_id = 0;  // 0: unknown
@@ -40,6 +40,20 @@ struct ClusterView {
   // What is not as it should be, and needs nobody's hand.
   std::vector<std::string> notes;
 };
+
+// One line of the table: a node, with all of its groups.
+struct NodeSummary {
+  const StatusLine* first = nullptr;      // of its lines; says what is of the node itself
+  const StatusLine* directory = nullptr;  // its part in that group; null: it has none
+  const StatusLine* slowest = nullptr;    // of the group in which it lags most; null: none is led
+  std::uint64_t shards = 0;               // of which it has a replica
+  std::uint64_t leads = 0;                // of those
+  std::uint64_t keys_estimate = 0;        // in those
+  std::uint64_t disk_bytes = 0;
+};
+
+// They point into the view.
+std::vector<NodeSummary> NodesOf(const ClusterView& view);
 
 // Addresses of members that nobody has asked yet.
 std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers);

@@ -60,24 +60,28 @@ std::string Painted(const Session& session, const char* code, const std::string&
   return session.Color() ? fmt::format("\033[{}m{}\033[0m", code, text) : text;
 }
 
+std::string RoleIn(const Session& session, const StatusLine* part) {
+  if (part == nullptr) return "-";
+  const std::string role = RoleName(part->group.role());
+  return part->group.role() == v1::ROLE_LEADER ? Painted(session, "32", role) : role;
+}
+
 std::string ToTable(const Session& session, const ClusterView& view) {
-  Table table({"node", "address", "state", "role", ">term", ">commit", ">applied", ">lag", "behind",
+  Table table({"node", "address", "state", "directory", ">shards", ">leads", ">lag", "behind",
                ">keys", ">disk", ">log", "uptime"});
-  for (const StatusLine& line : view.lines) {
+  for (const NodeSummary& node : NodesOf(view)) {
+    const StatusLine& line = *node.first;
     const std::string name = line.node_id != 0 ? fmt::format("n{}", line.node_id) : "?";
     if (!line.reachable) {
       table.Add({name, line.address, Painted(session, "31", "unreachable"), "-", "-", "-", "-", "-",
-                 "-", "-", "-", "-", "-"});
+                 "-", "-", "-", "-"});
       continue;
     }
-    const v1::GroupStatus& group = line.group;
-    std::string role = RoleName(group.role());
-    if (group.role() == v1::ROLE_LEADER) role = Painted(session, "32", role);
-    table.Add({name, line.address, StateName(line.node.state()), role,
-               fmt::format("{}", group.term()), fmt::format("{}", group.commit_index()),
-               fmt::format("{}", group.applied_index()),
-               line.lag ? fmt::format("{}", *line.lag) : "-", LagText(line.behind),
-               fmt::format("~{}", group.keys_estimate()), HumanBytes(group.disk_bytes()),
+    table.Add({name, line.address, StateName(line.node.state()), RoleIn(session, node.directory),
+               fmt::format("{}", node.shards), fmt::format("{}", node.leads),
+               node.slowest != nullptr ? fmt::format("{}", *node.slowest->lag) : "-",
+               node.slowest != nullptr ? LagText(node.slowest->behind) : "-",
+               fmt::format("~{}", node.keys_estimate), HumanBytes(node.disk_bytes),
                HumanBytes(line.node.log().live_bytes()),
                HumanSeconds(static_cast<std::uint64_t>(line.node.uptime().seconds()))});
   }

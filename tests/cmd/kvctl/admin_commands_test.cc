@@ -1,4 +1,5 @@
 // kvctl's administration, completion and version.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "cmd/kvctl/app.h"
@@ -14,7 +15,7 @@ TEST(KvctlStatus, TableOfAllNodes) {
   EXPECT_EQ(status.exit_code, 0) << status.err;
   EXPECT_NE(status.out.find("NODE  ADDRESS"), std::string::npos);
   EXPECT_NE(status.out.find("n1    " + server.address()), std::string::npos) << status.out;
-  EXPECT_NE(status.out.find("leader"), std::string::npos);
+  EXPECT_THAT(status.out, testing::ContainsRegex("DIRECTORY +SHARDS +LEADS.*serving +- +1 +1 +4 "));
   EXPECT_NE(status.out.find("healthy\n"), std::string::npos);
 }
 

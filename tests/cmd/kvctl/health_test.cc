@@ -43,6 +43,45 @@ TEST(KvctlHealth, AllUpIsHealthyAndTheLagIsTheLeadersLead) {
   EXPECT_EQ(view.lines[1].lag, 0u);
 }
 
+// The same part in the directory, and in further shards.
+NodeAnswer WithGroups(NodeAnswer answer, const std::vector<std::uint64_t>& groups) {
+  const v1::GroupStatus like = answer.status->groups(0);
+  for (const std::uint64_t group : groups) {
+    v1::GroupStatus& added = *answer.status->add_groups() = like;
+    added.set_group_id(group);
+    added.set_keys_estimate(10);
+    added.set_disk_bytes(100);
+  }
+  return answer;
+}
+
+TEST(KvctlHealth, ANodeIsOneLineHoweverManyGroupsItHas) {
+  NodeAnswer follower = WithGroups(Up(2, v1::ROLE_FOLLOWER, 3, 100), {1, 3, 4});
+  follower.status->mutable_groups(2)->set_applied_index(93);
+  const ClusterView view =
+      ViewOf({WithGroups(Up(1, v1::ROLE_LEADER, 3, 100), {1, 3, 4}), follower, Down("h:3")});
+  const std::vector<NodeSummary> nodes = NodesOf(view);
+  ASSERT_EQ(nodes.size(), 3u);
+  EXPECT_EQ(nodes[0].directory->group.role(), v1::ROLE_LEADER);
+  EXPECT_EQ(nodes[0].leads, 3u);
+  EXPECT_EQ(nodes[1].shards, 3u);
+  EXPECT_EQ(nodes[1].leads, 0u);
+  EXPECT_EQ(nodes[1].keys_estimate, 20u);
+  EXPECT_EQ(nodes[1].disk_bytes, 300u);
+  EXPECT_EQ(nodes[1].slowest->lag, 7u);
+  EXPECT_EQ(nodes[2].shards, 0u);
+}
+
+TEST(KvctlHealth, WhatIsWrongWithANodeIsSaidOnce) {
+  NodeAnswer slow = WithGroups(Up(2, v1::ROLE_FOLLOWER, 3, 50'000), {1, 3, 4});
+  slow.status->mutable_node()->set_state(v1::NODE_STATE_SLOW_DISK);
+  slow.status->mutable_groups(2)->set_applied_index(0);
+  const ClusterView view =
+      ViewOf({WithGroups(Up(1, v1::ROLE_LEADER, 3, 200'000), {1, 3, 4}), slow});
+  ASSERT_EQ(view.problems.size(), 2u);
+  EXPECT_EQ(view.problems[1], "n2 h:2 is 200000 entries behind in group 3");
+}
+
 TEST(KvctlHealth, AMemberThatIsDownIsAProblem) {
   const ClusterView view =
       ViewOf({Up(1, v1::ROLE_LEADER, 3, 90), Up(2, v1::ROLE_FOLLOWER, 3, 90), Down("h:3")});
