@@ -48,6 +48,7 @@ enum class PeerMethod : std::uint32_t {
   kReplication = 20,  // a policy has changed: shard/replication_watch.h
   kLostWrites = 21,   // what is kept of them: shard/lost_writes_calls.h
   kSurvey = 22,       // the load of all shards, of the directory's leader: shard/node_stats.h
+  kPlan = 23,         // the balancer's as text, of the same, if this node were drained (fixed64)
 };
 
 class PeerCalls {

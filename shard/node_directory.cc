@@ -116,10 +116,12 @@ Task<> NodeImpl::Changed(DirectoryCall call, MonoTime deadline,
   if (std::holds_alternative<PlanCall>(call) || std::holds_alternative<SurveyCall>(call)) {
     LookAt(call, answer);
     const NodeId leader = LeaderNamedBy(answer.status);
-    if (leader && leader != identity_.node && std::holds_alternative<SurveyCall>(call)) {
-      AskForSurvey(leader, deadline, std::move(done));
-    } else {
+    if (!leader || leader == identity_.node) {
       done(std::move(answer));
+    } else if (const auto* plan = std::get_if<PlanCall>(&call)) {
+      AskForPlan(leader, *plan, deadline, std::move(done));
+    } else {
+      AskForSurvey(leader, deadline, std::move(done));
     }
     co_return;
   }

@@ -206,8 +206,10 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
 
   // node_load.cc
   void StartTelling();
-  // What the directory's leader, which is another node, has heard of all shards.
+  // What the directory's leader, which is another node, has heard of all shards; what it would do.
   void AskForSurvey(NodeId leader, MonoTime deadline, UniqueFunction<void(DirectoryAnswer)> done);
+  void AskForPlan(NodeId leader, const PlanCall& call, MonoTime deadline,
+                  UniqueFunction<void(DirectoryAnswer)> done);
   void TellRegularly();
   void TellSoon();
   void Tell();

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "base/coding.h"
 #include "shard/node_impl.h"
 
 namespace flotilla {
@@ -49,6 +50,14 @@ void NodeImpl::StartTelling() {
                      reply(Bytes(EncodeSurvey(watch_.Survey(*map_.image()))));
                    });
                  });
+  calls_->Handle(raft::PeerMethod::kPlan,
+                 [this](NodeId, std::uint64_t, const Bytes& body, raft::PeerCalls::Reply reply) {
+                   std::uint64_t draining = 0;
+                   if (!Reader(body.view()).Fixed64(draining)) return;
+                   control_->Post([this, draining, reply = std::move(reply)]() mutable {
+                     reply(Bytes(balancing_->Dry(NodeId(draining))));
+                   });
+                 });
 }
 
 void NodeImpl::AskForSurvey(NodeId leader, MonoTime deadline,
@@ -59,6 +68,20 @@ void NodeImpl::AskForSurvey(NodeId leader, MonoTime deadline,
                  DirectoryAnswer answer;
                  answer.status = shards.status();
                  if (shards.ok()) answer.shards = *std::move(shards);
+                 done(std::move(answer));
+               });
+}
+
+void NodeImpl::AskForPlan(NodeId leader, const PlanCall& call, MonoTime deadline,
+                          UniqueFunction<void(DirectoryAnswer)> done) {
+  std::string draining;
+  AppendFixed64(draining, call.node.value());
+  calls_->Call(leader, raft::PeerMethod::kPlan, Bytes(std::move(draining)),
+               deadline - world_.clock->Now(), {},
+               [done = std::move(done)](const StatusOr<Bytes>& text) mutable {
+                 DirectoryAnswer answer;
+                 answer.status = text.status();
+                 if (text.ok()) answer.text = text->view();
                  done(std::move(answer));
                });
 }

@@ -97,7 +97,7 @@ Status Told(Session& session, const Response& response, const DrainFlags& flags)
   return absl::OkStatus();
 }
 
-// Who is asked may be who goes, and cannot say how it ended; and only the directory's leader plans.
+// Who is asked may be who goes, and cannot say how it ended.
 Status LearnOthers(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::ListNodesResponse nodes, admin->ListNodes());

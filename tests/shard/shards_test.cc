@@ -563,6 +563,18 @@ TEST_F(GrowingShards, AreNotSplitAgainAndAgainWhereOneKeyIsBig) {
       << plan;
 }
 
+TEST_F(Shards, AnyNodeTellsWhatTheBalancerWouldDo) {
+  Make({.name = "a"});
+  world_.RunFor(seconds(5));  // leaders report
+  const int leader = world_.AwaitLeader(-1, kDirectoryGroup);
+  const int other = (leader + 1) % 3;
+  const PlanCall drained{.node = NodeId(2)};
+  const DirectoryAnswer forwarded = Change(other, drained);
+  ASSERT_TRUE(forwarded.status.ok()) << forwarded.status;
+  EXPECT_EQ(forwarded.text, Change(leader, drained).text);
+  EXPECT_NE(forwarded.text, Change(other, PlanCall{}).text);
+}
+
 TEST_F(Shards, ADroppedKeyspaceIsGone) {
   const kv::KeyspaceId keyspace = Make({.name = "a", .split_keys = {"m"}});
   ASSERT_TRUE(Ask(0, Puts(keyspace, {{"k", "v"}})).status.ok());
