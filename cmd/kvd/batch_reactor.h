@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/turn.h"
+#include "cmd/kvd/move_responses.h"
 #include "cmd/kvd/request_metrics.h"
 
 namespace flotilla {
@@ -144,9 +145,7 @@ void BatchReactor<Session>::Add(Outgoing& response, std::size_t bytes) {
   Message& last = outgoing_.back();
   last.bytes += bytes;
   if (response.timestamp() != 0) last.message.set_timestamp(response.timestamp());
-  for (auto& one : *response.mutable_responses()) {
-    last.message.add_responses()->Swap(&one);
-  }
+  MoveResponses(response, last.message);
 }
 
 template <class Session>

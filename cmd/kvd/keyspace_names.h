@@ -26,18 +26,25 @@ class KeyspaceNames {
   kv::KeyspaceId id_ = kv::kDefaultKeyspace;
 };
 
+inline const Status& StatusOf(const Status& status) { return status; }
+template <class T>
+const Status& StatusOf(const StatusOr<T>& result) {
+  return result.status();
+}
+
 // Runs `decode`, and once more with a newer copy of the directory if it found no such keyspace;
-// then `done` with its status, here or on any thread.
+// then `done` with what it has returned, a Status or a StatusOr, here or on any thread.
 template <class Decode, class Done>
 void DecodeOrRefresh(Gateway& gateway, MonoTime deadline, Decode decode, Done done) {
-  Status status = decode();
-  if (ReasonOf(status) != Reason::kKeyspaceNotFound) {
-    done(std::move(status));
+  using Result = decltype(decode());
+  Result result = decode();
+  if (ReasonOf(StatusOf(result)) != Reason::kKeyspaceNotFound) {
+    done(std::move(result));
     return;
   }
   gateway.RefreshKeyspaces(
       deadline, [decode = std::move(decode), done = std::move(done)](Status refreshed) mutable {
-        done(refreshed.ok() ? decode() : std::move(refreshed));
+        done(refreshed.ok() ? decode() : Result(std::move(refreshed)));
       });
 }
 

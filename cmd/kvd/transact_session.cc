@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "cmd/kvd/api_codec.h"
+#include "cmd/kvd/move_responses.h"
 
 namespace flotilla {
 namespace {
@@ -106,11 +107,7 @@ void TransactSession::OnRequests(v1::TransactRequest& batch) {
     std::lock_guard lock(mutex_);
     taking_in_ = false;
     for (const LanePtr& lane : std::exchange(settled_, {})) {
-      if (!lane->idle()) continue;
-      for (v1::TxnResponse& response : *lane->unsent.mutable_responses()) {
-        answers.add_responses()->Swap(&response);
-      }
-      lane->unsent.Clear();
+      if (lane->idle()) MoveResponses(lane->unsent, answers);
     }
   }
   if (answers.responses_size() > 0) Emit(std::move(answers));
@@ -125,27 +122,27 @@ void TransactSession::TakeIn(v1::TxnRequest& request, MonoTime now) {
                  "this version of the server does not know the request: update the server"));
     return;
   }
-  Step step;
-  step.arrived = now;
-  step.deadline =
+  auto step = std::make_shared<Step>();
+  step->arrived = now;
+  step->deadline =
       now + (request.timeout_ms() == 0 ? options_.default_timeout
                                        : Duration(std::chrono::milliseconds(request.timeout_ms())));
-  step.bytes = BytesOfRequest(request);
+  step->bytes = BytesOfRequest(request);
   if (request.has_execute()) {
-    step.request.Swap(&request);
-    return TakeInAlone(std::move(step));
+    step->request.Swap(&request);
+    return TakeInAlone(step);
   }
   Status refused;
   bool nothing_to_do = false;
   Lock lock(mutex_);
   const auto found = lanes_.find(number);
   LanePtr lane = found == lanes_.end() ? nullptr : found->second;
-  const bool full = requests_ >= options_.requests_max || bytes_ + step.bytes > options_.bytes_max;
+  const bool full = requests_ >= options_.requests_max || bytes_ + step->bytes > options_.bytes_max;
   if (lane != nullptr) {
     // A rollback makes room; one is enough.
     const bool makes_room =
         request.has_roll_back() &&
-        (lane->waiting.empty() || !lane->waiting.back().request.has_roll_back());
+        (lane->waiting.empty() || !lane->waiting.back()->request.has_roll_back());
     if ((lane->refusing || full) && !makes_room) {
       refused = TooMuch();
       // What follows must not take effect without this one.
@@ -181,23 +178,23 @@ void TransactSession::TakeIn(v1::TxnRequest& request, MonoTime now) {
     return;
   }
   ++requests_;
-  bytes_ += step.bytes;
-  step.request.Swap(&request);
+  bytes_ += step->bytes;
+  step->request.Swap(&request);
   lane->waiting.push_back(std::move(step));
   Advance(number, lane, lock);
 }
 
-void TransactSession::TakeInAlone(Step step) {
+void TransactSession::TakeInAlone(const std::shared_ptr<Step>& step) {
   {
     Lock lock(mutex_);
-    if (requests_ >= options_.requests_max || bytes_ + step.bytes > options_.bytes_max) {
+    if (requests_ >= options_.requests_max || bytes_ + step->bytes > options_.bytes_max) {
       lock.unlock();
-      return Refuse(step.request, step.arrived, TooMuch());
+      return Refuse(step->request, step->arrived, TooMuch());
     }
     ++requests_;
-    bytes_ += step.bytes;
+    bytes_ += step->bytes;
   }
-  RunAlone(std::make_shared<Step>(std::move(step)));
+  RunAlone(step);
 }
 
 bool TransactSession::MayStart(const Lane& lane, const Step& step) {
@@ -213,8 +210,8 @@ void TransactSession::Advance(std::uint64_t number, const LanePtr& lane, Lock& l
     return;
   }
   lane->advancing = true;
-  while (!closed_ && !lane->waiting.empty() && MayStart(*lane, lane->waiting.front())) {
-    auto step = std::make_shared<Step>(std::move(lane->waiting.front()));
+  while (!closed_ && !lane->waiting.empty() && MayStart(*lane, *lane->waiting.front())) {
+    const std::shared_ptr<Step> step = std::move(lane->waiting.front());
     lane->waiting.pop_front();
     if (IsRead(step->request) && !Locks(step->request)) {
       ++lane->reads;

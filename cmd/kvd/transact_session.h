@@ -15,8 +15,8 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <functional>
+#include <list>
 #include <memory>
 #include <mutex>
 #include <unordered_map>
@@ -93,7 +93,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   };
   // The transactions that have one number, one after the other.
   struct Lane {
-    std::deque<Step> waiting;
+    std::list<std::shared_ptr<Step>> waiting;
     std::size_t reads = 0;   // under way
     bool alone = false;      // something is that nothing may overtake
     bool advancing = false;  // some thread is taking from `waiting`
@@ -115,7 +115,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   using Lock = std::unique_lock<std::mutex>;
 
   void TakeIn(v1::TxnRequest& request, MonoTime now);
-  void TakeInAlone(Step step);
+  void TakeInAlone(const std::shared_ptr<Step>& step);
   // Starts what may start. With the lock held, which it releases in between.
   void Advance(std::uint64_t number, const LanePtr& lane, Lock& lock);
   static bool MayStart(const Lane& lane, const Step& step);

@@ -3,7 +3,6 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -22,22 +21,13 @@ bool Reads(const std::vector<DecodedExecute::Operation>& side) {
 
 template <class Decode, class Then>
 void TransactSession::Decoded(const std::shared_ptr<Step>& step, Decode decode, Then then) {
-  using Result = std::invoke_result_t<Decode, KeyspaceNames&>;
-  auto result = std::make_shared<Result>(Error(Reason::kInternal, "not decoded"));
   DecodeOrRefresh(
       *gateway_, step->deadline,
-      [self = shared_from_this(), result, decode = std::move(decode)] {
-        KeyspaceNames names(self->gateway_);
-        *result = decode(names);
-        return result->status();
+      [gateway = gateway_, decode = std::move(decode)] {
+        KeyspaceNames names(gateway);
+        return decode(names);
       },
-      [result, then = std::move(then)](const Status& status) mutable {
-        if (status.ok()) {
-          then(std::move(*result));
-        } else {
-          then(Result(status));
-        }
-      });
+      std::move(then));
 }
 
 void TransactSession::RunAlone(const std::shared_ptr<Step>& step) {
