@@ -12,18 +12,16 @@
 #include "base/random.h"
 #include "kv/evaluator.h"
 #include "kv/limits.h"
+#include "tests/kv/machine.h"
 #include "tests/kv/store_bench.h"
 
 namespace flotilla::kv {
 namespace {
 
-WriteOp PutOf(std::string_view key, std::string_view value) { return {.key = key, .value = value}; }
-WriteOp Delete(std::string_view key) { return {.kind = WriteKind::kDelete, .key = key}; }
-
 TEST(Store, ReadsWhatWasWritten) {
   Bench bench;
-  bench.Write(PutOf("a", "1"));
-  bench.Write(PutOf("a", "2"));
+  bench.Write(Put("a", "1"));
+  bench.Write(Put("a", "2"));
   EXPECT_EQ(bench.Get("a"), "2");
   EXPECT_EQ(bench.Get("b"), std::nullopt);
   EXPECT_EQ(bench.Write(Delete("a")).affected, 1u);
@@ -33,10 +31,10 @@ TEST(Store, ReadsWhatWasWritten) {
 
 TEST(Store, AnEntrysCommandsSeeThoseBeforeThem) {
   Bench bench;
-  WriteOp absent = PutOf("k", "second");
+  WriteOp absent = Put("k", "second");
   absent.condition = ConditionKind::kAbsent;
   const auto results =
-      bench.Write({CommandView{.ops = {PutOf("k", "first")}}, CommandView{.ops = {absent}},
+      bench.Write({CommandView{.ops = {Put("k", "first")}}, CommandView{.ops = {absent}},
                    CommandView{.ops = {Delete("k")}}, CommandView{.ops = {absent}}});
   EXPECT_EQ(results[1].outcome, WriteOutcome::kConditionFailed);
   EXPECT_EQ(results[1].actual_version, results[0].timestamp);
@@ -47,21 +45,20 @@ TEST(Store, AnEntrysCommandsSeeThoseBeforeThem) {
 
 TEST(Store, TheLastWordOfABatchOnAKeyCounts) {
   Bench bench;
-  bench.Write(
-      {CommandView{.ops = {PutOf("b", "1"), PutOf("a", "1"), PutOf("b", "2"), PutOf("a", "2")}}});
+  bench.Write({CommandView{.ops = {Put("b", "1"), Put("a", "1"), Put("b", "2"), Put("a", "2")}}});
   EXPECT_EQ(bench.Get("a"), "2");
   EXPECT_EQ(bench.Get("b"), "2");
-  bench.Write({CommandView{.ops = {PutOf("c", "1"), Delete("c")}}});
+  bench.Write({CommandView{.ops = {Put("c", "1"), Delete("c")}}});
   EXPECT_EQ(bench.Get("c"), std::nullopt);
-  bench.Write({CommandView{.ops = {Delete("a"), PutOf("a", "3")}}});
+  bench.Write({CommandView{.ops = {Delete("a"), Put("a", "3")}}});
   EXPECT_EQ(bench.Get("a"), "3");
 }
 
 TEST(Store, ABatchWhoseConditionFailsDoesNothing) {
   Bench bench;
-  WriteOp guarded = PutOf("b", "2");
+  WriteOp guarded = Put("b", "2");
   guarded.condition = ConditionKind::kExists;
-  const auto results = bench.Write({CommandView{.ops = {PutOf("a", "1"), guarded}}});
+  const auto results = bench.Write({CommandView{.ops = {Put("a", "1"), guarded}}});
   EXPECT_EQ(results[0].outcome, WriteOutcome::kConditionFailed);
   EXPECT_EQ(results[0].failed_op, 1u);
   EXPECT_EQ(bench.Get("a"), std::nullopt);
@@ -70,10 +67,10 @@ TEST(Store, ABatchWhoseConditionFailsDoesNothing) {
 TEST(Store, ARepeatedWriteGetsTheFirstAnswerEvenAfterAPowerCut) {
   Bench bench;
   const Session session{.client = ClientId(5), .sequence = 1, .acknowledged_below = 1};
-  bench.Write(PutOf("k", "v"));
+  bench.Write(Put("k", "v"));
   const WriteResult first = bench.Write(Delete("k"), session);
   EXPECT_EQ(first.affected, 1u);
-  bench.Write(PutOf("k", "again"));
+  bench.Write(Put("k", "again"));
   const WriteResult second = bench.Write(Delete("k"), session);
   EXPECT_EQ(second.affected, 1u);
   EXPECT_EQ(second.timestamp, first.timestamp);
@@ -88,23 +85,23 @@ TEST(Store, ARepeatedWriteGetsTheFirstAnswerEvenAfterAPowerCut) {
 TEST(Store, WhereNobodyWasForgottenAnUnknownClientIsNew) {
   Bench bench;
   const Session session{.client = ClientId(5), .sequence = 3, .acknowledged_below = 3};
-  EXPECT_EQ(bench.Write(PutOf("k", "v"), session).outcome, WriteOutcome::kApplied);
+  EXPECT_EQ(bench.Write(Put("k", "v"), session).outcome, WriteOutcome::kApplied);
 }
 
 TEST(Store, AnAcknowledgedOrForgottenSequenceIsRefused) {
   StoreOptions options;
   options.session_idle_ms_max = 100;
   Bench bench(options);
-  bench.Write(PutOf("k", "1"), {.client = ClientId(5), .sequence = 1, .acknowledged_below = 1});
-  bench.Write(PutOf("k", "2"), {.client = ClientId(5), .sequence = 2, .acknowledged_below = 2});
+  bench.Write(Put("k", "1"), {.client = ClientId(5), .sequence = 1, .acknowledged_below = 1});
+  bench.Write(Put("k", "2"), {.client = ClientId(5), .sequence = 2, .acknowledged_below = 2});
   EXPECT_EQ(
-      bench.Write(PutOf("k", "x"), {.client = ClientId(5), .sequence = 1, .acknowledged_below = 1})
+      bench.Write(Put("k", "x"), {.client = ClientId(5), .sequence = 1, .acknowledged_below = 1})
           .outcome,
       WriteOutcome::kSessionExpired);
-  bench.Write({CommandView{.ops = {PutOf("other", "o")}}}, 1000);
+  bench.Write({CommandView{.ops = {Put("other", "o")}}}, 1000);
   EXPECT_EQ(bench.store().Counts().sessions, 0u);
   EXPECT_EQ(
-      bench.Write(PutOf("k", "x"), {.client = ClientId(5), .sequence = 3, .acknowledged_below = 3})
+      bench.Write(Put("k", "x"), {.client = ClientId(5), .sequence = 3, .acknowledged_below = 3})
           .outcome,
       WriteOutcome::kSessionExpired);
   EXPECT_EQ(bench.Get("k"), "2");
@@ -118,28 +115,28 @@ TEST(Store, AFirstWriteRepeatedAfterItsSessionWasForgottenIsRefused) {
     options.session_idle_ms_max = by_time ? 100 : 1'000'000;
     options.sessions_max = by_time ? 1000 : 2;
     Bench bench(options);
-    bench.Write(PutOf("before", "v"));
+    bench.Write(Put("before", "v"));
     const Timestamp since = bench.store().last_timestamp();
     const Session first{
         .client = ClientId(5), .sequence = 1, .acknowledged_below = 1, .since = since};
-    const WriteResult done = bench.Write(PutOf("k", "1"), first);
+    const WriteResult done = bench.Write(Put("k", "1"), first);
     EXPECT_EQ(done.outcome, WriteOutcome::kApplied);
-    EXPECT_EQ(bench.Write(PutOf("k", "1"), first).timestamp, done.timestamp);
-    bench.Write(PutOf("k", "2"));
+    EXPECT_EQ(bench.Write(Put("k", "1"), first).timestamp, done.timestamp);
+    bench.Write(Put("k", "2"));
     for (std::uint64_t other = 6; other < 9 && !by_time; ++other) {
-      bench.Write(PutOf("o", "o"), {.client = ClientId(other), .sequence = 1, .since = since});
+      bench.Write(Put("o", "o"), {.client = ClientId(other), .sequence = 1, .since = since});
     }
-    bench.Write({CommandView{.ops = {PutOf("o", "o")}}}, by_time ? 1000 : 1);
+    bench.Write({CommandView{.ops = {Put("o", "o")}}}, by_time ? 1000 : 1);
     if (by_time) EXPECT_EQ(bench.store().Counts().sessions, 0u);
     for (int life = 0; life < 2; ++life) {
-      const WriteResult again = bench.Write(PutOf("k", "1"), first);
+      const WriteResult again = bench.Write(Put("k", "1"), first);
       EXPECT_EQ(again.outcome, WriteOutcome::kSessionExpired);
       EXPECT_EQ(bench.Get("k"), "2");
       // From there on the client may begin anew.
       EXPECT_EQ(bench
-                    .Write(PutOf("n", "n"), {.client = ClientId(50 + static_cast<unsigned>(life)),
-                                             .sequence = 1,
-                                             .since = again.timestamp})
+                    .Write(Put("n", "n"), {.client = ClientId(50 + static_cast<unsigned>(life)),
+                                           .sequence = 1,
+                                           .since = again.timestamp})
                     .outcome,
                 WriteOutcome::kApplied);
       bench.PowerCut(1);
@@ -151,9 +148,9 @@ TEST(Store, AFirstWriteRepeatedAfterItsSessionWasForgottenIsRefused) {
 TEST(Store, ARepeatedWriteGetsTheFirstAnswerAfterASnapshotWasInstalled) {
   const Session session{.client = ClientId(5), .sequence = 1, .acknowledged_below = 1};
   Bench source;
-  source.Write(PutOf("k", "v"));
+  source.Write(Put("k", "v"));
   const WriteResult first = source.Write(Delete("k"), session);
-  source.Write(PutOf("k", "again"));
+  source.Write(Put("k", "again"));
   Bench target;
   ASSERT_TRUE(target.Install(source));
   const WriteResult second = target.Write(Delete("k"), session);
@@ -164,8 +161,8 @@ TEST(Store, ARepeatedWriteGetsTheFirstAnswerAfterASnapshotWasInstalled) {
 
 TEST(Store, DataWithoutASafePointIsOpenedAndItsPastIsNotServed) {
   Bench bench;
-  const Timestamp first = bench.Write(PutOf("a", "1")).timestamp;
-  const Timestamp last = bench.Write(PutOf("a", "2")).timestamp;
+  const Timestamp first = bench.Write(Put("a", "1")).timestamp;
+  const Timestamp last = bench.Write(Put("a", "2")).timestamp;
   bench.EditMeta("applied", [](std::string& row) { row.resize(3 * sizeof(std::uint64_t)); });
   EXPECT_EQ(bench.Get("a"), "2");
   EXPECT_EQ(bench.store().Get(kDefaultKeyspace, "a", last)->value, "2");
@@ -175,7 +172,7 @@ TEST(Store, DataWithoutASafePointIsOpenedAndItsPastIsNotServed) {
 
 TEST(Store, KeysExpireInReplicatedTime) {
   Bench bench;
-  WriteOp brief = PutOf("k", "v");
+  WriteOp brief = Put("k", "v");
   brief.ttl_ms = 50;
   bench.Write(brief);
   EXPECT_EQ(bench.Get("k"), "v");
@@ -189,10 +186,10 @@ TEST(Store, KeysExpireInReplicatedTime) {
 
 TEST(Store, AnOverwrittenKeyDoesNotExpire) {
   Bench bench;
-  WriteOp brief = PutOf("k", "v");
+  WriteOp brief = Put("k", "v");
   brief.ttl_ms = 50;
   bench.Write(brief);
-  bench.Write(PutOf("k", "stays"));
+  bench.Write(Put("k", "stays"));
   bench.Write({}, 100);
   EXPECT_EQ(bench.Get("k"), "stays");
 }
@@ -200,7 +197,7 @@ TEST(Store, AnOverwrittenKeyDoesNotExpire) {
 // As a session does that is renewed with every request.
 TEST(Store, AKeyThatIsRenewedLeavesFewRowsBehind) {
   Bench bench;
-  WriteOp renewed = PutOf("k", "v");
+  WriteOp renewed = Put("k", "v");
   renewed.ttl_ms = kHourMs;
   for (int i = 0; i < 2'000; ++i) bench.Write({CommandView{.ops = {renewed}}}, 1'000);
   EXPECT_LE(bench.MetaRows(kExpiryPrefix), 20u);
@@ -217,7 +214,7 @@ TEST(Store, WhatHasExpiredDoesNotGather) {
   CommandView command;
   std::vector<std::string> keys;
   for (int i = 0; i < 1'000; ++i) keys.push_back("k" + std::to_string(i));
-  for (const std::string& key : keys) command.ops.push_back(PutOf(key, "v"));
+  for (const std::string& key : keys) command.ops.push_back(Put(key, "v"));
   for (WriteOp& op : command.ops) op.ttl_ms = 1;
   for (int i = 0; i < 20; ++i) {
     for (std::size_t key = 0; key < keys.size(); ++key) {
@@ -239,7 +236,7 @@ TEST(Store, ARangeOfTooManyKeysIsNotDeleted) {
   for (std::size_t from = 0; from < keys.size(); from += 1'000) {
     CommandView command;
     for (std::size_t i = from; i < std::min(keys.size(), from + 1'000); ++i) {
-      command.ops.push_back(PutOf(keys[i], "v"));
+      command.ops.push_back(Put(keys[i], "v"));
     }
     bench.Write({command});
   }
@@ -254,8 +251,8 @@ TEST(Store, ARangeOfTooManyKeysIsNotDeleted) {
 
 TEST(Store, ScansBothWaysPageByPage) {
   Bench bench;
-  for (int i = 0; i < 25; ++i) bench.Write(PutOf("k" + std::to_string(10 + i), std::to_string(i)));
-  bench.Write(PutOf("k12", "new"));
+  for (int i = 0; i < 25; ++i) bench.Write(Put("k" + std::to_string(10 + i), std::to_string(i)));
+  bench.Write(Put("k12", "new"));
   bench.Write(Delete("k13"));
   for (const bool reverse : {false, true}) {
     std::vector<std::string> keys;
@@ -279,9 +276,9 @@ TEST(Store, ScansBothWaysPageByPage) {
 
 TEST(Store, ManyVersionsOfAKeyAreNotSteppedThrough) {
   Bench bench;
-  bench.Write(PutOf("a", "1"));
-  for (int i = 0; i < 2000; ++i) bench.Write(PutOf("counter", std::to_string(i)));
-  bench.Write(PutOf("d", "1"));
+  bench.Write(Put("a", "1"));
+  for (int i = 0; i < 2000; ++i) bench.Write(Put("counter", std::to_string(i)));
+  bench.Write(Put("d", "1"));
   rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
   rocksdb::get_perf_context()->Reset();
   const auto page = bench.store().Scan({});
@@ -295,10 +292,9 @@ TEST(Store, ManyVersionsOfAKeyAreNotSteppedThrough) {
 TEST(Store, ASnapshotTakesTheOldStatesPlaceAndSurvivesPowerCuts) {
   for (std::uint64_t seed = 1; seed <= 20; ++seed) {
     Bench source;
-    for (int i = 0; i < 50; ++i)
-      source.Write(PutOf("k" + std::to_string(i % 9), std::to_string(i)));
+    for (int i = 0; i < 50; ++i) source.Write(Put("k" + std::to_string(i % 9), std::to_string(i)));
     Bench target;
-    target.Write(PutOf("old", "state"));
+    target.Write(Put("old", "state"));
     const std::uint64_t old_hash = target.Hash();
     ASSERT_TRUE(target.Install(source));
     EXPECT_EQ(target.Hash(), source.Hash());
@@ -312,7 +308,7 @@ TEST(Store, ASnapshotTakesTheOldStatesPlaceAndSurvivesPowerCuts) {
 // Nobody would ask for it any more, or delete it.
 TEST(Store, ASnapshotThatWasNotInstalledGoesWithTheNextStart) {
   Bench source;
-  source.Write(PutOf("new", "state"));
+  source.Write(Put("new", "state"));
   Bench target;
   target.Receive(source);
   target.PowerCut(1);
@@ -329,7 +325,7 @@ TEST(Store, ASnapshotKeepsWhatItHadWhereLessWasKeptBefore) {
   for (int round = 0; round < 4; ++round) {
     for (int i = 0; i < 100; ++i) {
       const std::string key = fmt::format("key{:02}", i);
-      const WriteResult put = source.Write(PutOf(key, std::string(1'000, 'a' + round)));
+      const WriteResult put = source.Write(Put(key, std::string(1'000, 'a' + round)));
       if (i == 0) versions.push_back(put.timestamp);
     }
     source.store().Flush([](const StatusOr<raft::Index>&) {});
@@ -337,8 +333,8 @@ TEST(Store, ASnapshotKeepsWhatItHadWhereLessWasKeptBefore) {
   StoreOptions brief;
   brief.retention_ms = 1;
   Bench target(brief);
-  target.Write({{.ops = {PutOf("old", "state")}}}, 100'000);
-  source.Write({{.ops = {PutOf("new", "state")}}}, 200'000);
+  target.Write({{.ops = {Put("old", "state")}}}, 100'000);
+  source.Write({{.ops = {Put("new", "state")}}}, 200'000);
   ASSERT_TRUE(target.Install(source));
   for (int round = 0; round < 4; ++round) {
     const auto read = target.store().Get(kDefaultKeyspace, "key00", versions[round]);
@@ -351,14 +347,14 @@ TEST(Store, ASnapshotKeepsWhatItHadWhereLessWasKeptBefore) {
 // The power goes at one call of the disk after the other, until none is left.
 TEST(Store, APowerCutAtEachStepOfAnInstallLeavesTheOldOrTheNewState) {
   Bench source;
-  for (int i = 0; i < 20; ++i) source.Write(PutOf("k" + std::to_string(i % 9), std::to_string(i)));
+  for (int i = 0; i < 20; ++i) source.Write(Put("k" + std::to_string(i % 9), std::to_string(i)));
   const std::uint64_t new_hash = source.Hash();
   bool whole = false;
   int old_states = 0;
   int new_states = 0;
   for (std::uint64_t at = 1; !whole; ++at) {
     Bench target;
-    target.Write(PutOf("old", "state"));
+    target.Write(Put("old", "state"));
     const std::uint64_t old_hash = target.Hash();
     whole = target.Install(source, at);
     target.PowerCut(at);
@@ -417,9 +413,9 @@ TEST(Store, ADamagedSnapshotIsNotInstalled) {
   for (const std::string_view damaged : {".sst", "MANIFEST-"}) {
     SCOPED_TRACE(damaged);
     Bench source;
-    for (int i = 0; i < 20; ++i) source.Write(PutOf("new" + std::to_string(i), "state"));
+    for (int i = 0; i < 20; ++i) source.Write(Put("new" + std::to_string(i), "state"));
     Bench target;
-    target.Write(PutOf("old", "state"));
+    target.Write(Put("old", "state"));
     const std::uint64_t hash = target.Hash();
     const raft::SnapshotMark mark = target.Receive(source);
     std::vector<std::string> names;
@@ -436,7 +432,7 @@ TEST(Store, ADamagedSnapshotIsNotInstalled) {
     EXPECT_EQ(ReasonOf(installed), Reason::kDataDamaged);
     EXPECT_NE(MessageOf(installed).find(path), std::string::npos) << MessageOf(installed);
     EXPECT_EQ(target.Hash(), hash);
-    EXPECT_EQ(target.Write(PutOf("old", "goes on")).outcome, WriteOutcome::kApplied);
+    EXPECT_EQ(target.Write(Put("old", "goes on")).outcome, WriteOutcome::kApplied);
     target.PowerCut(1);
     target.Replay(10);
     EXPECT_EQ(target.Get("old"), "goes on");
@@ -450,7 +446,7 @@ TEST(Store, TheManifestDoesNotGrowWithoutEnd) {
   Bench bench(options);
   const std::string rest(kKeyBytesMax - 1, 'k');
   for (int i = 0; i < 200; ++i) {
-    bench.Write({CommandView{.ops = {PutOf("a" + rest, "v"), PutOf("z" + rest, "v")}}});
+    bench.Write({CommandView{.ops = {Put("a" + rest, "v"), Put("z" + rest, "v")}}});
     bench.store().Flush([](const StatusOr<raft::Index>&) {});
   }
   std::uint64_t bytes = 0;
@@ -514,7 +510,7 @@ TEST(Store, AgreesWithAModelAndWithItsReplica) {
             texts.push_back("k" + std::to_string(random.Below(12)) + "~");
             const std::string& end = texts.back();
             if (end <= key) {
-              command.ops.push_back(PutOf(key, value));
+              command.ops.push_back(Put(key, value));
               model[key] = value;
               break;
             }
@@ -523,14 +519,14 @@ TEST(Store, AgreesWithAModelAndWithItsReplica) {
             break;
           }
           case 2: {
-            WriteOp op = PutOf(key, value);
+            WriteOp op = Put(key, value);
             op.condition = random.Chance(0.5) ? ConditionKind::kAbsent : ConditionKind::kExists;
             command.ops.push_back(op);
             if ((op.condition == ConditionKind::kExists) == model.contains(key)) model[key] = value;
             break;
           }
           default:
-            command.ops.push_back(PutOf(key, value));
+            command.ops.push_back(Put(key, value));
             model[key] = value;
         }
         commands.push_back(command);
