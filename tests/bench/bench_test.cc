@@ -44,6 +44,18 @@ TEST(BenchReport, TableHasRatiosAgainstEtcd) {
   EXPECT_NE(ToSvg(rows).find("</svg>"), std::string::npos);
 }
 
+TEST(BenchReport, OfSeveralRoundsTheMedianOfEachLoadCounts) {
+  std::vector<Row> rows;
+  for (const double rate : {30, 90, 10}) {
+    rows.push_back({.system = "flotilla", .api = "batch", .op = "put", .ops_per_s = rate});
+    rows.push_back({.system = "etcd", .api = "unary", .op = "put", .ops_per_s = 100 - rate});
+  }
+  const std::vector<Row> medians = MedianRows(rows);
+  ASSERT_EQ(medians.size(), 2u);
+  EXPECT_EQ(medians[0].ops_per_s, 30);
+  EXPECT_EQ(medians[1].ops_per_s, 70);
+}
+
 TEST(BenchSystem, KeysAndValuesHaveTheAgreedSizes) {
   EXPECT_EQ(KeyOf(0).size(), 16u);
   EXPECT_EQ(KeyOf(99'999).size(), 16u);

@@ -25,6 +25,7 @@ struct Flags {
   double seconds = 4;
   double warm_up = 0.5;
   std::uint32_t keys = 100'000;
+  int rounds = 1;
   int connections = 4;
   bool quick = false;
   std::string keyspace;
@@ -78,7 +79,9 @@ Status Run(const Flags& flags) {
   Status failed;
   // The systems take turns within each row, so that what the machine does besides meets all alike;
   // while one is under load the others are idle.
-  for (const std::string& op : flags.ops) {
+  std::vector<std::string> ops;
+  for (int i = 0; i < flags.rounds; ++i) ops.insert(ops.end(), flags.ops.begin(), flags.ops.end());
+  for (const std::string& op : ops) {
     for (const std::uint32_t outstanding : flags.outstanding) {
       for (const Contender& contender : contenders) {
         if (op.starts_with("txn") && contender.system->api() == "unary" &&
@@ -104,6 +107,7 @@ Status Run(const Flags& flags) {
       }
     }
   }
+  rows = MedianRows(rows);
   fmt::print("{}", ToTable(rows));
   if (!flags.json.empty()) {
     std::ofstream file(flags.json);
@@ -141,6 +145,8 @@ int main(int argc, char** argv) {
   app.add_option("--apis", flags.apis, "of Flotilla: batch,unary")->delimiter(',');
   const auto* seconds = app.add_option("--seconds", flags.seconds, "measured, per row");
   const auto* warm_up = app.add_option("--warm-up", flags.warm_up, "seconds before, per row");
+  app.add_option("--rounds", flags.rounds, "of all rows in turn; each one's median counts")
+      ->check(CLI::Range(1, 100));
   app.add_option("--keyspace", flags.keyspace, "of Flotilla, by batch; default: default");
   app.add_option("--keys", flags.keys, "loaded before")->check(CLI::Range(1001, 10'000'000));
   app.add_option("--connections", flags.connections, "of unary calls, to the leader");

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 
 namespace flotilla::bench {
 namespace {
@@ -19,6 +20,24 @@ std::string Ratio(double ours, double theirs) {
 }
 
 }  // namespace
+
+std::vector<Row> MedianRows(const std::vector<Row>& rows) {
+  std::vector<std::vector<Row>> loads;
+  for (const Row& row : rows) {
+    const auto same = std::ranges::find_if(loads, [&](const std::vector<Row>& load) {
+      const Row& one = load.front();
+      return std::tie(one.system, one.api, one.op, one.outstanding) ==
+             std::tie(row.system, row.api, row.op, row.outstanding);
+    });
+    (same == loads.end() ? loads.emplace_back() : *same).push_back(row);
+  }
+  std::vector<Row> medians;
+  for (std::vector<Row>& load : loads) {
+    std::ranges::sort(load, {}, &Row::ops_per_s);
+    medians.push_back(load[(load.size() - 1) / 2]);
+  }
+  return medians;
+}
 
 std::string ToJson(const Row& row) {
   return fmt::format(

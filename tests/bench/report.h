@@ -8,6 +8,10 @@
 
 namespace flotilla::bench {
 
+// Of the rows that are of one load, measured again and again, the one whose throughput is the
+// median (the lower of two); in the order in which the loads first come.
+std::vector<Row> MedianRows(const std::vector<Row>& rows);
+
 // One object, without a newline.
 std::string ToJson(const Row& row);
 
