@@ -80,8 +80,7 @@ class Evaluator {
 
   // Whether the key has a version from `at` on, be it a tombstone.
   bool HasVersionFrom(std::string_view encoded, Timestamp at) {
-    return !changes_.IsUnchangedAfter(encoded, at.Previous()) &&
-           Read(encoded, false).timestamp >= at;
+    return Read(encoded, false).timestamp >= at;
   }
   // When the key last changed; zero: never, as far as is known. A key that has expired has changed
   // then: whether that has been written down yet differs between replicas.

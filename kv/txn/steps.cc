@@ -320,22 +320,23 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
     if (bytes >= kResolveBytesMax) return GoesOnAt(context.key, result);
     const bool forgotten =
         Planted(Plant::kResolveForgetsOne) && own.keys.size() > 1 && key == own.keys.back().first;
-    // A prepare that came late may have locked it anew: the version is there.
-    const bool writes =
-        commit && kind != LockKind::kShared && !forgotten && !versions_.HasVersionFrom(key, commit);
     const std::string row_key = LockRowKey(LockTag::kLock, key, context.txn);
-    if (writes) {
+    if (commit && kind != LockKind::kShared && !forgotten) {
       LockValue lock;
       if (!DecodeLock(versions_.TakeIntent(row_key), lock)) {
         versions_.Damaged("an intent is not there, or malformed");
         return result;
       }
-      bytes += key.size() + lock.value.size();
-      versions_.WriteVersion({.deletes = kind == LockKind::kDelete,
-                              .key = key,
-                              .value = lock.value,
-                              .ttl_ms = lock.ttl_ms},
-                             commit, context.txn);
+      // All versions of a key are older than its intent. So only one that was prepared after the
+      // commit, by a prepare that came again, may find its version there.
+      if (lock.holder.prepared <= commit || !versions_.HasVersionFrom(key, commit)) {
+        bytes += key.size() + lock.value.size();
+        versions_.WriteVersion({.deletes = kind == LockKind::kDelete,
+                                .key = key,
+                                .value = lock.value,
+                                .ttl_ms = lock.ttl_ms},
+                               commit, context.txn);
+      }
     } else {
       versions_.DropIntent(row_key);
     }

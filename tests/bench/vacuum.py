@@ -71,7 +71,8 @@ class Overwrites:
         began = time.monotonic()
         rounds = max(1, self.args.overwrites // self.args.keys)
         for one in range(rounds):
-            self.nodes.kvctl("--keyspace", "overwritten", "batch", "-f", str(files[one % FILES]))
+            self.nodes.kvctl("--keyspace", "overwritten", "--timeout", "60s",
+                             "batch", "-f", str(files[one % FILES]))  # fmt: skip
         seconds = time.monotonic() - began
         print(f"{rounds * self.args.keys:,} puts of {self.args.keys:,} keys in {seconds:.0f} s",
               flush=True)

@@ -131,5 +131,36 @@ TEST(TxnResolve, APrepareThatComesAgainAfterwardsHidesNothingNewer) {
   EXPECT_EQ(store.ProvisionalGet(kDefaultKeyspace, {"k"})->front().value, "new");
 }
 
+// A look into every table for each key would hold up the group for seconds.
+TEST(TxnResolve, ReadsNoOldVersionsFromDisk) {
+  StoreOptions options;
+  options.memtable_bytes = 1 << 20;  // nothing is flushed by itself
+  Machine machine(options);
+  const std::string value(1 << 10, 'v');
+  std::vector<std::string> keys;
+  for (int i = 100; i < 300; ++i) {
+    machine.Write(Put(std::to_string(i), value));
+    keys.push_back(Encoded(std::to_string(i)));
+  }
+  machine.store().Flush([](const StatusOr<raft::Index>&) {});
+  machine.Kill();
+  const TxnId txn = machine.Begin();
+  const auto step = [&](decltype(TxnCommand::step) one) {
+    return machine.Step(kParent, {{.key = keys[0], .txn = txn, .step = std::move(one)}}).front();
+  };
+  TxnPrepare prepare{.isolation = Isolation::kReadCommitted,
+                     .anchor = keys[0],
+                     .valid_until_ms = 1'000'000'000'000};
+  for (const std::string& key : keys) prepare.writes.push_back({.key = key, .value = "new"});
+  const Timestamp commit = step(std::move(prepare)).timestamp;
+  int reads = 0;
+  machine.disk().SetObserver(
+      [&](const sim::DiskCall& call) { reads += call.operation == sim::DiskOperation::kRead; });
+  step(TxnResolve{.commit = commit, .last = keys.back()});
+  machine.disk().SetObserver(nullptr);
+  EXPECT_EQ(reads, 0);
+  EXPECT_EQ(machine.Get(kParent, "299"), "new");
+}
+
 }  // namespace
 }  // namespace flotilla::kv
