@@ -9,8 +9,6 @@ namespace {
 constexpr int kBusyPart = 10;
 constexpr int kLongWorkPart = 40;
 constexpr Duration kBetweenLooks = std::chrono::milliseconds(100);
-// What might have been long, and was shorter than this, is like any other work.
-constexpr Duration kLongWorkMin = std::chrono::milliseconds(2);
 
 }  // namespace
 
@@ -34,7 +32,6 @@ Duration LongWorkPace::Pause(MonoTime now, Duration process_cpu) {
 }
 
 void LongWorkPace::Worked(MonoTime now, Duration cpu) {
-  if (cpu < kLongWorkMin) return;
   const std::lock_guard lock(mutex_);
   worked_ += cpu;
   next_ = std::min(std::max(next_, now - cpu) + cpu * kLongWorkPart / cores_, now + kPauseMax);

@@ -17,8 +17,9 @@ namespace flotilla {
 
 class LongWorkPace {
  public:
-  // Nothing is held back for longer, however many share the pace.
-  static constexpr Duration kPauseMax = std::chrono::milliseconds(500);
+  // Nothing is held back for longer, however many share the pace: a client leaves a node that has
+  // been silent for half a second.
+  static constexpr Duration kPauseMax = std::chrono::milliseconds(300);
 
   // `process_cpu`, here and below: what all threads have used so far.
   LongWorkPace(std::size_t cores, MonoTime now, Duration process_cpu);

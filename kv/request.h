@@ -140,6 +140,8 @@ struct ScanRequest {
   bool keys_only = false;
   std::uint32_t first_slot = 0;
   std::uint32_t past_last_slot = kSlots;
+  // A later page of a long scan, with a deadline of its own: a busy node may hold it back.
+  bool paced = false;
 };
 
 struct ScanRow {

@@ -61,7 +61,8 @@ struct RequestEncoder {
     AppendPrefixed(out, call.request.end);
     AppendVarint(out, call.request.limit);
     AppendByte(out, static_cast<std::uint8_t>((call.request.reverse ? 1 : 0) |
-                                              (call.request.keys_only ? 2 : 0)));
+                                              (call.request.keys_only ? 2 : 0) |
+                                              (call.request.paced ? 4 : 0)));
     AppendVarint(out, call.request.first_slot);
     AppendVarint(out, call.request.past_last_slot);
     Lock(call.lock);
@@ -241,6 +242,7 @@ bool ReadRequest(Reader& reader, const Bytes& body, GatewayRequest& request) {
       call.request.limit = static_cast<std::uint32_t>(limit);
       call.request.reverse = (flags & 1) != 0;
       call.request.keys_only = (flags & 2) != 0;
+      call.request.paced = (flags & 4) != 0;
       request.call = std::move(call);
       return true;
     }

@@ -20,18 +20,22 @@ constexpr std::size_t kReadPortion = 128;
 // A page that may have more rows leaves the processor to others.
 constexpr std::size_t kQuickRowsMax = 1'000;
 
+// Who locks keeps others waiting, and is not held back.
+bool IsPaced(const GatewayRequest& request) {
+  const auto* const scan = std::get_if<ScanCall>(&request.call);
+  return scan != nullptr && scan->request.paced && !scan->lock;
+}
+
 bool ReadsMuch(const GatewayRequest& request) {
-  if (std::holds_alternative<AggregateCall>(request.call)) return true;
+  if (std::holds_alternative<AggregateCall>(request.call) || IsPaced(request)) return true;
   const auto* const scan = std::get_if<ScanCall>(&request.call);
   return scan != nullptr && kv::LimitOf(scan->request) > kQuickRowsMax;
 }
 
-// For how long such a read may be held back. All pages of an aggregate have one deadline, and next
-// to nothing to send.
+// For how long such a read may be held back.
 Duration PatienceOf(const GatewayRequest& request, MonoTime now) {
   constexpr int kPartOfTimeLeft = 20;
-  if (std::holds_alternative<AggregateCall>(request.call)) return Duration(0);
-  return (request.deadline - now) / kPartOfTimeLeft;
+  return IsPaced(request) ? (request.deadline - now) / kPartOfTimeLeft : Duration(0);
 }
 
 }  // namespace

@@ -49,6 +49,9 @@ Status DecodeBounds(Request& request) {
   return absl::OkStatus();
 }
 
+// Pages of no more rows are for somebody who looks at each.
+inline constexpr std::uint32_t kUnpacedRowsMax = 100;
+
 // The range of a decoded scan, of at most `rows` rows (0: as many as is usual); where its token
 // says, if it has one.
 template <class Request>
@@ -64,6 +67,7 @@ Status DecodeRange(const Request& request, std::uint64_t rows, const ScanToken& 
   if (request.continuation_token().empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(std::string resume, DecodeScanToken(request.continuation_token(), whole));
   (range.reverse ? range.end : range.start) = std::move(resume);
+  range.paced = range.limit > kUnpacedRowsMax;
   return absl::OkStatus();
 }
 

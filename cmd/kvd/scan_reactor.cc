@@ -49,8 +49,9 @@ void ScanReactor::AskForPage() {
       self->End(status);
       return;
     }
-    const kv::KeyspaceId keyspace = std::get<ScanCall>(calls->front().call).request.keyspace;
-    self->scan_ = TokenOf(self->request_, keyspace);
+    kv::ScanRequest& range = std::get<ScanCall>(calls->front().call).request;
+    range.paced = false;  // all pages have one deadline
+    self->scan_ = TokenOf(self->request_, range.keyspace);
     self->gateway_->Submit(std::move(*calls), std::make_shared<Page>(self));
   });
 }

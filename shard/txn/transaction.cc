@@ -198,6 +198,10 @@ void TransactionImpl::Scan(kv::ScanRequest request, std::optional<TxnLock> lock,
       return;
     }
     request.as_of = *as_of;
+    // Giving way to others is not to make it run out of time.
+    if (self->world_->clock->Now() > self->begun_ + self->options_.timeout / 2) {
+      request.paced = false;
+    }
     ScanCall call{.consistency = self->ReadsAt(), .request = request, .reader = self->Reader()};
     TransactionImpl* const txn = self.get();
     txn->Read(std::move(call), deadline,

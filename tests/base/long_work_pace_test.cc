@@ -35,8 +35,6 @@ TEST_F(LongWorkPaceTest, ItGetsAShareForAsLongAsOthersAreBusy) {
   EXPECT_GT(ShareOf(10ms, 0), 0.95);
 }
 
-TEST_F(LongWorkPaceTest, WhatTurnsOutShortIsNotHeldBack) { EXPECT_EQ(ShareOf(1ms, 80), 1); }
-
 TEST_F(LongWorkPaceTest, APauseIsBounded) {
   EXPECT_NEAR(ShareOf(LongWorkPace::kPauseMax, 80), 0.5, 0.005);
 }

@@ -44,6 +44,7 @@ struct Flags {
   std::string part = "scan";
   std::uint32_t keys = 1'000'000;
   std::uint32_t outstanding = 256;
+  std::uint32_t page_rows = client::ScanOptions().page_size;
   double seconds = 15;
   int rounds = 3;
 
@@ -60,7 +61,7 @@ double Median(std::vector<double> values) {
 // Reads everything, as of one moment each time, from Resume() until Pause(), again and again.
 class Scans {
  public:
-  explicit Scans(client::Client* client) : client_(client) {}
+  Scans(client::Client* client, std::uint32_t page_rows) : client_(client), page_rows_(page_rows) {}
   ~Scans() { Pause(); }
 
   void Resume() {
@@ -90,7 +91,7 @@ class Scans {
     Page();
   }
   void Page() {
-    txn_->ScanPageAsync({.page_size = 10'000}, token_, {.timeout = kPatience},
+    txn_->ScanPageAsync({.page_size = page_rows_}, token_, {.timeout = kPatience},
                         [this](const StatusOr<client::ScanPage>& page) { Read(page); });
   }
   void Read(const StatusOr<client::ScanPage>& page) {
@@ -111,6 +112,7 @@ class Scans {
   }
 
   client::Client* const client_;
+  const std::uint32_t page_rows_;
   std::unique_ptr<client::Transaction> txn_;
   std::string token_;  // of the next page
   std::atomic<std::uint64_t> rows_{0};
@@ -130,7 +132,7 @@ Status RunScan(const Flags& flags, client::Client* client, Executor& executor, c
                    .keys = flags.keys,
                    .duration = kTurn,
                    .server_pids = {}};
-  Scans scans(client);
+  Scans scans(client, flags.page_rows);
   double done[2] = {};  // puts a second, alone and beside scans: sums
   const auto turns = static_cast<std::uint64_t>(flags.rounds * flags.time() / kTurn) + 1;
   for (std::uint64_t turn = 0; turn < 2 * turns; ++turn) {
@@ -294,6 +296,7 @@ int main(int argc, char** argv) {
   app.add_option("--keys", flags.keys, "that there are")->check(CLI::PositiveNumber);
   app.add_option("--outstanding", flags.outstanding, "puts, or transactions, at a time")
       ->check(CLI::PositiveNumber);
+  app.add_option("--page-rows", flags.page_rows, "of the scans")->check(CLI::Range(1, 10'000));
   app.add_option("--seconds", flags.seconds, "of each load")->check(CLI::PositiveNumber);
   app.add_option("--rounds", flags.rounds, "of both loads")->check(CLI::PositiveNumber);
   CLI11_PARSE(app, argc, argv);

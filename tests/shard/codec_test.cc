@@ -48,7 +48,8 @@ std::vector<GatewayRequest> AllKinds() {
                   .limit = 17,
                   .keys_only = true,
                   .first_slot = 5,
-                  .past_last_slot = 700};
+                  .past_last_slot = 700,
+                  .paced = true};
   requests[3].call = scan;
   AggregateCall aggregate;
   aggregate.request = {.keyspace = kv::KeyspaceId(9 | kv::kHashedBit),
@@ -99,7 +100,7 @@ TEST(ForwardCodec, RequestsComeBack) {
   EXPECT_EQ(std::get<UnlockCall>((*decoded)[7].call).key, "locked");
   EXPECT_EQ(std::get<UnlockCall>((*decoded)[7].call).txn, kv::TxnId(77));
   const kv::ScanRequest& scan = std::get<ScanCall>((*decoded)[3].call).request;
-  EXPECT_TRUE(scan.reverse && scan.keys_only);
+  EXPECT_TRUE(scan.reverse && scan.keys_only && scan.paced);
   EXPECT_EQ(scan.as_of, Timestamp(73));
   EXPECT_EQ(scan.limit, 17u);
   EXPECT_EQ(scan.first_slot, 5u);

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/long_work_pace.h"
 #include "tests/sim/fiber.h"
 
 namespace flotilla::sim {
@@ -213,9 +214,10 @@ std::unique_ptr<Strand> SimProcess::MakeStrand(std::shared_ptr<const Duration> s
   return std::make_unique<SimStrand>(std::move(state));
 }
 
-void SimProcess::Post(Closure closure) {
+void SimProcess::PostLong(Duration patience, Closure closure) {
   if (stopped_) return;
-  loop_->At(VirtualNow() + kStep, id_, kPoolClosure, std::move(closure));
+  const Duration pause = std::clamp(patience, Duration(0), LongWorkPace::kPauseMax);
+  loop_->At(VirtualNow() + pause + kStep, id_, kPoolClosure, std::move(closure));
 }
 
 void SimProcess::StallApply(Random random, double chance) {

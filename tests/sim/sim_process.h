@@ -32,7 +32,9 @@ class SimProcess final : public Executor, public Clock {
   // Once SyncsTakeTheirTime() was called, it is as blocked as a thread would be: a sync makes
   // durable what was written when it began, and what comes meanwhile waits for the next.
   std::unique_ptr<Strand> NewBlockingStrand(std::string_view name) override;
-  void Post(Closure closure) override;
+  void Post(Closure closure) override { PostLong(Duration(0), std::move(closure)); }
+  // Held back for as long as a real process does at worst.
+  void PostLong(Duration patience, Closure closure) override;
   void SyncsTakeTheirTime() { syncs_take_their_time_ = true; }
   // What runs waits for a sync, if it is the log's writer and such take their time.
   void AwaitSync();

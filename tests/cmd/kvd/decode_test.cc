@@ -456,6 +456,19 @@ TEST(DecodeRequest, PagesOfAScanAreBounded) {
   EXPECT_EQ(DecodeScan("limit: 4294967297").limit, kv::kScanRowsDefault);
 }
 
+TEST(DecodeRequest, LaterPagesOfTheUsualSizeArePaced) {
+  const auto paced = [](const std::string& text, bool later) {
+    v1::ScanRequest request = Parse<v1::ScanRequest>(text);
+    if (later) request.set_continuation_token(EncodeScanToken({.start = "a", .end = ""}, "m"));
+    GatewayRequest call;
+    EXPECT_TRUE(DecodeIn(request, call).ok());
+    return std::get<ScanCall>(call.call).request.paced;
+  };
+  EXPECT_TRUE(paced("start: 'a'", /*later=*/true));
+  EXPECT_FALSE(paced("start: 'a'", /*later=*/false));
+  EXPECT_FALSE(paced("start: 'a' page_size: 100", /*later=*/true));
+}
+
 TEST(DecodeRequest, AScanGoesOnByItsTokenAndByNoOther) {
   const ScanToken whole{.start = "a", .end = "z", .reverse = false};
   const ScanToken backwards{.start = "a", .end = "z", .reverse = true};
