@@ -51,6 +51,7 @@ flotilla_test(txn_coordination_test
     early_reads_test.cc
     snapshot_rules_test.cc
     locks_test.cc
+    paced_scan_test.cc
     spanning_write_test.cc
     transactions_test.cc
     unsettled_test.cc

@@ -546,26 +546,6 @@ TEST_F(Transacting, OneThatTakesTooLongIsRolledBack) {
   EXPECT_EQ(Read("a"), "(none)");
 }
 
-TEST_F(Transacting, APacedPageGivesWayUntilHalfOfTheTimeIsUsed) {
-  MakeTwoShards();
-  PutPlain("a", "1");
-  for (int node = 0; node < 2; ++node) {  // one of them forwards it
-    const Txn txn = Begin(node, TxnOptions{.read_only = true, .timeout = seconds(20)});
-    const auto held_back = [&](bool paced) {
-      const MonoTime began = world_.loop().now();
-      auto slot = std::make_shared<std::optional<StatusOr<kv::ScanPage>>>();
-      txn->Scan({.keyspace = keyspace_, .start = "a", .end = "b", .paced = paced}, Soon(),
-                [slot](StatusOr<kv::ScanPage> page) { *slot = std::move(page); });
-      EXPECT_EQ(Wait(slot)->rows.size(), 1u);
-      return world_.loop().now() - began > std::chrono::milliseconds(200);
-    };
-    EXPECT_FALSE(held_back(/*paced=*/false));
-    EXPECT_TRUE(held_back(/*paced=*/true));
-    world_.RunFor(seconds(10));
-    EXPECT_FALSE(held_back(/*paced=*/true));
-  }
-}
-
 TEST_F(Transacting, LargeOnesArePartedAndCommitAsAWhole) {
   MakeTwoShards();
   const Txn txn = Begin(0);
