@@ -41,67 +41,45 @@ void Sender::Add(std::vector<OutgoingMessage> messages) {
   }
 }
 
-void Sender::AddAppend(const Order& order) {
-  const AppendRange& append = order.append;
-  if (append.range.empty()) {
-    batch_.push_back(Wrap(order.to, order.term,
-                          AppendRequest{.previous_index = append.previous_index,
-                                        .previous_term = append.previous_term,
-                                        .commit = append.commit,
-                                        .entries = {}}));
-    return;
+PeerMessage Sender::TakeFront(Order& order, std::vector<Entry> entries) const {
+  AppendRange& rest = order.append;
+  AppendRequest request{.previous_index = rest.previous_index,
+                        .previous_term = rest.previous_term,
+                        .commit = rest.commit,
+                        .entries = std::move(entries)};
+  if (!request.entries.empty()) {
+    CHECK_EQ(request.entries.front().index, rest.range.first);
+    rest.previous_index = request.entries.back().index;
+    rest.previous_term = request.entries.back().term;
+    rest.range.first = rest.previous_index.Next();
   }
-  if (catching_up_.contains(order.to)) {
-    CatchUp(order);
-    return;
-  }
-  Order rest = order;
-  while (!rest.append.range.empty()) {
-    auto entries = log_->ReadCached(group_, rest.append.range, append_bytes_max_);
-    if (!entries) {
-      CatchUp(rest);
-      return;
-    }
-    CHECK(!entries->empty());
-    CHECK_EQ(entries->front().index, rest.append.range.first);
-    const Entry& last = entries->back();
-    const Index previous_index = rest.append.previous_index;
-    const Term previous_term = rest.append.previous_term;
-    rest.append.previous_index = last.index;
-    rest.append.previous_term = last.term;
-    rest.append.range.first = last.index.Next();
-    batch_.push_back(Wrap(order.to, order.term,
-                          AppendRequest{.previous_index = previous_index,
-                                        .previous_term = previous_term,
-                                        .commit = append.commit,
-                                        .entries = *std::move(entries)}));
-  }
+  return Wrap(order.to, order.term, std::move(request));
 }
 
-void Sender::CatchUp(const Order& order) {
-  ++catching_up_[order.to];
-  catch_up_->Post([this, hold = hold_(), rest = order]() mutable {
-    Status damage;
-    while (!rest.append.range.empty()) {
-      auto entries = log_->Read(group_, rest.append.range, append_bytes_max_);
-      // A range that was released or overwritten meanwhile is not sent: the core has moved on.
-      if (!entries.ok() && ReasonOf(entries.status()) != Reason::kNotReady) {
-        damage = entries.status();
-      }
-      if (!entries.ok() || entries->empty()) break;
-      const Entry last = entries->back();
-      std::vector<PeerMessage> batch;
-      batch.push_back(Wrap(rest.to, rest.term,
-                           AppendRequest{.previous_index = rest.append.previous_index,
-                                         .previous_term = rest.append.previous_term,
-                                         .commit = rest.append.commit,
-                                         .entries = *std::move(entries)}));
-      transport_->Send(std::move(batch));
-      rest.append.previous_index = last.index;
-      rest.append.previous_term = last.term;
-      rest.append.range.first = last.index.Next();
+void Sender::AddAppend(Order order) {
+  if (!catching_up_.contains(order.to) && !from_disk_.contains(order.to)) {
+    if (order.append.range.empty()) batch_.push_back(TakeFront(order, {}));
+    while (!order.append.range.empty()) {
+      auto entries = log_->ReadCached(group_, order.append.range, append_bytes_max_);
+      if (!entries) break;
+      CHECK(!entries->empty());
+      batch_.push_back(TakeFront(order, *std::move(entries)));
     }
-    post_([this, to = rest.to, damage] {
+    if (order.append.range.empty()) return;
+  }
+  from_disk_[order.to].push_back(order);
+}
+
+void Sender::Flush() {
+  if (!batch_.empty()) transport_->Send(std::exchange(batch_, {}));
+  for (auto& [to, orders] : from_disk_) CatchUp(to, std::move(orders));
+  from_disk_.clear();
+}
+
+void Sender::CatchUp(NodeId to, std::vector<Order> orders) {
+  ++catching_up_[to];
+  catch_up_->Post([this, hold = hold_(), to, orders = std::move(orders)]() mutable {
+    post_([this, to, damage = SendFromDisk(std::move(orders))] {
       if (!damage.ok()) on_fatal_(damage);
       const auto found = catching_up_.find(to);
       CHECK(found != catching_up_.end());
@@ -110,11 +88,27 @@ void Sender::CatchUp(const Order& order) {
   });
 }
 
-void Sender::Flush() {
-  if (batch_.empty()) return;
+// Together, as those from the cache go: a follower refuses an append that has overtaken another,
+// and all of the pipeline is then sent again.
+Status Sender::SendFromDisk(std::vector<Order> orders) const {
   std::vector<PeerMessage> batch;
-  batch.swap(batch_);
-  transport_->Send(std::move(batch));
+  std::size_t bytes = 0;
+  for (Order& order : orders) {
+    if (order.append.range.empty()) batch.push_back(TakeFront(order, {}));
+    while (!order.append.range.empty()) {
+      auto entries = log_->Read(group_, order.append.range, append_bytes_max_);
+      if (!entries.ok() && ReasonOf(entries.status()) != Reason::kNotReady) return entries.status();
+      // A range that was released or overwritten meanwhile is not sent: the core has moved on.
+      if (!entries.ok() || entries->empty()) break;
+      for (const Entry& entry : *entries) bytes += entry.payload.size();
+      batch.push_back(TakeFront(order, *std::move(entries)));
+      if (bytes < kGatheredBytesMax) continue;
+      transport_->Send(std::exchange(batch, {}));
+      bytes = 0;
+    }
+  }
+  if (!batch.empty()) transport_->Send(std::move(batch));
+  return absl::OkStatus();
 }
 
 }  // namespace flotilla::raft

@@ -2,7 +2,7 @@
 //
 // Place in the picture: part of raft/group.h. The core names ranges of its log; the sender fills
 // them in, from the log's cache at once, or from the disk on the catch-up strand, so that a
-// follower that was away costs the raft strand no I/O. Messages to one follower keep their order.
+// follower that was away costs the raft strand no I/O. Appends to one follower keep their order.
 #pragma once
 
 #include <cstddef>
@@ -21,6 +21,9 @@ namespace flotilla::raft {
 
 class Sender {
  public:
+  // What was read from the disk leaves once it is so much: the follower need not wait for the rest.
+  static constexpr std::size_t kGatheredBytesMax = 256 << 10;
+
   // `post` runs a closure on the raft strand, where `on_fatal` learns that the log cannot be read.
   // `hold` keeps the group until what was posted to `catch_up` is done. All pointers outlive that.
   Sender(GroupId group, NodeId self, std::size_t append_bytes_max, Log* log, Transport* transport,
@@ -38,8 +41,12 @@ class Sender {
     AppendRange append;
   };
 
-  void AddAppend(const Order& order);
-  void CatchUp(const Order& order);
+  void AddAppend(Order order);
+  void CatchUp(NodeId to, std::vector<Order> orders);
+  // Catch-up strand. An error: the log cannot be read.
+  Status SendFromDisk(std::vector<Order> orders) const;
+  // The request for `entries`, which are the first of the order; the order is left with the rest.
+  PeerMessage TakeFront(Order& order, std::vector<Entry> entries) const;
   PeerMessage Wrap(NodeId to, Term term, MessageBody body) const;
 
   const GroupId group_;
@@ -53,6 +60,7 @@ class Sender {
   const std::function<std::shared_ptr<void>()> hold_;
 
   std::vector<PeerMessage> batch_;
+  std::map<NodeId, std::vector<Order>> from_disk_;  // since the last Flush()
   // Followers with reads from the disk under way, and how many: later appends queue behind them.
   std::map<NodeId, int> catching_up_;
 };
