@@ -12,7 +12,7 @@ flotilla_test(snapshot_transfer_test
   LABELS unit)
 
 flotilla_test(persister_test
-  SOURCES persister_test.cc
+  SOURCES persister_test.cc sender_test.cc
   DEPS flotilla_raft
   LABELS unit)
 

@@ -80,7 +80,7 @@ function(flotilla_kept_seeds world)
     set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 300)
   endforeach()
 endfunction()
-flotilla_kept_seeds(--one-shard 436 1047 1548 3524 3852)
+flotilla_kept_seeds(--one-shard 436 1047 1524 1548 3524 3852)
 flotilla_kept_seeds(--sharded 2647)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
