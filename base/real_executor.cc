@@ -540,6 +540,7 @@ RealExecutor::RealExecutor(std::size_t threads)
       .name = "long-", .threads_at_first = 0, .threads_max = 2 * threads, .niceness = kNiceness});
   long_pace_ =
       std::make_unique<LongWorkPace>(threads, RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID));
+  held_back_ = NewStrand("held back");
 }
 
 RealExecutor::~RealExecutor() { Stop(); }
@@ -565,15 +566,16 @@ std::unique_ptr<Strand> RealExecutor::NewThreadStrand(std::string_view name) {
 void RealExecutor::Post(Closure closure) { pool_->Add(std::move(closure)); }
 
 void RealExecutor::PostLong(Duration patience, Closure closure) {
-  const MonoTime latest = RealClock().Now() + std::min(patience, LongWorkPace::kPauseMax);
-  long_pool_->Add([this, latest, closure = std::move(closure)]() mutable {
-    const MonoTime now = RealClock().Now();
-    const Duration pause = long_pace_->Pause(now, CpuTime(CLOCK_PROCESS_CPUTIME_ID));
-    std::this_thread::sleep_for(std::min(pause, latest - now));
+  Closure work = [this, closure = std::move(closure)]() mutable {
     const Duration before = CpuTime(CLOCK_THREAD_CPUTIME_ID);
     closure();
     long_pace_->Worked(RealClock().Now(), CpuTime(CLOCK_THREAD_CPUTIME_ID) - before);
-  });
+  };
+  const Duration pause =
+      std::min(patience, long_pace_->Pause(RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID)));
+  if (pause <= Duration(0)) return long_pool_->Add(std::move(work));
+  held_back_->After(pause,
+                    [this, work = std::move(work)]() mutable { long_pool_->Add(std::move(work)); });
 }
 
 void RealExecutor::Stop() {

@@ -48,6 +48,7 @@ class RealExecutor final : public Executor {
   std::unique_ptr<LongWorkPace> long_pace_;
   std::shared_ptr<Timers> timers_;
   std::shared_ptr<Registry> registry_;
+  std::unique_ptr<Strand> held_back_;  // long work waits in its timers, not on a thread
 };
 
 }  // namespace flotilla

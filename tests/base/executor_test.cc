@@ -2,7 +2,10 @@
 #include <sys/resource.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cctype>
+#include <ctime>
+#include <future>
 #include <latch>
 #include <mutex>
 #include <set>
@@ -69,6 +72,37 @@ TEST(RealExecutor, LongWorkGivesWayToTheRest) {
   executor.PostLong(Duration(0), [&] { note(long_work); });
   done.wait();
   EXPECT_GE(long_work, std::min(pool + 15, 19));
+}
+
+TEST(RealExecutor, LongWorkThatIsHeldBackTakesNoThread) {
+  using std::chrono::milliseconds;
+  const auto work_for = [](Duration time) {
+    const std::clock_t end = std::clock() + time * CLOCKS_PER_SEC / std::chrono::seconds(1);
+    while (std::clock() < end) {
+    }
+  };
+  // On a machine that gives it less than a tenth of a core the process does not count as busy.
+  for (int tries = 0; tries < 10; ++tries) {
+    std::atomic<int> patient_ones{0};
+    std::promise<void> share_is_used;
+    std::promise<int> overtaken_by;
+    RealExecutor executor(1);
+    executor.PostLong(Duration(0), [&] {
+      work_for(milliseconds(20));
+      share_is_used.set_value();
+    });
+    share_is_used.get_future().wait();
+    work_for(milliseconds(100));
+    // More of them than there are threads.
+    for (int i = 0; i < 4; ++i) executor.PostLong(std::chrono::seconds(1), [&] { ++patient_ones; });
+    executor.PostLong(Duration(0), [&] { overtaken_by.set_value(patient_ones); });
+    if (overtaken_by.get_future().get() > 0) continue;
+    for (int i = 0; i < 1'000 && patient_ones < 4; ++i)
+      std::this_thread::sleep_for(milliseconds(10));
+    EXPECT_EQ(patient_ones, 4);
+    return;
+  }
+  FAIL() << "work that cannot wait has always waited for work that can";
 }
 
 TEST(RealExecutor, DestroyingABlockingStrandWaitsForWhatWasPosted) {
