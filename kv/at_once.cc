@@ -67,13 +67,14 @@ bool AtOnce::Applies(const TxnPrepare& prepare, Timestamp as_of) {
 
 bool AtOnce::Resolves(TxnId txn, std::string_view first, std::string_view last, Timestamp commit) {
   const Locks::Own own = locks_.Of(txn, first, last, kLooksMax);
-  if (!commit) return own.keys.size() < kLooksMax;
+  if (own.keys.size() >= kLooksMax) return false;
+  if (!commit) return true;
+  // Versions are looked at only for an intent that a repeated prepare has left: that may wait.
   return std::all_of(own.keys.begin(), own.keys.end(), [&](const auto& one) {
     const auto& [key, kind] = one;
     if (kind == LockKind::kShared) return true;
     const std::string row_key = LockRowKey(LockTag::kLock, key, txn);
-    return IsKnownSince(key, commit.Previous()) &&
-           (intents_.Has(row_key) || database_.IsInMemory(database_.locks(), row_key));
+    return intents_.Has(row_key) || database_.IsInMemory(database_.locks(), row_key);
   });
 }
 

@@ -195,6 +195,28 @@ TEST(Store, AnIntentThatWasPutLatelyIsResolvedAtOnce) {
   EXPECT_EQ(newest(), large);
 }
 
+TEST(Store, OnlyAFewIntentsAreResolvedAtOnce) {
+  const auto at_once = [](int count) {
+    Opened opened(InGroup(), std::make_shared<sim::SimFileSystem>());
+    std::vector<std::string> keys;
+    for (int i = 0; i < count; ++i) {
+      keys.push_back(EncodeKey(kDefaultKeyspace, std::to_string(1'000 + i)));
+    }
+    TxnPrepare prepare{.anchor = keys.front(),
+                       .valid_until_ms = 1'000,
+                       .parts = {{.first = keys.front(), .last = keys.back()}}};
+    for (const std::string& key : keys) prepare.writes.push_back({.key = key, .value = "v"});
+    opened.ApplyOne(StepAt(2, {.key = keys.front(), .txn = StartOf(2), .step = prepare}));
+    const TxnDecide decide{.commit = Timestamp(std::uint64_t{3} << kTimestampCounterBits),
+                           .valid_until_ms = 1'000,
+                           .last = keys.back()};
+    return opened.store->AppliesAtOnce(
+        {StepAt(3, {.key = keys.front(), .txn = StartOf(2), .step = decide})});
+  };
+  EXPECT_TRUE(at_once(10));
+  EXPECT_FALSE(at_once(500)) << "the thread has other groups to look after";
+}
+
 TEST(Store, NothingIsAppliedAtOnceWhileWritersAreHeldUp) {
   std::atomic<bool> stuck = true;
   Opened opened(WithSmallMemtables(), DiskWithoutTablesWhile(stuck));
