@@ -205,7 +205,7 @@ grpc::ServerUnaryReactor* KvService::Aggregate(grpc::CallbackServerContext* cont
 
 grpc::ServerWriteReactor<v1::ScanResponse>* KvService::Scan(grpc::CallbackServerContext* context,
                                                             const v1::ScanRequest* request) {
-  return ScanReactor::Start(gateway_, *request,
+  return ScanReactor::Start(gateway_, clock_, *request,
                             DeadlineOf(*context, *clock_, options_.default_timeout),
                             RequestTimer(metrics_, Method::kScan, clock_));
 }

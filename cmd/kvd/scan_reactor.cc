@@ -6,6 +6,12 @@
 #include "cmd/kvd/rpc.h"
 
 namespace flotilla {
+namespace {
+
+// All pages have one deadline: giving way to others ends so long before it, or at half time.
+constexpr Duration kUnpacedTimeMin = std::chrono::seconds(30);
+
+}  // namespace
 
 // Brings one page's answer; keeps the reactor alive meanwhile.
 class ScanReactor::Page final : public AnswerSink {
@@ -19,19 +25,23 @@ class ScanReactor::Page final : public AnswerSink {
   const std::shared_ptr<ScanReactor> reactor_;
 };
 
-ScanReactor* ScanReactor::Start(Gateway* gateway, const v1::ScanRequest& request, MonoTime deadline,
+ScanReactor* ScanReactor::Start(Gateway* gateway, const Clock* clock,
+                                const v1::ScanRequest& request, MonoTime deadline,
                                 RequestTimer timer) {
-  const std::shared_ptr<ScanReactor> reactor(new ScanReactor(gateway, request, deadline, timer));
+  const std::shared_ptr<ScanReactor> reactor(
+      new ScanReactor(gateway, clock, request, deadline, timer));
   reactor->self_ = reactor;
   reactor->AskForPage();
   return reactor.get();
 }
 
-ScanReactor::ScanReactor(Gateway* gateway, const v1::ScanRequest& request, MonoTime deadline,
-                         RequestTimer timer)
+ScanReactor::ScanReactor(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
+                         MonoTime deadline, RequestTimer timer)
     : gateway_(gateway),
+      clock_(clock),
       request_(request),
       deadline_(deadline),
+      paced_until_(deadline - std::max(kUnpacedTimeMin, (deadline - clock->Now()) / 2)),
       limited_(request.limit() != 0),
       rows_left_(request.limit()),
       timer_(timer) {}
@@ -50,7 +60,7 @@ void ScanReactor::AskForPage() {
       return;
     }
     kv::ScanRequest& range = std::get<ScanCall>(calls->front().call).request;
-    range.paced = false;  // all pages have one deadline
+    if (self->clock_->Now() >= self->paced_until_) range.paced = false;
     self->scan_ = TokenOf(self->request_, range.keyspace);
     self->gateway_->Submit(std::move(*calls), std::make_shared<Page>(self));
   });

@@ -15,8 +15,8 @@ namespace flotilla {
 class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
  public:
   // Lives until gRPC is done with it and no page is under way.
-  static ScanReactor* Start(Gateway* gateway, const v1::ScanRequest& request, MonoTime deadline,
-                            RequestTimer timer);
+  static ScanReactor* Start(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
+                            MonoTime deadline, RequestTimer timer);
 
   void OnWriteDone(bool ok) override;
   void OnDone() override { self_ = nullptr; }
@@ -24,16 +24,18 @@ class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
  private:
   class Page;
 
-  ScanReactor(Gateway* gateway, const v1::ScanRequest& request, MonoTime deadline,
-              RequestTimer timer);
+  ScanReactor(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
+              MonoTime deadline, RequestTimer timer);
 
   void AskForPage();
   void OnPage(GatewayAnswer answer);
   void End(const Status& status);
 
   Gateway* const gateway_;
+  const Clock* const clock_;
   v1::ScanRequest request_;
   const MonoTime deadline_;
+  const MonoTime paced_until_;
   const bool limited_;
   std::uint64_t rows_left_;
   RequestTimer timer_;

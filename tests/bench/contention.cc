@@ -7,7 +7,7 @@
 // scan: puts of all outstanding, alone and while a read-only transaction scans all keys, again and
 //   again. Puts alone make anything between 30,000 and 60,000 a second here from one moment to the
 //   next, as the servers' tables are compacted. So both have their turn every second, each of them
-//   as often as the other the first of a pair.
+//   as often as the other the first of a pair. With --streamed, a KV.Scan of a snapshot reads them.
 // hot: pessimistic transactions that read a key for update and write it: any key as often as the
 //   others, and by Zipf's law with exponent 0.99, as YCSB does; how long the slowest waited, and
 //   how often one was run.
@@ -24,11 +24,14 @@
 #include <cstdio>
 #include <memory>
 #include <mutex>
+#include <thread>
 #include <vector>
 
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "client/client.h"
+#include "client/grpc_connector.h"
+#include "flotilla/v1/kv.grpc.pb.h"
 #include "tests/bench/load.h"
 #include "tests/bench/system.h"
 
@@ -37,6 +40,7 @@ namespace {
 
 constexpr double kExponent = 0.99;
 constexpr Duration kPatience = std::chrono::seconds(60);
+constexpr std::chrono::minutes kScanTime{10};
 constexpr Duration kTurn = std::chrono::milliseconds(700);  // of puts, and as long to begin
 
 struct Flags {
@@ -45,6 +49,7 @@ struct Flags {
   std::uint32_t keys = 1'000'000;
   std::uint32_t outstanding = 256;
   std::uint32_t page_rows = client::ScanOptions().page_size;
+  bool streamed = false;
   double seconds = 15;
   int rounds = 3;
 
@@ -86,7 +91,7 @@ class Scans {
 
  private:
   void Begin() {
-    txn_ = client_->Begin({.read_only = true, .timeout = std::chrono::minutes(10)});
+    txn_ = client_->Begin({.read_only = true, .timeout = kScanTime});
     token_.clear();
     Page();
   }
@@ -124,7 +129,59 @@ class Scans {
   bool reads_ = false;  // guarded by mutex_
 };
 
-Status RunScan(const Flags& flags, client::Client* client, Executor& executor, const Clock& clock) {
+// The same by KV.Scan: a stream that is cancelled at each pause, and resumed by its token.
+class StreamedScans {
+ public:
+  StreamedScans(const std::string& address, std::uint32_t page_rows)
+      : stub_(v1::KV::NewStub(client::NewChannel(address))) {
+    request_.set_page_size(page_rows);
+  }
+
+  void Resume() {
+    reader_ = std::jthread([this](const std::stop_token& stop) {
+      while (!stop.stop_requested() && failed_ == 0) Read(stop);
+    });
+  }
+  void Pause() { reader_ = {}; }
+
+  std::uint64_t rows() const { return rows_; }
+  std::uint64_t whole() const { return whole_; }
+  std::uint64_t failed() const { return failed_; }
+
+ private:
+  // As of the newest write.
+  void Begin() {
+    grpc::ClientContext context;
+    v1::GetRequest get;
+    get.set_key(KeyOf(0));
+    v1::GetResponse got;
+    if (!stub_->Get(&context, get, &got).ok()) ++failed_;
+    request_.set_consistency(v1::CONSISTENCY_SNAPSHOT);
+    request_.set_read_timestamp(got.header().timestamp());
+  }
+  void Read(const std::stop_token& stop) {
+    if (request_.continuation_token().empty()) Begin();
+    grpc::ClientContext context;
+    context.set_deadline(std::chrono::system_clock::now() + kScanTime);
+    const std::stop_callback cancel(stop, [&context] { context.TryCancel(); });
+    const auto stream = stub_->Scan(&context, request_);
+    for (v1::ScanResponse page; stream->Read(&page);) {
+      rows_ += page.rows().size();
+      request_.set_continuation_token(page.continuation_token());
+      if (page.continuation_token().empty()) ++whole_;
+    }
+    if (!stream->Finish().ok() && !stop.stop_requested()) ++failed_;
+  }
+
+  const std::unique_ptr<v1::KV::Stub> stub_;
+  v1::ScanRequest request_;
+  std::atomic<std::uint64_t> rows_{0};
+  std::atomic<std::uint64_t> whole_{0};
+  std::atomic<std::uint64_t> failed_{0};
+  std::jthread reader_;  // last: it uses the others
+};
+
+Status RunScan(const Flags& flags, auto&& scans, Executor& executor, const Clock& clock) {
   ASSIGN_OR_RETURN(const auto system, OpenFlotillaBatch(flags.flotilla, ""));
   RETURN_IF_ERROR(Preload(*system, flags.keys, executor, clock));
   LoadOptions puts{.op = "put",
@@ -132,7 +189,6 @@ Status RunScan(const Flags& flags, client::Client* client, Executor& executor, c
                    .keys = flags.keys,
                    .duration = kTurn,
                    .server_pids = {}};
-  Scans scans(client, flags.page_rows);
   double done[2] = {};  // puts a second, alone and beside scans: sums
   const auto turns = static_cast<std::uint64_t>(flags.rounds * flags.time() / kTurn) + 1;
   for (std::uint64_t turn = 0; turn < 2 * turns; ++turn) {
@@ -280,8 +336,9 @@ Status Run(const Flags& flags) {
   RealClock clock;
   RealExecutor executor(1);
   ASSIGN_OR_RETURN(const auto client, client::Client::Create({.endpoints = flags.flotilla}));
-  return flags.part == "scan" ? RunScan(flags, client.get(), executor, clock)
-                              : RunHot(flags, client.get(), executor, clock);
+  if (flags.part == "hot") return RunHot(flags, client.get(), executor, clock);
+  if (!flags.streamed) return RunScan(flags, Scans(client.get(), flags.page_rows), executor, clock);
+  return RunScan(flags, StreamedScans(flags.flotilla.front(), flags.page_rows), executor, clock);
 }
 
 }  // namespace
@@ -297,6 +354,7 @@ int main(int argc, char** argv) {
   app.add_option("--outstanding", flags.outstanding, "puts, or transactions, at a time")
       ->check(CLI::PositiveNumber);
   app.add_option("--page-rows", flags.page_rows, "of the scans")->check(CLI::Range(1, 10'000));
+  app.add_flag("--streamed", flags.streamed, "scans by KV.Scan, not in a transaction");
   app.add_option("--seconds", flags.seconds, "of each load")->check(CLI::PositiveNumber);
   app.add_option("--rounds", flags.rounds, "of both loads")->check(CLI::PositiveNumber);
   CLI11_PARSE(app, argc, argv);

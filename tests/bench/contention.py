@@ -2,11 +2,12 @@
 """Measures what transactions cost those who are in their way, on three nodes, and prints a table.
 
     tests/bench/contention.py BIN_DIRECTORY [--parts scan,hot] [--keys 1000000] [--hot-keys 10000]
-                              [--page-rows 1000] [--seconds 15] [--outstanding 256] [--kvd=FLAG ...]
+                              [--page-rows 1000] [--streamed] [--seconds 15] [--outstanding 256]
+                              [--kvd=FLAG ...]
 
-scan: puts alone, and while a read-only transaction scans all keys; hot: pessimistic transactions on
-keys that are asked for alike, and by Zipf's law. Fails when a bound is not kept. Needs kvd, kvctl and
-flotilla_contention. Data goes below a temporary directory.
+scan: puts alone, and while a read-only transaction (--streamed: a KV.Scan of a snapshot) scans all
+keys; hot: pessimistic transactions on keys that are asked for alike, and by Zipf's law. Fails when a
+bound is not kept. Needs kvd, kvctl and flotilla_contention. Data goes below a temporary directory.
 """
 
 import argparse
@@ -25,7 +26,7 @@ class Contention(BoundedMeasurement):
         return json.loads(self.nodes.run(
             "flotilla_contention",
             "--flotilla", ",".join(self.nodes.endpoints()), "--part", part, "--keys", str(keys),
-            "--page-rows", str(self.args.page_rows),
+            "--page-rows", str(self.args.page_rows), *(["--streamed"] if self.args.streamed else []),
             "--seconds", str(self.args.seconds), "--outstanding", str(self.args.outstanding)))  # fmt: skip
 
     def scan(self):
@@ -55,6 +56,7 @@ def main():
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--hot-keys", type=int, default=10_000)
     parser.add_argument("--page-rows", type=int, default=1000)
+    parser.add_argument("--streamed", action="store_true")
     parser.add_argument("--seconds", type=float, default=15)
     parser.add_argument("--outstanding", type=int, default=256)
     parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")

@@ -504,6 +504,23 @@ TEST_F(StreamsTest, TheLimitOfAScanHoldsOverItsPages) {
   EXPECT_EQ(gateway_.submissions(), 2u);
 }
 
+TEST_F(StreamsTest, LaterPagesOfAScanThatHasTimeArePaced) {
+  const auto second_is_paced = [this](std::chrono::seconds time) {
+    grpc::ClientContext context;
+    context.set_deadline(std::chrono::system_clock::now() + time);
+    const auto stream = stub_->Scan(&context, v1::ScanRequest());
+    AnswerPage(gateway_, {.rows = {{.key = "a"}}, .more = true, .resume_key = "b"});
+    const FakeGateway::Open second = gateway_.Take(1).front();
+    second.sink->OnAnswers({FakeGateway::AnswerTo(second, kv::ScanPage{})});
+    for (v1::ScanResponse page; stream->Read(&page);) {
+    }
+    EXPECT_TRUE(stream->Finish().ok());
+    return std::get<ScanCall>(second.request.call).request.paced;
+  };
+  EXPECT_TRUE(second_is_paced(std::chrono::seconds(600)));
+  EXPECT_FALSE(second_is_paced(std::chrono::seconds(25)));
+}
+
 TEST_F(StreamsTest, AScanThatFailsOnItsWayEndsWithTheReason) {
   grpc::ClientContext context;
   const auto stream = stub_->Scan(&context, v1::ScanRequest());
