@@ -327,14 +327,13 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   const bool leaves = RemovesNode(*image, job);
   const std::size_t left = ShardsOn(*image, job.from);
-  // From a node that is empty, the way out of the cluster is the shorter one.
-  if (job.state == JobState::kCancelling && (left > 0 || !leaves)) {
+  if (DrainIsCancelled(*image, job)) {
     DirectoryEditor::Change change = [&](const DirectoryImage& now) {
-      return StatusOr<DirectoryEdit>(UndoRole(now, job.from));
+      return StatusOr<DirectoryEdit>(CancelDrain(now, job.id, Now()));
     };
     const Status edited = co_await Edit(std::move(change));
-    if (!edited.ok()) co_return Again(Failed(edited));
-    co_return End(JobState::kCancelled);
+    // Either that has ended the job, or the node is empty by now.
+    co_return Again(edited.ok() ? "it is empty" : Failed(edited));
   }
   if (left > 0) {
     co_return Again(fmt::format("{} replicas are left", left));
@@ -354,6 +353,13 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
   if (!removed.status.ok() && ReasonOf(removed.status) != Reason::kNodeNotFound) {
     co_return Again(Failed(removed.status));
   }
+  DirectoryEditor::Change change = [&](const DirectoryImage& now) {
+    DirectoryEdit edit = NoteRemoved(now, job.from);
+    edit.Add(Finish(now, job));
+    return StatusOr<DirectoryEdit>(std::move(edit));
+  };
+  const Status edited = co_await Edit(std::move(change));
+  if (!edited.ok()) co_return Again(Failed(edited));
   co_return End(JobState::kDone);
 }
 

@@ -74,6 +74,17 @@ DirectoryEdit Begin(const DirectoryImage& image, JobRecord job, Counters counter
   return edit;
 }
 
+// Without the refusals of SetNodeRole().
+DirectoryEdit ForceRole(const DirectoryImage& image, NodeId node, NodeRole role) {
+  DirectoryEdit edit;
+  const NodeRecord* known = image.Find(node);
+  if (known == nullptr || known->role == role) return edit;
+  NodeRecord changed = *known;
+  changed.role = role;
+  edit.put.emplace_back(std::move(changed));
+  return edit;
+}
+
 }  // namespace
 
 bool Ended(const JobRecord& job) {
@@ -226,14 +237,24 @@ StatusOr<DirectoryEdit> BeginRole(const DirectoryImage& image, const SetNodeRole
   return edit;
 }
 
-DirectoryEdit UndoRole(const DirectoryImage& image, NodeId node) {
-  DirectoryEdit edit;
-  const NodeRecord* known = image.Find(node);
-  if (known == nullptr || known->role == NodeRole::kActive) return edit;
-  NodeRecord active = *known;
-  active.role = NodeRole::kActive;
-  edit.put.emplace_back(std::move(active));
+bool DrainIsCancelled(const DirectoryImage& image, const JobRecord& job) {
+  return job.state == JobState::kCancelling &&
+         (ShardsOn(image, job.from) > 0 || !RemovesNode(image, job));
+}
+
+DirectoryEdit CancelDrain(const DirectoryImage& image, JobId id, Timestamp now) {
+  const JobRecord* job = image.Find(id);
+  if (job == nullptr || !DrainIsCancelled(image, *job)) return {};
+  JobRecord ended = *job;
+  ended.state = JobState::kCancelled;
+  ended.step.clear();
+  DirectoryEdit edit = ForceRole(image, job->from, NodeRole::kActive);
+  edit.Add(UpdateJob(image, std::move(ended), now));
   return edit;
+}
+
+DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node) {
+  return ForceRole(image, node, NodeRole::kDecommissioned);
 }
 
 bool RemovesNode(const DirectoryImage& image, const JobRecord& job) {

@@ -35,8 +35,15 @@ StatusOr<DirectoryEdit> BeginRole(const DirectoryImage& image, const SetNodeRole
                                   std::string_view reason, Timestamp now);
 // The running job that empties the node; null: none does.
 const JobRecord* DrainOf(const DirectoryImage& image, NodeId node);
-// The node is active again: its job was cancelled.
-DirectoryEdit UndoRole(const DirectoryImage& image, NodeId node);
+// Whether the job is to end as cancelled. From a node that is empty and is to leave the cluster,
+// the way out is the shorter one.
+bool DrainIsCancelled(const DirectoryImage& image, const JobRecord& job);
+// Ends the job, and its node is active again; nothing unless DrainIsCancelled(). So who comes late
+// with it does not undo what a later job has begun.
+DirectoryEdit CancelDrain(const DirectoryImage& image, JobId id, Timestamp now);
+// The node has been taken off the registry: it takes no replicas, even if its job was cancelled
+// while that happened.
+DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node);
 // Of the job of a node that was decommissioned: it is removed from the cluster, too.
 bool RemovesNode(const DirectoryImage& image, const JobRecord& job);
 // Shards with a replica on the node.

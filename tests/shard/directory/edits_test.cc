@@ -6,6 +6,7 @@
 #include "kv/key_codec.h"
 #include "kv/slots.h"
 #include "shard/directory/calls.h"
+#include "shard/directory/job_edits.h"
 
 namespace flotilla {
 namespace {
@@ -162,6 +163,54 @@ TEST_F(DirectoryEdits, ANodeSaysWhereItIsButNotWhatItIsFor) {
   draining.role = NodeRole::kDecommissioned;
   Make(DirectoryEdit{.put = {draining}, .erase = {}});
   EXPECT_EQ(ReasonOf(RecordNode(image_, node).status()), Reason::kBadRequest);
+}
+
+class Decommissioning : public DirectoryEdits {
+ protected:
+  static constexpr NodeId kLeaves{3};
+  static constexpr Timestamp kNow{1};
+
+  JobId Begin() {
+    Make(BeginRole(image_, {.node = kLeaves, .role = NodeRole::kDecommissioned}, "by hand", kNow));
+    return DrainOf(image_, kLeaves)->id;
+  }
+  JobId BeginAndRegret() {
+    const JobId job = Begin();
+    Make(CancelJob(image_, job, kNow));
+    return job;
+  }
+  NodeRole role() const { return image_.Find(kLeaves)->role; }
+};
+
+TEST_F(Decommissioning, TheNodeIsActiveAgainAsItsJobEnds) {
+  const JobId job = BeginAndRegret();
+  Make(CancelDrain(image_, job, kNow));
+  EXPECT_EQ(role(), NodeRole::kActive);
+  EXPECT_EQ(image_.Find(job)->state, JobState::kCancelled);
+}
+
+// By a node that led the directory when it began to cancel.
+TEST_F(Decommissioning, ALateCancelDoesNotUndoTheNextJob) {
+  const JobId first = BeginAndRegret();
+  Make(CancelDrain(image_, first, kNow));
+  EXPECT_NE(Begin(), first);
+  Make(CancelDrain(image_, first, kNow));
+  EXPECT_EQ(role(), NodeRole::kDecommissioned);
+}
+
+TEST_F(Decommissioning, ANodeThatHasBecomeEmptyGoesAnyway) {
+  const JobId job = BeginAndRegret();
+  ShardDescriptor without = TheShard(kDefault);
+  without.voters.erase(kLeaves);
+  without.epoch = without.epoch.Next();
+  Make(TakeReports(image_, {without}));
+  EXPECT_TRUE(CancelDrain(image_, job, kNow).empty());
+}
+
+TEST_F(Decommissioning, ANodeThatWasRemovedAfterAllTakesNoReplicas) {
+  Make(CancelDrain(image_, BeginAndRegret(), kNow));
+  Make(NoteRemoved(image_, kLeaves));
+  EXPECT_EQ(role(), NodeRole::kDecommissioned);
 }
 
 TEST_F(DirectoryEdits, ASplitIsTakenWholeOrNotAtAll) {
