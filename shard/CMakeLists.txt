@@ -32,6 +32,7 @@ flotilla_library(flotilla_shard
     locking/lock_watch.cc
     locking/wait_report.cc
     locking/write_spans.cc
+    long_reads.cc
     lost_suffix.cc
     lost_writes.cc
     lost_writes_calls.cc

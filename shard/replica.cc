@@ -7,8 +7,8 @@
 
 #include "base/check.h"
 #include "base/planted.h"
-#include "kv/page_builder.h"
 #include "shard/answers.h"
+#include "shard/long_reads.h"
 
 namespace flotilla {
 namespace {
@@ -17,26 +17,6 @@ namespace {
 constexpr std::size_t kReadRoundsInFlight = 4;
 // Reads that one thread serves in one go.
 constexpr std::size_t kReadPortion = 128;
-// A page that may have more rows leaves the processor to others.
-constexpr std::size_t kQuickRowsMax = 1'000;
-
-// Who locks keeps others waiting, and is not held back.
-bool IsPaced(const GatewayRequest& request) {
-  const auto* const scan = std::get_if<ScanCall>(&request.call);
-  return scan != nullptr && scan->request.paced && !scan->lock;
-}
-
-bool ReadsMuch(const GatewayRequest& request) {
-  if (std::holds_alternative<AggregateCall>(request.call) || IsPaced(request)) return true;
-  const auto* const scan = std::get_if<ScanCall>(&request.call);
-  return scan != nullptr && kv::LimitOf(scan->request) > kQuickRowsMax;
-}
-
-// For how long such a read may be held back.
-Duration PatienceOf(const GatewayRequest& request, MonoTime now) {
-  constexpr int kPartOfTimeLeft = 20;
-  return IsPaced(request) ? (request.deadline - now) / kPartOfTimeLeft : Duration(0);
-}
 
 }  // namespace
 

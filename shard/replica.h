@@ -101,12 +101,13 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // Serves reads from the state as it is, in the calling thread.
   void ReadLocal(const std::vector<Ticket>& tickets);
   // Serves reads that any replica may answer, in the calling thread, if this one has a moment that
-  // will do. The others come back.
+  // will do. The others come back. Long ones (long_reads.h) are served later, or go to the leader.
   struct Unread {
     std::vector<Ticket> behind;      // what they want to see has yet to come here
     std::vector<Ticket> for_leader;  // a transaction is in the way, or old versions are gone
   };
-  Unread ReadAnywhere(const std::vector<Ticket>& tickets);
+  enum class LongReads { kLater, kAtOnce };
+  Unread ReadAnywhere(const std::vector<Ticket>& tickets, LongReads long_reads = LongReads::kLater);
   // Calls back, on the raft strand, with the term in which this node surely led the group at some
   // moment after this call, or after what the asker has seen, and had applied all of earlier terms.
   // NOT_LEADER, NODE_STOPPING.
@@ -353,6 +354,9 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   void ServeOnceApplied(raft::Index index, std::vector<Ticket> tickets);
 
   // replica_reads.cc
+  // Of ReadAnywhere(); any thread. False: it is to be read at once.
+  bool PutOff(const Ticket& ticket);
+  void ReadPutOff(const Ticket& ticket);
   // Of a follower.
   void ReadAsFollower();
   void CloseTimes();

@@ -9,6 +9,7 @@
 #include "base/timestamp.h"
 #include "shard/answers.h"
 #include "shard/closed/moment.h"
+#include "shard/long_reads.h"
 #include "shard/replica.h"
 
 namespace flotilla {
@@ -26,7 +27,26 @@ bool AreMajority(const raft::Configuration& members, NodeId self, NodeId asker) 
 
 }  // namespace
 
-Replica::Unread Replica::ReadAnywhere(const std::vector<Ticket>& tickets) {
+bool Replica::PutOff(const Ticket& ticket) {
+  if (!ReadsMuch(ticket.request())) return false;
+  std::shared_ptr<void> hold = group_->Hold();
+  if (hold == nullptr) return false;
+  world_.executor->PostLong(PatienceOf(ticket.request(), world_.clock->Now()),
+                            [this, hold = std::move(hold), ticket] { ReadPutOff(ticket); });
+  return true;
+}
+
+// By how things are now, not when it was put off.
+void Replica::ReadPutOff(const Ticket& ticket) {
+  if (!Stopped() && (leads() || settled())) {
+    const Unread unread = ReadAnywhere({ticket}, LongReads::kAtOnce);
+    if (unread.behind.empty() && unread.for_leader.empty()) return;
+  }
+  if (leads()) return Submit({ticket});
+  world_.host->OnMisrouted(id_, leader(), {ticket});
+}
+
+Replica::Unread Replica::ReadAnywhere(const std::vector<Ticket>& tickets, LongReads long_reads) {
   const MonoTime now = world_.clock->Now();
   group_->OnRead();
   // In this order: what is closed holds with the entries that are applied, which are visible then.
@@ -62,7 +82,10 @@ Replica::Unread Replica::ReadAnywhere(const std::vector<Ticket>& tickets) {
 
   AnswerCollector answers;
   AnswerOrigin origin = Origin();
-  const auto read = [&](const std::vector<Ticket>& some, Timestamp at) {
+  const auto read = [&](std::vector<Ticket>& some, Timestamp at) {
+    if (long_reads == LongReads::kLater) {
+      std::erase_if(some, [this](const Ticket& ticket) { return PutOff(ticket); });
+    }
     if (some.empty()) return;
     const ReadRules rules{.at = at, .too_old_is_blocked = true};
     for (Blocked& blocked : ReadAnswers(*store_, some, origin, answers, rules)) {

@@ -94,6 +94,41 @@ TEST_F(ReplicaReads, AFollowerThatIsCutOffConfirmsNothing) {
   EXPECT_FALSE(answer.status.ok());
 }
 
+// The simulator holds it back as a busy node does.
+TEST_F(ReplicaReads, APacedPageOfASnapshotGivesWayOnEveryReplica) {
+  const Timestamp at = Put(leader_, "v");
+  AwaitClosed(follower_);
+  for (const int node : {follower_, leader_}) {
+    for (const bool paced : {false, true}) {
+      const MonoTime began = world_.loop().now();
+      const GatewayAnswer page =
+          Read(node, ScanCall{.request = {.start = "k", .as_of = at, .paced = paced}}, {});
+      EXPECT_EQ(page.origin.node, IdOf(node));
+      EXPECT_EQ(std::get<kv::ScanPage>(page.result).rows.size(), 1u);
+      const Duration took = world_.loop().now() - began;
+      EXPECT_EQ(took > milliseconds(200), paced);
+      EXPECT_LT(took, milliseconds(400)) << "it gives way once";
+    }
+  }
+}
+
+TEST_F(ReplicaReads, APageThatHasGivenWayUntilItsMomentIsTooOldGoesToTheLeader) {
+  Put(leader_, "v");
+  AwaitClosed(follower_);
+  // It is held back for 150 ms, and a time is closed every 250.
+  const auto read = [&](bool paced) {
+    return Read(follower_, ScanCall{.request = {.start = "k", .paced = paced}},
+                {.staleness_max = milliseconds(100), .timeout = seconds(3)});
+  };
+  ASSERT_TRUE(world_.Await([&] {
+    return read(/*paced=*/false).origin.staleness.value_or(Duration::max()) < milliseconds(50);
+  }));
+  const GatewayAnswer page = read(/*paced=*/true);
+  ASSERT_TRUE(page.status.ok()) << page.status;
+  EXPECT_EQ(page.origin.node, IdOf(leader_));
+  EXPECT_EQ(std::get<kv::ScanPage>(page.result).rows.size(), 1u);
+}
+
 TEST_F(ReplicaReads, ASnapshotIsTheSameOnEveryReplica) {
   std::vector<std::pair<Timestamp, std::string>> written;
   for (int i = 0; i < 10; ++i) {
