@@ -4,12 +4,14 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "tests/raft/idle_group.h"
 #include "tests/raft/idle_log.h"
+#include "tests/raft/manual_strand.h"
 
 namespace flotilla::raft {
 namespace {
@@ -55,36 +57,24 @@ class NotingTransport final : public IdleTransport {
   std::vector<std::string> sends;  // of each, the first entries of its appends
 };
 
-// Runs when it is told to.
-class PatientStrand final : public Strand {
- public:
-  void Post(Closure closure) override { waiting_.push_back(std::move(closure)); }
-  TimerId After(Duration, Closure) override { return 0; }
-  bool Cancel(TimerId) override { return false; }
-  bool IsCurrent() const override { return false; }
-  bool Stopped() const override { return false; }
-  void Run() {
-    for (Closure& closure : std::exchange(waiting_, {})) closure();
-  }
-
- private:
-  std::vector<Closure> waiting_;
-};
-
 class SenderTest : public ::testing::Test {
  protected:
   void Append(std::uint64_t first, std::uint64_t end, NodeId to = NodeId(2)) {
     const AppendRange append{Index(first - 1), Term(1), Index(), {Index(first), Index(end)}};
     sender_.Add({{.to = to, .term = Term(1), .body = append}});
   }
+  void ReadFromDisk() {
+    for (Closure& closure : std::exchange(waiting_->closures, {})) closure();
+  }
   void FlushAndRead() {
     sender_.Flush();
-    catch_up_.Run();
+    ReadFromDisk();
   }
 
   PartlyCachedLog log_;
   NotingTransport transport_;
-  PatientStrand catch_up_;
+  const std::shared_ptr<ManualStrand::Queue> waiting_ = std::make_shared<ManualStrand::Queue>();
+  ManualStrand catch_up_{waiting_};
   Status fatal_;
   Sender sender_{GroupId(1),
                  NodeId(1),
@@ -113,7 +103,7 @@ TEST_F(SenderTest, NoAppendOvertakesThoseFromTheDisk) {
   Append(12, 12);
   sender_.Flush();
   EXPECT_THAT(transport_.sends, IsEmpty());
-  catch_up_.Run();
+  ReadFromDisk();
   Append(12, 13);
   sender_.Flush();
   EXPECT_THAT(transport_.sends, ElementsAre("9 10", "11 empty", "12"));

@@ -4,7 +4,6 @@
 #include <gtest/gtest.h>
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,32 +13,10 @@
 
 #include "base/random.h"
 #include "raft/log/log.h"
+#include "tests/raft/manual_strand.h"
 #include "tests/sim/sim_file_system.h"
 
 namespace flotilla::raft {
-
-// Runs closures only when asked to. Timers run when everything else has.
-class ManualStrand final : public Strand {
- public:
-  struct Queue {
-    std::deque<Closure> closures;
-    std::map<TimerId, Closure> timers;
-    TimerId next_timer = 1;
-  };
-  explicit ManualStrand(std::shared_ptr<Queue> queue) : queue_(std::move(queue)) {}
-
-  void Post(Closure closure) override { queue_->closures.push_back(std::move(closure)); }
-  TimerId After(Duration, Closure closure) override {
-    queue_->timers.emplace(queue_->next_timer, std::move(closure));
-    return queue_->next_timer++;
-  }
-  bool Cancel(TimerId timer) override { return queue_->timers.erase(timer) > 0; }
-  bool IsCurrent() const override { return true; }
-  bool Stopped() const override { return false; }
-
- private:
-  std::shared_ptr<Queue> queue_;
-};
 
 // Every look at it takes a microsecond.
 class SteppingClock final : public Clock {
