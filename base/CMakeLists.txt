@@ -1,20 +1,6 @@
+flotilla_sources(sources EXCEPT grpc_threads.cc)
 flotilla_library(flotilla_base
-  SOURCES
-    check.cc
-    crc32c.cc
-    log_file.cc
-    logger.cc
-    long_work_pace.cc
-    planted.cc
-    random.cc
-    real_clock.cc
-    real_executor.cc
-    session_token.cc
-    stable_hash.cc
-    status.cc
-    task.cc
-    timer_slack.cc
-    units.cc
+  SOURCES ${sources}
   DEPS
     absl::status absl::statusor absl::cord absl::any_invocable fmt::fmt spdlog::spdlog
     Threads::Threads PkgConfig::ISAL)

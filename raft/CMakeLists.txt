@@ -4,18 +4,7 @@ foreach(folder core log transport)
   endif()
 endforeach()
 
+flotilla_sources(sources)
 flotilla_library(flotilla_raft
-  SOURCES
-    apply_pump.cc
-    ahead.cc
-    group.cc
-    group_snapshots.cc
-    held_log.cc
-    outgoing_snapshot.cc
-    peer_calls.cc
-    persister.cc
-    reconcile.cc
-    sender.cc
-    snapshot_transfer.cc
-    snapshot_wire.cc
+  SOURCES ${sources}
   DEPS flotilla_raft_core flotilla_raft_log flotilla_rocksdb)

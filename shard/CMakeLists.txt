@@ -1,85 +1,8 @@
 add_subdirectory(gossip)
 
+flotilla_sources(sources FOLDERS closed locking txn vacuum)
 flotilla_library(flotilla_shard
-  SOURCES
-    admin.cc
-    admin_codec.cc
-    answer_codec.cc
-    answers.cc
-    as_of_gate.cc
-    balancing.cc
-    batch_deadlines.cc
-    closed/closed_times.cc
-    closed/closer.cc
-    closed/codec.cc
-    closed/moment.cc
-    cluster_watch.cc
-    data_directory.cc
-    formation.cc
-    formation_codec.cc
-    gathered_submits.cc
-    greeter.cc
-    forward_codec.cc
-    founding.cc
-    identity.cc
-    held_answers.cc
-    job_runner.cc
-    load_meter.cc
-    lock_waits.cc
-    locking/deadlock_detector.cc
-    locking/group_locks.cc
-    locking/lock_table.cc
-    locking/lock_watch.cc
-    locking/wait_report.cc
-    locking/write_spans.cc
-    long_reads.cc
-    lost_suffix.cc
-    lost_writes.cc
-    lost_writes_calls.cc
-    lost_writes_parts.cc
-    member_steps.cc
-    members.cc
-    membership.cc
-    merge_job.cc
-    node_directory.cc
-    node_gossip.cc
-    node_groups.cc
-    node_impl.cc
-    node_leaving.cc
-    node_load.cc
-    node_membership.cc
-    node_open.cc
-    node_oracle.cc
-    node_stats.cc
-    node_transactions.cc
-    node_upkeep.cc
-    node_vacuum.cc
-    pending_batch.cc
-    replica.cc
-    replica_async.cc
-    replica_control.cc
-    replica_locks.cc
-    replica_reads.cc
-    replica_writes.cc
-    replication_watch.cc
-    request_router.cc
-    router_forwarding.cc
-    router_parking.cc
-    scatter.cc
-    txn/calls.cc
-    txn/coordinator.cc
-    txn/finisher.cc
-    txn/plan.cc
-    txn/read_set.cc
-    txn/registry.cc
-    txn/settler.cc
-    txn/spanning_write.cc
-    txn/transaction.cc
-    txn/transaction_locks.cc
-    txn/write_buffer.cc
-    vacuum/readers.cc
-    vacuum/trigger.cc
-    vacuum/vacuum.cc
+  SOURCES ${sources}
   DEPS flotilla_directory flotilla_gossip flotilla_oracle flotilla_placement flotilla_kv flotilla_raft absl::strings)
 
 add_subdirectory(directory)

@@ -46,6 +46,15 @@ endif()
 option(FLOTILLA_UNITY "Compile several sources as one" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
 
+# Sets `out` to the .cc files of the current folder and of FOLDERS, without those named by EXCEPT.
+function(flotilla_sources out)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FOLDERS;EXCEPT")
+  list(TRANSFORM arg_FOLDERS APPEND "/*.cc")
+  file(GLOB found CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cc ${arg_FOLDERS})
+  list(REMOVE_ITEM found ${arg_EXCEPT} "")
+  set(${out} ${found} PARENT_SCOPE)
+endfunction()
+
 function(flotilla_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS")
   add_library(${name} STATIC ${arg_SOURCES})

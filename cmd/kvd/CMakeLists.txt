@@ -5,21 +5,10 @@ flotilla_library(flotilla_kvd_api
           transact_steps.cc txn_codec.cc vacuum_codec.cc
   DEPS flotilla_shard flotilla_proto)
 
+get_target_property(api_sources flotilla_kvd_api SOURCES)
+flotilla_sources(sources EXCEPT ${api_sources} allocator.cc main.cc)
 flotilla_library(flotilla_kvd_lib
-  SOURCES
-    cluster_service.cc
-    config.cc
-    config_options.cc
-    directory_service.cc
-    http_server.cc
-    kv_service.cc
-    listener.cc
-    memory.cc
-    metrics.cc
-    rpc.cc
-    scan_reactor.cc
-    server.cc
-    transactions_service.cc
+  SOURCES ${sources}
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection
     CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core civetweb::civetweb)

@@ -1,22 +1,4 @@
+flotilla_sources(sources)
 flotilla_library(flotilla_raft_core
-  SOURCES
-    types.cc
-    log_terms.cc
-    quorum.cc
-    progress.cc
-    configuration_tracker.cc
-    persist_queue.cc
-    read_queue.cc
-    roles.cc
-    core.cc
-    inputs.cc
-    output.cc
-    election.cc
-    replication.cc
-    following.cc
-    membership.cc
-    read_index.cc
-    transfer.cc
-    snapshot.cc
-    quiescence.cc
+  SOURCES ${sources}
   DEPS flotilla_base)

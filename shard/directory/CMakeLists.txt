@@ -1,12 +1,4 @@
+flotilla_sources(sources)
 flotilla_library(flotilla_directory
-  SOURCES
-    calls.cc
-    codec.cc
-    directory.cc
-    editor.cc
-    edits.cc
-    image.cc
-    job_edits.cc
-    locate.cc
-    new_shards.cc
+  SOURCES ${sources}
   DEPS flotilla_kv flotilla_placement)

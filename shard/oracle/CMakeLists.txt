@@ -1,8 +1,4 @@
+flotilla_sources(sources)
 flotilla_library(flotilla_oracle
-  SOURCES
-    codec.cc
-    oracle_client.cc
-    oracle_server.cc
-    timestamp_oracle.cc
-    voters_clocks.cc
+  SOURCES ${sources}
   DEPS flotilla_raft)

@@ -1,17 +1,6 @@
+flotilla_sources(sources EXCEPT executor_test.cc grpc_threads_test.cc task_test.cc)
 flotilla_test(base_test
-  SOURCES
-    check_test.cc
-    coding_test.cc
-    crc32c_test.cc
-    logger_test.cc
-    long_work_pace_test.cc
-    random_test.cc
-    session_token_test.cc
-    stable_hash_test.cc
-    status_test.cc
-    timer_slack_test.cc
-    turn_test.cc
-    units_test.cc
+  SOURCES ${sources}
   DEPS flotilla_base
   LABELS unit)
 

@@ -60,3 +60,12 @@ add_test(NAME python_client_test
          COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/python_client_test.py
                  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(python_client_test PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
+
+# Faults of operators and hosts: one test for each file, named cluster_<file>.
+file(GLOB operations_tests CONFIGURE_DEPENDS ops_*_test.py)
+foreach(source IN LISTS operations_tests)
+  get_filename_component(name ${source} NAME_WE)
+  add_test(NAME cluster_${name}
+           COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${source} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+  set_tests_properties(cluster_${name} PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
+endforeach()

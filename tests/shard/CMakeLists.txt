@@ -72,3 +72,10 @@ add_subdirectory(directory)
 add_subdirectory(gossip)
 add_subdirectory(locking)
 add_subdirectory(oracle)
+
+# Whole simulated nodes under the faults of operators and hosts: one program for each file.
+file(GLOB fault_tests CONFIGURE_DEPENDS faults/*_test.cc)
+foreach(source IN LISTS fault_tests)
+  get_filename_component(name ${source} NAME_WE)
+  flotilla_test(${name} SOURCES ${source} DEPS flotilla_sim_lib)
+endforeach()

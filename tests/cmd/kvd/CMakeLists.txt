@@ -3,8 +3,9 @@ flotilla_test(kvd_api_test
           pipeline_session_test.cc scan_token_test.cc transact_session_test.cc
   DEPS flotilla_kvd_api
   LABELS unit)
+get_target_property(api_sources kvd_api_test SOURCES)
+flotilla_sources(sources EXCEPT ${api_sources})
 flotilla_test(kvd_parts_test
-  SOURCES config_test.cc http_server_test.cc metrics_test.cc streams_test.cc
-          directory_service_test.cc
+  SOURCES ${sources}
   DEPS flotilla_kvd_lib flotilla_client
   LABELS unit)
