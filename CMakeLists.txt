@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(flotilla VERSION 0.1.0 LANGUAGES CXX)
+project(flotilla VERSION 0.2.0 LANGUAGES CXX)
 
 # g++ 12, Debian 12's default, destroys some temporaries of co_await expressions twice.
 if(NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19)

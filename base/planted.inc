@@ -221,6 +221,17 @@ FLOTILLA_PLANT(kLagUnbounded, "lag-unbounded",
 FLOTILLA_PLANT(kPolicyUnconfirmed, "policy-unconfirmed",
                "a new leader goes by whatever copy of the directory its node has")
 
+// Identity and links.
+FLOTILLA_PLANT(kLineageIgnored, "lineage-ignored",
+               "any process that names a member's id is accepted as that member")
+FLOTILLA_PLANT(kLogPositionUnwitnessed, "log-position-unwitnessed",
+               "peers do not remember how far a node's log was durable")
+FLOTILLA_PLANT(kMoveUnawaited, "move-unawaited",
+               "a node is accepted at a new address while it still runs at the old one")
+FLOTILLA_PLANT(kNoRelay, "no-relay", "messages are not relayed around a broken link")
+FLOTILLA_PLANT(kDataUnmarked, "data-unmarked",
+               "an upgrade is finalized although a node may still go back to the old binary")
+
 // Reads on any replica.
 FLOTILLA_PLANT(kCloseUnconfirmed, "close-unconfirmed",
                "a leader closes a time without anybody's word that it still leads")

@@ -72,6 +72,10 @@ FLOTILLA_REASON(kMembershipRefused, "MEMBERSHIP_REFUSED", kFailedPrecondition, k
                 "the change of members is unsafe now: another is under way, or a learner lags")
 FLOTILLA_REASON(kWrongCluster, "WRONG_CLUSTER", kPermissionDenied, kNever, 8,
                 "the data directory or the peer belongs to another cluster")
+FLOTILLA_REASON(kIdentityConflict, "IDENTITY_CONFLICT", kPermissionDenied, kNever, 8,
+                "the data directory is a duplicate or an older copy of a member's")
+FLOTILLA_REASON(kVersionMismatch, "VERSION_MISMATCH", kFailedPrecondition, kNever, 1,
+                "a node's binary does not support the cluster version that is needed")
 FLOTILLA_REASON(kDataDamaged, "DATA_DAMAGED", kDataLoss, kNever, 1,
                 "stored data is damaged; the message names the file, the offset and the way out")
 FLOTILLA_REASON(kCancelled, "CANCELLED", kCancelled, kNever, 1,

@@ -29,4 +29,9 @@ inline constexpr GroupId kFirstDataGroup{2};
 
 inline constexpr int kTimestampCounterBits = 18;
 
+namespace raft {
+// A place in a node's write-ahead log. It only grows, also across restarts.
+using LogPosition = Strong<struct LogPositionTag>;
+}  // namespace raft
+
 }  // namespace flotilla

@@ -221,7 +221,8 @@ void Dispatcher::OpenLane(const std::string& address, MonoTime now) {
 }
 
 void Dispatcher::NowhereToGo(MonoTime now) {
-  if (options_.wait_for_ready) {
+  // A silent node may be alive and about to say what is wrong.
+  if (options_.wait_for_ready || routes_.AnyOnlySilent()) {
     Arm(routes_.NextTry(), now);
     return;
   }

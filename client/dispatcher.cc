@@ -268,7 +268,8 @@ void Dispatcher::Lose(Lane& lane, const Status& status) {
       call->lane = nullptr;
       --in_flight_;
       call->perhaps = call->perhaps || call->is_write;
-      call->last_error = status;
+      // A lost quorum is the cause of a dead or silent connection, and says more.
+      if (ReasonOf(call->last_error) != Reason::kNoQuorum) call->last_error = status;
       ++call->attempts;
       Requeue(call, call->attempts <= kBreaksAtOnceMax, now);
     }

@@ -114,12 +114,17 @@ void Routes::Failed(const std::string& address, const Status& error, MonoTime no
   if (Place* const place = Find(address)) place->cut_off = true;
 }
 
+void Routes::WasOnlySilent(const std::string& address) {
+  if (Place* const place = Find(address)) place->only_silent = true;
+}
+
 void Routes::Declined(const std::string& address, const Status& error, MonoTime now) {
   Place* place = Find(address);
   if (place == nullptr) return;
   ++place->failures;
   place->rests_until = now + Backoff(place->failures, kRestMin, kRestMax, random_);
   place->error = error;
+  place->only_silent = false;
   if (leader_ == address) leader_.clear();
   ++version_;
 }
@@ -131,6 +136,7 @@ void Routes::Worked(const std::string& address) {
   if (place->failures == 0) return;
   place->failures = 0;
   place->cut_off = false;
+  place->only_silent = false;
   ++version_;
 }
 

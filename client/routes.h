@@ -63,6 +63,10 @@ class Routes {
 
   // A connection to it failed or fell silent: while others work it is not asked until Worked().
   void Failed(const std::string& address, const Status& error, MonoTime now);
+  // Marks the last failure as mere silence of a working connection, which a node that waits for a
+  // leader causes too. AnyOnlySilent() is true until that node has been tried again.
+  void WasOnlySilent(const std::string& address);
+  bool AnyOnlySilent() const { return std::ranges::any_of(places_, &Place::only_silent); }
   // It answers, but can do nothing now: others are preferred until it has rested.
   void Declined(const std::string& address, const Status& error, MonoTime now);
   // A connection to it is up.
@@ -100,6 +104,7 @@ class Routes {
     std::uint32_t failures = 0;
     bool was_up = false;   // a connection to it has come up
     bool cut_off = false;  // none has since one failed
+    bool only_silent = false;
     MonoTime rests_until;
     Status error;
   };

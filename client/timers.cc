@@ -57,7 +57,7 @@ void Dispatcher::ExpireCalls(MonoTime now) {
 }
 
 Status Dispatcher::ExpiryError(const Call& call) const {
-  if (call.lane != nullptr) {
+  if (call.lane != nullptr && ReasonOf(call.last_error) != Reason::kNoQuorum) {
     return Error(Reason::kDeadlineExceeded,
                  fmt::format("{} gave no answer before the deadline", call.lane->address));
   }
@@ -124,7 +124,9 @@ void Dispatcher::CheckLanes(MonoTime now) {
       lane->state = Lane::State::kDown;
       std::erase(pool_[lane->address], lane);
     } else {
+      const bool was_up = lane->state == Lane::State::kUp;
       Lose(*lane, error);
+      if (was_up) routes_.WasOnlySilent(lane->address);
     }
   }
   if (alone) Redial(now, /*untried=*/true);

@@ -52,7 +52,8 @@ inline bool DecodeVersion(std::string_view bytes, VersionView& version) {
   Reader reader(bytes);
   std::uint8_t head = 0;
   if (!reader.Byte(head)) return false;
-  const std::uint8_t kind = head & 0x0f;
+  // An unknown flag stays in `kind`, and is refused with it.
+  const std::uint8_t kind = head & ~(kVersionHasExpiry | kVersionHasTransaction);
   if (kind != kPutVersion && kind != kTombstoneVersion) return false;
   version.tombstone = kind == kTombstoneVersion;
   version.expires_at_ms = 0;

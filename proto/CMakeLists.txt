@@ -29,6 +29,7 @@ flotilla_generate(sources
   flotilla/v1/kv.proto
   flotilla/v1/transactions.proto
   flotilla/v1/cluster.proto
+  flotilla/internal/node.proto
   flotilla/internal/peer.proto)
 
 # Not held to our warnings: the generator writes it.

@@ -36,6 +36,7 @@ void PeerCalls::Call(NodeId to, PeerMethod method, Bytes body, Duration timeout,
     call.id = next_id_++;
     Waiting& waiting = waiting_[call.id];
     waiting.to = to;
+    waiting.method = method;
     waiting.deadline = clock_->Now() + timeout;
     waiting.done = std::move(done);
     WatchUntil(waiting.deadline);
@@ -91,12 +92,20 @@ void PeerCalls::Send(NodeId to, raft::Call call) {
 }
 
 void PeerCalls::OnCall(NodeId from, raft::Call call) {
+  if (call.answer && call.unimplemented) {
+    OnUnimplemented(from, call);
+    return;
+  }
   if (call.answer) {
     Finish(call.id, std::move(call.body));
     return;
   }
   const auto found = handlers_.find(call.method);
-  if (found == handlers_.end()) return;  // a newer peer's; it will time out there
+  if (found == handlers_.end()) {
+    Send(from,
+         {.id = call.id, .answer = true, .method = call.method, .body = {}, .unimplemented = true});
+    return;
+  }
   Reply reply = [this, alive = std::weak_ptr<bool>(alive_), from, id = call.id,
                  method = call.method](Bytes body) {
     if (alive.expired()) return;
@@ -108,6 +117,22 @@ void PeerCalls::OnCall(NodeId from, raft::Call call) {
     Send(from, std::move(answer));
   };
   found->second(from, call.id, std::move(call.body), std::move(reply));
+}
+
+void PeerCalls::OnUnimplemented(NodeId from, const raft::Call& call) {
+  {
+    // One-way messages get this response too, and their numbers are not those of calls.
+    std::lock_guard lock(mutex_);
+    const auto found = waiting_.find(call.id);
+    if (found == waiting_.end() || found->second.to != from ||
+        found->second.method != static_cast<PeerMethod>(call.method)) {
+      return;
+    }
+  }
+  Finish(call.id, Error(Reason::kUnimplemented,
+                        "node " + std::to_string(from.value()) +
+                            " runs a release that does not know the request: see `kvctl upgrade "
+                            "status`"));
 }
 
 void PeerCalls::OnUnreachable(NodeId node) {

@@ -49,6 +49,12 @@ enum class PeerMethod : std::uint32_t {
   kLostWrites = 21,   // what is kept of them: shard/lost_writes_calls.h
   kSurvey = 22,       // the load of all shards, of the directory's leader: shard/node_stats.h
   kPlan = 23,         // the balancer's as text, of the same, if this node were drained (fixed64)
+  // Unknown to release 0.1.0; the bodies are in flotilla/internal/node.proto. Of CallAddress():
+  kIntroduce = 24,
+  kVersions = 25,
+  // One way, handled by shard/peers/peer_transport.h:
+  kProbe = 26,
+  kRelay = 27,
 };
 
 class PeerCalls {
@@ -71,8 +77,8 @@ class PeerCalls {
   struct Options {
     bool bulk = false;
   };
-  // `done` gets the answer or DEADLINE_EXCEEDED, UNREACHABLE, NODE_STOPPING; on the transport's
-  // thread or the strand. Any thread.
+  // `done` gets the answer or DEADLINE_EXCEEDED, UNREACHABLE, UNIMPLEMENTED, NODE_STOPPING; on the
+  // transport's thread or the strand. Any thread.
   void Call(NodeId to, PeerMethod method, Bytes body, Duration timeout, Options options,
             UniqueFunction<void(StatusOr<Bytes>)> done);
 
@@ -89,6 +95,7 @@ class PeerCalls {
  private:
   struct Waiting {
     NodeId to;
+    PeerMethod method{};
     MonoTime deadline;
     UniqueFunction<void(StatusOr<Bytes>)> done;
   };
@@ -97,6 +104,7 @@ class PeerCalls {
   void WatchUntil(MonoTime deadline);
   void ExpireDue(MonoTime watched_until);
   void Finish(std::uint64_t id, StatusOr<Bytes> answer);
+  void OnUnimplemented(NodeId from, const raft::Call& call);
   void Send(NodeId to, raft::Call call);
 
   Transport* const transport_;

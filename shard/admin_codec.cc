@@ -111,7 +111,7 @@ StatusOr<AdminResult> DecodeAdminResult(std::string_view body) {
     std::uint8_t flags = 0;
     std::string_view address;
     if (!reader.Varint(id) || !reader.Prefixed(address) || !reader.Varint(match) ||
-        !reader.Byte(flags)) {
+        !reader.Byte(flags) || flags > 7) {
       return MalformedAdmin();
     }
     result.members.push_back({.node = NodeId(id),

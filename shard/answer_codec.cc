@@ -48,7 +48,7 @@ void AppendGetResult(std::string& out, const kv::GetResult& result) {
 
 bool ReadGetResult(Reader& reader, kv::GetResult& result) {
   std::uint8_t flags = 0;
-  if (!reader.Byte(flags)) return false;
+  if (!reader.Byte(flags) || flags > (kFound | kSkipped | kProposed)) return false;
   result.found = (flags & kFound) != 0;
   result.skipped = (flags & kSkipped) != 0;
   result.proposed = (flags & kProposed) != 0;
@@ -219,7 +219,7 @@ bool ReadResult(Reader& reader, GatewayAnswer& answer) {
       std::string_view key;
       std::uint8_t flags = 0;
       if (!reader.Varint(result.timestamp) || !reader.Varint(result.affected) ||
-          !reader.Prefixed(key) || !reader.Byte(flags)) {
+          !reader.Prefixed(key) || !reader.Byte(flags) || flags > (kRepeated | kTriedBefore)) {
         return false;
       }
       if ((flags & kRepeated) != 0) result.outcome = kv::WriteOutcome::kRepeated;

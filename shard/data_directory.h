@@ -1,6 +1,7 @@
 // DataDirectory: what a node keeps where, and that nobody else uses it at the same time.
 //
 //   IDENTITY            who the directory belongs to (shard/identity.h)
+//   INCARNATION         its starts, and those of its peers (shard/peers/incarnation_file.h)
 //   LOCK                held while a node runs on it
 //   wal/                the node's log
 //   groups/<id>/        one group's state machine; incoming/ inside receives snapshots

@@ -21,6 +21,7 @@ constexpr Duration kSeenFor = std::chrono::seconds(3);
 constexpr Duration kPromiseFor = std::chrono::seconds(4);
 constexpr int kRoundsBetweenWords = 50;
 constexpr std::size_t kRumouredMax = 100;
+constexpr int kAttemptsBeforeFounding = 3;
 
 }  // namespace
 
@@ -29,6 +30,9 @@ Formation::Formation(const Options& options, const World& world)
 
 void Formation::Start() {
   joining_ = options_.expect == 0;
+  for (const std::string& address : options_.join) {
+    if (address != options_.address) attempts_left_[address] = kAttemptsBeforeFounding;
+  }
   Round();
 }
 
@@ -71,10 +75,14 @@ void Formation::AskAll() {
                    .expect = options_.expect,
                    .cluster = {},
                    .founding = {},
-                   .heard_of = {}};
+                   .heard_of = {},
+                   .newest_version = options_.newest_version};
   for (const std::string& address : Others()) {
     Call(address, raft::PeerMethod::kHello, EncodeHello(mine),
          [this, address](StatusOr<Bytes> answer) {
+           if (const auto left = attempts_left_.find(address); left != attempts_left_.end()) {
+             if (answer.ok() || --left->second == 0) attempts_left_.erase(left);
+           }
            if (!answer.ok()) return;
            const StatusOr<Hello> hello = DecodeHello(answer->view());
            if (hello.ok()) OnAnswer(address, *hello);
@@ -114,22 +122,28 @@ void Formation::OnHello(const Hello& hello) {
   if (hello.expect == 0 || hello.expect != options_.expect) return;
   // An older uuid of the same address is a data directory that is gone.
   std::erase_if(seen_, [&](const auto& entry) { return entry.second.address == hello.address; });
-  seen_[hello.uuid] = {.address = hello.address, .at = world_.clock->Now()};
+  seen_[hello.uuid] = {
+      .address = hello.address, .at = world_.clock->Now(), .newest_version = hello.newest_version};
 }
+
+bool Formation::AskedAll() const { return attempts_left_.empty(); }
 
 void Formation::TryToFound() {
   const MonoTime now = world_.clock->Now();
   std::erase_if(seen_, [&](const auto& entry) { return now - entry.second.at > kSeenFor; });
   if (joining_ || founding_here_ || proposing_ || options_.expect == 0) return;
-  if (seen_.size() + 1 < options_.expect) return;
+  if (seen_.size() + 1 < options_.expect || !AskedAll()) return;
   if (promised_ && promised_until_ > now) return;
   if (!seen_.empty() && seen_.begin()->first < options_.uuid) return;  // it coordinates
 
   Founding founding;
   founding.cluster = ClusterId(random_.Next() | 1);
+  founding.version = options_.newest_version;
   std::vector<std::pair<NodeUuid, std::string>> founders{{options_.uuid, options_.address}};
   for (const auto& [uuid, seen] : seen_) {
-    if (founders.size() < options_.expect) founders.emplace_back(uuid, seen.address);
+    if (founders.size() == options_.expect) break;
+    founders.emplace_back(uuid, seen.address);
+    founding.version = std::min(founding.version, seen.newest_version);
   }
   // People number nodes by their addresses: so does the cluster.
   std::sort(founders.begin(), founders.end(),
@@ -207,7 +221,8 @@ void Formation::FoundHere(const Founding& founding, UniqueFunction<void(Status)>
 }
 
 bool Formation::OnPropose(const FoundingCall& call) {
-  if (ended_ || founding_here_ || joining_) return false;
+  if (ended_ || founding_here_ || joining_ || !AskedAll()) return false;
+  if (call.founding.version > options_.newest_version) return false;
   if (call.founding.members.FindUuid(options_.uuid) == nullptr) return false;
   const MonoTime now = world_.clock->Now();
   if (promised_ && promised_ != call.coordinator && promised_until_ > now) return false;
@@ -232,7 +247,8 @@ void Formation::Join(const std::string& address) {
   const JoinCall call{.uuid = options_.uuid,
                       .address = options_.address,
                       .promote = options_.promote,
-                      .member = {}};
+                      .member = {},
+                      .newest_version = options_.newest_version};
   Call(address, raft::PeerMethod::kJoin, EncodeJoinCall(call),
        [this, address](const StatusOr<Bytes>& answer) {
          join_asked_ = false;

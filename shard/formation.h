@@ -6,6 +6,9 @@
 // have promised, each is told to found, and does so durably before it says yes. A founder that
 // missed the word gets it from any other: the founding that names it is the one it takes.
 //
+// No node founds a cluster before it has asked every address of `join`: a node that has lost its
+// disk must find the cluster that it once founded.
+//
 // A node accepts one founding in its life. Nodes are never numbered by hand.
 //
 // On the node's control strand.
@@ -39,6 +42,7 @@ class Formation : public std::enable_shared_from_this<Formation> {
     std::uint32_t expect = 0;
     bool promote = true;
     std::uint64_t seed = 1;
+    ClusterVersion newest_version = kFirstClusterVersion;
   };
   struct World {
     raft::Transport* transport = nullptr;
@@ -72,11 +76,14 @@ class Formation : public std::enable_shared_from_this<Formation> {
   struct Seen {
     std::string address;
     MonoTime at;
+    ClusterVersion newest_version;
   };
 
   void Round();
   void AskAll();
   void OnAnswer(const std::string& address, const Hello& hello);
+  // True once every address of `join` has responded, or has failed to several times.
+  bool AskedAll() const;
   void TryToFound();
   void Propose(Founding founding);
   void TellToFound(const Founding& founding);
@@ -98,6 +105,8 @@ class Formation : public std::enable_shared_from_this<Formation> {
   std::string refusal_;
   bool founding_here_ = false;
   bool proposing_ = false;
+  // For each address of `join`, how many more calls must fail before it counts as empty.
+  std::map<std::string, int> attempts_left_;
   std::set<std::string> rumoured_;  // addresses that others have heard of
   std::map<NodeUuid, Seen> seen_;   // new nodes, by uuid; not this one
   // Whom this node has promised to wait for, and until when.

@@ -24,6 +24,7 @@ std::string EncodeHello(const Hello& hello) {
   AppendVarint(out, hello.heard_of.size());
   for (const std::string& address : hello.heard_of) AppendPrefixed(out, address);
   AppendPrefixed(out, EncodeMembers(hello.members));
+  AppendTrailingVersion(out, hello.newest_version);
   return out;
 }
 
@@ -47,7 +48,9 @@ StatusOr<Hello> DecodeHello(std::string_view body) {
     hello.heard_of.emplace_back(one);
   }
   std::string_view members;
-  if (!reader.Prefixed(members)) return MalformedFormation();
+  if (!reader.Prefixed(members) || !ReadTrailingVersion(reader, hello.newest_version)) {
+    return MalformedFormation();
+  }
   ASSIGN_OR_RETURN(hello.members, DecodeMembers(members));
   hello.uuid = NodeUuid(uuid);
   hello.address = address;
@@ -78,6 +81,7 @@ std::string EncodeJoinCall(const JoinCall& call) {
   AppendPrefixed(out, call.address);
   out.push_back(call.promote ? 1 : 0);
   AppendFixed64(out, call.member.value());
+  AppendTrailingVersion(out, call.newest_version);
   return out;
 }
 
@@ -87,14 +91,16 @@ StatusOr<JoinCall> DecodeJoinCall(std::string_view body) {
   std::string_view address;
   std::uint8_t promote = 0;
   std::uint64_t member = 0;
+  ClusterVersion newest_version;
   if (!reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Byte(promote) ||
-      !reader.Fixed64(member) || uuid == 0) {
+      !reader.Fixed64(member) || !ReadTrailingVersion(reader, newest_version) || uuid == 0) {
     return MalformedFormation();
   }
   return JoinCall{.uuid = NodeUuid(uuid),
                   .address = std::string(address),
                   .promote = promote != 0,
-                  .member = NodeId(member)};
+                  .member = NodeId(member),
+                  .newest_version = newest_version};
 }
 
 std::string EncodeAdmission(const Admission& admission) {
@@ -103,6 +109,7 @@ std::string EncodeAdmission(const Admission& admission) {
   AppendFixed64(out, admission.cluster.value());
   AppendVarint(out, admission.node.value());
   AppendPrefixed(out, EncodeMembers(admission.members));
+  AppendTrailingVersion(out, admission.cluster_version);
   return out;
 }
 
@@ -113,7 +120,7 @@ StatusOr<Admission> DecodeAdmission(std::string_view body) {
   std::uint64_t node = 0;
   std::string_view members;
   if (!ReadStatus(reader, admission.status) || !reader.Fixed64(cluster) || !reader.Varint(node) ||
-      !reader.Prefixed(members)) {
+      !reader.Prefixed(members) || !ReadTrailingVersion(reader, admission.cluster_version)) {
     return MalformedFormation();
   }
   admission.cluster = ClusterId(cluster);

@@ -30,6 +30,8 @@ struct Hello {
   std::vector<std::string> heard_of;
   // Of a member: who is where, as it knows, and the next free id then; ids and addresses alone.
   Members members = {};
+  // The newest cluster version that its binary supports.
+  ClusterVersion newest_version = kFirstClusterVersion;
 };
 
 std::string EncodeHello(const Hello& hello);
@@ -50,6 +52,8 @@ struct JoinCall {
   bool promote = true;
   // Whom it is already, when it only tells where it is: it does not take another id.
   NodeId member = {};
+  // The newest cluster version that its binary supports.
+  ClusterVersion newest_version = kFirstClusterVersion;
 };
 
 std::string EncodeJoinCall(const JoinCall& call);
@@ -61,6 +65,7 @@ struct Admission {
   NodeId node;
   // Addresses to dial first; the group's log brings the rest.
   Members members;
+  ClusterVersion cluster_version = kFirstClusterVersion;
 };
 
 std::string EncodeAdmission(const Admission& admission);

@@ -149,7 +149,8 @@ bool ReadLock(Reader& reader, std::optional<LockRequest>& lock) {
   if (strength > static_cast<std::uint8_t>(LockStrength::kUpdate) || !reader.Byte(patience) ||
       patience < static_cast<std::uint8_t>(LockPatience::kWait) ||
       patience > static_cast<std::uint8_t>(LockPatience::kSkipLocked) || !reader.Byte(flags) ||
-      !ReadLockOwner(reader, read.owner) || !reader.Varint(within_ms) || within_ms > kLockMsMax) {
+      flags > (kKeysOnly | kEarly) || !ReadLockOwner(reader, read.owner) ||
+      !reader.Varint(within_ms) || within_ms > kLockMsMax) {
     return false;
   }
   read.strength = static_cast<LockStrength>(strength);
@@ -234,7 +235,7 @@ bool ReadRequest(Reader& reader, const Bytes& body, GatewayRequest& request) {
       if (!ReadHead(reader, call.request.keyspace, call.consistency, call.request.as_of,
                     request.read_by) ||
           !ReadText(reader, call.request.start) || !ReadText(reader, call.request.end) ||
-          !reader.Varint(limit) || limit > kv::kScanRowsMax || !reader.Byte(flags) ||
+          !reader.Varint(limit) || limit > kv::kScanRowsMax || !reader.Byte(flags) || flags > 7 ||
           !ReadSlots(reader, call.request.first_slot, call.request.past_last_slot) ||
           !ReadLock(reader, call.lock) || !ReadReader(reader, call.reader)) {
         return false;

@@ -44,10 +44,24 @@ Bytes FirstRows(const DirectoryEdit& edit) {
 
 }  // namespace
 
+void AppendTrailingVersion(std::string& out, ClusterVersion version) {
+  if (version > kFirstClusterVersion) AppendVarint(out, version.value());
+}
+
+bool ReadTrailingVersion(Reader& reader, ClusterVersion& version) {
+  version = kFirstClusterVersion;
+  if (reader.empty()) return true;
+  std::uint64_t number = 0;
+  if (!reader.Varint(number) || number <= version.value() || number > UINT32_MAX) return false;
+  version = ClusterVersion(static_cast<std::uint32_t>(number));
+  return true;
+}
+
 std::string EncodeFounding(const Founding& founding) {
   std::string out;
   AppendFixed64(out, founding.cluster.value());
   AppendPrefixed(out, EncodeMembers(founding.members));
+  AppendTrailingVersion(out, founding.version);
   return out;
 }
 
@@ -55,11 +69,13 @@ StatusOr<Founding> DecodeFounding(std::string_view bytes) {
   Reader reader(bytes);
   std::uint64_t cluster = 0;
   std::string_view encoded;
-  if (!reader.Fixed64(cluster) || !reader.Prefixed(encoded) || !reader.empty() || cluster == 0) {
+  ClusterVersion version;
+  if (!reader.Fixed64(cluster) || !reader.Prefixed(encoded) ||
+      !ReadTrailingVersion(reader, version) || !reader.empty() || cluster == 0) {
     return Error(Reason::kBadRequest, "a malformed founding of a cluster");
   }
   ASSIGN_OR_RETURN(Members members, DecodeMembers(encoded));
-  return Founding{.cluster = ClusterId(cluster), .members = std::move(members)};
+  return Founding{.cluster = ClusterId(cluster), .members = std::move(members), .version = version};
 }
 
 FoundedGroup FoundGroup(const ShardDescriptor& shard) {
@@ -89,7 +105,10 @@ std::vector<FoundedGroup> FoundedGroups(const Founding& founding) {
     node.uuid = record.uuid;
     node.address = record.address;
   }
-  const DirectoryEdit edit = FoundDirectory(nodes, founding.members.next_node, kRetention);
+  DirectoryEdit edit = FoundDirectory(nodes, founding.members.next_node, kRetention);
+  if (founding.version > kFirstClusterVersion) {
+    edit.put.emplace_back(ActiveVersion{.version = founding.version});
+  }
   std::vector<FoundedGroup> groups;
   for (const DirectoryRow& row : edit.put) {
     const auto* first = std::get_if<ShardDescriptor>(&row);

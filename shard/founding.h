@@ -5,21 +5,30 @@
 #include <string_view>
 #include <vector>
 
+#include "base/coding.h"
 #include "base/status.h"
 #include "base/types.h"
 #include "raft/core/types.h"
 #include "raft/log/log.h"
 #include "shard/directory/descriptors.h"
 #include "shard/members.h"
+#include "shard/upgrade/cluster_version.h"
 
 namespace flotilla {
 
 struct Founding {
   ClusterId cluster;
   Members members;
+  // The newest cluster version that all founders support.
+  ClusterVersion version = kFirstClusterVersion;
 
   bool operator==(const Founding&) const = default;
 };
+
+// Bootstrap messages end with a cluster version, unless it is the first: release 0.1.0 writes none.
+// ReadTrailingVersion() returns false if there are bytes that are no such version.
+void AppendTrailingVersion(std::string& out, ClusterVersion version);
+bool ReadTrailingVersion(Reader& reader, ClusterVersion& version);
 
 std::string EncodeFounding(const Founding& founding);
 // BAD_REQUEST when the bytes are not a founding.

@@ -125,7 +125,8 @@ void Greeter::Announce() {
   const JoinCall call{.uuid = options_.uuid,
                       .address = options_.address,
                       .promote = false,
-                      .member = options_.node};
+                      .member = options_.node,
+                      .newest_version = options_.newest_version};
   Call(address, raft::PeerMethod::kJoin, EncodeJoinCall(call),
        [this, address](std::string_view body) {
          const StatusOr<Admission> admission = DecodeAdmission(body);

@@ -4,9 +4,9 @@
 // belongs to another cluster, and nobody to its own, the data directory is in the wrong place: the
 // node ends rather than run beside a cluster that is not its own. A member's address proves nothing
 // of the kind: it may have gone to somebody else since. And if the node is reached at another
-// address than the group has on record, it says so, until the record is right; whoever is greeted
-// dials the new address at once, so that even a cluster whose nodes have all moved finds itself
-// again.
+// address than the group has on record, it says so, until the record is right. At cluster version
+// 1 a greeted node dials the new address at once; later versions verify the move first
+// (peers/identity_guard.h).
 //
 // On the node's control strand.
 #pragma once
@@ -41,6 +41,7 @@ class Greeter : public std::enable_shared_from_this<Greeter> {
     std::vector<std::string> join;
     std::string data_directory;  // for the error
     std::uint64_t seed = 1;
+    ClusterVersion newest_version = kFirstClusterVersion;
   };
   struct World {
     raft::Transport* transport = nullptr;

@@ -10,6 +10,7 @@
 #include "base/crc32c.h"
 #include "kv/full_disk.h"
 #include "raft/log/io_status.h"
+#include "shard/identity.h"
 #include "shard/lost_writes_parts.h"
 
 namespace flotilla {
@@ -151,6 +152,7 @@ Status LostWrites::Find() {
   if (listed.IsNotFound() || listed.IsPathNotFound()) return absl::OkStatus();
   RETURN_IF_ERROR(FromIo(listed, directory_));
   for (const std::string& name : names) {
+    if (name.starts_with(kNewerReleaseMarker)) continue;
     const std::string path = PathOf(name);
     if (name.ends_with(kUnfinished)) {
       RETURN_IF_ERROR(FromIo(files_->DeleteFile(path, io, nullptr), path));

@@ -26,11 +26,13 @@
 #include "shard/directory/image.h"
 #include "shard/gateway.h"
 #include "shard/gossip/gossip.h"
+#include "shard/health/health.h"
 #include "shard/locking/lock_info.h"
 #include "shard/lost_writes_calls.h"
 #include "shard/placement/balancer.h"
 #include "shard/replica_lag.h"
 #include "shard/transactions.h"
+#include "shard/upgrade/cluster_version.h"
 #include "shard/vacuum/readers.h"
 #include "shard/vacuum/trigger.h"
 #include "shard/vacuum/vacuum_report.h"
@@ -60,6 +62,12 @@ struct NodeOptions {
   std::uint32_t bootstrap_expect = 0;
   // A node that joins becomes a voter once it has caught up.
   bool promote_joined = true;
+  // If not empty, the data directory becomes part of the fork of its cluster that has this name.
+  std::string fork_cluster;
+  // The release, for people.
+  std::string binary_version;
+  // Tests lower it to make the node behave as an older release does.
+  ClusterVersion newest_cluster_version = kNewestClusterVersion;
   // What the node says of itself: "zone" -> "a"; and its share of the replicas, relative to others
   // (NodeRecord::weight).
   Labels labels;
@@ -143,12 +151,17 @@ struct NodeInfo {
   // Of all nodes, as far as this one has heard.
   std::optional<OldestReader> oldest_reader;
   LostWrites::Sum lost_writes;  // that are kept on this node
+  raft::Incarnation incarnation;
+  std::string binary_version;
+  ClusterVersion cluster_version;  // Zero until the node is a member.
+  NodeHealth health;
 };
 
 class Node {
  public:
   // Reads the data directory: recovers the log and opens every group in it. WRONG_CLUSTER,
-  // DATA_DAMAGED, or an I/O error, each naming the file. May block on I/O.
+  // DATA_DAMAGED, IDENTITY_CONFLICT, VERSION_MISMATCH, or an I/O error, each naming the file. May
+  // block on I/O.
   static StatusOr<std::unique_ptr<Node>> Open(const NodeOptions& options, const World& world);
   virtual ~Node() = default;
 
@@ -166,6 +179,8 @@ class Node {
   // True when the node is a member, its groups are open, and it knows the directory and its leader.
   virtual bool Ready() const = 0;
   virtual NodeState state() const = 0;
+  // At most a second old. Any thread.
+  virtual NodeHealth Health() const = 0;
   // This node believes that it leads the group (0: the data group).
   virtual bool Leads(GroupId group) const = 0;
   // A snapshot of everything; `done` on any strand.
@@ -223,6 +238,11 @@ class Node {
   // All nodes, and who votes on the directory, as its leader sees them.
   virtual void ListMembers(MonoTime deadline,
                            UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) = 0;
+
+  // Reports the versions of all nodes; with `finalize`, raises the cluster version first. See
+  // Upgrader. `done` runs on any strand.
+  virtual void Upgrade(bool finalize, MonoTime deadline,
+                       UniqueFunction<void(StatusOr<UpgradeStatus>)> done) = 0;
 
   // See LostWritesCalls, which has their names.
   virtual void ListLostWrites(MonoTime deadline, UniqueFunction<void(LostListing)> done) = 0;

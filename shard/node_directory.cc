@@ -71,6 +71,7 @@ void NodeImpl::OnDirectoryChange() {
   control_->Post([this] {
     look_at_directory_.store(false);
     if (stopping_.load()) return;
+    FollowClusterVersion();
     editor_->OnChange();
     router_->OnDirectoryChange();
     FoundGroups();

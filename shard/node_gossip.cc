@@ -84,6 +84,7 @@ void NodeImpl::Reach(const std::vector<raft::PeerAddress>& peers) {
   for (const raft::PeerAddress& peer : peers) nodes.insert(peer.node);
   if (const auto gossip = FindGossip()) gossip->SetContacts({nodes.begin(), nodes.end()});
   router_->SetPeers(std::move(nodes));
+  if (guard_) guard_->MeetPeers();
 }
 
 void NodeImpl::StopGossip(Closure done) {

@@ -23,11 +23,18 @@ constexpr Duration kMeasuringMax = std::chrono::milliseconds(300);
 constexpr int kGroupsTogether = 32;
 constexpr std::int64_t kNoRate = std::int64_t{1} << 40;
 
+World WithTransport(World world, raft::Transport* transport) {
+  world.transport = transport;
+  return world;
+}
+
 }  // namespace
 
 NodeImpl::NodeImpl(const NodeOptions& options, const World& world)
     : options_(options),
-      world_(world),
+      peer_transport_(world.transport, world.clock),
+      world_(WithTransport(world, &peer_transport_)),
+      health_(options.election_timeout, world.logger),
       random_(world.seed),
       control_(world.executor->NewStrand("control")),
       disk_(world.executor->NewThreadStrand("disk")),
@@ -183,7 +190,6 @@ void NodeImpl::OnMembers(GroupId group, const raft::Configuration& configuration
   if (group != kDirectoryGroup) return;
   const StatusOr<Members> members = DecodeMembers(configuration.context);
   if (!members.ok() || members->records.empty()) return;
-  std::vector<raft::PeerAddress> peers;
   {
     std::lock_guard lock(mutex_);
     if (settled) {
@@ -207,9 +213,14 @@ void NodeImpl::OnMembers(GroupId group, const raft::Configuration& configuration
       recorded_[record.node] = record.address;
       uuids_[record.uuid] = record.node;
     }
-    peers = Peers();
   }
-  control_->Post([this, peers = std::move(peers)] {
+  control_->Post([this] {
+    std::vector<raft::PeerAddress> peers;
+    {
+      // Read here, so that an address learned meanwhile is not replaced by an older one.
+      std::lock_guard lock(mutex_);
+      peers = Peers();
+    }
     if (!formation_ && !stopping_.load()) Reach(peers);
   });
 }
@@ -337,6 +348,10 @@ void NodeImpl::GatherInfo(UniqueFunction<void(NodeInfo)> done) {
     gathering->info.cluster = identity_.cluster;
     gathering->info.oldest_reader = oldest_reader_;
   }
+  gathering->info.incarnation = incarnations_.lineage.current();
+  gathering->info.binary_version = options_.binary_version;
+  if (gathering->info.node) gathering->info.cluster_version = cluster_version();
+  gathering->info.health = Health();
   gathering->info.state = state_.load();
   gathering->info.address = options_.advertise_address;
   gathering->info.log = log_->Stats();
@@ -400,114 +415,6 @@ void NodeImpl::StateHash(
       done(std::pair(replica->store().applied(), *hash));
     }
   });
-}
-
-// ---- administration -------------------------------------------------------------------------
-
-void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promote,
-                          MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done) {
-  AdminRequest request;
-  request.verb = AdminVerb::kAddAddress;
-  request.group = group ? group : kDirectoryGroup;
-  request.address = address;
-  request.promote = promote;
-  if (request.group != kDirectoryGroup) {
-    // Shards know their members by id alone.
-    request.verb = AdminVerb::kAddMember;
-    const std::shared_ptr<const DirectoryImage> image = map_.image();
-    for (const auto& [id, node] : image->nodes()) {
-      const bool there = node.address == address && node.role != NodeRole::kDecommissioned;
-      if (there) request.node = id;
-    }
-    if (!request.node) {
-      done(Error(Reason::kBadRequest,
-                 fmt::format("no node of the cluster is at {}: see `kvctl member list`; a new one "
-                             "joins the cluster first",
-                             address)));
-      return;
-    }
-  }
-  admin_->Execute(std::move(request), deadline,
-                  [done = std::move(done)](const AdminResult& result) mutable {
-                    if (result.status.ok()) {
-                      done(result.node);
-                    } else {
-                      done(result.status);
-                    }
-                  });
-}
-
-void NodeImpl::RemoveReplica(GroupId group, NodeId node, MonoTime deadline,
-                             UniqueFunction<void(Status)> done) {
-  if (!group) {
-    RemoveNode(node, deadline, std::move(done));
-    return;
-  }
-  AdminRequest request;
-  request.verb = AdminVerb::kRemove;
-  request.group = group;
-  request.node = node;
-  admin_->Execute(
-      std::move(request), deadline,
-      [done = std::move(done)](const AdminResult& result) mutable { done(result.status); });
-}
-
-void NodeImpl::PromoteReplica(GroupId group, NodeId node, MonoTime deadline,
-                              UniqueFunction<void(Status)> done) {
-  AdminRequest request;
-  request.verb = AdminVerb::kPromote;
-  request.group = group ? group : kDirectoryGroup;
-  request.node = node;
-  admin_->Execute(
-      std::move(request), deadline,
-      [done = std::move(done)](const AdminResult& result) mutable { done(result.status); });
-}
-
-void NodeImpl::TransferLeadership(GroupId group, NodeId target, MonoTime deadline,
-                                  UniqueFunction<void(StatusOr<NodeId>)> done) {
-  AdminRequest request;
-  request.verb = AdminVerb::kTransfer;
-  request.group = GroupOr(group);
-  request.node = target;
-  admin_->Execute(std::move(request), deadline,
-                  [done = std::move(done)](const AdminResult& result) mutable {
-                    if (result.status.ok()) {
-                      done(result.node);
-                    } else {
-                      done(result.status);
-                    }
-                  });
-}
-
-void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
-                               UniqueFunction<void(StatusOr<SnapshotTaken>)> done) {
-  AdminRequest request;
-  request.verb = AdminVerb::kSnapshot;
-  request.group = GroupOr(group);
-  request.node = node;
-  admin_->Execute(std::move(request), deadline,
-                  [done = std::move(done)](const AdminResult& result) mutable {
-                    if (result.status.ok()) {
-                      done(SnapshotTaken{.index = result.index, .bytes = result.bytes});
-                    } else {
-                      done(result.status);
-                    }
-                  });
-}
-
-void NodeImpl::ListMembers(MonoTime deadline,
-                           UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) {
-  AdminRequest request;
-  request.verb = AdminVerb::kListMembers;
-  request.group = kDirectoryGroup;
-  admin_->Execute(std::move(request), deadline,
-                  [done = std::move(done)](AdminResult result) mutable {
-                    if (result.status.ok()) {
-                      done(std::move(result.members));
-                    } else {
-                      done(result.status);
-                    }
-                  });
 }
 
 // ---- the end --------------------------------------------------------------------------------
@@ -582,7 +489,11 @@ void NodeImpl::StopParts(Closure done) {
 void NodeImpl::StopFlows(Closure done) {
   flows_->Stop([this, done = std::move(done)]() mutable {
     snapshots_->Stop([this, done = std::move(done)]() mutable {
-      log_->Stop([this, done = std::move(done)]() mutable { control_->Post(std::move(done)); });
+      log_->Stop([this, done = std::move(done)]() mutable {
+        control_->Post([this, done = std::move(done)]() mutable {
+          guard_ ? guard_->Stop(std::move(done)) : done();
+        });
+      });
     });
   });
 }

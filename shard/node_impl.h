@@ -25,17 +25,21 @@
 #include "shard/formation.h"
 #include "shard/gossip/gossip.h"
 #include "shard/greeter.h"
+#include "shard/health/health_monitor.h"
 #include "shard/job_runner.h"
 #include "shard/locking/lock_watch.h"
 #include "shard/lost_writes.h"
 #include "shard/node.h"
 #include "shard/oracle/oracle_client.h"
 #include "shard/oracle/oracle_server.h"
+#include "shard/peers/identity_guard.h"
+#include "shard/peers/peer_transport.h"
 #include "shard/replica.h"
 #include "shard/replication_watch.h"
 #include "shard/request_router.h"
 #include "shard/store_clock.h"
 #include "shard/txn/registry.h"
+#include "shard/upgrade/upgrader.h"
 #include "shard/vacuum/vacuum.h"
 
 namespace flotilla {
@@ -56,6 +60,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   Transactions& transactions() override { return *transactions_; }
   bool Ready() const override;
   NodeState state() const override { return state_.load(); }
+  NodeHealth Health() const override { return health_.Report(); }
   bool Leads(GroupId group) const override;
   void Info(UniqueFunction<void(NodeInfo)> done) override;
   std::shared_ptr<const DirectoryImage> DirectoryView() const override { return map_.image(); }
@@ -90,6 +95,8 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
                      UniqueFunction<void(LostAnswer)> done) override {
     lost_writes_calls_->Ask(node, std::move(request), deadline, std::move(done));
   }
+  void Upgrade(bool finalize, MonoTime deadline,
+               UniqueFunction<void(StatusOr<UpgradeStatus>)> done) override;
   void Stop(Duration grace, Closure done) override;
   void StateHash(
       GroupId group,
@@ -116,6 +123,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
 
   // node_open.cc
   Status OpenIdentity();
+  Status ForkIdentity(std::optional<Identity>& identity);
   Status OpenLog(raft::LogRecovery& recovery);
   // A member's log is gone, whatever else its directory holds.
   Status LogIsLost() const;
@@ -141,9 +149,27 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   void Greet();
   // A member says where it can be reached; what the group has on record may be older.
   void LearnAddress(const Hello& hello);
+  void LearnAddress(NodeId node, const std::string& address);
   Hello OwnHello() const;
   // With the lock held: for whoever asks.
   Members KnownMembers() const;
+
+  // node_peers.cc
+  Status BeginIncarnation(IncarnationState state);
+  void StartGuard();
+  // Runs `work` on the disk strand, then `done` on the control strand.
+  void OnDisk(UniqueFunction<Status()> work, UniqueFunction<void(Status)> done);
+  std::map<NodeId, std::string> MemberAddresses() const;
+  // Refuses a binary that is too old, and a new address that the guard has not verified.
+  Status CheckJoin(const JoinCall& call) const;
+  ClusterVersion cluster_version() const;
+  void MakeUpgrader();
+  // Durably raises the two versions in the identity to at least these.
+  void RaiseIdentity(ClusterVersion data, ClusterVersion active, UniqueFunction<void(Status)> done);
+  void FollowClusterVersion();
+  std::vector<LinkStatus> MemberLinks(const std::map<NodeId, std::string>& members) const;
+  // Runs once per LinkTable::kProbePeriod while the node is a member.
+  void ProbePeers();
 
   // node_groups.cc
   void FoundGroups();
@@ -294,7 +320,9 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   void StopFlows(Closure done);
 
   const NodeOptions options_;
-  const World world_;
+  PeerTransport peer_transport_;
+  const World world_;  // Its transport is peer_transport_.
+  HealthMonitor health_;
   StoreClock store_clock_{world_.clock};
   Random random_;
   std::atomic<NodeState> state_{NodeState::kForming};
@@ -351,6 +379,10 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   std::map<WatchId, std::function<void()>> watchers_;
   std::shared_ptr<Formation> formation_;  // control strand
   std::shared_ptr<Greeter> greeter_;      // control strand
+  IncarnationState incarnations_;         // as of this start; constant after OpenData()
+  std::shared_ptr<IdentityGuard> guard_;  // control strand
+  std::unique_ptr<Upgrader> upgrader_;    // control strand
+  bool raising_version_ = false;          // control strand
 
   std::unique_ptr<Vacuum> vacuum_;  // control strand
   ReaderWatch readers_;             // control strand

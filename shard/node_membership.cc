@@ -27,6 +27,7 @@ void NodeImpl::StartFormation() {
   options.expect = options_.bootstrap_expect;
   options.promote = options_.promote_joined;
   options.seed = random_.Next();
+  options.newest_version = options_.newest_cluster_version;
   Formation::World world;
   world.transport = world_.transport;
   world.clock = world_.clock;
@@ -39,6 +40,7 @@ void NodeImpl::StartFormation() {
     Identity identity = identity_;
     identity.cluster = admission.cluster;
     identity.node = admission.node;
+    identity.data_version = identity.cluster_version = admission.cluster_version;
     JoinAs(identity, admission.members.records);
   };
   formation_ = std::make_shared<Formation>(options, world);
@@ -55,6 +57,7 @@ Hello NodeImpl::OwnHello() const {
   hello.cluster = identity_.cluster;
   if (identity_.founding) hello.founding = EncodeFounding(*identity_.founding);
   hello.members = KnownMembers();
+  hello.newest_version = options_.newest_cluster_version;
   return hello;
 }
 
@@ -111,9 +114,19 @@ void NodeImpl::AnswerAddressCall(raft::PeerMethod method, Bytes body,
         }
         return;
       }
+      case raft::PeerMethod::kIntroduce:
+        if (options_.newest_cluster_version == kFirstClusterVersion) break;
+        reply(guard_ ? guard_->OnRequest(body)
+                     : Error(Reason::kNotReady, "this node is not a member of a cluster yet"));
+        return;
+      case raft::PeerMethod::kVersions:
+        if (options_.newest_cluster_version == kFirstClusterVersion) break;
+        upgrader_->OnRequest(body, std::move(reply));
+        return;
       default:
-        reply(Error(Reason::kUnimplemented, "this version does not know the peer's request"));
+        break;
     }
+    reply(Error(Reason::kUnimplemented, "this version does not know the peer's request"));
   });
 }
 
@@ -126,6 +139,7 @@ void NodeImpl::Found(const Founding& founding, UniqueFunction<void(Status)> done
   identity.cluster = founding.cluster;
   identity.node = self->node;
   identity.founding = founding;
+  identity.data_version = identity.cluster_version = founding.version;
 
   auto shared_done = std::make_shared<UniqueFunction<void(Status)>>(std::move(done));
   // One after the other: the last is durable only with those before it.
@@ -245,10 +259,17 @@ void NodeImpl::BecomeMember(const Identity& identity, const std::vector<MemberRe
   router_->SetSelf(identity.node);
   admin_->SetSelf(identity.node);
   if (!stopping_.load()) state_ = NodeState::kServing;
+  world_.logger->info("release {}, which supports cluster versions {} to {}; cluster version {}",
+                      options_.binary_version, kFirstClusterVersion.value(),
+                      options_.newest_cluster_version.value(), cluster_version().value());
+  FollowClusterVersion();
   world_.transport->Start(identity.cluster, identity.node, this);
   StartGossip();
   Meet(contacts);
-  if (!stopping_.load()) Greet();
+  if (stopping_.load()) return;
+  StartGuard();
+  Greet();
+  ProbePeers();
 }
 
 void NodeImpl::Greet() {
@@ -260,6 +281,7 @@ void NodeImpl::Greet() {
   options.join = options_.join;
   options.data_directory = directory_->path();
   options.seed = random_.Next();
+  options.newest_version = options_.newest_cluster_version;
   Greeter::World world;
   world.transport = world_.transport;
   world.strand = control_.get();
@@ -301,18 +323,29 @@ void NodeImpl::Greet() {
 }
 
 void NodeImpl::LearnAddress(const Hello& hello) {
-  std::vector<raft::PeerAddress> peers;
+  // A greeting does not prove who sends it. Later versions leave moves to the IdentityGuard.
+  if (cluster_version() >= kVerifiedPeersVersion) return;
+  NodeId node;
   {
     std::lock_guard lock(mutex_);
     if (!hello.uuid || hello.address.empty() || hello.cluster != identity_.cluster) return;
-    const auto node = uuids_.find(hello.uuid);
-    if (node == uuids_.end() || node->second == identity_.node) return;
-    std::string& known = addresses_[node->second];
-    if (known == hello.address) return;
-    world_.logger->info("node {} is reached at {} now, not at {}", node->second.value(),
-                        hello.address, known);
-    known = hello.address;
-    learned_[node->second] = {.instead_of = recorded_[node->second], .address = hello.address};
+    const auto found = uuids_.find(hello.uuid);
+    if (found == uuids_.end()) return;
+    node = found->second;
+  }
+  LearnAddress(node, hello.address);
+}
+
+void NodeImpl::LearnAddress(NodeId node, const std::string& address) {
+  std::vector<raft::PeerAddress> peers;
+  {
+    std::lock_guard lock(mutex_);
+    const auto known = addresses_.find(node);
+    if (known == addresses_.end() || node == identity_.node || known->second == address) return;
+    world_.logger->info("node {} is reached at {} now, not at {}", node.value(), address,
+                        known->second);
+    known->second = address;
+    learned_[node] = {.instead_of = recorded_[node], .address = address};
     peers = Peers();
   }
   Reach(peers);
@@ -321,6 +354,12 @@ void NodeImpl::LearnAddress(const Hello& hello) {
 void NodeImpl::Admit(JoinCall call, UniqueFunction<void(StatusOr<Bytes>)> reply) {
   if (!identity_.member()) {
     reply(Error(Reason::kNotReady, "this node is not a member of a cluster itself"));
+    return;
+  }
+  if (Status refusal = CheckJoin(call); !refusal.ok()) {
+    Admission admission;
+    admission.status = std::move(refusal);
+    reply(Bytes(EncodeAdmission(admission)));
     return;
   }
   AdminRequest request;
@@ -336,6 +375,7 @@ void NodeImpl::Admit(JoinCall call, UniqueFunction<void(StatusOr<Bytes>)> reply)
                     admission.status = std::move(result.status);
                     admission.cluster = identity_.cluster;
                     admission.node = result.node;
+                    admission.cluster_version = cluster_version();
                     {
                       std::lock_guard lock(mutex_);
                       admission.members = KnownMembers();

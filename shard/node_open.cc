@@ -36,9 +36,11 @@ StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const Wor
 Status NodeImpl::OpenData() {
   ASSIGN_OR_RETURN(directory_,
                    DataDirectory::Open(world_.env->GetFileSystem(), options_.data_directory));
+  RETURN_IF_ERROR(OpenIdentity());
+  ASSIGN_OR_RETURN(IncarnationState incarnations,
+                   LoadIncarnations(directory_->files(), directory_->path(), identity_));
   ASSIGN_OR_RETURN(lost_writes_, LostWrites::Open(world_.env->GetFileSystem(),
                                                   directory_->lost_writes(), world_.logger));
-  RETURN_IF_ERROR(OpenIdentity());
   resources_ = kv::MakeStoreResources(
       world_.env, {.cache_bytes = options_.block_cache_bytes,
                    .write_buffer_bytes = options_.write_buffer_bytes,
@@ -46,6 +48,12 @@ Status NodeImpl::OpenData() {
                    .inline_background_work = world_.inline_background_work});
   raft::LogRecovery recovery;
   RETURN_IF_ERROR(OpenLog(recovery));
+  // A founder's log is older than its identity; who joined may not have heard of anything yet.
+  log_was_empty_ = identity_.member() && recovery.segments_read == 0;
+  if (log_was_empty_ && identity_.founding) return LogIsLost();
+  if (options_.newest_cluster_version >= kVerifiedPeersVersion) {
+    RETURN_IF_ERROR(BeginIncarnation(std::move(incarnations)));
+  }
 
   for (std::size_t i = 0; i < kOpeners; ++i) {
     openers_.push_back(world_.executor->NewBlockingStrand("open"));
@@ -75,9 +83,11 @@ Status NodeImpl::OpenData() {
   MakeOracle();
   const std::uint64_t first_forward = random_.Next();
   router_ = std::make_unique<RequestRouter>(
-      RequestRouter::Options{.first_forward = Planted(Plant::kNumberedAnew) ? 1 : first_forward,
-                             .admitted_requests_max = options_.admitted_requests_max,
-                             .admitted_bytes_max = options_.admitted_bytes_max},
+      RequestRouter::Options{
+          .first_forward = Planted(Plant::kNumberedAnew) ? 1 : first_forward,
+          .admitted_requests_max = options_.admitted_requests_max,
+          .admitted_bytes_max = options_.admitted_bytes_max,
+          .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
       world_.clock, control_.get(), calls_.get(), &map_,
       [this](MonoTime deadline, UniqueFunction<void(Status)> done) {
         RefreshDirectory(deadline, std::move(done));
@@ -103,6 +113,7 @@ Status NodeImpl::OpenData() {
           .note_leader = [this](GroupId group,
                                 NodeId leader) { router_->NoteLeader(group, leader); }},
       [this](NodeId node) { return AddressOf(node); });
+  MakeUpgrader();
   MakeTransactions();
   MakeVacuum();
   jobs_ = std::make_unique<JobRunner>(
@@ -128,9 +139,6 @@ Status NodeImpl::OpenData() {
   StartTelling();
   if (!identity_.member()) return absl::OkStatus();
 
-  // A founder's log is older than its identity; who joined may not have heard of anything yet.
-  log_was_empty_ = recovery.segments_read == 0;
-  if (log_was_empty_ && identity_.founding) return LogIsLost();
   calls_->SetSelf(identity_.node);
   router_->SetSelf(identity_.node);
   admin_->SetSelf(identity_.node);
@@ -161,8 +169,27 @@ Status NodeImpl::LogIsLost() const {
                            directory_->path()));
 }
 
+Status NodeImpl::ForkIdentity(std::optional<Identity>& identity) {
+  if (!identity || !identity->member()) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("--fork-cluster needs the data of a member, and {} has none: copy the "
+                             "data there, or start a new node without that option",
+                             directory_->path()));
+  }
+  const Identity forked = Forked(*identity, options_.fork_cluster);
+  if (forked == *identity) return absl::OkStatus();
+  RETURN_IF_ERROR(directory_->StoreIdentity(forked));
+  world_.logger->warn("node {} has left cluster {:016x} and belongs to its fork {:016x} now",
+                      forked.node.value(), identity->cluster.value(), forked.cluster.value());
+  identity = forked;
+  return absl::OkStatus();
+}
+
 Status NodeImpl::OpenIdentity() {
-  ASSIGN_OR_RETURN(std::optional<Identity> identity, directory_->LoadIdentity());
+  ASSIGN_OR_RETURN(
+      std::optional<Identity> identity,
+      LoadIdentity(directory_->files(), directory_->path(), options_.newest_cluster_version));
+  if (!options_.fork_cluster.empty()) RETURN_IF_ERROR(ForkIdentity(identity));
   if (identity && identity->member()) {
     identity_ = *identity;
     ASSIGN_OR_RETURN(const bool has_log, directory_->HasFiles(directory_->wal()));

@@ -45,6 +45,9 @@ class RequestRouter final : public Gateway, private Rerouter {
     Duration no_leader_timeout = std::chrono::seconds(3);
     // Since a group has turned it away: a shard that becomes part of another stands still first.
     Duration misplaced_timeout = std::chrono::seconds(10);
+    // Names the unreachable voters of a group that has no quorum; otherwise returns an empty
+    // string. Requests for such a group fail without waiting for no_leader_timeout. May be null.
+    std::function<std::string(GroupId)> missing_quorum = nullptr;
   };
 
   // Until the copy of the directory has all that was committed before the call.
@@ -146,6 +149,7 @@ class RequestRouter final : public Gateway, private Rerouter {
                                std::vector<Ticket> tickets);
   void Forward(GroupId group, NodeId to, std::vector<Ticket> tickets);
   void Park(std::vector<Ticket> tickets);
+  std::string MissingQuorum(const Parked& parked, MonoTime now) const;
   void RetryParked(bool all);
   void OnForwardedRequests(NodeId from, std::uint64_t id, const Bytes& body);
   void OnForwardedAnswers(std::uint64_t id, const Bytes& body);

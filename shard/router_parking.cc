@@ -34,6 +34,16 @@ void RequestRouter::OnLeader(GroupId group, NodeId leader) {
   });
 }
 
+// A client gives up a silent connection long before no_leader_timeout, and would never learn why.
+std::string RequestRouter::MissingQuorum(const Parked& parked, MonoTime now) const {
+  constexpr Duration kWaitMin = std::chrono::milliseconds(100);
+  if (!options_.missing_quorum || now - parked.since < kWaitMin ||
+      parked.ticket.request().read_by == ReadBy::kAnyReplica) {
+    return "";
+  }
+  return options_.missing_quorum(parked.ticket.group);
+}
+
 void RequestRouter::RetryParked(bool extra) {
   std::vector<Parked> parked;
   {
@@ -84,15 +94,18 @@ void RequestRouter::RetryParked(bool extra) {
                             "for, and there is no leader that knows what is new: allow more "
                             "staleness, read with EVENTUAL, or see `kvctl status`",
                             group.value())));
+    } else if (const std::string missing = MissingQuorum(one, now); !missing.empty()) {
+      answers.Fail(one.ticket, Error(Reason::kNoQuorum, missing));
     } else if (now - one.since >= options_.no_leader_timeout) {
       answers.Fail(one.ticket,
-                   replica ? Error(Reason::kNoQuorum,
-                                   fmt::format("group {} has no leader: a majority of its members "
-                                               "must be running and reachable; see `kvctl status`",
-                                               group.value()))
-                           : Error(Reason::kNotReady,
-                                   "the node is not a member of a cluster yet: start the other "
-                                   "nodes, or see its log"));
+                   replica || directory_->image()->Find(group) != nullptr
+                       ? Error(Reason::kNoQuorum,
+                               fmt::format("group {} has no leader: a majority of its members "
+                                           "must be running and reachable; see `kvctl status`",
+                                           group.value()))
+                       : Error(Reason::kNotReady,
+                               "the node is not a member of a cluster yet: start the other "
+                               "nodes, or see its log"));
     } else {
       waiting.push_back(std::move(one));
     }

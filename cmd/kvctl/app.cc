@@ -82,6 +82,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddLockCommands(*app, session);
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
+  AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);
   AddNodeCommands(*app, session);
   AddKeyspaceCommands(*app, session);

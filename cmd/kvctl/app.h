@@ -27,6 +27,7 @@ void AddLockCommands(CLI::App& app, Session& session);        // lock
 void AddHistoryCommand(CLI::App& app, Session& session);      // history
 void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
 void AddStatusCommand(CLI::App& app, Session& session);       // status
+void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot
 void AddNodeCommands(CLI::App& app, Session& session);        // node, timestamp
 void AddKeyspaceCommands(CLI::App& app, Session& session);    // keyspace

@@ -47,8 +47,34 @@ const StatusLine* LeaderOf(const std::vector<StatusLine>& lines, std::uint64_t g
   return leader;
 }
 
+// Adds what the nodes report, each problem once although several nodes may see it.
+void AddReportedProblems(ClusterView& view) {
+  const std::vector<NodeSummary> nodes = NodesOf(view);
+  std::set<std::uint64_t> responding;
+  for (const NodeSummary& node : nodes) {
+    if (node.first->reachable) responding.insert(node.first->node_id);
+  }
+  std::set<std::tuple<v1::ProblemKind, std::uint64_t, std::uint64_t, std::uint64_t>> seen;
+  for (const NodeSummary& node : nodes) {
+    for (const v1::Problem& problem : node.first->node.problems()) {
+      const bool of_link = problem.kind() == v1::PROBLEM_KIND_LINK_BROKEN ||
+                           problem.kind() == v1::PROBLEM_KIND_PEER_UNREACHABLE;
+      // A node that kvctl cannot reach either is listed already.
+      if (problem.kind() == v1::PROBLEM_KIND_PEER_UNREACHABLE &&
+          !responding.contains(problem.node_id())) {
+        continue;
+      }
+      const std::uint64_t other_end = of_link ? node.first->node_id : 0;
+      if (seen.emplace(problem.kind(), problem.group_id(), std::min(problem.node_id(), other_end),
+                       std::max(problem.node_id(), other_end))
+              .second) {
+        view.problems.push_back(problem.message());
+      }
+    }
+  }
+}
+
 void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>& members) {
-  std::set<std::uint64_t> clusters;
   for (const NodeSummary& node : NodesOf(view)) {
     const StatusLine& line = *node.first;
     const std::string name =
@@ -57,7 +83,6 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
       if (members.empty() || members.count(line.address) > 0) view.problems.push_back(line.error);
       continue;
     }
-    if (line.node.cluster_id() != 0) clusters.insert(line.node.cluster_id());
     if (HasLeft(line.node)) continue;
     if (line.node.state() == v1::NODE_STATE_SLOW_DISK) {
       view.problems.push_back(name + ": its disk does not answer; it gives its leaderships away");
@@ -78,7 +103,6 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
       view.problems.push_back(fmt::format("group {} has no leader that answers", group));
     }
   }
-  if (clusters.size() > 1) view.problems.push_back("the endpoints belong to different clusters");
 }
 
 // The node has a replica of the shard that may stay, or the balancer may give it one.
@@ -148,7 +172,8 @@ std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers) 
 ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
   ClusterView view;
   const auto members = MembersOf(answers);
-  std::set<std::uint64_t> seen;
+  std::map<std::uint64_t, const NodeAnswer*> seen;
+  std::set<std::uint64_t> clusters;
   for (const NodeAnswer& answer : answers) {
     StatusLine line;
     line.address = answer.address;
@@ -162,8 +187,24 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
     line.reachable = true;
     line.node = answer.status->node();
     line.node_id = line.node.node_id();
-    if (line.node_id != 0 && !seen.insert(line.node_id).second) continue;  // named twice
-    if (line.node.cluster_id() != 0) view.cluster_id = line.node.cluster_id();
+    if (line.node.cluster_id() != 0) clusters.insert(line.node.cluster_id());
+    if (const auto [first, added] = seen.emplace(line.node_id, &answer);
+        !added && line.node_id != 0) {
+      // One process may be named by two addresses.
+      const v1::NodeStatus& other = first->second->status->node();
+      if (other.cluster_id() == line.node.cluster_id() &&
+          other.incarnation() != line.node.incarnation()) {
+        view.problems.push_back(
+            fmt::format("two processes run as node {}, at {} and {}: stop the copy", line.node_id,
+                        first->second->address, answer.address));
+      }
+      continue;
+    }
+    if (line.node.cluster_id() != 0) {
+      view.cluster_id = line.node.cluster_id();
+      // Release 0.1.0 reports no cluster version.
+      view.cluster_version = std::max({view.cluster_version, line.node.cluster_version(), 1U});
+    }
     view.lost_writes += line.node.lost_writes();
     if (answer.status->groups().empty()) view.lines.push_back(line);
     for (const v1::GroupStatus& group : answer.status->groups()) {
@@ -186,6 +227,8 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
            std::tuple(b.node_id == 0, b.node_id, b.group.group_id(), b.address);
   });
   FindProblems(view, members);
+  if (clusters.size() > 1) view.problems.push_back("the endpoints belong to different clusters");
+  AddReportedProblems(view);
   return view;
 }
 

@@ -32,6 +32,7 @@ struct StatusLine {
 struct ClusterView {
   std::uint64_t cluster_id = 0;
   std::uint64_t leader_id = 0;
+  std::uint32_t cluster_version = 0;  // 0: no member has responded
   std::vector<StatusLine> lines;
   // Kept on nodes that answer, for somebody to look at.
   std::uint64_t lost_writes = 0;

@@ -65,6 +65,8 @@ std::string HintFor(const Status& status) {
       return "shards are changing: try again in a moment";
     case Reason::kMembershipRefused:
       return "`kvctl status` shows who lags, or whether another change is under way";
+    case Reason::kVersionMismatch:
+      return "`kvctl upgrade status` shows the release of every node";
     case Reason::kInternal:
       return "the node's log says more";
     default:

@@ -1,6 +1,8 @@
 // status.
 #include <fmt/format.h>
 
+#include <map>
+
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/asking.h"
 #include "cmd/kvctl/health.h"
@@ -49,6 +51,7 @@ std::string ToJson(const ClusterView& view) {
       .Bool("healthy", view.problems.empty())
       .Raw("problems", problems.str())
       .Number64("cluster_id", view.cluster_id)
+      .Number("cluster_version", view.cluster_version)
       .Number64("leader_id", view.leader_id)
       .Number64("lost_writes", view.lost_writes)
       .Raw("notes", notes.str())
@@ -88,6 +91,19 @@ std::string ToTable(const Session& session, const ClusterView& view) {
   return table.Render(session.Color());
 }
 
+std::string VersionsLine(const ClusterView& view) {
+  std::map<std::string, std::vector<std::string>> nodes_by_binary;
+  for (const NodeSummary& node : NodesOf(view)) {
+    if (!node.first->reachable) continue;
+    nodes_by_binary[node.first->node.version()].push_back(fmt::format("n{}", node.first->node_id));
+  }
+  std::string line = fmt::format("cluster version {}", view.cluster_version);
+  for (const auto& [binary, nodes] : nodes_by_binary) {
+    line += fmt::format("; {} on {}", binary, fmt::join(nodes, ", "));
+  }
+  return line;
+}
+
 // By the directory, which may not answer while something else is wrong.
 Status AskForReplicas(Session& session, ClusterView& view) {
   if (!view.problems.empty()) return absl::OkStatus();
@@ -110,6 +126,7 @@ Status Show(Session& session) {
   } else {
     session.Print(ToTable(session, view));
     session.Print("\n");
+    if (view.cluster_version != 0) session.PrintLine(VersionsLine(view));
     if (view.lost_writes > 0) {
       session.PrintLine(fmt::format(
           "{} writes were lost with asynchronous leaders, and are kept: `kvctl lost-writes list`",

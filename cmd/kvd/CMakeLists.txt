@@ -13,6 +13,8 @@ flotilla_library(flotilla_kvd_lib
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection
     CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core civetweb::civetweb)
 
+target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")
+
 flotilla_binary(kvd SOURCES main.cc allocator.cc
   DEPS flotilla_kvd_lib flotilla_allocator absl::synchronization)
 set_target_properties(kvd PROPERTIES FLOTILLA_ARCHIVES ON)

@@ -76,6 +76,45 @@ void EncodeGroup(const GroupInfo& group, NodeId self, v1::GroupStatus& out) {
   if (group.replication) Encode(*group.replication, *out.mutable_replication());
 }
 
+v1::ProblemKind EncodeProblemKind(ProblemKind kind) {
+  switch (kind) {
+    case ProblemKind::kShardUnavailable:
+      return v1::PROBLEM_KIND_SHARD_UNAVAILABLE;
+    case ProblemKind::kReplicaStalled:
+      return v1::PROBLEM_KIND_REPLICA_STALLED;
+    case ProblemKind::kLinkBroken:
+      return v1::PROBLEM_KIND_LINK_BROKEN;
+    case ProblemKind::kPeerUnreachable:
+      return v1::PROBLEM_KIND_PEER_UNREACHABLE;
+    case ProblemKind::kDuplicateIdentity:
+      return v1::PROBLEM_KIND_DUPLICATE_IDENTITY;
+  }
+  return v1::PROBLEM_KIND_UNSPECIFIED;
+}
+
+void EncodeProblem(const Problem& problem, v1::Problem& out) {
+  out.set_kind(EncodeProblemKind(problem.kind));
+  out.set_group_id(problem.group.value());
+  out.set_node_id(problem.node.value());
+  out.set_message(problem.message);
+}
+
+void EncodeUpgrade(const UpgradeStatus& status, v1::UpgradeStatus& out) {
+  out.set_cluster_version(status.active.value());
+  out.set_target_version(status.target.value());
+  for (const std::string& blocker : status.blockers) out.add_blockers(blocker);
+  for (const NodeVersions& node : status.nodes) {
+    v1::NodeVersions& added = *out.add_nodes();
+    added.set_node_id(node.node.value());
+    added.set_address(node.address);
+    added.set_error(node.error);
+    added.set_binary_version(node.binary);
+    added.set_min_cluster_version(node.oldest.value());
+    added.set_max_cluster_version(node.newest.value());
+    added.set_data_version(node.data.value());
+  }
+}
+
 }  // namespace
 
 ClusterService::ClusterService(const Options& options, Node* node, const Clock* clock)
@@ -103,6 +142,11 @@ grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* co
                    *node.mutable_cpu());
     node.set_memory_bytes(process.resident_bytes);
     node.set_lost_writes(info.lost_writes.writes);
+    node.set_cluster_version(info.cluster_version.value());
+    node.set_incarnation(info.incarnation.value());
+    for (const Problem& problem : info.health.problems) {
+      EncodeProblem(problem, *node.add_problems());
+    }
     for (const GroupInfo& group : info.groups) {
       EncodeGroup(group, info.node, *response->add_groups());
     }
@@ -113,6 +157,29 @@ grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* co
     limits.set_message_bytes_max(raft::kPeerMessageBytesMax);
     reactor->Finish(grpc::Status::OK);
   });
+  return reactor;
+}
+
+grpc::ServerUnaryReactor* ClusterService::GetUpgradeStatus(grpc::CallbackServerContext* context,
+                                                           const v1::GetUpgradeStatusRequest*,
+                                                           v1::UpgradeStatus* response) {
+  return Upgrade(context, /*finalize=*/false, response);
+}
+
+grpc::ServerUnaryReactor* ClusterService::FinalizeUpgrade(grpc::CallbackServerContext* context,
+                                                          const v1::FinalizeUpgradeRequest*,
+                                                          v1::UpgradeStatus* response) {
+  return Upgrade(context, /*finalize=*/true, response);
+}
+
+grpc::ServerUnaryReactor* ClusterService::Upgrade(grpc::CallbackServerContext* context,
+                                                  bool finalize, v1::UpgradeStatus* response) {
+  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  node_->Upgrade(finalize, DeadlineOf(*context, *clock_, options_.default_timeout),
+                 [response, reactor](const StatusOr<UpgradeStatus>& status) {
+                   if (status.ok()) EncodeUpgrade(*status, *response);
+                   reactor->Finish(ToGrpc(status.status()));
+                 });
   return reactor;
 }
 

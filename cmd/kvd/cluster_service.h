@@ -67,8 +67,16 @@ class ClusterService final : public v1::Cluster::CallbackService {
   grpc::ServerUnaryReactor* DecommissionNode(grpc::CallbackServerContext* context,
                                              const v1::DecommissionNodeRequest* request,
                                              v1::DecommissionNodeResponse* response) override;
+  grpc::ServerUnaryReactor* GetUpgradeStatus(grpc::CallbackServerContext* context,
+                                             const v1::GetUpgradeStatusRequest* request,
+                                             v1::UpgradeStatus* response) override;
+  grpc::ServerUnaryReactor* FinalizeUpgrade(grpc::CallbackServerContext* context,
+                                            const v1::FinalizeUpgradeRequest* request,
+                                            v1::UpgradeStatus* response) override;
 
  private:
+  grpc::ServerUnaryReactor* Upgrade(grpc::CallbackServerContext* context, bool finalize,
+                                    v1::UpgradeStatus* response);
   // Says what a drain would do, or gives the node its role.
   template <class Response>
   grpc::ServerUnaryReactor* SetRole(grpc::CallbackServerContext* context, NodeId node,

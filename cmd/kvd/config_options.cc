@@ -153,6 +153,10 @@ std::vector<ConfigOption> ConfigOptions() {
        Number(&Config::bootstrap_expect)},
       {"promote-joined", "BOOL", "true", "become a voter once caught up after joining",
        Switch(&Config::promote_joined)},
+      {"fork-cluster", "NAME", "",
+       "Turn this copy of a data directory into a node of a separate cluster. Give every copy the "
+       "same name.",
+       Text(&Config::fork_cluster)},
       {"labels", "NAME=VALUE,...", "", "what keyspaces place replicas by, such as zone=a",
        AssignLabels},
       {"weight", "N", "100", "this node's share of the replicas, relative to others; 0: none",

@@ -19,7 +19,7 @@ extern char** environ;
 namespace flotilla {
 namespace {
 
-constexpr char kVersion[] = "flotilla 0.1.0";
+constexpr char kVersion[] = "flotilla " FLOTILLA_VERSION;
 constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;
 

@@ -198,6 +198,42 @@ void AddGroup(Families& out, const GroupInfo& group) {
   }
 }
 
+void AddVersions(Families& out, const NodeInfo& node) {
+  out.Gauge("flotilla_build_info", "Always 1; the label names the release of the binary", 1,
+            {{"version", node.binary_version}});
+  out.Gauge("flotilla_cluster_version", "The active cluster version; 0 until the node is a member",
+            node.cluster_version.value());
+  out.Gauge("flotilla_cluster_version_supported_max",
+            "The newest cluster version that the binary supports", kNewestClusterVersion.value());
+}
+
+void AddHealth(Families& out, const NodeHealth& health) {
+  const auto gauge = [&](const char* name, const char* help, std::uint64_t value) {
+    out.Gauge(name, help, static_cast<double>(value));
+  };
+  const auto count = [&](ProblemKind kind) {
+    return health.counts[static_cast<std::size_t>(kind)];
+  };
+  gauge("flotilla_peers", "Other members of the cluster", health.peers);
+  gauge("flotilla_peers_live", "Other members that this node reaches, directly or through a relay",
+        health.live_peers);
+  gauge("flotilla_links_broken", "Running peers that this node cannot reach directly",
+        count(ProblemKind::kLinkBroken));
+  gauge("flotilla_shards_unavailable", "Groups with a replica on this node that cannot commit",
+        count(ProblemKind::kShardUnavailable));
+  gauge(
+      "flotilla_shards_under_replicated",
+      "Shards with a replica on this node that have fewer live voters than their keyspace asks for",
+      health.under_replicated_shards);
+  gauge("flotilla_replicas_stalled",
+        "Replicas on this node, or followers of its leaders, that do not advance",
+        count(ProblemKind::kReplicaStalled));
+  gauge("flotilla_identity_conflicts", "Members of which a copy was refused within the last minute",
+        count(ProblemKind::kDuplicateIdentity));
+  out.Counter("flotilla_identity_refusals_total", "Copies of members that this node has refused",
+              static_cast<double>(health.identity_refusals));
+}
+
 // When this process began, in seconds since the epoch.
 double StartSeconds() {
   std::ifstream stat("/proc/self/stat");
@@ -313,6 +349,8 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
       "flotilla_lost_writes",
       "Writes that were lost with asynchronous leaders here, and are kept (`kvctl lost-writes`)",
       static_cast<double>(node.lost_writes.writes));
+  AddVersions(out, node);
+  AddHealth(out, node.health);
   if (!disk.directory.empty()) AddDisk(out, disk);
   LastingCounts first;
   AddSums(out, node.groups, (lasting == nullptr ? first : *lasting).Sum(node.groups));

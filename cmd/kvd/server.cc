@@ -39,6 +39,8 @@ NodeOptions ToNodeOptions(const Config& config) {
   options.join = config.join;
   options.bootstrap_expect = config.bootstrap_expect;
   options.promote_joined = config.promote_joined;
+  options.fork_cluster = config.fork_cluster;
+  options.binary_version = FLOTILLA_VERSION;
   options.labels = config.labels;
   options.weight = config.weight;
   options.balance = config.balance;
@@ -194,11 +196,18 @@ Status Server::Parts::StartHttp() {
     return HttpServer::Page{.code = slow ? 503 : 200, .body = slow ? kSlowDiskPage : "ok\n"};
   };
   pages.readyz = [this] {
-    if (node->Ready()) return HttpServer::Page{.code = 200, .body = "ready\n"};
-    return HttpServer::Page{.code = 503,
-                            .body = node->state() == NodeState::kSlowDisk
-                                        ? kSlowDiskPage
-                                        : "not a member of a cluster with a leader yet\n"};
+    const NodeHealth report = node->Health();
+    HttpServer::Page page{.code = 503, .body = "a replica on this node cannot serve\n"};
+    if (!node->Ready()) {
+      page.body = node->state() == NodeState::kSlowDisk
+                      ? kSlowDiskPage
+                      : "not a member of a cluster with a leader yet\n";
+    } else if (report.replicas_work) {
+      page = {.code = 200, .body = "ready\n"};
+    }
+    for (const Problem& problem : report.problems)
+      page.body += "problem: " + problem.message + "\n";
+    return page;
   };
   pages.metrics = [this] {
     auto promise = std::make_shared<std::promise<NodeInfo>>();

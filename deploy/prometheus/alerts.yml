@@ -37,3 +37,28 @@ groups:
         expr: flotilla_lost_writes > 0
         annotations:
           summary: "{{ $labels.instance }} keeps {{ $value }} lost writes: see `kvctl lost-writes`"
+      - alert: FlotillaShardUnavailable
+        expr: flotilla_shards_unavailable > 0
+        for: 30s
+        annotations:
+          summary: "{{ $value }} groups on {{ $labels.instance }} cannot commit: see `kvctl status`"
+      - alert: FlotillaReplicaStalled
+        expr: flotilla_replicas_stalled > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} sees {{ $value }} replicas that do not advance"
+      - alert: FlotillaLinkBroken
+        expr: flotilla_links_broken > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $value }} running nodes directly"
+      - alert: FlotillaDuplicateIdentity
+        expr: max_over_time(flotilla_identity_conflicts[15m]) > 0
+        annotations:
+          summary: "{{ $labels.instance }} has refused a copy of a member's data directory"
+      - alert: FlotillaUnderReplicated
+        # A cluster of one node cannot have more replicas.
+        expr: flotilla_shards_under_replicated > 0 and flotilla_peers > 0
+        for: 15m
+        annotations:
+          summary: "{{ $value }} shards on {{ $labels.instance }} lack live replicas"

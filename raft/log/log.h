@@ -186,6 +186,9 @@ class Log {
   virtual std::vector<GroupId> Pressure() = 0;
 
   virtual LogStats Stats() const = 0;
+  // Every write that was reported durable lies before this position, and a later Open() of
+  // these files finds at least this position. Any thread.
+  virtual LogPosition durable_position() const = 0;
 
   // Writes what is pending and marks the end, so that damage before it cannot pass for a torn tail;
   // then refuses everything. `done` runs on the writer strand, last. The log may be destroyed

@@ -30,6 +30,10 @@ constexpr std::size_t kSegmentBytesMax = 1 << 30;
 // Completed writes of a batch that the writer's own thread sees to.
 constexpr std::size_t kWritesFollowedUp = 16;
 
+std::uint64_t PackPosition(std::uint64_t generation, std::uint64_t offset) {
+  return generation << 32 | offset;
+}
+
 }  // namespace
 
 LogImpl::LogImpl(const LogOptions& options, World world)
@@ -55,6 +59,7 @@ Status LogImpl::Start(LogRecovery& recovery) {
   recovery = LogRecovery();
   ASSIGN_OR_RETURN(const RecoveredTail tail, Recover(files_, segments_, state_, recovery));
   state_.OldestIsDurable(tail.oldest_generation);
+  durable_position_.store(PackPosition(tail.end.generation, tail.end.offset));
   writer_ = std::make_unique<SegmentWriter>(segments_, state_, clock_, tail);
   // The first write needs a segment; having one ready now spares it the wait. Without space the log
   // opens all the same: it can be read.
@@ -203,6 +208,7 @@ bool LogImpl::WriteOneBatch(LogState::Mode mode, AtWork* at_work) {
       return false;
     }
   }
+  if (synced) durable_position_.store(PackPosition(writer_->generation(), writer_->end()));
   state_.Complete(batch, writer_->generation(), writer_->end(), synced);
   if (synced) state_.OldestIsDurable(batch.oldest_generation);
   if (full_) PublishRoom();

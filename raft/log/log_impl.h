@@ -37,6 +37,7 @@ class LogImpl final : public Log {
   LogEnd end(GroupId group) const override;
   std::vector<GroupId> Pressure() override;
   LogStats Stats() const override;
+  LogPosition durable_position() const override { return LogPosition(durable_position_.load()); }
   void Stop(Closure done) override;
 
  private:
@@ -104,6 +105,7 @@ class LogImpl final : public Log {
   bool full_ = false;
   Status full_error_;
 
+  std::atomic<std::uint64_t> durable_position_{0};
   std::atomic<bool> drain_scheduled_{false};
   std::atomic<bool> upkeep_scheduled_{false};
   std::atomic<std::int64_t> work_began_{0};    // 0: it rests

@@ -198,11 +198,14 @@ Status DecodeBody(const std::shared_ptr<const internal::PeerBatch>& owner,
 }  // namespace
 
 void AddToBatch(const PeerMessage& message, internal::PeerBatch& batch) {
+  batch.set_incarnation(message.sender.incarnation.value());
+  batch.set_log_position(std::max(batch.log_position(), message.sender.log_position.value()));
   if (const auto* call = std::get_if<Call>(&message.payload)) {
     auto& out = *batch.add_calls();
     out.set_id(call->id);
     out.set_answer(call->answer);
     out.set_method(call->method);
+    out.set_unimplemented(call->unimplemented);
     SetBytes(out.mutable_body(), call->body.view());
     return;
   }
@@ -215,6 +218,8 @@ void AddToBatch(const PeerMessage& message, internal::PeerBatch& batch) {
 
 StatusOr<std::vector<PeerMessage>> DecodeBatch(std::shared_ptr<const internal::PeerBatch> batch,
                                                NodeId from, NodeId to) {
+  const SenderStamp sender{.incarnation = Incarnation(batch->incarnation()),
+                           .log_position = LogPosition(batch->log_position())};
   std::vector<PeerMessage> messages;
   messages.reserve(static_cast<std::size_t>(batch->messages_size()) +
                    static_cast<std::size_t>(batch->calls_size()));
@@ -225,15 +230,16 @@ StatusOr<std::vector<PeerMessage>> DecodeBatch(std::shared_ptr<const internal::P
     group.message.to = to;
     group.message.term = Term(in.term());
     RETURN_IF_ERROR(DecodeBody(batch, in, group.message.body));
-    messages.push_back({.from = from, .to = to, .payload = std::move(group)});
+    messages.push_back({.from = from, .to = to, .payload = std::move(group), .sender = sender});
   }
   for (const internal::NodeCall& in : batch->calls()) {
     Call call;
     call.id = in.id();
     call.answer = in.answer();
     call.method = in.method();
+    call.unimplemented = in.unimplemented();
     call.body = ShareBytes(batch, in.body());
-    messages.push_back({.from = from, .to = to, .payload = std::move(call)});
+    messages.push_back({.from = from, .to = to, .payload = std::move(call), .sender = sender});
   }
   return messages;
 }

@@ -20,9 +20,10 @@ constexpr Duration kWatch = std::chrono::seconds(1);
 constexpr Duration kBulkWatch = std::chrono::seconds(10);
 
 Status FromGrpc(const grpc::Status& status, const std::string& address) {
-  return Error(status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED
-                   ? Reason::kDeadlineExceeded
-                   : Reason::kUnreachable,
+  const grpc::StatusCode code = status.error_code();
+  return Error(code == grpc::StatusCode::DEADLINE_EXCEEDED ? Reason::kDeadlineExceeded
+               : code == grpc::StatusCode::UNIMPLEMENTED   ? Reason::kUnimplemented
+                                                           : Reason::kUnreachable,
                fmt::format("{}: {}", address, status.error_message()));
 }
 

@@ -37,14 +37,26 @@ struct Call {
   // Parts of snapshots: they travel on a stream of their own, behind which no heartbeat waits.
   bool bulk = false;
   Bytes body;
+  // In a response: the node does not know the method.
+  bool unimplemented = false;
 };
 
 using PeerPayload = std::variant<GroupMessage, Call>;
+
+// One start of a process on a data directory: see shard/peers/lineage.h.
+using Incarnation = Strong<struct IncarnationTag>;
+
+// Which process sent a message, and how far its log was durable. Zero from release 0.1.0.
+struct SenderStamp {
+  Incarnation incarnation;
+  LogPosition log_position;
+};
 
 struct PeerMessage {
   NodeId from;
   NodeId to;
   PeerPayload payload;
+  SenderStamp sender = {};
 };
 
 // Where a node can be reached, "host:port".
@@ -57,7 +69,7 @@ struct PeerAddress {
 class TransportHandler {
  public:
   virtual ~TransportHandler() = default;
-  // What arrived together comes together.
+  // What arrived together comes together, and has one sender.
   virtual void OnMessages(std::vector<PeerMessage> messages) = 0;
   // A stream to or from a node broke, or could not be made: what was under way is lost. Each time.
   virtual void OnUnreachable(NodeId node) = 0;

@@ -17,6 +17,7 @@ constexpr std::string_view kNodePrefix = "node/";
 constexpr std::string_view kJobPrefix = "job/";
 constexpr std::string_view kCountersKey = "next";
 constexpr std::string_view kWindowKey = "timestamp";
+constexpr std::string_view kVersionKey = "version";
 // More in one list is not ours.
 constexpr std::uint64_t kListMax = 10'000;
 
@@ -250,6 +251,9 @@ struct Encoder {
         .Take();
   }
   std::string operator()(const TimestampWindow& one) const { return Writer().Put(one.end).Take(); }
+  std::string operator()(const ActiveVersion& one) const {
+    return Writer().Put(one.version).Take();
+  }
 };
 
 void Decode(Fields& in, KeyspaceDescriptor& one) {
@@ -317,6 +321,8 @@ void Decode(Fields& in, Counters& one) {
 
 void Decode(Fields& in, TimestampWindow& one) { in.Get(one.end); }
 
+void Decode(Fields& in, ActiveVersion& one) { in.Get(one.version); }
+
 template <class Row>
 StatusOr<DirectoryRow> DecodeAs(std::string_view key, std::string_view value) {
   Row row;
@@ -343,6 +349,7 @@ std::string RowKey(const DirectoryRow& row) {
     std::string operator()(const JobRecord& one) const { return RowKey(one.id); }
     std::string operator()(const Counters&) const { return std::string(kCountersKey); }
     std::string operator()(const TimestampWindow&) const { return std::string(kWindowKey); }
+    std::string operator()(const ActiveVersion&) const { return std::string(kVersionKey); }
   };
   return std::visit(Namer(), row);
 }
@@ -352,6 +359,7 @@ std::string EncodeRow(const DirectoryRow& row) { return std::visit(Encoder(), ro
 StatusOr<RowId> ParseRowKey(std::string_view key) {
   if (key == kCountersKey) return RowId{.kind = RowKind::kCounters, .number = 0};
   if (key == kWindowKey) return RowId{.kind = RowKind::kWindow, .number = 0};
+  if (key == kVersionKey) return RowId{.kind = RowKind::kVersion, .number = 0};
   const auto numbered = [&](std::string_view prefix, RowKind kind) -> std::optional<RowId> {
     if (!key.starts_with(prefix)) return std::nullopt;
     Reader reader(key.substr(prefix.size()));
@@ -382,6 +390,8 @@ StatusOr<DirectoryRow> DecodeRow(std::string_view key, std::string_view value) {
       return DecodeAs<Counters>(key, value);
     case RowKind::kWindow:
       return DecodeAs<TimestampWindow>(key, value);
+    case RowKind::kVersion:
+      return DecodeAs<ActiveVersion>(key, value);
   }
   return Error(Reason::kInternal, "a row of no kind");
 }

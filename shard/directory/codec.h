@@ -2,6 +2,7 @@
 //
 //   keyspace/<id>  KeyspaceDescriptor      node/<id>  NodeRecord      next       Counters
 //   shard/<group>  ShardDescriptor         job/<id>   JobRecord       timestamp  end of the window
+//   version        ActiveVersion; absent at cluster version 1
 //
 // Ids are big-endian, so that rows come in their order. Every value begins with a format number;
 // one that is newer than this build is refused, never misread.
@@ -14,6 +15,7 @@
 
 #include "base/status.h"
 #include "shard/directory/descriptors.h"
+#include "shard/upgrade/cluster_version.h"
 
 namespace flotilla {
 
@@ -39,10 +41,17 @@ struct TimestampWindow {
   bool operator==(const TimestampWindow&) const = default;
 };
 
-using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
-                                  Counters, TimestampWindow>;
+// The cluster version that all nodes go by.
+struct ActiveVersion {
+  ClusterVersion version = kFirstClusterVersion;
 
-enum class RowKind : std::uint8_t { kKeyspace, kShard, kNode, kJob, kCounters, kWindow };
+  bool operator==(const ActiveVersion&) const = default;
+};
+
+using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
+                                  Counters, TimestampWindow, ActiveVersion>;
+
+enum class RowKind : std::uint8_t { kKeyspace, kShard, kNode, kJob, kCounters, kWindow, kVersion };
 
 struct RowId {
   RowKind kind = RowKind::kCounters;

@@ -95,6 +95,7 @@ void DirectoryImage::Erase(std::string_view key) {
       return;
     case RowKind::kCounters:
     case RowKind::kWindow:
+    case RowKind::kVersion:
       return;  // these stay
   }
 }

@@ -46,6 +46,7 @@ class DirectoryImage {
   const std::map<JobId, JobRecord>& jobs() const { return jobs_; }
   const Counters& counters() const { return counters_; }
   TimestampWindow window() const { return window_; }
+  ClusterVersion cluster_version() const { return active_.version; }
 
   // The group's own, or its keyspace's. kSync: of the directory's group, and of one that is not
   // known, or not yet.
@@ -61,6 +62,7 @@ class DirectoryImage {
   void Put(JobRecord row);
   void Put(Counters row) { counters_ = row; }
   void Put(TimestampWindow row) { window_ = row; }
+  void Put(ActiveVersion row) { active_ = row; }
   void Erase(std::string_view key);
   void Unlink(const ShardDescriptor& shard);
 
@@ -73,6 +75,7 @@ class DirectoryImage {
   std::map<JobId, JobRecord> jobs_;
   Counters counters_;
   TimestampWindow window_;
+  ActiveVersion active_;
 };
 
 }  // namespace flotilla

@@ -33,6 +33,8 @@ NodeOptions LoneNode::SmallOptions() {
   options.data_directory = "/data";
   options.advertise_address = "n1:1";
   options.bootstrap_expect = 1;
+  // Later versions would drop the fuzzed messages, whose sender is not verified.
+  options.newest_cluster_version = kFirstClusterVersion;
   options.log.segment_bytes = 64 << 10;
   options.log.cache_bytes = 16 << 10;
   options.compact_after_bytes = 1 << 20;

@@ -24,6 +24,7 @@ class IdleLog : public Log {
   LogEnd end(GroupId) const override { return {}; }
   std::vector<GroupId> Pressure() override { return {}; }
   LogStats Stats() const override { return {}; }
+  LogPosition durable_position() const override { return {}; }
   void Stop(Closure) override {}
 };
 

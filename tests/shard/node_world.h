@@ -23,10 +23,13 @@ namespace flotilla {
 class NodeWorld {
  public:
   // `spares`: machines for nodes that join later, numbered after the others.
-  explicit NodeWorld(NodeOptions node = {}, int nodes = 3, int spares = 0)
+  // `old_founders`: as in SimCluster::Options. Without `start` the test starts the nodes.
+  explicit NodeWorld(NodeOptions node = {}, int nodes = 3, int spares = 0,
+                     bool old_founders = false, bool start = true)
       : network_(&loop_, Random(7)),
-        cluster_(Options(std::move(node), nodes, spares), &loop_, &network_) {
+        cluster_(Options(std::move(node), nodes, spares, old_founders), &loop_, &network_) {
     network_.SetKeepAlive(std::chrono::milliseconds(500));
+    if (!start) return;
     for (int i = 0; i < nodes; ++i) EXPECT_TRUE(cluster_.Start(i)) << cluster_.failure();
     EXPECT_TRUE(Await([this] { return AllReady(); })) << "the nodes form no cluster";
   }
@@ -142,10 +145,12 @@ class NodeWorld {
     const Answer answer_;
   };
 
-  static sim::SimCluster::Options Options(NodeOptions node, int nodes, int spares) {
+  static sim::SimCluster::Options Options(NodeOptions node, int nodes, int spares,
+                                          bool old_founders) {
     sim::SimCluster::Options options;
     options.founders = nodes;
     options.spares = spares;
+    options.old_founders = old_founders;
     options.node = std::move(node);
     options.node.log.segment_bytes = 64 << 10;
     options.node.store.memtable_bytes = 64 << 10;

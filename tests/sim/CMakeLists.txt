@@ -30,6 +30,7 @@ flotilla_library(flotilla_sim_lib
     administrator.cc
     climate.cc
     disk_faults.cc
+    drills.cc
     history.cc
     hunt.cc
     kept_writes.cc
@@ -38,6 +39,7 @@ flotilla_library(flotilla_sim_lib
     loss_watch.cc
     marker_watch.cc
     nemesis.cc
+    node_copy.cc
     operator.cc
     ownership_watch.cc
     raft_watch.cc

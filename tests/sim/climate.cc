@@ -119,6 +119,13 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   climate.vacuum.hold_max = std::chrono::seconds(OneOf<int>(apart, {1, 300, 300}));
   climate.vacuum.unheard_max =
       std::chrono::milliseconds(OneOf<int>(apart, {0, 1'000, 4'000, 4'000}));
+  climate.upgrades = apart.Chance(0.3);
+  if (climate.upgrades) {
+    climate.weights[static_cast<std::size_t>(Fault::kChangeBinary)] = apart.Between(10, 60);
+    climate.weights[static_cast<std::size_t>(Fault::kFinalize)] = apart.Between(4, 24);
+  }
+  climate.link_drill = apart.Chance(0.5);
+  climate.copy_drill = apart.Chance(0.5);
   return climate;
 }
 

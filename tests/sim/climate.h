@@ -37,8 +37,10 @@ enum class Fault : std::uint8_t {
   kCutInstall,     // a power cut of a node that puts a snapshot in place
   kDeposition,     // one voter does not hear the leader, who is cut off should it be succeeded
   kCutSplit,       // a power cut of a node that makes a new group of a part of one
+  kChangeBinary,   // a node is restarted with the other binary
+  kFinalize,       // an operator tries to raise the cluster version
 };
-inline constexpr std::size_t kFaults = static_cast<std::size_t>(Fault::kCutSplit) + 1;
+inline constexpr std::size_t kFaults = static_cast<std::size_t>(Fault::kFinalize) + 1;
 
 struct Climate {
   std::array<std::uint64_t, kFaults> weights{};  // how often, relative to each other
@@ -53,6 +55,12 @@ struct Climate {
   bool syncs_take_their_time = false;
   // How often what is to be applied has to wait, as it does for a memtable that is full.
   double apply_stalls = 0;
+
+  // The cluster begins at version 1, and is upgraded amid the other faults.
+  bool upgrades = false;
+  // After healing: see drills.h.
+  bool link_drill = false;
+  bool copy_drill = false;
 
   // Several keyspaces of several shards, which are split and moved meanwhile.
   bool sharded = false;

@@ -122,6 +122,10 @@ void Nemesis::Strike(Fault fault) {
       return Deposition();
     case Fault::kCutSplit:
       return CutSplit();
+    case Fault::kChangeBinary:
+      return ChangeBinary();
+    case Fault::kFinalize:
+      return Finalize();
   }
 }
 
@@ -412,6 +416,35 @@ void Nemesis::CompactAt(int node) {
                                         [](const StatusOr<Node::SnapshotTaken>&) {});
 }
 
+void Nemesis::ChangeBinary() {
+  const int node = AnyNode();
+  if (cluster_->binary(node) < kNewestClusterVersion) {
+    Install(node, kNewestClusterVersion);
+  } else if (random_.Chance(0.25)) {
+    Install(node, kFirstClusterVersion);
+  }
+}
+
+// A node that is still joining keeps its binary: an old one would never be admitted.
+void Nemesis::Install(int node, ClusterVersion binary) {
+  if (!cluster_->running(node) || !cluster_->node(node)->Ready()) return;
+  cluster_->Kill(node);
+  cluster_->SetBinary(node, binary);
+  Restart(node, std::chrono::milliseconds(300));
+}
+
+void Nemesis::Finalize() {
+  const int node = AnyNode();
+  if (!cluster_->running(node) || cluster_->binary(node) < kNewestClusterVersion) return;
+  cluster_->node(node)->Upgrade(/*finalize=*/true,
+                                cluster_->process(node)->Now() + std::chrono::seconds(5),
+                                [](const StatusOr<UpgradeStatus>&) {});
+  // Another operator rolls a node back at that very moment.
+  if (random_.Chance(0.5)) {
+    Later(std::chrono::milliseconds(10), [this] { Install(AnyNode(), kFirstClusterVersion); });
+  }
+}
+
 void Nemesis::Clocks() { SetClocks(AnyNode()); }
 
 void Nemesis::SetClocks(int node) {
@@ -431,6 +464,10 @@ void Nemesis::Heal() {
   for (int node = 0; node < cluster_->size(); ++node) {
     if (loop_->paused(SimCluster::IdOf(node))) {
       loop_->Resume(SimCluster::IdOf(node), kResumeJitter);
+    }
+    if (cluster_->binary(node) < kNewestClusterVersion) {
+      cluster_->Kill(node);
+      cluster_->SetBinary(node, kNewestClusterVersion);
     }
     if (cluster_->in_use(node)) cluster_->Start(node);
   }

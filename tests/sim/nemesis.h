@@ -29,7 +29,7 @@ class Nemesis {
   void Start();
   // Leaves a node alone for a moment.
   void CutOff(int node);
-  // Ends all faults: everything runs and reaches everything.
+  // Ends all faults: everything runs the newest binary and reaches everything.
   void Heal();
 
  private:
@@ -75,6 +75,10 @@ class Nemesis {
   void Transfer();
   void Compact();
   void CompactAt(int node);
+  // Mostly to the newest binary, sometimes back.
+  void ChangeBinary();
+  void Finalize();
+  void Install(int node, ClusterVersion binary);
   void Clocks();
   void SetClocks(int node);
 

@@ -39,6 +39,9 @@ SimCluster::SimCluster(const Options& options, EventLoop* loop, SimNetwork* netw
     member.sync_time = std::make_shared<Duration>(kSyncTime);
     GiveDisk(member);
   }
+  for (int node = 0; options_.old_founders && node < options_.founders; ++node) {
+    SetBinary(node, kFirstClusterVersion);
+  }
 }
 
 SimCluster::~SimCluster() { CrashAll(); }
@@ -73,6 +76,19 @@ void SimCluster::GiveDisk(Member& member) const {
   member.short_of_room = false;
 }
 
+NodeOptions SimCluster::OptionsOf(int node) const {
+  const Member& member = members_[Slot(node)];
+  NodeOptions node_options = options_.node;
+  node_options.data_directory = "/data";
+  node_options.advertise_address = AddressOf(node);
+  node_options.newest_cluster_version = member.binary;
+  for (int other = 0; other < size(); ++other) node_options.join.push_back(AddressOf(other));
+  if (node < options_.founders && !member.replaced) {
+    node_options.bootstrap_expect = static_cast<std::uint32_t>(options_.founders);
+  }
+  return node_options;
+}
+
 bool SimCluster::Start(int node) {
   Member& member = members_[Slot(node)];
   if (member.node) return true;
@@ -97,14 +113,12 @@ bool SimCluster::Start(int node) {
   world.logger = options_.logger;
   world.seed = random_.Next();
   world.inline_background_work = true;
-  NodeOptions node_options = options_.node;
-  node_options.data_directory = "/data";
-  node_options.advertise_address = AddressOf(node);
-  for (int other = 0; other < size(); ++other) node_options.join.push_back(AddressOf(other));
-  if (node < options_.founders && !member.replaced) {
-    node_options.bootstrap_expect = static_cast<std::uint32_t>(options_.founders);
+  auto opened = Node::Open(OptionsOf(node), world);
+  if (ReasonOf(opened.status()) == Reason::kVersionMismatch &&
+      member.binary < kNewestClusterVersion) {
+    member.binary = kNewestClusterVersion;
+    opened = Node::Open(OptionsOf(node), world);
   }
-  auto opened = Node::Open(node_options, world);
   if (!opened.ok()) {
     const bool excused = !member.disk->powered() ||
                          (troubled(node) && ReasonOf(opened.status()) != Reason::kDataDamaged);
@@ -216,6 +230,7 @@ void SimCluster::LoseDisk(int node) {
   Member& member = members_[Slot(node)];
   GiveDisk(member);
   member.replaced = true;
+  member.binary = kNewestClusterVersion;
 }
 
 void SimCluster::Destroy(Member& member, ProcessId id) {

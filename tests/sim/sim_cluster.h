@@ -30,7 +30,9 @@ class SimCluster {
     std::uint64_t seed = 1;
     double apply_stalls = 0;             // as SimProcess::StallApply
     bool syncs_take_their_time = false;  // as SimProcess::SyncsTakeTheirTime
-    NodeOptions node;                    // addresses, directories and joining are filled in
+    // The founders begin with the binary of cluster version 1; all others have the newest.
+    bool old_founders = false;
+    NodeOptions node;  // addresses, directories and joining are filled in
     std::shared_ptr<spdlog::logger> logger;
     // What stands between clients and a node; null: nothing.
     std::function<std::unique_ptr<Gateway>(Gateway* gateway)> before_gateway;
@@ -73,6 +75,14 @@ class SimCluster {
 
   // ---- the machine ---------------------------------------------------------------------------
 
+  // Installs a binary for its next start. An old one that refuses the data directory is replaced by
+  // the newest, as an operator would do.
+  void SetBinary(int node, ClusterVersion newest) { members_[Slot(node)].binary = newest; }
+  ClusterVersion binary(int node) const { return members_[Slot(node)].binary; }
+  // What its next start is given.
+  NodeOptions OptionsOf(int node) const;
+  const std::shared_ptr<spdlog::logger>& logger() const { return options_.logger; }
+
   // What a sync of its disk takes.
   static constexpr Duration kSyncTime = std::chrono::microseconds(800);
   void SetSyncTime(int node, Duration time);
@@ -114,6 +124,7 @@ class SimCluster {
     std::unique_ptr<Node> node;
     std::unique_ptr<Gateway> before_gateway;
     std::uint64_t life = 0;
+    ClusterVersion binary = kNewestClusterVersion;
     bool in_use = false;
     bool replaced = false;  // it lost the disk it founded with
     bool short_of_room = false;

@@ -5,6 +5,7 @@
 
 #include "base/crc32c.h"
 #include "raft/transport/codec.h"
+#include "shard/peers/peer_transport.h"
 
 namespace flotilla::sim {
 namespace {
@@ -126,11 +127,19 @@ void SimTransport::SetPeers(const std::vector<raft::PeerAddress>& peers) {
   for (const raft::PeerAddress& peer : peers) peers_[peer.node] = peer.address;
 }
 
+void SimTransport::Observe(const raft::PeerMessage& message) const {
+  const MessageObserver& observer = observer_ ? observer_ : network_->observer_;
+  if (!observer) return;
+  const auto relayed = RelayedMessagesOf(message);
+  if (!relayed) return observer(message, *life_);
+  for (const raft::PeerMessage& inner : *relayed) observer(inner, *life_);
+}
+
 void SimTransport::Send(std::vector<raft::PeerMessage> messages) {
   // What leaves together for one node travels together, through the real codec.
   std::map<NodeId, std::vector<raft::PeerMessage>> per_node;
   for (raft::PeerMessage& message : messages) {
-    if (network_->observer_) network_->observer_(message, *life_);
+    Observe(message);
     per_node[message.to].push_back(std::move(message));
   }
   for (const auto& [to, batch] : per_node) {

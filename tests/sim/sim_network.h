@@ -30,6 +30,10 @@ struct NetworkWeather {
 
 class SimNetwork;
 
+// Is shown every message that a node sends, whatever becomes of it, and whether it goes directly or
+// through a relay. Each life of a node has a number of its own.
+using MessageObserver = std::function<void(const raft::PeerMessage& message, std::uint64_t life)>;
+
 // One node's transport; one life, as its process.
 class SimTransport final : public raft::Transport {
  public:
@@ -44,10 +48,14 @@ class SimTransport final : public raft::Transport {
   void SetAddressCallHandler(AddressCallHandler handler) override;
   void Stop() override;
 
+  // Takes the place of the network's observer for this transport.
+  void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
+
  private:
   friend class SimNetwork;
 
   void Deliver(ClusterId cluster, NodeId from, NodeId to, const std::string& bytes);
+  void Observe(const raft::PeerMessage& message) const;
   void NoteUnreachable(NodeId node);
   void KeepAlive();
   void Ping(NodeId node, SimTransport& target);
@@ -59,6 +67,7 @@ class SimTransport final : public raft::Transport {
   NodeId self_;
   raft::TransportHandler* handler_ = nullptr;
   AddressCallHandler address_calls_;
+  MessageObserver observer_;
   std::map<NodeId, std::string> peers_;
   std::set<NodeId> unreachable_;
   std::set<NodeId> unanswered_;  // pings
@@ -91,10 +100,7 @@ class SimNetwork {
 
   SimTransport* FindTransport(const std::string& address) const;
 
-  // Is shown every message that a node sends, whatever becomes of it; each life of a node has a
-  // number of its own.
-  using Observer = std::function<void(const raft::PeerMessage& message, std::uint64_t life)>;
-  void SetObserver(Observer observer) { observer_ = std::move(observer); }
+  void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
 
  private:
   friend class SimTransport;
@@ -104,7 +110,7 @@ class SimNetwork {
   NetworkWeather weather_;
   Duration keep_alive_{0};
   std::set<std::pair<ProcessId, ProcessId>> cuts_;
-  Observer observer_;
+  MessageObserver observer_;
   std::uint64_t next_life_ = 1;
   std::map<std::string, SimTransport*> transports_;  // of running processes
 };

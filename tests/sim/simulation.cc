@@ -4,6 +4,7 @@
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/stdout_sinks.h>
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,6 +13,7 @@
 #include "base/logger.h"
 #include "tests/sim/administrator.h"
 #include "tests/sim/climate.h"
+#include "tests/sim/drills.h"
 #include "tests/sim/list_load.h"
 #include "tests/sim/long_reader.h"
 #include "tests/sim/loss_watch.h"
@@ -130,6 +132,7 @@ class Simulation {
     options.founders = options_.nodes;
     options.spares = kSpares;
     options.seed = random_.Next();
+    options.old_founders = climate_.upgrades;
     options.apply_stalls = climate_.apply_stalls;
     options.syncs_take_their_time = climate_.syncs_take_their_time;
     options.logger =
@@ -266,6 +269,7 @@ class Simulation {
             kJobsWithin)) {
       return;
     }
+    if (!Finalize()) return;
     const std::uint64_t taken = timestamps_.answers();
     if (!Await("timestamps after healing", [&] { return timestamps_.answers() > taken + 20; })) {
       return;
@@ -324,6 +328,60 @@ class Simulation {
       if (!Await("all to be read that may be lost", [this] { return losses_.done(); })) return;
     }
     CountVacuums();
+    if (options_.faults) RunDrills();
+  }
+
+  std::vector<int> Running() const {
+    std::vector<int> running;
+    for (int node = 0; node < cluster_.size(); ++node) {
+      if (cluster_.running(node)) running.push_back(node);
+    }
+    return running;
+  }
+
+  // Completes the upgrade, if the faults have not let it get that far.
+  bool Finalize() {
+    auto in_flight = std::make_shared<std::uint64_t>(0);
+    return Await("the upgrade to be finalized", [&] {
+      const std::vector<int> running = Running();
+      const auto behind = std::ranges::find_if(running, [this](int node) {
+        return cluster_.node(node)->DirectoryView()->cluster_version() < kNewestClusterVersion;
+      });
+      if (behind == running.end()) return !running.empty();
+      // The response is lost with the process that was asked.
+      if (std::exchange(*in_flight, cluster_.life(*behind)) != cluster_.life(*behind)) {
+        cluster_.node(*behind)->Upgrade(
+            /*finalize=*/true, cluster_.process(*behind)->Now() + std::chrono::seconds(5),
+            [in_flight](const StatusOr<UpgradeStatus>&) { *in_flight = 0; });
+      }
+      return false;
+    });
+  }
+
+  void RunDrills() {
+    const std::vector<int> running = Running();
+    // With two nodes there is no relay, and no majority without the link.
+    if (running.size() < 3) return;
+    Drills drills(&loop_, &network_, &cluster_);
+    const auto any = [&] { return running[random_.Below(running.size())]; };
+    if (climate_.link_drill) {
+      const auto leader = std::ranges::find_if(
+          running, [this](int node) { return cluster_.Leads(node, kDirectoryGroup); });
+      int from = leader != running.end() && random_.Chance(0.6) ? *leader : any();
+      int to = any();
+      while (to == from) to = any();
+      if (random_.Chance(0.5)) std::swap(from, to);
+      failure_ = drills.BreakLink(from, to, /*both_ways=*/random_.Chance(0.5));
+      ++counts_->drills;
+    }
+    if (climate_.copy_drill && failure_.empty()) {
+      const auto kind = static_cast<CopyKind>(random_.Below(3));
+      // A fresh copy in the place of the original is an ordinary restart.
+      const bool in_place = kind != CopyKind::kFresh && random_.Chance(0.5);
+      failure_ = drills.StartCopy(any(), kind, in_place);
+      ++counts_->drills;
+    }
+    NoteFailure();
   }
 
   // Of those processes that live to the end.
@@ -441,6 +499,7 @@ class Simulation {
     result.rare.lost_writes = losses_.lost();
     result.rare.loose_leaders = losses_.leaders_lost();
     result.rare.vacuums = counts_->vacuums;
+    result.rare.drills = counts_->drills;
     result.rare.collected = counts_->collected;
     result.rare.long_reads = long_reader_.looks();
     result.rare.follower_reads = reads_.by_followers();
@@ -493,6 +552,7 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   loose_leaders += other.loose_leaders;
   vacuums += other.vacuums;
   collected += other.collected;
+  drills += other.drills;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
   return *this;

@@ -17,7 +17,7 @@ ALLOWED = {
     "proto": set(),
     "raft": {"base", "flotilla"},
     "kv": {"raft", "base"},
-    "shard": {"kv", "raft", "base"},
+    "shard": {"kv", "raft", "base", "flotilla"},
     "client": {"base", "flotilla", "google"},
     "cmd": {"client", "shard", "kv", "raft", "base", "flotilla", "google"},
 }

@@ -43,6 +43,31 @@ TEST(KvctlHealth, AllUpIsHealthyAndTheLagIsTheLeadersLead) {
   EXPECT_EQ(view.lines[1].lag, 0u);
 }
 
+TEST(KvctlHealth, TwoProcessesWithOneNodeIdAreAProblem) {
+  const NodeAnswer original = Up(1, v1::ROLE_LEADER, 3, 100);
+  NodeAnswer other = {"alias:1", original.status};
+  EXPECT_TRUE(ViewOf({original, other}).problems.empty());
+  other.status->mutable_node()->set_incarnation(7);
+  EXPECT_EQ(
+      ViewOf({original, other}).problems,
+      std::vector<std::string>{"two processes run as node 1, at h:1 and alias:1: stop the copy"});
+  other.status->mutable_node()->set_cluster_id(8);
+  EXPECT_EQ(ViewOf({original, other}).problems,
+            std::vector<std::string>{"the endpoints belong to different clusters"});
+}
+
+TEST(KvctlHealth, AProblemThatBothEndsReportIsListedOnce) {
+  std::vector<NodeAnswer> answers = {Up(1, v1::ROLE_LEADER, 3, 100),
+                                     Up(2, v1::ROLE_FOLLOWER, 3, 100)};
+  for (const std::uint64_t node : {1, 2}) {
+    v1::Problem& problem = *answers[node - 1].status->mutable_node()->add_problems();
+    problem.set_kind(v1::PROBLEM_KIND_LINK_BROKEN);
+    problem.set_node_id(3 - node);
+    problem.set_message("broken");
+  }
+  EXPECT_EQ(ViewOf(answers).problems, std::vector<std::string>{"broken"});
+}
+
 // The same part in the directory, and in further shards.
 NodeAnswer WithGroups(NodeAnswer answer, const std::vector<std::uint64_t>& groups) {
   const v1::GroupStatus like = answer.status->groups(0);

@@ -152,6 +152,10 @@ class FakeNode final : public Node {
                      UniqueFunction<void(LostAnswer)> done) override {
     done(ask_lost(node, request));
   }
+  NodeHealth Health() const override { return {}; }
+  void Upgrade(bool, MonoTime, UniqueFunction<void(StatusOr<UpgradeStatus>)> done) override {
+    done(Error(Reason::kUnimplemented, "the fake node has no versions"));
+  }
   void Stop(Duration, Closure done) override { done(); }
   void StateHash(
       GroupId,

@@ -1,0 +1,105 @@
+// HealthMonitor: turns samples of the replicas and the state of the links into a list of problems,
+// and logs a warning for each new one.
+//
+// A condition becomes a problem only when it has lasted longer than an election or a restart takes.
+// Any thread; the owner passes the time in.
+#pragma once
+
+#include <absl/base/thread_annotations.h>
+#include <spdlog/logger.h>
+
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "base/clock.h"
+#include "raft/core/core.h"
+#include "shard/directory/image.h"
+#include "shard/health/health.h"
+#include "shard/peers/identity_guard.h"
+#include "shard/peers/peer_transport.h"
+
+namespace flotilla {
+
+class HealthMonitor {
+ public:
+  // What the node knows apart from the samples.
+  struct View {
+    NodeId self;
+    std::shared_ptr<const DirectoryImage> directory;
+    std::set<NodeId> directory_voters = {};
+    std::map<NodeId, std::string> members = {};
+    // One for each other member.
+    std::vector<LinkStatus> links = {};
+    // The groups that are not quiesced. Samples of the others are discarded.
+    std::set<GroupId> active_groups = {};
+    StalledReplicas reported_stalled = {};
+    std::vector<IdentityConflict> conflicts = {};
+    std::uint64_t identity_refusals = 0;
+  };
+
+  HealthMonitor(Duration election_timeout, std::shared_ptr<spdlog::logger> logger);
+
+  // Records the state of a local replica. Call it about once a second for each active group.
+  void Sample(GroupId group, const raft::CoreStatus& status, raft::Index applied, MonoTime now);
+  // Recomputes the report. Returns the stalled followers of the groups that this node leads.
+  StalledReplicas Evaluate(View view);
+
+  NodeHealth Report() const;
+  // If a majority of the group's voters cannot be reached, returns a sentence that names them;
+  // otherwise returns an empty string.
+  std::string MissingQuorum(GroupId group) const;
+
+ private:
+  // How long an index has not moved although it should.
+  class Stall {
+   public:
+    void Update(bool waiting, raft::Index index, Duration elapsed) {
+      time_ = waiting && index == index_ ? time_ + elapsed : Duration(0);
+      index_ = index;
+    }
+    Duration time() const { return time_; }
+
+   private:
+    raft::Index index_;
+    Duration time_{0};
+  };
+  struct Follower {
+    Stall outside_snapshots;
+    Stall total;
+  };
+  struct Progress {
+    MonoTime sampled_at;
+    Stall leader;
+    Stall commit;
+    Stall apply;
+    std::map<NodeId, Follower> followers;
+  };
+  using Key = std::tuple<ProblemKind, GroupId, NodeId>;
+
+  // These require the mutex.
+  const std::set<NodeId>* VotersOf(GroupId group) const;
+  // The voters that have been unreachable for at least this long.
+  std::vector<NodeId> Unreachable(const std::set<NodeId>& voters, Duration at_least) const;
+  std::string DescribeMissingQuorum(GroupId group, Duration at_least) const;
+  void CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const;
+  void CheckPeers(NodeHealth& health) const;
+  void LogChanges(const NodeHealth& health);
+
+  const Duration unavailable_after_;
+  const std::shared_ptr<spdlog::logger> logger_;
+
+  mutable std::mutex mutex_;
+  View view_ ABSL_GUARDED_BY(mutex_);
+  // For each unreachable member, how long it has been so.
+  std::map<NodeId, Duration> unreachable_ ABSL_GUARDED_BY(mutex_);
+  std::map<GroupId, Progress> progress_ ABSL_GUARDED_BY(mutex_);
+  NodeHealth report_ ABSL_GUARDED_BY(mutex_);
+  std::set<Key> logged_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla

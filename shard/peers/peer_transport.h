@@ -1,0 +1,114 @@
+// PeerTransport: the transport that all parts of a node use. It wraps the injected one.
+//
+//   sending:    stamps each message with this incarnation and its durable log position, and sends
+//               it through a relay if the direct link is broken (link_table.h)
+//   receiving:  passes on only the messages of accepted incarnations (incarnation_gate.h), and
+//               handles probes and relayed messages itself
+//
+// Until Enable() it passes everything through unchanged. Any thread, unless a method says
+// otherwise.
+#pragma once
+
+#include <absl/base/thread_annotations.h>
+
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "raft/transport/transport.h"
+#include "shard/peers/incarnation_gate.h"
+#include "shard/peers/link_table.h"
+
+namespace flotilla {
+
+// For each node, groups in which a replica does not advance.
+using StalledReplicas = std::map<NodeId, std::set<GroupId>>;
+
+class PeerTransport final : public raft::Transport, private raft::TransportHandler {
+ public:
+  struct Hooks {
+    std::function<raft::LogPosition()> durable_position;
+    // The node may have restarted: it has connected, or sends as an incarnation that is not
+    // accepted. Called on any thread, without a lock.
+    std::function<void(NodeId)> verify;
+  };
+
+  // Both outlive this object.
+  PeerTransport(raft::Transport* inner, const Clock* clock) : inner_(inner), clock_(clock) {}
+
+  // Call it before Start().
+  void Enable(raft::Incarnation incarnation, Hooks hooks);
+  // From cluster version 2 on, the gate is strict and messages are relayed.
+  void SetStrict(bool strict);
+
+  // raft::Transport
+  void Start(ClusterId cluster, NodeId self, raft::TransportHandler* handler) override;
+  void SetPeers(const std::vector<raft::PeerAddress>& peers) override;
+  void Send(std::vector<raft::PeerMessage> messages) override;
+  void CallAddress(const std::string& address, std::uint32_t method, Bytes body, Duration timeout,
+                   UniqueFunction<void(StatusOr<Bytes>)> done) override {
+    inner_->CallAddress(address, method, std::move(body), timeout, std::move(done));
+  }
+  void SetAddressCallHandler(AddressCallHandler handler) override {
+    inner_->SetAddressCallHandler(std::move(handler));
+  }
+  void Stop() override;
+
+  // These three may call the handler, and so run on the strand that calls Stop().
+  // Chooses routes and sends the probes; once per LinkTable::kProbePeriod. The probes tell each
+  // peer which of its replicas are `stalled`.
+  void Tick(const StalledReplicas& stalled);
+  // See IncarnationGate.
+  void Open();
+  void Accept(NodeId node, const raft::SenderStamp& stamp);
+
+  void Reject(NodeId node, raft::Incarnation incarnation);
+  void Forget(NodeId node);
+  raft::SenderStamp Accepted(NodeId node) const;
+  MonoTime HeardAt(NodeId node) const;
+
+  // The address at which each peer is dialed.
+  std::map<NodeId, std::string> Addresses() const;
+  std::vector<LinkStatus> Links() const;
+  // For each leader that is heard, the replicas of this node that it calls stalled.
+  StalledReplicas ReportedStalled() const;
+
+ private:
+  // raft::TransportHandler
+  void OnMessages(std::vector<raft::PeerMessage> messages) override;
+  void OnUnreachable(NodeId node) override;
+  void OnReachable(NodeId node) override;
+
+  // The messages have one sender.
+  void Receive(std::vector<raft::PeerMessage> messages, bool relayed);
+  void OnProbe(NodeId from, const raft::Call& call);
+  void OnRelay(NodeId from, const raft::Call& call);
+  raft::PeerMessage Envelope(NodeId to, raft::Call call) const;
+  void Announce(const std::vector<LinkTable::RouteChange>& changes);
+
+  raft::Transport* const inner_;
+  const Clock* const clock_;
+  // These are set before the first message is sent or received.
+  raft::Incarnation incarnation_;
+  Hooks hooks_;
+  raft::TransportHandler* handler_ = nullptr;
+
+  mutable std::mutex mutex_;
+  NodeId self_ ABSL_GUARDED_BY(mutex_);
+  bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  std::map<NodeId, std::string> addresses_ ABSL_GUARDED_BY(mutex_);
+  LinkTable links_ ABSL_GUARDED_BY(mutex_);
+  IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
+  StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Returns the messages inside a message that its original sender hands to a relay; nothing for any
+// other message. For observers of the network.
+std::optional<std::vector<raft::PeerMessage>> RelayedMessagesOf(const raft::PeerMessage& message);
+
+}  // namespace flotilla

@@ -1,0 +1,52 @@
+// Cluster versions. The active cluster version decides what nodes may store and send; each binary
+// supports a range of them. docs/upgrades.md lists what each version adds.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/strong.h"
+#include "base/types.h"
+
+namespace flotilla {
+
+using ClusterVersion = Strong<struct ClusterVersionTag, std::uint32_t>;
+
+// The version of release 0.1.0. A directory without a version row is at this version.
+inline constexpr ClusterVersion kFirstClusterVersion{1};
+// Nodes accept messages only from verified incarnations, and relay messages around broken links.
+inline constexpr ClusterVersion kVerifiedPeersVersion{2};
+inline constexpr ClusterVersion kNewestClusterVersion = kVerifiedPeersVersion;
+
+// The first release that supports `version`, which is at most kNewestClusterVersion.
+constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  return version == kFirstClusterVersion ? "0.1.0" : "0.2.0";
+}
+
+// The versions of one node.
+struct NodeVersions {
+  NodeId node;
+  std::string address;
+  // Why the node did not respond. If it is not empty, the fields below are unknown.
+  std::string error = {};
+  std::string binary = {};
+  ClusterVersion oldest = {};
+  ClusterVersion newest = {};
+  // The version that the node knows to be active.
+  ClusterVersion active = {};
+  // The version that a binary must support to open the node's data directory.
+  ClusterVersion data = {};
+};
+
+struct UpgradeStatus {
+  ClusterVersion active;
+  // The newest version that the binary of any node supports.
+  ClusterVersion target;
+  std::vector<NodeVersions> nodes;
+  // One sentence for each node that keeps the cluster from moving to `target`.
+  std::vector<std::string> blockers;
+};
+
+}  // namespace flotilla
