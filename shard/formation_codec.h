@@ -53,7 +53,7 @@ struct JoinCall {
   // Whom it is already, when it only tells where it is: it does not take another id.
   NodeId member = {};
   // The newest cluster version that its binary supports.
-  ClusterVersion newest_version = kFirstClusterVersion;
+  ClusterVersion newest_version = kNewestClusterVersion;
 };
 
 std::string EncodeJoinCall(const JoinCall& call);

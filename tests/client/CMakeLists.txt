@@ -3,7 +3,7 @@ flotilla_test(client_parts_test
           routes_test.cc sequences_test.cc shard_map_test.cc txn_target_test.cc
   DEPS flotilla_client)
 flotilla_test(client_test
-  SOURCES client_test.cc client_failure_test.cc client_routing_test.cc scanner_test.cc transact_test.cc
+  SOURCES client_test.cc client_failure_test.cc no_quorum_test.cc client_routing_test.cc scanner_test.cc transact_test.cc
           transaction_test.cc fake_world.cc
   DEPS flotilla_client)
 flotilla_test(client_grpc_test SOURCES grpc_test.cc memory_server.cc DEPS flotilla_client)

@@ -384,21 +384,6 @@ TEST_F(ClientFailureTest, ASilentNodeIsGivenUpThoughNoCallWaitsForLong) {
   }
 }
 
-TEST_F(ClientFailureTest, ASilentNodeIsAskedAgainWhenAllOthersRefuseConnections) {
-  const std::string survivor = PutOnTheWay({.endpoints = {"a:1", "b:1"}}).address;
-  for (int ms = 0; ms < 1000 && world.last().address == survivor; ++ms) {
-    world.executor.Advance(milliseconds(1));
-  }
-  ASSERT_NE(world.last().address, survivor);
-  world.last().Break("Connection refused");
-  EXPECT_FALSE(put.done());
-  const std::size_t before = world.connector.connections.size();
-  world.executor.Advance(milliseconds(300));
-  EXPECT_TRUE(std::any_of(world.connector.connections.begin() + before,
-                          world.connector.connections.end(),
-                          [&](const auto& connection) { return connection->address == survivor; }));
-}
-
 TEST_F(ClientFailureTest, TheOnlyNodeIsWaitedForLonger) {
   FakeConnection& only = PutOnTheWay({.endpoints = {"a:1"}, .stall_timeout = milliseconds(500)});
   world.executor.Advance(milliseconds(3900));
