@@ -2,7 +2,7 @@
 
 packages=(
   clang-19 libclang-rt-19-dev clang-tidy-19 clang-format-19 lld-19 llvm-19 cmake ninja-build ccache
-  pkg-config git python3 curl procps ca-certificates
+  pkg-config git python3 curl procps iproute2 nftables ca-certificates
   libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc librocksdb-dev
   libsnappy-dev libbz2-dev liblz4-dev libzstd-dev zlib1g-dev
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev
