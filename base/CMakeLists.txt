@@ -3,6 +3,6 @@ flotilla_library(flotilla_base
   SOURCES ${sources}
   DEPS
     absl::status absl::statusor absl::cord absl::any_invocable fmt::fmt spdlog::spdlog
-    Threads::Threads PkgConfig::ISAL)
+    absl::strings absl::time Threads::Threads PkgConfig::ISAL)
 
 flotilla_library(flotilla_grpc_threads SOURCES grpc_threads.cc DEPS flotilla_grpc)

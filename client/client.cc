@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/address.h"
 #include "base/random.h"
 #include "base/session_token.h"
 #include "client/attempts.h"
@@ -20,6 +21,13 @@ namespace {
 std::uint64_t PageRows(const ScanOptions& options) {
   const std::uint64_t page = std::clamp<std::uint64_t>(options.page_size, 1, 10'000);
   return options.limit == 0 ? page : std::min(page, options.limit);
+}
+
+// Invalid endpoints stay as they are, for ValidateOptions to report.
+ClientOptions WithParsedEndpoints(ClientOptions options) {
+  for (std::string& endpoint : options.endpoints)
+    endpoint = ParseEndpoint(endpoint).value_or(endpoint);
+  return options;
 }
 
 constexpr auto kBounded = Dispatcher::Admission::kBounded;
@@ -40,8 +48,8 @@ StatusOr<std::unique_ptr<Client>> Client::Create(const ClientOptions& options) {
 
 Client::Client(const ClientOptions& options, const ClientWorld& world)
     : keyspace_(options.keyspace),
-      dispatcher_(std::make_shared<Dispatcher>(options, world)),
-      transactor_(std::make_shared<Transactor>(options, world, dispatcher_)) {
+      dispatcher_(std::make_shared<Dispatcher>(WithParsedEndpoints(options), world)),
+      transactor_(std::make_shared<Transactor>(WithParsedEndpoints(options), world, dispatcher_)) {
   const Status valid = ValidateOptions(options);
   CHECK(valid.ok()) << MessageOf(valid);
 }
@@ -243,9 +251,8 @@ Status ValidateOptions(const ClientOptions& options) {
   };
   expect(!options.endpoints.empty(), "no endpoints: name at least one node as host:port");
   for (const std::string& endpoint : options.endpoints) {
-    const auto colon = endpoint.rfind(':');
-    expect(colon != std::string::npos && colon > 0 && colon + 1 < endpoint.size(),
-           fmt::format("endpoint '{}' is not host:port", endpoint));
+    const Status parsed = ParseEndpoint(endpoint).status();
+    expect(parsed.ok(), fmt::format("endpoint {}", MessageOf(parsed)));
   }
   const Status keyspace = CheckKeyspace(options.keyspace);
   expect(keyspace.ok(), MessageOf(keyspace));

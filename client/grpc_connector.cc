@@ -7,6 +7,7 @@
 #include <grpcpp/support/proto_buffer_reader.h>
 #include <grpcpp/support/proto_buffer_writer.h>
 
+#include "base/address.h"
 #include "base/check.h"
 #include "client/errors.h"
 #include "flotilla/v1/cluster.grpc.pb.h"
@@ -243,7 +244,9 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
   }
   arguments.SetMaxSendMessageSize(-1);
   arguments.SetMaxReceiveMessageSize(-1);
-  return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+  // Admin passes its endpoints on as the user wrote them.
+  const std::string target = ParseEndpoint(address).value_or(address);
+  return grpc::CreateCustomChannel(target, grpc::InsecureChannelCredentials(), arguments);
 }
 
 GrpcConnector::GrpcConnector() : gate_(std::make_shared<Gate>()) {}

@@ -4,8 +4,10 @@
 
 #include <algorithm>
 
+#include "base/text_input.h"
 #include "cmd/arguments.h"
 #include "cmd/kvctl/mistakes.h"
+#include "cmd/kvctl/option_values.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -24,15 +26,8 @@ std::string Unmarked(std::string word) {
 
 void CheckWords(CLI::App& app) {
   for (CLI::Option* const option : app.get_options()) {
-    const std::string type = option->get_type_name();
-    // CLI11 takes an empty text for 0.
-    if (type.starts_with("UINT") || type.starts_with("INT") || type.starts_with("FLOAT")) {
-      option->check([](const std::string& text) {
-        return text.empty() ? std::string("needs a number") : std::string();
-      });
-    } else if (option->get_items_expected_max() > 0) {
-      option->transform(Unmarked);
-    }
+    NormalizeValues(*option);
+    if (option->get_items_expected_max() > 0) option->transform(Unmarked);
   }
   for (CLI::App* const command : app.get_subcommands({})) CheckWords(*command);
 }
@@ -42,6 +37,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
       std::make_unique<CLI::App>("Reads, writes and administers a Flotilla cluster.", "kvctl");
   GlobalFlags& flags = session.flags;
   app->fallthrough();
+  app->ignore_case();  // of command names; each command inherits this
   app->require_subcommand(1);
   CLI::Option* const endpoints =
       app->add_option("--endpoints", flags.endpoints, "nodes of the cluster, HOST:PORT,...")
@@ -54,11 +50,11 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
                   "of reads: linearizable, session, bounded, eventual or snapshot")
       ->check(CLI::IsMember({"linearizable", "session", "bounded", "eventual", "snapshot"}));
   app->add_option("--at", flags.at,
-                  "of snapshot: read as of this timestamp of the cluster's (`kvctl timestamp`)");
-  app->add_option("--staleness", flags.staleness, "of bounded: how old at most, such as 500ms")
-      ->check([](const std::string& text) {
-        return ParseDuration(text) ? std::string() : "is not a duration: write 500ms, 5s or 2m";
-      });
+                  "of snapshot: read as of this time (2026-01-31T12:00:00Z) or cluster timestamp "
+                  "(`kvctl timestamp`)")
+      ->type_name("TIMESTAMP")
+      ->transform(TimestampValue);
+  app->add_option("--staleness", flags.staleness, "of bounded: how old at most, such as 500ms");
   app->add_option("--session", flags.session,
                   "read what this session has written and read: the token that the command before "
                   "printed, or `begin`");
@@ -68,11 +64,15 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   app->add_flag("--hex", flags.hex, "keys and values in hexadecimal, given and shown");
   app->add_flag("--no-color", flags.no_color, "no colours");
   app->add_flag("-v,--verbose", flags.verbose, "more messages on standard error");
-  app->parse_complete_callback([&flags] {
+  app->parse_complete_callback([&flags, &session, parsed = app.get()] {
+    if (const auto staleness = DurationOption("--staleness", flags.staleness); !staleness.ok()) {
+      throw CLI::ValidationError(std::string(MessageOf(staleness.status())));
+    }
     const bool snapshot = flags.consistency == "snapshot";
     if (snapshot != (flags.at != 0) && (snapshot || !flags.consistency.empty())) {
       throw CLI::ValidationError("--at and --consistency snapshot belong together");
     }
+    ReviewOptions(*parsed, session);
   });
   AddDataCommands(*app, session);
   AddScanCommand(*app, session);
@@ -129,7 +129,7 @@ std::vector<std::string> Complete(const std::vector<std::string>& words) {
   const CLI::App* at = app.get();
   for (std::size_t i = 0; i + 1 < words.size(); ++i) {
     for (const CLI::App* sub : at->get_subcommands([](const CLI::App*) { return true; })) {
-      if (sub->get_name() == words[i]) {
+      if (sub->get_name() == ToLowerAscii(words[i])) {
         at = sub;
         break;
       }

@@ -5,6 +5,7 @@
 
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/json.h"
+#include "cmd/kvctl/script_reader.h"
 #include "cmd/kvctl/text.h"
 
 namespace flotilla::kvctl {
@@ -15,24 +16,43 @@ constexpr char kFormat[] =
     "  put KEY VALUE\n"
     "  delete KEY\n"
     "  delete-range FROM TO\n"
-    "Words with blanks go in quotes; \\n, \\t and \\xNN are understood outside of '...'.";
+    "Words with blanks go in quotes; \\n, \\t and \\xNN are understood outside of '...'.\n"
+    "The file may be UTF-8 or UTF-16, with any line ends.";
 
-Status AddOperation(const Session& session, const std::vector<std::string>& words,
+Status AddOperation(const Session& session, const ScriptCommand& command,
                     client::WriteBatch& batch) {
-  std::vector<std::string> arguments;
-  for (std::size_t i = 1; i < words.size(); ++i) {
-    ASSIGN_OR_RETURN(arguments.emplace_back(), session.Argument(words[i]));
+  const std::string name = command.Name();
+  const std::string_view usage = name == "put"            ? "put KEY VALUE"
+                                 : name == "delete"       ? "delete KEY"
+                                 : name == "delete-range" ? "delete-range FROM TO"
+                                                          : "";
+  if (usage.empty()) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("expected `put KEY VALUE`, `delete KEY` or `delete-range FROM TO`, but "
+                    "found `{}`; a comment starts with `#`",
+                    Escape(command.words.front().substr(0, 40))));
   }
-  const std::string& name = words[0];
-  if (name == "put" && arguments.size() == 2) {
+  const std::size_t words = name == "delete" ? 2 : 3;
+  if (command.words.size() != words) {
+    return Error(Reason::kBadRequest, command.Expected(usage, words));
+  }
+  std::vector<std::string> arguments;
+  for (std::size_t i = 1; i < words; ++i) {
+    ASSIGN_OR_RETURN(arguments.emplace_back(), session.Argument(command.words[i]));
+  }
+  if (name == "put") {
     batch.Put(arguments[0], arguments[1]);
-  } else if (name == "delete" && arguments.size() == 1) {
+  } else if (name == "delete") {
     batch.Delete(arguments[0]);
-  } else if (name == "delete-range" && arguments.size() == 2) {
-    batch.DeleteRange(arguments[0], arguments[1]);
   } else {
-    return Error(Reason::kBadRequest,
-                 "expected `put KEY VALUE`, `delete KEY` or `delete-range FROM TO`");
+    constexpr const char* kEffects[] = {"FROM is empty, so the range starts at the first key",
+                                        "TO is empty, so the range extends to the last key"};
+    for (std::size_t i = 0; i < arguments.size(); ++i) {
+      if (!arguments[i].empty()) continue;
+      session.Warn(fmt::format("{}:{}: {}", command.source, command.columns[i + 1], kEffects[i]));
+    }
+    batch.DeleteRange(arguments[0], arguments[1]);
   }
   return absl::OkStatus();
 }
@@ -40,18 +60,12 @@ Status AddOperation(const Session& session, const std::vector<std::string>& word
 StatusOr<client::WriteBatch> Parse(const Session& session, const std::string& file,
                                    const std::string& text) {
   client::WriteBatch batch;
-  std::istringstream lines(text);
-  std::string line;
-  for (int number = 1; std::getline(lines, line); ++number) {
-    std::string error;
-    const auto words = SplitWords(line, &error);
-    Status status = words ? absl::OkStatus() : Error(Reason::kBadRequest, error);
-    if (words) {
-      if (words->empty() || words->front().rfind('#', 0) == 0) continue;
-      status = AddOperation(session, *words, batch);
-    }
-    if (!status.ok()) return Annotate(status, fmt::format("{}:{}", file, number));
-  }
+  std::istringstream input(text);
+  const auto add = [&](const ScriptCommand& command) -> StatusOr<bool> {
+    RETURN_IF_ERROR(AddOperation(session, command, batch));
+    return true;
+  };
+  RETURN_IF_ERROR(ScriptReader(session, Dialect::kBatch, file).ForEach(input, add));
   if (batch.empty()) return Error(Reason::kBadRequest, file + " has no operation");
   return batch;
 }

@@ -13,6 +13,7 @@
 #include "cmd/kvctl/histogram.h"
 #include "cmd/kvctl/interrupt.h"
 #include "cmd/kvctl/json.h"
+#include "cmd/kvctl/option_values.h"
 #include "cmd/kvctl/text.h"
 
 namespace flotilla::kvctl {
@@ -150,11 +151,7 @@ StatusOr<std::uint64_t> RemoveKeys(const Load& load) {
 }
 
 Status Bench(Session& session, const BenchFlags& flags) {
-  const auto duration = ParseDuration(flags.duration);
-  if (!duration) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("--duration {} is not a duration: write 5s or 1m", flags.duration));
-  }
+  ASSIGN_OR_RETURN(const Duration duration, DurationOption("--duration", flags.duration));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
   Load load;
   load.client = client;
@@ -172,7 +169,7 @@ Status Bench(Session& session, const BenchFlags& flags) {
     workers.push_back(std::make_unique<Worker>(&load, i + 1));
     workers.back()->Next();
   }
-  const bool interrupted = WaitWithProgress(session, load, interrupt, before + *duration);
+  const bool interrupted = WaitWithProgress(session, load, interrupt, before + duration);
   load.stop = true;
   {
     std::unique_lock lock(load.mutex);
@@ -199,7 +196,9 @@ void AddBenchCommand(CLI::App& app, Session& session) {
       ->check(CLI::IsMember({"put", "get", "mixed"}));
   command->add_option("--outstanding", flags->outstanding, "operations at a time; default 64")
       ->check(CLI::Range(1, 10'000));
-  command->add_option("--value-size", flags->value_bytes, "bytes; default 256")
+  command->add_option("--value-size", flags->value_bytes, "such as 256 or 4KiB; default 256")
+      ->type_name("SIZE")
+      ->transform(SizeValue)
       ->check(CLI::Range(0, 8 << 20));
   command->add_option("--keys", flags->keys, "different keys; default 10000")
       ->check(CLI::Range(1, 100'000'000));

@@ -2,8 +2,9 @@
 #include <fmt/format.h>
 
 #include <cctype>
-#include <charconv>
+#include <sstream>
 
+#include "base/text_input.h"
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/delete_all.h"
 #include "cmd/kvctl/json.h"
@@ -18,8 +19,12 @@ namespace {
 StatusOr<std::string> ValueIn(const Session& session, const std::string& file) {
   ASSIGN_OR_RETURN(std::string content, Session::ReadFile(file));
   if (!session.flags.hex) return content;
-  std::erase_if(content, [](unsigned char c) { return std::isspace(c) != 0; });
-  if (auto bytes = FromHex(content)) return *std::move(bytes);
+  std::istringstream input(content);
+  LineReader lines(input);
+  std::string digits;
+  while (const std::optional<std::string> line = lines.Next()) digits += *line;
+  std::erase_if(digits, [](unsigned char c) { return std::isspace(c) != 0; });
+  if (auto bytes = FromHex(digits); bytes && lines.error().empty()) return *std::move(bytes);
   return Error(Reason::kBadRequest,
                fmt::format("{} is not hexadecimal, and --hex is given: pass it through `xxd -p`",
                            file == "-" ? "standard input" : file));
@@ -44,12 +49,8 @@ struct ValueArgument {
 StatusOr<client::WriteOptions> TtlOption(const std::string& ttl) {
   client::WriteOptions options;
   if (ttl.empty()) return options;
-  const auto duration = ParseDuration(ttl);
-  if (!duration) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("--ttl {} is not a duration: write 500ms, 30s or 2h", ttl));
-  }
-  options.ttl = std::chrono::duration_cast<std::chrono::milliseconds>(*duration);
+  ASSIGN_OR_RETURN(const Duration duration, DurationOption("--ttl", ttl));
+  options.ttl = std::chrono::ceil<std::chrono::milliseconds>(duration);
   return options;
 }
 

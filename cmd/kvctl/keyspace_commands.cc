@@ -1,6 +1,8 @@
 // keyspace create|list|show|alter|drop.
 #include <fmt/format.h>
 
+#include "base/text_input.h"
+#include "base/units.h"
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/jobs.h"
 #include "cmd/kvctl/json.h"
@@ -38,17 +40,15 @@ Status ParseLabels(const std::vector<std::string>& pairs, RequiredLabels& labels
       return Error(Reason::kBadRequest,
                    fmt::format("--require {} is not a label: write KEY=VALUE", pair));
     }
-    labels[pair.substr(0, equals)] = pair.substr(equals + 1);
+    const std::string_view text = pair;
+    labels[std::string(TrimSpace(text.substr(0, equals)))] = TrimSpace(text.substr(equals + 1));
   }
   return absl::OkStatus();
 }
 
 Status ParseRetention(const std::string& text, google::protobuf::Duration& out) {
   const auto retention = ParseDuration(text);
-  if (!retention) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("--retention {} is not a duration: write 30s, 5m or 2h", text));
-  }
+  if (!retention.ok()) return Annotate(retention.status(), "--retention");
   out.set_seconds(retention->count() / 1'000'000'000);
   out.set_nanos(static_cast<std::int32_t>(retention->count() % 1'000'000'000));
   return absl::OkStatus();
@@ -225,13 +225,16 @@ Status DropKeyspace(Session& session, const KeyspaceFlags& flags) {
 }
 
 void AddPolicy(CLI::App& command, KeyspaceFlags& flags) {
+  const auto trim = [](const std::string& text) { return std::string(TrimSpace(text)); };
   command.add_option("--replicas", flags.replicas, "voters per shard; default: 3");
   command
       .add_option("--apart", flags.apart,
                   "a label whose values replicas do not share, such as zone")
+      ->transform(trim)
       ->delimiter(',')
       ->allow_extra_args(false);  // what follows is the command's
   command.add_option("--require", flags.require, "only nodes with this label, KEY=VALUE")
+      ->transform(trim)
       ->delimiter(',')
       ->allow_extra_args(false);
   command.add_option("--retention", flags.retention, "how long old versions are kept, such as 1h");

@@ -1,6 +1,8 @@
-// LineEditor: lines typed at a terminal, with history, and completion with Tab.
+// LineEditor: lines typed at a terminal, with history, and completion with Tab. The terminal is
+// read as UTF-8 whatever the locale, and a line with other bytes is refused.
 #pragma once
 
+#include <clocale>
 #include <functional>
 #include <optional>
 #include <string>
@@ -36,6 +38,10 @@ class LineEditor {
   std::string prompt_;
   const Completer completer_;
   const std::string file_;
+  locale_t utf8_locale_ = nullptr;  // this thread's locale while the editor exists
+  locale_t previous_locale_ = nullptr;
+  std::string undecoded_;          // bytes that were read and are not yet a character
+  bool saw_invalid_byte_ = false;  // in the current line
   ::editline* editor_ = nullptr;
   ::history* past_ = nullptr;
 };

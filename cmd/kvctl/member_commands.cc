@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "base/address.h"
 #include "base/types.h"
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/json.h"
@@ -58,7 +59,7 @@ Status ListMembers(Session& session) {
 Status AddMember(Session& session, const std::string& address, bool learner) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::AddReplicaRequest request;
-  request.set_address(address);
+  ASSIGN_OR_RETURN(*request.mutable_address(), ParseAddress(address));
   request.set_promote(!learner);
   ASSIGN_OR_RETURN(const v1::AddReplicaResponse added, admin->AddReplica(request));
   Report(session, JsonObject().Number64("node_id", added.node_id()),

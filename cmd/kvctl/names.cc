@@ -4,21 +4,23 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
+#include "base/address.h"
+#include "base/text_input.h"
+#include "base/units.h"
 #include "cmd/kvctl/json.h"
 
 namespace flotilla::kvctl {
 
 StatusOr<std::uint64_t> FindNode(Session& session, const std::string& name) {
-  const std::string_view digits = name.rfind('n', 0) == 0 ? std::string_view(name).substr(1) : name;
-  std::uint64_t id = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), id);
-  if (error == std::errc() && end == digits.data() + digits.size() && id != 0) return id;
+  std::string_view digits = TrimSpace(name);
+  if (digits.starts_with('n') || digits.starts_with('N')) digits.remove_prefix(1);
+  if (const auto id = ParseUnsigned(digits); id.ok() && *id != 0) return id;
+  const std::string address = ParseAddress(name).value_or(name);
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::ListNodesResponse nodes, admin->ListNodes());
   for (const v1::MemberStatus& node : nodes.nodes()) {
-    if (node.address() == name) return node.node_id();
+    if (node.address() == name || node.address() == address) return node.node_id();
   }
   return Error(Reason::kNodeNotFound, fmt::format("no member has the address {}", name));
 }

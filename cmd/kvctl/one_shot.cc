@@ -1,14 +1,15 @@
 #include "cmd/kvctl/one_shot.h"
 
-#include <absl/strings/numbers.h>
 #include <fmt/format.h>
 
 #include <utility>
 
+#include "base/text_input.h"
+#include "base/units.h"
 #include "cmd/kvctl/json.h"
 #include "cmd/kvctl/rows.h"
+#include "cmd/kvctl/script_reader.h"
 #include "cmd/kvctl/text.h"
-#include "cmd/kvctl/txn_script.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -16,26 +17,24 @@ namespace {
 using client::Condition;
 using client::TxnOperation;
 
-StatusOr<std::vector<std::string>> WordsOf(const std::string& text) {
-  std::string mistake;
-  auto words = SplitWords(text, &mistake);
-  if (!words) return Error(Reason::kBadRequest, mistake);
-  return *std::move(words);
-}
-
 Status AddCondition(const Session& session, const std::string& text, client::OneShot& one_shot) {
-  ASSIGN_OR_RETURN(const std::vector<std::string> words, WordsOf(text));
+  ASSIGN_OR_RETURN(const std::vector<ScriptCommand> parsed,
+                   ScriptReader(session, Dialect::kWords, "--if").Parse(text));
+  const std::vector<std::string> words =
+      parsed.empty() ? std::vector<std::string>() : parsed.front().words;
+  const std::string keyword = words.size() < 2 ? "" : ToLowerAscii(words[1]);
   Condition condition;
-  std::uint64_t version = 0;
-  if (words.size() == 2 && words[1] == "absent") {
+  if (words.size() == 2 && keyword == "absent") {
     condition = Condition::Absent();
-  } else if (words.size() == 2 && words[1] == "exists") {
+  } else if (words.size() == 2 && keyword == "exists") {
     condition = Condition::Exists();
-  } else if (words.size() == 3 && words[1] == "is") {
+  } else if (words.size() == 3 && keyword == "is") {
     ASSIGN_OR_RETURN(std::string value, session.Argument(words[2]));
     condition = Condition::ValueIs(std::move(value));
-  } else if (words.size() == 3 && words[1] == "version" && absl::SimpleAtoi(words[2], &version)) {
-    condition = Condition::VersionIs(Timestamp(version));
+  } else if (words.size() == 3 && keyword == "version") {
+    const StatusOr<std::uint64_t> version = ParseUnsigned(words[2]);
+    if (!version.ok()) return Annotate(version.status(), "--if");
+    condition = Condition::VersionIs(Timestamp(*version));
   } else {
     return Error(Reason::kBadRequest,
                  fmt::format("--if '{}': expected `KEY is VALUE`, `KEY version N`, `KEY absent` or "
@@ -47,13 +46,14 @@ Status AddCondition(const Session& session, const std::string& text, client::One
   return absl::OkStatus();
 }
 
-StatusOr<std::vector<TxnOperation>> OperationsOf(const Session& session, const std::string& text) {
+StatusOr<std::vector<TxnOperation>> OperationsOf(const Session& session, const char* option,
+                                                 const std::string& text) {
+  ASSIGN_OR_RETURN(const std::vector<ScriptCommand> commands,
+                   ScriptReader(session, Dialect::kTxn, option).Parse(text));
   std::vector<TxnOperation> operations;
-  for (const std::string& command : CommandsOf(text)) {
-    ASSIGN_OR_RETURN(std::vector<std::string> words, WordsOf(command));
-    if (words.empty()) continue;
-    const std::string name = words.front();
-    words.erase(words.begin());
+  for (const ScriptCommand& command : commands) {
+    const std::string name = command.Name();
+    std::vector<std::string> words(command.words.begin() + 1, command.words.end());
     for (std::string& word : words) {
       ASSIGN_OR_RETURN(word, session.Argument(word));
     }
@@ -65,9 +65,14 @@ StatusOr<std::vector<TxnOperation>> OperationsOf(const Session& session, const s
                                            : TxnOperation::Delete(std::move(key)));
       }
     } else {
-      return Error(
-          Reason::kBadRequest,
-          fmt::format("'{}': expected `put KEY VALUE`, `delete KEY...` or `get KEY...`", command));
+      const std::string cause =
+          name == "put" ? command.Expected("put KEY VALUE", 3)
+          : name == "get" || name == "delete"
+              ? command.Expected(name + " KEY...", 2)
+              : fmt::format(
+                    "expected `put KEY VALUE`, `delete KEY...` or `get KEY...`, but found `{}`",
+                    Escape(command.words.front()));
+      return Error(Reason::kBadRequest, fmt::format("{}: {}", command.Where(), cause));
     }
   }
   return operations;
@@ -84,9 +89,11 @@ StatusOr<client::OneShot> ParseOneShot(const Session& session, const OneShotText
   for (const std::string& condition : text.conditions) {
     RETURN_IF_ERROR(AddCondition(session, condition, one_shot));
   }
-  ASSIGN_OR_RETURN(std::vector<TxnOperation> success, OperationsOf(session, text.success));
+  ASSIGN_OR_RETURN(std::vector<TxnOperation> success,
+                   OperationsOf(session, "--then", text.success));
   for (TxnOperation& one : success) one_shot.Then(std::move(one));
-  ASSIGN_OR_RETURN(std::vector<TxnOperation> failure, OperationsOf(session, text.failure));
+  ASSIGN_OR_RETURN(std::vector<TxnOperation> failure,
+                   OperationsOf(session, "--else", text.failure));
   for (TxnOperation& one : failure) one_shot.Else(std::move(one));
   return one_shot;
 }

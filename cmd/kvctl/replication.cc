@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <vector>
 
 #include "base/units.h"
@@ -41,7 +40,7 @@ Status FillReplication(const ReplicationFlags& flags, v1::Replication& out) {
     out.set_mode(flags.mode == "async" ? v1::REPLICATION_MODE_ASYNC : v1::REPLICATION_MODE_SYNC);
   }
   if (!flags.max_lag.empty()) {
-    const StatusOr<Duration> lag = flotilla::ParseDuration(flags.max_lag);
+    const StatusOr<Duration> lag = ParseDuration(flags.max_lag);
     if (!lag.ok()) return Annotate(lag.status(), "--max-lag");
     out.mutable_max_lag()->set_seconds(lag->count() / 1'000'000'000);
     out.mutable_max_lag()->set_nanos(static_cast<std::int32_t>(lag->count() % 1'000'000'000));
@@ -52,14 +51,9 @@ Status FillReplication(const ReplicationFlags& flags, v1::Replication& out) {
     out.set_max_lag_bytes(*bytes);
   }
   if (!flags.max_lag_entries.empty()) {
-    const std::string& text = flags.max_lag_entries;
-    std::uint64_t entries = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), entries);
-    if (error != std::errc() || end != text.data() + text.size()) {
-      return Error(Reason::kBadRequest,
-                   fmt::format("--max-lag-entries {} is not a number: 0 is no bound", text));
-    }
-    out.set_max_lag_entries(entries);
+    const StatusOr<std::uint64_t> entries = ParseUnsigned(flags.max_lag_entries);
+    if (!entries.ok()) return Annotate(entries.status(), "--max-lag-entries");
+    out.set_max_lag_entries(*entries);
   }
   if (!flags.at_max_lag.empty()) {
     out.set_at_max_lag(flags.at_max_lag == "refuse" ? v1::AT_MAX_LAG_REFUSE : v1::AT_MAX_LAG_WAIT);

@@ -4,35 +4,29 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
 #include <iostream>
 #include <sstream>
 
+#include "base/units.h"
 #include "cmd/kvctl/hints.h"
 #include "cmd/kvctl/text.h"
 
 namespace flotilla::kvctl {
 
-std::optional<Duration> ParseDuration(std::string_view text) {
-  std::int64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || number <= 0 || number > 1'000'000'000) return std::nullopt;
-  const std::string_view unit = text.substr(static_cast<std::size_t>(end - text.data()));
-  if (unit == "ms") return std::chrono::milliseconds(number);
-  if (unit == "s") return std::chrono::seconds(number);
-  if (unit == "m") return std::chrono::minutes(number);
-  if (unit == "h") return std::chrono::hours(number);
-  return std::nullopt;
+StatusOr<Duration> DurationOption(std::string_view option, std::string_view text) {
+  const StatusOr<Duration> duration = ParseDuration(text);
+  if (!duration.ok()) return Annotate(duration.status(), option);
+  if (*duration < std::chrono::milliseconds(1)) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("{}: `{}` is too short: give at least 1ms", option, text));
+  }
+  return duration;
 }
 
-StatusOr<Duration> Session::Timeout() const {
-  if (const auto timeout = ParseDuration(flags.timeout)) return *timeout;
-  return Error(Reason::kBadRequest,
-               fmt::format("--timeout {} is not a duration: write 500ms, 5s or 2m", flags.timeout));
-}
+StatusOr<Duration> Session::Timeout() const { return DurationOption("--timeout", flags.timeout); }
 
 std::string Session::ClientKey() const {
   return fmt::format("{}|{}|{}|{}", fmt::join(flags.endpoints, ","), flags.keyspace, flags.timeout,
@@ -173,6 +167,11 @@ void Session::Note(std::string_view text) {
   fmt::print(err_, "{}\n", text);
 }
 
+void Session::Warn(std::string_view text) const {
+  std::fflush(out_);
+  fmt::print(err_, "warning: {}\n", text);
+}
+
 void Session::Progress(std::string_view text) {
   if (isatty(fileno(err_)) != 1) return;
   fmt::print(err_, "\r\033[K{}", text);
@@ -203,7 +202,9 @@ int Session::Fail(const Status& status) {
 int Session::Fail(int code, std::string_view error, std::string_view hint) {
   std::fflush(out_);
   const bool red = !flags.no_color && isatty(fileno(err_)) == 1;
-  fmt::print(err_, "{}error:{} {}\n", red ? "\033[31m" : "", red ? "\033[0m" : "", error);
+  const std::string where =
+      code == kUsage && !script_position.empty() ? script_position + ": " : "";
+  fmt::print(err_, "{}error:{} {}{}\n", red ? "\033[31m" : "", red ? "\033[0m" : "", where, error);
   if (!hint.empty()) fmt::print(err_, "hint:  {}\n", hint);
   exit_code = code;
   return code;

@@ -37,6 +37,7 @@ enum class Format : unsigned char { kAuto, kTable, kJson, kPlain };
 struct GlobalFlags {
   std::vector<std::string> endpoints = {"127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"};
   std::string keyspace;
+  bool keyspace_given = false;   // --keyspace was given, perhaps with an empty value
   std::string consistency;       // empty: as the flags below say, or else the strongest
   std::uint64_t at = 0;          // of a snapshot; 0: now
   std::string staleness = "5s";  // of bounded reads
@@ -59,6 +60,8 @@ class Session {
   int exit_code = kDone;
   // Commands follow each other on one output: each ends its own with a newline.
   bool in_shell = false;
+  // The position of the running command in a script, for usage errors; empty outside of scripts.
+  std::string script_position;
 
   // ---- the cluster; made at first use, and anew when the flags have changed
   // ----------------------
@@ -93,6 +96,8 @@ class Session {
   std::string Show(std::string_view bytes) const;
   // To standard error.
   void Note(std::string_view text);
+  // Prints "warning: ..." to standard error.
+  void Warn(std::string_view text) const;
   // A line on standard error that the next one overwrites; nothing unless it is a terminal.
   void Progress(std::string_view text);
   // To standard error with -v only.
@@ -117,7 +122,7 @@ class Session {
   std::string token_;
 };
 
-// "150ms", "5s", "2m", "1h"; nothing when it is none of these or not positive.
-std::optional<Duration> ParseDuration(std::string_view text);
+// Parses the value of an option that needs a duration of at least 1ms. BAD_REQUEST names `option`.
+StatusOr<Duration> DurationOption(std::string_view option, std::string_view text);
 
 }  // namespace flotilla::kvctl

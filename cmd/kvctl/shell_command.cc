@@ -4,7 +4,7 @@
 
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/line_editor.h"
-#include "cmd/kvctl/text.h"
+#include "cmd/kvctl/script_reader.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -13,16 +13,10 @@ constexpr char kHelp[] =
     "put, get, delete, cas, scan, count, sum, batch, txn, status, member, leader, snapshot, node,\n"
     "keyspace, shard, group, job, timestamp, bench, version: as on the command line, global flags\n"
     "included; `put --help` tells more. Words with blanks go in quotes. `exit` or Ctrl-D leaves.";
-// Runs one line; false: the shell is to end.
-bool RunLine(Session& session, const std::string& line) {
-  std::string error;
-  const auto words = SplitWords(line, &error);
-  if (!words) {
-    session.Fail(kUsage, error, "quotes and backslashes work as in a POSIX shell");
-    return true;
-  }
-  if (words->empty()) return true;
-  const std::string& first = words->front();
+
+// Runs one command; false: the shell is to end.
+bool RunShellCommand(Session& session, const ScriptCommand& command) {
+  const std::string first = command.Name();
   if (first == "exit" || first == "quit") return false;
   if (first == "help") {
     session.PrintLine(kHelp);
@@ -34,7 +28,7 @@ bool RunLine(Session& session, const std::string& line) {
   }
   // Flags given on one line do not stay for the next.
   const GlobalFlags flags = session.flags;
-  RunCommandLine(session, *words);
+  RunCommandLine(session, command.words);
   session.flags = flags;
   std::fflush(stdout);
   return true;
@@ -44,20 +38,31 @@ void RunInteractively(Session& session) {
   LineEditor editor("kvctl> ", Complete, HistoryFile());
   for (;;) {
     const auto line = editor.Next();
-    if (!line) session.PrintLine("");
-    if (!line || !RunLine(session, *line)) break;
+    if (!line) {
+      session.PrintLine("");
+      break;
+    }
+    const auto commands = ScriptReader(session, Dialect::kShell, "").Parse(*line);
+    if (!commands.ok()) {
+      session.Fail(commands.status());
+    } else if (!commands->empty() && !RunShellCommand(session, commands->front())) {
+      break;
+    }
   }
   session.exit_code = kDone;
 }
 
 // Commands from a pipe: the first that fails ends it, with its exit code.
 void RunScript(Session& session) {
-  std::string line;
-  while (std::getline(std::cin, line)) {
-    if (line.rfind('#', 0) == 0) continue;
-    session.exit_code = kDone;
-    if (!RunLine(session, line) || session.exit_code != kDone) return;
-  }
+  const auto run = [&session](const ScriptCommand& command) {
+    session.script_position = command.Where();
+    const bool more = RunShellCommand(session, command) && session.exit_code == kDone;
+    session.script_position.clear();
+    return more;
+  };
+  const Status read =
+      ScriptReader(session, Dialect::kShell, "standard input").ForEach(std::cin, run);
+  if (!read.ok()) session.Fail(read);
 }
 
 }  // namespace

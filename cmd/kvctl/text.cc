@@ -105,60 +105,6 @@ std::string HumanSeconds(std::uint64_t seconds) {
   return fmt::format("{}d {}h", seconds / 86400, seconds % 86400 / 3600);
 }
 
-std::optional<std::vector<std::string>> SplitWords(std::string_view line, std::string* error) {
-  std::vector<std::string> words;
-  std::string word;
-  bool in_word = false;
-  char quote = 0;
-  for (std::size_t i = 0; i < line.size(); ++i) {
-    const char c = line[i];
-    if (c == '\\' && quote != '\'') {
-      in_word = true;
-      if (++i == line.size()) {
-        *error = "the line ends with a backslash";
-        return std::nullopt;
-      }
-      if (line[i] == 'n') {
-        word.push_back('\n');
-      } else if (line[i] == 't') {
-        word.push_back('\t');
-      } else if (line[i] == 'x') {
-        const auto byte = FromHex(line.substr(i + 1, 2));
-        if (!byte || byte->size() != 1) {
-          *error = "\\x needs two hexadecimal digits";
-          return std::nullopt;
-        }
-        word += *byte;
-        i += 2;
-      } else {
-        word.push_back(line[i]);
-      }
-    } else if (quote != 0) {
-      if (c == quote) {
-        quote = 0;
-      } else {
-        word.push_back(c);
-      }
-    } else if (c == '"' || c == '\'') {
-      quote = c;
-      in_word = true;
-    } else if (c == ' ' || c == '\t' || c == '\r') {
-      if (in_word) words.push_back(std::move(word));
-      word.clear();
-      in_word = false;
-    } else {
-      word.push_back(c);
-      in_word = true;
-    }
-  }
-  if (quote != 0) {
-    *error = fmt::format("a {} is not closed", quote);
-    return std::nullopt;
-  }
-  if (in_word) words.push_back(std::move(word));
-  return words;
-}
-
 std::string UtcTime(std::uint64_t ms) {
   const auto seconds = static_cast<std::time_t>(ms / 1000);
   std::tm utc{};

@@ -5,7 +5,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 namespace flotilla::kvctl {
 
@@ -27,11 +26,6 @@ std::string HumanSeconds(std::uint64_t seconds);
 
 // "2026-01-31T12:00:00.250Z", of milliseconds since the epoch.
 std::string UtcTime(std::uint64_t ms);
-
-// The words of a line as a shell would see them: blanks separate, "..." and '...' keep together;
-// outside of '...' a backslash makes \n, \t, \xNN or the next character itself. Nothing when a
-// quote is not closed or an escape is broken; `error` then says which.
-std::optional<std::vector<std::string>> SplitWords(std::string_view line, std::string* error);
 
 // The first key after all keys with this prefix; empty: there is none.
 std::string PrefixEnd(std::string_view prefix);

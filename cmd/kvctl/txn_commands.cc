@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <functional>
 #include <iostream>
 #include <set>
 #include <sstream>
@@ -15,6 +14,7 @@
 #include "cmd/kvctl/locks.h"
 #include "cmd/kvctl/names.h"
 #include "cmd/kvctl/one_shot.h"
+#include "cmd/kvctl/script_reader.h"
 #include "cmd/kvctl/table.h"
 #include "cmd/kvctl/txn_script.h"
 
@@ -32,22 +32,15 @@ struct TxnFlags {
   OneShotText one_shot;
 };
 
-StatusOr<Duration> DurationOf(const char* flag, const std::string& text) {
-  const auto duration = ParseDuration(text);
-  if (duration) return *duration;
-  return Error(Reason::kBadRequest,
-               fmt::format("{} {} is not a duration: write 30s or 5m", flag, text));
-}
-
 StatusOr<client::TransactionOptions> OptionsOf(const Session& session, const TxnFlags& flags) {
   client::TransactionOptions options;
   ASSIGN_OR_RETURN(options.isolation, IsolationNamed(flags.isolation));
   options.read_only = flags.read_only || session.flags.at != 0;
   options.read_timestamp = Timestamp(session.flags.at);
-  ASSIGN_OR_RETURN(options.timeout, DurationOf("--lifetime", flags.lifetime));
+  ASSIGN_OR_RETURN(options.timeout, DurationOption("--lifetime", flags.lifetime));
   if (flags.pessimistic) options.locking = client::Locking::kPessimistic;
   if (!flags.lock_timeout.empty()) {
-    ASSIGN_OR_RETURN(options.lock_timeout, DurationOf("--lock-timeout", flags.lock_timeout));
+    ASSIGN_OR_RETURN(options.lock_timeout, DurationOption("--lock-timeout", flags.lock_timeout));
   } else {
     ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
     options.lock_timeout = std::min<Duration>(timeout, std::chrono::minutes(10));
@@ -55,20 +48,36 @@ StatusOr<client::TransactionOptions> OptionsOf(const Session& session, const Txn
   return options;
 }
 
-// Up to its first error. `next` gives line after line, and false at the end.
+bool IsExit(const ScriptCommand& command) {
+  return command.words.size() == 1 && (command.Name() == "exit" || command.Name() == "quit");
+}
+
+// Up to its first error.
 Status RunScript(Session& session, const client::TransactionOptions& options,
-                 const std::string& name, const std::function<bool(std::string&)>& next) {
+                 const std::string& name, std::istream& input) {
   TxnScript script(session, options, /*interactive=*/false);
-  std::string line;
-  for (int number = 1; next(line); ++number) {
-    for (const std::string& one : CommandsOf(line)) {
-      if (const Status status = script.Run(one); !status.ok()) {
-        return Annotate(status, fmt::format("{}:{}", name, number));
-      }
-    }
+  bool empty = true;
+  const auto run = [&](const ScriptCommand& command) -> StatusOr<bool> {
+    empty = false;
+    if (IsExit(command)) return false;
+    RETURN_IF_ERROR(script.Run(command));
     std::fflush(stdout);  // for a program that waits for it
-  }
+    return true;
+  };
+  RETURN_IF_ERROR(ScriptReader(session, Dialect::kTxn, name).ForEach(input, run));
+  if (empty) session.Warn(name + " has no command, so nothing was done");
   return script.Finish();
+}
+
+// Runs a typed line up to its first error. Returns whether to read another line.
+StatusOr<bool> RunTypedLine(const Session& session, TxnScript& script, const std::string& line) {
+  ASSIGN_OR_RETURN(const std::vector<ScriptCommand> commands,
+                   ScriptReader(session, Dialect::kTxn, "").Parse(line));
+  for (const ScriptCommand& command : commands) {
+    if (IsExit(command)) return false;
+    RETURN_IF_ERROR(script.Run(command));
+  }
+  return true;
 }
 
 void RunInteractively(Session& session, const client::TransactionOptions& options) {
@@ -79,14 +88,10 @@ void RunInteractively(Session& session, const client::TransactionOptions& option
     editor.SetPrompt(script.open() ? "txn*> " : "txn> ");
     const auto line = editor.Next();
     if (!line) session.PrintLine("");
-    if (!line || *line == "exit" || *line == "quit") break;
-    for (const std::string& command : CommandsOf(*line)) {
-      if (const Status status = script.Run(command); !status.ok()) {
-        session.Fail(status);
-        break;
-      }
-    }
+    const StatusOr<bool> more = line ? RunTypedLine(session, script, *line) : false;
+    if (!more.ok()) session.Fail(more.status());
     std::fflush(stdout);
+    if (more.ok() && !*more) break;
   }
   session.exit_code = kDone;
   if (!script.Finish().ok()) session.Note("the transaction has been rolled back");
@@ -108,18 +113,14 @@ Status Transact(Session& session, const TxnFlags& flags) {
     return absl::OkStatus();
   }
   if (flags.commands.empty() && (flags.file.empty() || flags.file == "-")) {
-    return RunScript(session, options, "standard input", [](std::string& line) {
-      return static_cast<bool>(std::getline(std::cin, line));
-    });
+    return RunScript(session, options, "standard input", std::cin);
   }
   std::string text = flags.commands;
   if (text.empty()) {
     ASSIGN_OR_RETURN(text, Session::ReadFile(flags.file));
   }
-  std::istringstream lines(text);
-  return RunScript(
-      session, options, flags.commands.empty() ? flags.file : "-c",
-      [&lines](std::string& line) { return static_cast<bool>(std::getline(lines, line)); });
+  std::istringstream input(text);
+  return RunScript(session, options, flags.commands.empty() ? flags.file : "-c", input);
 }
 
 Status NotOpen(std::uint64_t id) {

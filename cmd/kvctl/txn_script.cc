@@ -2,8 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
+#include "base/text_input.h"
 #include "client/retry.h"
 #include "cmd/kvctl/json.h"
 #include "cmd/kvctl/rows.h"
@@ -25,8 +27,53 @@ Status Mistake(std::string_view usage) {
   return Error(Reason::kBadRequest, fmt::format("expected `{}`", usage));
 }
 
+// Rewrites a lock clause in SQL's spelling, such as `FOR UPDATE SKIP LOCKED`, at the end of
+// `words`. Anything but a complete clause stays as it is, because it may be keys.
+void NormalizeLockClause(std::vector<std::string>& words) {
+  for (std::size_t length = 2; length <= 4 && length <= words.size(); ++length) {
+    std::vector<std::string> clause(words.end() - static_cast<std::ptrdiff_t>(length), words.end());
+    for (std::string& word : clause) word = ToLowerAscii(word);
+    if (length == 4 && clause[2] == "skip" && clause[3] == "locked") {
+      clause = {clause[0], clause[1], "skip-locked"};
+    }
+    const bool complete = clause[0] == "for" && (clause[1] == "update" || clause[1] == "share") &&
+                          (length == 2 || (clause.size() == 3 &&
+                                           (clause[2] == "nowait" || clause[2] == "skip-locked")));
+    if (!complete) continue;
+    words.resize(words.size() - length);
+    words.insert(words.end(), clause.begin(), clause.end());
+    return;
+  }
+}
+
+// Returns the modes of `begin` in their hyphenated form, without SQL's filler words:
+// `TRANSACTION ISOLATION LEVEL READ COMMITTED, READ ONLY` gives read-committed and read-only.
+std::vector<std::string> BeginModes(const std::vector<std::string>& words) {
+  std::vector<std::string> modes;
+  for (const std::string& given : words) {
+    for (const std::string& word : SplitCommaList(ToLowerAscii(given))) {
+      if (word == "transaction" || word == "work" || word == "isolation" || word == "level")
+        continue;
+      if (!modes.empty() && (modes.back() == "read" || modes.back() == "repeatable")) {
+        modes.back() += "-" + word;
+      } else {
+        modes.push_back(word);
+      }
+    }
+  }
+  return modes;
+}
+
+// Removes the first word if it is `keyword` in any case.
+bool TakeKeyword(std::vector<std::string>& words, std::string_view keyword) {
+  if (words.empty() || ToLowerAscii(words.front()) != keyword) return false;
+  words.erase(words.begin());
+  return true;
+}
+
 // `for update|share [nowait|skip-locked]`, at the end; it is taken out.
 Status TakeLock(std::vector<std::string>& words, client::TxnCallOptions& options) {
+  NormalizeLockClause(words);
   std::size_t count = words.size();
   client::TxnLock lock;
   if (count >= 3 && words[count - 3] == "for") {
@@ -70,34 +117,15 @@ const char kTxnCommands[] =
     "begins.";
 
 StatusOr<client::Isolation> IsolationNamed(const std::string& name) {
+  std::string hyphenated = ToLowerAscii(TrimSpace(name));
+  std::ranges::replace_if(hyphenated, [](char c) { return c == ' ' || c == '_'; }, '-');
   for (const auto& [text, level] : kLevels) {
-    if (name == text) return level;
+    if (hyphenated == text) return level;
   }
   return Error(Reason::kBadRequest,
                fmt::format("'{}' is no isolation level: read-uncommitted, read-committed, "
                            "repeatable-read or serializable",
                            name));
-}
-
-std::vector<std::string> CommandsOf(std::string_view line) {
-  std::vector<std::string> commands(1);
-  char quote = '\0';
-  for (std::size_t i = 0; i < line.size(); ++i) {
-    const char c = line[i];
-    std::string& command = commands.back();
-    const bool word_begins = command.empty() || command.back() == ' ' || command.back() == '\t';
-    if (c == '#' && quote == '\0' && word_begins) break;
-    if (c == ';' && quote == '\0') {
-      commands.emplace_back();
-      continue;
-    }
-    if ((c == '"' || c == '\'') && (quote == '\0' || quote == c)) {
-      quote = quote == '\0' ? c : '\0';
-    }
-    command += c;
-    if (c == '\\' && quote != '\'' && i + 1 < line.size()) command += line[++i];
-  }
-  return commands;
 }
 
 std::vector<std::string> TxnScript::Complete(const std::vector<std::string>& words) {
@@ -128,13 +156,9 @@ std::vector<std::string> TxnScript::Complete(const std::vector<std::string>& wor
   return candidates;
 }
 
-Status TxnScript::Run(const std::string& command) {
-  std::string mistake;
-  auto words = SplitWords(command, &mistake);
-  if (!words) return Error(Reason::kBadRequest, mistake);
-  if (words->empty() || words->front().starts_with("#")) return absl::OkStatus();
+Status TxnScript::Run(const ScriptCommand& command) {
   const bool was_open = open();
-  const Status status = RunWords(*words);
+  const Status status = Dispatch(command);
   if (!status.ok() && open() && Ends(status)) txn_ = nullptr;
   const bool over = was_open && !open();
   if (interactive_ && !status.ok() && over && ReasonOf(status) != Reason::kOutcomeUnknown) {
@@ -143,18 +167,26 @@ Status TxnScript::Run(const std::string& command) {
   return status;
 }
 
-Status TxnScript::RunWords(const Words& words) {
-  const std::string& name = words.front();
-  Words arguments(words.begin() + 1, words.end());
+Status TxnScript::Dispatch(const ScriptCommand& command) {
+  const std::string name = command.Name();
+  Words arguments(command.words.begin() + 1, command.words.end());
+  const auto expected = [&command](std::string_view usage, std::size_t words) {
+    return Error(Reason::kBadRequest, command.Expected(usage, words));
+  };
+  if ((name == "commit" || name == "rollback") && !TakeKeyword(arguments, "transaction")) {
+    TakeKeyword(arguments, "work");
+  }
   if (name == "help") {
     session_.PrintLine(kTxnCommands);
     return absl::OkStatus();
   }
-  if (name == "begin") return Begin(arguments);
+  if (name == "begin" || (name == "start" && TakeKeyword(arguments, "transaction"))) {
+    return Begin(BeginModes(arguments));
+  }
   if (name == "rollback") return RollBack(arguments);
   if (name == "commit") return arguments.empty() ? Commit() : Mistake("commit");
   if (name == "savepoint") {
-    if (arguments.size() != 1) return Mistake("savepoint NAME");
+    if (arguments.size() != 1) return expected("savepoint NAME", 2);
     ASSIGN_OR_RETURN(client::Transaction* const txn, Open());
     RETURN_IF_ERROR(txn->SetSavepoint(arguments[0]));
     return Taken();
@@ -164,25 +196,26 @@ Status TxnScript::RunWords(const Words& words) {
   for (std::string& argument : arguments) {
     ASSIGN_OR_RETURN(argument, session_.Argument(argument));
   }
-  if (name == "get") return arguments.empty() ? Mistake("get KEY...") : Get(arguments, options);
+  if (name == "get") return arguments.empty() ? expected("get KEY...", 2) : Get(arguments, options);
   if (name == "scan")
-    return arguments.size() > 2 ? Mistake("scan [FROM [TO]]") : Scan(arguments, options);
+    return arguments.size() > 2 ? expected("scan [FROM [TO]]", 3) : Scan(arguments, options);
   if (name == "put") {
-    if (arguments.size() != 2) return Mistake("put KEY VALUE");
+    if (arguments.size() != 2) return expected("put KEY VALUE", 3);
     ASSIGN_OR_RETURN(client::Transaction* const txn, Open());
     wrote_ = true;
     RETURN_IF_ERROR(txn->Put(arguments[0], arguments[1]));
     return Taken();
   }
   if (name == "delete") {
-    if (arguments.empty()) return Mistake("delete KEY...");
+    if (arguments.empty()) return expected("delete KEY...", 2);
     ASSIGN_OR_RETURN(client::Transaction* const txn, Open());
     wrote_ = true;
     for (const std::string& key : arguments) RETURN_IF_ERROR(txn->Delete(key));
     return Taken();
   }
   return Error(Reason::kBadRequest,
-               fmt::format("'{}' is no command of a transaction: `help` lists them", name));
+               fmt::format("'{}' is no command of a transaction: `help` lists them",
+                           Escape(command.words.front().substr(0, 40))));
 }
 
 StatusOr<client::Transaction*> TxnScript::Open() {
@@ -212,6 +245,11 @@ Status TxnScript::Begin(const Words& words) {
   for (const std::string& word : words) {
     if (word == "read-only") {
       options.read_only = true;
+    } else if (word == "read-write") {
+      if (options.read_only) {
+        return Error(Reason::kBadRequest,
+                     "the transaction is read-only, so it cannot be read-write");
+      }
     } else if (word == "pessimistic") {
       options.locking = client::Locking::kPessimistic;
     } else {
@@ -269,12 +307,14 @@ Status TxnScript::Scan(const Words& bounds, const client::TxnCallOptions& option
 }
 
 Status TxnScript::RollBack(const Words& words) {
-  if (!words.empty() && (words.size() != 2 || words[0] != "to")) {
+  const bool named =
+      words.size() == 2 || (words.size() == 3 && ToLowerAscii(words[1]) == "savepoint");
+  if (!words.empty() && (!named || ToLowerAscii(words[0]) != "to")) {
     return Mistake("rollback [to NAME]");
   }
   if (txn_ == nullptr) return Error(Reason::kBadRequest, "no transaction is open");
   if (!words.empty()) {
-    RETURN_IF_ERROR(txn_->RollBackTo(words[1]));
+    RETURN_IF_ERROR(txn_->RollBackTo(words.back()));
     return Taken();
   }
   txn_ = nullptr;

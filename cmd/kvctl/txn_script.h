@@ -8,6 +8,7 @@
 
 #include "base/status.h"
 #include "client/client.h"
+#include "cmd/kvctl/script_syntax.h"
 #include "cmd/kvctl/session.h"
 
 namespace flotilla::kvctl {
@@ -21,9 +22,8 @@ class TxnScript {
   TxnScript(Session& session, const client::TransactionOptions& options, bool interactive)
       : session_(session), options_(options), interactive_(interactive) {}
 
-  // Runs a command; an empty one and a comment (#) do nothing. After an error that ends the
-  // transaction there is none.
-  Status Run(const std::string& command);
+  // Runs a command. After an error that ends the transaction there is none.
+  Status Run(const ScriptCommand& command);
   // The script is over: what is open is rolled back. BAD_REQUEST when it would have written.
   Status Finish();
 
@@ -34,7 +34,7 @@ class TxnScript {
  private:
   using Words = std::vector<std::string>;
 
-  Status RunWords(const Words& words);
+  Status Dispatch(const ScriptCommand& command);
   Status Begin(const Words& words);
   Status Get(const Words& keys, const client::TxnCallOptions& options);
   Status Scan(const Words& bounds, const client::TxnCallOptions& options);
@@ -53,10 +53,7 @@ class TxnScript {
   bool wrote_ = false;
 };
 
-// The commands of a line: semicolons outside of quotes and comments separate them.
-std::vector<std::string> CommandsOf(std::string_view line);
-
-// "read-committed"; BAD_REQUEST when it is no level.
+// "read-committed" or "READ COMMITTED"; BAD_REQUEST when it is no level.
 StatusOr<client::Isolation> IsolationNamed(const std::string& name);
 
 }  // namespace flotilla::kvctl

@@ -2,15 +2,20 @@
 
 #include <fmt/format.h>
 #include <toml++/toml.h>
+#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <charconv>
+#include <climits>
+#include <filesystem>
 #include <fstream>
 #include <initializer_list>
 #include <optional>
 #include <set>
 
+#include "base/address.h"
+#include "base/text_input.h"
+#include "base/units.h"
 #include "cmd/arguments.h"
 #include "cmd/kvd/config_options.h"
 
@@ -44,10 +49,35 @@ std::string Suggestion(const std::string& name, const std::vector<std::string>& 
 std::string Escaped(const std::string& text) {
   std::string out;
   for (const char c : text) {
+    if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
+      out += fmt::format("\\u{:04x}", static_cast<int>(c));
+      continue;
+    }
     if (c == '"' || c == '\\') out.push_back('\\');
     out.push_back(c);
   }
   return out;
+}
+
+// Advice for the syntax errors that people make most often in a TOML file; empty if none fits.
+std::string_view SyntaxAdvice(std::string_view line) {
+  if (line.find("\u00a0") != std::string_view::npos) return "; the line has a no-break space";
+  line = TrimSpace(line);
+  const std::size_t equals = line.find('=');
+  if (line.starts_with('#') || line.starts_with('[')) return "";
+  if (equals == std::string_view::npos) return "; write `name = value`, or `#` before a comment";
+  const std::string_view value = TrimSpace(line.substr(equals + 1));
+  if (value.starts_with('"') && value.find('\\') != std::string_view::npos) {
+    return "; put a value that has backslashes in '...'";
+  }
+  if (value.starts_with('"') || value.starts_with('\'') || value.starts_with('[')) return "";
+  return "; put the value in straight quotes, as in request_timeout = \"10s\"";
+}
+
+// Empty if the system has none.
+std::string HostName() {
+  char name[HOST_NAME_MAX + 1] = {};
+  return gethostname(name, HOST_NAME_MAX) == 0 ? name : "";
 }
 
 struct Value {
@@ -65,16 +95,28 @@ class Loader {
   std::vector<std::string>& mistakes() { return mistakes_; }
 
   void ReadFile(const std::string& path) {
-    if (!std::ifstream(path)) {
+    std::ifstream file(path, std::ios::binary);
+    std::error_code ignored;
+    if (!file || std::filesystem::is_directory(path, ignored)) {
       mistakes_.push_back(fmt::format("{}: cannot be read: is --config right?", path));
+      return;
+    }
+    LineReader reader(file);
+    std::vector<std::string> lines;
+    while (std::optional<std::string> line = reader.Next()) lines.push_back(*std::move(line));
+    if (!reader.error().empty()) {
+      mistakes_.push_back(fmt::format("{}:{}: {}", path, reader.line_number(), reader.error()));
       return;
     }
     toml::table table;
     try {
-      table = toml::parse_file(path);
+      table = toml::parse(fmt::format("{}\n", fmt::join(lines, "\n")));
     } catch (const toml::parse_error& error) {
-      mistakes_.push_back(fmt::format("{}:{}:{}: {}", path, error.source().begin.line,
-                                      error.source().begin.column, error.description()));
+      const toml::source_position at = error.source().begin;
+      const bool in_file = at.line >= 1 && at.line <= lines.size();
+      mistakes_.push_back(fmt::format("{}:{}:{}: {}{}", path, at.line, at.column,
+                                      error.description(),
+                                      in_file ? SyntaxAdvice(lines[at.line - 1]) : ""));
       return;
     }
     std::vector<std::string> known;
@@ -128,9 +170,12 @@ class Loader {
         mistaken_.insert(option.name);
         mistakes_.push_back(
             fmt::format("{}: {}: {}", value.source, option.name, MessageOf(status)));
+      } else if (const auto warning = BareSizeWarning(value.text);
+                 warning && option.kind == "SIZE") {
+        config.warnings.push_back(fmt::format("{}: {}: {}", value.source, option.name, *warning));
       }
     }
-    if (config.advertise.empty()) config.advertise = config.listen;
+    if (config.advertise.empty()) DeriveAdvertise(config);
     Check(config);
     return config;
   }
@@ -172,36 +217,31 @@ class Loader {
     mistakes_.push_back(fmt::format("{}: {}: {}", values_[name].source, name, message));
   }
 
-  void RequireAddress(const std::string& address, const char* name) {
-    if (address.empty()) return;
-    std::uint32_t port = 0;
-    const std::size_t colon = address.rfind(':');
-    const bool divided = colon != std::string::npos && colon > 0;
-    const char* const end = address.data() + address.size();
-    bool good = divided && colon + 1 < address.size();
-    if (good) {
-      const auto [rest, error] = std::from_chars(address.data() + colon + 1, end, port);
-      good = error == std::errc() && rest == end && port > 0 && port <= 65535;
-    }
-    Require(good, {name}, fmt::format("`{}` has no port: write HOST:PORT", address));
+  // A node that listens on `:port` and joins nobody advertises its host name. With peers, a wrong
+  // guess would make it an unreachable member, so Check() asks for --advertise instead.
+  void DeriveAdvertise(Config& config) {
+    config.advertise = config.listen;
+    const Value& listen = values_["listen"];
+    if (!OmitsHost(listen.text) || mistaken_.contains("listen") || !config.join.empty()) return;
+    const StatusOr<std::string> address =
+        ParseAddress(HostName() + config.listen.substr(config.listen.rfind(':')));
+    if (!address.ok()) return;
+    config.advertise = *address;
+    config.warnings.push_back(
+        fmt::format("{}: listen: `{}` means all interfaces, and this node advertises {}: set "
+                    "--advertise if clients and other nodes reach it by another name",
+                    listen.source, listen.text, config.advertise));
   }
 
   // What fits each by itself may not fit together.
   void Check(const Config& config) {
     using std::chrono::milliseconds;
     Require(!config.data_dir.empty(), {"data-dir"}, "names no directory");
-    Require(!config.listen.empty(), {"listen"}, "is empty: write HOST:PORT");
-    Require(!config.http_listen.empty(), {"http-listen"}, "is empty: write HOST:PORT");
-    RequireAddress(config.listen, "listen");
-    RequireAddress(config.http_listen, "http-listen");
-    if (!values_["advertise"].text.empty()) RequireAddress(config.advertise, "advertise");
-    for (const std::string& address : config.join) RequireAddress(address, "join");
     Require(config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
             fmt::format("`{}` is --listen already: choose another port", config.http_listen));
-    const bool everywhere =
-        config.advertise.starts_with("0.0.0.0:") || config.advertise.starts_with("[::]:");
-    const char* const dialled = values_["advertise"].text.empty() ? "listen" : "advertise";
-    Require(!everywhere, {dialled},
+    const char* const dialled =
+        TrimSpace(values_["advertise"].text).empty() ? "listen" : "advertise";
+    Require(!IsWildcardAddress(config.advertise), {dialled},
             fmt::format("nobody can dial `{}`: name with --advertise the address that others "
                         "reach this node at",
                         config.advertise));

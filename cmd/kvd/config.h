@@ -17,6 +17,7 @@ namespace flotilla {
 
 struct Config {
   std::string data_dir;
+  // All addresses are normalized by base/address.h: "host:port" or "[v6]:port".
   std::string listen;
   std::string http_listen;
   std::string advertise;  // derived from `listen` when not given
@@ -60,7 +61,7 @@ struct Config {
   std::uint32_t threads = 0;
   std::uint32_t requests_max = 0;
 
-  // For the log: FLOTILLA_* variables that are no option's, and do nothing.
+  // For the log: unknown FLOTILLA_* variables, and values that are probably not what was meant.
   std::vector<std::string> warnings;
 };
 

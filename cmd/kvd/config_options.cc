@@ -5,16 +5,18 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 #include <filesystem>
-#include <sstream>
 
+#include "base/address.h"
+#include "base/text_input.h"
 #include "base/units.h"
 
 namespace flotilla {
 namespace {
 
 using Assign = std::function<Status(Config&, const std::string&)>;
+
+std::string Keyword(const std::string& text) { return ToLowerAscii(TrimSpace(text)); }
 
 Assign Text(std::string Config::* field) {
   return [field](Config& config, const std::string& text) {
@@ -39,64 +41,81 @@ Assign Time(Duration Config::* field) {
 
 Assign Number(std::uint32_t Config::* field) {
   return [field](Config& config, const std::string& text) -> Status {
-    const auto [end, error] =
-        std::from_chars(text.data(), text.data() + text.size(), config.*field);
-    if (error == std::errc() && end == text.data() + text.size()) return absl::OkStatus();
-    return Error(Reason::kBadRequest, fmt::format("`{}` is not a whole number", text));
+    ASSIGN_OR_RETURN(const std::uint64_t number, ParseUnsigned(text));
+    if (number > UINT32_MAX) {
+      return Error(
+          Reason::kBadRequest,
+          fmt::format("`{}` is too large: write a whole number up to {}", text, UINT32_MAX));
+    }
+    config.*field = static_cast<std::uint32_t>(number);
+    return absl::OkStatus();
   };
 }
 
 Assign Switch(bool Config::* field) {
   return [field](Config& config, const std::string& text) -> Status {
-    if (text != "true" && text != "false") {
+    const std::string word = Keyword(text);
+    const bool on = word == "true" || word == "yes" || word == "on" || word == "1";
+    if (!on && word != "false" && word != "no" && word != "off" && word != "0") {
       return Error(Reason::kBadRequest, fmt::format("`{}` is neither true nor false", text));
     }
-    config.*field = text == "true";
+    config.*field = on;
     return absl::OkStatus();
   };
 }
 
-std::string Trim(std::string text) {
-  const auto blank = [](unsigned char c) { return std::isspace(c) != 0; };
-  while (!text.empty() && blank(static_cast<unsigned char>(text.back()))) text.pop_back();
-  const auto first = std::find_if_not(text.begin(), text.end(), blank);
-  return {first, text.end()};
+Assign ListenAddress(std::string Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(config.*field, ParseListenAddress(text));
+    return absl::OkStatus();
+  };
+}
+
+Status AssignAdvertise(Config& config, const std::string& text) {
+  if (TrimSpace(text).empty()) return absl::OkStatus();
+  if (OmitsHost(text)) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("`{}` has no host: write HOST:PORT, as others reach this node", text));
+  }
+  ASSIGN_OR_RETURN(config.advertise, ParseAddress(text));
+  return absl::OkStatus();
 }
 
 Status AssignJoin(Config& config, const std::string& text) {
   config.join.clear();
-  std::istringstream parts(text);
-  std::string part;
-  while (std::getline(parts, part, ',')) {
-    if (part = Trim(part); !part.empty()) config.join.push_back(part);
+  std::vector<std::string> mistakes;
+  for (const std::string& item : SplitAddressList(text)) {
+    if (const StatusOr<std::string> address = ParseAddress(item); address.ok()) {
+      config.join.push_back(*address);
+    } else {
+      mistakes.emplace_back(MessageOf(address.status()));
+    }
   }
-  return absl::OkStatus();
+  if (mistakes.empty()) return absl::OkStatus();
+  return Error(Reason::kBadRequest, fmt::format("{}", fmt::join(mistakes, "; ")));
 }
 
 Status AssignLabels(Config& config, const std::string& text) {
   config.labels.clear();
-  std::istringstream parts(text);
-  std::string part;
-  while (std::getline(parts, part, ',')) {
-    part = Trim(part);
-    if (part.empty()) continue;
+  for (const std::string& part : SplitCommaList(text)) {
     const std::size_t equals = part.find('=');
     if (equals == 0 || equals == std::string::npos || equals + 1 == part.size()) {
       return Error(Reason::kBadRequest,
                    fmt::format("`{}` is no label: write NAME=VALUE, such as zone=a", part));
     }
-    if (!config.labels.emplace(part.substr(0, equals), part.substr(equals + 1)).second) {
-      return Error(Reason::kBadRequest,
-                   fmt::format("the label `{}` is given twice", part.substr(0, equals)));
+    const std::string_view name = TrimSpace(std::string_view(part).substr(0, equals));
+    if (!config.labels.emplace(name, TrimSpace(std::string_view(part).substr(equals + 1))).second) {
+      return Error(Reason::kBadRequest, fmt::format("the label `{}` is given twice", name));
     }
   }
   return absl::OkStatus();
 }
 
 Status AssignLevel(Config& config, const std::string& text) {
+  const std::string word = Keyword(text) == "warn" ? "warning" : Keyword(text);
   for (const char* level : {"trace", "debug", "info", "warning", "error", "critical", "off"}) {
-    if (text == level) {
-      config.log_level = text;
+    if (word == level) {
+      config.log_level = word;
       return absl::OkStatus();
     }
   }
@@ -106,10 +125,11 @@ Status AssignLevel(Config& config, const std::string& text) {
 }
 
 Status AssignFormat(Config& config, const std::string& text) {
-  if (text != "text" && text != "json") {
+  const std::string word = Keyword(text);
+  if (word != "text" && word != "json") {
     return Error(Reason::kBadRequest, fmt::format("`{}` is neither text nor json", text));
   }
-  config.log_format = text == "json" ? LogFormat::kJson : LogFormat::kText;
+  config.log_format = word == "json" ? LogFormat::kJson : LogFormat::kText;
   return absl::OkStatus();
 }
 
@@ -142,11 +162,10 @@ std::vector<ConfigOption> ConfigOptions() {
       {"data-dir", "PATH", "flotilla-data", "where the node keeps everything",
        Text(&Config::data_dir)},
       {"listen", "HOST:PORT", "127.0.0.1:7101", "gRPC, for clients and peers",
-       Text(&Config::listen)},
+       ListenAddress(&Config::listen)},
       {"http-listen", "HOST:PORT", "127.0.0.1:7201", "HTTP: /healthz, /readyz, /metrics",
-       Text(&Config::http_listen)},
-      {"advertise", "HOST:PORT", "", "what others dial; --listen when not given",
-       Text(&Config::advertise)},
+       ListenAddress(&Config::http_listen)},
+      {"advertise", "HOST:PORT", "", "what others dial; --listen when not given", AssignAdvertise},
       {"join", "ADDRESS,...", "", "nodes to ask when the data directory is new", AssignJoin},
       {"bootstrap-expect", "N", "0",
        "found a cluster once N new nodes have met; 0: only join an existing one",

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "base/timestamp.h"
+#include "base/units.h"
 #include "cmd/kvctl/json.h"
 
 namespace flotilla::kvctl {
@@ -52,18 +54,19 @@ TEST(KvctlText, NumbersForPeople) {
   EXPECT_EQ(HumanSeconds(90'000), "1d 1h");
 }
 
-TEST(KvctlText, SplitsWordsLikeAShell) {
-  std::string error;
-  using Words = std::vector<std::string>;
-  EXPECT_EQ(SplitWords("put  a 'b c' \"d \\\"e\\\"\" ''", &error),
-            (Words{"put", "a", "b c", "d \"e\"", ""}));
-  EXPECT_EQ(SplitWords("a\\x00b\\n\\ c", &error), (Words{std::string("a\0b\n c", 6)}));
-  EXPECT_EQ(SplitWords("'\\n'", &error), (Words{"\\n"}));
-  EXPECT_EQ(SplitWords(" \t", &error), Words{});
-  EXPECT_FALSE(SplitWords("put 'a", &error));
-  EXPECT_EQ(error, "a ' is not closed");
-  EXPECT_FALSE(SplitWords("a\\xg0", &error));
-  EXPECT_FALSE(SplitWords("a\\", &error));
+TEST(KvctlText, WhatIsPrintedCanBeParsed) {
+  for (std::uint64_t bytes = 1; bytes < (1ull << 62); bytes = bytes * 3 + 1) {
+    const auto parsed = ParseSize(HumanBytes(bytes));
+    ASSERT_TRUE(parsed.ok()) << parsed.status();
+    EXPECT_NEAR(static_cast<double>(*parsed) / static_cast<double>(bytes), 1, 0.05) << bytes;
+  }
+  for (const int seconds : {0, 59, 60, 725, 3600, 3660, 86'400, 90'000, 400 * 86'400}) {
+    EXPECT_EQ(ParseDuration(HumanSeconds(seconds)).value_or(Duration(-1)),
+              std::chrono::seconds(seconds));
+  }
+  for (const std::uint64_t ms : {0ull, 1'709'164'800'001ull, 1'798'250'173'999ull}) {
+    EXPECT_EQ(MillisecondsOf(ParseTimestamp(UtcTime(ms)).value_or(Timestamp(UINT64_MAX))), ms);
+  }
 }
 
 TEST(KvctlText, EndOfAPrefix) {

@@ -11,16 +11,6 @@ namespace {
 
 using Words = std::vector<std::string>;
 
-TEST(TxnScript, SemicolonsSeparateCommandsOutsideOfQuotes) {
-  EXPECT_EQ(CommandsOf("get a; put b 'c;d';commit"), (Words{"get a", " put b 'c;d'", "commit"}));
-  EXPECT_EQ(CommandsOf(R"(put "a\";b" \;x; commit)"), (Words{R"(put "a\";b" \;x)", " commit"}));
-  EXPECT_EQ(CommandsOf("get a; # b; c"), (Words{"get a", " "}));
-  EXPECT_EQ(CommandsOf("delete a  # old; b"), (Words{"delete a  "}));
-  EXPECT_EQ(CommandsOf("put a '# b'"), (Words{"put a '# b'"}));
-  EXPECT_EQ(CommandsOf("put a#b '#'; get a"), (Words{"put a#b '#'", " get a"}));
-  EXPECT_EQ(CommandsOf(""), (Words{""}));
-}
-
 TEST(TxnScript, TabKnowsCommandsAndLevels) {
   EXPECT_EQ(TxnScript::Complete({"co"}), (Words{"commit"}));
   EXPECT_EQ(TxnScript::Complete({"begin", "read-c"}), (Words{"read-committed"}));
@@ -31,15 +21,16 @@ TEST(TxnScript, TabKnowsCommandsAndLevels) {
 TEST(TxnScript, MistakesNeedNoCluster) {
   Session session(stdout, stderr);
   TxnScript script(session, {}, /*interactive=*/false);
-  for (const char* mistake :
-       {"begin so", "get", "put a", "put a b c", "delete", "scan a b c", "savepoint", "commit now",
-        "commit", "rollback", "rollback from s", "jump", "get 'a"}) {
-    EXPECT_EQ(ReasonOf(script.Run(mistake)), Reason::kBadRequest) << mistake;
+  for (const char* mistake : {"begin so", "get", "put a", "put a b c", "delete", "scan a b c",
+                              "savepoint", "commit now", "commit", "rollback", "rollback from s",
+                              "jump", "begin read", "start", "rollback to a b"}) {
+    const ScriptCommand command = ParseLine(mistake, Dialect::kTxn).commands.at(0);
+    EXPECT_EQ(ReasonOf(script.Run(command)), Reason::kBadRequest) << mistake;
   }
-  for (const char* nothing : {"", "  ", "# get"}) EXPECT_TRUE(script.Run(nothing).ok()) << nothing;
   EXPECT_TRUE(script.Finish().ok());
   EXPECT_FALSE(IsolationNamed("strict").ok());
   EXPECT_EQ(*IsolationNamed("repeatable-read"), client::Isolation::kRepeatableRead);
+  EXPECT_EQ(*IsolationNamed("READ COMMITTED"), client::Isolation::kReadCommitted);
 }
 
 TEST(OneShot, IsReadFromItsThreeParts) {

@@ -165,15 +165,15 @@ TEST_F(ConfigTest, ALogFileThatCannotBeWrittenIsAMistake) {
 }
 
 TEST_F(ConfigTest, BadValuesNameWhereTheyStandAndWhatIsAccepted) {
-  WriteFile("replace_after = \"5 parsecs\"\nblock_cache = \"1MB\"\nthreads = \"many\"\n");
+  WriteFile("replace_after = \"5 parsecs\"\nblock_cache = \"1M\"\nthreads = \"many\"\n");
   const ConfigResult got = LoadFile(
-      {"--log-level", "loud", "--log-format", "xml", "--leases", "yes", "--memtable", "-1"},
+      {"--log-level", "loud", "--log-format", "xml", "--leases", "maybe", "--memtable", "-1"},
       {{"FLOTILLA_REQUEST_TIMEOUT", "10"}});
   EXPECT_THAT(
       got.mistakes,
       UnorderedElementsAre(
           AllOf(StartsWith(path_ + ":1:1: replace-after: "), HasSubstr("150ms")),
-          AllOf(StartsWith(path_ + ":2:1: block-cache: `1MB`"), HasSubstr("64MiB")),
+          AllOf(StartsWith(path_ + ":2:1: block-cache: `1M`"), HasSubstr("64MiB")),
           AllOf(StartsWith(path_ + ":3:1: threads: "), HasSubstr("whole number")),
           AllOf(StartsWith("FLOTILLA_REQUEST_TIMEOUT: "), HasSubstr("`10` is not a duration")),
           AllOf(StartsWith("--log-level: "), HasSubstr("trace, debug")),
@@ -229,7 +229,8 @@ TEST_F(ConfigTest, CombinationsThatCannotWorkAreRefused) {
 }
 
 TEST_F(ConfigTest, AddressesNeedAHostAndAPort) {
-  for (const char* bad : {"n1", "n1:", ":7101", "n1:http", "n1:0", "n1:65536", "n1:1x"}) {
+  for (const char* bad :
+       {"n1", "n1:", ":", "https://n1:1", "n1:http", "n1:0", "n1:65536", "n1:1x"}) {
     for (const char* flag : {"--listen", "--http-listen", "--advertise", "--join"}) {
       EXPECT_THAT(Load({"--bootstrap-expect=1", flag, bad}).mistakes,
                   ElementsAre(AllOf(StartsWith(flag), HasSubstr("write HOST:PORT"))))
@@ -237,6 +238,87 @@ TEST_F(ConfigTest, AddressesNeedAHostAndAPort) {
     }
   }
   EXPECT_THAT(Load({"--bootstrap-expect=1", "--listen", "[::1]:7101"}).mistakes, IsEmpty());
+}
+
+TEST_F(ConfigTest, AddressesAreNormalized) {
+  const ConfigResult got =
+      Load({"--listen=:7101", "--http-listen= http://[::1]:07201/", "--advertise=grpc://n1:7101",
+            "--join=http://n1:7101, n2:7101 [::1]:7103,:7104,dns:///n5:7101"});
+  ASSERT_THAT(got.mistakes, IsEmpty());
+  EXPECT_EQ(got.config.listen, "[::]:7101");
+  EXPECT_EQ(got.config.http_listen, "[::1]:7201");
+  EXPECT_EQ(got.config.advertise, "n1:7101");
+  EXPECT_THAT(got.config.join,
+              ElementsAre("n1:7101", "n2:7101", "[::1]:7103", "127.0.0.1:7104", "n5:7101"));
+}
+
+TEST_F(ConfigTest, OnlyANodeWithoutPeersAdvertisesItsHostNameUnasked) {
+  char host[256] = {};
+  ASSERT_EQ(gethostname(host, sizeof host - 1), 0);
+  const ConfigResult alone = Load({"--listen=:7101", "--bootstrap-expect=1"});
+  EXPECT_THAT(alone.mistakes, IsEmpty());
+  EXPECT_EQ(alone.config.advertise, std::string(host) + ":7101");
+  EXPECT_THAT(alone.config.warnings, ElementsAre(HasSubstr("--advertise")));
+  for (const char* flag : {"--listen=:7101", "--listen=*:7101", "--listen=[::0]:7101"}) {
+    EXPECT_THAT(Load({flag, "--join=n2:7101"}).mistakes, ElementsAre(HasSubstr("--advertise")))
+        << flag;
+  }
+  EXPECT_THAT(Load({"--advertise=:7101", "--join=n2:7101"}).mistakes,
+              ElementsAre(HasSubstr("has no host")));
+}
+
+TEST_F(ConfigTest, ValuesMayBeSpelledAsPeopleSpellThem) {
+  const ConfigResult got =
+      Load({"--bootstrap-expect=01", "--request-timeout=1.5s", "--replace-after=1h30m",
+            "--block-cache=64MB", "--log-level=WARN", "--log-format=JSON", "--leases=Yes",
+            "--balance=0", "--labels=zone = a"},
+           {{"FLOTILLA_THREADS", "010\r"}});
+  ASSERT_THAT(got.mistakes, IsEmpty());
+  EXPECT_THAT(got.config.warnings, IsEmpty());
+  EXPECT_EQ(got.config.request_timeout, std::chrono::milliseconds(1500));
+  EXPECT_EQ(got.config.replace_after, std::chrono::minutes(90));
+  EXPECT_EQ(got.config.block_cache, 64'000'000u);
+  EXPECT_EQ(got.config.log_level, "warning");
+  EXPECT_EQ(got.config.log_format, LogFormat::kJson);
+  EXPECT_TRUE(got.config.leases);
+  EXPECT_FALSE(got.config.balance);
+  EXPECT_EQ(got.config.labels, (Variables{{"zone", "a"}}));
+  EXPECT_EQ(got.config.threads, 10u);
+  EXPECT_THAT(Load({"--bootstrap-expect=4294967297"}).mistakes,
+              ElementsAre(HasSubstr("too large")));
+}
+
+TEST_F(ConfigTest, ASizeThatProbablyLacksItsUnitGetsAWarning) {
+  WriteFile("wal_cache = 32\n");
+  const ConfigResult got = LoadFile();
+  EXPECT_THAT(got.mistakes, IsEmpty());
+  EXPECT_EQ(got.config.wal_cache, 32u);
+  EXPECT_THAT(got.config.warnings,
+              ElementsAre(AllOf(StartsWith(path_ + ":1:1: wal-cache: "), HasSubstr("32MiB"))));
+}
+
+TEST_F(ConfigTest, TheFileMayHaveAnyLineEndsAndBeUtf16) {
+  std::string utf16 = "\xff\xfe";
+  for (const char c : std::string("# one\r\nthreads = 3\r\n")) utf16 += {c, '\0'};
+  for (const std::string& text :
+       {utf16, std::string("# one\rthreads = 3\r"), std::string("\xef\xbb\xbfthreads = 3")}) {
+    WriteFile(text);
+    const ConfigResult got = LoadFile();
+    EXPECT_THAT(got.mistakes, IsEmpty());
+    EXPECT_EQ(got.config.threads, 3u);
+  }
+}
+
+TEST_F(ConfigTest, ASyntaxErrorSaysWhatToWrite) {
+  WriteFile("request_timeout = 10s\n");
+  EXPECT_THAT(LoadFile().mistakes, ElementsAre(HasSubstr("put the value in straight quotes")));
+  WriteFile("threads: 2\n");
+  EXPECT_THAT(LoadFile().mistakes, ElementsAre(HasSubstr("write `name = value`")));
+}
+
+TEST_F(ConfigTest, PrintedControlCharactersCanBeReadBack) {
+  WriteFile(Load({"--print-config", "--bootstrap-expect=1", "--data-dir=a\nb"}).text);
+  EXPECT_EQ(LoadFile().config.data_dir, "a\nb");
 }
 
 TEST_F(ConfigTest, ANodeThatKnowsNobodyMustBeToldToFound) {
