@@ -11,6 +11,8 @@ namespace {
 
 // A generated file may have the same flaw on every line.
 constexpr int kRepeatedWarningsMax = 3;
+// In one string. Beyond this, they are the line ends of a file in which a quote is not closed.
+constexpr int kQuotedCarriageReturnsMax = 100;
 
 }  // namespace
 
@@ -24,7 +26,8 @@ Status ScriptReader::ForEach(std::istream& input, const Handler& handler) {
   const auto source = [&] { return fmt::format("{}:{}", name_, lines.line_number()); };
   while (std::optional<std::string> text = lines.Next()) {
     ParsedLine line = ParseLine(*text, dialect_);
-    while (line.ends_in_string && lines.JoinAtCarriageReturn(*text)) {
+    for (int joined = 0; line.ends_in_string && joined < kQuotedCarriageReturnsMax; ++joined) {
+      if (!lines.JoinAtCarriageReturn(*text)) break;
       line = ParseLine(*text, dialect_);
     }
     ASSIGN_OR_RETURN(const std::vector<ScriptCommand> commands, Report(std::move(line), source()));

@@ -107,7 +107,8 @@ class LineParser {
     if (dialect_ == Dialect::kTxn || command_.words.empty()) return true;
     const bool option_value =
         dialect_ == Dialect::kShell && command_.words.back().starts_with("--");
-    return EndsWord(at_ + 1) && !option_value &&
+    const bool has_text = line_.find_first_not_of(" \t", at_ + 1) != std::string_view::npos;
+    return EndsWord(at_ + 1) && has_text && !option_value &&
            command_.words.size() >= RequiredWords(command_.Name());
   }
 
@@ -165,6 +166,11 @@ class LineParser {
     const int column = column_;
     const char quote = Skip().front();
     while (at_ < line_.size() && Peek() != quote) {
+      if (Peek() == '\r') {
+        Warn(column_,
+             "this carriage return is part of a string: close the quote before it, or write it as "
+             "\\x0d in \"...\"");
+      }
       if (Peek() != '\\' || quote == '\'') {
         Copy();
       } else if (!ReadEscape()) {
@@ -242,6 +248,11 @@ class LineParser {
       Warn(column_,
            "this `;` is part of the word, because it separates commands only in `kvctl "
            "txn`: remove it, or put the word in quotes");
+    } else if (absl::ascii_iscntrl(static_cast<unsigned char>(Peek()))) {
+      Warn(column_,
+           fmt::format("{} is part of this word: remove it, or write it as \\xNN",
+                       Peek() == '\x1b' ? "a terminal escape sequence, such as a colour code,"
+                                        : "a control character"));
     } else if (static_cast<unsigned char>(Peek()) >= 0x80) {
       if (const std::string_view name = InvisibleCharacter(line_.substr(at_)); !name.empty()) {
         Warn(column_, fmt::format("{} is part of this word: remove it, replace it with a space, or "
@@ -265,7 +276,7 @@ class LineParser {
     const std::string_view escaped = Skip();
     const char c = escaped.front();
     const bool after_drive = word_.size() == 2 && word_[1] == ':' &&
-                             absl::ascii_isupper(static_cast<unsigned char>(word_[0]));
+                             absl::ascii_isalpha(static_cast<unsigned char>(word_[0]));
     if (c == 'n' || c == 't') {
       if (after_drive) {
         Warn(column, fmt::format("\\{} in what looks like a Windows path is a {}: {}", c,
@@ -315,7 +326,7 @@ std::string ScriptCommand::Expected(std::string_view usage, std::size_t expected
     const std::string& extra = words[expected_words];
     cause = fmt::format("`{}` in column {} is one word too many: {}", Escape(extra.substr(0, 40)),
                         columns[expected_words],
-                        extra.starts_with('#') ? "put a space after the `#` of a comment"
+                        extra.starts_with('#') ? "write a comment as `# text`, with the space"
                                                : "put text that has spaces in quotes");
   } else if (comment_column != 0) {
     cause = fmt::format(

@@ -11,8 +11,8 @@ namespace flotilla::kvctl {
 
 // Quotes and escapes are the same everywhere. The dialects differ in `;` and `#`.
 enum class Dialect {
-  // One command a line. `#` starts a comment at the start of the line, or as a word of its own
-  // after the required arguments.
+  // One command a line. `#` starts a comment at the start of the line, or as `# text` after
+  // the required arguments.
   kBatch,
   // Like kBatch. A quote also opens a string after the `=` of an option: --prefix="a b".
   kShell,

@@ -95,6 +95,7 @@ class Loader {
   std::vector<std::string>& mistakes() { return mistakes_; }
 
   void ReadFile(const std::string& path) {
+    file_unread_ = true;
     std::ifstream file(path, std::ios::binary);
     std::error_code ignored;
     if (!file || std::filesystem::is_directory(path, ignored)) {
@@ -119,6 +120,7 @@ class Loader {
                                       in_file ? SyntaxAdvice(lines[at.line - 1]) : ""));
       return;
     }
+    file_unread_ = false;
     std::vector<std::string> known;
     known.reserve(options_.size());
     for (const ConfigOption& option : options_) known.push_back(option.FileKey());
@@ -176,7 +178,8 @@ class Loader {
       }
     }
     if (config.advertise.empty()) DeriveAdvertise(config);
-    Check(config);
+    // Without the file's values, complaints about missing ones would hide the real cause.
+    if (!file_unread_) Check(config);
     return config;
   }
 
@@ -279,6 +282,7 @@ class Loader {
   std::map<std::string, Value> values_;
   std::vector<std::string> warnings_;
   std::vector<std::string> mistakes_;
+  bool file_unread_ = false;        // --config names a file that cannot be read or parsed
   std::set<std::string> mistaken_;  // options whose own value is bad
 };
 

@@ -70,6 +70,8 @@ TEST(ScriptSyntax, WarnsOfWhatIsProbablyNotMeant) {
                        {R"(put a {"s":"\""})", R"(put|a|{"s":"""} !13)"},
                        {"put a \u201cx\u201d", "put|a|\u201cx\u201d !7"},
                        {"put a 1\u00a0", "put|a|1\u00a0 !8"},
+                       {"put a \x1b[0m", "put|a|\x1b[0m !7"},
+                       {"put a 'x\ry'", "put|a|x\ry !9"},
                        {"put a '1\u00a0'", "put|a|1\u00a0"},
                        {"put a Z\xfcrich\xfc", "put|a|Z\xfcrich\xfc !8"}});
 }
@@ -91,6 +93,7 @@ TEST(ScriptSyntax, ElsewhereSemicolonsAndHashValuesAreData) {
                              {"put a x;y", "put|a|x;y"},
                              {"put #a #00ff00 # green", "put|#a|#00ff00"},
                              {"PUT # #", "PUT|#|#"},
+                             {"get a #", "get|a|#"},
                              {"delete a # it's old", "delete|a"}});
   }
   ExpectOutlines(Dialect::kWords, {{"#a is #", "#a|is|#"}});

@@ -313,7 +313,8 @@ TEST_F(ConfigTest, ASyntaxErrorSaysWhatToWrite) {
   WriteFile("request_timeout = 10s\n");
   EXPECT_THAT(LoadFile().mistakes, ElementsAre(HasSubstr("put the value in straight quotes")));
   WriteFile("threads: 2\n");
-  EXPECT_THAT(LoadFile().mistakes, ElementsAre(HasSubstr("write `name = value`")));
+  // Nothing is said about the missing --join, which may be in the file.
+  EXPECT_THAT(Load({"--config", path_}).mistakes, ElementsAre(HasSubstr("write `name = value`")));
 }
 
 TEST_F(ConfigTest, PrintedControlCharactersCanBeReadBack) {
