@@ -23,7 +23,9 @@ class Terminal:
 
     def __init__(self, command, env):
         self.descriptor, child = pty.openpty()
-        self.process = subprocess.Popen(command, stdin=child, stdout=child, stderr=child, env=env)
+        # libedit passes signals on to its process group, which must not include the test.
+        self.process = subprocess.Popen(command, stdin=child, stdout=child, stderr=child, env=env,
+                                        start_new_session=True)
         os.close(child)
         self.screen = b""
 
