@@ -23,6 +23,7 @@ target_compile_options(flotilla_flags INTERFACE
 add_link_options(-fuse-ld=lld-19)
 if(FLOTILLA_SANITIZE)
   set(CMAKE_CXX_FLAGS_RELEASE "-O1 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
+  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
@@ -30,10 +31,13 @@ if(FLOTILLA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
-# Under sanitizers it takes longer to optimize the code of a test than to run it as it is.
+# It takes longer to optimize the code of a test than to run it as it is. Only a test program's own
+# sources get these flags, never a library, so no unoptimized copy of an inline function can reach
+# kvd, the simulator or a benchmark. Tests in FLOTILLA_OPTIMIZED_TESTS do not get them.
 add_library(flotilla_test_flags INTERFACE)
+target_compile_options(flotilla_test_flags INTERFACE $<$<CONFIG:Release>:-O0>)
 if(FLOTILLA_SANITIZE)
-  target_compile_options(flotilla_test_flags INTERFACE -O0 -fno-sanitize=fuzzer-no-link)
+  target_compile_options(flotilla_test_flags INTERFACE -fno-sanitize=fuzzer-no-link)
 endif()
 
 option(FLOTILLA_PLANTED "Build with planted bugs that the simulator can switch on" OFF)
@@ -75,9 +79,15 @@ function(flotilla_test name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "SOURCES;DEPS;LABELS;ARGS")
   add_executable(${name} ${arg_SOURCES})
   target_link_libraries(${name} PRIVATE
-    flotilla_flags flotilla_test_flags ${arg_DEPS} GTest::gmock GTest::gtest_main)
+    flotilla_flags ${arg_DEPS} GTest::gmock GTest::gtest_main)
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
-  flotilla_use_precompiled(${name} tests)
+  if(name IN_LIST FLOTILLA_OPTIMIZED_TESTS AND NOT FLOTILLA_SANITIZE)
+    # A precompiled header fits one optimization level only.
+    flotilla_use_precompiled(${name} product)
+  else()
+    target_link_libraries(${name} PRIVATE flotilla_test_flags)
+    flotilla_use_precompiled(${name} tests)
+  endif()
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
   add_test(NAME ${name} COMMAND ${name} ${arg_ARGS} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   if(NOT arg_LABELS)
@@ -90,4 +100,8 @@ function(flotilla_test name)
     math(EXPR arg_TIMEOUT "3 * ${arg_TIMEOUT}")
   endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} LABELS "${arg_LABELS}")
+  if(name IN_LIST FLOTILLA_OPTIMIZED_TESTS)
+    # CTest starts these first, so that no core is left idle at the end.
+    set_tests_properties(${name} PROPERTIES COST 100)
+  endif()
 endfunction()

@@ -55,7 +55,6 @@ add_test(NAME restart_check
 set_tests_properties(restart_check PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
 
 # A client that is not ours; Debian's own Python has its gRPC.
-find_program(FLOTILLA_DEBIAN_PYTHON python3 PATHS /usr/bin NO_DEFAULT_PATH REQUIRED)
 add_test(NAME python_client_test
          COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/python_client_test.py
                  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

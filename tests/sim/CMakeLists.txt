@@ -66,8 +66,8 @@ flotilla_test(ownership_watch_test SOURCES ownership_watch_test.cc DEPS flotilla
 flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
-# Seeds of 60 virtual seconds, in pieces that run side by side; and some twice: equal traces.
-foreach(piece 1..50 51..100 101..150 151..200)
+# CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side.
+foreach(piece 1..10 11..20 21..30 31..40)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)

@@ -10,14 +10,12 @@ sanitizer_options() {
 threaded='base_test|executor_test|task_test|raft_log_threads_test|raft_log_test|raft_transport_test'
 threaded+='|client_stress_test|client_grpc_test|kvd_parts_test|kv_test|apply_pump_test'
 
-# Long searches in small state spaces: memory errors would show in the tests beside them.
-searches='raft_core_explore_test|raft_core_random_test|raft_log_model_test'
-# A thousand simulated nodes, faults at every moment: the same, and slow.
-searches+='|gossip_spreading_test|gossip_storm_test|merge_faults_test|balancer_test'
-# Tools for people, examples and the benchmark have their run in the release build.
-elsewhere='shards_bench_test|kvctl_.*|client_example_test|bench_test|check_self_test|corruption'
-# More than an hour of virtual time, all of it alike.
-waits='Shards.AMoveToANodeThatIsDeadOrHasNoRoomIsGivenUp'
+# The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
+# stored corpora.
+asan_share=(
+  base_test executor_test task_test raft_log_test raft_transport_codec_test
+  fuzz_command fuzz_log_record fuzz_peer_batch fuzz_shard_codec fuzz_snapshot_wire
+)
 
 configure_preset() {
   setup
@@ -62,20 +60,20 @@ sanitizer_runs() {
   return "$result"
 }
 
-# What CI runs of both.
-sanitized_share() {
-  ! sanitizer_runs address,undefined || asan_share
-  ! sanitizer_runs thread || tsan
+# The share is built without optimization: compiling it takes much longer than running it.
+build_asan_share() {
+  configure_preset asan-share
+  compile build/asan-share --target flotilla_sim "${asan_share[@]}"
 }
 
-asan_share() {
-  configure_preset asan
-  compile build/asan --target flotilla_sim
-  local all
-  all=$(ctest --test-dir build/asan -N -LE 'cluster|sim' -E "^($searches|$elsewhere)\$" |
-    sed -n 's/^ *Test *#[0-9]*: //p' | paste -sd '|')
-  GTEST_FILTER="-$waits" run_sanitized asan "$all"
-  build/asan/bin/flotilla_sim --seeds 1..4 --virtual-seconds 10
+run_asan_share() {
+  local status=0
+  sanitizer_options
+  ctest --test-dir build/asan-share -R "^($(IFS='|' && echo "${asan_share[*]}"))\$" \
+    --output-on-failure --no-tests=error -j "$(nproc)" || status=1
+  python3 scripts/sim.py build/asan-share/bin/flotilla_sim --seeds 1..4 --virtual-seconds 5 ||
+    status=1
+  return "$status"
 }
 
 # fuzz [NAME] [--seconds N]

@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+"""Runs a range of simulator seeds on all cores; exits 1 if a seed fails.
+
+usage: sim.py SIMULATOR [--seeds A..B] [--jobs N] [the simulator's options]
+
+Each seed has a process of its own, so one that aborts does not end the run. The output is the
+simulator's: a line for each seed, in order, and the sums of its counters.
+"""
+
+import argparse
+import os
+import re
+import resource
+import subprocess
+import sys
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+# These options need a single process: they stream output, write one file, or fork by themselves.
+SERIAL_OPTIONS = ("--trace", "--verbose", "--planted", "--help", "-h")
+NUMBER = re.compile(r"\d+")
+# The three lines that end the output of a run that did not abort.
+SUMMARY = re.compile(r"^(.*)\n(\d+) virtual seconds, .*\n\d+ passed, \d+ failed\n", re.M)
+
+
+def add_counters(lines: Sequence[str]) -> str:
+    """Adds up the numbers of lines that differ only in their numbers."""
+    columns = zip(*(map(int, NUMBER.findall(line)) for line in lines))
+    return NUMBER.sub(lambda _: str(sum(next(columns))), lines[0])
+
+
+def run_seeds(command: Sequence[str], seeds: range, jobs: int) -> bool:
+    def run(seed: int) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([*command, "--seed", str(seed)], text=True, errors="replace",
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    failed = []
+    counters = []
+    virtual_seconds = 0
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        for seed, result in zip(seeds, pool.map(run, seeds)):
+            print(SUMMARY.sub("", result.stdout), end="", flush=True)
+            if summary := SUMMARY.search(result.stdout):
+                counters.append(summary[1])
+                virtual_seconds += int(summary[2])
+            elif result.returncode > 1:
+                return False  # The options are wrong, and would be for every seed.
+            else:
+                print(f"seed {seed}: FAILED: the simulator ended with status {result.returncode}")
+            if result.returncode != 0 or not summary:
+                failed.append(seed)
+    finally:
+        pool.shutdown(cancel_futures=True)
+    if counters:
+        cpu_seconds = max(resource.getrusage(resource.RUSAGE_CHILDREN).ru_utime, 0.001)
+        print(add_counters(counters))
+        print(f"{virtual_seconds} virtual seconds, {virtual_seconds / cpu_seconds:.0f} "
+              "per second of CPU")
+    if failed:
+        print("failed seeds:", *failed)
+    print(f"{len(seeds) - len(failed)} passed, {len(failed)} failed")
+    return not failed
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev sim", add_help=False, allow_abbrev=False)
+    parser.add_argument("simulator")
+    parser.add_argument("--seeds", "--seed", default="1..20")
+    parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)))
+    arguments, options = parser.parse_known_args()
+    if arguments.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    bounds = re.fullmatch(r"(\d+)\.\.(\d+)", arguments.seeds)
+    seeds = range(int(bounds[1]), int(bounds[2]) + 1) if bounds else range(0)
+    if len(seeds) < 2 or any(option.split("=")[0] in SERIAL_OPTIONS for option in options):
+        os.execv(arguments.simulator, sys.argv[1:])
+    return 0 if run_seeds([arguments.simulator, *options], seeds, arguments.jobs) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

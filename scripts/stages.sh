@@ -1,0 +1,43 @@
+# shellcheck shell=bash
+# Runs the stages of ./dev test and reports the result and time of each. Sourced by ./dev.
+
+stage_lines=()
+failed_stages=0
+
+stage_line() { printf '%-20s %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) "$3"; }
+
+# stage NAME COMMAND...: runs COMMAND and goes on if it fails. Do not call this in a condition,
+# where bash would ignore `set -e` inside COMMAND.
+stage() {
+  local name=$1 start=$SECONDS status result=ok
+  shift
+  echo "=== $name"
+  set +e
+  (
+    set -e
+    "$@"
+  )
+  status=$?
+  set -e
+  if ((status != 0)); then
+    result=FAILED
+    failed_stages=$((failed_stages + 1))
+  fi
+  stage_lines+=("$(stage_line "$name" $((SECONDS - start)) "$result")")
+}
+
+# required_stage NAME COMMAND...: a stage that the later ones need. If it fails, the script ends.
+required_stage() {
+  local failed_before=$failed_stages
+  stage "$@"
+  ((failed_stages == failed_before)) || finish_stages
+}
+
+# Prints the table of stages and exits, with status 1 if a stage has failed.
+finish_stages() {
+  local result=ok
+  ((failed_stages == 0)) || result=FAILED
+  printf '%s\n' '=== stages (minutes:seconds)' "${stage_lines[@]}" \
+    "$(stage_line total "$SECONDS" "$result")"
+  exit $((failed_stages > 0))
+}

@@ -1,0 +1,72 @@
+"""Tests that the runners of stages and of simulator seeds never hide a failure."""
+
+import subprocess
+import sys
+import unittest
+
+from new_files import ROOT
+from scratch import ScratchTest
+
+# Seed 3 fails and seed 4 is killed.
+SIMULATOR = """#!/bin/sh
+[ "$1" = --seed ] || { echo "unknown option $1"; exit 109; }
+[ "$2" != 4 ] || kill -KILL $$
+echo "seed $2: done"
+echo "$2 leaders, 10 snapshots"
+echo "60 virtual seconds, 20 per second of CPU"
+[ "$2" != 3 ] || { echo "0 passed, 1 failed"; exit 1; }
+echo "1 passed, 0 failed"
+"""
+
+
+def run(*command):
+    result = subprocess.run(command, cwd=ROOT, text=True, stdout=subprocess.PIPE, timeout=60)
+    return result.returncode, result.stdout
+
+
+class Stages(unittest.TestCase):
+    def stages(self, script):
+        return run("bash", "-c", f"set -euo pipefail; source scripts/stages.sh; {script}")
+
+    def test_passing_stages_are_listed_with_their_times(self):
+        status, output = self.stages("required_stage a true; stage b true; finish_stages")
+        self.assertEqual(status, 0)
+        self.assertRegex(output, r"\na +0:\d\d  ok\nb +0:\d\d  ok\ntotal +0:\d\d  ok\n$")
+
+    def test_a_stage_stops_at_its_first_error_and_the_next_stages_run(self):
+        status, output = self.stages("f() { false; echo unreachable; }; stage a f; "
+                                     "required_stage b true; stage c true; finish_stages")
+        self.assertEqual(status, 1)
+        self.assertNotIn("unreachable", output)
+        self.assertRegex(output, r"\na .* FAILED\nb .* ok\nc .* ok\ntotal .* FAILED\n$")
+
+    def test_nothing_runs_after_a_required_stage_has_failed(self):
+        status, output = self.stages("required_stage a false; stage b echo unreachable")
+        self.assertEqual(status, 1)
+        self.assertNotIn("unreachable", output)
+
+
+class Seeds(ScratchTest):
+    def simulate(self, *options):
+        simulator = self.write("simulator", SIMULATOR)
+        simulator.chmod(0o755)
+        return run(sys.executable, "scripts/sim.py", simulator, *options)
+
+    def test_counters_are_added_up(self):
+        status, output = self.simulate("--seeds", "1..2")
+        self.assertEqual(status, 0)
+        self.assertRegex(output, r"^seed 1: done\nseed 2: done\n3 leaders, 20 snapshots\n"
+                                 r"120 virtual seconds, .*\n2 passed, 0 failed\n$")
+
+    def test_failed_and_crashed_seeds_are_named_and_the_rest_still_run(self):
+        status, output = self.simulate("--seeds", "1..5")
+        self.assertEqual(status, 1)
+        self.assertIn("failed seeds: 3 4\n3 passed, 2 failed\n", output)
+
+    def test_a_wrong_option_is_reported_once(self):
+        self.assertEqual(self.simulate("--seeds", "1..5", "--wrong"),
+                         (1, "unknown option --wrong\n"))
+
+
+if __name__ == "__main__":
+    unittest.main()
