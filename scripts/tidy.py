@@ -10,20 +10,21 @@ it, a header that it includes, its flags or .clang-tidy have changed: the build 
 import dataclasses
 import hashlib
 import json
+import math
 import os
 import re
 import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from new_files import ROOT, source_files
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
-BATCH_FILES_MAX = 12
+BATCH_FILES_MAX = 16
 # Files that belong to no target, such as headers, get the flags of this source, which can include
 # every part of the project.
 MODEL_SOURCE = "cmd/kvd/server.cc"
@@ -41,7 +42,9 @@ def read_targets(root: Path, build: Path) -> dict[Path, Target]:
     """Returns the target of each source, including the sources inside unity files."""
     targets: dict[Path, Target] = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
-        words = shlex.split(re.sub(r" -Xclang \S+", "", entry["command"]))
+        command = re.sub(r" -Xclang \S+", "", entry["command"])
+        # One word for each flag, so that the flags of several targets can be merged.
+        words = shlex.split(command.replace(" -isystem ", " -isystem"))
         compiler = next(i for i, word in enumerate(words) if "clang++" in word)
         output = words.index("-o")
         target = Target(words[output + 1].split(".dir/")[0], tuple(words[compiler + 1:output]))
@@ -52,6 +55,26 @@ def read_targets(root: Path, build: Path) -> dict[Path, Target]:
     if root / MODEL_SOURCE not in targets:
         sys.exit(f"error: {build} was configured for another checkout than {root}")
     return targets
+
+
+def split_into_batches(paths: Sequence[Path], key: Callable[[Path], Hashable]) -> list[list[Path]]:
+    """Groups `paths` by `key`, and cuts large groups into batches of even size."""
+    groups: dict[Hashable, list[Path]] = {}
+    for path in paths:
+        groups.setdefault(key(path), []).append(path)
+    batches = []
+    for group in groups.values():
+        size = math.ceil(len(group) / math.ceil(len(group) / BATCH_FILES_MAX))
+        batches += [group[first:first + size] for first in range(0, len(group), size)]
+    return batches
+
+
+def relocate(findings: str, joined: str, texts: Mapping[Path, str]) -> str:
+    """Rewrites positions in the file `joined`, which consists of `texts`, to their own files."""
+    origins = [f"{path}:{line + 1}:" for path, text in texts.items()
+               for line in range(text.count("\n"))]
+    findings = re.sub(rf"{re.escape(joined)}:(\d+):", lambda at: origins[int(at[1]) - 1], findings)
+    return re.sub(r"(?m)^ *\d+(?= \|)", lambda number: " " * len(number[0]), findings)
 
 
 class Tidy:
@@ -68,21 +91,27 @@ class Tidy:
     def run(self, batched: bool) -> bool:
         """Prints the findings and returns whether there are none.
 
-        clang-tidy spends most of its time in the libraries' headers, so `batched` first checks the
-        sources of a target as one file. Only a batch that fails is checked again file by file.
+        clang-tidy spends most of its time in the libraries' headers, so `batched` first checks many
+        files as one. If such a batch does not compile, as when private names of its files collide,
+        its files are checked by target, and at last one by one.
         """
         sources = [path for path in self._files if path not in self._headers]
         covered = {header for source in sources for header in self._closure(source)}
         pending = [path for path in sources + sorted(self._headers - covered)
                    if not self._has_passed(path)]
+        keys: list[Callable[[Path], Hashable]] = [self._is_test, self._target] if batched else []
+        keys.append(str)  # Each file alone.
+        passed = True
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            if batched:
-                list(pool.map(self._check, self._batches(pending)))
-            alone = [[path] for path in pending if not self._has_passed(path)]
-            passed = True
-            for findings in pool.map(self._check, alone):
-                print(findings, end="", flush=True)
-                passed = passed and not findings
+            for key in keys:
+                batches = split_into_batches(pending, key)
+                pending = []
+                for batch, findings in zip(batches, pool.map(self._check, batches)):
+                    if len(batch) > 1 and "[clang-diagnostic-error]" in findings:
+                        pending += batch
+                    elif findings:
+                        print(findings, end="", flush=True)
+                        passed = False
         return passed
 
     def compile_headers_alone(self) -> bool:
@@ -100,31 +129,34 @@ class Tidy:
         model = self._targets[self._root / MODEL_SOURCE]
         return self._targets.get(path, Target(path.suffix, model.flags))
 
-    def _batches(self, paths: Sequence[Path]) -> list[list[Path]]:
-        by_target: dict[Target, list[Path]] = {}
-        for path in paths:
-            by_target.setdefault(self._target(path), []).append(path)
-        batches = [group[first:first + BATCH_FILES_MAX] for group in by_target.values()
-                   for first in range(0, len(group), BATCH_FILES_MAX)]
-        return [batch for batch in batches if len(batch) > 1]
+    def _is_test(self, path: Path) -> bool:
+        return path.is_relative_to(self._root / "tests")
+
+    def _text_in_batch(self, path: Path, position: int) -> str:
+        if path in self._headers:
+            return f'#include "{path}"\n'
+        # A source is pasted rather than included: some checks look only at the main file.
+        text = path.read_text() + "\n"
+        if position > 0 and path.name.endswith("_test.cc"):
+            # Tests of different programs often use the same names in their unnamed namespaces.
+            return text.replace("\nnamespace {\n", f"\nnamespace test_{position} {{\n")
+        return text
 
     def _check(self, paths: Sequence[Path]) -> str:
         """Checks `paths` as one translation unit and returns the findings."""
         header_filter = "|".join(re.escape(str(header)) for header in sorted(self._headers))
+        flags = dict.fromkeys(flag for path in paths for flag in self._target(path).flags)
+        texts = {path: self._text_in_batch(path, i) for i, path in enumerate(paths)}
+        digests = {path: self._digest(path) for path in paths}
         with tempfile.NamedTemporaryFile("w", suffix=".cc") as joined:
-            # Sources are pasted rather than included: some checks look only at the main file.
-            joined.writelines(f'#include "{path}"\n' if path in self._headers
-                              else path.read_text() + "\n" for path in paths)
+            joined.writelines(texts.values())
             joined.flush()
-            is_one_source = len(paths) == 1 and paths[0] not in self._headers
-            digests = [self._digest(path) for path in paths]
-            findings = errors(
+            findings = relocate(errors(
                 ["clang-tidy-19", "--quiet", f"--config-file={self._root / '.clang-tidy'}",
-                 f"--header-filter=^({header_filter or '-'})$",
-                 str(paths[0]) if is_one_source else joined.name,
-                 "--", *self._target(paths[0]).flags])
+                 f"--header-filter=^({header_filter or '-'})$", joined.name,
+                 "--", *flags, "-Wno-error"]), joined.name, texts)
         if not findings:
-            for path, digest in zip(paths, digests):
+            for path, digest in digests.items():
                 self._stamp(path).write_text(digest)
         return findings
 

@@ -69,6 +69,13 @@ class Lint(ScratchTest):
         text = "static int twin;\n"
         self.assertEqual(self.failures({"kv/a.cc": text, "kv/b.cc": text}), [])
 
+    def test_a_finding_is_reported_although_its_batch_does_not_compile(self):
+        text = "static int twin;\n"
+        self.assertEqual(self.failures({"kv/a.cc": text, "kv/b.cc": text + "struct bad {};\n"}),
+                         ["clang-tidy"])
+        self.assertIn("kv/b.cc:2:8", self.output)
+        self.assertNotIn("twin", self.output)
+
     def test_a_source_that_passed_is_checked_again_when_its_header_changes(self):
         source = {"kv/a.cc": '#include "kv/a.h"\n'}
         self.assertEqual(self.failures({**source, "kv/a.h": GOOD_HEADER}), [])
