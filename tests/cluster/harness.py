@@ -64,7 +64,8 @@ _given = set()  # ports, to nodes that perhaps do not listen yet
 def free_ports(count):
     """Ports that nobody listens on, below the range that connections are made from."""
     ports = []
-    candidate = 20000 + int(time.time() * 1000) % 8000
+    # BASE_PORT keeps runs that share a machine apart.
+    candidate = int(os.environ.get("BASE_PORT") or 20000 + int(time.time() * 1000) % 8000)
     while len(ports) < count:
         candidate += 1
         if candidate in _given:
@@ -91,7 +92,8 @@ def fetch(url, timeout=1):
 
 
 class Node:
-    """One kvd. `flags` go behind the usual ones; `env` is added to the environment."""
+    """One kvd. `flags` go behind the usual ones; `env` is added to the environment; `kvd`, if
+    set, is the program that the next start runs."""
 
     def __init__(self, directory, number, ports, flags=()):
         self.number = number
@@ -102,13 +104,14 @@ class Node:
         self.http = f"127.0.0.1:{ports[1]}"
         self.flags = list(flags)
         self.env = {}
+        self.kvd = None
         self.process = None
 
     def start(self, join, expect, before=None):
         """`before` runs in the child, ahead of kvd."""
         with open(self.directory / "kvd.log", "a") as log:
             self.process = subprocess.Popen(
-                [program("kvd"), "--data-dir", self.data, "--listen", self.address,
+                [self.kvd or program("kvd"), "--data-dir", self.data, "--listen", self.address,
                  "--http-listen", self.http, "--join", ",".join(join),
                  "--bootstrap-expect", str(expect), *self.flags],
                 stdout=log, stderr=log, stdin=subprocess.DEVNULL, env={**os.environ, **self.env},
@@ -313,11 +316,11 @@ class Writer:
 class Load:
     """A program of checked transactions (client_load.h), under way."""
 
-    def __init__(self, name, endpoints, keyspace, scale=1):
+    def __init__(self, name, endpoints, keyspace, scale=1, stderr=None):
         self.name = name
         self.process = subprocess.Popen(
             [program(f"../tests/{name}"), endpoints, keyspace, str(scale)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True)
 
     def counts(self):
         self.process.stdin.write("\n")

@@ -8,7 +8,7 @@ packages=(
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev
   libcivetweb-dev libcurl4-openssl-dev libssl-dev libisal-dev libxxhash-dev libedit-dev
   libjemalloc-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
-  python3-protobuf flake8 mypy python3-typeshed shellcheck
+  python3-protobuf flake8 mypy shellcheck
 )
 
 # install_packages NAME...: quick when all are there.

@@ -1,0 +1,60 @@
+"""What the fixture's generator and its test share: the files, and how to read a node's contents."""
+
+import base64
+import hashlib
+import json
+import tarfile
+
+import harness
+
+ARCHIVE = "data.tar.xz"
+EXPECTED = "expected.json"
+# Values above this size appear in expected.json as a hash.
+LITERAL_BYTES_MAX = 64
+
+
+def describe(value):
+    if len(value) <= LITERAL_BYTES_MAX:
+        return value.decode()
+    return f"{len(value)} bytes, sha256 {hashlib.sha256(value).hexdigest()}"
+
+
+def row_of(found):
+    """Converts a row or a result of `kvctl get` to the form that expected.json has."""
+    return {"value": describe(base64.b64decode(found["value"])), "version": found["version"],
+            "expires_at_ms": found.get("expires_at_ms")}
+
+
+class SingleNode(harness.Cluster):
+    """A cluster of one node. Its WAL segments are small, to keep the archive small."""
+
+    FLAGS = ("--wal-segment", "1MiB", "--balance", "false")
+
+    def open_copy(self, archive):
+        """Replaces the node by one at a new address, on the data directory in `archive`."""
+        for node in self.nodes:
+            node.end()
+        number = len(list(self.directory.glob("n*"))) + 1
+        node = harness.Node(self.directory, number, harness.free_ports(2), self.FLAGS)
+        with tarfile.open(archive) as tar:
+            tar.extractall(node.directory)
+        self.nodes = [node]
+        self.join = [node.address]
+        # With --bootstrap-expect 0, a node that ignored the data would never become ready.
+        node.start(self.join, 0)
+        harness.wait_for("the node to be ready", lambda: node.ready() or not node.running())
+        self.assertTrue(node.running(), node.log())
+
+    def json(self, *arguments):
+        return json.loads(self.kvctl("--timeout", "50s", *arguments, "-o", "json").stdout)
+
+    def scan(self, keyspace):
+        return {row["key_text"]: row_of(row)
+                for row in self.json("--keyspace", keyspace, "scan")["rows"]}
+
+    def keyspaces(self):
+        return {keyspace["name"]: keyspace
+                for keyspace in self.json("keyspace", "list")["keyspaces"]}
+
+    def locks(self):
+        return self.json("lock", "list")["locks"]

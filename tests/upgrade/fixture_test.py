@@ -1,0 +1,62 @@
+#!/usr/bin/env python3
+"""Opens a data directory that an earlier release wrote, and checks every key in it.
+
+usage: PYTHONPATH=tests/cluster fixture_test.py BIN_DIRECTORY FIXTURE_DIRECTORY [TEST...]
+"""
+
+import json
+import pathlib
+import signal
+import sys
+import unittest
+
+import fixture
+import harness
+
+harness.start()
+FIXTURE = pathlib.Path(sys.argv.pop(1))
+
+
+class OldDataDirectory(fixture.SingleNode):
+    def setUp(self):
+        super().setUp()
+        self.expected = json.loads((FIXTURE / fixture.EXPECTED).read_text())
+        self.open_copy(FIXTURE / fixture.ARCHIVE)
+
+    def check_contents(self):
+        """Values, versions and expiry times are as the old release read them."""
+        keyspaces = self.keyspaces()
+        self.assertEqual(keyspaces.keys(), self.expected["keyspaces"].keys())
+        for name, settings in self.expected["keyspaces"].items():
+            self.assertEqual({key: keyspaces[name][key] for key in settings}, settings)
+            rows = self.expected["rows"][name]
+            self.assertEqual(self.scan(name), rows, name)
+            got = self.kvctl("--keyspace", name, "-o", "json", "get", *rows,
+                             *self.expected["absent"][name], check=False)
+            self.assertEqual({result["key_text"]: fixture.row_of(result)
+                              for result in json.loads(got.stdout)["results"] if result["found"]},
+                             rows, name)
+
+    def restart(self):
+        self.nodes[0].end(signal.SIGTERM)
+        self.assertEqual(self.nodes[0].process.returncode, 0)
+        self.nodes[0].start(self.join, 0)
+        self.wait_ready()
+
+    def test_every_key_is_there_and_the_node_goes_on_working(self):
+        self.check_contents()
+        harness.wait_for("the transactions' locks to go", lambda: not self.locks())
+        for name, rows in self.expected["rows"].items():
+            self.kvctl("--keyspace", name, "put", "written-later", name)
+            row = self.scan(name)["written-later"]
+            self.assertEqual(row["value"], name)
+            self.assertGreater(int(row["version"]),
+                               max(int(old["version"]) for old in rows.values()))
+            rows["written-later"] = row
+        self.kvctl("vacuum", "run")
+        self.restart()
+        self.check_contents()
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,167 @@
+#!/usr/bin/env python3
+"""Writes the data directory fixture of a release, with that release's kvd and kvctl.
+
+usage: PYTHONPATH=tests/cluster make_fixture.py BIN_DIRECTORY OUTPUT_DIRECTORY
+
+The node is killed, so its newest writes are only in the WAL, and two transactions are left
+unresolved. The generator verifies both on a copy before it writes the fixture.
+"""
+
+import json
+import pathlib
+import shutil
+import subprocess
+import sys
+import tarfile
+
+import fixture
+import harness
+
+KEYSPACES = {
+    "ranged": ["--split-at", "key10"],
+    "hashed": ["--partitioning", "hash", "--shards", "3", "--retention", "1h"],
+    "async": ["--replication", "async", "--max-lag", "700ms"],
+    "txn": ["--split-at", "m"],
+}
+DATA_KEYSPACES = ["default", "ranged", "hashed", "async"]
+# Values of 64 KiB or more are stored in blob files.
+BLOB_BYTES = 100_000
+# The longest TTL is 100 years.
+LONG_TTL = f"{99 * 365 * 24}h"
+# The keys of each transaction lie in both shards of the keyspace "txn".
+COMMITTED_KEYS = ["a-committed", "z-committed"]
+ABORTED_KEYS = ["a-aborted", "z-aborted"]
+ATTEMPTS_MAX = 10
+
+
+class Generator(fixture.SingleNode, harness.Measurement):
+    def setUp(self):
+        super().setUp()
+        self.values = {keyspace: {} for keyspace in ["default", *KEYSPACES]}
+        self.absent = {keyspace: [] for keyspace in self.values}
+
+    def put(self, keyspace, key, value, *options):
+        file = self.directory / "value"
+        file.write_bytes(value)
+        self.kvctl("--keyspace", keyspace, "put", key, "--file", file, *options)
+        self.values[keyspace][key] = fixture.describe(value)
+
+    def forget(self, keyspace, *keys):
+        for key in keys:
+            del self.values[keyspace][key]
+            self.absent[keyspace].append(key)
+
+    def write(self, keyspace, phase, first):
+        """Writes every kind of row. The second phase changes some rows of the first."""
+        def command(*arguments):
+            self.kvctl("--keyspace", keyspace, *arguments)
+
+        def key(offset):
+            return f"key{first + offset:02}"
+
+        for offset in range(12):
+            self.put(keyspace, key(offset), f"{phase} {key(offset)}".encode())
+        self.put(keyspace, f"{phase}-empty", b"")
+        self.put(keyspace, f"{phase}-blob", (f"{phase} {keyspace} ".encode() * BLOB_BYTES)
+                 [:BLOB_BYTES])
+        self.put(keyspace, f"{phase}-ttl", b"alive", "--ttl", LONG_TTL)
+        self.put(keyspace, f"{phase}-expired", b"gone", "--ttl", "1s")
+        self.forget(keyspace, f"{phase}-expired")
+        command("delete", key(1))
+        self.forget(keyspace, key(1))
+        if keyspace != "hashed":
+            command("delete", "--from", key(2), "--to", key(4))
+            self.forget(keyspace, key(2), key(3))
+
+    def tables(self):
+        """The table and blob files of the shards. Group 1 is the directory."""
+        return {path for path in self.nodes[0].data.glob("groups/*/db/*")
+                if path.suffix in (".sst", ".blob") and path.parts[-3] != "1"}
+
+    def begin(self, *options):
+        process = subprocess.Popen(
+            [harness.program("kvctl"), "--endpoints", self.endpoints(), "--keyspace", "txn",
+             "--timeout", "50s", "txn", *options],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+    def locked(self, kind):
+        return sorted(lock["key_text"] for lock in self.locks() if lock["kind"] == kind)
+
+    def kill_during_transactions(self):
+        """Leaves one transaction prepared in one of its shards, and one prepared in both."""
+        blocker = self.begin("--pessimistic", "-f", "-")
+        print(f"get {ABORTED_KEYS[1]} for update", file=blocker.stdin, flush=True)
+        harness.wait_for("a lock", lambda: self.locked("update"), 10)
+        self.begin("-c", "; ".join(f"put {key} after" for key in ABORTED_KEYS) + "; commit")
+        harness.wait_for("the first shard to be prepared", lambda: self.locked("intent"), 10)
+        # The client is answered when all shards are prepared; the decision is written 20 ms later.
+        commit = self.begin(
+            "-c", "; ".join(f"put {key} after" for key in COMMITTED_KEYS) + "; commit")
+        answer = commit.stdout.readline()
+        self.nodes[0].end()
+        self.assertIn("committed", answer)
+        self.values["txn"].update(dict.fromkeys(COMMITTED_KEYS, "after"))
+
+    def fill(self):
+        self.form(1)
+        for name, options in KEYSPACES.items():
+            self.kvctl("keyspace", "create", name, "--replicas", "1", *options)
+        for key in [*COMMITTED_KEYS, *ABORTED_KEYS, "a-untouched", "z-untouched"]:
+            self.put("txn", key, b"before")
+        for keyspace in DATA_KEYSPACES:
+            self.write(keyspace, "flushed", 0)
+        for group in self.json("group", "list")["groups"]:
+            self.kvctl("group", "snapshot", group["group_id"])
+        flushed = self.tables()
+        self.assertEqual({path.suffix for path in flushed}, {".sst", ".blob"})
+        for keyspace in DATA_KEYSPACES:
+            self.write(keyspace, "logged", 7)
+            # Cluster time never goes back, so a key that has expired here stays so on any date.
+            harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
+        before = {keyspace: self.scan(keyspace) for keyspace in self.values}
+        self.kill_during_transactions()
+        self.assertLessEqual(self.tables(), flushed, "the second phase was flushed")
+        return before
+
+    def generate(self, output):
+        """Returns False if the kill came too late to leave the transactions unresolved."""
+        before = self.fill()
+        archive = self.directory / fixture.ARCHIVE
+        with tarfile.open(archive, "w:xz") as tar:
+            tar.add(self.nodes[0].data, "data")
+        self.open_copy(archive)
+        # A linearizable read in each shard: its whole log has been applied afterwards.
+        self.kvctl("--keyspace", "txn", "get", "a-untouched", "z-untouched")
+        intents = self.locked("intent")
+        print("intents in the copy:", *intents)
+        if intents != sorted([*COMMITTED_KEYS, ABORTED_KEYS[0]]):
+            return False
+        rows = {keyspace: self.scan(keyspace) for keyspace in self.values}
+        for keyspace, values in self.values.items():
+            self.assertEqual({key: row["value"] for key, row in rows[keyspace].items()}, values)
+        for keyspace in DATA_KEYSPACES:
+            self.assertEqual(rows[keyspace], before[keyspace])
+        expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
+                    "absent": self.absent}
+        output.mkdir(exist_ok=True)
+        (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
+        shutil.copy(archive, output)
+        return True
+
+
+def main():
+    if len(sys.argv) != 3:
+        sys.exit(__doc__)
+    harness.start()
+    for _ in range(ATTEMPTS_MAX):
+        with Generator() as generator:
+            if generator.generate(pathlib.Path(sys.argv[1])):
+                return
+    sys.exit(f"error: the transactions were resolved in each of {ATTEMPTS_MAX} attempts")
+
+
+if __name__ == "__main__":
+    main()
