@@ -182,6 +182,7 @@ class Lists final : public ClientLoad {
     if (end.ok()) return ListFate::kCommitted;
     const Reason reason = ReasonOf(end.status());
     const bool perhaps = reason == Reason::kOutcomeUnknown || reason == Reason::kInternal;
+    if (perhaps) Note(end.status());
     return perhaps ? ListFate::kUnknown : ListFate::kAborted;
   }
 
