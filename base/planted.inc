@@ -45,6 +45,8 @@ FLOTILLA_PLANT(kReadBeforeApplied, "read-before-applied",
 FLOTILLA_PLANT(kReadsAnywhere, "reads-anywhere", "a follower answers linearizable reads by itself")
 FLOTILLA_PLANT(kLeaseAcrossPause, "lease-across-pause",
                "a leader that was paused counts its lease by the ticks that it got")
+FLOTILLA_PLANT(kLeaseByOwnTimeout, "lease-by-own-timeout",
+               "a leader counts its lease by its own election timeout, not by what followers promise")
 FLOTILLA_PLANT(kRowOutlivesWrite, "row-outlives-write",
                "a write leaves the row that it replaces in the cache")
 FLOTILLA_PLANT(kRangeOutlivesWrite, "range-outlives-write",
@@ -199,6 +201,8 @@ FLOTILLA_PLANT(kDroppedInUse, "dropped-in-use",
 // Timestamps.
 FLOTILLA_PLANT(kOracleWindowNotDurable, "oracle-window-not-durable",
                "the oracle gives out timestamps of a window that the directory does not have yet")
+FLOTILLA_PLANT(kOracleStartsAhead, "oracle-starts-ahead",
+               "a new oracle starts at the end of the old window at once, so that keys expire early")
 FLOTILLA_PLANT(kOracleAskerSuffices, "oracle-asker-suffices",
                "who asks for timestamps completes the quorum, however many it takes")
 FLOTILLA_PLANT(kOracleUnconfirmed, "oracle-unconfirmed",

@@ -36,6 +36,13 @@ bool IsLong(std::uint64_t log_bytes, const GroupOptions& options) {
   return log_bytes >= 4 * options.compact_after_bytes;
 }
 
+CoreOptions CoreOptionsOf(const GroupOptions& options) {
+  CoreOptions core = options.core;
+  const auto tick_us = static_cast<std::uint64_t>(options.tick / std::chrono::microseconds(1));
+  if (tick_us > 0) core.tick_us = tick_us;
+  return core;
+}
+
 std::uint64_t PayloadBytes(const std::vector<Entry>& entries) {
   std::uint64_t bytes = 0;
   for (const Entry& entry : entries) bytes += entry.payload.size();
@@ -70,12 +77,13 @@ Group::Group(const GroupOptions& options, const World& world, const RestoredStat
       own_hold_(std::make_shared<LastCall>(world.executor)),
       last_call_(own_hold_),
       committed_(recovered.applied.value()),
-      core_(std::make_unique<Core>(options.core, recovered)),
+      core_(std::make_unique<Core>(CoreOptionsOf(options), recovered)),
       applied_(recovered.applied),
       late_apply_(options.late_apply_ticks),
       given_(recovered.applied),
       held_log_(
-          std::min<std::uint64_t>(options.core.inflight_bytes_max, options.compact_after_bytes)) {
+          std::min<std::uint64_t>(options.core.inflight_bytes_max, options.compact_after_bytes)),
+      notices_(options.group, world.clock, world.logger) {
   persister_ = std::make_unique<Persister>(
       options_.group, world_.log,
       Persister::Callbacks{
@@ -258,6 +266,8 @@ void Group::NoteSleep() {
 }
 
 void Group::StepMessage(Message message) {
+  // What the core is going to drop must not roll the state back or claim a snapshot.
+  if (core_->Implausible(message)) return core_->Step(std::move(message));
   if (std::optional<Message> later = ahead_->Trim(*core_, message)) deferred_ = std::move(later);
   if (const auto* request = std::get_if<SnapshotRequest>(&message.body)) {
     // Only a snapshot that is here in full, and stays, may be announced to the core.
@@ -353,6 +363,7 @@ void Group::CarryOut(Ready ready) {
   for (const ReadRefused& read : ready.reads_refused) world_.listener->OnReadRefused(read);
   for (const NodeId node : ready.snapshot_wanted_by) WantSnapshot(node);
   if (ready.install) InstallSnapshot(*ready.install);
+  for (const PeerNotice& notice : ready.notices) notices_.Write(notice);
 }
 
 void Group::Commit(IndexRange range) {

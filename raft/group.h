@@ -32,6 +32,7 @@
 #include "raft/ahead.h"
 #include "raft/apply_pump.h"
 #include "raft/core/core.h"
+#include "raft/group_notices.h"
 #include "raft/held_log.h"
 #include "raft/late_apply.h"
 #include "raft/lazy_appends.h"
@@ -276,6 +277,7 @@ class Group {
   std::uint64_t log_bytes_ = 0;
   std::deque<std::pair<Index, std::uint64_t>> log_sizes_;  // per persisted batch: last index, bytes
   HeldLog held_log_;
+  NoticeLog notices_;
   // Snapshots under way, by receiver, in the name of this leadership; false: no more, or another
   // is.
   std::map<NodeId, std::shared_ptr<std::atomic<bool>>> sending_;

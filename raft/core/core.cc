@@ -23,6 +23,7 @@ Core::Impl::Impl(const CoreOptions& options, RestoredState restored)
   CHECK(options_.self) << "a core needs a node id";
   CHECK_GT(options_.election_timeout_ticks, options_.heartbeat_ticks);
   CHECK_GT(options_.heartbeat_ticks, 0);
+  CHECK_GT(options_.tick_us, std::uint64_t{0});
   CHECK_GT(options_.inflight_requests_max, std::size_t{0});
   for (const LoggedEntry& entry : restored.log) log_.Append(entry.term, entry.bytes);
 
@@ -35,6 +36,7 @@ Core::Impl::Impl(const CoreOptions& options, RestoredState restored)
   ResetElectionTimer();
   // A node that has just started may have promised a leader its lease before it stopped.
   timer_.since_leader = options_.leases ? 0 : options_.election_timeout_ticks;
+  timer_.promised = options_.promised_ticks;
 }
 
 Core::Core(const CoreOptions& options, RestoredState restored)
@@ -79,6 +81,9 @@ const Configuration& Core::configuration() const { return impl_->configuration()
 bool Core::MembersChanging() const { return impl_->MembersChanging(); }
 bool Core::quiescent() const { return impl_->quiescent(); }
 std::optional<Term> Core::TermAt(Index index) const { return impl_->log().TermAt(index); }
+bool Core::Implausible(const Message& message) const {
+  return !impl_->WhyImplausible(message).empty();
+}
 CoreStatus Core::Status() const { return impl_->Status(); }
 
 }  // namespace flotilla::raft

@@ -42,6 +42,14 @@ struct CoreOptions {
   bool leases = false;
   // A leader that was paused must get the Tick()s that it missed before its next ReadIndex().
   double lease_drift_max = 0.1;
+  // The length of a tick. Members may differ in it, so they state promises in microseconds.
+  std::uint64_t tick_us = 10'000;
+  // With `leases`: heartbeat replies promise the leader not to vote for an election timeout. The
+  // driver must be able to keep that across a restart, by `promised_ticks`.
+  bool promises = true;
+  // The member neither votes nor campaigns during its first so many ticks, because an earlier
+  // process with other settings may have promised that.
+  int promised_ticks = 0;
   // Another one at each start: besides the jitter it numbers requests, and an answer to an earlier
   // life of this node must not match.
   std::uint64_t seed = 1;
@@ -129,6 +137,10 @@ struct CoreStatus {
   bool quiescent = false;
   NodeId transfer_target;
   std::vector<FollowerProgress> followers;  // of a leader, by node
+  // Messages that no correct peer can have sent, since this core was created.
+  std::uint64_t messages_dropped = 0;
+  // How often this core, as leader, found that a follower had lost entries it had acknowledged.
+  std::uint64_t follower_rollbacks = 0;
 };
 
 class Core {
@@ -144,7 +156,8 @@ class Core {
   void Tick();
 
   // A message arrived: perhaps late, repeated, out of order, or from a stranger to the
-  // configuration. The driver has checked that it is addressed to this node.
+  // configuration. The driver has checked that it is addressed to this node. A message that no
+  // correct peer can have sent changes nothing: it is counted, and reported in Ready::notices.
   void Step(Message message);
 
   // Appends one entry per payload, of kind kCommand or kControl; none of the latter while members
@@ -224,6 +237,8 @@ class Core {
   bool quiescent() const;
   // The term of an index in [snapshot.index, last]; nothing outside.
   std::optional<Term> TermAt(Index index) const;
+  // Whether Step() would drop this message as one that no correct peer can have sent.
+  bool Implausible(const Message& message) const;
   CoreStatus Status() const;
 
  private:

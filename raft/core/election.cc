@@ -27,7 +27,7 @@ bool Core::Impl::MayCampaign() const {
 }
 
 bool Core::Impl::Sticky() const {
-  const bool heard = timer_.since_leader < options_.election_timeout_ticks;
+  const bool heard = timer_.since_leader < options_.election_timeout_ticks || timer_.promised > 0;
   return leading() || (heard && !Planted(Plant::kLeaderDeposed));
 }
 
@@ -57,6 +57,7 @@ void Core::Impl::BecomeFollower(Term term, NodeId leader) {
     vote_ = NodeId{};
     disk_.HardStateChanged();
     owed_.reset();
+    heard_round_ = 0;
     // Those of the older term; a newer leader answers its own.
     RefuseForwarded();
   }
@@ -76,13 +77,14 @@ void Core::Impl::PreCampaign() {
 // A pre-vote promises nothing, and may be asked for again of those who were not there.
 void Core::Impl::CampaignUnled() {
   const bool idle = role() == Role::kFollower || role() == Role::kPreCandidate;
-  if (!leader_ && idle && MayCampaign()) PreCampaign();
+  if (!leader_ && idle && timer_.promised == 0 && MayCampaign()) PreCampaign();
 }
 
 void Core::Impl::Campaign(bool transfer) {
   CHECK(!leading());
   role_ = Campaigning{.pre_vote = false, .votes = {}};
   term_ = term_.Next();
+  heard_round_ = 0;
   vote_ = options_.self;
   disk_.HardStateChanged();
   SetLeader(NodeId{});
@@ -141,7 +143,7 @@ void Core::Impl::BecomeLeader() {
 
 void Core::Impl::OnVoteRequest(const Message& message, const VoteRequest& request) {
   // Within the term a promised lease binds too: the term may have been entered without a vote.
-  if (options_.leases && !request.transfer && Sticky()) return;
+  if ((options_.leases || timer_.promised > 0) && !request.transfer && Sticky()) return;
   // Who asks need not be in this node's configuration, nor need this node be a voter in it: the
   // candidate may know of a newer one (section 6).
   const bool newer_pre_vote = request.pre_vote && message.term > term_;

@@ -6,34 +6,17 @@
 #include "raft/core/impl.h"
 
 namespace flotilla::raft {
-namespace {
 
-// Whether a peer's request is one that a leader of `term` can have sent.
-bool WellFormed(const AppendRequest& request, Term term) {
-  Index index = request.previous_index;
-  Term newest = request.previous_term;
-  for (const Entry& entry : request.entries) {
-    if (entry.index != index.Next() || entry.term < newest || entry.term > term) return false;
-    index = entry.index;
-    newest = entry.term;
-  }
-  return true;
-}
-
-}  // namespace
-
-bool Core::Impl::HeardLeader(NodeId from) {
-  if (leading() || (leader_ && leader_ != from)) return false;
+void Core::Impl::HeardLeader(NodeId from) {
   if (campaigning()) BecomeFollower(term_, from);
   SetLeader(from);
   timer_.elapsed = 0;
   timer_.since_leader = 0;
   quiescent_ = false;
-  return true;
 }
 
 void Core::Impl::OnAppendRequest(NodeId from, AppendRequest request) {
-  if (!WellFormed(request, term_) || !HeardLeader(from)) return;
+  HeardLeader(from);
   // Meanwhile the log is about to be replaced.
   if (install_) return;
 
@@ -56,19 +39,20 @@ void Core::Impl::OnAppendRequest(NodeId from, AppendRequest request) {
                            .match = Index{},
                            .rejected = request.previous_index,
                            .hint_index = hint,
-                           .hint_term = *log_.TermAt(hint)});
+                           .hint_term = *log_.TermAt(hint),
+                           .read_round = heard_round_});
     return;
   }
 
   const Index match = request.previous_index + request.entries.size();
-  if (!AppendFromLeader(std::move(request.entries))) return;
+  AppendFromLeader(std::move(request.entries));
   FollowCommit(std::min(request.commit, match));
   OweReply(match);
 }
 
 // Takes over what the log does not have yet. Only a conflict truncates: a request that is older
-// than what followed it must not (5.3). False, with nothing changed, for an entry that is damaged.
-bool Core::Impl::AppendFromLeader(std::vector<Entry> entries) {
+// than what followed it must not (5.3).
+void Core::Impl::AppendFromLeader(std::vector<Entry> entries) {
   auto fresh = entries.begin();
   const auto known = [this](const Entry& entry) {
     if (Planted(Plant::kOldAppendTruncates)) return false;
@@ -82,10 +66,10 @@ bool Core::Impl::AppendFromLeader(std::vector<Entry> entries) {
     if (entry->kind != EntryKind::kConfiguration) continue;
     auto& [index, configuration] = configurations.emplace_back();
     index = entry->index;
-    if (!DecodeConfiguration(entry->payload.view(), configuration)) return false;
+    CHECK(DecodeConfiguration(entry->payload.view(), configuration));  // see plausibility.h
   }
 
-  if (fresh == entries.end()) return true;
+  if (fresh == entries.end()) return;
   if (fresh->index <= log_.last()) CutLog(fresh->index);
   for (; fresh != entries.end(); ++fresh) {
     log_.Append(fresh->term, static_cast<std::uint32_t>(fresh->payload.size()));
@@ -94,7 +78,6 @@ bool Core::Impl::AppendFromLeader(std::vector<Entry> entries) {
   for (auto& [index, configuration] : configurations) {
     configurations_.Append(index, std::move(configuration));
   }
-  return true;
 }
 
 void Core::Impl::CutLog(Index first) {
@@ -113,10 +96,26 @@ void Core::Impl::FollowCommit(Index index) {
 void Core::Impl::OweReply(Index match) { owed_ = std::max(owed_.value_or(Index{}), match); }
 
 void Core::Impl::OnHeartbeat(NodeId from, const Heartbeat& heartbeat) {
-  if (!HeardLeader(from)) return;
-  // The leader names nothing that this node has not acknowledged in this term.
-  if (!install_) FollowCommit(heartbeat.commit);
-  if (heartbeat.read_round != 0) Send(from, HeartbeatReply{heartbeat.read_round});
+  HeardLeader(from);
+  heard_round_ = std::max(heard_round_, heartbeat.read_round);
+  // The leader names only what this node has acknowledged in this term, but a node that was
+  // restored from a copy may have other entries there. A log that ends in this term is the leader's
+  // own.
+  const bool beyond = heartbeat.commit > log_.last();
+  const bool same_log = !beyond && log_.last_term() == term_;
+  if (!install_ && (same_log || Planted(Plant::kHeartbeatCommitsAll)))
+    FollowCommit(heartbeat.commit);
+  // Only the commit index is dropped: the reply tells the leader where this log ends.
+  if (beyond) NoteDropped(from, term_, "a commit index beyond the end of this node's log");
+  if (heartbeat.read_round != 0) {
+    const std::uint64_t promise_us = options_.promises ? OwnPromiseUs() : 0;
+    if (promise_us > 0) {
+      timer_.promised = std::max(timer_.promised, options_.election_timeout_ticks);
+    }
+    Send(from, HeartbeatReply{.read_round = heartbeat.read_round,
+                              .promise_us = promise_us,
+                              .log_end = LogEnd{log_.last_term(), log_.last()}});
+  }
   // One that has not got everything stays awake: it will ask, and wake the others.
   quiescent_ =
       heartbeat.quiesce && !install_ && commit_ == heartbeat.commit && log_.last() == commit_;

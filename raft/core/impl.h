@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/random.h"
@@ -59,6 +60,7 @@ class Core::Impl {
   bool HasReady() const;
   Ready TakeReady();
   CoreStatus Status() const;
+  std::string_view WhyImplausible(const Message& message) const;
 
   Role role() const;
   Term term() const { return term_; }
@@ -76,6 +78,7 @@ class Core::Impl {
     int elapsed = 0;       // since a leader was heard, a vote given or a campaign begun
     int timeout = 0;       // when to campaign; drawn anew each time
     int since_leader = 0;  // since a leader was heard; beyond the election timeout all the same
+    int promised = 0;      // until the last promise not to vote runs out
   };
 
   // What gathers for the next Ready, apart from the log.
@@ -86,6 +89,7 @@ class Core::Impl {
     std::vector<ReadRefused> reads_refused;
     std::vector<NodeId> snapshot_wanted_by;
     std::optional<Overwritten> overwritten;
+    std::vector<PeerNotice> notices;
   };
 
   // A snapshot on its way into the place of the log.
@@ -105,6 +109,8 @@ class Core::Impl {
   void TickLeader(Leading& leading);
   // Sends as this node in its present term, now or once that term is durable.
   void Send(NodeId to, OutgoingBody body);
+  void Report(const PeerNotice& notice);
+  void NoteDropped(NodeId from, Term term, std::string_view why);
 
   // election.cc
   bool MayCampaign() const;
@@ -145,13 +151,14 @@ class Core::Impl {
   void BroadcastHeartbeat(Leading& leading, bool quiesce);
   void OnAppendReply(NodeId from, const AppendReply& reply);
   void OnHeartbeatReply(NodeId from, const HeartbeatReply& reply);
+  // The follower has lost entries that it acknowledged; its log agrees up to `agreed` at most.
+  void OnRolledBack(Leading& leading, Progress& follower, Index agreed);
 
   // following.cc
-  // False when the message cannot be from this term's leader.
-  bool HeardLeader(NodeId from);
+  void HeardLeader(NodeId from);
   void OnAppendRequest(NodeId from, AppendRequest request);
   void OnHeartbeat(NodeId from, const Heartbeat& heartbeat);
-  bool AppendFromLeader(std::vector<Entry> entries);
+  void AppendFromLeader(std::vector<Entry> entries);
   void CutLog(Index first);
   void FollowCommit(Index index);
   void OweReply(Index match);
@@ -174,6 +181,9 @@ class Core::Impl {
   void ForwardReads();
   void RefuseForwarded();
   bool LeaseValid(const Leading& leading) const;
+  // What this node's settings promise a leader with each heartbeat reply; 0 without leases.
+  std::uint64_t OwnPromiseUs() const;
+  void NotePromise(Leading& leading, Progress& follower, const HeartbeatReply& reply);
   bool AreMajority(Leading& leading, NodeId asker) const;
   void OnReadIndexRequest(NodeId from, const ReadIndexRequest& request);
   void OnReadIndexReply(const ReadIndexReply& reply);
@@ -219,6 +229,9 @@ class Core::Impl {
   int dozing_ticks_ = 0;       // that reads have waited while it sleeps
   bool work_ = false;          // TakeReady has followers to serve or reads to start
   std::optional<Index> owed_;  // an AppendReply to leader_, up to here; none without one
+  std::uint64_t heard_round_ = 0;  // the newest heartbeat round of this term's leader
+  std::uint64_t messages_dropped_ = 0;
+  std::uint64_t follower_rollbacks_ = 0;
   std::optional<Install> install_;
   ForwardedReads forwarded_;
   Outbox out_;

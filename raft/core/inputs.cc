@@ -4,12 +4,15 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "raft/core/impl.h"
+#include "raft/core/plausibility.h"
 
 namespace flotilla::raft {
 namespace {
 
 // So long do reads wait for sleepers to answer.
 constexpr int kDozingTicksMax = 3;
+// In one Ready.
+constexpr std::size_t kNoticesMax = 16;
 
 template <class... Handlers>
 struct Overloaded : Handlers... {
@@ -36,6 +39,7 @@ void Core::Impl::Tick() {
     Wake();  // whoever was asked may be gone
   }
   ++ticks_;
+  if (timer_.promised > 0) --timer_.promised;
   if (Leading* lead = leading()) {
     TickLeader(*lead);
   } else {
@@ -50,7 +54,7 @@ void Core::Impl::TickFollower() {
     out_.reads_refused.push_back({context});
     work_ = true;
   }
-  if (timer_.elapsed < timer_.timeout) return;
+  if (timer_.elapsed < timer_.timeout || timer_.promised > 0) return;
   if (MayCampaign()) {
     PreCampaign();
   } else {
@@ -96,8 +100,30 @@ void Core::Impl::TickLeader(Leading& lead) {
   TickQuiescence(lead);
 }
 
+std::string_view Core::Impl::WhyImplausible(const Message& message) const {
+  const Leading* lead = leading();
+  return raft::WhyImplausible(message, {.self = options_.self,
+                                        .term = term_,
+                                        .leader = leader_,
+                                        .commit = commit_,
+                                        .log = &log_,
+                                        .round = lead != nullptr ? lead->round : 0});
+}
+
+void Core::Impl::Report(const PeerNotice& notice) {
+  if (out_.notices.size() < kNoticesMax) out_.notices.push_back(notice);
+}
+
+void Core::Impl::NoteDropped(NodeId from, Term term, std::string_view why) {
+  ++messages_dropped_;
+  Report(MessageDropped{.from = from, .term = term, .why = why});
+}
+
 void Core::Impl::Step(Message message) {
-  if (!message.from || message.from == options_.self) return;
+  if (const std::string_view why = WhyImplausible(message); !why.empty()) {
+    NoteDropped(message.from, message.term, why);
+    return;
+  }
   if (message.term > term_) {
     if (!AdmitHigherTerm(message)) return;
   } else if (message.term < term_) {

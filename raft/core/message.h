@@ -51,6 +51,9 @@ struct AppendReply {
   Index rejected;
   Index hint_index;
   Term hint_term;
+  // Rejected: the newest heartbeat round that the follower had received by then. It tells a late
+  // rejection from one by a follower that has lost entries. 0: none, or an older release.
+  std::uint64_t read_round = 0;
 };
 
 // Keeps followers from campaigning, carries the commit index and confirms reads.
@@ -66,6 +69,11 @@ struct Heartbeat {
 
 struct HeartbeatReply {
   std::uint64_t read_round = 0;
+  // The follower neither votes nor campaigns for this long after the heartbeat arrived, except in a
+  // leadership transfer. A leader lease rests on nothing else. 0: no promise.
+  std::uint64_t promise_us = 0;
+  // Where the follower's log ended when the heartbeat arrived. Older releases do not say.
+  std::optional<LogEnd> log_end = std::nullopt;
 };
 
 // The follower needs a snapshot. The state itself travels on a stream of its own, driven by the

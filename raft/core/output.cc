@@ -22,7 +22,7 @@ bool Core::Impl::HasReady() const {
   if (!out_.now.empty() || (!out_.waiting.empty() && disk_.hard_state_durable())) return true;
   if (given_.Next() < AppliableEnd()) return true;
   if (!out_.reads_confirmed.empty() || !out_.reads_refused.empty()) return true;
-  if (!out_.snapshot_wanted_by.empty() || out_.overwritten) return true;
+  if (!out_.snapshot_wanted_by.empty() || out_.overwritten || !out_.notices.empty()) return true;
   if (install_ && !install_->given) return true;
   return announced_.role != role() || announced_.term != term_ || announced_.leader != leader_;
 }
@@ -58,6 +58,7 @@ Ready Core::Impl::TakeReady() {
   ready.reads_refused = std::exchange(out_.reads_refused, {});
   ready.snapshot_wanted_by = std::exchange(out_.snapshot_wanted_by, {});
   ready.overwritten = std::exchange(out_.overwritten, std::nullopt);
+  ready.notices = std::exchange(out_.notices, {});
   // Entries of the log that is about to go are written first, in a Ready of their own.
   if (install_ && !install_->given && (!ready.persist || ready.persist->entries.empty())) {
     install_->given = true;
@@ -110,6 +111,8 @@ CoreStatus Core::Impl::Status() const {
   status.configuration = configuration();
   status.configuration_index = configurations_.index();
   status.quiescent = quiescent_;
+  status.messages_dropped = messages_dropped_;
+  status.follower_rollbacks = follower_rollbacks_;
   const Leading* lead = leading();
   if (!lead) return status;
   if (lead->transfer) status.transfer_target = lead->transfer->target;

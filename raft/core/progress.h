@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "raft/core/types.h"
@@ -79,6 +80,12 @@ struct Progress {
   Index commit_sent;
   // The newest heartbeat round that it echoed.
   std::uint64_t read_round = 0;
+  // The leader's heartbeat round when `match` last changed. A follower that has received a later
+  // round and lacks `match` has lost entries.
+  std::uint64_t match_round = 0;
+  // The promise in its latest heartbeat reply, and the leader's first tick that none covers.
+  std::optional<std::uint64_t> promise_us;
+  std::uint64_t promised_until = 0;
   Inflights inflights;
 
   void NoteHeard() {

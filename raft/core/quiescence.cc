@@ -18,6 +18,7 @@ void Core::Impl::TickQuiescence(Leading& lead) {
   if (++lead.idle_ticks < options_.quiesce_after_ticks || !MayQuiesce(lead)) return;
   BroadcastHeartbeat(lead, /*quiesce=*/true);
   lead.lease.Reset();  // ticks stand still from here
+  for (Progress& follower : lead.followers) follower.promised_until = 0;
   quiescent_ = true;
 }
 

@@ -72,7 +72,10 @@ void Core::Impl::TickReads(Leading& lead) {
 void Core::Impl::ConfirmReads(Leading& lead) {
   const std::uint64_t reached =
       lead.Reached(lead.round, [](const Progress& follower) { return follower.read_round; });
-  lead.lease.ConfirmedTo(reached);
+  if (options_.leases) {
+    lead.lease.HoldUntil(
+        lead.Reached(UINT64_MAX, [](const Progress& follower) { return follower.promised_until; }));
+  }
   const bool any = lead.reads.ConfirmTo(
       reached, [&](const ReadWaiter& waiter, Index index) { AnswerRead(waiter, index); });
   if (any && lead.reads.waiting()) work_ = true;
@@ -97,10 +100,30 @@ void Core::Impl::RefuseReads(Leading& lead) {
 }
 
 bool Core::Impl::LeaseValid(const Leading& lead) const {
-  if (!options_.leases || lead.transfer) return false;
+  return options_.leases && !lead.transfer && lead.lease.ValidAt(ticks_);
+}
+
+std::uint64_t Core::Impl::OwnPromiseUs() const {
+  if (!options_.leases) return 0;
   // One tick less: a voter's count of ticks may be that much ahead of its clock.
-  const double span = (options_.election_timeout_ticks - 1) * (1 - options_.lease_drift_max);
-  return lead.lease.ValidAt(ticks_, span);
+  return static_cast<std::uint64_t>(options_.election_timeout_ticks - 1) * options_.tick_us;
+}
+
+void Core::Impl::NotePromise(Leading& lead, Progress& follower, const HeartbeatReply& reply) {
+  const std::uint64_t own_us = OwnPromiseUs();
+  const bool news = std::exchange(follower.promise_us, reply.promise_us) != reply.promise_us;
+  if (news && reply.promise_us != own_us) {
+    Report(PromiseDiffers{.node = follower.node, .theirs_us = reply.promise_us, .own_us = own_us});
+  }
+  const std::optional<std::uint64_t> sent = lead.lease.SentAt(reply.read_round);
+  if (!sent) return;
+  // This node's own setting bounds its lease, whatever a follower claims.
+  const std::uint64_t promise_us =
+      Planted(Plant::kLeaseByOwnTimeout) ? own_us : std::min(own_us, reply.promise_us);
+  const double ticks = static_cast<double>(promise_us) / static_cast<double>(options_.tick_us) *
+                       (1 - options_.lease_drift_max);
+  follower.promised_until =
+      std::max(follower.promised_until, *sent + static_cast<std::uint64_t>(ticks));
 }
 
 // Who asks was in this term when it did, and so was this leader: if that is a majority, no later

@@ -6,6 +6,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <string_view>
+#include <variant>
 #include <vector>
 
 #include "raft/core/message.h"
@@ -54,6 +56,29 @@ struct LeadershipChange {
   NodeId leader;  // zero: none known
 };
 
+// A message was dropped because no correct peer can have sent it.
+struct MessageDropped {
+  NodeId from;
+  Term term;
+  std::string_view why;  // a string literal
+};
+
+// A follower no longer has entries that it acknowledged in this term. The leader sends them again.
+struct FollowerRolledBack {
+  NodeId node;
+  Index acknowledged;
+};
+
+// A follower's lease promise differs from the one that this node's own settings would give.
+struct PromiseDiffers {
+  NodeId node;
+  std::uint64_t theirs_us = 0;
+  std::uint64_t own_us = 0;
+};
+
+// Something about a peer that the operator should know. It needs no action from the driver.
+using PeerNotice = std::variant<MessageDropped, FollowerRolledBack, PromiseDiffers>;
+
 struct Ready {
   std::optional<LeadershipChange> leadership;
 
@@ -79,6 +104,9 @@ struct Ready {
   // log to it and install the state, then report SnapshotInstalled(). Until then nothing is
   // appended or committed. A stale or second one is ignored: no install follows its announcement.
   std::optional<SnapshotMark> install;
+
+  // For the log. Bounded: a flood is only counted, in CoreStatus.
+  std::vector<PeerNotice> notices;
 };
 
 }  // namespace flotilla::raft

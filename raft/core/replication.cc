@@ -119,7 +119,8 @@ void Core::Impl::SendCommitAlone(Progress& follower) {
 
 void Core::Impl::NextRound(Leading& lead) {
   ++lead.round;
-  if (options_.leases) lead.lease.Sent(lead.round, ticks_);
+  if (!options_.leases) return;
+  lead.lease.Sent(lead.round, ticks_, static_cast<std::uint64_t>(options_.election_timeout_ticks));
 }
 
 void Core::Impl::SendHeartbeat(const Leading& lead, Progress& follower, bool quiesce) {
@@ -142,11 +143,16 @@ void Core::Impl::OnAppendReply(NodeId from, const AppendReply& reply) {
   follower->NoteHeard();
   if (!reply.accepted) {
     const Index agreed = log_.LastNotAbove(reply.hint_index, reply.hint_term);
-    if (follower->OnRejected(reply.rejected, agreed)) work_ = true;
+    const bool acknowledged = reply.rejected && reply.rejected <= follower->match;
+    if (acknowledged && reply.read_round > follower->match_round) {
+      OnRolledBack(*lead, *follower, std::min(agreed, reply.rejected.Previous()));
+    } else if (follower->OnRejected(reply.rejected, agreed)) {
+      work_ = true;
+    }
     return;
   }
-  if (reply.match > log_.last()) return;  // no follower of this leader says that
   const bool news = follower->OnAccepted(reply.match);
+  if (news) follower->match_round = lead->round;
   const bool compacted = follower->match.Next() < log_.first();
   if (follower->state == Progress::State::kProbe ||
       (follower->state == Progress::State::kSnapshot && !compacted)) {
@@ -162,8 +168,15 @@ void Core::Impl::OnAppendReply(NodeId from, const AppendReply& reply) {
 void Core::Impl::OnHeartbeatReply(NodeId from, const HeartbeatReply& reply) {
   Leading* lead = leading();
   Progress* follower = lead ? lead->Find(from) : nullptr;
-  if (!follower || reply.read_round > lead->round) return;
+  if (!follower) return;
   follower->NoteHeard();
+  if (reply.log_end && reply.read_round > follower->match_round) {
+    const LogEnd& end = *reply.log_end;
+    if (end.index < follower->match || end.term < log_.TermAt(follower->match).value_or(Term())) {
+      OnRolledBack(*lead, *follower, log_.LastNotAbove(end.index, end.term));
+    }
+  }
+  NotePromise(*lead, *follower, reply);
   if (follower->retry_armed) {
     follower->retry_armed = false;
     if (follower->state == Progress::State::kReplicate) {
@@ -179,6 +192,18 @@ void Core::Impl::OnHeartbeatReply(NodeId from, const HeartbeatReply& reply) {
     follower->read_round = reply.read_round;
     ConfirmReads(*lead);
   }
+}
+
+// Forgetting what a follower has is always safe: every leader starts that way, and the commit index
+// does not fall. Sending the entries again restores the copies that the commit index counted on.
+void Core::Impl::OnRolledBack(Leading& lead, Progress& follower, Index agreed) {
+  ++follower_rollbacks_;
+  Report(FollowerRolledBack{.node = follower.node, .acknowledged = follower.match});
+  follower.match = follower.commit_sent = Index();
+  follower.match_round = lead.round;
+  if (follower.state != Progress::State::kSnapshot) follower.BecomeProbe(agreed.Next());
+  Wake();
+  work_ = true;
 }
 
 void Core::Impl::ReportUnreachable(NodeId node) {

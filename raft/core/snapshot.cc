@@ -7,7 +7,7 @@
 namespace flotilla::raft {
 
 void Core::Impl::OnSnapshotRequest(NodeId from, SnapshotRequest request) {
-  if (!HeardLeader(from)) return;
+  HeardLeader(from);
   // One at a time; the leader offers another when this one is in place and too old.
   if (install_) return;
   const SnapshotMark& mark = request.mark;

@@ -51,6 +51,7 @@ struct BodyEncoder {
     to.set_rejected(body.rejected.value());
     to.set_hint_index(body.hint_index.value());
     to.set_hint_term(body.hint_term.value());
+    to.set_read_round(body.read_round);
   }
   void operator()(const Heartbeat& body) const {
     auto& to = *out.mutable_heartbeat();
@@ -59,7 +60,12 @@ struct BodyEncoder {
     to.set_quiesce(body.quiesce);
   }
   void operator()(const HeartbeatReply& body) const {
-    out.mutable_heartbeat_reply()->set_read_round(body.read_round);
+    auto& to = *out.mutable_heartbeat_reply();
+    to.set_read_round(body.read_round);
+    to.set_promise_us(body.promise_us);
+    if (!body.log_end) return;
+    to.set_last_index(body.log_end->index.value());
+    to.set_last_term(body.log_end->term.value());
   }
   void operator()(const SnapshotRequest& body) const {
     auto& to = *out.mutable_snapshot_request();
@@ -154,7 +160,8 @@ Status DecodeBody(const std::shared_ptr<const internal::PeerBatch>& owner,
                         .match = Index(body.match()),
                         .rejected = Index(body.rejected()),
                         .hint_index = Index(body.hint_index()),
-                        .hint_term = Term(body.hint_term())};
+                        .hint_term = Term(body.hint_term()),
+                        .read_round = body.read_round()};
       return absl::OkStatus();
     }
     case internal::GroupMessage::kHeartbeat: {
@@ -164,9 +171,15 @@ Status DecodeBody(const std::shared_ptr<const internal::PeerBatch>& owner,
                       .quiesce = body.quiesce()};
       return absl::OkStatus();
     }
-    case internal::GroupMessage::kHeartbeatReply:
-      out = HeartbeatReply{.read_round = in.heartbeat_reply().read_round()};
+    case internal::GroupMessage::kHeartbeatReply: {
+      const auto& body = in.heartbeat_reply();
+      HeartbeatReply reply{.read_round = body.read_round(), .promise_us = body.promise_us()};
+      if (body.has_last_index()) {
+        reply.log_end = LogEnd{.term = Term(body.last_term()), .index = Index(body.last_index())};
+      }
+      out = reply;
       return absl::OkStatus();
+    }
     case internal::GroupMessage::kSnapshotRequest: {
       SnapshotRequest body;
       body.mark.index = Index(in.snapshot_request().index());

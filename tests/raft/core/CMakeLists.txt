@@ -5,7 +5,9 @@ flotilla_library(flotilla_raft_core_testing
 flotilla_test(raft_core_test
   SOURCES
     bookkeeping_test.cc
+    confused_peer_test.cc
     election_test.cc
+    lease_promise_test.cc
     log_terms_test.cc
     joining_test.cc
     membership_test.cc
@@ -18,7 +20,7 @@ flotilla_test(raft_core_test
   DEPS flotilla_raft_core_testing)
 
 flotilla_test(raft_core_random_test
-  SOURCES random_cluster_test.cc random_lease_test.cc
+  SOURCES random_cluster_test.cc random_lease_test.cc random_peer_test.cc
   DEPS flotilla_raft_core_testing)
 
 flotilla_test(raft_core_transcript_test

@@ -266,16 +266,20 @@ TEST(RaftForwardedReads, AnswersOnceAndLapses) {
 
 TEST(RaftLease, CountsFromWhenTheRoundLeft) {
   Lease lease;
-  EXPECT_FALSE(lease.ValidAt(0, 10));
-  lease.Sent(1, 100);
-  lease.Sent(2, 103);
-  lease.ConfirmedTo(1);
-  EXPECT_TRUE(lease.ValidAt(109, 10));
-  EXPECT_FALSE(lease.ValidAt(110, 10));
-  lease.ConfirmedTo(2);
-  EXPECT_TRUE(lease.ValidAt(112, 10));
+  EXPECT_FALSE(lease.ValidAt(0));
+  lease.Sent(1, 100, 10);
+  lease.Sent(2, 103, 10);
+  lease.Sent(3, 103, 10);
+  EXPECT_EQ(lease.SentAt(1), 100u);
+  EXPECT_EQ(lease.SentAt(3), 103u);
+  lease.Sent(4, 111, 10);
+  EXPECT_FALSE(lease.SentAt(1));
+  EXPECT_EQ(lease.SentAt(2), 103u);
+  lease.HoldUntil(110);
+  EXPECT_TRUE(lease.ValidAt(109));
+  EXPECT_FALSE(lease.ValidAt(110));
   lease.Forfeit();
-  EXPECT_FALSE(lease.ValidAt(103, 10));
+  EXPECT_FALSE(lease.ValidAt(103));
 }
 
 }  // namespace

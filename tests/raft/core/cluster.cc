@@ -126,6 +126,7 @@ void Cluster::Restart(std::uint64_t id) {
   CoreOptions options = options_.core;
   options.self = node.id;
   options.seed = options_.seed * 1000003 + ++starts_ * 101 + id;
+  if (options_.configure) options_.configure(id, options);
   node.core = std::make_unique<Core>(options, std::move(restored));
   Drain(id);
 }

@@ -64,6 +64,8 @@ struct ClusterOptions {
   // Entries are reported as applied as soon as they are committed.
   bool instant_apply = true;
   std::uint64_t seed = 1;
+  // Changes `core` for one node, at each of its starts.
+  std::function<void(std::uint64_t id, CoreOptions& options)> configure = nullptr;
 };
 
 class Cluster {

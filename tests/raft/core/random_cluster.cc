@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
+
 namespace flotilla::raft {
 namespace {
 
@@ -40,7 +42,14 @@ RandomCluster::RandomCluster(std::uint64_t seed)
 void RandomCluster::Run(int steps) {
   for (int i = 0; i < steps; ++i) {
     Step();
-    if (i % 50 == 0) cluster_.CheckLogs();
+    if (i % 50 != 0) continue;
+    cluster_.CheckLogs();
+    // Late, repeated and reordered messages of correct peers are never taken for confused ones.
+    for (const std::uint64_t id : cluster_.ids()) {
+      if (!cluster_.running(id)) continue;
+      const CoreStatus status = cluster_.core(id).Status();
+      CHECK_EQ(status.messages_dropped + status.follower_rollbacks, 0u);
+    }
   }
 }
 

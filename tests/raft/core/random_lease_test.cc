@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
 #include <map>
@@ -20,7 +21,7 @@ void NameTheLeaseSeed(int) { std::fprintf(stderr, "seed %lu\n", lease_seed); }
 // Time in thousandths of a tick.
 class DriftingWorld {
  public:
-  explicit DriftingWorld(std::uint64_t seed) : random_(seed), cluster_(Options(seed)) {
+  DriftingWorld(std::uint64_t seed, bool mixed) : random_(seed), cluster_(Options(seed, mixed)) {
     for (std::uint64_t id : cluster_.ids()) {
       // At most 10 % apart, which is what CoreOptions::lease_drift_max says.
       tick_length_[id] = static_cast<std::int64_t>(random_.Between(952, 1047));
@@ -56,10 +57,19 @@ class DriftingWorld {
   int by_lease() const { return by_lease_; }
 
  private:
-  static ClusterOptions Options(std::uint64_t seed) {
+  static ClusterOptions Options(std::uint64_t seed, bool mixed) {
     ClusterOptions options;
     options.seed = seed;
     options.core.leases = true;
+    if (!mixed) return options;
+    // Other settings at every start; the longest promise is remembered, as a node does on disk.
+    options.configure = [random = Random(seed), longest = std::map<std::uint64_t, int>()](
+                            std::uint64_t id, CoreOptions& core) mutable {
+      core.election_timeout_ticks = random.Chance(0.5) ? 60 : 10;
+      core.leases = random.Chance(0.8);
+      core.promised_ticks = longest[id];
+      if (core.leases) longest[id] = std::max(longest[id], core.election_timeout_ticks);
+    };
     return options;
   }
 
@@ -91,7 +101,7 @@ TEST(RaftLeases, ConfirmNothingStaleUnderBoundedDrift) {
   int by_lease = 0;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     lease_seed = seed;
-    DriftingWorld world(seed);
+    DriftingWorld world(seed, /*mixed=*/seed % 2 == 0);
     world.Run(500'000);
     by_lease += world.by_lease();
   }

@@ -60,9 +60,12 @@ std::vector<PeerMessage> EveryKind() {
                                   .match = Index(1),
                                   .rejected = Index(2),
                                   .hint_index = Index(3),
-                                  .hint_term = Term(4)}));
+                                  .hint_term = Term(4),
+                                  .read_round = 5}));
   all.push_back(Group(Heartbeat{.commit = Index(5), .read_round = 6, .quiesce = true}));
   all.push_back(Group(HeartbeatReply{.read_round = UINT64_MAX}));
+  all.push_back(Group(HeartbeatReply{.read_round = 1, .promise_us = 2, .log_end = LogEnd{}}));
+  all.push_back(Group(HeartbeatReply{.log_end = LogEnd{Term(3), Index(4)}}));
   all.push_back(Group(
       SnapshotRequest{.mark = {.index = Index(7), .term = Term(8), .configuration = Joint()}}));
   all.push_back(Group(TimeoutNow{}));
@@ -97,12 +100,16 @@ struct Describe {
   }
   std::string operator()(const AppendReply& m) const {
     return Join(m.accepted, m.match.value(), m.rejected.value(), m.hint_index.value(),
-                m.hint_term.value());
+                m.hint_term.value(), m.read_round);
   }
   std::string operator()(const Heartbeat& m) const {
     return Join(m.commit.value(), m.read_round, m.quiesce);
   }
-  std::string operator()(const HeartbeatReply& m) const { return Join(m.read_round); }
+  std::string operator()(const HeartbeatReply& m) const {
+    const LogEnd end = m.log_end.value_or(LogEnd());
+    return Join(m.read_round, m.promise_us, m.log_end.has_value(), end.term.value(),
+                end.index.value());
+  }
   std::string operator()(const SnapshotRequest& m) const {
     return Join(m.mark.index.value(), m.mark.term.value()) +
            EncodeConfiguration(m.mark.configuration);
