@@ -14,8 +14,8 @@
 
 namespace flotilla {
 
-// Milliseconds of the wall clock where it runs ahead, a plain counter where it does not: a clock
-// that is set back costs nothing but the meaning of the milliseconds. On the group's raft strand.
+// Milliseconds of the wall clock. While that is behind the timestamps already used, they advance
+// with the monotonic clock, so that the group's old versions still age. On the group's raft strand.
 class LocalTimestamps {
  public:
   explicit LocalTimestamps(const Clock* clock) : clock_(clock) {}
@@ -23,17 +23,34 @@ class LocalTimestamps {
   // `count` consecutive timestamps, the first of which is returned; above all returned before and
   // above what Advance() was told.
   Timestamp Allocate(std::uint64_t count) {
-    const Timestamp first = std::max(TimestampAt(clock_->WallNow()), last_.Next());
+    CatchUp(TimestampAt(clock_->WallNow()));
+    const Timestamp first = std::max(Running(), last_.Next());
     last_ = first + (count == 0 ? 0 : count - 1);
     return first;
   }
 
   // Nothing at or below `seen` will be allocated any more.
-  void Advance(Timestamp seen) { last_ = std::max(last_, seen); }
+  void Advance(Timestamp seen) {
+    last_ = std::max(last_, seen);
+    CatchUp(seen);
+  }
 
  private:
+  Timestamp Running() const {
+    const auto passed =
+        std::chrono::duration_cast<std::chrono::microseconds>(clock_->Now() - since_);
+    return base_ ? base_ + TimestampAt(passed).value() : base_;
+  }
+  void CatchUp(Timestamp time) {
+    if (time <= Running()) return;
+    base_ = time;
+    since_ = clock_->Now();
+  }
+
   const Clock* const clock_;
   Timestamp last_;
+  Timestamp base_;  // the group's time at `since_`
+  MonoTime since_;
 };
 
 }  // namespace flotilla

@@ -26,6 +26,7 @@
 #include "shard/gossip/gossip.h"
 #include "shard/greeter.h"
 #include "shard/job_runner.h"
+#include "shard/lease_promise.h"
 #include "shard/locking/lock_watch.h"
 #include "shard/lost_writes.h"
 #include "shard/node.h"
@@ -113,6 +114,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   }
   void OnObstacle(GroupId group, const kv::Obstacle& obstacle) override;
   void OnLockWait() override;
+  void Configure(raft::GroupOptions& options) const override { lease_promise_->ApplyTo(options); }
 
   // node_open.cc
   Status OpenIdentity();
@@ -320,6 +322,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   // Told of the end of every write, the last of which end with the replicas.
   std::unique_ptr<OracleServer> oracle_;
   std::unique_ptr<OracleClient> timestamps_;
+  std::unique_ptr<LeasePromise> lease_promise_;
   std::unique_ptr<raft::SnapshotTransfer> snapshots_;
   std::unique_ptr<RequestRouter> router_;
   std::unique_ptr<TxnRegistry> transactions_;

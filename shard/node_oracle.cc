@@ -11,6 +11,12 @@
 #include "shard/oracle/voters_clocks.h"
 
 namespace flotilla {
+namespace {
+
+// No release writes the window's end further ahead of the store's time than this.
+constexpr std::chrono::seconds kWindowLeadMax{5};
+
+}  // namespace
 
 void NodeImpl::MakeOracle() {
   OracleServer::World server;
@@ -46,7 +52,23 @@ void NodeImpl::MakeOracle() {
       done(reached);
     });
   };
+  server.after = [this](Duration delay, Closure closure) {
+    control_->After(delay, std::move(closure));
+  };
   oracle_ = std::make_unique<OracleServer>(std::move(server));
+  WatchDirectory([this] {
+    oracle_->OnRow();
+    const Timestamp row = map_.image()->window().end;
+    const Timestamp lead = TimestampAt(kWindowLeadMax);
+    if (row > lead) store_clock_.Note(Timestamp(row - lead));
+  });
+  lease_promise_ =
+      std::make_unique<LeasePromise>(options_.leases ? options_.election_timeout : Duration(0),
+                                     LeasePromise::World{.files = world_.env->GetFileSystem(),
+                                                         .directory = directory_->path(),
+                                                         .clock = world_.clock,
+                                                         .disk = disk_.get(),
+                                                         .logger = world_.logger});
   OracleClient::World client;
   client.clock = world_.clock;
   client.strand = control_.get();

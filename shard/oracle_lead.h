@@ -32,6 +32,12 @@ class OracleLead {
     heard_at_ = now;
     silent_until_ = {};
   }
+  // The oracle has answered a question that was asked at this time.
+  void Answered(MonoTime asked) { asked_at_ = std::max(asked_at_, asked); }
+  // How far Next() may be behind the store's time; zero while that is less than kFresh.
+  Duration Behind(MonoTime now) const {
+    return now - asked_at_ < kFresh ? Duration(0) : now - asked_at_;
+  }
   bool Heard() const { return static_cast<bool>(last_); }
   // It has not answered for longer than kFresh.
   void Silent(MonoTime now) { silent_until_ = now + kSilence; }
@@ -52,6 +58,7 @@ class OracleLead {
  private:
   Timestamp last_;
   MonoTime heard_at_{};
+  MonoTime asked_at_{};
   MonoTime silent_until_{};
 };
 

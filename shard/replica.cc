@@ -30,7 +30,9 @@ Replica::Replica(const raft::GroupOptions& options, const World& world,
   raft::Group::World group_world = world_.group;
   group_world.machine = store_.get();
   group_world.listener = this;
-  group_ = std::make_unique<raft::Group>(options, group_world, restored);
+  raft::GroupOptions group_options = options;
+  world_.host->Configure(group_options);
+  group_ = std::make_unique<raft::Group>(group_options, group_world, restored);
   configuration_ = group_->core().configuration();
   membership_ = std::make_unique<Membership>(id_, group_.get(), world_.clock);
   store_->OnUnlocked([this](kv::TxnId txn) { OnUnlocked(txn); });

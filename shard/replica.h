@@ -70,6 +70,8 @@ class ReplicaHost {
   virtual void OnObstacle(GroupId group, const kv::Obstacle& obstacle) = 0;
   // A transaction, or somebody in the way of one, waits; on any thread.
   virtual void OnLockWait() = 0;
+  // Completes the options of a group that is being opened; on any thread.
+  virtual void Configure(raft::GroupOptions& options) const {}
 };
 
 class Replica final : private raft::GroupListener, public std::enable_shared_from_this<Replica> {
@@ -260,7 +262,8 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // For the first `count` writes that wait, or for an expiry.
   void TakeTimestamps(std::uint64_t count);
   void OnGranted(const Grant& grant);
-  void ProposeStamped(Timestamp first, std::uint64_t count);
+  // `behind`: how far `first` may be behind the store's time, which TTLs must make up for.
+  void ProposeStamped(Timestamp first, std::uint64_t count, Duration behind = {});
   // Of the writes that wait, those from `begin` on which may have this timestamp although they came
   // after it come first then. How many, and at most so many.
   std::uint64_t GatherBegun(std::size_t begin, Timestamp at, std::uint64_t count);
@@ -268,7 +271,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   void ProposeBegun();
   void ProposeBrought();
   // False when the group refused for now.
-  bool ProposeEntry(Timestamp first, std::vector<Ticket> tickets);
+  bool ProposeEntry(Timestamp first, std::vector<Ticket> tickets, Duration behind = {});
   // Replicated time is to pass this: a key expires, or somebody wants it to; 0: nobody does.
   std::uint64_t TimeWantedMs() const;
   bool ExpiryIsNear() const;

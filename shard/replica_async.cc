@@ -159,7 +159,8 @@ bool Replica::GoOnWithoutOracle(std::uint64_t count) {
   const auto plain = static_cast<std::uint64_t>(first_txn - writes_.begin());
   if (plain == 0) return false;
   taking_at_ = group_->core().last_index();
-  ProposeStamped(oracle_lead_.Next(plain, last_timestamp_, read_floor_), plain);
+  ProposeStamped(oracle_lead_.Next(plain, last_timestamp_, read_floor_), plain,
+                 oracle_lead_.Behind(now));
   return true;
 }
 
@@ -167,16 +168,17 @@ void Replica::AskOracleAhead() {
   if (std::exchange(asking_ahead_, true)) return;
   world_.timestamps->Take(
       1, world_.clock->Now() + kOracleWithin,
-      [weak = weak_from_this(), term = group_->core().term(),
+      [weak = weak_from_this(), term = group_->core().term(), asked = world_.clock->Now(),
        after = group_->core().last_index()](const StatusOr<Timestamp>& given) {
         const std::shared_ptr<Replica> replica = weak.lock();
         if (!replica) return;
-        replica->group_->Post([replica, term, after, given] {
+        replica->group_->Post([replica, term, asked, after, given] {
           replica->asking_ahead_ = false;
           if (term != replica->group_->core().term() || after < replica->last_control_) return;
           const MonoTime now = replica->world_.clock->Now();
           if (given.ok()) {
             replica->oracle_lead_.Heard(*given, now);
+            replica->oracle_lead_.Answered(asked);
           } else {
             replica->oracle_lead_.Silent(now);
           }

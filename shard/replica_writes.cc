@@ -53,6 +53,26 @@ const Bytes& CommandOf(const Ticket& write) {
   return std::get<WriteCall>(write.request().call).command;
 }
 
+// A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
+void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Duration behind) {
+  kv::CommandView command;
+  bool extended = false;
+  if (behind > Duration(0) && kv::DecodeCommand(encoded, command).ok()) {
+    const auto behind_ms =
+        static_cast<std::uint64_t>(std::chrono::ceil<std::chrono::milliseconds>(behind).count());
+    for (kv::WriteOp& op : command.ops) {
+      if (op.ttl_ms == 0) continue;
+      op.ttl_ms = std::max(op.ttl_ms, op.ttl_ms + behind_ms);
+      extended = true;
+    }
+  }
+  if (extended && kv::ValidateCommand(command).ok()) {
+    writer.Add(kv::EncodeCommand(command));
+  } else {
+    writer.Add(encoded);
+  }
+}
+
 }  // namespace
 
 // The proposal of one entry: command i of its batch answers ticket i.
@@ -62,7 +82,13 @@ class Replica::EntryProposal final : public kv::WriteProposal {
       : replica_(replica), tickets_(std::move(tickets)) {}
 
   void Complete(std::vector<kv::WriteResult> results) override {
-    CHECK_EQ(results.size(), tickets_.size());
+    if (results.size() != tickets_.size()) {
+      // A copy of this node has led the same term, and its entry was committed at this index.
+      Fail(Error(Reason::kOutcomeUnknown,
+                 "another entry took the place of the write: repeat it with the same client id "
+                 "and sequence number"));
+      return;
+    }
     std::vector<Ticket> reads;
     AnswerCollector answers;
     for (std::size_t i = 0; i < results.size(); ++i) {
@@ -261,6 +287,7 @@ void Replica::OnGranted(const Grant& grant) {
   }
   if (in_force_.asynchronous()) {
     oracle_lead_.Heard(*grant.first + (grant.count - 1), world_.clock->Now());
+    oracle_lead_.Answered(taking_since_);
     // It had gone on without the oracle, which is about to have caught up.
     if (*grant.first <= last_timestamp_) return;
   }
@@ -289,7 +316,7 @@ void Replica::OnGranted(const Grant& grant) {
 
 // All of the first `count` writes, or their transactions, had come before the timestamps were asked
 // for.
-void Replica::ProposeStamped(Timestamp first, std::uint64_t count) {
+void Replica::ProposeStamped(Timestamp first, std::uint64_t count, Duration behind) {
   do {
     std::vector<Ticket> batch;
     std::size_t bytes = 0;
@@ -313,19 +340,30 @@ void Replica::ProposeStamped(Timestamp first, std::uint64_t count) {
     }
     if (batch.empty()) return;
     const std::size_t size = batch.size();
-    if (!ProposeEntry(first, std::move(batch))) return;
+    if (!ProposeEntry(first, std::move(batch), behind)) return;
     first = first + size;
   } while (count > 0 && !writes_.empty() && WayIsFree() && !LagIsTooLarge());
 }
 
-bool Replica::ProposeEntry(Timestamp first, std::vector<Ticket> tickets) {
-  CHECK(first > last_timestamp_);
+bool Replica::ProposeEntry(Timestamp first, std::vector<Ticket> tickets, Duration behind) {
+  if (first <= last_timestamp_) {
+    // Counting on from a huge timestamp, which only a confused peer can have sent, has overflowed.
+    const Status status =
+        Error(Reason::kInternal, fmt::format("group {} has no timestamp above {} for a write",
+                                             id_.value(), last_timestamp_.value()));
+    AnswerCollector answers;
+    for (const Ticket& ticket : tickets) {
+      OnWritten(ticket);
+      answers.Fail(ticket, status);
+    }
+    return false;
+  }
   const Timestamp last = first + (tickets.empty() ? 0 : tickets.size() - 1);
   std::size_t command_bytes = 0;
   for (const Ticket& ticket : tickets) command_bytes += CommandOf(ticket).size();
   kv::CommandBatchWriter writer(first);
   writer.Reserve(tickets.size(), command_bytes);
-  for (const Ticket& ticket : tickets) writer.Add(CommandOf(ticket).view());
+  for (const Ticket& ticket : tickets) AddCommand(writer, CommandOf(ticket).view(), behind);
   last_was_lone_ = tickets.size() == 1;
   HurryFor(tickets);
   auto entry = std::make_unique<EntryProposal>(this, std::move(tickets));

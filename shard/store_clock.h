@@ -10,6 +10,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <mutex>
 
 #include "base/clock.h"
 #include "base/timestamp.h"
@@ -21,8 +22,9 @@ class StoreClock final : public Clock {
   // `own` outlives it.
   explicit StoreClock(const Clock* own) : own_(own) {}
 
-  // The oracle has given this out, at some time before now. One call at a time.
+  // The oracle has given this out, at some time before now. Any thread.
   void Note(Timestamp given) {
+    const std::lock_guard lock(mutex_);
     if (given <= newest_) return;
     newest_ = given;
     beyond_monotonic_.store(std::chrono::milliseconds(MillisecondsOf(given)) - Monotonic());
@@ -39,7 +41,8 @@ class StoreClock final : public Clock {
   }
 
   const Clock* const own_;
-  Timestamp newest_;
+  std::mutex mutex_;
+  Timestamp newest_;  // guarded by mutex_
   std::atomic<std::chrono::microseconds> beyond_monotonic_{};
 };
 

@@ -5,6 +5,9 @@
 namespace flotilla {
 namespace {
 
+// The year 3084. Counting on from a larger timestamp could overflow.
+constexpr std::uint64_t kFirstMax = std::uint64_t{1} << 63;
+
 Status Malformed() {
   return Error(Reason::kBadRequest, "a peer sent a malformed message about timestamps");
 }
@@ -46,7 +49,9 @@ StatusOr<Timestamp> DecodeTimestampAnswer(std::string_view body) {
   std::string_view message;
   if (!reader.Byte(given)) return Malformed();
   if (given == 1) {
-    if (!reader.Fixed64(first) || !reader.empty() || first == 0) return Malformed();
+    if (!reader.Fixed64(first) || !reader.empty() || first == 0 || first > kFirstMax) {
+      return Malformed();
+    }
     return Timestamp(first);
   }
   if (!reader.Prefixed(name) || !reader.Prefixed(message) || !reader.empty()) return Malformed();

@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,8 @@ namespace {
 // Between two questions for the time, after an answer and without one.
 constexpr Duration kAskAgain = std::chrono::minutes(1);
 constexpr Duration kAskSoon = std::chrono::seconds(1);
+// The shortest wait for the end of another leader's window.
+constexpr Duration kWaitMin = std::chrono::milliseconds(1);
 
 }  // namespace
 
@@ -42,7 +45,8 @@ void OracleServer::OnConfirmed(StatusOr<raft::Term> term, Waiting waiting) {
     time_.Begin(world_.row(), ask_next_);
   }
   std::optional<Timestamp> first;
-  if (waiting_.empty()) first = oracle_.Allocate(waiting.count, Time());
+  waiting.since = Time();
+  if (waiting_.empty()) first = oracle_.Allocate(waiting.count, waiting.since);
   if (!first) waiting_.push_back(std::move(waiting));
   Extend(std::move(lock));
   if (first) waiting.done(*first);
@@ -62,16 +66,43 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
     });
     return;
   }
-  const std::chrono::microseconds time = time_.At(wall, now);
+  const std::chrono::microseconds time = time_.Advance(wall, now);
   if (waiting_.empty() && !oracle_.WantsMore(time)) return;
   const TimestampOracle::Move move = oracle_.NextMove(world_.row(), time);
+  const Duration early = OracleTime::Of(move.from) - time;
+  const bool skips = !oracle_.Continues(move.from) && early > Duration(0);
   moving_ = true;
   lock.unlock();
+  if (skips && !Planted(Plant::kOracleStartsAhead)) {
+    world_.after(std::max(early, kWaitMin), [this, term, alive = std::weak_ptr<bool>(alive_)] {
+      if (!alive.expired()) OnWaited(term);
+    });
+    return;
+  }
   if (Planted(Plant::kOracleWindowNotDurable)) {
     OnMoved(term, move, absl::OkStatus());
     return;
   }
   world_.move_row(move, [this, term, move](const Status& status) { OnMoved(term, move, status); });
+}
+
+void OracleServer::OnWaited(raft::Term term) {
+  std::unique_lock lock(mutex_);
+  if (term != term_) return;
+  moving_ = false;
+  if (!waiting_.empty()) Extend(std::move(lock));
+}
+
+void OracleServer::OnRow() {
+  const std::lock_guard lock(mutex_);
+  time_.NoteRow(world_.row(), world_.clock->Now());
+}
+
+// On a slow disk a window may be over before it is durable. A request that waited for it then gets
+// the time of its arrival, or it would never be answered.
+std::optional<Timestamp> OracleServer::AllocateFor(const Waiting& waiting) {
+  const std::optional<Timestamp> first = oracle_.Allocate(waiting.count, Time());
+  return first ? first : oracle_.Allocate(waiting.count, waiting.since);
 }
 
 void OracleServer::OnClocks(raft::Term term, std::optional<std::chrono::microseconds> reached) {
@@ -83,6 +114,8 @@ void OracleServer::OnClocks(raft::Term term, std::optional<std::chrono::microsec
   // A new store has nothing else to go by.
   if (!reached && !world_.row()) reached = world_.clock->WallNow();
   if (reached) time_.Agreed(*reached, now);
+  // The time of their arrival was not known until now.
+  for (Waiting& waiting : waiting_) waiting.since = Time();
   Extend(std::move(lock));
 }
 
@@ -99,7 +132,7 @@ void OracleServer::OnMoved(raft::Term term, const TimestampOracle::Move& move,
       Waiting& waiting = waiting_.front();
       if (!status.ok()) {
         answers.emplace_back(std::move(waiting.done), status);
-      } else if (const auto first = oracle_.Allocate(waiting.count, Time())) {
+      } else if (const auto first = AllocateFor(waiting)) {
         answers.emplace_back(std::move(waiting.done), *first);
       } else {
         break;

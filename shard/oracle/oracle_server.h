@@ -20,6 +20,11 @@
 // Without the second step a deposed leader would go on giving out what is left of its window, below
 // what its successor has given out already.
 //
+// Timestamps also measure time. A new leader must start above its predecessor's window, which ends
+// in the future, so it first waits until its own time has reached that end: at most about
+// TimestampOracle::kAhead. Starting at once would make the time jump and keys expire early. Neither
+// promise depends on this wait.
+//
 // Place in the picture: on every node, beside its replica of group 1; asked by OracleClients, the
 // one of its own node included.
 #pragma once
@@ -28,6 +33,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 
@@ -54,6 +60,8 @@ class OracleServer {
     std::function<void(const TimestampOracle::Move&, UniqueFunction<void(const Status&)>)> move_row;
     // See AskClocks().
     std::function<void(UniqueFunction<void(std::optional<std::chrono::microseconds>)>)> ask_clocks;
+    // Runs the closure after the delay, in any thread.
+    std::function<void(Duration, Closure)> after;
   };
   explicit OracleServer(World world) : world_(std::move(world)) {}
 
@@ -65,10 +73,14 @@ class OracleServer {
   // This node leads the directory no more: who waits is turned away. Any thread.
   void OnDeposed();
 
+  // The row may have changed. To be called on every node, leading or not. Any thread.
+  void OnRow();
+
  private:
   struct Waiting {
     std::uint64_t count = 0;
     Done done;
+    std::chrono::microseconds since{0};  // the store's time when it began to wait
   };
 
   void OnConfirmed(StatusOr<raft::Term> term, Waiting waiting);
@@ -76,20 +88,24 @@ class OracleServer {
   void Extend(std::unique_lock<std::mutex> lock);
   void OnMoved(raft::Term term, const TimestampOracle::Move& move, const Status& status);
   void OnClocks(raft::Term term, std::optional<std::chrono::microseconds> reached);
+  void OnWaited(raft::Term term);
   // With the lock held.
-  std::chrono::microseconds Time() const {
-    return time_.At(world_.clock->WallNow(), world_.clock->Now());
+  std::optional<Timestamp> AllocateFor(const Waiting& waiting);
+  std::chrono::microseconds Time() {
+    return time_.Advance(world_.clock->WallNow(), world_.clock->Now());
   }
 
   const World world_;
   std::mutex mutex_;
   TimestampOracle oracle_;
   raft::Term term_;  // in which it has what it has
-  bool moving_ = false;
+  bool moving_ = false;  // the row, or waiting until it may
   OracleTime time_;
   bool asking_ = false;  // for the voters' clocks
   MonoTime ask_next_{};
   std::deque<Waiting> waiting_;  // for the window
+  // Timers may outlive this object; they ask here first.
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 
 }  // namespace flotilla

@@ -9,8 +9,9 @@
 //   row:   ....from ─────────────── to      given out: max(last + 1, wall clock), while below `to`
 //               └ owned, durable ───┘
 //
-// The row runs kAhead before the wall clock and is moved on when less than kAheadMin are left, long
-// before they are needed. Where the row is ahead of the clock anyway (a clock was set back, or
+// The row runs kAhead before the wall clock and is moved on when less than kAheadMin are left.
+// kAhead is short because a new leader waits until its clock has passed the row (OracleServer).
+// Where the row is ahead of the clock anyway (a clock was set back, or
 // there were several leaders in a short time) it moves in steps of kStep, so that it never is more
 // than max(wall clock + kAhead, the row found + kStep).
 //
@@ -30,8 +31,8 @@ inline constexpr std::uint64_t kTimestampsTakenMax = 1 << 20;
 
 class TimestampOracle {
  public:
-  static constexpr std::chrono::milliseconds kAhead{5000};
-  static constexpr std::chrono::milliseconds kAheadMin{3000};
+  static constexpr std::chrono::milliseconds kAhead{800};
+  static constexpr std::chrono::milliseconds kAheadMin{500};
   static constexpr std::uint64_t kStep = 1 << 22;  // timestamps: 16 ms of them
   static_assert(kTimestampsTakenMax <= kStep / 4);
 
@@ -41,6 +42,9 @@ class TimestampOracle {
   // `count` timestamps, at most kTimestampsTakenMax, the first of which is returned; nothing when
   // what is owned does not reach.
   std::optional<Timestamp> Allocate(std::uint64_t count, std::chrono::microseconds wall);
+
+  // Whether a move from this row would extend what it owns, so that no timestamp is skipped.
+  bool Continues(Timestamp row) const { return row == end_; }
 
   // How the row is to be moved.
   struct Move {

@@ -7,8 +7,9 @@ namespace {
 
 class SetClock final : public Clock {
  public:
-  MonoTime Now() const override { return MonoTime(); }
+  MonoTime Now() const override { return now; }
   std::chrono::microseconds WallNow() const override { return wall; }
+  MonoTime now;
   std::chrono::microseconds wall{1'000'000'000};
 };
 
@@ -31,6 +32,15 @@ TEST(LocalTimestamps, IncreasesWhenTheClockIsSetBack) {
   const Timestamp before = source.Allocate(1);
   clock.wall = std::chrono::microseconds(5);
   EXPECT_GT(source.Allocate(1), before);
+}
+
+TEST(LocalTimestamps, KeepsItsPaceWhenTheClockIsSetBack) {
+  SetClock clock;
+  LocalTimestamps source(&clock);
+  const Timestamp before = source.Allocate(1);
+  clock.wall = std::chrono::microseconds(5);
+  clock.now += std::chrono::seconds(3);
+  EXPECT_EQ(MillisecondsOf(source.Allocate(1)), MillisecondsOf(before) + 3'000);
 }
 
 TEST(LocalTimestamps, StartsAboveWhatAnEarlierLeaderUsed) {

@@ -4,6 +4,7 @@
 // event belongs to a process; the events of a killed process never run.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <map>
@@ -52,9 +53,12 @@ class EventLoop {
   // Virtual time that the running event takes (a slow disk): what it posts happens later by that.
   void Charge(Duration time) {
     if (charging_) charged_ += time;
+    horizon_ = std::max(horizon_, now_ + charged_);
   }
   void SetCharging(bool charging) { charging_ = charging; }
   Duration charged() const { return charged_; }
+  // The latest time that any process can have read, charges included.
+  MonoTime horizon() const { return std::max(horizon_, now_); }
 
   // Of everything that happened: equal seeds, equal hashes.
   std::uint64_t trace_hash() const { return trace_; }
@@ -73,6 +77,7 @@ class EventLoop {
   std::FILE* const trace_file_;
   MonoTime now_{};
   Duration charged_{0};
+  MonoTime horizon_;
   bool charging_ = true;
   std::uint64_t next_ = 1;
   std::map<Key, Event> events_queue_;

@@ -98,6 +98,7 @@ bool SimCluster::Start(int node) {
   world.seed = random_.Next();
   world.inline_background_work = true;
   NodeOptions node_options = options_.node;
+  if (configure_) configure_(node, node_options);
   node_options.data_directory = "/data";
   node_options.advertise_address = AddressOf(node);
   for (int other = 0; other < size(); ++other) node_options.join.push_back(AddressOf(other));
@@ -238,12 +239,14 @@ void SimCluster::SetSyncTime(int node, Duration time) {
 void SimCluster::SetDrift(int node, std::int64_t parts_per_million) {
   Member& member = members_[Slot(node)];
   member.drift = parts_per_million;
+  clocks_sane_ &= parts_per_million == 0;
   if (member.process) member.process->SetDrift(parts_per_million);
 }
 
 void SimCluster::SetWallOffset(int node, std::chrono::microseconds offset) {
   Member& member = members_[Slot(node)];
   member.wall_offset = offset;
+  clocks_sane_ &= offset.count() == 0;
   if (member.process) member.process->SetWallOffset(offset);
 }
 

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "kv/inline_env.h"
@@ -79,6 +80,12 @@ class SimCluster {
   // Microseconds per second that its clocks run fast.
   void SetDrift(int node, std::int64_t parts_per_million);
   void SetWallOffset(int node, std::chrono::microseconds offset);
+  // No clock has been given a drift or an offset so far.
+  bool clocks_sane() const { return clocks_sane_; }
+  // `configure` changes the options of each node that starts from now on.
+  void SetConfigure(std::function<void(int node, NodeOptions& options)> configure) {
+    configure_ = std::move(configure);
+  }
   // Room for so many bytes more; nothing: as much as anybody may want.
   void SetRoom(int node, std::optional<std::uint64_t> bytes);
   // Whether the disk has been short of room, or made a call fail, since the process started.
@@ -136,6 +143,8 @@ class SimCluster {
   std::vector<Member> members_;
   std::uint64_t next_life_ = 1;
   int stopped_themselves_ = 0;
+  bool clocks_sane_ = true;
+  std::function<void(int node, NodeOptions& options)> configure_;
   std::string failure_;
 };
 

@@ -84,6 +84,7 @@ class Simulation {
                 .seed = random_.Next()},
                &loop_, &cluster_) {
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
+    if (climate_.leases && options.seed % 4 != 0) VaryLeaseSettings();
     network_.SetObserver([this](const raft::PeerMessage& message, std::uint64_t life) {
       watch_.Note(message, life);
     });
@@ -147,6 +148,14 @@ class Simulation {
     }
     Apply(climate_, options.node);
     return options;
+  }
+
+  // Each process gets an election timeout of its own, and a few run without leases.
+  void VaryLeaseSettings() {
+    cluster_.SetConfigure([random = Random(options_.seed)](int, NodeOptions& node) mutable {
+      node.election_timeout = std::chrono::milliseconds(random.Chance(0.4) ? 600 : 150);
+      node.leases = random.Chance(0.9);
+    });
   }
 
   Workload::Options WorkloadOptions() {

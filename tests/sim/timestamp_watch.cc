@@ -6,17 +6,22 @@
 #include <iterator>
 #include <optional>
 
+#include "base/timestamp.h"
+
 namespace flotilla::sim {
 namespace {
 
 constexpr std::uint32_t kAsk = 50;
 constexpr Duration kBetweenTimestampsMax = std::chrono::milliseconds(20);
 constexpr Duration kTimestampWithin = std::chrono::seconds(2);
+// Timestamps count whole milliseconds.
+constexpr Duration kEarlyMax = std::chrono::milliseconds(2);
 
 }  // namespace
 
 TimestampWatch::TimestampWatch(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
     : loop_(loop),
+      cluster_(cluster),
       roamer_({.seed = seed,
                .event = kAsk,
                .between_max = kBetweenTimestampsMax,
@@ -27,13 +32,27 @@ void TimestampWatch::Ask() {
   const std::optional<int> node = roamer_.AnyNode();
   const std::uint64_t count = roamer_.random().Between(1, 4);
   if (!node) return;
-  roamer_.TakeTimestamps(*node, count,
-                         [this, count, before = newest_](const StatusOr<Timestamp>& first) {
-                           if (!first.ok()) return;
-                           ++answers_;
-                           loop_->Trace(first->value());
-                           Note(before, *first, count);
-                         });
+  roamer_.TakeTimestamps(
+      *node, count,
+      [this, count, before = newest_, asked = loop_->now()](const StatusOr<Timestamp>& first) {
+        if (!first.ok()) return;
+        ++answers_;
+        loop_->Trace(first->value());
+        Note(before, *first, count);
+        CheckPace(asked, *first);
+      });
+}
+
+void TimestampWatch::CheckPace(MonoTime asked, Timestamp given) {
+  if (!cluster_->clocks_sane()) return;
+  const Duration time = std::chrono::milliseconds(MillisecondsOf(given));
+  const Duration offset = time - asked.time_since_epoch();
+  least_offset_ = std::min(least_offset_.value_or(offset), offset);
+  const Duration early = time - loop_->horizon().time_since_epoch() - *least_offset_;
+  if (early > kEarlyMax && failure_.empty()) {
+    failure_ = fmt::format("keys expire {:.3f} s early at timestamp {}, although clocks are sane",
+                           InSeconds(early), given.value());
+  }
 }
 
 void TimestampWatch::Note(Timestamp before, Timestamp first, std::uint64_t count) {

@@ -54,9 +54,19 @@ class FakeDirectory {
             [this](UniqueFunction<void(std::optional<std::chrono::microseconds>)> done) {
               ++asked;
               done(others_wall);
+            },
+        .after =
+            [this](Duration delay, Closure closure) {
+              waited += delay;
+              Pass(delay);
+              closure();
             }};
   }
 
+  void Pass(Duration time) {
+    clock.now += time;
+    clock.wall += std::chrono::ceil<std::chrono::microseconds>(time);
+  }
   void ConfirmAll() {
     for (auto& done : std::exchange(confirms, {})) {
       if (leads) {
@@ -73,6 +83,7 @@ class FakeDirectory {
   SetClock clock;
   std::optional<std::chrono::microseconds> others_wall;
   int asked = 0;  // what time it is
+  Duration waited{0};  // by timers, which fire at once and move the clock
   bool at_once = true;
   bool leads = true;
   raft::Term term{1};

@@ -66,7 +66,7 @@ TEST_F(OracleServerTest, AnswersOnlyOnceTheWindowIsDurable) {
 TEST_F(OracleServerTest, NobodyWaitsWhileTheWindowIsExtendedAhead) {
   Take();
   directory.at_once = false;
-  directory.clock.wall += std::chrono::milliseconds(2'500);
+  directory.Pass(TimestampOracle::kAhead - TimestampOracle::kAheadMin / 2);
   server.Take(1, {}, taken.Sink());
   directory.ConfirmAll();
   EXPECT_EQ(taken.answers.size(), 1u);
@@ -151,6 +151,54 @@ TEST_F(OracleServerTest, TimeGoesOnWithALeaderWhoseClockIsBehind) {
   directory.clock.now += std::chrono::seconds(200);
   directory.clock.wall += std::chrono::seconds(200);
   EXPECT_GE(MillisecondsOf(Take()) - MillisecondsOf(before), 100'000u);
+}
+
+TEST_F(OracleServerTest, NewLeadersWaitForTheOldWindowInsteadOfJumping) {
+  Take();
+  for (int i = 0; i < 20; ++i) {
+    directory.term = directory.term.Next();
+    directory.waited = {};
+    const Timestamp given = Take();
+    EXPECT_EQ(MillisecondsOf(given), MillisecondsOf(directory.clock.wall));
+    EXPECT_LE(directory.waited, TimestampOracle::kAhead);
+  }
+}
+
+TEST_F(OracleServerTest, AWindowFarAheadCostsNoLongerWaitAndItsLeadIsWorkedOff) {
+  row.end = TimestampAt(directory.clock.wall + std::chrono::seconds(5));
+  const Timestamp old_end = row.end;
+  EXPECT_GE(Take(), old_end);
+  EXPECT_LT(directory.waited, std::chrono::seconds(1));
+  for (int i = 0; i < 50; ++i) {
+    const Timestamp before = Take();
+    directory.Pass(std::chrono::seconds(1));
+    EXPECT_NEAR(static_cast<double>(MillisecondsOf(Take()) - MillisecondsOf(before)), 950, 51);
+  }
+  EXPECT_EQ(MillisecondsOf(Take()), MillisecondsOf(directory.clock.wall));
+}
+
+TEST_F(OracleServerTest, AWindowThatIsOverBeforeItIsDurableServesThoseWhoWaited) {
+  directory.at_once = false;
+  const Timestamp asked = TimestampAt(directory.clock.wall);
+  server.Take(1, {}, taken.Sink());
+  directory.ConfirmAll();
+  directory.Pass(3 * TimestampOracle::kAhead);
+  directory.MoveAll();
+  EXPECT_GE(taken.last(), asked);
+}
+
+TEST_F(OracleServerTest, TimeKeepsItsPaceOverFailoversAfterClocksWereSetBackAYear) {
+  FakeDirectory second(&row);
+  OracleServer successor(second.World());
+  const std::uint64_t start_ms = MillisecondsOf(Take());
+  directory.clock.wall -= std::chrono::hours(24 * 365);
+  second.clock.wall = directory.clock.wall;
+  directory.Pass(std::chrono::seconds(3));
+  EXPECT_EQ(MillisecondsOf(Take()), start_ms + 3'000);
+  successor.OnRow();
+  second.Pass(std::chrono::seconds(100));
+  successor.Take(1, {}, taken.Sink());
+  EXPECT_EQ(MillisecondsOf(taken.last()), start_ms + 103'000);
 }
 
 TEST_F(OracleServerTest, AMoveOfAnEarlierTermIsOfNoUse) {
