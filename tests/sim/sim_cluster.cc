@@ -79,6 +79,7 @@ void SimCluster::GiveDisk(Member& member) const {
 NodeOptions SimCluster::OptionsOf(int node) const {
   const Member& member = members_[Slot(node)];
   NodeOptions node_options = options_.node;
+  if (configure_) configure_(node, node_options);
   node_options.data_directory = "/data";
   node_options.advertise_address = AddressOf(node);
   node_options.newest_cluster_version = member.binary;
@@ -253,12 +254,14 @@ void SimCluster::SetSyncTime(int node, Duration time) {
 void SimCluster::SetDrift(int node, std::int64_t parts_per_million) {
   Member& member = members_[Slot(node)];
   member.drift = parts_per_million;
+  clocks_sane_ &= parts_per_million == 0;
   if (member.process) member.process->SetDrift(parts_per_million);
 }
 
 void SimCluster::SetWallOffset(int node, std::chrono::microseconds offset) {
   Member& member = members_[Slot(node)];
   member.wall_offset = offset;
+  clocks_sane_ &= offset.count() == 0;
   if (member.process) member.process->SetWallOffset(offset);
 }
 
