@@ -425,6 +425,7 @@ void NodeImpl::Stop(Duration grace, Closure done) {
     return;
   }
   state_ = NodeState::kStopping;
+  transactions_->Drain();
   StopGossip([this, grace, done = std::move(done)]() mutable {
     control_->Post(
         [this, grace, done = std::move(done)]() mutable { GiveAway(grace, std::move(done)); });
@@ -437,7 +438,19 @@ void NodeImpl::GiveAway(Duration grace, Closure done) {
     if (replica->leads()) leading.push_back(replica);
   }
   HandOver(std::move(leading), grace,
-           [this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+           [this, deadline = world_.clock->Now() + grace, done = std::move(done)]() mutable {
+             AwaitCommits(deadline, std::move(done));
+           });
+}
+
+void NodeImpl::AwaitCommits(MonoTime deadline, Closure done) {
+  if (!transactions_->HasCommitsInFlight() || world_.clock->Now() >= deadline) {
+    StopParts(std::move(done));
+    return;
+  }
+  control_->After(tick_, [this, deadline, done = std::move(done)]() mutable {
+    AwaitCommits(deadline, std::move(done));
+  });
 }
 
 void NodeImpl::HandOver(std::vector<std::shared_ptr<Replica>> leading, Duration grace,

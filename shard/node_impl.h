@@ -318,6 +318,8 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   // Leaderships, and then everything.
   void GiveAway(Duration grace, Closure done);
   void HandOver(std::vector<std::shared_ptr<Replica>> leading, Duration grace, Closure then);
+  // Waits until the commits that this node coordinates have an outcome, then stops everything.
+  void AwaitCommits(MonoTime deadline, Closure done);
   void StopParts(Closure done);
   void StopFlows(Closure done);
 

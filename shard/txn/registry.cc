@@ -52,9 +52,10 @@ TxnRegistry::TxnRegistry(World world)
     mine.self = world_.self;
     mine.spawn = [this, &lane](UniqueFunction<Task<>(Coordinator&)> begin) {
       if (stopping_.load()) return false;
+      ++commits_in_flight_;
       // Not dispatched: it may be called with locks held that its end would want.
-      lane.strand->Post([&lane, begin = std::move(begin)]() mutable {
-        lane.scope->Spawn(begin(*lane.coordinator));
+      lane.strand->Post([this, &lane, begin = std::move(begin)]() mutable {
+        lane.scope->Spawn(Counted(begin(*lane.coordinator)));
       });
       return true;
     };
@@ -64,6 +65,11 @@ TxnRegistry::TxnRegistry(World world)
                                                       .held = world_.held,
                                                       .lingers = world_.lingers,
                                                       .hurry = world_.hurry});
+}
+
+Task<> TxnRegistry::Counted(Task<> commit) {
+  co_await std::move(commit);
+  --commits_in_flight_;
 }
 
 void TxnRegistry::Hurry(kv::TxnId txn) {
@@ -185,7 +191,9 @@ void TxnRegistry::Write(Bytes command, MonoTime deadline,
           done(std::move(answer));
           return;
         }
-        lane.scope->Spawn(Answer(lane.writes.get(), std::move(command), deadline, std::move(done)));
+        ++commits_in_flight_;
+        lane.scope->Spawn(
+            Counted(Answer(lane.writes.get(), std::move(command), deadline, std::move(done))));
       });
 }
 

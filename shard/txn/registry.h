@@ -58,6 +58,9 @@ class TxnRegistry final : public Transactions {
   void Hurry(kv::TxnId txn);
   // Rolls back those whose time is up; from time to time.
   void Expire();
+  // Refuses new transactions and commits, so that those in flight can end before Stop().
+  void Drain() { stopping_.store(true); }
+  bool HasCommitsInFlight() const { return commits_in_flight_.load() > 0; }
   // Ends the flows; what is left of transactions others will settle. `done` on any strand.
   void Stop(Closure done);
 
@@ -68,6 +71,8 @@ class TxnRegistry final : public Transactions {
     std::unique_ptr<Coordinator> coordinator;
     std::unique_ptr<SpanningWrite> writes;
   };
+  // Runs a commit that has been counted in commits_in_flight_.
+  Task<> Counted(Task<> commit);
   // What prevents another from being begun.
   Status Refusal() const;
   std::vector<std::shared_ptr<TransactionImpl>> Open() const;
@@ -82,6 +87,7 @@ class TxnRegistry final : public Transactions {
 
   const std::shared_ptr<TransactionImpl::Open> open_ = std::make_shared<TransactionImpl::Open>();
   std::atomic<std::uint64_t> next_write_{0};
+  std::atomic<std::uint64_t> commits_in_flight_{0};
   std::atomic<bool> stopping_{false};
 };
 

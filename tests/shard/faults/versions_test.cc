@@ -12,6 +12,7 @@
 #include "kv/version_codec.h"
 #include "shard/identity.h"
 #include "tests/shard/node_world.h"
+#include "tests/shard/transacting.h"
 
 namespace flotilla {
 namespace {
@@ -102,6 +103,26 @@ TEST(Versions, OneOldFounderKeepsTheClusterAtTheFirstVersion) {
     for (int i = 0; i < 3; ++i) ASSERT_TRUE(world.cluster().Start(i));
     ASSERT_TRUE(world.Await([&] { return world.AllReady(); }));
     EXPECT_EQ(Upgrade(world, (old + 1) % 3, /*finalize=*/false)->active, kFirstClusterVersion);
+  }
+}
+
+class RollingRestart : public Transacting {};
+
+TEST_F(RollingRestart, ANodeFinishesItsCommitsBeforeItStops) {
+  MakeTwoShards();
+  for (int node = 0; node < 3; ++node) {
+    const Txn txn = Begin(node);
+    Put(txn, "a", "1");
+    Put(txn, "z", "1");
+    // Slow disks keep the commit in flight for longer than the node needs to stop.
+    for (int i = 0; i < 3; ++i) world_.cluster().SetSyncTime(i, std::chrono::milliseconds(30));
+    const auto committed = BeginCommit(txn);
+    const auto stopped = std::make_shared<std::optional<bool>>();
+    world_.node(node).Stop(seconds(3), [stopped] { *stopped = true; });
+    const StatusOr<Timestamp> outcome = Wait(committed);
+    EXPECT_TRUE(outcome.ok()) << outcome.status();
+    Wait(stopped);
+    Install(world_, node, kNewestClusterVersion);
   }
 }
 
