@@ -56,6 +56,9 @@ class OldDataDirectory(fixture.SingleNode):
         self.kvctl("vacuum", "run")
         self.restart()
         self.check_contents()
+        self.kvctl("--timeout", "50s", "upgrade", "finalize")
+        self.restart()
+        self.check_contents()
 
 
 if __name__ == "__main__":

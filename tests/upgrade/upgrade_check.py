@@ -3,9 +3,13 @@
 
 Fails if a client's request fails, a history shows an anomaly, an acknowledged write is missing, or
 the cluster version is raised too early. KEEP_CLUSTERS=1 keeps the nodes' logs and data.
+
+There is one exception. A node of the old release stops without waiting for the commits that it
+coordinates, so their outcome is unknown to the client. These are counted and printed.
 """
 
 import argparse
+import collections
 import hashlib
 import json
 import pathlib
@@ -33,9 +37,12 @@ class UpgradeCheck(harness.Measurement):
         self.old = old
         self.new = new
         self.created = []
+        # For each load, its commits that were cut off by the stop of an old node.
+        self.cut_off = collections.Counter()
 
     def command(self, release, *arguments, nodes=None):
-        return [release / "kvctl", "--endpoints", self.endpoints(nodes), *arguments]
+        return [release / "kvctl", "--endpoints", self.endpoints(nodes), "--timeout", "30s",
+                *arguments]
 
     def run_kvctl(self, release, *arguments, nodes=None):
         return subprocess.run(self.command(release, *arguments, nodes=nodes), capture_output=True,
@@ -71,31 +78,42 @@ class UpgradeCheck(harness.Measurement):
             self.addCleanup(writer.stop)
         self.check_progress()
 
-    def check_progress(self):
-        """Every client gets on, and none has seen a failure so far."""
+    def wait_for_progress(self):
         for load in self.loads:
             load.wait_for_more(committed=30, checked=3 if load.name == "bank" else 0)
         for writer in self.writers:
             writer.wait_for_more(10)
+
+    def check_progress(self):
+        """Every client gets on, and none has seen a failure so far."""
+        self.wait_for_progress()
         self.check_no_failures()
 
     def check_no_load_errors(self):
-        if errors := self.load_errors.read_text():
-            self.fail(f"requests failed:\n{errors}")
+        """Unknown outcomes are left to check_no_failures(), which compares their counts."""
+        self.assertEqual([line for line in self.load_errors.read_text().splitlines()
+                          if not line.startswith("OUTCOME_UNKNOWN")], [])
 
     def check_no_failures(self):
         self.check_no_load_errors()
         for load in self.loads:
             # The lists do not retry, so conflicts and restarts abort some of their transactions.
             counts = load.counts()
-            self.assertEqual(counts.get("failed", 0) + counts.get("unknown", 0), 0,
-                             f"{load.name}: {counts}")
+            self.assertEqual(counts.get("failed", 0), 0, load.name)
+            self.assertEqual(counts.get("unknown", 0), self.cut_off[load.name],
+                             f"{load.name}: commits with an unknown outcome; the loads printed:\n"
+                             + self.load_errors.read_text()[-2000:])
         for writer in self.writers:
             self.assertEqual(writer.errors, [])
 
     def stop(self, node):
         node.end(signal.SIGTERM)
         self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
+        self.wait_for_progress()
+        if node.release is self.old:
+            for load in self.loads:
+                self.cut_off[load.name] = load.counts().get("unknown", 0)
+        self.check_no_failures()
 
     def resume(self, node, release):
         self.install(node, release)
@@ -108,11 +126,10 @@ class UpgradeCheck(harness.Measurement):
     def replace(self, node, release):
         """Restarts `node` on `release`, and makes it exchange snapshots and directory changes."""
         self.stop(node)
-        self.check_progress()
         # The others truncate one group's log, so that the node needs a snapshot from them.
-        self.kvctl("group", "snapshot", str(harness.GROUP),
-                   *(self.ids[other.address] for other in self.others(node)),
-                   nodes=self.others(node))
+        self.json(self.old, "group", "snapshot", str(harness.GROUP),
+                  *(self.ids[other.address] for other in self.others(node)),
+                  nodes=self.others(node))
         self.resume(node, release)
         keyspace = f"step{len(self.created)}"
         self.json(release, "keyspace", "create", keyspace, nodes=[node])
@@ -223,7 +240,8 @@ def main():
             parser.error(f"--old-bin and --new-bin need kvd and kvctl, which {directory} lacks")
     with UpgradeCheck(arguments.old_bin.resolve(), arguments.new_bin.resolve()) as upgrade:
         upgrade.check()
-    print("upgrade-check passed: no request failed, and all histories are consistent")
+    print(f"upgrade-check passed: all histories are consistent; {upgrade.cut_off.total()} commits "
+          "had an unknown outcome when an old node stopped, and no other request failed")
 
 
 if __name__ == "__main__":
