@@ -27,7 +27,12 @@ class PageBuilder {
     page_.rows.reserve(std::min<std::size_t>(limit_, kRowsReservedMax));
   }
 
-  bool full() const { return page_.rows.size() >= limit_ || bytes_ >= kScanBytesMax; }
+  // Whether the page has room for this row. An empty page has room for any.
+  bool Fits(std::string_view encoded, const VersionView& version) const {
+    const std::size_t bytes =
+        encoded.size() + (keys_only_ ? 0 : version.value.size()) + kRowOverheadBytes;
+    return page_.rows.empty() || (page_.rows.size() < limit_ && bytes_ + bytes <= kScanBytesMax);
+  }
 
   Status Add(std::string_view encoded, Timestamp timestamp, const VersionView& version) {
     ScanRow& row = page_.rows.emplace_back();

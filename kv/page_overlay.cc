@@ -14,8 +14,8 @@ std::size_t RowsThatFit(const ScanRequest& request, const ScanPage& page) {
   const std::size_t limit = LimitOf(request);
   std::size_t bytes = 0;
   for (std::size_t i = 0; i < page.rows.size(); ++i) {
-    if (i >= limit || bytes >= kScanBytesMax) return i;
     bytes += page.rows[i].key.size() + page.rows[i].value.size() + kRowOverheadBytes;
+    if (i >= limit || (i > 0 && bytes > kScanBytesMax)) return i;
   }
   return page.rows.size();
 }

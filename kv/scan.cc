@@ -60,7 +60,7 @@ StatusOr<bool> ScanFound(const RangeCache::Found& found, bool reverse, std::uint
       VersionView version;
       if (!DecodeVersion(row.stored, version)) return Malformed();
       if (!version.Exists(now_ms)) continue;
-      if (builder.full()) {
+      if (!builder.Fits(row.key, version)) {
         RETURN_IF_ERROR(EndPage(reverse ? last : row.key, page));
         return true;
       }
@@ -112,7 +112,7 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
     const std::string_view stored(rows.value().data(), rows.value().size());
     if (!DecodeVersion(stored, version)) return Malformed();
     if (!visible.tired() && !version.Exists(walk.now_ms)) continue;
-    if (visible.tired() || builder.full()) {
+    if (visible.tired() || !builder.Fits(encoded, version)) {
       walk.fill.Keep(encoded);
       return EndPage(encoded, page);
     }
@@ -142,7 +142,7 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
                      ReadVisible(rows, encoded, walk.as_of, timestamp, version));
     const bool tired = looked_at++ == kRowsLookedAtMax;
     const bool exists = visible && version.Exists(walk.now_ms);
-    if (tired || (exists && builder.full())) {
+    if (tired || (exists && !builder.Fits(encoded, version))) {
       walk.fill.Keep(last);
       return EndPage(last, page);
     }

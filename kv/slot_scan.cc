@@ -6,6 +6,7 @@
 
 #include "kv/database.h"
 #include "kv/page_builder.h"
+#include "kv/page_overlay.h"
 #include "kv/visible_rows.h"
 
 namespace flotilla::kv {
@@ -187,7 +188,10 @@ StatusOr<ScanPage> ScanEachSlot(rocksdb::Iterator& rows, const UserRange& range,
   FirstRows first(request, range);
   const auto walk = request.reverse ? WalkBackward : WalkForward;
   RETURN_IF_ERROR(walk(rows, range, request.as_of, now_ms, first));
-  return first.Finish();
+  ASSIGN_OR_RETURN(ScanPage page, first.Finish());
+  // The last row may reach beyond the limit of bytes.
+  LimitPage(request, page);
+  return page;
 }
 
 }  // namespace flotilla::kv

@@ -21,6 +21,9 @@ using raft::log::FromIo;
 constexpr std::string_view kUnfinished = ".new";
 // Entries are gathered into writes of about this size.
 constexpr std::size_t kWriteBytes = 1 << 20;
+// In a response each write takes up to 200 bytes beside its key and value, for its keyspace's name
+// and other fields.
+constexpr std::size_t kPageWritesMax = 10'000;
 
 Status Damaged(std::string_view path, std::uint64_t offset) {
   return Error(Reason::kDataDamaged,
@@ -116,6 +119,7 @@ StatusOr<bool> ReadPart(const RecordFile& file, std::uint64_t before, std::size_
     for (; page.next.writes < writes.size(); ++page.next.writes) {
       LostWrite& write = writes[page.next.writes];
       bytes += BytesOf(write);
+      if (page.writes.size() == kPageWritesMax) return false;
       if (bytes > bytes_max && !page.writes.empty()) return false;
       page.writes.push_back(std::move(write));
     }

@@ -12,6 +12,7 @@
 #include "cmd/kvd/explain.h"
 #include "cmd/kvd/page_token.h"
 #include "cmd/kvd/replication_codec.h"
+#include "cmd/kvd/response_budget.h"
 #include "cmd/kvd/rpc.h"
 #include "kv/key_codec.h"
 #include "kv/limits.h"
@@ -121,15 +122,17 @@ Status List(const DirectoryImage& image, const v1::ListJobsRequest& request,
     while (job != image.jobs().rend() && !(job->first < below)) ++job;
   }
   const auto limit = static_cast<int>(PageSize(request.page_size()));
+  ResponseBudget budget;
   for (; job != image.jobs().rend(); ++job) {
     if (request.running() && HasEnded(job->second)) continue;
-    if (response.jobs_size() == limit) {
-      std::string last;
-      AppendFixed64(last, response.jobs(limit - 1).job_id());
-      response.set_next_page_token(EncodePageToken(kJobsListing, last));
-      break;
+    if (response.jobs_size() < limit) {
+      Encode(job->second, *response.add_jobs());
+      if (budget.KeepLast(*response.mutable_jobs())) continue;
     }
-    Encode(job->second, *response.add_jobs());
+    std::string last;
+    AppendFixed64(last, response.jobs().rbegin()->job_id());
+    response.set_next_page_token(EncodePageToken(kJobsListing, last));
+    break;
   }
   return absl::OkStatus();
 }
@@ -277,13 +280,17 @@ grpc::ServerUnaryReactor* DirectoryService::ListShards(grpc::CallbackServerConte
     if (!refreshed.ok()) return reactor->Finish(ToGrpc(refreshed));
     Survey(deadline, [=, this](const Loads& loads) {
       const View image = node_->DirectoryView();
-      const StatusOr<ShardPage> page = PageOf(*image, *request);
+      StatusOr<ShardPage> page = PageOf(*image, *request);
       if (!page.ok()) return reactor->Finish(ToGrpc(page.status()));
+      ResponseBudget budget;
       for (const ShardDescriptor* shard : page->shards) {
         v1::Shard& out = *response->add_shards();
         EncodeNamed(*shard, *image, out);
         const auto load = loads.find(shard->group);
         if (load != loads.end()) Encode(load->second, *out.mutable_load());
+        if (budget.KeepLast(*response->mutable_shards())) continue;
+        page->resume = shard->start;
+        break;
       }
       if (!page->resume.empty()) {
         response->set_next_page_token(EncodePageToken(kShardsListing, page->resume));
@@ -386,14 +393,18 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
                                    wanted.value()));
         }
         const bool first = !std::exchange(*begun, true);
+        ResponseBudget budget;
         for (const auto& [id, job] : image->jobs()) {
           if (wanted && id != wanted) continue;
           const auto known = told->find(id);
           if (known != told->end() && known->second == job) continue;
-          (*told)[id] = job;
           // What had ended before is no news, unless it was asked for.
-          if (first && !wanted && HasEnded(job)) continue;
-          Encode(job, *out.add_jobs());
+          if (!first || wanted || !HasEnded(job)) {
+            Encode(job, *out.add_jobs());
+            // The next message has it.
+            if (!budget.KeepLast(*out.mutable_jobs())) continue;
+          }
+          (*told)[id] = job;
         }
         std::erase_if(*told, [&](const auto& one) { return image->Find(one.first) == nullptr; });
         if (out.jobs_size() > 0) return StreamStep::kSend;

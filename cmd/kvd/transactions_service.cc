@@ -5,6 +5,7 @@
 
 #include "cmd/kvd/api_codec.h"
 #include "cmd/kvd/batch_reactor.h"
+#include "cmd/kvd/response_budget.h"
 #include "cmd/kvd/rpc.h"
 
 namespace flotilla {
@@ -87,7 +88,11 @@ grpc::ServerUnaryReactor* TransactionsService::List(grpc::CallbackServerContext*
     std::sort(open.begin(), open.end(),
               [](const TransactionInfo& a, const TransactionInfo& b) { return a.id < b.id; });
     response->set_node_id(info.node.value());
-    for (const TransactionInfo& one : open) Encode(one, info.node, *response->add_transactions());
+    ResponseBudget budget;
+    for (const TransactionInfo& one : open) {
+      Encode(one, info.node, *response->add_transactions());
+      if (!budget.KeepLast(*response->mutable_transactions())) break;
+    }
     reactor->Finish(grpc::Status::OK);
   });
   return reactor;
@@ -113,7 +118,13 @@ grpc::ServerUnaryReactor* TransactionsService::ListLocks(grpc::CallbackServerCon
     response->set_more(locks.size() > limit);
     locks.resize(std::min(locks.size(), limit));
     const auto image = node_->DirectoryView();
-    for (const LockInfo& one : locks) Encode(one, *image, *response->add_locks());
+    ResponseBudget budget;
+    for (const LockInfo& one : locks) {
+      Encode(one, *image, *response->add_locks());
+      if (budget.KeepLast(*response->mutable_locks())) continue;
+      response->set_more(true);
+      break;
+    }
     reactor->Finish(grpc::Status::OK);
   });
   return reactor;
@@ -128,7 +139,11 @@ grpc::ServerUnaryReactor* TransactionsService::ListDeadlocks(grpc::CallbackServe
     std::reverse(found.begin(), found.end());
     response->set_node_id(info.node.value());
     const auto image = node_->DirectoryView();
-    for (const FoundDeadlock& one : found) Encode(one, *image, *response->add_deadlocks());
+    ResponseBudget budget;
+    for (const FoundDeadlock& one : found) {
+      Encode(one, *image, *response->add_deadlocks());
+      if (!budget.KeepLast(*response->mutable_deadlocks())) break;
+    }
     reactor->Finish(grpc::Status::OK);
   });
   return reactor;

@@ -382,7 +382,7 @@ TEST(HashedScan, NeedsAllItsSlots) {
 // What a page holds in memory is bounded by what it may weigh, whatever the order of slots.
 TEST(HashedScan, APageIsBoundedInBytes) {
   Machine machine;
-  const std::string value(1 << 20, 'v');
+  const std::string value(kScanBytesMax / 3 - 100, 'v');
   for (int i = 0; i < 12; ++i) PutInto(machine, "k" + std::to_string(10 + i), value);
   for (const bool reverse : {false, true}) {
     ScanRequest request{.keyspace = kHashed, .reverse = reverse, .limit = 100};

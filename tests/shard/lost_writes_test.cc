@@ -125,6 +125,14 @@ TEST_F(LostWritesTest, TellsWhatWasLostPageByPage) {
   EXPECT_EQ(ReadAll("7-3-10", 3), Writes());
 }
 
+// In a response, the other fields of a small write take far more than its key and value.
+TEST_F(LostWritesTest, APageOfSmallWritesIsBoundedByTheirNumber) {
+  const kv::CommandView many{.ops = std::vector<kv::WriteOp>(10'001, {.key = "a"})};
+  ASSERT_TRUE(Save({CommandEntry(10, {kv::EncodeCommand(many)})}).ok());
+  EXPECT_EQ(lost_->Read("7-3-10", {}, 1 << 20).value().writes.size(), 10'000u);
+  EXPECT_EQ(ReadAll("7-3-10", 1 << 20).size(), 10'001u);
+}
+
 TEST_F(LostWritesTest, WhatIsSavedInPartsIsOne) {
   const std::vector<raft::Entry> all = Entries();
   const std::vector<std::vector<raft::Entry>> parts = {{all[0], all[1]}, {all[2]}, {all[3]}};

@@ -174,7 +174,7 @@ TEST_F(ScatterTest, APageHasNoMoreBytesThanThatOfOneShard) {
         bytes += row.key.size() + row.value.size();
       }
       more = page.more;
-      EXPECT_LT(bytes, kv::kScanBytesMax + 10'000);
+      EXPECT_LE(bytes, kv::kScanBytesMax);
       if (more) EXPECT_GT(bytes, kv::kScanBytesMax - 50'000);
       (reverse ? scan.end : scan.start) = page.resume_key;
     }

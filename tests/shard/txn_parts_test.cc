@@ -64,7 +64,7 @@ TEST(WriteBuffer, APageShowsOwnWritesWhereItSpeaksOfThem) {
   // Large ones of its own make a page shorter.
   WriteBuffer large;
   for (const char* key : {"f", "g", "h"}) {
-    ASSERT_TRUE(large.Add({PutOf(key, std::string(kv::kScanBytesMax / 2, 'v'))}).ok());
+    ASSERT_TRUE(large.Add({PutOf(key, std::string(kv::kScanBytesMax / 2 - 100, 'v'))}).ok());
   }
   kv::ScanPage heavy;
   large.Overlay({.keyspace = kSpace, .keys_only = false}, heavy);
