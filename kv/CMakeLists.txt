@@ -8,6 +8,8 @@ flotilla_library(flotilla_kv
     control.cc
     damage.cc
     database.cc
+    engine_errors.cc
+    engine_log.cc
     evaluator.cc
     fall_back.cc
     followed_rows.cc
@@ -32,10 +34,12 @@ flotilla_library(flotilla_kv
     slot_scan.cc
     slots.cc
     snapshots.cc
+    space.cc
     split.cc
     store_impl.cc
     store_locks.cc
     store_vacuum.cc
+    table_profile.cc
     user_range.cc
     txn/command.cc
     txn/locks.cc

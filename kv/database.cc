@@ -8,23 +8,25 @@
 #include <rocksdb/listener.h>
 #include <rocksdb/rate_limiter.h>
 #include <rocksdb/slice_transform.h>
+#include <rocksdb/snapshot.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_buffer_manager.h>
 
 #include <algorithm>
 #include <map>
-#include <set>
+#include <optional>
 #include <utility>
 
-#include "base/coding.h"
 #include "base/timer_slack.h"
 #include "kv/collector.h"
 #include "kv/damage.h"
+#include "kv/engine_log.h"
 #include "kv/full_disk.h"
 #include "kv/inline_env.h"
 #include "kv/key_codec.h"
 #include "kv/lean_env.h"
 #include "kv/memtable.h"
+#include "kv/table_profile.h"
 #include "kv/version_counts.h"
 
 namespace flotilla::kv {
@@ -42,48 +44,6 @@ class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
   }
 };
 
-// The timestamp of a table's oldest version, among its properties.
-constexpr char kOldestProperty[] = "flotilla.oldest";
-
-class OldestVersion final : public rocksdb::TablePropertiesCollector {
- public:
-  const char* Name() const override { return "flotilla.OldestVersion"; }
-  rocksdb::Status AddUserKey(const rocksdb::Slice& key, const rocksdb::Slice&, rocksdb::EntryType,
-                             rocksdb::SequenceNumber, std::uint64_t) override {
-    std::string_view encoded;
-    Timestamp timestamp;
-    if (SplitVersionKey({key.data(), key.size()}, encoded, timestamp)) {
-      oldest_ = std::min(oldest_, timestamp.value());
-    }
-    return rocksdb::Status::OK();
-  }
-  rocksdb::Status Finish(rocksdb::UserCollectedProperties* properties) override {
-    AppendFixed64((*properties)[kOldestProperty], oldest_);
-    return rocksdb::Status::OK();
-  }
-  rocksdb::UserCollectedProperties GetReadableProperties() const override { return {}; }
-
- private:
-  std::uint64_t oldest_ = UINT64_MAX;
-};
-
-class OldestVersionFactory final : public rocksdb::TablePropertiesCollectorFactory {
- public:
-  const char* Name() const override { return "flotilla.OldestVersion"; }
-  rocksdb::TablePropertiesCollector* CreateTablePropertiesCollector(Context) override {
-    return new OldestVersion();
-  }
-};
-
-// Zero where it was not noted.
-Timestamp OldestOf(const rocksdb::TableProperties& properties) {
-  const auto found = properties.user_collected_properties.find(kOldestProperty);
-  std::uint64_t oldest = 0;
-  const bool known =
-      found != properties.user_collected_properties.end() && Reader(found->second).Fixed64(oldest);
-  return Timestamp(known ? oldest : 0);
-}
-
 class Listener final : public rocksdb::EventListener {
  public:
   Listener(Database::Callbacks callbacks, std::shared_ptr<Database::Busy> busy)
@@ -99,24 +59,31 @@ class Listener final : public rocksdb::EventListener {
   }
   void OnBackgroundError(rocksdb::BackgroundErrorReason, rocksdb::Status* status) override {
     busy_->flushing = false;
+    busy_->has_failed = true;
+    // RocksDB never writes again after a fatal error. After a hard one it can be resumed.
+    using Severity = rocksdb::Status::Severity;
+    if (status->severity() >= Severity::kFatalError && IsUnrecognizedShortage(*status)) {
+      *status = rocksdb::Status(*status, Severity::kHardError);
+      busy_->halted = true;
+    }
     callbacks_.on_background_error(FromRocks(*status, "a background job"));
   }
   void OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) override {
     using rocksdb::WriteStallCondition;
+    const std::lock_guard lock(stall_mutex_);
     busy_->stalls += (info.condition.cur != WriteStallCondition::kNormal ? 1 : 0) -
                      (info.condition.prev != WriteStallCondition::kNormal ? 1 : 0);
+    callbacks_.on_stall(busy_->stalls.load() > 0);
   }
 
  private:
   const Database::Callbacks callbacks_;
   const std::shared_ptr<Database::Busy> busy_;
+  std::mutex stall_mutex_;  // orders the calls of on_stall
 };
 
-class NoLog final : public rocksdb::Logger {
- public:
-  using rocksdb::Logger::Logv;
-  void Logv(const char*, va_list) override {}
-};
+// Smaller values stay in the tables.
+constexpr std::size_t kBlobBytesMin = 64 << 10;
 
 // Memtables of a family, of which one is written to and the others are flushed.
 constexpr int kWriteBuffers = 4;
@@ -183,11 +150,11 @@ rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
                                   rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
                                   rocksdb::kLZ4Compression};
   family.enable_blob_files = true;
-  family.min_blob_size = 64 << 10;
+  family.min_blob_size = kBlobBytesMin;
   family.enable_blob_garbage_collection = true;
   family.blob_garbage_collection_age_cutoff = kBlobFilesEmptied;
   family.table_properties_collector_factories.push_back(std::make_shared<VersionCounterFactory>());
-  family.table_properties_collector_factories.push_back(std::make_shared<OldestVersionFactory>());
+  family.table_properties_collector_factories.push_back(std::make_shared<TableProfilerFactory>());
   // RocksDB would have every file compacted once a month: vacuums do that where there is something
   // to drop.
   family.periodic_compaction_seconds = 0;
@@ -209,6 +176,39 @@ std::uint64_t TableNumber(std::string_view path) {
   return number;
 }
 
+// Nothing if a table was replaced between the two listings.
+std::optional<VersionFiles> Describe(const rocksdb::ColumnFamilyMetaData& family,
+                                     const rocksdb::TablePropertiesCollection& properties) {
+  std::map<std::uint64_t, const rocksdb::TableProperties*> by_number;
+  for (const auto& [path, table] : properties) by_number[TableNumber(path)] = table.get();
+  VersionFiles files;
+  for (const rocksdb::LevelMetaData& level : family.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files) {
+      const rocksdb::TableProperties* const found = by_number[file.file_number];
+      if (found == nullptr) return std::nullopt;
+      VersionTable& table = files.tables.emplace_back();
+      table.number = file.file_number;
+      table.level = level.level;
+      const std::size_t suffix = std::min(file.smallestkey.size(), kTimestampBytes);
+      table.first = file.smallestkey.substr(0, file.smallestkey.size() - suffix);
+      table.last = file.largestkey;
+      table.bytes = file.size;
+      table.busy = file.being_compacted;
+      table.counts = CountsOf(*found);
+      table.profile = ProfileOf(*found);
+      table.raw_bytes = found->raw_key_size + found->raw_value_size;
+      table.range_deletions = found->num_range_deletions > 0;
+      table.blobs_unknown = !table.profile.recorded && file.oldest_blob_file_number != 0;
+    }
+  }
+  for (const rocksdb::BlobMetaData& blobs : family.blob_files) {
+    files.blob_bytes += blobs.total_blob_bytes;
+    files.blob_garbage_bytes += blobs.garbage_blob_bytes;
+  }
+  EstimateHidden(files.tables);
+  return files;
+}
+
 // Some file systems refuse it (older tmpfs, some overlays).
 bool SupportsDirectIo(rocksdb::Env& env, const std::string& directory) {
   const std::string path = directory + "/direct-io-probe";
@@ -223,25 +223,6 @@ bool SupportsDirectIo(rocksdb::Env& env, const std::string& directory) {
 }
 
 }  // namespace
-
-Status FromRocks(const rocksdb::Status& status, std::string_view where) {
-  if (status.ok()) return absl::OkStatus();
-  // A file that another one names is part of the data.
-  if (status.IsCorruption() || status.IsPathNotFound()) {
-    return Error(Reason::kDataDamaged,
-                 fmt::format("{}: {}; remove this node from the cluster, empty its data directory "
-                             "and let it join again",
-                             where, status.ToString()));
-  }
-  if (status.ToString().find("Too many open files") != std::string::npos) {
-    return Error(Reason::kInternal,
-                 fmt::format("{}: {}: raise the limit of open files (`ulimit -n`, or LimitNOFILE= "
-                             "of the service)",
-                             where, status.ToString()));
-  }
-  return Error(SaysDiskFull(status) ? Reason::kDiskFull : Reason::kInternal,
-               fmt::format("{}: {}", where, status.ToString()));
-}
 
 rocksdb::ReadOptions PointReads() {
   rocksdb::ReadOptions options;
@@ -286,7 +267,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
     db_options.use_direct_reads = true;
     db_options.use_direct_io_for_flush_and_compaction = true;
   }
-  db_options.info_log = std::make_shared<NoLog>();
+  db_options.info_log = MakeRocksLogger(resources.log, options.group);
   std::unique_ptr<Database> database(new Database());
   db_options.listeners.push_back(std::make_shared<Listener>(std::move(callbacks), database->busy_));
   if (options.inline_background_work) {
@@ -375,13 +356,41 @@ Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes
 }
 
 Status Database::Resume() {
+  const bool halted = busy_->halted.exchange(false);
   const rocksdb::Status resumed = db_->Resume();
-  if (!resumed.IsBusy()) return FromRocks(resumed, "resuming after a full disk");
+  if (halted && !resumed.ok()) busy_->halted = true;
+  if (!resumed.IsBusy()) return FromRocks(resumed, "resuming after a failed flush or compaction");
   // RocksDB is about to do so itself.
   return Error(Reason::kDiskFull, "the state machine waits for space on its disk");
 }
 
+bool Database::MemtablesAreEmpty() const {
+  using Properties = rocksdb::DB::Properties;
+  return std::ranges::all_of(handles_, [this](rocksdb::ColumnFamilyHandle* family) {
+    std::uint64_t active = 1;
+    std::uint64_t immutable = 1;
+    db_->GetIntProperty(family, Properties::kNumEntriesActiveMemTable, &active);
+    db_->GetIntProperty(family, Properties::kNumImmutableMemTable, &immutable);
+    return active == 0 && immutable == 0;
+  });
+}
+
+Status Database::FlushAndWait() {
+  if (busy_->halted.load()) RETURN_IF_ERROR(Resume());
+  RETURN_IF_ERROR(FromRocks(db_->Flush(rocksdb::FlushOptions(), {versions_, locks_, meta_}),
+                            "flushing the state machine"));
+  // Flush() may have returned early: see may_ingest(). An empty write reports a failed flush.
+  constexpr int kPollUs = 2'000;
+  while (busy_->has_failed.load() && !MemtablesAreEmpty()) {
+    rocksdb::WriteBatch empty;
+    RETURN_IF_ERROR(Write(empty));
+    env_->SleepForMicroseconds(kPollUs);
+  }
+  return absl::OkStatus();
+}
+
 Status Database::RequestFlush() {
+  if (busy_->halted.load()) RETURN_IF_ERROR(Resume());
   rocksdb::FlushOptions options;
   options.wait = false;
   options.allow_write_stall = true;
@@ -424,57 +433,53 @@ void Database::DropFilesOutside(const ShardRange& range) {
   std::vector<rocksdb::RangePtr> outside;
   if (!start.empty()) outside.emplace_back(nullptr, &start);
   if (!end.empty()) outside.emplace_back(&end, nullptr);
-  if (outside.empty()) return;
+  std::uint64_t blob_files = 0;
+  db_->GetIntProperty(versions_, rocksdb::DB::Properties::kNumBlobFiles, &blob_files);
+  if (outside.empty() || blob_files > 0) return;
   rocksdb::DeleteFilesInRanges(db_.get(), versions_, outside.data(), outside.size(),
                                /*include_end=*/false)
       .PermitUncheckedError();
 }
 
-void Database::CountWithin(const ShardRange& range, StoreSizes& sizes) const {
-  if (range.unbounded()) return;
+double Database::TableShare(const ShardRange& range) const {
+  if (range.unbounded()) return 1;
   const rocksdb::Slice all(kKeysEnd.data(), kKeysEnd.size());
   const rocksdb::Range ranges[] = {
       {range.start, range.end.empty() ? all : rocksdb::Slice(range.end)}, {"", all}};
   std::uint64_t bytes[2] = {0, 0};
   // Of files alone: of memtables RocksDB would count deleted ranges, and those by chance.
   const rocksdb::SizeApproximationOptions options;
-  if (!db_->GetApproximateSizes(options, versions_, ranges, 2, bytes).ok() || bytes[1] == 0) return;
-  const double part = std::min(1.0, static_cast<double>(bytes[0]) / static_cast<double>(bytes[1]));
-  const auto scale = [part](std::uint64_t& value) {
-    value = static_cast<std::uint64_t>(static_cast<double>(value) * part);
-  };
-  scale(sizes.keys_estimate);
-  scale(sizes.disk_bytes);
+  const bool known = db_->GetApproximateSizes(options, versions_, ranges, 2, bytes).ok();
+  if (!known || bytes[1] == 0) return 1;
+  return std::min(1.0, static_cast<double>(bytes[0]) / static_cast<double>(bytes[1]));
 }
 
-StatusOr<std::vector<VersionTable>> Database::Tables(Timestamp level0_up_to) const {
-  rocksdb::TablePropertiesCollection properties;
-  RETURN_IF_ERROR(FromRocks(db_->GetPropertiesOfAllTables(versions_, &properties),
-                            "reading the properties of tables"));
-  std::map<std::uint64_t, VersionCounts> counts;
-  std::set<std::uint64_t> younger;
-  for (const auto& [path, table] : properties) {
-    counts[TableNumber(path)] = CountsOf(*table);
-    if (OldestOf(*table) > level0_up_to) younger.insert(TableNumber(path));
+StatusOr<VersionFiles> Database::Files() const {
+  constexpr int kAttemptsMax = 4;
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    rocksdb::ColumnFamilyMetaData family;
+    db_->GetColumnFamilyMetaData(versions_, &family);
+    rocksdb::TablePropertiesCollection properties;
+    RETURN_IF_ERROR(FromRocks(db_->GetPropertiesOfAllTables(versions_, &properties),
+                              "reading the properties of tables"));
+    if (std::optional<VersionFiles> files = Describe(family, properties)) return *std::move(files);
   }
-  rocksdb::ColumnFamilyMetaData files;
-  db_->GetColumnFamilyMetaData(versions_, &files);
-  std::vector<VersionTable> tables;
-  for (const rocksdb::LevelMetaData& level : files.levels) {
-    for (const rocksdb::SstFileMetaData& file : level.files) {
-      if (level.level == 0 && younger.contains(file.file_number)) continue;
-      VersionTable& table = tables.emplace_back();
-      table.number = file.file_number;
-      table.level = level.level;
-      const std::size_t suffix = std::min(file.smallestkey.size(), kTimestampBytes);
-      table.first = file.smallestkey.substr(0, file.smallestkey.size() - suffix);
-      table.last = file.largestkey;
-      table.bytes = file.size;
-      table.busy = file.being_compacted;
-      table.counts = counts[file.file_number];
-    }
-  }
-  return tables;
+  return Error(Reason::kShardBusy, "compactions are replacing the tables: try again in a moment");
+}
+
+// RocksDB 7.8 deletes the blob files that are older than the oldest one that a table refers to,
+// and none if there is no such file. So this writes a new blob and deletes it in the same flush.
+Status Database::ReleaseOrphanedBlobs(const std::function<Status()>& flush) {
+  std::string key(kKeysEnd);
+  AppendVersionSuffix(key, Timestamp(1));
+  rocksdb::WriteBatch put;
+  rocksdb::WriteBatch erase;
+  RETURN_IF_ERROR(FromRocks(put.Put(versions_, key, std::string(kBlobBytesMin, '\0')), "blobs"));
+  RETURN_IF_ERROR(FromRocks(erase.Delete(versions_, key), "blobs"));
+  RETURN_IF_ERROR(Write(put));
+  const rocksdb::ManagedSnapshot keeps_the_blob(db_.get());
+  RETURN_IF_ERROR(Write(erase));
+  return flush();
 }
 
 int Database::base_level() const {
@@ -485,14 +490,6 @@ int Database::base_level() const {
 }
 
 int Database::last_level() const { return db_->NumberLevels(versions_) - 1; }
-
-Database::BlobBytes Database::Blobs() const {
-  using Properties = rocksdb::DB::Properties;
-  BlobBytes bytes;
-  db_->GetIntProperty(versions_, Properties::kLiveBlobFileSize, &bytes.all);
-  db_->GetIntProperty(versions_, Properties::kLiveBlobFileGarbageSize, &bytes.dead);
-  return bytes;
-}
 
 Status Database::Compact(const VacuumSlice& slice, bool blobs) {
   const auto empty_blob_files = [this](double part) {
@@ -547,6 +544,7 @@ StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& opti
                                                                          resources.block_cache);
   resources.unflushed_bytes = std::make_shared<UnflushedBytes::Total>(0);
   resources.readers = std::make_shared<ReaderHorizon>();
+  resources.log = std::make_shared<EngineLog>(options.logger, env->GetSystemClock());
   if (options.background_bytes_per_second_max > 0) {
     // Not tuned by itself: RocksDB's tuning takes minutes to find out that more is needed, while
     // writers wait.

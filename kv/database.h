@@ -16,6 +16,8 @@
 #include <vector>
 
 #include "base/status.h"
+#include "kv/engine_errors.h"
+#include "kv/space.h"
 #include "kv/store.h"
 #include "kv/vacuum_plan.h"
 
@@ -35,9 +37,6 @@ struct CollectorState {
 // DISK_FULL unless so many bytes are free where `path` is.
 Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes);
 
-// A RocksDB error as ours: damage names the file and the way out.
-Status FromRocks(const rocksdb::Status& status, std::string_view where);
-
 // For iterators over the versions of one key at a time: bloom filters tell which files to leave
 // out.
 rocksdb::ReadOptions PointReads();
@@ -53,6 +52,8 @@ class Database {
     // Everything written up to this sequence number is on disk. On RocksDB's threads.
     std::function<void(rocksdb::SequenceNumber)> on_flushed;
     std::function<void(Status)> on_background_error;
+    // RocksDB has begun (true) or ceased to delay or stop writes. On any thread.
+    std::function<void(bool)> on_stall;
   };
 
   // What RocksDB says that it is at.
@@ -61,6 +62,10 @@ class Database {
     std::atomic<int> stalls{0};
     // It holds a lock while the directory is synced, which the next full memtable asks for.
     std::atomic<bool> flushing{false};
+    // Background work has failed for a shortage that only Resume() recovers from.
+    std::atomic<bool> halted{false};
+    // Background work has failed at some time.
+    std::atomic<bool> has_failed{false};
   };
 
   static StatusOr<std::unique_ptr<Database>> Open(const std::string& path,
@@ -85,38 +90,44 @@ class Database {
   bool IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const;
 
   // DISK_FULL, with nothing written, from when a flush found no space until Resume() succeeded, and
-  // while memtables are full that cannot be flushed.
+  // while memtables are full that cannot be flushed. OVERLOADED likewise, for file descriptors.
   Status Write(rocksdb::WriteBatch& batch);
   // Flushes what could not be flushed for want of space; waits for it.
   Status Resume();
+  // After it has recovered from a failed flush or compaction, RocksDB 7.8 still takes itself for
+  // stopped in some places, and returns its error there, which is now "OK". Flush() then does not
+  // wait, and IngestExternalFile() goes on without file numbers. Only reopening clears that.
+  bool may_ingest() const { return !waits_for_space_ || !busy_->has_failed.load(); }
   // Asks for a flush of everything; never waits for it.
   Status RequestFlush();
+  // Flushes everything and waits for it. For the thread that writes; not with
+  // inline_background_work.
+  Status FlushAndWait();
   // Adds the removal of all versions of keys outside the range to the batch: compactions will drop
   // them. Iterators see them until then, and keep to the range.
   Status RemoveOutside(const ShardRange& range, rocksdb::WriteBatch& batch) const;
   // Deletes files that hold versions outside the range only, which must have been removed, or be
-  // about to be. Best effort.
+  // about to be. Best effort. Does nothing if there are blob files: RocksDB would not notice that
+  // the blobs of the deleted tables are garbage.
   void DropFilesOutside(const ShardRange& range);
-  // Keys and bytes of the range, as part of what the files hold, which may have more.
-  void CountWithin(const ShardRange& range, StoreSizes& sizes) const;
-  // The files of `versions` with what is counted in them; of level 0, those that may have versions
-  // up to this timestamp.
-  StatusOr<std::vector<VersionTable>> Tables(Timestamp level0_up_to = Timestamp(UINT64_MAX)) const;
+  // RocksDB's estimate of how much of the tables lies within the range, from 0 to 1.
+  double TableShare(const ShardRange& range) const;
+  // The files of `versions`. SHARD_BUSY if compactions replace them faster than they can be listed.
+  StatusOr<VersionFiles> Files() const;
+  // Makes RocksDB delete blob files if VersionFiles::blobs_orphaned(). Calls `flush`, which must
+  // flush everything before it returns. For the thread that writes.
+  Status ReleaseOrphanedBlobs(const std::function<Status()>& flush);
   int base_level() const;
   int last_level() const;
-  // Bytes of blob files, and those of them that nothing refers to any more.
-  struct BlobBytes {
-    std::uint64_t all = 0;
-    std::uint64_t dead = 0;
-  };
-  BlobBytes Blobs() const;
   // Compacts these in the calling thread. `blobs`: and moves all blobs that they refer to into new
   // files. SHARD_BUSY: another compaction has some of them.
   Status Compact(const VacuumSlice& slice, bool blobs);
   // Compactions under way end soon; there are none from here on.
   void EndCompactions();
   // A write may have to wait for the disk now. Any thread.
-  bool MayWait() const { return busy_->flushing.load() || busy_->stalls.load() > 0; }
+  bool MayWait() const {
+    return busy_->flushing.load() || busy_->stalls.load() > 0 || busy_->halted.load();
+  }
   // Much is written from here on: further memtables get a bloom filter, which costs memory.
   // `reads`: and read as well, so that the blocks of a flush go into the block cache; the page
   // cache does not have them. Waits for the disk. Best effort.
@@ -124,6 +135,7 @@ class Database {
 
  private:
   Database() = default;
+  bool MemtablesAreEmpty() const;
   StatusOr<bool> HasRows(rocksdb::ColumnFamilyHandle* family) const;
 
   std::unique_ptr<rocksdb::Env> env_;

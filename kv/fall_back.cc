@@ -14,6 +14,7 @@ namespace flotilla::kv {
 
 Status StoreImpl::KeepBase() {
   RETURN_IF_ERROR(DropBase());  // what an earlier try may have left
+  ASSIGN_OR_RETURN(const auto directory, OpenDirectory(options_.directory));
   ASSIGN_OR_RETURN(const raft::SnapshotInfo base, TakeFreshSnapshot());
   Status kept =
       FromRocks(rocksdb::WriteStringToFile(resources_.env, "", AheadPath(), /*should_sync=*/true),
@@ -28,7 +29,7 @@ Status StoreImpl::KeepBase() {
   }
   base_mark_ = base.mark;
   base_.store(base.mark.index.value());
-  return SyncDirectory(options_.directory);
+  return SyncDirectory(*directory, options_.directory);
 }
 
 Status StoreImpl::LinkBase(const std::string& directory) const {
@@ -58,12 +59,12 @@ Status StoreImpl::RestoreBase() {
 
 Status StoreImpl::FallBack() {
   if (base_.load() == 0) return absl::OkStatus();
-  // While it takes place nothing can be read: a database needs room to be opened.
-  constexpr std::uint64_t kOpenBytes = 256 << 10;
-  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kOpenBytes));
+  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kRoomToOpenBytes));
   std::unique_lock lock(database_mutex_);
   LetGoOfState();
   RETURN_IF_ERROR(RestoreBase());
+  // An earlier attempt may have failed between its last rename and the sync.
+  RETURN_IF_ERROR(SyncDirectory(options_.directory));
   RETURN_IF_ERROR(OpenAnew());
   base_.store(0);
   return absl::OkStatus();
@@ -71,17 +72,18 @@ Status StoreImpl::FallBack() {
 
 Status StoreImpl::DropBase() {
   if (!answered_ahead_.load()) return absl::OkStatus();
+  ASSIGN_OR_RETURN(const auto directory, OpenDirectory(options_.directory));
   if (Exists(BasePath())) {
     // What is left of it there goes at the next start.
     ASSIGN_OR_RETURN(const std::string gone, SnapshotPlace(base_mark_.index));
     RETURN_IF_ERROR(FromRocks(resources_.env->RenameFile(BasePath(), gone), gone));
-    RETURN_IF_ERROR(SyncDirectory(options_.directory));
+    RETURN_IF_ERROR(SyncDirectory(*directory, options_.directory));
     base_.store(0);
     RemoveFlatDirectory(gone).IgnoreError();
   }
   RETURN_IF_ERROR(FromRocks(resources_.env->DeleteFile(AheadPath()), AheadPath()));
   answered_ahead_.store(false);
-  return SyncDirectory(options_.directory);
+  return SyncDirectory(*directory, options_.directory);
 }
 
 }  // namespace flotilla::kv

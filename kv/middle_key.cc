@@ -1,9 +1,11 @@
 // Where a group could be split so that about half of its bytes lie on either side.
 //
 // A small group is read; of a large one RocksDB says about how much lies below a key, and a search
-// in the space of keys finds one.
+// in the space of keys finds one. RocksDB's estimate ignores blob files: where they matter, the
+// profiles of the tables (kv/table_profile.h) are used.
 
 #include <algorithm>
+#include <map>
 #include <shared_mutex>
 
 #include "kv/key_codec.h"
@@ -59,9 +61,45 @@ std::string BoundaryAt(std::string_view key, const ShardRange& range) {
 
 }  // namespace
 
+StatusOr<std::string> StoreImpl::MiddleOfBlobs() const {
+  ASSIGN_OR_RETURN(const VersionFiles files, database_->Files());
+  const RangeShare share = ShareOf(files, range_, database_->TableShare(range_));
+  constexpr std::uint64_t kNegligibleBelowOneIn = 5;
+  if (share.blob_bytes * kNegligibleBelowOneIn <= share.bytes) return std::string();
+  std::map<std::string_view, std::uint64_t> blob_bytes;  // by the first keys of buckets
+  for (const VersionTable& table : files.tables) {
+    for (const TableBucket& bucket : table.profile.buckets) {
+      if (range_.Contains(bucket.first)) blob_bytes[bucket.first] += bucket.blob_bytes;
+    }
+  }
+  // Possible split keys, each with the bytes of blobs before it.
+  using Candidate = std::pair<std::string_view, std::uint64_t>;
+  std::vector<Candidate> candidates;
+  std::uint64_t before = 0;
+  for (const auto& [key, bytes] : blob_bytes) {
+    if (key != blob_bytes.begin()->first) candidates.emplace_back(key, before);
+    before += bytes;
+  }
+  if (candidates.empty()) return std::string();
+  const auto below = [&](const Candidate& candidate) {
+    ShardRange part = range_;
+    part.end = candidate.first;
+    const double tables = database_->TableShare(part) * static_cast<double>(files.table_bytes());
+    return static_cast<double>(candidate.second) + tables;
+  };
+  const double half = static_cast<double>(share.bytes) / 2;
+  auto middle = std::partition_point(candidates.begin(), candidates.end() - 1,
+                                     [&](const Candidate& one) { return below(one) < half; });
+  if (middle != candidates.begin() && half - below(*(middle - 1)) < below(*middle) - half) --middle;
+  return BoundaryAt(middle->first, range_);
+}
+
 StatusOr<std::string> StoreImpl::MiddleKey() {
   std::shared_lock lock(database_mutex_);
   RETURN_IF_ERROR(CheckOpen());
+  if (StatusOr<std::string> middle = MiddleOfBlobs(); middle.ok() && !middle->empty()) {
+    return middle;
+  }
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
   options.fill_cache = false;

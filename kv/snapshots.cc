@@ -37,11 +37,21 @@ bool StoreImpl::Exists(const std::string& path) const {
   return resources_.env->FileExists(path).ok();
 }
 
-Status StoreImpl::SyncDirectory(const std::string& path) const {
-  if (Planted(Plant::kSnapshotNotSynced)) return absl::OkStatus();
+StatusOr<std::unique_ptr<rocksdb::Directory>> StoreImpl::OpenDirectory(
+    const std::string& path) const {
   std::unique_ptr<rocksdb::Directory> directory;
   RETURN_IF_ERROR(FromRocks(resources_.env->NewDirectory(path, &directory), path));
-  return FromRocks(directory->Fsync(), path);
+  return directory;
+}
+
+Status StoreImpl::SyncDirectory(rocksdb::Directory& directory, const std::string& path) {
+  if (Planted(Plant::kSnapshotNotSynced)) return absl::OkStatus();
+  return FromRocks(directory.Fsync(), path);
+}
+
+Status StoreImpl::SyncDirectory(const std::string& path) const {
+  ASSIGN_OR_RETURN(const auto directory, OpenDirectory(path));
+  return SyncDirectory(*directory, path);
 }
 
 Status StoreImpl::RemoveFlatDirectory(const std::string& path) const {
@@ -118,10 +128,7 @@ Status StoreImpl::FlushNow() {
     RETURN_IF_ERROR(*outcome);
   } else {
     const rocksdb::SequenceNumber latest = database_->db().GetLatestSequenceNumber();
-    RETURN_IF_ERROR(FromRocks(
-        database_->db().Flush(rocksdb::FlushOptions(),
-                              {database_->versions(), database_->locks(), database_->meta()}),
-        "flushing for a checkpoint"));
+    RETURN_IF_ERROR(database_->FlushAndWait());
     // RocksDB may tell its listeners of it after those who wait for it.
     OnFlushed(latest);
   }
@@ -241,6 +248,16 @@ Status StoreImpl::OpenAnew() {
   return LoadMeta();
 }
 
+Status StoreImpl::Reopen() {
+  if (database_) RETURN_IF_ERROR(FlushNow());
+  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kRoomToOpenBytes));
+  std::unique_lock lock(database_mutex_);
+  LetGoOfState();
+  RETURN_IF_ERROR(OpenAnew());
+  must_reopen_ = false;
+  return absl::OkStatus();
+}
+
 // Each step is one that an earlier try may have made: a full disk stops it anywhere.
 Status StoreImpl::PutInPlace(const std::string& directory) {
   const std::string current = DbPath();
@@ -250,8 +267,8 @@ Status StoreImpl::PutInPlace(const std::string& directory) {
     RETURN_IF_ERROR(RemoveFlatDirectory(incoming));
     RETURN_IF_ERROR(FromRocks(resources_.env->RenameFile(directory, incoming), incoming));
   }
-  if (!Exists(incoming)) return absl::OkStatus();
   RETURN_IF_ERROR(SyncDirectory(options_.directory));
+  if (!Exists(incoming)) return absl::OkStatus();
   LetGoOfState();
   if (Exists(current)) {
     RETURN_IF_ERROR(RemoveFlatDirectory(old));
@@ -263,9 +280,7 @@ Status StoreImpl::PutInPlace(const std::string& directory) {
 }
 
 Status StoreImpl::InstallSnapshot(const std::string& directory, const raft::SnapshotMark& wanted) {
-  // While it waits nothing can be read: a database needs room to be opened.
-  constexpr std::uint64_t kOpenBytes = 256 << 10;
-  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kOpenBytes));
+  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kRoomToOpenBytes));
   RETURN_IF_ERROR(CheckReceived(*resources_.env, directory));
   RETURN_IF_ERROR(DropBase());  // a restart must not go back behind the snapshot
   std::unique_lock lock(database_mutex_);

@@ -21,6 +21,7 @@
 #include "kv/limits.h"
 #include "kv/request.h"
 #include "kv/shard_range.h"
+#include "kv/space.h"
 #include "kv/txn/locks.h"
 #include "kv/unflushed_bytes.h"
 #include "kv/vacuum_plan.h"
@@ -33,8 +34,13 @@ class RateLimiter;
 class WriteBufferManager;
 }  // namespace rocksdb
 
+namespace spdlog {
+class logger;
+}  // namespace spdlog
+
 namespace flotilla::kv {
 
+class EngineLog;
 class Store;
 
 inline constexpr std::uint64_t kKeepAll = UINT64_MAX;
@@ -60,6 +66,7 @@ struct StoreResources {
   std::shared_ptr<rocksdb::RateLimiter> rate_limiter;
   std::shared_ptr<UnflushedBytes::Total> unflushed_bytes;
   std::shared_ptr<ReaderHorizon> readers;
+  std::shared_ptr<EngineLog> log;
 };
 
 // Over all groups.
@@ -71,6 +78,8 @@ struct ResourceOptions {
   std::uint64_t background_bytes_per_second_max = 0;
   // As in StoreOptions.
   bool inline_background_work = false;
+  // Receives RocksDB's warnings and errors (kv/engine_log.h). Null discards them.
+  std::shared_ptr<spdlog::logger> logger = nullptr;
 };
 
 StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& options);
@@ -127,6 +136,7 @@ struct StoreOptions {
 // As they were when they were looked up last.
 struct StoreSizes {
   std::uint64_t keys_estimate = 0;
+  // The part of the files that holds versions within the group's range, large values included.
   std::uint64_t disk_bytes = 0;
   std::uint64_t memtable_bytes = 0;
 };
@@ -137,6 +147,10 @@ struct StoreCounts {
   std::uint64_t sessions = 0;
   std::uint64_t applied_commands = 0;
   std::uint64_t locks = 0;  // of transactions
+  // How often RocksDB has begun to delay or stop writes since the store was opened, and whether it
+  // does so now.
+  std::uint64_t write_stalls = 0;
+  bool write_stalled = false;
 };
 
 // Versions in a group's files, as they were when sizes were looked up last.
@@ -151,7 +165,13 @@ struct VersionStats {
   // When the first of the dead was superseded, and the last; zero: there are none.
   Timestamp dead_first;
   Timestamp dead_last;
+  // Deletions that nothing in their own file supersedes.
+  Spread tombstones;
+  // Of tables and blob files, garbage and rows outside the range included.
   std::uint64_t file_bytes = 0;
+  Reclaimable reclaimable;
+  // The applied index when this was measured.
+  raft::Index measured_at;
 
   std::uint64_t live() const { return versions - dead; }
 };

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "base/check.h"
@@ -10,6 +11,7 @@
 #include "base/crc32c.h"
 #include "base/planted.h"
 #include "kv/at_once.h"
+#include "kv/engine_log.h"
 #include "kv/evaluator.h"
 #include "kv/inline_env.h"
 #include "kv/key_codec.h"
@@ -94,6 +96,8 @@ Status StoreImpl::OpenDatabase() {
   };
   callbacks.on_flushed = [this](rocksdb::SequenceNumber sequence) { OnFlushed(sequence); };
   callbacks.on_background_error = [this](const Status& status) { OnBackgroundError(status); };
+  callbacks.on_stall = [this](bool stalled) { stalls_.Set(stalled); };
+  stalls_.Set(false);
   // Of another state, if there was one. What this one keeps is yet to be read from it, and RocksDB
   // may compact before.
   collector_->safe_point.store(0);
@@ -229,6 +233,7 @@ void StoreImpl::PrepareForLoad() {
 // ---- applying -------------------------------------------------------------------------------
 
 Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
+  if (must_reopen_) RETURN_IF_ERROR(Reopen());
   RETURN_IF_ERROR(CheckOpen());
   if (out_of_space_) RETURN_IF_ERROR(database_->Resume());
   out_of_space_ = false;
@@ -242,7 +247,11 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   Status status = ApplyFrom(entries, committed);
   entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(committed));
   RunBackgroundWork();
-  if (status.ok() || ReasonOf(status) != Reason::kDiskFull) return status;
+  if (status.ok() || !raft::MayPass(status)) return status;
+  // What was cancelled or busy, here or in a store that is being absorbed, is repeated as well.
+  if (!raft::IsShortage(status))
+    status = Error(Reason::kOverloaded, std::string(MessageOf(status)));
+  resources_.log->Warn(options_.group, fmt::format("applying has to wait: {}", MessageOf(status)));
   // What memory has learned of commands that did not get into the database is forgotten.
   out_of_space_ = true;
   ASSIGN_OR_RETURN(const raft::SnapshotMark mark, ReadState());
@@ -402,7 +411,7 @@ Status StoreImpl::Written(const rocksdb::WriteBatch& batch, const raft::Entry& l
     if (unflushed_.load() >= options_.memtable_bytes) {
       // The entry is applied all the same.
       const Status requested = RequestFlush();
-      if (!requested.ok() && ReasonOf(requested) != Reason::kDiskFull) return requested;
+      if (!requested.ok() && !raft::MayPass(requested)) return requested;
       // Before the next commit: with a few memtables full, RocksDB would let that wait for ever.
       RunBackgroundWork();
     }
@@ -460,6 +469,9 @@ void StoreImpl::Flush(UniqueFunction<void(StatusOr<raft::Index>)> done) {
   if (const Status open = CheckOpen(); !open.ok()) {
     done(open);
     return;
+  }
+  if (const Status prepared = PrepareReclaim(); !prepared.ok()) {
+    resources_.log->Warn(options_.group, fmt::format("freeing space: {}", MessageOf(prepared)));
   }
   const std::uint64_t target = applied_.load();
   {
@@ -528,21 +540,31 @@ void StoreImpl::MeasureSizes() {
 }
 
 void StoreImpl::MeasureDatabase() {
+  const raft::Index measured_at = applied();
+  const std::uint64_t durable = durable_.load();
+  const auto property = [this](const char* name) {
+    std::uint64_t value = 0;
+    database_->db().GetIntProperty(database_->versions(), name, &value);
+    return value;
+  };
+  // Memtables first: what a flush moves meanwhile is counted twice rather than missed.
+  const std::uint64_t unflushed_versions = property("rocksdb.num-entries-active-mem-table") +
+                                           property("rocksdb.num-entries-imm-mem-tables");
+  const StatusOr<VersionFiles> files = database_->Files();
+  if (!files.ok()) return;
+  const RangeShare share = ShareOf(*files, range_, database_->TableShare(range_));
   StoreSizes sizes;
-  rocksdb::DB& db = database_->db();
-  db.GetIntProperty(database_->versions(), "rocksdb.estimate-num-keys", &sizes.keys_estimate);
-  std::uint64_t blobs = 0;
-  db.GetIntProperty(database_->versions(), "rocksdb.total-sst-files-size", &sizes.disk_bytes);
-  db.GetIntProperty(database_->versions(), "rocksdb.total-blob-file-size", &blobs);
-  sizes.disk_bytes += blobs;
-  db.GetIntProperty(database_->versions(), "rocksdb.cur-size-all-mem-tables",
-                    &sizes.memtable_bytes);
+  sizes.keys_estimate = static_cast<std::uint64_t>(
+      std::llround(share.rows * static_cast<double>(property("rocksdb.estimate-num-keys"))));
+  sizes.disk_bytes = share.bytes;
+  sizes.memtable_bytes = property("rocksdb.cur-size-all-mem-tables");
   // What RocksDB says depends on random heights in its skip lists: see MemtableBytes().
   if (options_.inline_background_work) sizes.memtable_bytes = unflushed_.load();
-  database_->CountWithin(range_, sizes);
-  MeasureVersions();
   std::lock_guard lock(sizes_mutex_);
   sizes_ = sizes;
+  versions_ =
+      StatsOf(*files, unflushed_versions_.Sample(unflushed_versions, durable, last_timestamp()));
+  versions_.measured_at = measured_at;
 }
 
 StoreSizes StoreImpl::Sizes() const {
@@ -554,7 +576,9 @@ StoreCounts StoreImpl::Counts() const {
   return {.versions_collected = collector_->collected.load(),
           .sessions = session_count_.load(),
           .applied_commands = applied_commands_.load(),
-          .locks = locks_.count()};
+          .locks = locks_.count(),
+          .write_stalls = stalls_.count(),
+          .write_stalled = stalls_.stalled()};
 }
 
 }  // namespace flotilla::kv

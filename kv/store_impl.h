@@ -21,6 +21,7 @@
 #include "kv/store.h"
 #include "kv/txn/locks.h"
 #include "kv/unflushed_commits.h"
+#include "kv/write_stalls.h"
 #include "kv/writer_first_mutex.h"
 
 namespace flotilla::kv {
@@ -29,6 +30,9 @@ class Evaluator;
 
 // Attempts at a read of one moment, while others write and transactions come and go.
 inline constexpr int kMomentsMax = 8;
+
+// A database is closed only with this much room to open the next: until then nothing can be read.
+inline constexpr std::uint64_t kRoomToOpenBytes = 256 << 10;
 
 class StoreImpl final : public Store {
  public:
@@ -168,7 +172,10 @@ class StoreImpl final : public Store {
   void MoveSafePoint();
   // A state is on disk that had this safe point and last timestamp.
   void CollectUpTo(std::uint64_t safe_point, std::uint64_t last_timestamp);
-  void MeasureVersions();
+  // With sizes_mutex_ held.
+  VersionStats StatsOf(const VersionFiles& files, const Spread& unflushed) const;
+  // Does what Reclaimable::needs_flush asks for. Apply strand, before a flush.
+  Status PrepareReclaim();
   // Once no slice is under way. With the database's lock, alone.
   void CloseDatabase();
 
@@ -212,12 +219,17 @@ class StoreImpl final : public Store {
   // Adds those of another group to the batch.
   Status CopyLocks(const StoreImpl& from, rocksdb::WriteBatch& batch) const;
 
+  // middle_key.cc; with the database's lock held. Empty unless large values dominate the size.
+  StatusOr<std::string> MiddleOfBlobs() const;
+
   // snapshots.cc
   Status FinishInterruptedInstall();
   // Moves the received directory to where the database is; closes that, which is opened afterwards.
   Status PutInPlace(const std::string& directory);
   // Opens what is in its place, if nothing is open, and reads it.
   Status OpenAnew();
+  // Flushes, closes and opens the database. After a failure it must be called again.
+  Status Reopen();
   Status FlushNow();
   // Of the present state, flushed.
   StatusOr<raft::SnapshotInfo> TakeFreshSnapshot();
@@ -247,6 +259,10 @@ class StoreImpl final : public Store {
   Status RemoveTree(const std::string& path) const;
   std::string DbPath() const { return options_.directory + "/db"; }
   Status SyncDirectory(const std::string& path) const;
+  // The same in two steps, where a lack of file descriptors must not come between a change and its
+  // sync.
+  StatusOr<std::unique_ptr<rocksdb::Directory>> OpenDirectory(const std::string& path) const;
+  static Status SyncDirectory(rocksdb::Directory& directory, const std::string& path);
   Status RemoveFlatDirectory(const std::string& path) const;
   bool Exists(const std::string& path) const;
 
@@ -276,6 +292,7 @@ class StoreImpl final : public Store {
   std::function<void(TxnId)> on_unlocked_;
   std::uint64_t snapshots_taken_ = 0;
   bool out_of_space_ = false;
+  bool must_reopen_ = false;  // before the next entry is applied
   bool configuration_unwritten_ = false;
   bool leading_ = false;
   std::uint64_t written_bytes_ = 0;
@@ -299,19 +316,22 @@ class StoreImpl final : public Store {
   // crash leaves none behind who would serve what has gone.
   std::atomic<std::uint64_t> safe_point_{0};
   UnflushedBytes unflushed_;
+  WriteStalls stalls_;
   std::atomic<std::uint64_t> applied_commands_{0};
   std::atomic<std::uint64_t> session_count_{0};
 
   mutable std::mutex sizes_mutex_;
   StoreSizes sizes_;
   VersionStats versions_;
+  UnflushedVersions unflushed_versions_;
 
   mutable std::mutex flush_mutex_;
   UnflushedCommits commits_;
   // The durable range, and those that have come after it, each with its index in the log.
   std::deque<std::pair<std::uint64_t, ShardRange>> ranges_;
   // The database's sequence number of a birth (split.cc) that is not on disk. A crash would have it
-  // repeated, so that its index counts as durable; a copy of the files would not.
+  // repeated, so that its index counts as durable; a copy of the files would not. PrepareReclaim()
+  // sets it too, for its write that belongs to no log entry.
   std::uint64_t unflushed_birth_ = 0;
   std::vector<FlushWait> flush_waits_;
 };

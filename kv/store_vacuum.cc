@@ -16,22 +16,20 @@ namespace {
 // Beside what it writes, a compaction has a manifest to write, and tables have ends.
 constexpr std::uint64_t kRoomBytes = 1 << 20;
 
-// A blob file goes when nothing in it is alive, and compactions move what is out of the oldest
-// ones alone. Once the dead take more than all that lives, everything is written anew: that costs
-// less than it gives back. It ends the pass.
-StatusOr<std::optional<VacuumSlice>> PlanBlobs(const Database& database) {
-  const Database::BlobBytes blobs = database.Blobs();
-  if (blobs.dead == 0) return std::nullopt;
-  ASSIGN_OR_RETURN(const std::vector<VersionTable> tables, database.Tables());
+// RocksDB deletes a blob file once all of it is garbage, and its own compactions empty only the
+// oldest files. This slice moves all live blobs into new files. It ends the pass.
+std::optional<VacuumSlice> PlanBlobs(const VersionFiles& files, const VacuumPass& pass,
+                                     int last_level) {
+  if (!files.blobs_worth_rewriting(pass.thorough ? pass.fraction_min : kBlobGarbageFraction)) {
+    return std::nullopt;
+  }
   VacuumSlice slice;
-  slice.bytes = blobs.all - std::min(blobs.all, blobs.dead);
-  for (const VersionTable& table : tables) {
+  for (const VersionTable& table : files.tables) {
     if (table.busy) return std::nullopt;
     slice.tables.push_back(table.number);
-    slice.bytes += table.bytes;
   }
-  if (tables.empty() || blobs.dead <= slice.bytes) return std::nullopt;
-  slice.output_level = database.last_level();
+  slice.bytes = files.table_bytes() + files.live_blob_bytes();
+  slice.output_level = last_level;
   slice.complete = true;
   slice.after = {.level0_done = true, .from = std::string(kKeysEnd)};
   return slice;
@@ -61,27 +59,57 @@ void StoreImpl::CollectUpTo(std::uint64_t safe_point, std::uint64_t last_timesta
   collector_->safe_point.store(safe_point);
 }
 
-void StoreImpl::MeasureVersions() {
-  const StatusOr<std::vector<VersionTable>> tables = database_->Tables();
-  if (!tables.ok()) return;
+VersionStats StoreImpl::StatsOf(const VersionFiles& files, const Spread& unflushed) const {
   const Timestamp safe_point(collector_->safe_point.load());
   const Timestamp tombstone_point(collector_->tombstone_point.load());
   VersionStats stats;
   Spread dead;
-  for (const VersionTable& table : *tables) {
+  for (const VersionTable& table : files.tables) {
     const VersionCounts& counts = table.counts;
     stats.versions += counts.versions;
     stats.dead_bytes += counts.dead_bytes;
     stats.due += DueVersions(counts, safe_point, tombstone_point);
     stats.due_bytes += counts.dead.Part(safe_point, counts.dead_bytes);
-    stats.file_bytes += table.bytes;
+    stats.tombstones.Add(counts.tombstones);
     dead.Add(counts.dead);
   }
   stats.dead = dead.count;
   stats.dead_first = Timestamp(dead.first);
   stats.dead_last = Timestamp(dead.last);
-  std::lock_guard lock(sizes_mutex_);
-  versions_ = stats;
+  stats.file_bytes = files.table_bytes() + files.blob_bytes;
+  stats.reclaimable = FindReclaimable(files, range_, unflushed, unflushed_.load());
+  return stats;
+}
+
+// Neither write changes anything within the range, so replicas may differ in when they make them.
+Status StoreImpl::PrepareReclaim() {
+  {
+    std::lock_guard lock(sizes_mutex_);
+    if (!std::exchange(versions_.reclaimable.needs_flush, false)) return absl::OkStatus();
+  }
+  {
+    // The range deletions of a split are still in a memtable; the flush itself is all it takes.
+    std::lock_guard lock(flush_mutex_);
+    if (unflushed_birth_ != 0 || ranges_.size() > 1) return absl::OkStatus();
+  }
+  ASSIGN_OR_RETURN(const VersionFiles files, database_->Files());
+  if (files.blobs_orphaned()) {
+    RETURN_IF_ERROR(database_->ReleaseOrphanedBlobs([this] {
+      if (!options_.inline_background_work) return database_->FlushAndWait();
+      const Status requested = RequestFlush();
+      RunBackgroundWork();
+      return requested;
+    }));
+  }
+  // DropFilesOutside() can delete a table with range deletions before the rows that they cover.
+  if (!files.removal_missing(range_)) return absl::OkStatus();
+  rocksdb::WriteBatch batch;
+  RETURN_IF_ERROR(database_->RemoveOutside(range_, batch));
+  if (batch.Count() == 0) return absl::OkStatus();
+  RETURN_IF_ERROR(database_->Write(batch));
+  std::lock_guard lock(flush_mutex_);
+  unflushed_birth_ = database_->db().GetLatestSequenceNumber();
+  return absl::OkStatus();
 }
 
 VersionStats StoreImpl::Versions() const {
@@ -90,30 +118,33 @@ VersionStats StoreImpl::Versions() const {
 }
 
 StatusOr<bool> StoreImpl::CollectSlice(VacuumPass& pass) {
-  std::shared_ptr<Database> database;
+  // In this order: CloseDatabase() relies on holding the last reference once it has the lock.
   std::unique_lock<std::mutex> under_way;
+  std::shared_ptr<Database> database;
   {
     std::shared_lock lock(database_mutex_);
     RETURN_IF_ERROR(CheckOpen());
     database = database_;
     under_way = std::unique_lock(slice_mutex_);
   }
+  ASSIGN_OR_RETURN(const VersionFiles files, database->Files());
   const VacuumRules rules{.safe_point = Timestamp(collector_->safe_point.load()),
                           .tombstone_point = Timestamp(collector_->tombstone_point.load()),
                           .fraction_min = pass.fraction_min,
                           .thorough = pass.thorough,
+                          .range_deletions = files.removal_pending(),
                           .base_level = database->base_level(),
                           .last_level = database->last_level()};
   // What has come into level 0 since the pass was there is in nobody's way if it is younger than
   // all that may go: else no deletion would ever go where much is written.
-  const Timestamp level0_up_to =
-      pass.cursor.level0_done ? rules.tombstone_point : Timestamp(UINT64_MAX);
-  ASSIGN_OR_RETURN(const std::vector<VersionTable> tables, database->Tables(level0_up_to));
+  std::vector<VersionTable> tables = files.tables;
+  std::erase_if(tables, [&](const VersionTable& table) {
+    return pass.cursor.level0_done && table.level == 0 &&
+           table.profile.oldest > rules.tombstone_point;
+  });
   std::optional<VacuumSlice> slice = PlanSlice(tables, pass.cursor, rules);
   const bool blobs = !slice && pass.cursor.from != kKeysEnd;
-  if (blobs) {
-    ASSIGN_OR_RETURN(slice, PlanBlobs(*database));
-  }
+  if (blobs) slice = PlanBlobs(files, pass, rules.last_level);
   Status room;
   Status compacted;
   if (slice) {

@@ -33,8 +33,22 @@ bool UnderLevel0(const std::vector<VersionTable>& tables, const Cluster& cluster
   });
 }
 
+// Counts of versions miss a few large values, and what one table supersedes in another.
+bool FreesSpace(const Cluster& cluster, const VacuumRules& rules) {
+  std::uint64_t due = 0;
+  std::uint64_t stored = 0;
+  for (const VersionTable* table : cluster.tables) {
+    if (table->blobs_unknown || (table->range_deletions && rules.range_deletions)) return true;
+    due += table->counts.dead.Part(rules.safe_point, table->counts.dead_bytes);
+    due += table->hidden.Until(rules.safe_point);
+    stored += table->stored_bytes();
+  }
+  return due > 0 && static_cast<double>(due) >= rules.fraction_min * static_cast<double>(stored);
+}
+
 // `complete`: deletions may go as well.
 bool Worthwhile(const Cluster& cluster, const VacuumRules& rules, bool complete = true) {
+  if (FreesSpace(cluster, rules)) return true;
   const Timestamp tombstone_point = complete ? rules.tombstone_point : Timestamp();
   std::uint64_t due = 0;
   std::uint64_t versions = 0;

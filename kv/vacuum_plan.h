@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "kv/table_profile.h"
 #include "kv/version_counts.h"
 
 namespace flotilla::kv {
@@ -24,16 +25,27 @@ struct VersionTable {
   std::uint64_t bytes = 0;
   bool busy = false;  // a compaction has it
   VersionCounts counts;
+  TableProfile profile;
+  std::uint64_t raw_bytes = 0;  // of keys and values before compression, without blobs
+  bool range_deletions = false;
+  // The table refers to blobs and has no profile. Rewriting it records one.
+  bool blobs_unknown = false;
+  // An upper estimate of the bytes that its versions supersede in older tables (kv/space.h).
+  Spread hidden;
+
+  std::uint64_t stored_bytes() const { return raw_bytes + profile.blob_bytes; }
 };
 
 struct VacuumRules {
   Timestamp safe_point;
   Timestamp tombstone_point;
-  // Tables are taken of whose versions so much may go, from 0 to 1.
+  // Tables are taken if this fraction of their versions or of their bytes may go, from 0 to 1.
   double fraction_min = 0;
   // All are taken from which anything may go, and those of different levels that overlap: what
   // supersedes each other there is in no count.
   bool thorough = false;
+  // Tables with range deletions are taken, which removes the rows outside the group's range.
+  bool range_deletions = false;
   int base_level = 0;  // where level 0 is compacted into
   int last_level = 0;
 };

@@ -12,20 +12,6 @@ namespace {
 // Varints in the order of VersionCounts.
 constexpr char kProperty[] = "flotilla.versions";
 
-// Bytes of a value that lies in a blob file; of any other, its own. RocksDB's reference to a blob:
-// u8 1 | varint file | varint offset | varint bytes | u8 compression.
-std::uint64_t ValueBytes(const rocksdb::Slice& value, rocksdb::EntryType type) {
-  if (type != rocksdb::kEntryBlobIndex) return value.size();
-  Reader reader({value.data(), value.size()});
-  std::uint8_t kind = 0;
-  std::uint64_t file = 0;
-  std::uint64_t offset = 0;
-  std::uint64_t bytes = 0;
-  const bool known = reader.Byte(kind) && kind == 1 && reader.Varint(file) &&
-                     reader.Varint(offset) && reader.Varint(bytes);
-  return known ? bytes : value.size();
-}
-
 class VersionCounter final : public rocksdb::TablePropertiesCollector {
  public:
   const char* Name() const override { return "flotilla.VersionCounter"; }
@@ -79,6 +65,20 @@ bool Read(Reader& reader, Spread& spread) {
 }
 
 }  // namespace
+
+// RocksDB's reference to a blob:
+// u8 1 | varint file | varint offset | varint bytes | u8 compression.
+std::uint64_t ValueBytes(const rocksdb::Slice& value, rocksdb::EntryType type) {
+  if (type != rocksdb::kEntryBlobIndex) return value.size();
+  Reader reader({value.data(), value.size()});
+  std::uint8_t kind = 0;
+  std::uint64_t file = 0;
+  std::uint64_t offset = 0;
+  std::uint64_t bytes = 0;
+  const bool known = reader.Byte(kind) && kind == 1 && reader.Varint(file) &&
+                     reader.Varint(offset) && reader.Varint(bytes);
+  return known ? bytes : value.size();
+}
 
 void Spread::Add(Timestamp at) { Add({.count = 1, .first = at.value(), .last = at.value()}); }
 

@@ -43,6 +43,9 @@ struct VersionCounts {
   bool operator==(const VersionCounts&) const = default;
 };
 
+// The size of a row's value, also if the table holds only a reference to a blob.
+std::uint64_t ValueBytes(const rocksdb::Slice& value, rocksdb::EntryType type);
+
 std::string EncodeVersionCounts(const VersionCounts& counts);
 bool DecodeVersionCounts(std::string_view bytes, VersionCounts& counts);
 // Of a table; all are alive where it was written before they were counted.

@@ -13,7 +13,7 @@ namespace {
 constexpr std::size_t kApplyBytesMax = 4 << 20;
 // More than so much takes longer than another thread costs.
 constexpr std::size_t kAtOnceBytesMax = 16 << 10;
-// Between two looks for space on a full disk.
+// Between two attempts while disk space or file descriptors are lacking.
 constexpr Duration kSpacePause = std::chrono::milliseconds(200);
 
 void FailAll(std::vector<PlacedProposal>& proposals, const Status& status) {
@@ -127,8 +127,8 @@ void ApplyPump::Drain() {
     } else if (failed_) {
       FailAll(work.proposals, Stopping());
     } else if (Status status = ApplyRange(work); !status.ok()) {
-      if (ReasonOf(status) == Reason::kDiskFull) {
-        out_of_space_.store(true);
+      if (IsShortage(status)) {
+        out_of_space_.store(ReasonOf(status) == Reason::kDiskFull);
         retry_scheduled_ = true;
         strand_->After(kSpacePause, [this] {
           retry_scheduled_ = false;

@@ -29,11 +29,16 @@ struct AppliedEntry {
   std::unique_ptr<Proposal> proposal;  // null for what other nodes proposed
 };
 
+// The host lacks a resource, such as disk space or file descriptors. The same call can be repeated.
+inline bool IsShortage(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  return reason == Reason::kDiskFull || reason == Reason::kOverloaded;
+}
+
 // Of a state machine's errors: it cannot write just now. Any other is final for the replica.
 inline bool MayPass(const Status& status) {
   const Reason reason = ReasonOf(status);
-  return reason == Reason::kDiskFull || reason == Reason::kNotReady ||
-         reason == Reason::kNodeStopping;
+  return IsShortage(status) || reason == Reason::kNotReady || reason == Reason::kNodeStopping;
 }
 
 // One file of a snapshot, by its path relative to the snapshot's directory.
@@ -52,7 +57,7 @@ class StateMachine {
  public:
   virtual ~StateMachine() = default;
 
-  // Applies consecutive entries as one atomic step and answers their proposals. DISK_FULL: those
+  // Applies consecutive entries as one atomic step and answers their proposals. IsShortage(): those
   // that remain in `entries`, perhaps not all, were not applied; call again with them in a while.
   // Any other error is final for the replica: the disk failed or the data is damaged (the driver
   // stops the group).
@@ -75,7 +80,7 @@ class StateMachine {
   virtual bool members_fixed() const { return false; }
 
   // Makes the current state durable soon, without blocking; `done` gets the new durable index, on
-  // any thread. Calls while one is under way share it. DISK_FULL and NOT_READY: try again later.
+  // any thread. Calls while one is under way share it. MayPass(): try again later.
   // Any other error is final for the replica.
   virtual void Flush(UniqueFunction<void(StatusOr<Index>)> done) = 0;
 
@@ -86,8 +91,8 @@ class StateMachine {
   virtual void DropSnapshot(const SnapshotInfo& snapshot) = 0;
 
   // Replaces the whole state by a received snapshot directory (consumed). Atomic under crashes:
-  // after a restart either the old or the new state is there, whole. DISK_FULL: nothing happened,
-  // try again later.
+  // after a restart either the old or the new state is there, whole. IsShortage(): call it again
+  // later.
   virtual Status InstallSnapshot(const std::string& directory, const SnapshotMark& mark) = 0;
 
   // ---- running ahead of the commit index (raft/ahead.h); apply strand --------------------------

@@ -14,6 +14,7 @@ struct VacuumOptions {
   // A group is vacuumed when so many versions may go, and so many for each one that is alive,
   std::uint64_t versions_min = 10'000;
   double fraction_min = 0.2;
+  // or kv::kReclaimBytesMin plus the same fraction of the live bytes may go,
   // or anything may go, and for so long nothing has.
   Duration age_max = std::chrono::hours(1);
   // For so long a transaction keeps what the retention does not; past it its reads fail.
@@ -29,6 +30,11 @@ struct VacuumSubject {
   kv::VersionStats versions;
   // Of those that are due, what the last run has left: it was not worth it where they lie.
   std::uint64_t left = 0;
+  std::uint64_t left_bytes = 0;
+  // Reclaimable::excess_bytes after the last run. The same value calls for no other run.
+  std::uint64_t left_excess_bytes = 0;
+  // Whether Reclaimable::hidden counts. It does not for a while after it has proved too high.
+  bool trust_estimate = true;
   Timestamp safe_point;
   Timestamp collects_up_to;  // of it, what is on disk
   Timestamp last_timestamp;

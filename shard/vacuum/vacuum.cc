@@ -12,7 +12,7 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kWantedMax = 1024;
-// Between preparations of one group.
+// Between two preparations of the same kind for one group.
 constexpr Duration kPrepareEvery = std::chrono::seconds(10);
 // A run that others' compactions are in the way of.
 constexpr int kRefusalsMax = 20;
@@ -88,19 +88,44 @@ Task<> Vacuum::Work() {
 VacuumSubject Vacuum::SubjectOf(Replica& replica) {
   const kv::Store& store = replica.store();
   const kv::VersionStats versions = store.Versions();
-  const auto last = last_run_.find(replica.id());
-  const bool ran = last != last_run_.end();
+  LastRun never{.ended = opened_};
+  const auto found = last_run_.find(replica.id());
+  LastRun& last = found != last_run_.end() ? found->second : never;
   // RocksDB's own compactions take some of it.
-  if (ran) last->second.left = std::min(last->second.left, versions.due);
+  last.left = std::min(last.left, versions.due);
+  last.left_bytes = std::min(last.left_bytes, versions.due_bytes);
+  const Duration since_last_run = world_.clock->Now() - last.ended;
   return {.versions = versions,
-          .left = ran ? last->second.left : 0,
+          .left = last.left,
+          .left_bytes = last.left_bytes,
+          .left_excess_bytes = last.left_excess_bytes,
+          .trust_estimate = since_last_run >= last.distrust,
           .safe_point = store.safe_point(),
           .collects_up_to = store.collects_up_to(),
           .last_timestamp = store.last_timestamp(),
           .retention_ms = store.retention_ms(),
           .oldest_reader = world_.oldest_reader(),
           .leads = replica.leads(),
-          .since_last_run = world_.clock->Now() - (ran ? last->second.ended : opened_)};
+          .since_last_run = since_last_run};
+}
+
+void Vacuum::NoteRun(Replica& replica, const kv::Reclaimable& before, bool succeeded) {
+  const kv::VersionStats after = replica.store().Versions();
+  LastRun& last = last_run_[replica.id()];
+  last.ended = world_.clock->Now();
+  last.left = succeeded ? after.due : 0;
+  last.left_bytes = succeeded ? after.due_bytes : 0;
+  last.left_excess_bytes = succeeded ? after.reclaimable.excess_bytes : 0;
+  const std::uint64_t estimated =
+      std::min(kv::BytesDue(before.hidden, replica.store().collects_up_to()), before.stored_bytes);
+  const std::uint64_t freed =
+      before.stored_bytes - std::min(before.stored_bytes, after.reclaimable.stored_bytes);
+  constexpr std::uint64_t kToleratedError = 4;
+  if (!succeeded || estimated < kv::kReclaimBytesMin || freed * kToleratedError >= estimated) {
+    last.distrust = Duration(0);
+  } else {
+    last.distrust = std::min(2 * std::max(last.distrust, kPrepareEvery), options_.age_max);
+  }
 }
 
 std::shared_ptr<Replica> Vacuum::Choose(kv::VacuumPass& pass) {
@@ -108,24 +133,35 @@ std::shared_ptr<Replica> Vacuum::Choose(kv::VacuumPass& pass) {
   const std::uint64_t now_ms = MillisecondsOf(world_.clock->WallNow());
   std::shared_ptr<Replica> chosen;
   std::uint64_t most = 0;
+  std::vector<std::shared_ptr<Replica>> unmeasured;
   for (const std::shared_ptr<Replica>& replica : world_.replicas()) {
     const VacuumSubject subject = SubjectOf(*replica);
+    // A quiesced group is rarely measured, and its last writes may have deleted everything.
+    if (replica->asleep() && subject.versions.measured_at != replica->store().applied()) {
+      unmeasured.push_back(replica);
+    }
     const VacuumStep step = NextVacuumStep(subject, options_, now_ms);
     if (step == VacuumStep::kFlush || step == VacuumStep::kMoveTime) Prepare(replica, step);
     const bool now = step == VacuumStep::kCollect || step == VacuumStep::kSweep;
     // What a run has left, another would leave as well: counts are of a moment ago.
     const bool again = subject.since_last_run < kPrepareEvery && last_run_.contains(replica->id());
-    if (!now || again || subject.versions.due <= most) continue;
+    if (!now || again) continue;
+    const kv::Reclaimable& space = subject.versions.reclaimable;
+    const std::uint64_t gain = subject.versions.due + subject.versions.due_bytes +
+                               kv::BytesDue(space.hidden, subject.collects_up_to) +
+                               space.excess_bytes;
+    if (chosen && gain <= most) continue;
     chosen = replica;
-    most = subject.versions.due;
-    if (step == VacuumStep::kSweep) pass.fraction_min = 0;
+    most = gain;
+    pass.fraction_min = step == VacuumStep::kSweep ? 0 : kv::VacuumPass().fraction_min;
   }
+  if (!unmeasured.empty()) world_.measure(unmeasured);
   return chosen;
 }
 
 void Vacuum::Prepare(const std::shared_ptr<Replica>& replica, VacuumStep step) {
   const MonoTime now = world_.clock->Now();
-  MonoTime& last = prepared_.try_emplace(replica->id(), now - kPrepareEvery).first->second;
+  MonoTime& last = prepared_[replica->id()].try_emplace(step, now - kPrepareEvery).first->second;
   if (now - last < kPrepareEvery) return;
   last = now;
   if (step == VacuumStep::kMoveTime) {
@@ -137,7 +173,7 @@ void Vacuum::Prepare(const std::shared_ptr<Replica>& replica, VacuumStep step) {
     replica->group().Compact(
         [weak = std::weak_ptr(replica), measure](const StatusOr<raft::Index>& flushed) {
           const std::shared_ptr<Replica> there = flushed.ok() ? weak.lock() : nullptr;
-          if (there) measure(there);
+          if (there) measure({there});
         });
   });
 }
@@ -193,13 +229,13 @@ Task<Status> Vacuum::Pass(std::weak_ptr<Replica> weak, kv::VacuumPass pass, doub
   const MonoTime begun = world_.clock->Now();
   GroupId group;
   std::uint64_t collected = 0;
-  std::uint64_t bytes = 0;
+  kv::VersionStats before;
   {
     const std::shared_ptr<Replica> replica = weak.lock();
     if (!replica) co_return Gone();
     group = replica->id();
     collected = replica->store().Counts().versions_collected;
-    bytes = replica->store().Versions().file_bytes;
+    before = replica->store().Versions();
     std::lock_guard lock(mutex_);
     reports_[group].running = true;
   }
@@ -214,7 +250,7 @@ Task<Status> Vacuum::Pass(std::weak_ptr<Replica> weak, kv::VacuumPass pass, doub
     co_return Gone();
   }
   const kv::VersionStats versions = replica->store().Versions();
-  last_run_[group] = {.ended = world_.clock->Now(), .left = status.ok() ? versions.due : 0};
+  NoteRun(*replica, before.reclaimable, status.ok());
   std::lock_guard lock(mutex_);
   VacuumReport& report = reports_[group];
   ++report.runs;
@@ -223,7 +259,7 @@ Task<Status> Vacuum::Pass(std::weak_ptr<Replica> weak, kv::VacuumPass pass, doub
   report.took = world_.clock->Now() - begun;
   report.took_total += report.took;
   report.versions_dropped = replica->store().Counts().versions_collected - collected;
-  report.bytes_before = bytes;
+  report.bytes_before = before.file_bytes;
   report.bytes_after = versions.file_bytes;
   report.failure = status;
   co_return status;

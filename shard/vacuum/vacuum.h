@@ -41,8 +41,8 @@ class Vacuum {
     std::function<std::vector<std::shared_ptr<Replica>>()> replicas;
     std::function<std::shared_ptr<Replica>(GroupId)> find;
     std::function<Timestamp()> oldest_reader;  // zero: not known
-    // Looks its counts up again, soon. Any thread.
-    std::function<void(const std::shared_ptr<Replica>&)> measure;
+    // Looks their counts up again, soon. Any thread.
+    std::function<void(const std::vector<std::shared_ptr<Replica>>&)> measure;
     std::shared_ptr<spdlog::logger> logger;
   };
   Vacuum(const VacuumOptions& options, World world);
@@ -86,10 +86,19 @@ class Vacuum {
   std::deque<Wanted> wanted_;
   struct LastRun {
     MonoTime ended{};
-    std::uint64_t left = 0;  // versions that could have gone
+    // As in VacuumSubject.
+    std::uint64_t left = 0;
+    std::uint64_t left_bytes = 0;
+    std::uint64_t left_excess_bytes = 0;
+    // For this long after the run, estimates of hidden versions start no other. It doubles with
+    // each run that frees much less than was estimated, as when keys are inserted, not replaced.
+    Duration distrust{0};
   };
+  // Records a run that began with `before`.
+  void NoteRun(Replica& replica, const kv::Reclaimable& before, bool succeeded);
+
   std::map<GroupId, LastRun> last_run_;
-  std::map<GroupId, MonoTime> prepared_;
+  std::map<GroupId, std::map<VacuumStep, MonoTime>> prepared_;
 
   mutable std::mutex mutex_;
   std::map<GroupId, VacuumReport> reports_;

@@ -41,3 +41,11 @@ flotilla_test(kv_split_test
     split_test.cc
   DEPS flotilla_kv_testing
   LABELS unit)
+
+flotilla_test(kv_space_test
+  SOURCES
+    engine_test.cc
+    page_limit_test.cc
+    space_test.cc
+  DEPS flotilla_kv_testing
+  LABELS unit)

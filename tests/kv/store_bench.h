@@ -53,6 +53,12 @@ class Bench {
     store_ = *std::move(store);
   }
 
+  // Flushes and closes the store.
+  void Close() {
+    store_->Flush([](const StatusOr<raft::Index>&) {});
+    store_ = nullptr;
+  }
+
   // The closed database's row of `meta`.
   void EditMeta(const std::string& key, const std::function<void(std::string&)>& edit) {
     WithMeta([&](rocksdb::DB& db, rocksdb::ColumnFamilyHandle* meta) {
@@ -75,8 +81,7 @@ class Bench {
     return count;
   }
   void WithMeta(const std::function<void(rocksdb::DB&, rocksdb::ColumnFamilyHandle*)>& use) {
-    store_->Flush([](const StatusOr<raft::Index>&) {});
-    store_ = nullptr;
+    Close();
     std::vector<rocksdb::ColumnFamilyHandle*> families;
     rocksdb::DB* db = nullptr;
     rocksdb::DBOptions options;

@@ -203,7 +203,7 @@ TEST(Vacuum, GivesTheSpaceOfLargeValuesBack) {
   Pass(machine, 1);
   const auto before = machine.All(kParent);
   Vacuum(machine, /*thorough=*/true);
-  EXPECT_LT(machine.store().Sizes().disk_bytes, 2 * 4 * kBytes);
+  EXPECT_LT(machine.store().Versions().file_bytes, 2 * 4 * kBytes);
   EXPECT_EQ(machine.All(kParent), before);
   EXPECT_EQ(Vacuum(machine, /*thorough=*/true), 0u);
 }

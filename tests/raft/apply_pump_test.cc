@@ -43,6 +43,7 @@ class NotingMachine final : public StateMachine {
  public:
   Status Apply(std::vector<AppliedEntry>& entries) override {
     if (before_apply) before_apply();
+    if (refusals > 0 && refusals-- > 0) return Error(Reason::kOverloaded, "too many open files");
     std::lock_guard lock(mutex_);
     for (const AppliedEntry& one : entries) {
       EXPECT_EQ(one.entry.index, applied_.Next());
@@ -70,6 +71,7 @@ class NotingMachine final : public StateMachine {
   Status InstallSnapshot(const std::string&, const SnapshotMark&) override { return {}; }
 
   std::atomic<bool> at_once = true;
+  std::atomic<int> refusals = 0;
   std::function<void()> before_apply;
 
  private:
@@ -116,6 +118,13 @@ TEST_F(ApplyPumpTest, WhatMayWaitIsAppliedElsewhere) {
   Enqueue(3);
   Settle();
   EXPECT_FALSE(machine.AppliedHere());
+}
+
+TEST_F(ApplyPumpTest, ALackOfFileDescriptorsIsRetried) {
+  machine.refusals = 2;
+  Enqueue(3);
+  Settle();
+  EXPECT_EQ(machine.refusals, 0);
 }
 
 TEST_F(ApplyPumpTest, MuchIsAppliedElsewhere) {

@@ -101,6 +101,69 @@ TEST(VacuumTrigger, MovesTheTimeOfAnIdleGroup) {
   EXPECT_EQ(Next(subject), VacuumStep::kNothing);
 }
 
+constexpr std::uint64_t kMiB = 1 << 20;
+
+// 100 MiB in few versions. Of those, `bytes` were superseded 50 seconds ago.
+VacuumSubject LargeValues(std::vector<kv::Spread> kv::Reclaimable::* kind, std::uint64_t bytes) {
+  VacuumSubject subject = Subject(0, 0, 100);
+  subject.versions.reclaimable.stored_bytes = 100 * kMiB;
+  subject.versions.reclaimable.*
+      kind = {{.count = bytes, .first = Ago(50).value(), .last = Ago(50).value()}};
+  subject.safe_point = subject.collects_up_to = Ago(40);
+  return subject;
+}
+
+TEST(VacuumTrigger, FewLargeVersionsCountByTheirBytes) {
+  EXPECT_EQ(Next(LargeValues(&kv::Reclaimable::dead, 30 * kMiB)), VacuumStep::kNothing);
+  VacuumSubject subject = LargeValues(&kv::Reclaimable::dead, 40 * kMiB);
+  EXPECT_EQ(Next(subject), VacuumStep::kCollect);
+  subject.left_bytes = 40 * kMiB;
+  EXPECT_EQ(Next(subject), VacuumStep::kNothing);
+}
+
+TEST(VacuumTrigger, HiddenVersionsOfAnIdleGroupAreBroughtToLight) {
+  VacuumSubject subject = LargeValues(&kv::Reclaimable::hidden, 100 * kMiB);
+  subject.last_timestamp = Ago(50);
+  subject.safe_point = subject.collects_up_to = Ago(90);
+  EXPECT_EQ(Next(subject), VacuumStep::kMoveTime);
+  subject.last_timestamp = Ago(0);
+  subject.safe_point = Ago(40);
+  EXPECT_EQ(Next(subject), VacuumStep::kFlush);
+  subject.collects_up_to = Ago(40);
+  EXPECT_EQ(Next(subject), VacuumStep::kCollect);
+  subject.trust_estimate = false;
+  EXPECT_EQ(Next(subject), VacuumStep::kNothing);
+}
+
+TEST(VacuumTrigger, ExcessFilesAreRewrittenOnceWhateverTheRetention) {
+  VacuumSubject subject = Subject(0, 0);
+  subject.retention_ms = kv::kKeepAll;
+  subject.versions.reclaimable.needs_flush = true;
+  EXPECT_EQ(Next(subject), VacuumStep::kFlush);
+  subject.versions.reclaimable = {};
+  subject.versions.reclaimable.excess_bytes = kMiB;
+  EXPECT_EQ(Next(subject), VacuumStep::kCollect);
+  subject.left_excess_bytes = kMiB;
+  EXPECT_EQ(Next(subject), VacuumStep::kNothing);
+}
+
+TEST(VacuumTrigger, TimeMovesForDeletionsOnceNoTransactionNeedsThem) {
+  const auto deleted = [](std::uint64_t seconds_ago) {
+    VacuumSubject subject = Subject(0, 0, 5'000);
+    const std::uint64_t then = Ago(seconds_ago).value();
+    subject.versions.tombstones = {.count = 5'000, .first = then, .last = then};
+    subject.last_timestamp = Ago(seconds_ago - 50);
+    subject.safe_point = subject.collects_up_to = Ago(seconds_ago - 10);
+    return subject;
+  };
+  EXPECT_EQ(Next(deleted(800)), VacuumStep::kNothing);
+  VacuumSubject subject = deleted(1'000);
+  EXPECT_EQ(Next(subject), VacuumStep::kMoveTime);
+  subject.last_timestamp = Ago(0);
+  subject.safe_point = Ago(40);
+  EXPECT_EQ(Next(subject), VacuumStep::kFlush);
+}
+
 OldestReader Reader(std::uint64_t reads_at, std::uint64_t node) {
   return {.reads_at = Timestamp(reads_at), .txn = kv::TxnId(reads_at), .node = NodeId(node)};
 }

@@ -1,0 +1,26 @@
+// Classifies RocksDB's errors. An error for which raft::MayPass() is false stops the node, so only
+// corruption and failed I/O may map to such a reason.
+#pragma once
+
+#include <rocksdb/status.h>
+
+#include <string_view>
+
+#include "base/status.h"
+
+namespace flotilla::kv {
+
+// Converts a RocksDB status. The message names `where` and says what to do.
+//
+//   DISK_FULL     no space, or the disk quota is used up
+//   OVERLOADED    no file descriptors or kernel memory
+//   NOT_READY     the work was cancelled because the database closes, or RocksDB is busy
+//   DATA_DAMAGED  corruption, or a missing file
+//   INTERNAL      any other failure, such as an I/O error
+Status FromRocks(const rocksdb::Status& status, std::string_view where);
+
+// Whether the operating system refused a resource that can become available again, and RocksDB
+// does not recognize that: it would take the error for fatal.
+bool IsUnrecognizedShortage(const rocksdb::Status& status);
+
+}  // namespace flotilla::kv
