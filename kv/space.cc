@@ -67,21 +67,21 @@ bool VersionFiles::blobs_worth_rewriting(double fraction) const {
 RangeShare ShareOf(const VersionFiles& files, const ShardRange& range, double table_share) {
   RangeShare share;
   std::uint64_t rows = 0;
-  std::uint64_t rows_within = 0;
+  double rows_within = 0;
   for (const VersionTable& table : files.tables) {
     for (const TableBucket& bucket : table.profile.buckets) {
       rows += bucket.rows;
       if (!range.Contains(bucket.first)) continue;
-      rows_within += bucket.rows;
+      rows_within += static_cast<double>(bucket.rows);
       share.blob_bytes += bucket.blob_bytes;
     }
     if (!table.profile.buckets.empty()) continue;
     rows += table.counts.versions;
-    rows_within += Scaled(table.counts.versions, table_share);
+    rows_within += static_cast<double>(table.counts.versions) * table_share;
   }
   share.blob_bytes += Scaled(files.live_blob_bytes() - KnownBlobBytes(files), table_share);
   share.bytes = share.blob_bytes + Scaled(files.table_bytes(), table_share);
-  if (rows > 0) share.rows = static_cast<double>(rows_within) / static_cast<double>(rows);
+  if (rows > 0) share.rows = rows_within / static_cast<double>(rows);
   return share;
 }
 

@@ -244,7 +244,8 @@ TEST(Vacuum, ASliceThatFindsNoRoomHoldsUpNoOther) {
   machine.disk().SetCapacity(UINT64_MAX);
   while (more.ok() && *more) more = machine.store().CollectSlice(pass);
   EXPECT_EQ(ReasonOf(more.status()), Reason::kDiskFull);
-  EXPECT_EQ(pass.slices, 1u);
+  // One of them for versions that another table supersedes.
+  EXPECT_EQ(pass.slices, 2u);
   machine.store().MeasureSizes();
   EXPECT_LT(machine.store().Versions().due, due);
   EXPECT_EQ(Vacuum(machine), 1u);
