@@ -1,7 +1,6 @@
 #include "base/check.h"
 
-#include <cstdio>
-#include <cstdlib>
+#include "base/process_exit.h"
 
 namespace flotilla::check_internal {
 
@@ -11,10 +10,7 @@ Failure::Failure(const char* file, int line, const char* expression) {
 
 Failure::~Failure() {
   message_ << "\n";
-  const std::string text = message_.str();
-  std::fwrite(text.data(), 1, text.size(), stderr);
-  std::fflush(stderr);
-  std::abort();
+  AbortWithMessage(message_.str());
 }
 
 }  // namespace flotilla::check_internal

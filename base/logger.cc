@@ -7,8 +7,6 @@
 #include <algorithm>
 #include <string_view>
 
-#include "base/log_file.h"
-
 namespace flotilla {
 namespace {
 
@@ -74,17 +72,10 @@ class OneLine final : public spdlog::custom_flag_formatter {
 }  // namespace
 
 std::shared_ptr<spdlog::logger> MakeLogger(const std::string& name, LogFormat format,
-                                           spdlog::level::level_enum level,
-                                           const std::string& file) {
-  spdlog::sink_ptr sink;
-  if (file.empty()) {
-    sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
-  } else {
-    sink = std::make_shared<LogFile>(file);
-  }
+                                           spdlog::level::level_enum level, spdlog::sink_ptr sink) {
+  if (sink == nullptr) sink = std::make_shared<spdlog::sinks::stderr_sink_mt>();
   auto logger = std::make_shared<spdlog::logger>(name, std::move(sink));
   logger->set_level(level);
-  logger->flush_on(spdlog::level::info);
   auto formatter = std::make_unique<spdlog::pattern_formatter>();
   formatter->add_flag<OneLine>('*', format);
   formatter->set_pattern(format == LogFormat::kText

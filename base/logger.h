@@ -11,12 +11,13 @@ namespace flotilla {
 
 enum class LogFormat { kText, kJson };
 
-// To standard error, or to `file` when it is not empty. Thread-safe. A message is one line of
+// Writes to `sink`, or without one directly to standard error, which may block: a server passes a
+// LogQueue. Thread-safe. A message is one line of
 // UTF-8, whatever is in it: control characters and bytes that are no UTF-8 are written as \x1b (in
 // JSON as JSON wants it).
 std::shared_ptr<spdlog::logger> MakeLogger(const std::string& name, LogFormat format,
                                            spdlog::level::level_enum level,
-                                           const std::string& file = "");
+                                           spdlog::sink_ptr sink = nullptr);
 
 // Keeps nothing.
 std::shared_ptr<spdlog::logger> NullLogger();

@@ -265,7 +265,13 @@ class RealExecutor::Pool {
       wake = idle_ > 0 && !mine;
       // Of the idle ones, each has an item waiting for it already.
       const bool all_taken = items_.size() > idle_;
-      if (!mine && all_taken && threads_.size() < options_.threads_max) AddThread();
+      if (!mine && all_taken && threads_.size() < options_.threads_max) {
+        try {
+          AddThread();
+        } catch (const std::system_error&) {  // at the limit of tasks, the existing threads do it
+          wake = true;
+        }
+      }
     }
     if (wake) wake_.notify_one();
   }
@@ -535,9 +541,9 @@ RealExecutor::RealExecutor(std::size_t threads)
   pool_ = std::make_shared<Pool>(
       Pool::Options{.name = "pool-", .threads_at_first = threads, .threads_max = threads});
   blocking_pool_ = std::make_shared<Pool>(
-      Pool::Options{.name = "blocking-", .threads_at_first = 0, .threads_max = kBlockingThreads});
+      Pool::Options{.name = "blocking-", .threads_at_first = 1, .threads_max = kBlockingThreads});
   long_pool_ = std::make_shared<Pool>(Pool::Options{
-      .name = "long-", .threads_at_first = 0, .threads_max = 2 * threads, .niceness = kNiceness});
+      .name = "long-", .threads_at_first = 1, .threads_max = 2 * threads, .niceness = kNiceness});
   long_pace_ =
       std::make_unique<LongWorkPace>(threads, RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID));
   held_back_ = NewStrand("held back");

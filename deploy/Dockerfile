@@ -19,8 +19,8 @@ RUN cmake --preset release -DFLOTILLA_TESTS=OFF \
 FROM debian:bookworm-slim
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-        libabsl20220623 libatomic1 libbz2-1.0 libcivetweb1 libedit2 libfmt9 libgrpc++1.51 libisal2 \
-        liblz4-1 libprometheus-cpp-core1.0 libprotobuf32 libsnappy1v5 libspdlog1.10 \
+        libabsl20220623 libatomic1 libbz2-1.0 libedit2 libfmt9 libgrpc++1.51 libisal2 \
+        liblz4-1 libmicrohttpd12 libprometheus-cpp-core1.0 libprotobuf32 libsnappy1v5 libspdlog1.10 \
         libtomlplusplus3 libzstd1 \
     && rm -rf /var/lib/apt/lists/* \
     && useradd --system --uid 7100 --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla \

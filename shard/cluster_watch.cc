@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "shard/replica_capacity.h"
+
 namespace flotilla {
 namespace {
 
@@ -55,6 +57,7 @@ NodeView ClusterWatch::ViewOf(const NodeRecord& record, const gossip::Member* me
                               MonoTime now) const {
   NodeView view;
   view.record = record;
+  view.replicas_max = PublishedReplicasMax(member);
   const auto heard = heard_.find(record.node);
   view.since = heard == heard_.end() ? began_ : heard->second;
   view.liveness = LivenessOf(member, now - view.since);

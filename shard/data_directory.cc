@@ -10,12 +10,15 @@
 #include <cstring>
 
 #include "raft/log/io_status.h"
+#include "raft/log/segment_files.h"
 
 namespace flotilla {
 namespace {
 
 // Behind the name of a group that is being removed.
 constexpr std::string_view kGone = ".gone";
+// The root of a file system has it, and only root may open it.
+constexpr std::string_view kLostAndFound = "lost+found";
 
 using raft::log::FromIo;
 
@@ -38,21 +41,28 @@ Status FromMaking(const rocksdb::IOStatus& status, std::string_view path) {
 }  // namespace
 
 StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
-    std::shared_ptr<rocksdb::FileSystem> files, const std::string& path) {
+    std::shared_ptr<rocksdb::FileSystem> files, const std::string& path,
+    std::uint64_t reserve_bytes) {
   const rocksdb::IOOptions io;
-  std::unique_ptr<DataDirectory> directory(new DataDirectory(std::move(files), path));
+  std::unique_ptr<DataDirectory> directory(
+      new DataDirectory(std::move(files), path, reserve_bytes));
   RETURN_IF_ERROR(FromMaking(directory->files_->CreateDirIfMissing(path, io, nullptr), path));
   RETURN_IF_ERROR(
       FromMaking(directory->files_->CreateDirIfMissing(directory->groups(), io, nullptr),
                  directory->groups()));
   // The names themselves must be durable before anything below them counts as such.
-  const std::size_t slash = path.find_last_of('/');
+  const std::size_t slash = path.find_last_of('/', path.find_last_not_of('/'));
   const std::string parent = slash == std::string::npos ? "." : path.substr(0, slash + 1);
-  for (const std::string& synced : {parent, path}) {
-    std::unique_ptr<rocksdb::FSDirectory> handle;
-    RETURN_IF_ERROR(FromIo(directory->files_->NewDirectory(synced, io, &handle, nullptr), synced));
-    RETURN_IF_ERROR(FromIo(handle->Fsync(io, nullptr), synced));
+  std::unique_ptr<rocksdb::FSDirectory> handle;
+  // Only a directory that may be listed can be synced. Under any other parent, an administrator
+  // has normally created the data directory.
+  if (const rocksdb::IOStatus opened =
+          directory->files_->NewDirectory(parent, io, &handle, nullptr);
+      !Refused(opened)) {
+    RETURN_IF_ERROR(FromIo(opened, parent));
+    RETURN_IF_ERROR(FromIo(handle->Fsync(io, nullptr), parent));
   }
+  RETURN_IF_ERROR(directory->Sync(path));
   const std::string lock = path + "/LOCK";
   const rocksdb::IOStatus locked =
       directory->files_->LockFile(lock, io, &directory->lock_, nullptr);
@@ -101,21 +111,46 @@ StatusOr<std::vector<GroupId>> DataDirectory::ListGroups() const {
   return ids;
 }
 
-StatusOr<std::uint64_t> DataDirectory::FreeBytes() const {
+StatusOr<std::uint64_t> DataDirectory::FreeBytes(bool* of_wal) const {
+  const rocksdb::IOOptions io;
   std::uint64_t bytes = 0;
-  RETURN_IF_ERROR(
-      FromIo(files_->GetFreeSpace(path_, rocksdb::IOOptions(), &bytes, nullptr), path_));
-  return bytes;
+  RETURN_IF_ERROR(FromIo(files_->GetFreeSpace(path_, io, &bytes, nullptr), path_));
+  // A small disk for the log must not make the node look small to the balancer.
+  std::uint64_t wal_bytes = 0;
+  const bool wal_is_low = reserve_bytes_ > 0 && bytes >= reserve_bytes_ &&
+                          files_->GetFreeSpace(wal(), io, &wal_bytes, nullptr).ok() &&
+                          wal_bytes < reserve_bytes_;
+  if (of_wal != nullptr) *of_wal = wal_is_low;
+  return wal_is_low ? wal_bytes : bytes;
 }
 
-StatusOr<bool> DataDirectory::HasFiles(const std::string& folder) const {
+StatusOr<std::vector<std::string>> DataDirectory::List(const std::string& folder) const {
   std::vector<std::string> names;
   const rocksdb::IOStatus listed =
       files_->GetChildren(folder, rocksdb::IOOptions(), &names, nullptr);
-  if (listed.IsNotFound() || listed.IsPathNotFound()) return false;
+  if (listed.IsNotFound() || listed.IsPathNotFound()) return std::vector<std::string>();
   RETURN_IF_ERROR(FromIo(listed, folder));
-  return std::any_of(names.begin(), names.end(),
-                     [](const std::string& name) { return name != "." && name != ".."; });
+  std::erase_if(names, [](const std::string& name) {
+    return name == "." || name == ".." || name == kLostAndFound;
+  });
+  return names;
+}
+
+StatusOr<bool> DataDirectory::HasLog() const {
+  ASSIGN_OR_RETURN(const std::vector<std::string> names, List(wal()));
+  return std::ranges::any_of(names, raft::log::IsLogFileName);
+}
+
+StatusOr<bool> DataDirectory::HasGroupFiles() const {
+  ASSIGN_OR_RETURN(const std::vector<std::string> names, List(groups()));
+  return !names.empty();
+}
+
+Status DataDirectory::RemoveEntry(const std::string& path) const {
+  const rocksdb::IOOptions io;
+  bool is_directory = false;
+  RETURN_IF_ERROR(FromIo(files_->IsDirectory(path, io, &is_directory, nullptr), path));
+  return is_directory ? RemoveTree(path) : FromIo(files_->DeleteFile(path, io, nullptr), path);
 }
 
 Status DataDirectory::RemoveTree(const std::string& path) const {
@@ -125,34 +160,27 @@ Status DataDirectory::RemoveTree(const std::string& path) const {
   if (listed.IsNotFound() || listed.IsPathNotFound()) return absl::OkStatus();
   RETURN_IF_ERROR(FromIo(listed, path));
   for (const std::string& name : names) {
-    if (name == "." || name == "..") continue;
-    const std::string child = path + "/" + name;
-    bool is_directory = false;
-    RETURN_IF_ERROR(FromIo(files_->IsDirectory(child, io, &is_directory, nullptr), child));
-    if (is_directory) {
-      RETURN_IF_ERROR(RemoveTree(child));
-    } else {
-      RETURN_IF_ERROR(FromIo(files_->DeleteFile(child, io, nullptr), child));
-    }
+    if (name != "." && name != "..") RETURN_IF_ERROR(RemoveEntry(path + "/" + name));
   }
   return FromIo(files_->DeleteDir(path, io, nullptr), path);
 }
 
 Status DataDirectory::RemoveUnfounded() const {
-  RETURN_IF_ERROR(RemoveTree(wal()));
-  RETURN_IF_ERROR(RemoveTree(groups()));
-  const rocksdb::IOOptions io;
-  RETURN_IF_ERROR(FromIo(files_->CreateDirIfMissing(groups(), io, nullptr), groups()));
-  std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIo(files_->NewDirectory(path_, io, &handle, nullptr), path_));
-  return FromIo(handle->Fsync(io, nullptr), path_);
+  ASSIGN_OR_RETURN(const std::vector<std::string> in_wal, List(wal()));
+  for (const std::string& name : in_wal) {
+    if (raft::log::IsLogFileName(name)) RETURN_IF_ERROR(RemoveEntry(wal() + "/" + name));
+  }
+  if (!in_wal.empty()) RETURN_IF_ERROR(Sync(wal()));
+  ASSIGN_OR_RETURN(const std::vector<std::string> in_groups, List(groups()));
+  for (const std::string& name : in_groups) RETURN_IF_ERROR(RemoveEntry(groups() + "/" + name));
+  return Sync(groups());
 }
 
-Status DataDirectory::SyncGroups() const {
+Status DataDirectory::Sync(const std::string& folder) const {
   const rocksdb::IOOptions io;
   std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIo(files_->NewDirectory(groups(), io, &handle, nullptr), groups()));
-  return FromIo(handle->Fsync(io, nullptr), groups());
+  RETURN_IF_ERROR(FromIo(files_->NewDirectory(folder, io, &handle, nullptr), folder));
+  return FromIo(handle->Fsync(io, nullptr), folder);
 }
 
 Status DataDirectory::RemoveGroup(GroupId id) const {
@@ -160,10 +188,10 @@ Status DataDirectory::RemoveGroup(GroupId id) const {
   RETURN_IF_ERROR(RemoveTree(gone));
   // An earlier try may have come this far.
   if (files_->FileExists(group(id), rocksdb::IOOptions(), nullptr).IsNotFound()) {
-    return SyncGroups();
+    return Sync(groups());
   }
   RETURN_IF_ERROR(FromIo(files_->RenameFile(group(id), gone, rocksdb::IOOptions(), nullptr), gone));
-  RETURN_IF_ERROR(SyncGroups());
+  RETURN_IF_ERROR(Sync(groups()));
   return RemoveTree(gone);
 }
 
@@ -181,7 +209,7 @@ Status DataDirectory::MakeGroup(GroupId id) const {
   const rocksdb::IOOptions io;
   const std::string path = group(id);
   RETURN_IF_ERROR(FromIo(files_->CreateDirIfMissing(path, io, nullptr), path));
-  return SyncGroups();
+  return Sync(groups());
 }
 
 }  // namespace flotilla

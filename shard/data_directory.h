@@ -2,7 +2,7 @@
 //
 //   IDENTITY            who the directory belongs to (shard/identity.h)
 //   LOCK                held while a node runs on it
-//   wal/                the node's log
+//   wal/                the node's log; may be a mount point or a symbolic link
 //   groups/<id>/        one group's state machine; incoming/ inside receives snapshots
 //   lost-writes/        what asynchronous leaders here had and lost (shard/lost_writes.h)
 #pragma once
@@ -25,8 +25,10 @@ namespace flotilla {
 class DataDirectory {
  public:
   // Makes the directory and takes its lock; an error says who may be using it.
+  // `reserve_bytes` is the space that should stay free on each disk; see FreeBytes().
   static StatusOr<std::unique_ptr<DataDirectory>> Open(std::shared_ptr<rocksdb::FileSystem> files,
-                                                       const std::string& path);
+                                                       const std::string& path,
+                                                       std::uint64_t reserve_bytes = 0);
   ~DataDirectory();
   DataDirectory(const DataDirectory&) = delete;
   DataDirectory& operator=(const DataDirectory&) = delete;
@@ -44,12 +46,15 @@ class DataDirectory {
 
   // Ids of the groups that have a directory here, ascending.
   StatusOr<std::vector<GroupId>> ListGroups() const;
-  // True when there is such a folder, and it is not empty.
-  StatusOr<bool> HasFiles(const std::string& folder) const;
-  // Of the disk that holds it.
-  StatusOr<std::uint64_t> FreeBytes() const;
+  // Whether wal/ holds a file of the write-ahead log. Other files do not count.
+  StatusOr<bool> HasLog() const;
+  // Whether groups/ holds anything but lost+found.
+  StatusOr<bool> HasGroupFiles() const;
+  // The free space of the data's disk. If only the log's disk is below the reserve, it is the free
+  // space of that disk, and `of_wal` is set.
+  StatusOr<std::uint64_t> FreeBytes(bool* of_wal = nullptr) const;
   // Deletes the log and all groups: the leavings of a founding that was cut short before the node
-  // had told anybody.
+  // had told anybody. Keeps wal/ and groups/ themselves, which may be on other disks.
   Status RemoveUnfounded() const;
   Status MakeGroup(GroupId group) const;
   // It is gone in one step, and its files soon after.
@@ -58,14 +63,19 @@ class DataDirectory {
   Status RemoveLeavings() const;
 
  private:
-  DataDirectory(std::shared_ptr<rocksdb::FileSystem> files, std::string path)
-      : files_(std::move(files)), path_(std::move(path)) {}
+  DataDirectory(std::shared_ptr<rocksdb::FileSystem> files, std::string path,
+                std::uint64_t reserve_bytes)
+      : files_(std::move(files)), path_(std::move(path)), reserve_bytes_(reserve_bytes) {}
 
+  // The names in `folder`; none if it does not exist.
+  StatusOr<std::vector<std::string>> List(const std::string& folder) const;
+  Status RemoveEntry(const std::string& path) const;
   Status RemoveTree(const std::string& path) const;
-  Status SyncGroups() const;
+  Status Sync(const std::string& folder) const;
 
   const std::shared_ptr<rocksdb::FileSystem> files_;
   const std::string path_;
+  const std::uint64_t reserve_bytes_;
   rocksdb::FileLock* lock_ = nullptr;
 };
 

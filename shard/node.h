@@ -29,6 +29,7 @@
 #include "shard/locking/lock_info.h"
 #include "shard/lost_writes_calls.h"
 #include "shard/placement/balancer.h"
+#include "shard/replica_capacity.h"
 #include "shard/replica_lag.h"
 #include "shard/transactions.h"
 #include "shard/vacuum/readers.h"
@@ -86,6 +87,8 @@ struct NodeOptions {
   std::uint64_t background_bytes_per_second_max = 0;
   raft::LogOptions log;    // directory is filled in
   kv::StoreOptions store;  // directory and group are filled in
+
+  ReplicaCapacity capacity;
 
   // Requests admitted and not yet answered, per node: beyond either, OVERLOADED.
   std::size_t admitted_requests_max = 100'000;

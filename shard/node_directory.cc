@@ -127,9 +127,17 @@ Task<> NodeImpl::Changed(DirectoryCall call, MonoTime deadline,
   }
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
     const auto now = world_.clock->WallNow();
-    const std::set<NodeId> away =
-        AwayNow(image, *GossipView(), identity_.node, MillisecondsOf(now));
-    return EditFor(call, image, TimestampAt(now), answer, away);
+    const std::shared_ptr<const gossip::GossipView> gossip = GossipView();
+    const std::set<NodeId> away = AwayNow(image, *gossip, identity_.node, MillisecondsOf(now));
+    StatusOr<DirectoryEdit> edit = EditFor(call, image, TimestampAt(now), answer, away);
+    if (!edit.ok()) return edit;
+    // A node that has published no limit is assumed to be like this one.
+    const Status fits = CheckReplicaCapacity(image, *edit, [&](NodeId node) {
+      const std::uint32_t published = PublishedReplicasMax(gossip->Find(node));
+      return published != 0 ? published : options_.capacity.replicas_max;
+    });
+    if (!fits.ok()) edit = fits;
+    return edit;
   };
   const StatusOr<Timestamp> edited = co_await editor_->Edit(std::move(change), deadline);
   answer.status = edited.status();

@@ -31,9 +31,12 @@ void NodeImpl::StartGossip() {
       [this](const std::vector<gossip::Change>& changes, const gossip::GossipView&) {
         OnGossip(changes);
       });
+  Labels labels = options_.labels;
+  if (const std::uint32_t limit = options_.capacity.replicas_max; limit != 0) {
+    labels[kReplicasMaxLabel] = std::to_string(limit);
+  }
   const Status profile =
-      gossip->SetProfile({.address = options_.advertise_address,
-                          .labels = {options_.labels.begin(), options_.labels.end()}});
+      gossip->SetProfile({.address = options_.advertise_address, .labels = std::move(labels)});
   if (!profile.ok()) world_.logger->warn("{}", MessageOf(profile));
   gossip->Start();
   std::lock_guard lock(mutex_);

@@ -14,6 +14,8 @@ namespace flotilla {
 namespace {
 
 constexpr Duration kFullDiskPause = std::chrono::seconds(1);
+// An attempt that fails has briefly taken descriptors from the open replicas.
+constexpr Duration kDeferredRetryPause = std::chrono::seconds(30);
 constexpr Duration kRetirePause = std::chrono::milliseconds(50);
 constexpr Duration kReportTimeout = std::chrono::seconds(5);
 // Of a group that was split off, until it has a leader.
@@ -106,7 +108,7 @@ void NodeImpl::FoundHere(const ShardDescriptor& shard) {
         if (!status.ok()) return;  // the node ends
         const std::size_t opener = shard.group.value() % openers_.size();
         openers_[opener]->Post([this, shard, founded] {
-          FinishOpening(shard.group, OpenGroup(founded.group, AsRecovered(founded)));
+          FinishOpening(shard.group, OpenGroupIfRoom(founded.group, AsRecovered(founded)));
           MadeReplica(shard.group);
           const NodeId first =
               FirstLeader(shard.voters, *shard.voters.begin(), shard.group.value());
@@ -142,7 +144,7 @@ void NodeImpl::MakeReplicaOnDemand(GroupId group) {
     making_replica_.insert(group);
   }
   control_->Post([this, group] {
-    if (!MayHost(group)) {
+    if (!MayHost(group) || FindReplica(group)) {
       MadeReplica(group);
       return;
     }
@@ -151,7 +153,7 @@ void NodeImpl::MakeReplicaOnDemand(GroupId group) {
       had_.insert(group);
     }
     disk_->Post([this, group] {
-      FinishOpening(group, OpenGroup(group, Unlogged(group)));
+      FinishOpening(group, OpenGroupIfRoom(group, Unlogged(group)));
       MadeReplica(group);
     });
   });
@@ -161,6 +163,7 @@ void NodeImpl::MakeReplicaOnDemand(GroupId group) {
 // to be split off from one that has yet to hear of it, and then must not be made of nothing.
 bool NodeImpl::MayHost(GroupId group) const {
   if (group == kDirectoryGroup) return true;
+  if (!deferred_.empty()) return false;
   const std::shared_ptr<const DirectoryImage> image = map_.image();
   const ShardDescriptor* shard = image->Find(group);
   if (shard == nullptr) return false;
@@ -184,6 +187,7 @@ bool NodeImpl::MayHost(GroupId group) const {
 }
 
 void NodeImpl::OpenChild(GroupId parent, GroupId child) {
+  if (deferred_.Contains(child)) return;  // the split is applied again after a restart
   {
     std::lock_guard lock(mutex_);
     had_.insert(child);
@@ -192,7 +196,7 @@ void NodeImpl::OpenChild(GroupId parent, GroupId child) {
     if (!making_replica_.insert(child).second) return;  // a message was first, perhaps in vain
   }
   disk_->Post([this, parent, child] {
-    FinishOpening(child, OpenGroup(child, Unlogged(child)));
+    FinishOpening(child, OpenGroupIfRoom(child, Unlogged(child)));
     MadeReplica(child);
     control_->Post([this, parent, child] {
       LeadChild(parent, child, /*round=*/0);
@@ -212,6 +216,32 @@ void NodeImpl::OpenChildren() {
     unborn = unborn_;
   }
   for (const auto& [child, parent] : unborn) OpenChild(parent, child);
+}
+
+void NodeImpl::OpenWaitingGroups() {
+  std::unique_lock lock(mutex_);
+  if (stopping_.load() || (deferred_.empty() && unopened_.empty())) return;
+  lock.unlock();
+  if (!CheckRoomForReplica(opening_.load()).ok()) {
+    lock.lock();
+    make_replica_not_before_ = world_.clock->Now() + kFullDiskPause + options_.election_timeout * 2;
+    return;
+  }
+  auto next = deferred_.BeginAttempt(world_.clock->Now());
+  if (!next) return;
+  disk_->Post([this, group = next->first, logged = std::move(next->second)] {
+    const Status opened = OpenGroup(group, logged);
+    if (opened.ok()) {
+      deferred_.Remove(group);
+      if (deferred_.empty()) world_.logger->info("all replicas are open now");
+    } else if (ReasonOf(opened) == Reason::kDiskFull || ReasonOf(opened) == Reason::kOverloaded) {
+      world_.logger->error("group {} still cannot be opened: {}", group.value(), MessageOf(opened));
+    } else if (!stopping_.load()) {
+      Fatal(Annotate(opened, fmt::format("group {}", group.value())));
+    }
+    deferred_.EndAttempt(world_.clock->Now() + (opened.ok() ? Duration(0) : kDeferredRetryPause));
+    control_->Post([this] { OpenWaitingGroups(); });
+  });
 }
 
 // By another node than its parent, so that the two share what was one's; or else by the parent's.
@@ -296,6 +326,7 @@ bool NodeImpl::IsStranger(const DirectoryImage& image, Replica& replica) const {
 bool NodeImpl::Awaited(const DirectoryImage& image, Replica& gone) const {
   const kv::ShardRange range = gone.store().range();
   if (!range.frozen) return false;
+  if (!deferred_.empty()) return true;
   std::vector<std::shared_ptr<Replica>> others = Replicas();
   {
     std::lock_guard lock(mutex_);
@@ -339,6 +370,7 @@ void NodeImpl::Retire(const std::shared_ptr<Replica>& replica) {
   }
   awake_.erase(group);
   measured_.erase(group);
+  storage_monitor_.RemoveGroup(group);
   router_->SetReplica(group, nullptr);
   world_.logger->info("group {}: this node's replica goes", group.value());
   replica->Retire([this, group] { disk_->Post([this, group] { Remove(group); }); });

@@ -19,6 +19,7 @@
 #include "shard/admin.h"
 #include "shard/balancing.h"
 #include "shard/data_directory.h"
+#include "shard/deferred_groups.h"
 #include "shard/directory/directory.h"
 #include "shard/directory/editor.h"
 #include "shard/directory/locate.h"
@@ -34,6 +35,7 @@
 #include "shard/replica.h"
 #include "shard/replication_watch.h"
 #include "shard/request_router.h"
+#include "shard/storage_monitor.h"
 #include "shard/store_clock.h"
 #include "shard/txn/registry.h"
 #include "shard/vacuum/vacuum.h"
@@ -122,6 +124,11 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   // On several threads, if there are any.
   Status OpenGroups(const std::map<GroupId, raft::RecoveredGroup>& groups);
   Status OpenGroup(GroupId group, const raft::RecoveredGroup& logged);
+  // OpenGroup(), or OVERLOADED if the node lacks the resources for another replica.
+  Status OpenGroupIfRoom(GroupId group, const raft::RecoveredGroup& logged);
+  Status CheckRoomForReplica(std::size_t opening) const;
+  // At start-up, for a group that there is no room for. Opens it all the same if it is frozen.
+  Status DeferGroup(GroupId group, const raft::RecoveredGroup& logged);
   kv::StoreOptions StoreOptionsFor(GroupId group);
   raft::GroupOptions GroupOptionsFor(GroupId group) const;
 
@@ -158,6 +165,8 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   void LeadChild(GroupId parent, GroupId child, int round);
   // Those whose first opening has failed, or had to wait.
   void OpenChildren();
+  // Opens deferred groups if there is room, and delays other attempts if there is none.
+  void OpenWaitingGroups();
   bool MayHost(GroupId group) const;
   // Tried again while the disk is full.
   void FinishOpening(GroupId group, const Status& opened);
@@ -311,6 +320,9 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   std::unique_ptr<Strand> catch_up_;              // blocking: old log entries for followers
 
   std::unique_ptr<DataDirectory> directory_;
+  StorageMonitor storage_monitor_{options_.log.stamp_file};
+  DeferredGroups deferred_;
+  std::atomic<std::size_t> opening_{0};  // calls of OpenGroupIfRoom() in progress
   std::unique_ptr<LostWrites> lost_writes_;
   Directory map_;
   kv::StoreResources resources_;

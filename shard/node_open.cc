@@ -24,7 +24,7 @@ constexpr Duration kLateApply = std::chrono::milliseconds(50);
 StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const World& world) {
   auto node = std::make_unique<NodeImpl>(options, world);
   const Status opened = node->OpenData();
-  if (ReasonOf(opened) == Reason::kDiskFull) {
+  if (ReasonOf(opened) == Reason::kDiskFull && !IsOutOfDescriptors(opened)) {
     return Annotate(opened, fmt::format("the disk of {} is full: make space there, and start the "
                                         "node again",
                                         options.data_directory));
@@ -35,7 +35,8 @@ StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const Wor
 
 Status NodeImpl::OpenData() {
   ASSIGN_OR_RETURN(directory_,
-                   DataDirectory::Open(world_.env->GetFileSystem(), options_.data_directory));
+                   DataDirectory::Open(world_.env->GetFileSystem(), options_.data_directory,
+                                       options_.disk_reserve_bytes));
   ASSIGN_OR_RETURN(lost_writes_, LostWrites::Open(world_.env->GetFileSystem(),
                                                   directory_->lost_writes(), world_.logger));
   RETURN_IF_ERROR(OpenIdentity());
@@ -154,7 +155,8 @@ Status NodeImpl::OpenData() {
 
 Status NodeImpl::LogIsLost() const {
   return Error(Reason::kDataDamaged,
-               fmt::format("{} is missing or empty, but this is node {} of a cluster: a node that "
+               fmt::format("{} is missing or empty, but this is node {} of a cluster. If the log "
+                           "has its own disk, mount that and start again. Otherwise: a node that "
                            "lost its log must not vote again; remove it from the cluster (`kvctl "
                            "member remove {}`), empty {} and let it join anew",
                            directory_->wal(), identity_.node.value(), identity_.node.value(),
@@ -165,7 +167,7 @@ Status NodeImpl::OpenIdentity() {
   ASSIGN_OR_RETURN(std::optional<Identity> identity, directory_->LoadIdentity());
   if (identity && identity->member()) {
     identity_ = *identity;
-    ASSIGN_OR_RETURN(const bool has_log, directory_->HasFiles(directory_->wal()));
+    ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
     if (has_log) return absl::OkStatus();
     return LogIsLost();
   }
@@ -173,7 +175,7 @@ Status NodeImpl::OpenIdentity() {
     identity_ = *identity;
   } else {
     // The identity is the first file that a node writes.
-    ASSIGN_OR_RETURN(const bool has_log, directory_->HasFiles(directory_->wal()));
+    ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
     if (has_log) {
       return Error(Reason::kDataDamaged,
                    fmt::format("{}/IDENTITY is missing, but {} holds a node's log: restore the "
@@ -181,7 +183,7 @@ Status NodeImpl::OpenIdentity() {
                                "join again as a new one",
                                directory_->path(), directory_->wal(), directory_->path()));
     }
-    ASSIGN_OR_RETURN(const bool has_groups, directory_->HasFiles(directory_->groups()));
+    ASSIGN_OR_RETURN(const bool has_groups, directory_->HasGroupFiles());
     if (has_groups) {
       return Error(
           Reason::kDataDamaged,
@@ -206,6 +208,9 @@ Status NodeImpl::OpenLog(raft::LogRecovery& recovery) {
   world.writer = world_.executor->NewThreadStrand("log");
   world.on_fatal = [this](Status status) { Fatal(status); };
   ASSIGN_OR_RETURN(log_, raft::Log::Open(options, std::move(world), recovery));
+  for (const std::string& path : {directory_->path(), directory_->wal(), directory_->groups()}) {
+    storage_monitor_.Add(path);
+  }
   return absl::OkStatus();
 }
 
@@ -252,14 +257,23 @@ Status NodeImpl::OpenGroups(const std::map<GroupId, raft::RecoveredGroup>& group
   std::mutex mutex;
   auto next = groups.begin();
   Status failed;
+  Status no_room;
+  std::set<GroupId> postponed;
   const auto work = [&] {
     std::unique_lock lock(mutex);
     while (next != groups.end() && failed.ok()) {
       const auto& [group, logged] = *next++;
+      Status opened = no_room;  // the oldest groups get the room, on every node alike
       lock.unlock();
-      const Status opened = OpenGroup(group, logged);
+      if (opened.ok()) opened = OpenGroupIfRoom(group, logged);
       lock.lock();
-      if (failed.ok()) failed = Annotate(opened, fmt::format("group {}", group.value()));
+      const bool lacks_room = ReasonOf(opened) == Reason::kOverloaded || IsOutOfDescriptors(opened);
+      if (lacks_room && group != kDirectoryGroup) {
+        no_room = opened;
+        postponed.insert(group);
+      } else if (failed.ok()) {
+        failed = Annotate(opened, fmt::format("group {}", group.value()));
+      }
     }
   };
   if (world_.inline_background_work) {
@@ -272,7 +286,47 @@ Status NodeImpl::OpenGroups(const std::map<GroupId, raft::RecoveredGroup>& group
     }
     openers.clear();  // waits for them
   }
-  return failed;
+  RETURN_IF_ERROR(failed);
+  for (const GroupId group : postponed) {
+    RETURN_IF_ERROR(
+        Annotate(DeferGroup(group, groups.at(group)), fmt::format("group {}", group.value())));
+  }
+  if (!deferred_.empty()) {
+    world_.logger->error("{} of {} replicas stay closed until there is room: {}", deferred_.size(),
+                         groups.size(), MessageOf(no_room));
+  }
+  return absl::OkStatus();
+}
+
+Status NodeImpl::CheckRoomForReplica(std::size_t opening) const {
+  if (!options_.capacity.check_room) return absl::OkStatus();
+  std::unique_lock lock(mutex_);
+  const std::size_t open = replicas_.size() + retired_.size();
+  lock.unlock();
+  return options_.capacity.check_room(open, opening);
+}
+
+Status NodeImpl::OpenGroupIfRoom(GroupId group, const raft::RecoveredGroup& logged) {
+  const std::size_t others = opening_++;
+  Status status = group > kFirstDataGroup ? CheckRoomForReplica(others) : absl::OkStatus();
+  if (status.ok()) status = OpenGroup(group, logged);
+  --opening_;
+  return status;
+}
+
+Status NodeImpl::DeferGroup(GroupId group, const raft::RecoveredGroup& logged) {
+  // An open neighbour may apply a merge with a frozen group at any time, and cannot wait for it.
+  if (directory_->files().FileExists(directory_->group(group), {}, nullptr).ok()) {
+    StatusOr<std::unique_ptr<kv::Store>> store =
+        kv::Store::Open(StoreOptionsFor(group), resources_);
+    if (!store.ok() && !IsOutOfDescriptors(store.status())) return store.status();
+    if (store.ok() && (*store)->range().frozen) {
+      store->reset();
+      return OpenGroup(group, logged);
+    }
+  }
+  deferred_.Add(group, logged);
+  return absl::OkStatus();
 }
 
 Status NodeImpl::OpenGroup(GroupId group, const raft::RecoveredGroup& logged) {
@@ -305,6 +359,7 @@ Status NodeImpl::OpenGroup(GroupId group, const raft::RecoveredGroup& logged) {
   world.group.catch_up = catch_up_.get();
   world.group.snapshots = snapshots_.get();
   world.group.logger = world_.logger;
+  storage_monitor_.AddGroup(group, directory_->group(group));
   AddReplicaObject(
       group, std::make_shared<Replica>(GroupOptionsFor(group), world, std::move(store), restored));
   return absl::OkStatus();

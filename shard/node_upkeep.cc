@@ -95,6 +95,8 @@ void NodeImpl::Housekeep() {
   ForgetDeparted();
   NoteWhetherLeft();
   LookAround();
+  if (const Status storage = storage_monitor_.Check(); !storage.ok()) Fatal(storage);
+  OpenWaitingGroups();
   FoundGroups();
   OpenChildren();
   const bool all = --rounds_until_all_ <= 0;
@@ -208,7 +210,8 @@ void NodeImpl::HandOverForRoom(const std::shared_ptr<Replica>& replica, NodeId h
 // leads goes to those who have more, and waits for that rather than being refused.
 void NodeImpl::WatchSpace() {
   if (options_.disk_reserve_bytes == 0) return;
-  const StatusOr<std::uint64_t> asked = directory_->FreeBytes();
+  bool of_wal = false;
+  const StatusOr<std::uint64_t> asked = directory_->FreeBytes(&of_wal);
   if (!asked.ok()) return;
   const std::uint64_t free_bytes = *asked;
   const bool low = free_bytes < options_.disk_reserve_bytes;
@@ -221,12 +224,15 @@ void NodeImpl::WatchSpace() {
       world_.logger->error(
           "{} MiB are free in {}, less than the reserve of {} MiB: other nodes that have more lead "
           "in its place, or else writes are refused until there is space again",
-          free_bytes >> 20, options_.data_directory, options_.disk_reserve_bytes >> 20);
+          free_bytes >> 20, of_wal ? directory_->wal() : options_.data_directory,
+          options_.disk_reserve_bytes >> 20);
     } else {
       world_.logger->info("there is space again in {}", options_.data_directory);
     }
   }
   for (const std::shared_ptr<Replica>& replica : Replicas()) {
+    // Flushing to the data's disk lets the log free segments on its own.
+    if (of_wal) replica->group().Post([replica] { replica->group().GiveLog(); });
     const NodeId heir = low && replica->leads() ? HeirWithRoom(*replica) : NodeId();
     if (heir) {
       HandOverForRoom(replica, heir);

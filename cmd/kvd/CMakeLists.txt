@@ -5,13 +5,15 @@ flotilla_library(flotilla_kvd_api
           transact_steps.cc txn_codec.cc vacuum_codec.cc
   DEPS flotilla_shard flotilla_proto)
 
+find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
+
 get_target_property(api_sources flotilla_kvd_api SOURCES)
 flotilla_sources(sources EXCEPT ${api_sources} allocator.cc main.cc)
 flotilla_library(flotilla_kvd_lib
   SOURCES ${sources}
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection
-    CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core civetweb::civetweb)
+    CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD})
 
 flotilla_binary(kvd SOURCES main.cc allocator.cc
   DEPS flotilla_kvd_lib flotilla_allocator absl::synchronization)

@@ -1,43 +1,68 @@
 #include "cmd/kvd/http_server.h"
 
-#include <civetweb.h>
 #include <fmt/format.h>
+#include <microhttpd.h>
 
 #include <string_view>
 #include <utility>
+#include <vector>
+
+#include "cmd/kvd/listening_sockets.h"
 
 namespace flotilla {
 
 struct HttpServer::Impl {
+  ~Impl() {
+    for (MHD_Daemon* const daemon : daemons) MHD_stop_daemon(daemon);
+  }
+
   Pages pages;
-  mg_context* context = nullptr;
+  int port = 0;
+  std::vector<MHD_Daemon*> daemons;  // one for each listening socket, which it owns
 };
 
 namespace {
 
-const char* Meaning(int code) {
-  switch (code) {
-    case 200:
-      return "OK";
-    case 405:
-      return "Method Not Allowed";
-    default:
-      return "Service Unavailable";
+// Each connection has a thread, so that a slow page holds up no other.
+constexpr unsigned kHttpConnectionsMax = 64;
+constexpr unsigned kHttpIdleSeconds = 3;
+
+HttpServer::Page PageFor(const HttpServer::Pages& pages, std::string_view method,
+                         std::string_view path) {
+  const auto* const page = path == "/healthz"   ? &pages.healthz
+                           : path == "/readyz"  ? &pages.readyz
+                           : path == "/metrics" ? &pages.metrics
+                                                : nullptr;
+  if (page == nullptr) {
+    return {.code = 404, .body = "the pages are /healthz, /readyz and /metrics\n"};
   }
+  if (method != "GET" && method != "HEAD") {
+    return {.code = 405, .body = "only GET and HEAD are served here\n"};
+  }
+  return (*page)();
 }
 
-int Serve(mg_connection* connection, void* page_function) {
-  const std::string_view method = mg_get_request_info(connection)->request_method;
-  const HttpServer::Page page =
-      method == "GET" || method == "HEAD"
-          ? (*static_cast<std::function<HttpServer::Page()>*>(page_function))()
-          : HttpServer::Page{.code = 405, .body = "only GET and HEAD are served here\n"};
-  mg_printf(
-      connection,
-      "HTTP/1.1 %d %s\r\nContent-Type: %s\r\nContent-Length: %zu\r\nConnection: close\r\n\r\n",
-      page.code, Meaning(page.code), page.type.c_str(), page.body.size());
-  if (method != "HEAD") mg_write(connection, page.body.data(), page.body.size());
-  return page.code;
+// Responds as soon as the headers have arrived, and closes the connection.
+MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, const char* method,
+                 const char* /*version*/, const char* /*body*/, std::size_t* /*body_bytes*/,
+                 void** /*state*/) {
+  HttpServer::Page page = PageFor(*static_cast<const HttpServer::Pages*>(pages), method, path);
+  MHD_Response* const response =
+      MHD_create_response_from_buffer(page.body.size(), page.body.data(), MHD_RESPMEM_MUST_COPY);
+  if (response == nullptr) return MHD_NO;
+  MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, page.type.c_str());
+  MHD_add_response_header(response, MHD_HTTP_HEADER_CONNECTION, "close");
+  const MHD_Result queued =
+      MHD_queue_response(connection, static_cast<unsigned>(page.code), response);
+  MHD_destroy_response(response);
+  return queued;
+}
+
+Status CannotServeHttp(const std::string& address, std::string_view why) {
+  return Error(Reason::kBadRequest,
+               fmt::format("cannot serve HTTP on {}: {}; is the port in use, or the address not "
+                           "this machine's? choose another --http-listen",
+                           address, why));
 }
 
 }  // namespace
@@ -45,35 +70,28 @@ int Serve(mg_connection* connection, void* page_function) {
 HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
 StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address, Pages pages) {
+  const StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
+  if (!sockets.ok()) return CannotServeHttp(address, MessageOf(sockets.status()));
   auto impl = std::make_unique<Impl>();
   impl->pages = std::move(pages);
-  // A thread belongs to one connection until its request has come, or the time for that is up.
-  const char* options[] = {"listening_ports",    address.c_str(), "num_threads", "32",
-                           "request_timeout_ms", "1000",          nullptr};
-  mg_init_data init{};
-  init.configuration_options = options;
-  char text[256] = "";
-  mg_error_data error{};
-  error.text = text;
-  error.text_buffer_size = sizeof text;
-  impl->context = mg_start2(&init, &error);
-  if (impl->context == nullptr) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("cannot serve HTTP on {}: {}; is the port in use? choose another "
-                             "--http-listen",
-                             address, text));
+  impl->port = PortOfSocket(sockets->front());
+  constexpr unsigned kFlags =
+      MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC;
+  for (const int socket : *sockets) {
+    MHD_Daemon* const daemon =
+        MHD_start_daemon(kFlags, 0, nullptr, nullptr, Serve, &impl->pages, MHD_OPTION_LISTEN_SOCKET,
+                         socket, MHD_OPTION_CONNECTION_LIMIT, kHttpConnectionsMax,
+                         MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds, MHD_OPTION_END);
+    if (daemon != nullptr) impl->daemons.push_back(daemon);
   }
-  mg_set_request_handler(impl->context, "/healthz$", Serve, &impl->pages.healthz);
-  mg_set_request_handler(impl->context, "/readyz$", Serve, &impl->pages.readyz);
-  mg_set_request_handler(impl->context, "/metrics$", Serve, &impl->pages.metrics);
+  if (impl->daemons.size() < sockets->size()) {
+    return CannotServeHttp(address, "no thread or file descriptor is available");
+  }
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
 }
 
-int HttpServer::port() const {
-  mg_server_port ports[1]{};
-  return mg_get_server_ports(impl_->context, 1, ports) == 1 ? ports[0].port : 0;
-}
+int HttpServer::port() const { return impl_->port; }
 
-HttpServer::~HttpServer() { mg_stop(impl_->context); }
+HttpServer::~HttpServer() = default;
 
 }  // namespace flotilla

@@ -1,4 +1,4 @@
-// HttpServer: /healthz, /readyz and /metrics, by civetweb on threads of its own.
+// HttpServer: /healthz, /readyz and /metrics, by libmicrohttpd on threads of its own.
 #pragma once
 
 #include <functional>
@@ -22,7 +22,7 @@ class HttpServer {
     std::function<Page()> metrics;
   };
 
-  // `address` is HOST:PORT; port 0 takes a free one. The error names the address and the system's
+  // `address` is as for OpenListeningSockets(). The error names the address and the system's
   // reason.
   static StatusOr<std::unique_ptr<HttpServer>> Start(const std::string& address, Pages pages);
   ~HttpServer();

@@ -19,16 +19,13 @@
 
 namespace flotilla {
 
-// Raises the process's limit of descriptors as far as it may, and returns it.
-int RaiseDescriptorLimit();
-
 class Listener {
  public:
   // Takes over the descriptor of a connection. Any thread.
   using HandOver = std::function<void(int descriptor)>;
 
   // Listens on every address that HOST:PORT stands for. BAD_REQUEST when there is none.
-  static StatusOr<std::unique_ptr<Listener>> Open(const std::string& address, int descriptors_max,
+  static StatusOr<std::unique_ptr<Listener>> Open(const std::string& address,
                                                   std::shared_ptr<spdlog::logger> logger);
   ~Listener();
   Listener(const Listener&) = delete;
@@ -40,16 +37,14 @@ class Listener {
   void Stop();
 
  private:
-  Listener(int descriptors_max, std::shared_ptr<spdlog::logger> logger);
+  Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger);
 
   void Run();
   void AcceptFrom(int socket);
   void Refuse(bool out_of_descriptors);
 
-  const int descriptors_max_;
-  const int connections_below_;  // descriptors from this number on are kept for other things
   const std::shared_ptr<spdlog::logger> logger_;
-  std::vector<int> sockets_;
+  const std::vector<int> sockets_;
   int wake_ = -1;  // readable from Stop() on
   std::unique_ptr<Strand> strand_;
   HandOver hand_over_;

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/process_exit.h"
 #include "cmd/kvd/config.h"
 #include "cmd/kvd/server.h"
 
@@ -35,6 +36,10 @@ std::map<std::string, std::string> FlotillaVariables() {
   return variables;
 }
 
+[[noreturn]] void ExitWithError(const Status& status) {
+  ExitWithMessage(kExitFailed, "error: " + std::string(MessageOf(status)) + "\n");
+}
+
 int Run(const Config& config) {
   // Debian's abseil has every mutex of gRPC's watched for the order in which it is locked.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
@@ -47,14 +52,9 @@ int Run(const Config& config) {
   auto server = Server::Start(config, kVersion, [](const Status& status) {
     // The disk cannot be trusted any more: what was acknowledged is on other disks, and this
     // process must not say another word.
-    std::fprintf(stderr, "error: %s\n", std::string(MessageOf(status)).c_str());
-    std::fflush(stderr);
-    std::_Exit(kExitFailed);
+    ExitWithError(status);
   });
-  if (!server.ok()) {
-    std::fprintf(stderr, "error: %s\n", std::string(MessageOf(server.status())).c_str());
-    return kExitFailed;
-  }
+  if (!server.ok()) ExitWithError(server.status());
   int signal = 0;
   sigwait(&signals, &signal);
   // What logrotate sends; without a log file nothing happens.

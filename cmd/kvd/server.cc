@@ -9,17 +9,21 @@
 #include <future>
 #include <utility>
 
-#include "base/log_file.h"
+#include "base/log_queue.h"
 #include "base/logger.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "cmd/kvd/cluster_service.h"
+#include "cmd/kvd/descriptors.h"
 #include "cmd/kvd/directory_service.h"
+#include "cmd/kvd/health_reporter.h"
+#include "cmd/kvd/host_files.h"
+#include "cmd/kvd/host_limits.h"
 #include "cmd/kvd/http_server.h"
 #include "cmd/kvd/kv_service.h"
 #include "cmd/kvd/listener.h"
-#include "cmd/kvd/memory.h"
 #include "cmd/kvd/metrics.h"
+#include "cmd/kvd/process_log.h"
 #include "cmd/kvd/transactions_service.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node.h"
@@ -28,11 +32,12 @@ namespace flotilla {
 namespace {
 
 constexpr char kSlowDiskPage[] = "the disk does not answer\n";
-constexpr std::uint64_t kBlockCacheBytesMin = 256 << 20;
 constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
 constexpr int kDescriptorsFew = 16'384;
+// Only server reflection is synchronous: each of its open streams holds one of these threads.
+constexpr int kGrpcSyncThreadsMax = 16;
 
-NodeOptions ToNodeOptions(const Config& config) {
+NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   NodeOptions options;
   options.data_directory = config.data_dir;
   options.advertise_address = config.advertise;
@@ -50,9 +55,7 @@ NodeOptions ToNodeOptions(const Config& config) {
   options.leases = config.leases;
   options.quiesce_after = config.quiesce_after;
   options.slow_disk_after = config.slow_disk_after;
-  options.block_cache_bytes = config.block_cache != 0
-                                  ? config.block_cache
-                                  : std::max<std::uint64_t>(MemoryBytes() / 8, kBlockCacheBytesMin);
+  options.block_cache_bytes = config.block_cache;
   options.write_buffer_bytes = config.write_buffer;
   options.log.segment_bytes = config.wal_segment;
   options.log.cache_bytes = config.wal_cache;
@@ -68,14 +71,44 @@ NodeOptions ToNodeOptions(const Config& config) {
   options.vacuum.fraction_min = config.vacuum_percent / 100.0;
   options.vacuum.age_max = config.vacuum_age;
   options.vacuum.hold_max = config.vacuum_hold;
+  options.log.stamp_file = StampHostFile;
+  options.capacity = CapacityOfHost(host.memory_bytes);
+  FitToMemory(host.memory_bytes, options);
   return options;
+}
+
+void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t threads,
+               const NodeOptions& options) {
+  logger.info(
+      "limits: {} MiB of memory, {} CPUs, {} open files; using {} threads, a block cache of {} "
+      "MiB, a write buffer of {} MiB and a log cache of {} MiB, for at most {} replicas",
+      host.memory_bytes >> 20, host.cpus, DescriptorLimit(), threads,
+      options.block_cache_bytes >> 20, options.write_buffer_bytes >> 20,
+      options.log.cache_bytes >> 20, options.capacity.replicas_max);
+  // The write buffer is charged to the block cache.
+  const std::uint64_t cache_bytes =
+      std::max(options.block_cache_bytes, options.write_buffer_bytes) + options.log.cache_bytes;
+  if (cache_bytes > host.memory_bytes / 4 * 3) {
+    logger.warn(
+        "the caches may take {} of the {} MiB of memory that this process may use, and the kernel "
+        "may then kill it: lower --block-cache, --write-buffer or --wal-cache",
+        cache_bytes >> 20, host.memory_bytes >> 20);
+  }
+  if (DescriptorLimit() < kDescriptorsFew) {
+    logger.warn(
+        "at most {} files may be open, and each group needs up to 20: for hundreds of groups raise "
+        "the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
+        DescriptorLimit());
+  }
 }
 
 }  // namespace
 
 struct Server::Parts {
   Config config;
+  const std::shared_ptr<LogQueue> log_queue = std::make_shared<LogQueue>();
   std::shared_ptr<spdlog::logger> logger;
+  std::unique_ptr<rocksdb::Env> env;
   RealClock clock;
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
@@ -90,10 +123,11 @@ struct Server::Parts {
   std::unique_ptr<Listener> listener;
   std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> acceptor;
   std::unique_ptr<grpc::Server> grpc;
+  std::unique_ptr<HealthReporter> health_reporter;
   std::unique_ptr<HttpServer> http;
   bool stopped = false;
 
-  Status Listen(const std::string& version, int descriptors_max);
+  Status Listen(const std::string& version);
   Status StartHttp();
   void WatchHealth();
 };
@@ -107,12 +141,20 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   auto parts = std::make_unique<Parts>();
   parts->config = config;
   parts->logger = MakeLogger("kvd", config.log_format, spdlog::level::from_str(config.log_level),
-                             config.log_file);
-  RETURN_IF_ERROR(LogFile::Reopen(*parts->logger));
+                             parts->log_queue);
+  if (!config.log_file.empty()) RETURN_IF_ERROR(parts->log_queue->OpenFile(config.log_file));
+  CaptureProcessOutput(parts->log_queue);
   for (const std::string& warning : config.warnings) parts->logger->warn("{}", warning);
-  parts->executor = std::make_unique<RealExecutor>(config.threads);
+  parts->env = NewHostEnv(parts->logger);
+  RaiseDescriptorLimit();
+  const HostLimits host = DetectHostLimits();
+  const std::uint32_t threads = config.threads != 0 ? config.threads : host.cpus;
+  const NodeOptions options = ToNodeOptions(config, host);
+  LogLimits(*parts->logger, host, threads, options);
+  parts->executor = std::make_unique<RealExecutor>(threads);
   parts->health = parts->executor->NewStrand("health");
   raft::PeerLinkOptions links;
+  links.queue_bytes_max = std::min(links.queue_bytes_max, options.admitted_bytes_max);
   // Who is far from the others has longer elections.
   links.connect_timeout = std::max(links.connect_timeout, config.election_timeout);
   parts->transport = std::make_unique<raft::GrpcTransport>(links, parts->executor.get(),
@@ -121,21 +163,14 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.executor = parts->executor.get();
   world.clock = &parts->clock;
   world.transport = parts->transport.get();
-  world.env = rocksdb::Env::Default();
+  world.env = parts->env.get();
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
   // From here on the destructor takes everything down in order.
   std::unique_ptr<Server> server(new Server(std::move(parts)));
   Parts& all = *server->parts_;
-  const int descriptors_max = RaiseDescriptorLimit();
-  if (descriptors_max < kDescriptorsFew) {
-    all.logger->warn(
-        "at most {} files may be open, and each group needs up to 20: for hundreds of groups raise "
-        "the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
-        descriptors_max);
-  }
-  ASSIGN_OR_RETURN(all.node, Node::Open(ToNodeOptions(config), world));
-  RETURN_IF_ERROR(all.Listen(version, descriptors_max));
+  ASSIGN_OR_RETURN(all.node, Node::Open(options, world));
+  RETURN_IF_ERROR(all.Listen(version));
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
   all.WatchHealth();
@@ -143,7 +178,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   return server;
 }
 
-Status Server::Parts::Listen(const std::string& version, int descriptors_max) {
+Status Server::Parts::Listen(const std::string& version) {
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
@@ -163,6 +198,7 @@ Status Server::Parts::Listen(const std::string& version, int descriptors_max) {
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
+  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kGrpcSyncThreadsMax));
   builder.SetMaxReceiveMessageSize(raft::kPeerMessageBytesMax);
   builder.SetMaxSendMessageSize(raft::kPeerMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
@@ -175,15 +211,19 @@ Status Server::Parts::Listen(const std::string& version, int descriptors_max) {
   acceptor = builder.experimental().AddExternalConnectionAcceptor(
       grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
       grpc::InsecureServerCredentials());
-  ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, descriptors_max, logger));
+  ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
   grpc = builder.BuildAndStart();
   if (!grpc) return Error(Reason::kInternal, "gRPC does not start");
+  health_reporter = std::make_unique<HealthReporter>(
+      grpc->GetHealthCheckService(),
+      std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
+                               v1::Cluster::service_full_name(),
+                               v1::Directory::service_full_name()});
   listener->Start(*executor, [this](int descriptor) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
     connection.fd = descriptor;
     acceptor->HandleNewConnection(&connection);
   });
-  grpc->GetHealthCheckService()->SetServingStatus(false);
   return absl::OkStatus();
 }
 
@@ -219,16 +259,17 @@ Status Server::Parts::StartHttp() {
 
 // gRPC's health service follows readiness.
 void Server::Parts::WatchHealth() {
-  grpc->GetHealthCheckService()->SetServingStatus(node->Ready());
+  health_reporter->Report(node->Ready());
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 
 void Server::ReopenLog() {
-  const Status opened = LogFile::Reopen(*parts_->logger);
+  if (parts_->config.log_file.empty()) return;
+  const Status opened = parts_->log_queue->OpenFile(parts_->config.log_file);
   if (!opened.ok()) {
     parts_->logger->error("{}; until then it goes on in the file that was moved away",
                           MessageOf(opened));
-  } else if (!parts_->config.log_file.empty()) {
+  } else {
     parts_->logger->info("{} was opened anew", parts_->config.log_file);
   }
 }
@@ -237,7 +278,7 @@ void Server::Stop() {
   Parts& parts = *parts_;
   if (std::exchange(parts.stopped, true)) return;
   if (parts.grpc) {
-    parts.grpc->GetHealthCheckService()->SetServingStatus(false);
+    parts.health_reporter->Stop();
     std::promise<void> done;
     parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
     done.get_future().wait();
@@ -258,6 +299,7 @@ void Server::Stop() {
   parts.transport = nullptr;
   parts.health = nullptr;
   parts.logger->info("stopped");
+  parts.logger->flush();
 }
 
 }  // namespace flotilla

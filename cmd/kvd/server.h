@@ -12,7 +12,8 @@ namespace flotilla {
 
 class Server {
  public:
-  // Opens the data directory and listens. `on_fatal` is called once if the node cannot go on.
+  // Opens the data directory and listens. Call it once per process: it takes over `stderr`.
+  // `on_fatal` is called once if the node cannot go on.
   static StatusOr<std::unique_ptr<Server>> Start(const Config& config, const std::string& version,
                                                  UniqueFunction<void(Status)> on_fatal);
   ~Server();

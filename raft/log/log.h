@@ -14,6 +14,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -27,6 +28,7 @@
 #include "base/function.h"
 #include "base/status.h"
 #include "raft/core/types.h"
+#include "raft/log/file_stamp.h"
 
 namespace rocksdb {
 class FileSystem;
@@ -49,6 +51,9 @@ struct LogOptions {
   bool direct_io = false;
   // Recycled segments kept ready. One is made ahead of need even when nothing was recycled yet.
   int spare_segments_max = 4;
+  // Lets the log verify, before it acknowledges a write, that its segment is still in the
+  // directory; if not, the log fails with DATA_DAMAGED. Empty means no such check.
+  StampFile stamp_file;
 };
 
 // What one group's part of the log says at start-up.
@@ -110,6 +115,13 @@ inline LogWrite Forgetting(GroupId group, const HardState& hard_state, LogEnd en
   return write;
 }
 
+// Inclusive upper bounds of the buckets of LogStats::sync_latency_counts.
+inline constexpr std::array<Duration, 12> kSyncLatencyBounds = {
+    std::chrono::microseconds(100), std::chrono::microseconds(250),  std::chrono::microseconds(500),
+    std::chrono::milliseconds(1),   std::chrono::microseconds(2500), std::chrono::milliseconds(5),
+    std::chrono::milliseconds(10),  std::chrono::milliseconds(25),   std::chrono::milliseconds(100),
+    std::chrono::milliseconds(250), std::chrono::seconds(1),         std::chrono::seconds(5)};
+
 struct LogStats {
   std::uint64_t segments = 0;
   std::uint64_t spare_segments = 0;
@@ -127,6 +139,9 @@ struct LogStats {
   // a write has waited for it; zero when it rests. A disk that hangs shows here.
   Duration io_under_way{0};
   Duration sync_time_total{0};
+  // A histogram of sync latency, not cumulative. The last bucket has no upper bound. The counts add
+  // up to `syncs`, and the latencies to `sync_time_total`.
+  std::array<std::uint64_t, kSyncLatencyBounds.size() + 1> sync_latency_counts{};
 };
 
 class Log {

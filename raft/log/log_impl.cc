@@ -55,7 +55,9 @@ Status LogImpl::Start(LogRecovery& recovery) {
   recovery = LogRecovery();
   ASSIGN_OR_RETURN(const RecoveredTail tail, Recover(files_, segments_, state_, recovery));
   state_.OldestIsDurable(tail.oldest_generation);
-  writer_ = std::make_unique<SegmentWriter>(segments_, state_, clock_, tail);
+  writer_ = std::make_unique<SegmentWriter>(
+      segments_, state_, clock_, tail,
+      SegmentGuard(options_.stamp_file, options_.directory, clock_));
   // The first write needs a segment; having one ready now spares it the wait. Without space the log
   // opens all the same: it can be read.
   bool ready = segments_.spares() > 0;

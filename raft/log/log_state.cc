@@ -298,6 +298,9 @@ void LogState::CountSync(Duration took) {
   std::lock_guard lock(mutex_);
   ++stats_.syncs;
   stats_.sync_time_total += took;
+  const auto bucket =
+      std::ranges::lower_bound(kSyncLatencyBounds, took) - kSyncLatencyBounds.begin();
+  ++stats_.sync_latency_counts[static_cast<std::size_t>(bucket)];
 }
 
 void LogState::SetSpares(std::size_t count) {

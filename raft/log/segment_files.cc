@@ -43,6 +43,11 @@ std::optional<std::uint64_t> GenerationOf(std::string_view name, std::string_vie
 
 }  // namespace
 
+bool IsLogFileName(std::string_view name) {
+  return GenerationOf(name, kSegmentSuffix) || GenerationOf(name, kSummarySuffix) ||
+         name.ends_with(kSpareSuffix) || name.ends_with(kFillingSuffix);
+}
+
 struct SegmentFiles::Filling {
   std::string path;
   std::unique_ptr<rocksdb::FSWritableFile> file;

@@ -31,6 +31,10 @@ namespace flotilla::raft::log {
 
 using SegmentHandle = std::shared_ptr<rocksdb::FSRandomRWFile>;
 
+// Whether the log gives one of its files this name. It leaves all others, such as lost+found,
+// alone.
+bool IsLogFileName(std::string_view name);
+
 class SegmentFiles {
  public:
   // Segments of `segment_bytes` are recycled; others are deleted. `spares_max` bounds the spares.

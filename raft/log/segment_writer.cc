@@ -26,10 +26,11 @@ std::uint64_t Mix(std::uint64_t value) {
 }  // namespace
 
 SegmentWriter::SegmentWriter(SegmentFiles& files, LogState& state, const Clock& clock,
-                             const RecoveredTail& tail)
+                             const RecoveredTail& tail, SegmentGuard guard)
     : files_(files),
       state_(state),
       clock_(clock),
+      guard_(std::move(guard)),
       position_(tail.end),
       synced_(tail.end),
       next_generation_(tail.next_generation) {
@@ -67,6 +68,9 @@ Status SegmentWriter::Roll(std::size_t record_bytes, bool& fatal) {
   CHECK_LE(bytes, std::numeric_limits<std::uint32_t>::max());
   CHECK_LE(next_generation_, std::numeric_limits<std::uint32_t>::max());
   ASSIGN_OR_RETURN(SegmentFiles::NewSegment created, files_.Create(next_generation_, bytes));
+  fatal = true;
+  RETURN_IF_ERROR(guard_.BeginSegment(created.path));
+  fatal = false;
 
   if (file_ != nullptr && sealed_.size() < kSealedMax) {
     sealed_.push_back({position_.generation, EncodeSummary(seed_, position_, summary_)});
@@ -120,17 +124,17 @@ Status SegmentWriter::Write(std::uint64_t oldest_generation, bool sync, bool& sy
   const std::string_view bytes = builder_.Finish(synced_, oldest_generation);
   const std::uint64_t offset = position_.offset - header_.size();
   CHECK_LE(offset + bytes.size(), file_bytes_) << path_;
+  RETURN_IF_ERROR(guard_.BeforeWrite(*file_));
   RETURN_IF_ERROR(FromIo(WriteAt(offset, bytes), "writing to the log segment " + path_));
   const bool first = !header_.empty();
   header_.clear();
   position_.offset = builder_.end_offset();
   summary_ += builder_.summary();
   synced = sync || first;
-  if (!synced) return absl::OkStatus();
-  RETURN_IF_ERROR(Sync());
+  if (synced) RETURN_IF_ERROR(Sync());
   // The content first: a name that has become durable means a segment that exists.
   if (first) RETURN_IF_ERROR(files_.SyncDirectory());
-  return absl::OkStatus();
+  return guard_.AfterWrite(offset, bytes);
 }
 
 rocksdb::IOStatus SegmentWriter::WriteAt(std::uint64_t offset, std::string_view bytes) {

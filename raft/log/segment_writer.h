@@ -18,13 +18,14 @@
 #include "raft/log/log_state.h"
 #include "raft/log/recovery.h"
 #include "raft/log/segment_files.h"
+#include "raft/log/segment_guard.h"
 
 namespace flotilla::raft::log {
 
 class SegmentWriter {
  public:
-  SegmentWriter(SegmentFiles& files, LogState& state, const Clock& clock,
-                const RecoveredTail& tail);
+  SegmentWriter(SegmentFiles& files, LogState& state, const Clock& clock, const RecoveredTail& tail,
+                SegmentGuard guard);
 
   // Bytes of records that the next batch may have in the current segment; 0 without one.
   std::size_t room() const;
@@ -63,6 +64,7 @@ class SegmentWriter {
   SegmentFiles& files_;
   LogState& state_;
   const Clock& clock_;
+  SegmentGuard guard_;
 
   SegmentHandle file_;                  // none before the first Roll()
   std::unique_ptr<DirectFile> direct_;  // to the same file; none: through the page cache

@@ -19,6 +19,11 @@ constexpr std::size_t kEntriesBytesMax = 4 << 20;
 constexpr Duration kWatch = std::chrono::seconds(1);
 constexpr Duration kBulkWatch = std::chrono::seconds(10);
 
+// Whether the address contains a host name, which may come to mean another machine.
+bool HasHostName(const std::string& address) {
+  return !address.starts_with('[') && address.find_first_not_of("0123456789.:") != address.npos;
+}
+
 Status FromGrpc(const grpc::Status& status, const std::string& address) {
   return Error(status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED
                    ? Reason::kDeadlineExceeded
@@ -94,6 +99,9 @@ std::shared_ptr<PeerLink> GrpcTransport::MakeLink(NodeId node, const std::string
     if (handler_ != nullptr) handler_->OnReachable(peer);
   };
   world.on_trouble = std::move(on_trouble);
+  if (HasHostName(address)) {
+    world.new_channel = [this, address, watch] { return ChannelTo(address, watch); };
+  }
   ++open_;
   return {new PeerLink(options_, world, std::move(hello), ChannelTo(address, watch)),
           [this](PeerLink* link) {
@@ -215,17 +223,22 @@ void GrpcTransport::CallAddress(const std::string& address, std::uint32_t method
                                           gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
   call->done = std::move(done);
   OneCall* const raw = call.release();
-  raw->stub->async()->Call(&raw->context, &raw->request, &raw->reply,
-                           [this, raw, address](const grpc::Status& status) {
-                             std::unique_ptr<OneCall> ended(raw);
-                             if (status.ok()) {
-                               ended->done(Bytes(std::move(*ended->reply.mutable_body())));
-                             } else {
-                               ended->done(FromGrpc(status, address));
-                             }
-                             ended = nullptr;  // and perhaps its channel
-                             CallEnded();
-                           });
+  raw->stub->async()->Call(
+      &raw->context, &raw->request, &raw->reply, [this, raw, address](const grpc::Status& status) {
+        std::unique_ptr<OneCall> ended(raw);
+        if (status.error_code() == grpc::StatusCode::UNAVAILABLE && HasHostName(address)) {
+          // The next call resolves the name again.
+          std::lock_guard lock(mutex_);
+          channels_.erase(address);
+        }
+        if (status.ok()) {
+          ended->done(Bytes(std::move(*ended->reply.mutable_body())));
+        } else {
+          ended->done(FromGrpc(status, address));
+        }
+        ended = nullptr;  // and perhaps its channel
+        CallEnded();
+      });
 }
 
 void GrpcTransport::SetAddressCallHandler(AddressCallHandler handler) {

@@ -11,6 +11,10 @@ namespace flotilla::raft {
 namespace {
 
 constexpr auto kLargeLinger = std::chrono::seconds(2);
+// Failed streams after which a candidate channel is replaced: about half a second for one that has
+// failed, with the default pauses, and two seconds for one that is still resolving or connecting.
+constexpr int kFailuresPerCandidate = 6;
+constexpr int kFailuresPerSlowCandidate = 24;
 
 }  // namespace
 
@@ -73,7 +77,29 @@ void PeerLink::Connect() {
     writing_ = true;  // the hello
     refused_ = false;
   }
+  if (world_.new_channel) TryNewChannel();
   stream->Start(stream);
+}
+
+void PeerLink::TryNewChannel() {
+  std::unique_lock lock(mutex_);
+  std::shared_ptr<grpc::Channel> candidate = std::move(candidate_);
+  int failures = failures_;
+  lock.unlock();
+  const grpc_connectivity_state state =
+      candidate ? candidate->GetState(/*try_to_connect=*/true) : GRPC_CHANNEL_TRANSIENT_FAILURE;
+  const bool failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE;
+  if (state == GRPC_CHANNEL_READY) {
+    stub_ = internal::Peer::NewStub(std::exchange(candidate, nullptr));
+    failures = 0;
+  } else if (failures >= (failed ? kFailuresPerCandidate : kFailuresPerSlowCandidate)) {
+    candidate = world_.new_channel();
+    candidate->GetState(/*try_to_connect=*/true);
+    failures = 0;
+  }
+  lock.lock();
+  candidate_ = std::move(candidate);
+  failures_ = failures;
 }
 
 // Writes when it goes, run or not: the link waits for the completion.
@@ -169,6 +195,7 @@ void PeerLink::Write(Stream& stream, const std::vector<PeerMessage>& messages) {
 void PeerLink::OnAnswered(bool accepted) {
   std::shared_ptr<Stream> refused;
   std::weak_ptr<Stream> beating;
+  std::shared_ptr<grpc::Channel> unneeded;  // destroyed without the lock
   {
     std::lock_guard lock(mutex_);
     if (accepted) {
@@ -176,6 +203,8 @@ void PeerLink::OnAnswered(bool accepted) {
       beating = stream_;
       reachable_ = true;
       reported_codes_ = 0;
+      failures_ = 0;
+      unneeded = std::move(candidate_);
       pause_ = options_.reconnect_pause_min;
     } else {
       refused_ = true;
@@ -251,6 +280,7 @@ void PeerLink::OnEnded(const grpc::Status& status) {
     queue_.clear();
     queue_bytes_ = 0;
     reachable_ = false;
+    if (world_.new_channel) ++failures_;
     // Every time: what was sent while this attempt was under way is lost, too.
     report = !closed_;
     news = report && News(status.error_code());

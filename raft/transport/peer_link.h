@@ -53,6 +53,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     // Why there is no stream: once per code until the peer accepts one again. May be empty.
     using OnTrouble = std::function<void(NodeId, const grpc::Status&)>;
     OnTrouble on_trouble;
+    // Makes another channel to the peer, which resolves its name at once; on the present channel
+    // gRPC waits up to two minutes for that. Empty for a numeric address.
+    std::function<std::shared_ptr<grpc::Channel>()> new_channel;
     std::uint64_t seed = 1;
     Duration pulse = std::chrono::seconds(1);
   };
@@ -75,6 +78,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   class Stream;
   class DeferredWrite;
 
+  // While streams fail, keeps a candidate channel connecting, and switches to it once it is ready.
+  // The present channel stays in use until then: it knows the last address even if DNS is down.
+  void TryNewChannel();
   // Begins to write what has gathered, unless a write is under way already.
   void WriteGathered();
   void OnAnswered(bool accepted);
@@ -94,7 +100,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   const World world_;
   const internal::Hello hello_;
   const NodeId peer_;
-  const std::unique_ptr<internal::Peer::Stub> stub_;
+  std::unique_ptr<internal::Peer::Stub> stub_;  // used only by the Connect() that sets `stream_`
 
   mutable std::mutex mutex_;
   Random random_;
@@ -108,7 +114,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool gathering_ = false;  // a write begins when a turn of some thread ends
   bool refused_ = false;    // or never connected: no write may follow the one under way
   bool reachable_ = false;
-  std::uint32_t reported_codes_ = 0;  // a bit each, since the peer accepted a stream
+  std::uint32_t reported_codes_ = 0;          // a bit each, since the peer accepted a stream
+  std::shared_ptr<grpc::Channel> candidate_;  // see TryNewChannel()
+  int failures_ = 0;  // since the peer accepted a stream, or `candidate_` was made
   bool closed_ = false;
   Duration pause_;
 };

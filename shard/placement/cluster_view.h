@@ -20,7 +20,8 @@ struct NodeView {
   Liveness liveness = Liveness::kAlive;
   // Since when, on the clock of whoever made the view; a new leader counts from when it began.
   MonoTime since;
-  std::uint64_t bytes_used = 0;  // of record.disk_bytes
+  std::uint64_t bytes_used = 0;    // of record.disk_bytes
+  std::uint32_t replicas_max = 0;  // what its descriptors and memory allow; 0 means no limit
 };
 
 struct ShardView {

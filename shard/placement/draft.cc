@@ -202,7 +202,8 @@ std::uint32_t Draft::ConflictsAfter(const ShardState& shard, NodeId from, NodeId
 
 bool Draft::CanTake(const ShardState& shard, NodeId id) const {
   const NodeState& to = node(id);
-  if (!to.takes || shard.Has(id) || !Satisfies(to.view->record, shard.keyspace->require)) {
+  if (!to.takes || !to.HasRoomFor(1) || shard.Has(id) ||
+      !Satisfies(to.view->record, shard.keyspace->require)) {
     return false;
   }
   const std::uint64_t disk = to.view->record.disk_bytes;

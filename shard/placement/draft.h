@@ -35,6 +35,10 @@ struct NodeState {
   std::uint32_t replicas = 0;  // learners, too
   std::uint32_t leaders = 0;
   std::uint64_t bytes_coming = 0;
+
+  bool HasRoomFor(std::uint32_t more_replicas) const {
+    return view->replicas_max == 0 || replicas + more_replicas <= view->replicas_max;
+  }
 };
 
 struct ShardState {

@@ -68,6 +68,17 @@ void SplitBig(Draft& draft, ShardState& shard, std::string reason) {
   draft.Split(shard, /*key=*/"", {Purpose::kLoad, std::move(reason)});
 }
 
+std::map<NodeId, std::uint32_t> ReplicasOfRunningSplits(Draft& draft) {
+  std::map<NodeId, std::uint32_t> replicas;
+  for (const JobRecord& job : draft.view().jobs) {
+    if (job.kind != JobKind::kSplit || job.state != JobState::kRunning) continue;
+    const auto shard = std::ranges::find(draft.shards(), job.group, &ShardState::group);
+    if (shard == draft.shards().end()) continue;
+    for (const NodeId node : shard->view->descriptor.Members()) ++replicas[node];
+  }
+  return replicas;
+}
+
 struct MergeLimits {
   std::uint64_t bytes;
   double requests_per_s;
@@ -134,6 +145,7 @@ std::vector<Pair> SmallPairs(Draft& draft) {
 
 void SplitShards(Draft& draft) {
   const BalancerOptions& options = draft.options();
+  std::map<NodeId, std::uint32_t> added = ReplicasOfRunningSplits(draft);  // and of planned ones
   for (ShardState& shard : draft.shards()) {
     const ShardView& view = *shard.view;
     if (shard.group() == kDirectoryGroup || !draft.Free(shard) ||
@@ -142,6 +154,18 @@ void SplitShards(Draft& draft) {
     }
     const bool big = view.bytes > options.split_bytes;
     const bool hot = view.load() > options.split_requests_per_s;
+    if (!big && !hot) continue;
+    const std::vector<NodeId> members = view.descriptor.Members();
+    const auto full = std::ranges::find_if(
+        members, [&](NodeId node) { return !draft.node(node).HasRoomFor(added[node] + 1); });
+    if (full != members.end()) {
+      draft.Obstruct(fmt::format("it should be split, but the open-file and memory limits of {} "
+                                 "allow no more replicas",
+                                 NodeText(*full)),
+                     shard.group());
+      continue;
+    }
+    for (const NodeId node : members) ++added[node];
     if (hot && SplitHot(draft, shard,
                         fmt::format("{}; more than {} are split", LoadText(view.load()),
                                     LoadText(options.split_requests_per_s)))) {

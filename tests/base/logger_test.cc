@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/log_file.h"
+#include "base/log_queue.h"
 
 namespace flotilla {
 namespace {
@@ -21,7 +21,9 @@ class LoggerTest : public ::testing::Test {
   // What `log` writes, line by line.
   template <class Log>
   std::vector<std::string> Lines(LogFormat format, spdlog::level::level_enum level, Log log) {
-    const auto logger = MakeLogger("test", format, level, path);
+    const auto queue = std::make_shared<LogQueue>();
+    EXPECT_TRUE(queue->OpenFile(path).ok());
+    const auto logger = MakeLogger("test", format, level, queue);
     log(*logger);
     logger->flush();
     std::ifstream file(path);
@@ -112,26 +114,33 @@ TEST_F(LoggerTest, LinesOfAFileAreAddedToWhatIsThere) {
 
 TEST_F(LoggerTest, AFileThatWasMovedAwayIsBegunAnew) {
   const std::string moved = path + ".1";
-  const auto logger = MakeLogger("test", LogFormat::kText, spdlog::level::info, path);
+  const auto queue = std::make_shared<LogQueue>();
+  EXPECT_TRUE(queue->OpenFile(path).ok());
+  const auto logger = MakeLogger("test", LogFormat::kText, spdlog::level::info, queue);
   logger->info("one");
   std::filesystem::rename(path, moved);
   logger->info("two");
-  EXPECT_TRUE(LogFile::Reopen(*logger).ok());
-  EXPECT_EQ(
-      Lines(LogFormat::kText, spdlog::level::info, [&](spdlog::logger&) { logger->info("three"); })
-          .size(),
-      1u);
+  EXPECT_TRUE(queue->OpenFile(path).ok());
+  EXPECT_EQ(Lines(LogFormat::kText, spdlog::level::info,
+                  [&](spdlog::logger&) {
+                    logger->info("three");
+                    logger->flush();
+                  })
+                .size(),
+            1u);
   std::filesystem::remove(moved);
 }
 
 TEST_F(LoggerTest, AFileThatCannotBeWrittenIsAnErrorAndNotTheEnd) {
   std::ofstream(path) << "no directory";
-  const auto logger = MakeLogger("test", LogFormat::kText, spdlog::level::info, path + "/log");
-  const Status opened = LogFile::Reopen(*logger);
+  const auto queue = std::make_shared<LogQueue>();
+  const auto logger = MakeLogger("test", LogFormat::kText, spdlog::level::info, queue);
+  const Status opened = queue->OpenFile(path + "/log");
   EXPECT_EQ(ReasonOf(opened), Reason::kBadRequest);
   EXPECT_NE(MessageOf(opened).find(path + "/log"), std::string_view::npos) << opened;
-  logger->info("to nobody");
-  EXPECT_TRUE(LogFile::Reopen(*NullLogger()).ok());
+  logger->info("to the previous output");
+  logger->flush();
+  EXPECT_EQ(queue->dropped(), 0u);
 }
 
 }  // namespace

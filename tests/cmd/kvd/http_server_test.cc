@@ -21,7 +21,6 @@ using ::testing::StartsWith;
 
 class HttpServerTest : public ::testing::Test {
  protected:
-  // One server for all: stopping takes civetweb two seconds.
   static void SetUpTestSuite() {
     std::signal(SIGPIPE, SIG_IGN);  // as kvd does
     HttpServer::Pages pages;

@@ -7,7 +7,7 @@ flotilla_test(raft_log_direct_file_test
   DEPS flotilla_raft_log)
 
 flotilla_test(raft_log_test
-  SOURCES log_test.cc
+  SOURCES log_test.cc segment_guard_test.cc
   DEPS flotilla_raft_log flotilla_sim_fs)
 
 flotilla_test(raft_log_model_test

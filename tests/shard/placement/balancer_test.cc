@@ -263,6 +263,26 @@ TEST(BalancerSizes, SplitsWhatIsBig) {
   EXPECT_EQ(world.view().shards.size(), 8u);
 }
 
+TEST(BalancerSizes, SplitsNoFurtherThanTheSmallestNodeAllows) {
+  World world(3);
+  world.view().nodes[1].replicas_max = 3;
+  world.Shards(1, {{1, 2, 3}});
+  for (std::uint16_t i = 0; i < 50; ++i) {
+    world.Put(world.keyspace_id(), static_cast<std::uint16_t>(i * 1000), 0, 100 << 20);
+  }
+  world.SettleWell();
+  EXPECT_EQ(world.view().shards.size(), 3u);
+  EXPECT_THAT(PlanText(world.Make()), HasSubstr("limits of node 2 allow no more replicas"));
+}
+
+TEST(BalancerSizes, ANodeIsGivenNoMoreReplicasThanItsLimit) {
+  World world(4);
+  world.view().nodes[3].replicas_max = 2;
+  world.Shards(12, {{1, 2, 3}});
+  world.SettleWell();
+  EXPECT_EQ(world.Replicas()[NodeId(4)], 2);
+}
+
 TEST(BalancerSizes, TriesAShardThatCouldNotBeSplitAgainOnlyMuchLater) {
   World world(3);
   world.Shards(1, {{1, 2, 3}});
