@@ -136,7 +136,9 @@ void Admin::Execute(AdminRequest request, MonoTime deadline, Done done) {
     return;
   }
   if (!replica || (!OnNodeNamed(request.verb) && elsewhere_.strays(request.group))) {
-    const NodeId member = OnNodeNamed(request.verb) ? NodeId() : elsewhere_.member(request.group);
+    NodeId member = OnNodeNamed(request.verb) ? NodeId() : elsewhere_.member(request.group);
+    // This node is a member whose replica is not open yet; the next one may be further along.
+    if (member && member == self) member = elsewhere_.member(request.group);
     if (member && member != self) {
       RunThere(member, std::move(request), deadline, std::move(done));
     } else {

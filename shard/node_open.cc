@@ -46,7 +46,8 @@ Status NodeImpl::OpenData() {
       world_.env, {.cache_bytes = options_.block_cache_bytes,
                    .write_buffer_bytes = options_.write_buffer_bytes,
                    .background_bytes_per_second_max = options_.background_bytes_per_second_max,
-                   .inline_background_work = world_.inline_background_work});
+                   .inline_background_work = world_.inline_background_work,
+                   .logger = world_.logger});
   raft::LogRecovery recovery;
   RETURN_IF_ERROR(OpenLog(recovery));
   // A founder's log is older than its identity; who joined may not have heard of anything yet.

@@ -22,6 +22,7 @@ class LastingCounts {
     double vacuums = 0;
     double vacuum_seconds = 0;
     double collected = 0;  // versions
+    double write_stalls = 0;
   };
 
   // Of all that were ever here. Any thread.
@@ -32,7 +33,8 @@ class LastingCounts {
       const Counts now{.commands = static_cast<double>(group.counts.applied_commands),
                        .vacuums = static_cast<double>(group.vacuum.runs),
                        .vacuum_seconds = InSeconds(group.vacuum.took_total),
-                       .collected = static_cast<double>(group.counts.versions_collected)};
+                       .collected = static_cast<double>(group.counts.versions_collected),
+                       .write_stalls = static_cast<double>(group.counts.write_stalls)};
       Group& one = groups_[group.group];
       one.here = true;
       // It is back, as a replica of its own.
@@ -43,7 +45,8 @@ class LastingCounts {
       one.newest = {.commands = std::max(one.newest.commands, now.commands),
                     .vacuums = std::max(one.newest.vacuums, now.vacuums),
                     .vacuum_seconds = std::max(one.newest.vacuum_seconds, now.vacuum_seconds),
-                    .collected = std::max(one.newest.collected, now.collected)};
+                    .collected = std::max(one.newest.collected, now.collected),
+                    .write_stalls = std::max(one.newest.write_stalls, now.write_stalls)};
     }
     Counts sum;
     for (const auto& [id, one] : groups_) sum = Added(Added(sum, one.before), one.newest);
@@ -61,7 +64,8 @@ class LastingCounts {
     return {.commands = a.commands + b.commands,
             .vacuums = a.vacuums + b.vacuums,
             .vacuum_seconds = a.vacuum_seconds + b.vacuum_seconds,
-            .collected = a.collected + b.collected};
+            .collected = a.collected + b.collected,
+            .write_stalls = a.write_stalls + b.write_stalls};
   }
 
   std::mutex mutex_;

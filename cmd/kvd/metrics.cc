@@ -81,6 +81,7 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   double dead_bytes = 0;
   double due = 0;
   double running = 0;
+  double stalled = 0;
   for (const GroupInfo& group : groups) {
     led += group.core.role == raft::Role::kLeader ? 1 : 0;
     quiescent += group.core.quiescent ? 1 : 0;
@@ -92,6 +93,7 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
     dead += static_cast<double>(group.versions.dead);
     dead_bytes += static_cast<double>(group.versions.dead_bytes);
     due += static_cast<double>(group.versions.due);
+    stalled += group.counts.write_stalled ? 1 : 0;
     running += group.vacuum.running ? 1 : 0;
     for (const raft::FollowerProgress& follower : group.core.followers) {
       lag_max =
@@ -124,6 +126,11 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
             InSeconds(worst.time));
   out.Counter("flotilla_groups_applied_commands_total", "Commands applied by all groups",
               counts.commands);
+  out.Counter("flotilla_kv_write_stalls_total",
+              "How often RocksDB has begun to delay or stop the writes of a group",
+              counts.write_stalls);
+  out.Gauge("flotilla_kv_write_stalled_groups", "Groups whose writes RocksDB delays or stops now",
+            stalled);
   out.Gauge("flotilla_vacuum_dead_versions",
             "Superseded versions in files of all groups, as far as each file tells", dead);
   out.Gauge("flotilla_vacuum_dead_bytes", "Bytes of their keys and values, uncompressed",
@@ -177,6 +184,9 @@ void AddGroup(Families& out, const GroupInfo& group) {
   gauge("flotilla_kv_sessions", "Client sessions", group.counts.sessions);
   out.Counter("flotilla_kv_applied_commands_total", "Commands applied",
               static_cast<double>(group.counts.applied_commands), labels);
+  out.Counter("flotilla_raft_implausible_messages_total",
+              "Dropped messages that no correct peer can have sent",
+              static_cast<double>(group.core.messages_dropped), labels);
   out.Counter("flotilla_kv_versions_collected_total", "Old versions collected",
               static_cast<double>(group.counts.versions_collected), labels);
   for (const raft::FollowerProgress& follower : group.core.followers) {
@@ -196,6 +206,21 @@ void AddGroup(Families& out, const GroupInfo& group) {
               "The age of the oldest entry that a follower has yet to acknowledge",
               InSeconds(member.lag->time), of_follower);
   }
+}
+
+void AddSyncLatency(Families& out, const raft::LogStats& log) {
+  ClientMetric::Histogram& histogram =
+      out.Histogram("flotilla_log_sync_duration_seconds",
+                    "Latency of the syncs of the write-ahead log", {})
+          .histogram;
+  for (std::size_t bucket = 0; bucket < log.sync_latency_counts.size(); ++bucket) {
+    histogram.sample_count += log.sync_latency_counts[bucket];
+    histogram.bucket.push_back(
+        {histogram.sample_count, bucket < raft::kSyncLatencyBounds.size()
+                                     ? InSeconds(raft::kSyncLatencyBounds[bucket])
+                                     : std::numeric_limits<double>::infinity()});
+  }
+  histogram.sample_sum = InSeconds(log.sync_time_total);
 }
 
 void AddVersions(Families& out, const NodeInfo& node) {
@@ -297,7 +322,8 @@ MetricsPage::Process MetricsPage::ReadProcess() {
 }
 
 std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& node,
-                                const DataDisk& disk, LastingCounts* lasting) {
+                                const DataDisk& disk, LastingCounts* lasting,
+                                std::uint64_t dropped_log_lines) {
   Families out;
   for (std::size_t i = 0; i < kMethods; ++i) {
     const RequestMetrics::PerMethod& one = requests.methods_[i];
@@ -349,6 +375,10 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
       "flotilla_lost_writes",
       "Writes that were lost with asynchronous leaders here, and are kept (`kvctl lost-writes`)",
       static_cast<double>(node.lost_writes.writes));
+  AddSyncLatency(out, node.log);
+  out.Counter("flotilla_logger_dropped_lines_total",
+              "Log lines that were dropped because the output was blocked or failed",
+              static_cast<double>(dropped_log_lines));
   AddVersions(out, node);
   AddHealth(out, node.health);
   if (!disk.directory.empty()) AddDisk(out, disk);

@@ -49,7 +49,8 @@ class MetricsPage {
   // Nothing is said of a disk without a directory. `lasting`: of the pages before; null: this is
   // the first.
   static std::string Render(const RequestMetrics& requests, const NodeInfo& node,
-                            const DataDisk& disk = {}, LastingCounts* lasting = nullptr);
+                            const DataDisk& disk = {}, LastingCounts* lasting = nullptr,
+                            std::uint64_t dropped_log_lines = 0);
 };
 
 }  // namespace flotilla

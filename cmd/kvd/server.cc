@@ -256,11 +256,11 @@ Status Server::Parts::StartHttp() {
     if (info.wait_for(std::chrono::seconds(2)) != std::future_status::ready) {
       return HttpServer::Page{.code = 503, .body = "the node does not answer\n"};
     }
-    return HttpServer::Page{
-        .type = "text/plain; version=0.0.4; charset=utf-8",
-        .body = MetricsPage::Render(
-            metrics, info.get(),
-            {.directory = config.data_dir, .reserve_bytes = config.disk_reserve}, &lasting)};
+    return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
+                            .body = MetricsPage::Render(metrics, info.get(),
+                                                        {.directory = config.data_dir,
+                                                         .reserve_bytes = config.disk_reserve},
+                                                        &lasting, log_queue->dropped())};
   };
   ASSIGN_OR_RETURN(http, HttpServer::Start(config.http_listen, std::move(pages)));
   return absl::OkStatus();

@@ -62,3 +62,8 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $value }} shards on {{ $labels.instance }} lack live replicas"
+      - alert: FlotillaWriteStall
+        expr: flotilla_kv_write_stalled_groups > 0
+        for: 5m
+        annotations:
+          summary: "RocksDB on {{ $labels.instance }} holds writes back: compaction cannot keep up"

@@ -104,6 +104,19 @@ NodeInfo BusyNode() {
   return node;
 }
 
+TEST(MetricsPage, ShowsSyncLatencyAndWriteStalls) {
+  NodeInfo node = BusyNode();
+  node.log.sync_latency_counts.front() = 3;
+  node.log.sync_latency_counts.back() = 1;
+  node.groups[1].counts.write_stalls = 5;
+  node.groups[1].counts.write_stalled = true;
+  const Page page(MetricsPage::Render(RequestMetrics(), node));
+  EXPECT_EQ(page.Value("flotilla_log_sync_duration_seconds_bucket", "le=\"5\""), 3);
+  EXPECT_EQ(page.Value("flotilla_log_sync_duration_seconds_count"), 4);
+  EXPECT_EQ(page.Value("flotilla_kv_write_stalls_total"), 5);
+  EXPECT_EQ(page.Value("flotilla_kv_write_stalled_groups"), 1);
+}
+
 TEST(MetricsPage, AFreshNodeIsAValidPage) {
   const Page page(MetricsPage::Render(RequestMetrics(), NodeInfo()));
   EXPECT_EQ(page.Value("flotilla_node_id"), 0);
