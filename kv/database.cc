@@ -64,9 +64,12 @@ class Listener final : public rocksdb::EventListener {
     using Severity = rocksdb::Status::Severity;
     if (status->severity() >= Severity::kFatalError && IsUnrecognizedShortage(*status)) {
       *status = rocksdb::Status(*status, Severity::kHardError);
-      busy_->halted = true;
+      ++busy_->halts;
     }
     callbacks_.on_background_error(FromRocks(*status, "a background job"));
+  }
+  void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) override {
+    if (info.new_bg_error.ok()) ++busy_->recoveries;
   }
   void OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) override {
     using rocksdb::WriteStallCondition;
@@ -356,9 +359,15 @@ Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes
 }
 
 Status Database::Resume() {
-  const bool halted = busy_->halted.exchange(false);
+  const std::uint64_t halts = busy_->halts.load();
+  const std::uint64_t recoveries = busy_->recoveries.load();
   const rocksdb::Status resumed = db_->Resume();
-  if (halted && !resumed.ok()) busy_->halted = true;
+  if (busy_->recoveries.load() != recoveries) busy_->halts_cleared = halts;
+  // RocksDB reports an error before it records it. In between, Resume() does nothing, and a flush
+  // would be accepted and never run.
+  if (resumed.ok() && busy_->halted()) {
+    return Error(Reason::kOverloaded, "a flush or compaction has just failed: try again");
+  }
   if (!resumed.IsBusy()) return FromRocks(resumed, "resuming after a failed flush or compaction");
   // RocksDB is about to do so itself.
   return Error(Reason::kDiskFull, "the state machine waits for space on its disk");
@@ -376,7 +385,7 @@ bool Database::MemtablesAreEmpty() const {
 }
 
 Status Database::FlushAndWait() {
-  if (busy_->halted.load()) RETURN_IF_ERROR(Resume());
+  if (busy_->halted()) RETURN_IF_ERROR(Resume());
   RETURN_IF_ERROR(FromRocks(db_->Flush(rocksdb::FlushOptions(), {versions_, locks_, meta_}),
                             "flushing the state machine"));
   // Flush() may have returned early: see may_ingest(). An empty write reports a failed flush.
@@ -390,7 +399,7 @@ Status Database::FlushAndWait() {
 }
 
 Status Database::RequestFlush() {
-  if (busy_->halted.load()) RETURN_IF_ERROR(Resume());
+  if (busy_->halted()) RETURN_IF_ERROR(Resume());
   rocksdb::FlushOptions options;
   options.wait = false;
   options.allow_write_stall = true;

@@ -62,8 +62,12 @@ class Database {
     std::atomic<int> stalls{0};
     // It holds a lock while the directory is synced, which the next full memtable asks for.
     std::atomic<bool> flushing{false};
-    // Background work has failed for a shortage that only Resume() recovers from.
-    std::atomic<bool> halted{false};
+    // How often background work has failed for a shortage that only Resume() recovers from, and
+    // how many of those failures a recovery has cleared.
+    std::atomic<std::uint64_t> halts{0};
+    std::atomic<std::uint64_t> halts_cleared{0};
+    std::atomic<std::uint64_t> recoveries{0};
+    bool halted() const { return halts.load() > halts_cleared.load(); }
     // Background work has failed at some time.
     std::atomic<bool> has_failed{false};
   };
@@ -126,7 +130,7 @@ class Database {
   void EndCompactions();
   // A write may have to wait for the disk now. Any thread.
   bool MayWait() const {
-    return busy_->flushing.load() || busy_->stalls.load() > 0 || busy_->halted.load();
+    return busy_->flushing.load() || busy_->stalls.load() > 0 || busy_->halted();
   }
   // Much is written from here on: further memtables get a bloom filter, which costs memory.
   // `reads`: and read as well, so that the blocks of a flush go into the block cache; the page
