@@ -57,6 +57,14 @@ class StoreTime : public TransactingByHand {
     return Now() - sent;
   }
 
+  // A jump of the time shows only if it crosses the expiry, so faults strike shortly before that.
+  void WriteUntilShortlyBefore(MonoTime expiry) {
+    while (Now() < expiry - milliseconds(450)) {
+      PutPlain("other", "keeps the oracle's window ahead");
+      world_.RunFor(milliseconds(50));
+    }
+  }
+
   static void ExpectOnTime(Duration lifetime, Duration late_max = milliseconds(300)) {
     EXPECT_GE(InSeconds(lifetime), 4.999);
     EXPECT_LE(InSeconds(lifetime), 5 + InSeconds(late_max));
@@ -65,27 +73,36 @@ class StoreTime : public TransactingByHand {
 
 TEST_F(StoreTime, NoKeyExpiresEarlyOverFailovers) {
   ExpectOnTime(Lifetime([this] {
-    for (int i = 0; i < 3; ++i) {
-      const MonoTime killed = Now();
-      KillTheOracle();
-      PutPlain("other", "x");
-      EXPECT_LT(InSeconds(Now() - killed), 1.0);
-    }
-  }));
+                 const MonoTime expiry = Now() + seconds(5);
+                 for (int i = 0; i < 3; ++i) {
+                   if (i == 2) WriteUntilShortlyBefore(expiry);
+                   const MonoTime killed = Now();
+                   KillTheOracle();
+                   PutPlain("other", "x");
+                   EXPECT_LT(InSeconds(Now() - killed), 1.0);
+                 }
+               }),
+               seconds(1));
 }
 
 TEST_F(StoreTime, NoKeyExpiresEarlyOverTransfers) {
   ExpectOnTime(Lifetime([this] {
-    for (int i = 0; i < 30; ++i) Lead(kDirectoryGroup, i % 3);
-    for (int i = 0; i < 3; ++i) {
-      Lead(kDirectoryGroup, i);
-      PutPlain("other", "x");
-    }
-  }));
+                 const MonoTime expiry = Now() + seconds(5);
+                 for (int i = 0; i < 30; ++i) Lead(kDirectoryGroup, i % 3);
+                 WriteUntilShortlyBefore(expiry);
+                 Lead(kDirectoryGroup, 0);
+                 PutPlain("other", "x");
+               }),
+               seconds(1));
 }
 
 TEST_F(StoreTime, NoKeyExpiresEarlyOverARestartOfAllNodes) {
-  ExpectOnTime(Lifetime([this] { Restart({0, 1, 2}); }));
+  ExpectOnTime(Lifetime([this] {
+                 WriteUntilShortlyBefore(Now() + seconds(5));
+                 Restart({0, 1, 2});
+                 PutPlain("other", "x");
+               }),
+               seconds(1));
 }
 
 TEST_F(StoreTime, NoKeyExpiresEarlyThatWasWrittenWithoutTheOracle) {
