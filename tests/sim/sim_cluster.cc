@@ -237,16 +237,16 @@ void SimCluster::SetSyncTime(int node, Duration time) {
 }
 
 void SimCluster::SetDrift(int node, std::int64_t parts_per_million) {
+  if (clocks_sane_) return;
   Member& member = members_[Slot(node)];
   member.drift = parts_per_million;
-  clocks_sane_ &= parts_per_million == 0;
   if (member.process) member.process->SetDrift(parts_per_million);
 }
 
 void SimCluster::SetWallOffset(int node, std::chrono::microseconds offset) {
+  if (clocks_sane_) return;
   Member& member = members_[Slot(node)];
   member.wall_offset = offset;
-  clocks_sane_ &= offset.count() == 0;
   if (member.process) member.process->SetWallOffset(offset);
 }
 

@@ -80,7 +80,8 @@ class SimCluster {
   // Microseconds per second that its clocks run fast.
   void SetDrift(int node, std::int64_t parts_per_million);
   void SetWallOffset(int node, std::chrono::microseconds offset);
-  // No clock has been given a drift or an offset so far.
+  // From now on SetDrift() and SetWallOffset() do nothing. To be called before either of them.
+  void KeepClocksSane() { clocks_sane_ = true; }
   bool clocks_sane() const { return clocks_sane_; }
   // `configure` changes the options of each node that starts from now on.
   void SetConfigure(std::function<void(int node, NodeOptions& options)> configure) {
@@ -143,7 +144,7 @@ class SimCluster {
   std::vector<Member> members_;
   std::uint64_t next_life_ = 1;
   int stopped_themselves_ = 0;
-  bool clocks_sane_ = true;
+  bool clocks_sane_ = false;
   std::function<void(int node, NodeOptions& options)> configure_;
   std::string failure_;
 };

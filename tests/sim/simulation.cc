@@ -85,6 +85,8 @@ class Simulation {
                &loop_, &cluster_) {
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
     if (climate_.leases && options.seed % 4 != 0) VaryLeaseSettings();
+    // Only with sane clocks can TimestampWatch tell whether keys expire early.
+    if (options.seed % 5 == 2) cluster_.KeepClocksSane();
     network_.SetObserver([this](const raft::PeerMessage& message, std::uint64_t life) {
       watch_.Note(message, life);
     });
