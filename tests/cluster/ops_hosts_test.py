@@ -274,7 +274,7 @@ class Addresses(Host):
 
     def check_served_on(self, node, *hosts):
         for host in hosts:
-            wait_for(f"HTTP on {host}", lambda: http_ready(host.strip("[]"), port_of(node.http)), 20)
+            wait_for(f"HTTP on {host}", lambda: http_ready(host.strip("[]"), port_of(node.http)))
             self.kvctl("put", "k", "v", endpoints=[f"{host}:{port_of(node.address)}"])
 
     @needs_ipv6
