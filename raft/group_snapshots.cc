@@ -144,7 +144,7 @@ void Group::InstallSnapshot(const SnapshotMark& mark) {
     Status status = directory ? world_.machine->InstallSnapshot(*directory, mark)
                               : Error(Reason::kInternal, "the received snapshot has disappeared");
     Post([this, mark, status] {
-      if (ReasonOf(status) == Reason::kDiskFull) {
+      if (IsShortage(status)) {
         install_again_ = mark;
       } else if (!status.ok()) {
         world_.listener->OnFatal(Annotate(status, "installing a snapshot"));

@@ -31,7 +31,9 @@ bool FailedLately(const ClusterView& view, GroupId group, NodeId to) {
 
 bool EndedLately(const ClusterView& view, const JobRecord& job) {
   constexpr auto kMs = std::chrono::duration_cast<std::chrono::milliseconds>(kLately).count();
-  return MillisecondsOf(view.wall) < MillisecondsOf(job.updated) + kMs;
+  // A job far in the future ended before the clocks were set back.
+  return MillisecondsOf(view.wall) < MillisecondsOf(job.updated) + kMs &&
+         MillisecondsOf(job.updated) < MillisecondsOf(view.wall) + kMs;
 }
 
 std::string NodeText(NodeId node) { return fmt::format("node {}", node.value()); }
