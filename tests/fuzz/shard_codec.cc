@@ -133,7 +133,8 @@ void FuzzCodec(std::uint8_t which, std::string_view bytes) {
     case 8:
       return ExpectStable(bytes, DecodeMembers, EncodeMembers);
     case 9:
-      return ExpectStable(bytes, DecodeIdentity, EncodeIdentity);
+      return ExpectStable(
+          bytes, [](std::string_view text) { return DecodeIdentity(text); }, EncodeIdentity);
     case 10:
       return ExpectStable(bytes, DecodeConfiguration, raft::EncodeConfiguration);
     case 11:

@@ -299,7 +299,9 @@ TEST_F(Shards, ANodeRemembersItsVoteInAGroupThatWentFromIt) {
   world.writer = world_.cluster().process((left + 1) % 5)->NewThreadStrand("log");
   world.on_fatal = [](const Status& status) { ADD_FAILURE() << status; };
   raft::LogRecovery recovery;
-  const auto log = raft::Log::Open({.directory = "/data/wal"}, std::move(world), recovery);
+  raft::LogOptions log_options;
+  log_options.directory = "/data/wal";
+  const auto log = raft::Log::Open(log_options, std::move(world), recovery);
   ASSERT_TRUE(log.ok()) << log.status();
   const raft::HardState remembered = (*log)->hard_state(shard.group);
   EXPECT_GE(remembered.term, before.term);
