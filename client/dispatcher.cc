@@ -310,11 +310,14 @@ void Dispatcher::AttemptFailed(Call* call, const Status& error, MonoTime now) {
   if (reason == Reason::kConditionFailed) session_->Saw(TimestampIn(error, kActualVersionMetadata));
   // Of a refusal like this one an earlier attempt's outcome can still be learned.
   const bool learns = reason == Reason::kLagBoundReached && call->perhaps;
+  // The last attempt may have too little time left to be told of the lost quorum again.
+  const bool keeps_cause =
+      reason == Reason::kDeadlineExceeded && ReasonOf(call->last_error) == Reason::kNoQuorum;
   if (judgement.next == NextStep::kFinish && !learns) {
-    FinishWith(call, error);
+    FinishWith(call, keeps_cause ? call->last_error : error);
     return;
   }
-  call->last_error = error;
+  if (!keeps_cause) call->last_error = error;
   Requeue(call, judgement.next == NextStep::kRetryAtOnce, now);
 }
 

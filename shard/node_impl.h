@@ -394,12 +394,13 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   std::mutex watchers_mutex_;
   WatchId next_watch_ = 1;
   std::map<WatchId, std::function<void()>> watchers_;
-  std::shared_ptr<Formation> formation_;  // control strand
-  std::shared_ptr<Greeter> greeter_;      // control strand
-  IncarnationState incarnations_;         // as of this start; constant after OpenData()
-  std::shared_ptr<IdentityGuard> guard_;  // control strand
-  std::unique_ptr<Upgrader> upgrader_;    // control strand
-  bool raising_version_ = false;          // control strand
+  std::shared_ptr<Formation> formation_;      // control strand
+  std::shared_ptr<Greeter> greeter_;          // control strand
+  IncarnationState incarnations_;             // as of this start; constant after OpenData()
+  std::shared_ptr<IdentityGuard> guard_;      // control strand
+  std::unique_ptr<Upgrader> upgrader_;        // control strand
+  MonoTime next_probe_at_ = MonoTime::max();  // control strand
+  bool raising_version_ = false;              // control strand
 
   std::unique_ptr<Vacuum> vacuum_;  // control strand
   ReaderWatch readers_;             // control strand

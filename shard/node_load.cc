@@ -13,6 +13,8 @@ namespace {
 constexpr Duration kPeriod = std::chrono::seconds(1);
 // While everything sleeps; shorter than a silence that is suspicious (ClusterWatch).
 constexpr Duration kRestingPeriod = std::chrono::seconds(2);
+// An idle node passes an unchanged load to gossip only once in so many periods.
+constexpr int kLoadRepeatedEvery = 16;
 static_assert(2 * kRestingPeriod <= ClusterWatch::kSuspectAfter);
 constexpr Duration kSoon = std::chrono::milliseconds(200);
 // Sizes of shards that nobody writes to are looked up so many periods apart, for the next one.
@@ -92,10 +94,14 @@ void NodeImpl::TellRegularly() {
   const bool rests = awake_.empty() && (!watching_ || quiet_looks_ > kQuietLooks);
   const Duration before = std::exchange(tell_period_, rests ? kRestingPeriod : kPeriod);
   control_->After(tell_period_, [this] { TellRegularly(); });
+  const gossip::LoadReport load_before = own_load_;
   MeasureLoad(before);
   TellReaders();
   vacuum_->Look();
-  if (const auto gossip = FindGossip()) gossip->SetLoad(own_load_);
+  const auto gossip = FindGossip();
+  if (gossip && (periods_ % kLoadRepeatedEvery == 0 || !rests || own_load_ != load_before)) {
+    gossip->SetLoad(own_load_);
+  }
   Tell();
 }
 

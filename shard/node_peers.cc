@@ -227,7 +227,13 @@ void NodeImpl::ProbePeers() {
     peer_transport_.Tick(stalled);
     guard_->Tick();
   }
-  control_->After(LinkTable::kProbePeriod, [this] { ProbePeers(); });
+  // An idle node ticks once in two election timeouts. If that is often enough, it is spared a
+  // timer.
+  if (2 * options_.election_timeout <= LinkTable::kProbePeriod * 3 / 5) {
+    next_probe_at_ = world_.clock->Now() + LinkTable::kProbePeriod;
+  } else {
+    control_->After(LinkTable::kProbePeriod, [this] { ProbePeers(); });
+  }
 }
 
 }  // namespace flotilla

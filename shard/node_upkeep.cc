@@ -32,6 +32,7 @@ void NodeImpl::Tick() {
   NoteWoken();
   NoteAbsence();
   TickAwake();
+  if (world_.clock->Now() >= next_probe_at_) ProbePeers();
   if (--ticks_until_housekeeping_ <= 0) {
     ticks_until_housekeeping_ = kHousekeepingTicks;
     Housekeep();

@@ -51,11 +51,11 @@ std::string ToJson(const ClusterView& view) {
       .Bool("healthy", view.problems.empty())
       .Raw("problems", problems.str())
       .Number64("cluster_id", view.cluster_id)
-      .Number("cluster_version", view.cluster_version)
       .Number64("leader_id", view.leader_id)
       .Number64("lost_writes", view.lost_writes)
       .Raw("notes", notes.str())
       .Raw("nodes", nodes.str())
+      .Number("cluster_version", view.cluster_version)
       .str();
 }
 

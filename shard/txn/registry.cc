@@ -67,6 +67,12 @@ TxnRegistry::TxnRegistry(World world)
                                                       .hurry = world_.hurry});
 }
 
+bool TxnRegistry::HasCommitsInFlight() const {
+  return commits_in_flight_.load() > 0 || std::ranges::any_of(lanes_, [](const Lane& lane) {
+           return lane.coordinator->finisher().settling() > 0;
+         });
+}
+
 Task<> TxnRegistry::Counted(Task<> commit) {
   co_await std::move(commit);
   --commits_in_flight_;

@@ -60,7 +60,8 @@ class TxnRegistry final : public Transactions {
   void Expire();
   // Refuses new transactions and commits, so that those in flight can end before Stop().
   void Drain() { stopping_.store(true); }
-  bool HasCommitsInFlight() const { return commits_in_flight_.load() > 0; }
+  // Includes commits that have been acknowledged but whose intents are not resolved yet.
+  bool HasCommitsInFlight() const;
   // Ends the flows; what is left of transactions others will settle. `done` on any strand.
   void Stop(Closure done);
 

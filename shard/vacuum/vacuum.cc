@@ -50,7 +50,8 @@ void Vacuum::Run(GroupId group, UniqueFunction<void(StatusOr<VacuumReport>)> don
 }
 
 void Vacuum::Look() {
-  if (options_.automatic) Begin();
+  kv::VacuumPass pass;
+  if (!working_ && Choose(pass) != nullptr) Begin();
 }
 
 void Vacuum::Begin() {

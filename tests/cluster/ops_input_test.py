@@ -9,12 +9,14 @@ import os
 import pty
 import select
 import subprocess
+import termios
 import unittest
 
 import harness
 from harness import wait_for
 
 harness.start()
+IUTF8 = 0o40000  # An input mode of Linux terminals, which termios does not name.
 USAGE = 2  # the exit code of both programs for invalid input
 
 
@@ -23,6 +25,10 @@ class Terminal:
 
     def __init__(self, command, env):
         self.descriptor, child = pty.openpty()
+        # As in a real terminal, Backspace erases a whole character even before the editor is ready.
+        modes = termios.tcgetattr(child)
+        modes[0] |= IUTF8
+        termios.tcsetattr(child, termios.TCSANOW, modes)
         # libedit passes signals on to its process group, which must not include the test.
         self.process = subprocess.Popen(command, stdin=child, stdout=child, stderr=child, env=env,
                                         start_new_session=True)

@@ -62,7 +62,8 @@ class Status(Reporting):
         self.form(1)
         node = self.nodes[0]
         self.assertRegex(self.kvctl("status").stdout, r"cluster version 2; flotilla \S+ on n1")
-        self.assertEqual(json.loads(self.kvctl("status", "-o", "json").stdout)["cluster_version"], 2)
+        status = json.loads(self.kvctl("status", "-o", "json").stdout)
+        self.assertEqual(status["cluster_version"], 2)
         self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 2")
         self.assertEqual(node.metric("flotilla_cluster_version"), 2)
         self.assertEqual(self.kvctl("upgrade", "finalize").stdout, "cluster version 2\n")
@@ -115,7 +116,8 @@ class BrokenLink(Reporting):
         for node, group in (directory, "1"), (shard, "2"):
             self.kvctl("leader", "transfer", ids[node.address], "--group", group)
         rules = "".join(
-            f"meta skgid {FIRST_GROUP_ID + one.number} tcp dport {other.address.split(':')[1]} drop\n"
+            f"meta skgid {FIRST_GROUP_ID + one.number} "
+            f"tcp dport {other.address.split(':')[1]} drop\n"
             for one, other in ((directory, shard), (shard, directory)))
         subprocess.run(["nft", "-f", "-"], check=True, text=True, input=(
             f"table inet cut {{ chain out {{ type filter hook output priority 0\n{rules}}}\n}}\n"))

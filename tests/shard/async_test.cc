@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "shard/identity.h"
 #include "tests/shard/transacting.h"
 
 namespace flotilla {
@@ -77,6 +78,8 @@ class Asynchronous : public Transacting {
         .disk(node)
         .GetChildren("/data/lost-writes", {}, &names, nullptr)
         .PermitUncheckedError();
+    std::erase_if(names,
+                  [](const std::string& name) { return name.starts_with(kNewerReleaseMarker); });
     return names.size();
   }
 

@@ -108,6 +108,11 @@ class ClusterWithLearners : public Cluster {
     call.method = static_cast<std::uint32_t>(raft::PeerMethod::kAdmin);
     call.body = Bytes(EncodeAdminRequest(request, std::chrono::seconds(2)));
     raft::PeerMessage message;
+    // Nodes drop what does not come from the sender's present incarnation.
+    std::optional<NodeInfo> sender;
+    world.node(3).Info([&](NodeInfo info) { sender = std::move(info); });
+    ASSERT_TRUE(world.Await([&] { return sender.has_value(); }));
+    message.sender.incarnation = sender.value_or(NodeInfo()).incarnation;
     message.from = by;
     message.to = leader;
     message.payload = std::move(call);

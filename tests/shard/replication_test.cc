@@ -5,6 +5,7 @@
 #include <optional>
 #include <set>
 
+#include "shard/directory/job_edits.h"
 #include "tests/shard/members.h"
 #include "tests/shard/shards.h"
 
@@ -168,6 +169,10 @@ TEST(ReplicasForReads, TheBalancerPlacesAsManyAsTheKeyspaceAsksForAndLeavesOther
   };
   alter(1);
   ASSERT_TRUE(await(1));
+  // The learner is listed a moment before the job that has added it ends.
+  ASSERT_TRUE(cluster.world.Await([&] {
+    return JobAbout(*cluster.world.node(0).DirectoryView(), kFirstDataGroup) == nullptr;
+  }));
   const NodeId placed = *learners().begin();
   NodeId by_hand;
   for (int node = 0; node < 5; ++node) {
