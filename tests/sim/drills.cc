@@ -25,9 +25,9 @@ std::optional<std::string> KeyWithin(const ShardDescriptor& shard) {
   constexpr int kCandidates = 10'000;
   for (int i = 0; i < kCandidates; ++i) {
     const bool first = shard.start == kv::KeyspaceStart(shard.keyspace);
-    const std::string key = kv::IsHashed(shard.keyspace) ? fmt::format("drill-{}", i)
-                            : first                      ? std::string(1, '\1')
-                                                         : kv::UserKeyAt(shard.start);
+    std::string key = kv::IsHashed(shard.keyspace) ? fmt::format("drill-{}", i)
+                      : first                      ? std::string(1, '\1')
+                                                   : kv::UserKeyAt(shard.start);
     if (shard.Contains(kv::EncodeKey(shard.keyspace, key))) return key;
   }
   return std::nullopt;
