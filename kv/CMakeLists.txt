@@ -10,6 +10,7 @@ flotilla_library(flotilla_kv
     database.cc
     engine_errors.cc
     engine_log.cc
+    engine_monitor.cc
     evaluator.cc
     fall_back.cc
     followed_rows.cc
@@ -28,6 +29,7 @@ flotilla_library(flotilla_kv
     range_cache.cc
     reads.cc
     row_cache.cc
+    shortage_guard.cc
     scan.cc
     sessions.cc
     shard_range.cc

@@ -85,13 +85,6 @@ Status StoreImpl::TakeOver(const Absorb& absorb, rocksdb::WriteBatch& batch) {
                              absorb.right.value()));
   }
   const auto& right = static_cast<const StoreImpl&>(*store);  // there is no other kind
-  const auto check_may_ingest = [this]() -> Status {
-    must_reopen_ = !database_->may_ingest();
-    if (!must_reopen_) return absl::OkStatus();
-    return Error(Reason::kNotReady,
-                 "the database is reopened before a merge, because a flush or compaction failed");
-  };
-  RETURN_IF_ERROR(check_may_ingest());
   // A memtable must not lie in the way of files that come in.
   RETURN_IF_ERROR(FlushNow());
   const std::string taking = options_.directory + "/taking";
@@ -109,7 +102,6 @@ Status StoreImpl::TakeOver(const Absorb& absorb, rocksdb::WriteBatch& batch) {
     // a disk that is full just then.
     RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kIngestBytes));
     if (files.empty()) return absl::OkStatus();
-    RETURN_IF_ERROR(check_may_ingest());
     rocksdb::IngestExternalFileOptions options;
     options.move_files = true;
     options.write_global_seqno = false;

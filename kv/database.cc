@@ -5,7 +5,6 @@
 #include <rocksdb/convenience.h>
 #include <rocksdb/file_system.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/listener.h>
 #include <rocksdb/rate_limiter.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/snapshot.h>
@@ -26,6 +25,7 @@
 #include "kv/key_codec.h"
 #include "kv/lean_env.h"
 #include "kv/memtable.h"
+#include "kv/shortage_guard.h"
 #include "kv/table_profile.h"
 #include "kv/version_counts.h"
 
@@ -44,52 +44,20 @@ class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
   }
 };
 
-class Listener final : public rocksdb::EventListener {
- public:
-  Listener(Database::Callbacks callbacks, std::shared_ptr<Database::Busy> busy)
-      : callbacks_(std::move(callbacks)), busy_(std::move(busy)) {}
-
-  void OnFlushBegin(rocksdb::DB*, const rocksdb::FlushJobInfo&) override {
-    busy_->flushing = true;
-    callbacks_.on_flush_begun();
-  }
-  void OnFlushCompleted(rocksdb::DB*, const rocksdb::FlushJobInfo& info) override {
-    busy_->flushing = false;
-    callbacks_.on_flushed(info.largest_seqno);
-  }
-  void OnBackgroundError(rocksdb::BackgroundErrorReason, rocksdb::Status* status) override {
-    busy_->flushing = false;
-    busy_->has_failed = true;
-    // RocksDB never writes again after a fatal error. After a hard one it can be resumed.
-    using Severity = rocksdb::Status::Severity;
-    if (status->severity() >= Severity::kFatalError && IsUnrecognizedShortage(*status)) {
-      *status = rocksdb::Status(*status, Severity::kHardError);
-      ++busy_->halts;
-    }
-    callbacks_.on_background_error(FromRocks(*status, "a background job"));
-  }
-  void OnErrorRecoveryEnd(const rocksdb::BackgroundErrorRecoveryInfo& info) override {
-    if (info.new_bg_error.ok()) ++busy_->recoveries;
-  }
-  void OnStallConditionsChanged(const rocksdb::WriteStallInfo& info) override {
-    using rocksdb::WriteStallCondition;
-    const std::lock_guard lock(stall_mutex_);
-    busy_->stalls += (info.condition.cur != WriteStallCondition::kNormal ? 1 : 0) -
-                     (info.condition.prev != WriteStallCondition::kNormal ? 1 : 0);
-    callbacks_.on_stall(busy_->stalls.load() > 0);
-  }
-
- private:
-  const Database::Callbacks callbacks_;
-  const std::shared_ptr<Database::Busy> busy_;
-  std::mutex stall_mutex_;  // orders the calls of on_stall
-};
-
 // Smaller values stay in the tables.
 constexpr std::size_t kBlobBytesMin = 64 << 10;
 
 // Memtables of a family, of which one is written to and the others are flushed.
 constexpr int kWriteBuffers = 4;
+
+// RocksDB's own limit of memtables. Once that stops writes, nobody can request a flush, and a
+// failed one could not be repeated. So with threads it is out of reach, and Database::Write()
+// waits.
+int WriteBuffersMax(const StoreOptions& options) {
+  return options.inline_background_work ? kWriteBuffers : 1024;
+}
+
+constexpr int kFlushPollUs = 1'000;
 
 // Of memory for a memtable: what an idle group has of each kind of its own is counted in thousands.
 constexpr std::size_t kArenaBlockBytes = 32 << 10;
@@ -120,7 +88,7 @@ rocksdb::ColumnFamilyOptions SmallFamily(const StoreOptions& options,
   family.memtable_factory = std::make_shared<MemtableFactory>();
   family.write_buffer_size = MemtableBytes(options);
   // All families flush together: this one must not stop writers before the large one would.
-  family.max_write_buffer_number = kWriteBuffers;
+  family.max_write_buffer_number = WriteBuffersMax(options);
   family.compression = rocksdb::kNoCompression;
   return family;
 }
@@ -145,7 +113,7 @@ rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
   family.level0_file_num_compaction_trigger = 8;
   family.level0_slowdown_writes_trigger = 32;
   family.level0_stop_writes_trigger = 64;
-  family.max_write_buffer_number = kWriteBuffers;
+  family.max_write_buffer_number = WriteBuffersMax(options);
   family.max_bytes_for_level_base = 8 * options.memtable_bytes;
   family.target_file_size_base = TableBytesMax(options);
   family.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,
@@ -272,13 +240,19 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   }
   db_options.info_log = MakeRocksLogger(resources.log, options.group);
   std::unique_ptr<Database> database(new Database());
-  db_options.listeners.push_back(std::make_shared<Listener>(std::move(callbacks), database->busy_));
+  database->monitor_ = std::make_shared<EngineMonitor>(
+      std::move(callbacks), /*hides_shortages=*/!options.inline_background_work,
+      resources.env->GetSystemClock());
+  database->log_ = resources.log;
+  database->group_ = options.group;
+  db_options.listeners.push_back(database->monitor_);
   if (options.inline_background_work) {
     database->env_ = std::make_unique<FullDiskEnv>(resources.env);
     database->waits_for_space_ = false;
     db_options.max_bgerror_resume_count = 0;
   } else {
-    database->env_ = std::make_unique<LeanEnv>(resources.env);
+    database->env_ = std::make_unique<LeanEnv>(
+        resources.env, GuardShortages(resources.env->GetFileSystem(), database->monitor_));
   }
   db_options.env = database->env_.get();
   database->table_bytes_max_ = TableBytesMax(options);
@@ -305,6 +279,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
     return LacksPlace(status) ? Annotate(status, FindDamage(*resources.env, path)) : status;
   }
   database->db_.reset(db);
+  database->monitor_->set_running(true);
   database->versions_ = database->handles_[1];
   database->locks_ = database->handles_[2];
   database->meta_ = database->handles_[3];
@@ -313,6 +288,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
 
 Database::~Database() {
   if (!db_) return;
+  monitor_->set_running(false);
   for (rocksdb::ColumnFamilyHandle* handle : handles_) {
     db_->DestroyColumnFamilyHandle(handle).PermitUncheckedError();
   }
@@ -338,9 +314,12 @@ bool Database::IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view 
 }
 
 Status Database::Write(rocksdb::WriteBatch& batch) {
+  RETURN_IF_ERROR(RetryFailedFlush());
+  if (monitor_->sealed()) RETURN_IF_ERROR(WaitForMemtableRoom());
   rocksdb::WriteOptions options;
   options.disableWAL = true;
-  options.no_slowdown = !waits_for_space_;
+  // A write must not wait for compactions that fail.
+  options.no_slowdown = !waits_for_space_ || monitor_->compaction_failed();
   const rocksdb::Status written = db_->Write(options, &batch);
   if (!written.IsIncomplete()) return FromRocks(written, "writing to the state machine");
   return Error(Reason::kDiskFull,
@@ -359,15 +338,8 @@ Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes
 }
 
 Status Database::Resume() {
-  const std::uint64_t halts = busy_->halts.load();
-  const std::uint64_t recoveries = busy_->recoveries.load();
+  if (waits_for_space_) return absl::OkStatus();
   const rocksdb::Status resumed = db_->Resume();
-  if (busy_->recoveries.load() != recoveries) busy_->halts_cleared = halts;
-  // RocksDB reports an error before it records it. In between, Resume() does nothing, and a flush
-  // would be accepted and never run.
-  if (resumed.ok() && busy_->halted()) {
-    return Error(Reason::kOverloaded, "a flush or compaction has just failed: try again");
-  }
   if (!resumed.IsBusy()) return FromRocks(resumed, "resuming after a failed flush or compaction");
   // RocksDB is about to do so itself.
   return Error(Reason::kDiskFull, "the state machine waits for space on its disk");
@@ -384,22 +356,69 @@ bool Database::MemtablesAreEmpty() const {
   });
 }
 
+std::uint64_t Database::SealedMemtables() const {
+  std::uint64_t most = 0;
+  for (rocksdb::ColumnFamilyHandle* family : {versions_, locks_, meta_}) {
+    std::uint64_t sealed = 0;
+    db_->GetIntProperty(family, rocksdb::DB::Properties::kNumImmutableMemTable, &sealed);
+    most = std::max(most, sealed);
+  }
+  return most;
+}
+
+Status Database::RetryFailedFlush() {
+  if (!monitor_->TakeFlushRetry()) return monitor_->failure();
+  if (const Status requested = ScheduleFlush(); !requested.ok()) {
+    monitor_->ReturnFlushRetry();
+    return requested;
+  }
+  // The shortage may have ended long ago, and should then not cost this caller an error.
+  constexpr int kPollsMax = 100;
+  for (int poll = 0; poll < kPollsMax; ++poll) {
+    if (monitor_->failure().ok() || monitor_->flush_retry_due()) break;
+    env_->SleepForMicroseconds(kFlushPollUs);
+  }
+  return monitor_->failure();
+}
+
+Status Database::CheckFlushesProceed() {
+  RETURN_IF_ERROR(monitor_->failure());
+  if (monitor_->running()) return absl::OkStatus();
+  return FromRocks(rocksdb::Status::ShutdownInProgress(), "waiting for a flush");
+}
+
+Status Database::WaitForMemtableRoom() {
+  if (SealedMemtables() >= kWriteBuffers) {
+    log_->Warn(group_, fmt::format("writes stall: {} memtables wait for a flush", kWriteBuffers));
+    monitor_->ChangeStalls(1);
+    Status status;
+    while (status.ok() && SealedMemtables() >= kWriteBuffers) {
+      env_->SleepForMicroseconds(kFlushPollUs);
+      status = CheckFlushesProceed();
+    }
+    monitor_->ChangeStalls(-1);
+    RETURN_IF_ERROR(status);
+  }
+  monitor_->ClearSealed();
+  return absl::OkStatus();
+}
+
+// RocksDB's own wait would not notice a failure that EngineMonitor hides.
 Status Database::FlushAndWait() {
-  if (busy_->halted()) RETURN_IF_ERROR(Resume());
-  RETURN_IF_ERROR(FromRocks(db_->Flush(rocksdb::FlushOptions(), {versions_, locks_, meta_}),
-                            "flushing the state machine"));
-  // Flush() may have returned early: see may_ingest(). An empty write reports a failed flush.
-  constexpr int kPollUs = 2'000;
-  while (busy_->has_failed.load() && !MemtablesAreEmpty()) {
-    rocksdb::WriteBatch empty;
-    RETURN_IF_ERROR(Write(empty));
-    env_->SleepForMicroseconds(kPollUs);
+  RETURN_IF_ERROR(RequestFlush());
+  while (!MemtablesAreEmpty()) {
+    RETURN_IF_ERROR(CheckFlushesProceed());
+    env_->SleepForMicroseconds(kFlushPollUs);
   }
   return absl::OkStatus();
 }
 
 Status Database::RequestFlush() {
-  if (busy_->halted()) RETURN_IF_ERROR(Resume());
+  RETURN_IF_ERROR(RetryFailedFlush());
+  return ScheduleFlush();
+}
+
+Status Database::ScheduleFlush() {
   rocksdb::FlushOptions options;
   options.wait = false;
   options.allow_write_stall = true;
@@ -526,7 +545,10 @@ Status Database::Compact(const VacuumSlice& slice, bool blobs) {
                            done.ToString()));
 }
 
-void Database::EndCompactions() { rocksdb::CancelAllBackgroundWork(db_.get(), /*wait=*/false); }
+void Database::EndCompactions() {
+  monitor_->set_running(false);
+  rocksdb::CancelAllBackgroundWork(db_.get(), /*wait=*/false);
+}
 
 void Database::PrepareForLoad(bool reads) {
   const std::string keep = reads ? "kFlushOnly" : "kDisable";

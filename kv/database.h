@@ -17,6 +17,7 @@
 
 #include "base/status.h"
 #include "kv/engine_errors.h"
+#include "kv/engine_monitor.h"
 #include "kv/space.h"
 #include "kv/store.h"
 #include "kv/vacuum_plan.h"
@@ -46,31 +47,7 @@ bool SeekVersion(rocksdb::Iterator& rows, std::string_view encoded_key, Timestam
 
 class Database {
  public:
-  struct Callbacks {
-    // What is written from here on is not in the flush. On RocksDB's threads.
-    std::function<void()> on_flush_begun;
-    // Everything written up to this sequence number is on disk. On RocksDB's threads.
-    std::function<void(rocksdb::SequenceNumber)> on_flushed;
-    std::function<void(Status)> on_background_error;
-    // RocksDB has begun (true) or ceased to delay or stop writes. On any thread.
-    std::function<void(bool)> on_stall;
-  };
-
-  // What RocksDB says that it is at.
-  struct Busy {
-    // Families that slow writers down, or stop them.
-    std::atomic<int> stalls{0};
-    // It holds a lock while the directory is synced, which the next full memtable asks for.
-    std::atomic<bool> flushing{false};
-    // How often background work has failed for a shortage that only Resume() recovers from, and
-    // how many of those failures a recovery has cleared.
-    std::atomic<std::uint64_t> halts{0};
-    std::atomic<std::uint64_t> halts_cleared{0};
-    std::atomic<std::uint64_t> recoveries{0};
-    bool halted() const { return halts.load() > halts_cleared.load(); }
-    // Background work has failed at some time.
-    std::atomic<bool> has_failed{false};
-  };
+  using Callbacks = EngineMonitor::Callbacks;
 
   static StatusOr<std::unique_ptr<Database>> Open(const std::string& path,
                                                   const StoreOptions& options,
@@ -93,16 +70,12 @@ class Database {
   // Whether it can be told without a look at the disk what this row is, or that there is none.
   bool IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const;
 
-  // DISK_FULL, with nothing written, from when a flush found no space until Resume() succeeded, and
-  // while memtables are full that cannot be flushed. OVERLOADED likewise, for file descriptors.
+  // Waits while too many memtables are unflushed. From a flush that found no space until one has
+  // succeeded, it writes nothing and returns DISK_FULL; OVERLOADED likewise, for file descriptors.
   Status Write(rocksdb::WriteBatch& batch);
-  // Flushes what could not be flushed for want of space; waits for it.
+  // With inline_background_work: flushes what could not be flushed for want of space.
   Status Resume();
-  // After it has recovered from a failed flush or compaction, RocksDB 7.8 still takes itself for
-  // stopped in some places, and returns its error there, which is now "OK". Flush() then does not
-  // wait, and IngestExternalFile() goes on without file numbers. Only reopening clears that.
-  bool may_ingest() const { return !waits_for_space_ || !busy_->has_failed.load(); }
-  // Asks for a flush of everything; never waits for it.
+  // Asks for a flush of everything and does not wait for it. Fails like Write().
   Status RequestFlush();
   // Flushes everything and waits for it. For the thread that writes; not with
   // inline_background_work.
@@ -129,9 +102,7 @@ class Database {
   // Compactions under way end soon; there are none from here on.
   void EndCompactions();
   // A write may have to wait for the disk now. Any thread.
-  bool MayWait() const {
-    return busy_->flushing.load() || busy_->stalls.load() > 0 || busy_->halted();
-  }
+  bool MayWait() const { return monitor_->MayWait(); }
   // Much is written from here on: further memtables get a bloom filter, which costs memory.
   // `reads`: and read as well, so that the blocks of a flush go into the block cache; the page
   // cache does not have them. Waits for the disk. Best effort.
@@ -139,12 +110,22 @@ class Database {
 
  private:
   Database() = default;
+  Status ScheduleFlush();
+  // OK unless the last flush has failed for a shortage. Then it requests another, if none is
+  // pending, and waits briefly for its result.
+  Status RetryFailedFlush();
+  Status WaitForMemtableRoom();
+  // An error if the flushes that are pending will not, or may not, succeed.
+  Status CheckFlushesProceed();
+  std::uint64_t SealedMemtables() const;
   bool MemtablesAreEmpty() const;
   StatusOr<bool> HasRows(rocksdb::ColumnFamilyHandle* family) const;
 
   std::unique_ptr<rocksdb::Env> env_;
   std::uint64_t table_bytes_max_ = 0;
-  const std::shared_ptr<Busy> busy_ = std::make_shared<Busy>();
+  std::shared_ptr<EngineMonitor> monitor_;
+  std::shared_ptr<EngineLog> log_;
+  GroupId group_;
   // With inline_background_work, a writer that is stopped until memtables are flushed would wait
   // for itself.
   bool waits_for_space_ = true;

@@ -24,8 +24,9 @@ bool LacksQuota(const rocksdb::Status& status) { return Mentions(status, "Disk q
 
 }  // namespace
 
-bool IsUnrecognizedShortage(const rocksdb::Status& status) {
-  return LacksDescriptors(status) || LacksMemory(status) || LacksQuota(status);
+bool IsShortage(const rocksdb::Status& status) {
+  return !status.ok() && (SaysDiskFull(status) || LacksDescriptors(status) || LacksMemory(status) ||
+                          LacksQuota(status));
 }
 
 Status FromRocks(const rocksdb::Status& status, std::string_view where) {

@@ -19,8 +19,8 @@ namespace flotilla::kv {
 //   INTERNAL      any other failure, such as an I/O error
 Status FromRocks(const rocksdb::Status& status, std::string_view where);
 
-// Whether the operating system refused a resource that can become available again, and RocksDB
-// does not recognize that: it would take the error for fatal.
-bool IsUnrecognizedShortage(const rocksdb::Status& status);
+// Whether the operating system refused a resource that can become available again: disk space,
+// quota, file descriptors or kernel memory.
+bool IsShortage(const rocksdb::Status& status);
 
 }  // namespace flotilla::kv

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "kv/manifest_guard.h"
 
@@ -29,8 +30,9 @@ class LeanFiles final : public rocksdb::FileSystemWrapper {
 
 bool IsOptionsFile(std::string_view path) { return path.find("/OPTIONS-") != path.npos; }
 
-LeanEnv::LeanEnv(rocksdb::Env* base) : EnvWrapper(base) {
-  file_system_ = std::make_shared<LeanFiles>(GuardManifest(base->GetFileSystem()));
+LeanEnv::LeanEnv(rocksdb::Env* base, std::shared_ptr<rocksdb::FileSystem> files)
+    : EnvWrapper(base) {
+  file_system_ = std::make_shared<LeanFiles>(GuardManifest(std::move(files)));
   system_clock_ = base->GetSystemClock();
 }
 

@@ -4,6 +4,7 @@
 
 #include <rocksdb/env.h>
 
+#include <memory>
 #include <string_view>
 
 namespace flotilla::kv {
@@ -12,8 +13,8 @@ bool IsOptionsFile(std::string_view path);
 
 class LeanEnv final : public rocksdb::EnvWrapper {
  public:
-  // `base` outlives it.
-  explicit LeanEnv(rocksdb::Env* base);
+  // `base` outlives it. `files` is its file system, or a wrapper of that.
+  LeanEnv(rocksdb::Env* base, std::shared_ptr<rocksdb::FileSystem> files);
   ~LeanEnv() override;
 
   const char* Name() const override { return "FlotillaLeanEnv"; }

@@ -248,16 +248,6 @@ Status StoreImpl::OpenAnew() {
   return LoadMeta();
 }
 
-Status StoreImpl::Reopen() {
-  if (database_) RETURN_IF_ERROR(FlushNow());
-  RETURN_IF_ERROR(CheckRoom(*resources_.env, DbPath(), kRoomToOpenBytes));
-  std::unique_lock lock(database_mutex_);
-  LetGoOfState();
-  RETURN_IF_ERROR(OpenAnew());
-  must_reopen_ = false;
-  return absl::OkStatus();
-}
-
 // Each step is one that an earlier try may have made: a full disk stops it anywhere.
 Status StoreImpl::PutInPlace(const std::string& directory) {
   const std::string current = DbPath();

@@ -233,7 +233,6 @@ void StoreImpl::PrepareForLoad() {
 // ---- applying -------------------------------------------------------------------------------
 
 Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
-  if (must_reopen_) RETURN_IF_ERROR(Reopen());
   RETURN_IF_ERROR(CheckOpen());
   if (out_of_space_) RETURN_IF_ERROR(database_->Resume());
   out_of_space_ = false;

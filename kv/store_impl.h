@@ -228,8 +228,6 @@ class StoreImpl final : public Store {
   Status PutInPlace(const std::string& directory);
   // Opens what is in its place, if nothing is open, and reads it.
   Status OpenAnew();
-  // Flushes, closes and opens the database. After a failure it must be called again.
-  Status Reopen();
   Status FlushNow();
   // Of the present state, flushed.
   StatusOr<raft::SnapshotInfo> TakeFreshSnapshot();
@@ -292,7 +290,6 @@ class StoreImpl final : public Store {
   std::function<void(TxnId)> on_unlocked_;
   std::uint64_t snapshots_taken_ = 0;
   bool out_of_space_ = false;
-  bool must_reopen_ = false;  // before the next entry is applied
   bool configuration_unwritten_ = false;
   bool leading_ = false;
   std::uint64_t written_bytes_ = 0;

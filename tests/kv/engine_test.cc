@@ -13,6 +13,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/random.h"
 #include "base/timestamp.h"
 #include "kv/engine_errors.h"
 #include "kv/engine_log.h"
@@ -200,8 +201,8 @@ void Repeat(const char* what, const std::function<Status()>& operation) {
   EXPECT_TRUE(status.ok()) << what << ": " << status;
 }
 
-// Runs the operations of a replica. After `skipped`
-// calls that open a file, the next three fail. Returns whether any did.
+// Runs the operations of a replica. After `skipped` calls that open a file, the next three fail.
+// Returns whether any did.
 bool SurvivesShortage(const char* error, int skipped) {
   std::atomic<int> opens = 0;
   ThreadedStore one;
@@ -244,9 +245,7 @@ bool SurvivesShortage(const char* error, int skipped) {
   return failed;
 }
 
-// Disabled because it shows an open fault in about one run of three: Database::Resume() never
-// returns. See "Known faults" in docs/storage.md.
-TEST(Engine, DISABLED_ALackOfFileDescriptorsAtAnyOpenPasses) {
+TEST(Engine, ALackOfFileDescriptorsAtAnyOpenPasses) {
   int skipped = 0;
   while (SurvivesShortage("Too many open files", skipped) && !HasFailure()) ++skipped;
   EXPECT_GT(skipped, 50);
@@ -254,17 +253,132 @@ TEST(Engine, DISABLED_ALackOfFileDescriptorsAtAnyOpenPasses) {
 
 TEST(Engine, AnExceededQuotaPasses) { EXPECT_TRUE(SurvivesShortage("Disk quota exceeded", 0)); }
 
-// RocksDB 7.8 reports success for work that it skips, once it has recovered from a full disk.
-TEST(Engine, NothingIsLostInASplitOrMergeAfterAFullDisk) {
+bool WritesTable(const sim::DiskCall& call) {
+  return call.operation == sim::DiskOperation::kWrite && call.path.ends_with(".sst");
+}
+
+bool IsManifest(const sim::DiskCall& call) {
+  return call.path.find("MANIFEST") != std::string_view::npos;
+}
+
+// Flushes, and gives up after ten seconds.
+Status FlushSoon(ThreadedStore& one) {
+  std::future<Status> flushed = one.BeginFlush();
+  if (flushed.wait_for(std::chrono::seconds(10)) == std::future_status::ready) return flushed.get();
+  return Error(Reason::kNotReady, "the flush hangs");
+}
+
+TEST(Engine, FlushesGoOnAfterACompactionFoundNoSpace) {
+  std::atomic<bool> full = true;
+  std::atomic<int> refused = 0;
+  ThreadedStore one;
+  one.disk().SetCallHook([&](const sim::DiskCall& call) {
+    // Flushes write one value each, and fit. A compaction writes several.
+    if (!full || !WritesTable(call) || call.bytes < 60'000) return rocksdb::IOStatus::OK();
+    ++refused;
+    return rocksdb::IOStatus::NoSpace();
+  });
+  Random random(1);
+  for (int i = 0; i < 12; ++i) {
+    std::string value(30'000, ' ');
+    for (char& byte : value) byte = static_cast<char>(random.Next());
+    // The two short keys make the tables overlap, so that they are merged and not just moved.
+    for (const char* key : {"a", "z"}) ASSERT_TRUE(one.Write(Put(key, "v")).ok());
+    ASSERT_TRUE(one.Write(Put("key" + std::to_string(i), value)).ok());
+    const Status flushed = FlushSoon(one);
+    ASSERT_TRUE(flushed.ok()) << i << ": " << flushed;
+    if (i == 8) ASSERT_TRUE(Eventually([&] { return refused > 1; }));
+  }
+  full = false;
+}
+
+TEST(Engine, AFlushThatSucceedsBehindTwoFailedOnesIsKept) {
+  std::atomic<bool> queued = false;
+  std::atomic<int> failures_left = 2;
+  std::atomic<int> tables = 0;
+  ThreadedStore one;
+  one.disk().SetCallHook([&](const sim::DiskCall& call) {
+    if (call.operation != sim::DiskOperation::kCreate || !call.path.ends_with(".sst")) {
+      return rocksdb::IOStatus::OK();
+    }
+    EXPECT_TRUE(Eventually([&] { return queued.load(); }));
+    // Each flush writes two tables, and the first of them fails.
+    return tables++ % 2 == 0 && failures_left-- > 0 ? rocksdb::IOStatus::NoSpace()
+                                                    : rocksdb::IOStatus::OK();
+  });
+  for (const char* key : {"a", "b", "c"}) {
+    ASSERT_TRUE(one.Write(Put(key, "v")).ok());
+    one.BeginFlush();
+  }
+  queued = true;
+  EXPECT_TRUE(Eventually([&] { return one.store().durable() == one.store().applied(); }));
+  EXPECT_LT(failures_left, 1);
+}
+
+TEST(Engine, AStalledWriteFailsWhenTheDiskIsFullAndSucceedsLater) {
+  std::atomic<bool> stuck = true;
+  std::atomic<bool> full = true;
+  ThreadedStore one(/*memtable_bytes=*/64 << 10);
+  one.disk().SetCallHook([&](const sim::DiskCall& call) {
+    if (!WritesTable(call)) return rocksdb::IOStatus::OK();
+    EXPECT_TRUE(Eventually([&] { return !stuck; }));
+    return full ? rocksdb::IOStatus::NoSpace() : rocksdb::IOStatus::OK();
+  });
+  const WriteOp put = Put("a", std::string(8 << 10, 'v'));
+  std::future<Status> refused = std::async(std::launch::async, [&] {
+    Status status;
+    for (int i = 0; i < 1000 && status.ok(); ++i) status = one.Write(put);
+    return status;
+  });
+  EXPECT_TRUE(Eventually([&] { return one.store().Counts().write_stalled; }));
+  stuck = false;
+  EXPECT_EQ(ReasonOf(refused.get()), Reason::kDiskFull);
+  full = false;
+  Repeat("put", [&] { return one.Write(put); });
+  Repeat("flush", [&] { return FlushSoon(one); });
+}
+
+TEST(Engine, TheStoreClosesWhileTheManifestWaitsForSpace) {
+  ThreadedStore one;
+  one.disk().SetCallHook([](const sim::DiskCall& call) {
+    return call.operation == sim::DiskOperation::kWrite && IsManifest(call)
+               ? rocksdb::IOStatus::NoSpace()
+               : rocksdb::IOStatus::OK();
+  });
+  ASSERT_TRUE(one.Write(Put("a", "1")).ok());
+  EXPECT_EQ(ReasonOf(FlushSoon(one)), Reason::kDiskFull);
+  EXPECT_EQ(ReasonOf(one.Write(Put("a", "2"))), Reason::kDiskFull);
+  EXPECT_EQ(one.store().Get(kDefaultKeyspace, "a").value().value, "1");
+}
+
+TEST(Engine, AFailedSyncOfTheManifestOrDirectoryIsFinalEvenOnAFullDisk) {
+  for (const auto operation : {sim::DiskOperation::kSync, sim::DiskOperation::kSyncDirectory}) {
+    ThreadedStore one;
+    one.disk().SetCallHook([=](const sim::DiskCall& call) {
+      return call.operation == operation && !call.path.ends_with(".sst")
+                 ? rocksdb::IOStatus::NoSpace()
+                 : rocksdb::IOStatus::OK();
+    });
+    ASSERT_TRUE(one.Write(Put("a", "1")).ok());
+    EXPECT_EQ(ReasonOf(FlushSoon(one)), Reason::kInternal);
+    EXPECT_EQ(ReasonOf(one.Write(Put("a", "2"))), Reason::kInternal);
+  }
+}
+
+// The parameter is part of the name of the file that finds no space.
+class AfterAFullDisk : public testing::TestWithParam<const char*> {};
+INSTANTIATE_TEST_SUITE_P(Engine, AfterAFullDisk, testing::Values(".sst", "MANIFEST"));
+
+// RocksDB 7.8 would report success for work that it skips, once it had recovered from an error.
+TEST_P(AfterAFullDisk, NothingIsLostInASplitOrMerge) {
   std::atomic<bool> full = true;
   ThreadedStore one;
   one.disk().SetCallHook([&](const sim::DiskCall& call) {
-    if (call.operation != sim::DiskOperation::kWrite || !call.path.ends_with(".sst")) {
-      return rocksdb::IOStatus::OK();
-    }
     // A slow disk: a checkpoint that does not wait for its flush misses it.
-    std::this_thread::sleep_for(std::chrono::milliseconds(20));
-    return full ? rocksdb::IOStatus::NoSpace() : rocksdb::IOStatus::OK();
+    if (WritesTable(call)) std::this_thread::sleep_for(std::chrono::milliseconds(20));
+    const bool fails = full && call.operation == sim::DiskOperation::kWrite &&
+                       call.path.find(GetParam()) != std::string_view::npos;
+    return fails ? rocksdb::IOStatus::NoSpace() : rocksdb::IOStatus::OK();
   });
   ASSERT_TRUE(one.Write(Put("a", "1")).ok());
   ASSERT_EQ(ReasonOf(one.BeginFlush().get()), Reason::kDiskFull);
@@ -312,9 +426,7 @@ TEST(Engine, WriteStallsAreCountedAndLogged) {
   writer.join();
   EXPECT_TRUE(Eventually([&] { return !one.store().Counts().write_stalled; }));
   EXPECT_GE(one.store().Counts().write_stalls, 1U);
-  EXPECT_NE(one.log().text().find("group 2: RocksDB: [versions] Stalling writes"),
-            std::string::npos)
-      << one.log().text();
+  EXPECT_NE(one.log().text().find("group 2: writes stall"), std::string::npos) << one.log().text();
 }
 
 TEST(Engine, NormalOperationLogsNothing) {
