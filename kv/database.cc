@@ -59,6 +59,11 @@ int WriteBuffersMax(const StoreOptions& options) {
 
 constexpr int kFlushPollUs = 1'000;
 
+Status FlushesAreBehind() {
+  return Error(Reason::kNotReady,
+               "the state machine is being flushed as fast as its disk allows: try again");
+}
+
 // Of memory for a memtable: what an idle group has of each kind of its own is counted in thousands.
 constexpr std::size_t kArenaBlockBytes = 32 << 10;
 
@@ -405,7 +410,8 @@ Status Database::WaitForMemtableRoom() {
 
 // RocksDB's own wait would not notice a failure that EngineMonitor hides.
 Status Database::FlushAndWait() {
-  RETURN_IF_ERROR(RequestFlush());
+  RETURN_IF_ERROR(RetryFailedFlush());
+  RETURN_IF_ERROR(ScheduleFlush());
   while (!MemtablesAreEmpty()) {
     RETURN_IF_ERROR(CheckFlushesProceed());
     env_->SleepForMicroseconds(kFlushPollUs);
@@ -415,6 +421,7 @@ Status Database::FlushAndWait() {
 
 Status Database::RequestFlush() {
   RETURN_IF_ERROR(RetryFailedFlush());
+  if (waits_for_space_ && SealedMemtables() >= kWriteBuffers) return FlushesAreBehind();
   return ScheduleFlush();
 }
 
@@ -424,10 +431,7 @@ Status Database::ScheduleFlush() {
   options.allow_write_stall = true;
   const rocksdb::Status asked = db_->Flush(options, {versions_, locks_, meta_});
   // So much is being flushed already that writes are stopped.
-  if (asked.IsTryAgain()) {
-    return Error(Reason::kNotReady,
-                 "the state machine is being flushed as fast as its disk allows: try again");
-  }
+  if (asked.IsTryAgain()) return FlushesAreBehind();
   return FromRocks(asked, "flushing the state machine");
 }
 
