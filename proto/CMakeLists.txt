@@ -37,7 +37,7 @@ add_library(flotilla_proto STATIC ${sources})
 target_include_directories(flotilla_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
 target_link_libraries(flotilla_proto PUBLIC flotilla_grpc PRIVATE flotilla_flags spdlog::spdlog)
 target_compile_options(flotilla_proto PRIVATE -w)
-if(FLOTILLA_SANITIZE)
+if(FLOTILLA_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   # Optimizing all of it with their checks would take minutes.
   target_compile_options(flotilla_proto PRIVATE -O0 -fno-sanitize=undefined)
 else()

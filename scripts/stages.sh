@@ -3,6 +3,8 @@
 
 stage_lines=()
 failed_stages=0
+background_pids=()
+background_logs=
 
 stage_line() { printf '%-20s %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) "$3"; }
 
@@ -33,8 +35,37 @@ required_stage() {
   ((failed_stages == failed_before)) || finish_stages
 }
 
+# background_stage NAME COMMAND...: a stage that uses only the CPU time that the others leave. Its
+# output and result come with join_background_stages.
+background_stage() {
+  [[ -n $background_logs ]] || background_logs=$(mktemp -d)
+  local log=$background_logs/${#background_pids[@]}
+  (
+    local self=$BASHPID
+    chrt --idle --pid 0 "$self" || renice -n 19 -p "$self" || true
+    failed_stages=0
+    stage "$@"
+    echo "${stage_lines[-1]}" >"$log.line"
+    exit "$failed_stages"
+  ) >"$log" 2>&1 &
+  background_pids+=($!)
+}
+
+join_background_stages() {
+  local i
+  for i in "${!background_pids[@]}"; do
+    wait "${background_pids[i]}" || failed_stages=$((failed_stages + 1))
+    cat "$background_logs/$i"
+    stage_lines+=("$(cat "$background_logs/$i.line" || echo 'a background stage was killed')")
+  done
+  [[ -z $background_logs ]] || rm -r "$background_logs"
+  background_pids=()
+  background_logs=
+}
+
 # Prints the table of stages and exits, with status 1 if a stage has failed.
 finish_stages() {
+  join_background_stages
   local result=ok
   ((failed_stages == 0)) || result=FAILED
   printf '%s\n' '=== stages (minutes:seconds)' "${stage_lines[@]}" \

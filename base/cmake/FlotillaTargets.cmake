@@ -48,7 +48,7 @@ endif()
 # Several sources of a target are compiled as one, in half the time: they instantiate the same
 # templates. So names in unnamed namespaces must differ within a target.
 option(FLOTILLA_UNITY "Compile several sources as one" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 12 CACHE STRING "How many sources are compiled as one")
 
 # Sets `out` to the .cc files of the current folder and of FOLDERS, without those named by EXCEPT.
 function(flotilla_sources out)

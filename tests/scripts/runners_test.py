@@ -40,6 +40,17 @@ class Stages(unittest.TestCase):
         self.assertNotIn("unreachable", output)
         self.assertRegex(output, r"\na .* FAILED\nb .* ok\nc .* ok\ntotal .* FAILED\n$")
 
+    def test_a_background_stage_shows_its_output_and_fails_the_run(self):
+        status, output = self.stages("f() { echo said; false; echo unreachable; }; stage a true; "
+                                     "background_stage b f; background_stage c true; finish_stages")
+        self.assertEqual(status, 1)
+        self.assertIn("=== b\nsaid\n", output)
+        self.assertNotIn("unreachable", output)
+        self.assertRegex(output, r"\na .* ok\nb .* FAILED\nc .* ok\ntotal .* FAILED\n$")
+
+    def test_passing_background_stages_pass_the_run(self):
+        self.assertEqual(self.stages("background_stage a true; finish_stages")[0], 0)
+
     def test_nothing_runs_after_a_required_stage_has_failed(self):
         status, output = self.stages("required_stage a false; stage b echo unreachable")
         self.assertEqual(status, 1)

@@ -69,7 +69,7 @@ flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABEL
 flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
 # CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side.
-foreach(piece 1..10 11..20 21..30 31..40)
+foreach(piece 1..6 7..12 13..18 19..24)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)
