@@ -47,6 +47,8 @@ Status ListDeadlocks(Session& session) {
       session, [](client::Admin& admin, const auto& node) { return admin.ListDeadlocks(node); },
       [&](const v1::ListDeadlocksResponse& some) {
         found.insert(found.end(), some.deadlocks().begin(), some.deadlocks().end());
+        if (some.more())
+          session.Note(fmt::format("node {} has older deadlocks than were listed", some.node_id()));
       }));
   const auto moment = [](const v1::Deadlock& one) {
     return std::pair(one.at().seconds(), one.at().nanos());

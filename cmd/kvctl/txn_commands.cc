@@ -138,6 +138,9 @@ StatusOr<std::vector<v1::TransactionStatus>> OpenTransactions(Session& session) 
     const auto some = admin->ListTransactions(node);
     if (some.ok()) {
       open.insert(open.end(), some->transactions().begin(), some->transactions().end());
+      if (some->more()) {
+        session.Note(fmt::format("{} has newer transactions than were listed", node));
+      }
     } else {
       session.Note(fmt::format("not listed: {}", MessageOf(some.status())));
     }

@@ -91,7 +91,8 @@ grpc::ServerUnaryReactor* TransactionsService::List(grpc::CallbackServerContext*
     ResponseBudget budget;
     for (const TransactionInfo& one : open) {
       Encode(one, info.node, *response->add_transactions());
-      if (!budget.KeepLast(*response->mutable_transactions())) break;
+      response->set_more(!budget.KeepLast(*response->mutable_transactions()));
+      if (response->more()) break;
     }
     reactor->Finish(grpc::Status::OK);
   });
@@ -142,7 +143,8 @@ grpc::ServerUnaryReactor* TransactionsService::ListDeadlocks(grpc::CallbackServe
     ResponseBudget budget;
     for (const FoundDeadlock& one : found) {
       Encode(one, *image, *response->add_deadlocks());
-      if (!budget.KeepLast(*response->mutable_deadlocks())) break;
+      response->set_more(!budget.KeepLast(*response->mutable_deadlocks()));
+      if (response->more()) break;
     }
     reactor->Finish(grpc::Status::OK);
   });

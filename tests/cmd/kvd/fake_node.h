@@ -120,7 +120,7 @@ class FakeNode final : public Node {
   Gateway& gateway() override { return gateway_; }
   Transactions& transactions() override { return transactions_; }
   std::vector<LockInfo> Locks(std::size_t) const override { return {}; }
-  std::vector<FoundDeadlock> Deadlocks() const override { return {}; }
+  std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }
   bool Ready() const override { return true; }
   NodeState state() const override { return NodeState::kServing; }
   bool Leads(GroupId) const override { return false; }
@@ -162,6 +162,8 @@ class FakeNode final : public Node {
       UniqueFunction<void(StatusOr<std::pair<raft::Index, std::uint64_t>>)> done) override {
     done(std::pair(raft::Index(0), std::uint64_t{0}));
   }
+
+  std::vector<FoundDeadlock> deadlocks;
 
  private:
   FakeGateway gateway_;
