@@ -48,6 +48,7 @@ GrpcTransport::GrpcTransport(const PeerLinkOptions& options, Executor* executor,
       logger_(std::move(logger)),
       strand_(executor->NewStrand("transport")),
       service_(NewService(this)),
+      process_(Random(seed).Next() | 1),
       next_seed_(seed) {}
 
 GrpcTransport::~GrpcTransport() {
@@ -90,6 +91,7 @@ std::shared_ptr<PeerLink> GrpcTransport::MakeLink(NodeId node, const std::string
   hello.set_from(self_.value());
   hello.set_to(node.value());
   hello.set_version(kPeerProtocolVersion);
+  hello.set_process(process_);
   PeerLink::World world;
   world.strand = strand_.get();
   world.seed = ++next_seed_;

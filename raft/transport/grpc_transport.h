@@ -78,6 +78,8 @@ class GrpcTransport final : public Transport {
   Status Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from);
   // OK when a stream that opens so may go on.
   grpc::Status CheckHello(const internal::Hello& hello);
+  // Passes a peer's accepted hello on to the links to that peer.
+  void NoteProcess(const internal::Hello& hello);
   // With the lock held: once per stranger.
   void LogStranger(const internal::Hello& hello, const std::string& why);
 
@@ -86,6 +88,7 @@ class GrpcTransport final : public Transport {
   const std::shared_ptr<spdlog::logger> logger_;
   const std::unique_ptr<Strand> strand_;
   const std::unique_ptr<grpc::Service> service_;
+  const std::uint64_t process_;  // see Hello.process
 
   // Held shared while a handler runs, so that Stop() can wait for it.
   mutable std::shared_mutex handler_mutex_;

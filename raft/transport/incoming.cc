@@ -60,7 +60,8 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
         return;
       }
       from_ = NodeId(batch_->hello().from());
-      context_->AddInitialMetadata(kPeerAcceptedKey, "1");
+      transport_->NoteProcess(batch_->hello());
+      context_->AddInitialMetadata(kPeerAcceptedKey, std::to_string(transport_->process_));
       StartSendInitialMetadata();
     }
     const Status delivered = transport_->Deliver(std::move(batch_), from_);
@@ -140,6 +141,16 @@ grpc::Status GrpcTransport::CheckHello(const internal::Hello& hello) {
     return {grpc::StatusCode::PERMISSION_DENIED, why};
   }
   return grpc::Status::OK;
+}
+
+void GrpcTransport::NoteProcess(const internal::Hello& hello) {
+  const std::lock_guard lock(mutex_);
+  const auto peer = peers_.find(NodeId(hello.from()));
+  if (peer == peers_.end()) return;
+  // The next address call must not wait on a connection to an earlier process.
+  channels_.erase(peer->second.address);
+  peer->second.link->NoteProcess(hello.process());
+  peer->second.bulk->NoteProcess(hello.process());
 }
 
 void GrpcTransport::LogStranger(const internal::Hello& hello, const std::string& why) {

@@ -1,6 +1,7 @@
 #include "raft/transport/peer_link.h"
 
 #include <algorithm>
+#include <charconv>
 #include <iterator>
 #include <utility>
 
@@ -15,6 +16,10 @@ constexpr auto kLargeLinger = std::chrono::seconds(2);
 // failed, with the default pauses, and two seconds for one that is still resolving or connecting.
 constexpr int kFailuresPerCandidate = 6;
 constexpr int kFailuresPerSlowCandidate = 24;
+// A moved peer's name is looked up for 15 s; by then keep-alives have ended a silent stream.
+constexpr auto kSeekPause = std::chrono::milliseconds(100);
+constexpr int kSeekStepsPerChannel = 5;
+constexpr int kSeekStepsMax = 150;
 
 }  // namespace
 
@@ -40,7 +45,13 @@ class PeerLink::Stream : public grpc::ClientWriteReactor<internal::PeerBatch> {
   void Release() { RemoveHold(); }
 
   void OnReadInitialMetadataDone(bool ok) override {
-    link_->OnAnswered(ok && context_.GetServerInitialMetadata().contains(kPeerAcceptedKey));
+    std::uint64_t process = 0;
+    if (!ok) return link_->OnAnswered(false, process);
+    const auto& metadata = context_.GetServerInitialMetadata();
+    const auto accepted = metadata.find(kPeerAcceptedKey);
+    if (accepted == metadata.end()) return link_->OnAnswered(false, process);
+    std::from_chars(accepted->second.begin(), accepted->second.end(), process);
+    link_->OnAnswered(true, process);
   }
   void OnWriteDone(bool ok) override { link_->OnWritten(ok); }
   void OnDone(const grpc::Status& status) override {
@@ -100,6 +111,47 @@ void PeerLink::TryNewChannel() {
   lock.lock();
   candidate_ = std::move(candidate);
   failures_ = failures;
+}
+
+void PeerLink::NoteProcess(std::uint64_t process) {
+  const std::lock_guard lock(mutex_);
+  if (!world_.new_channel || !reachable_ || process == 0 || process == process_) return;
+  if (std::exchange(seeking_, true)) return;
+  world_.strand->Post([weak = weak_from_this(), stale = std::weak_ptr(stream_)] {
+    if (const auto link = weak.lock()) link->SeekMovedPeer(stale, nullptr, 0);
+  });
+}
+
+void PeerLink::SeekMovedPeer(const std::weak_ptr<Stream>& stale,
+                             std::shared_ptr<grpc::Channel> channel, int step) {
+  const bool ready = channel && channel->GetState(/*try_to_connect=*/true) == GRPC_CHANNEL_READY;
+  const std::shared_ptr<Stream> stream = stale.lock();
+  bool idle = false;
+  {
+    const std::lock_guard lock(mutex_);
+    if (closed_ || !stream || stream != stream_) return;
+    if (ready) {
+      std::swap(candidate_, channel);  // for the next Connect()
+      idle = !std::exchange(writing_, true);
+      refused_ = true;
+    } else if (step == kSeekStepsMax) {
+      seeking_ = false;
+      return;
+    }
+  }
+  if (ready) {
+    stream->Cancel();
+    // With a write in flight, its completion releases the hold.
+    if (idle) stream->Release();
+    return;
+  }
+  if (step % kSeekStepsPerChannel == 0) {
+    channel = world_.new_channel();
+    channel->GetState(/*try_to_connect=*/true);
+  }
+  world_.strand->After(kSeekPause, [weak = weak_from_this(), stale, channel, step] {
+    if (const auto link = weak.lock()) link->SeekMovedPeer(stale, channel, step + 1);
+  });
 }
 
 // Writes when it goes, run or not: the link waits for the completion.
@@ -192,7 +244,7 @@ void PeerLink::Write(Stream& stream, const std::vector<PeerMessage>& messages) {
   stream.Write();
 }
 
-void PeerLink::OnAnswered(bool accepted) {
+void PeerLink::OnAnswered(bool accepted, std::uint64_t process) {
   std::shared_ptr<Stream> refused;
   std::weak_ptr<Stream> beating;
   std::shared_ptr<grpc::Channel> unneeded;  // destroyed without the lock
@@ -202,6 +254,8 @@ void PeerLink::OnAnswered(bool accepted) {
       if (closed_) return;
       beating = stream_;
       reachable_ = true;
+      process_ = process;
+      seeking_ = false;
       reported_codes_ = 0;
       failures_ = 0;
       unneeded = std::move(candidate_);

@@ -26,7 +26,7 @@ namespace flotilla::raft {
 
 // Above the largest batch that the store accepts, with room for its envelope.
 inline constexpr int kPeerMessageBytesMax = 96 << 20;
-// On the initial metadata of an accepted stream.
+// On the initial metadata of an accepted stream. The value is the peer's Hello.process in decimal.
 inline constexpr char kPeerAcceptedKey[] = "flotilla-peer-accepted";
 
 struct PeerLinkOptions {
@@ -65,6 +65,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   void Connect();
   void Send(std::vector<PeerMessage> messages);
+  // This process of the peer has connected to this node. If the stream leads to another process,
+  // the peer may have moved and left its old address silent. Its name is then resolved again, and
+  // the link changes over as soon as that gives a connection.
+  void NoteProcess(std::uint64_t process);
   // Ends the stream. The link exists until nothing of its streams does.
   void Close();
 
@@ -81,9 +85,12 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // While streams fail, keeps a candidate channel connecting, and switches to it once it is ready.
   // The present channel stays in use until then: it knows the last address even if DNS is down.
   void TryNewChannel();
+  // The steps of NoteProcess(). They end when `stale` is no longer the stream.
+  void SeekMovedPeer(const std::weak_ptr<Stream>& stale, std::shared_ptr<grpc::Channel> channel,
+                     int step);
   // Begins to write what has gathered, unless a write is under way already.
   void WriteGathered();
-  void OnAnswered(bool accepted);
+  void OnAnswered(bool accepted, std::uint64_t process);
   // Writes a batch of nothing now and then: gRPC says that a stream has ended, as one does whose
   // peer no longer answers keep-alives, only to who writes.
   void Pulse(const std::weak_ptr<Stream>& beating);
@@ -116,7 +123,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool reachable_ = false;
   std::uint32_t reported_codes_ = 0;          // a bit each, since the peer accepted a stream
   std::shared_ptr<grpc::Channel> candidate_;  // see TryNewChannel()
-  int failures_ = 0;  // since the peer accepted a stream, or `candidate_` was made
+  int failures_ = 0;           // since the peer accepted a stream, or `candidate_` was made
+  std::uint64_t process_ = 0;  // that of the peer which accepted the stream
+  bool seeking_ = false;       // SeekMovedPeer() runs for this stream
   bool closed_ = false;
   Duration pause_;
 };
