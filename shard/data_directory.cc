@@ -11,6 +11,7 @@
 
 #include "raft/log/io_status.h"
 #include "raft/log/segment_files.h"
+#include "shard/small_file.h"
 
 namespace flotilla {
 namespace {
@@ -38,6 +39,12 @@ Status FromMaking(const rocksdb::IOStatus& status, std::string_view path) {
                            path, geteuid(), status.ToString()));
 }
 
+constexpr std::string_view kOwnerPrefix = "OWNER-";
+
+std::string OwnerName(NodeUuid uuid) {
+  return fmt::format("{}{:016x}", kOwnerPrefix, uuid.value());
+}
+
 }  // namespace
 
 StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
@@ -62,7 +69,7 @@ StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
     RETURN_IF_ERROR(FromIo(opened, parent));
     RETURN_IF_ERROR(FromIo(handle->Fsync(io, nullptr), parent));
   }
-  RETURN_IF_ERROR(directory->Sync(path));
+  RETURN_IF_ERROR(SyncNames(*directory->files_, path));
   const std::string lock = path + "/LOCK";
   const rocksdb::IOStatus locked =
       directory->files_->LockFile(lock, io, &directory->lock_, nullptr);
@@ -141,6 +148,25 @@ StatusOr<bool> DataDirectory::HasLog() const {
   return std::ranges::any_of(names, raft::log::IsLogFileName);
 }
 
+Status DataDirectory::CheckLogOwner(NodeUuid uuid) const {
+  ASSIGN_OR_RETURN(const std::vector<std::string> names, List(wal()));
+  for (const std::string& name : names) {
+    if (!name.starts_with(kOwnerPrefix) || name == OwnerName(uuid)) continue;
+    return Error(Reason::kDataDamaged,
+                 fmt::format("{} holds the log of another node (uuid {}; {}/IDENTITY has {:016x}): "
+                             "mount or link this node's own log there",
+                             wal(), name.substr(kOwnerPrefix.size()), path_, uuid.value()));
+  }
+  return absl::OkStatus();
+}
+
+Status DataDirectory::MarkLogOwner(NodeUuid uuid) const {
+  const std::string path = wal() + "/" + OwnerName(uuid);
+  if (files_->FileExists(path, rocksdb::IOOptions(), nullptr).ok()) return absl::OkStatus();
+  RETURN_IF_ERROR(FromIo(rocksdb::WriteStringToFile(files_.get(), "", path), path));
+  return SyncNames(*files_, wal());
+}
+
 StatusOr<bool> DataDirectory::HasGroupFiles() const {
   ASSIGN_OR_RETURN(const std::vector<std::string> names, List(groups()));
   return !names.empty();
@@ -168,19 +194,14 @@ Status DataDirectory::RemoveTree(const std::string& path) const {
 Status DataDirectory::RemoveUnfounded() const {
   ASSIGN_OR_RETURN(const std::vector<std::string> in_wal, List(wal()));
   for (const std::string& name : in_wal) {
-    if (raft::log::IsLogFileName(name)) RETURN_IF_ERROR(RemoveEntry(wal() + "/" + name));
+    if (raft::log::IsLogFileName(name) || name.starts_with(kOwnerPrefix)) {
+      RETURN_IF_ERROR(RemoveEntry(wal() + "/" + name));
+    }
   }
-  if (!in_wal.empty()) RETURN_IF_ERROR(Sync(wal()));
+  if (!in_wal.empty()) RETURN_IF_ERROR(SyncNames(*files_, wal()));
   ASSIGN_OR_RETURN(const std::vector<std::string> in_groups, List(groups()));
   for (const std::string& name : in_groups) RETURN_IF_ERROR(RemoveEntry(groups() + "/" + name));
-  return Sync(groups());
-}
-
-Status DataDirectory::Sync(const std::string& folder) const {
-  const rocksdb::IOOptions io;
-  std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(FromIo(files_->NewDirectory(folder, io, &handle, nullptr), folder));
-  return FromIo(handle->Fsync(io, nullptr), folder);
+  return SyncNames(*files_, groups());
 }
 
 Status DataDirectory::RemoveGroup(GroupId id) const {
@@ -188,10 +209,10 @@ Status DataDirectory::RemoveGroup(GroupId id) const {
   RETURN_IF_ERROR(RemoveTree(gone));
   // An earlier try may have come this far.
   if (files_->FileExists(group(id), rocksdb::IOOptions(), nullptr).IsNotFound()) {
-    return Sync(groups());
+    return SyncNames(*files_, groups());
   }
   RETURN_IF_ERROR(FromIo(files_->RenameFile(group(id), gone, rocksdb::IOOptions(), nullptr), gone));
-  RETURN_IF_ERROR(Sync(groups()));
+  RETURN_IF_ERROR(SyncNames(*files_, groups()));
   return RemoveTree(gone);
 }
 
@@ -209,7 +230,7 @@ Status DataDirectory::MakeGroup(GroupId id) const {
   const rocksdb::IOOptions io;
   const std::string path = group(id);
   RETURN_IF_ERROR(FromIo(files_->CreateDirIfMissing(path, io, nullptr), path));
-  return Sync(groups());
+  return SyncNames(*files_, groups());
 }
 
 }  // namespace flotilla

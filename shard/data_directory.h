@@ -2,8 +2,10 @@
 //
 //   IDENTITY            who the directory belongs to (shard/identity.h)
 //   INCARNATION         its starts, and those of its peers (shard/peers/incarnation_file.h)
+//   LEASE_PROMISE       how long its votes may be bound by a leader lease (shard/lease_promise.h)
 //   LOCK                held while a node runs on it
 //   wal/                the node's log; may be a mount point or a symbolic link
+//   wal/OWNER-<uuid>    empty; says whose log it is
 //   groups/<id>/        one group's state machine; incoming/ inside receives snapshots
 //   lost-writes/        what asynchronous leaders here had and lost (shard/lost_writes.h)
 #pragma once
@@ -49,6 +51,10 @@ class DataDirectory {
   StatusOr<std::vector<GroupId>> ListGroups() const;
   // Whether wal/ holds a file of the write-ahead log. Other files do not count.
   StatusOr<bool> HasLog() const;
+  // Fails if wal/ is marked as the log of another node. An unmarked log belongs to anyone.
+  Status CheckLogOwner(NodeUuid uuid) const;
+  // Marks wal/, which must exist, as this node's, unless it is already.
+  Status MarkLogOwner(NodeUuid uuid) const;
   // Whether groups/ holds anything but lost+found.
   StatusOr<bool> HasGroupFiles() const;
   // The free space of the data's disk. If only the log's disk is below the reserve, it is the free
@@ -72,7 +78,6 @@ class DataDirectory {
   StatusOr<std::vector<std::string>> List(const std::string& folder) const;
   Status RemoveEntry(const std::string& path) const;
   Status RemoveTree(const std::string& path) const;
-  Status Sync(const std::string& folder) const;
 
   const std::shared_ptr<rocksdb::FileSystem> files_;
   const std::string path_;

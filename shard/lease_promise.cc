@@ -9,7 +9,7 @@
 #include <optional>
 #include <utility>
 
-#include "raft/log/io_status.h"
+#include "shard/small_file.h"
 
 namespace flotilla {
 namespace {
@@ -17,8 +17,10 @@ namespace {
 // Assumed when the file exists but cannot be read: far longer than a usual election timeout.
 constexpr Duration kUnknownPromise = std::chrono::seconds(10);
 
+constexpr char kPromiseFile[] = "LEASE_PROMISE";
+
 std::string PromisePath(const LeasePromise::World& world) {
-  return world.directory + "/LEASE_PROMISE";
+  return world.directory + "/" + kPromiseFile;
 }
 
 // The file holds milliseconds as one decimal line. Nothing if it is unreadable.
@@ -35,18 +37,8 @@ std::optional<Duration> LoadPromise(const LeasePromise::World& world) {
 }
 
 Status StorePromise(const LeasePromise::World& world, std::chrono::milliseconds promise) {
-  using raft::log::FromIo;
-  const rocksdb::IOOptions io;
-  const std::string path = PromisePath(world);
-  const std::string temporary = path + ".new";
-  const std::string text = fmt::format("{}\n", promise.count());
-  RETURN_IF_ERROR(
-      FromIo(rocksdb::WriteStringToFile(world.files.get(), text, temporary, true), temporary));
-  RETURN_IF_ERROR(FromIo(world.files->RenameFile(temporary, path, io, nullptr), path));
-  std::unique_ptr<rocksdb::FSDirectory> handle;
-  RETURN_IF_ERROR(
-      FromIo(world.files->NewDirectory(world.directory, io, &handle, nullptr), world.directory));
-  return FromIo(handle->Fsync(io, nullptr), world.directory);
+  return ReplaceSmallFile(*world.files, world.directory, kPromiseFile,
+                          fmt::format("{}\n", promise.count()));
 }
 
 }  // namespace

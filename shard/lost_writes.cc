@@ -12,6 +12,7 @@
 #include "raft/log/io_status.h"
 #include "shard/identity.h"
 #include "shard/lost_writes_parts.h"
+#include "shard/small_file.h"
 
 namespace flotilla {
 namespace {
@@ -257,13 +258,8 @@ Status LostWrites::Write(const LostSuffix& suffix, const std::vector<raft::Entry
 
 // And its name in the one above it.
 Status LostWrites::SyncDirectory() const {
-  const rocksdb::IOOptions io;
-  for (const std::string& synced : {directory_, Above(directory_)}) {
-    std::unique_ptr<rocksdb::FSDirectory> handle;
-    RETURN_IF_ERROR(FromIo(files_->NewDirectory(synced, io, &handle, nullptr), synced));
-    RETURN_IF_ERROR(FromIo(handle->Fsync(io, nullptr), synced));
-  }
-  return absl::OkStatus();
+  RETURN_IF_ERROR(SyncNames(*files_, directory_));
+  return SyncNames(*files_, Above(directory_));
 }
 
 std::vector<LostSuffix> LostWrites::All() const {

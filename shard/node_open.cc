@@ -196,8 +196,7 @@ Status NodeImpl::OpenIdentity() {
   if (identity && identity->member()) {
     identity_ = *identity;
     ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
-    if (has_log) return absl::OkStatus();
-    return LogIsLost();
+    return has_log ? directory_->CheckLogOwner(identity_.uuid) : LogIsLost();
   }
   if (identity) {
     identity_ = *identity;
@@ -236,6 +235,8 @@ Status NodeImpl::OpenLog(raft::LogRecovery& recovery) {
   world.writer = world_.executor->NewThreadStrand("log");
   world.on_fatal = [this](Status status) { Fatal(status); };
   ASSIGN_OR_RETURN(log_, raft::Log::Open(options, std::move(world), recovery));
+  // A node with a full disk must still start. The next start tries again.
+  directory_->MarkLogOwner(identity_.uuid).IgnoreError();
   for (const std::string& path : {directory_->path(), directory_->wal(), directory_->groups()}) {
     storage_monitor_.Add(path);
   }

@@ -134,6 +134,29 @@ class LogOnItsOwnDisk(Host):
         for name in names:
             self.assertTrue((node.data / name).is_dir(), name)
 
+    def test_swapped_disks_are_refused_until_they_are_put_back(self):
+        def swap():
+            links = [node.data / "wal" for node in self.nodes]
+            targets = [link.readlink() for link in links]
+            for link, target in zip(links, reversed(targets)):
+                link.unlink()
+                link.symlink_to(target)
+
+        self.form(2, prepare=self.link_wal)
+        self.kvctl("put", "k", "v")
+        for node in self.nodes:
+            node.end()
+        swap()
+        for node in self.nodes:
+            self.start(node)
+            self.assertEqual(node.process.wait(timeout=20), 1)
+            self.assertIn("holds the log of another node", node.log())
+        swap()
+        for node in self.nodes:
+            self.start(node)
+        self.wait_ready()
+        self.assertEqual(self.kvctl("get", "k").stdout, "v")
+
     def test_a_disk_that_is_not_mounted_is_not_an_empty_log(self):
         self.form(1)
         node = harness.Node(self.directory, 2, harness.free_ports(2), self.FLAGS)
@@ -314,8 +337,7 @@ class Addresses(Host):
             node.end()
             shutil.rmtree(node.directory)
 
-    @needs_namespaces
-    def test_a_peer_is_reached_soon_after_its_name_changes(self):
+    def form_with_a_named_peer(self):
         hosts = self.set_names("127.0.0.2 peer.test\n")
         ports = harness.free_ports(4)
         name = f"peer.test:{ports[2]}"
@@ -327,15 +349,44 @@ class Addresses(Host):
             self.start(node)
         self.wait_ready()
         wait_for("gossip", lambda: " is there" in staying.log())
+        return hosts, staying, moving, ports[2]
+
+    @needs_namespaces
+    def test_a_peer_is_reached_soon_although_its_old_address_is_silent(self):
+        hosts, staying, moving, port = self.form_with_a_named_peer()
+        # A stopped process keeps its connections open, like a host that has vanished.
+        moving.send(signal.SIGSTOP)
+        silent = moving.process
+        self.addCleanup(silent.wait)
+        self.addCleanup(silent.kill)
+        moving.data = shutil.copytree(moving.data, moving.directory / "moved")
+        moving.address = f"127.0.0.3:{port}"
+        moving.http = f"127.0.0.1:{harness.free_ports(1)[0]}"
+        hosts.write_text("127.0.0.3 peer.test\n")
+        self.start(moving)
+        wait_for("the new process", lambda: harness.fetch(f"http://{moving.http}/healthz")[0])
+
+        def connections_to(host):
+            listed = subprocess.run(["ss", "-Htnp", "state", "established", "dst", host],
+                                    capture_output=True, text=True, check=True).stdout
+            return listed.count(f"pid={staying.process.pid},")
+
+        # One connection carries Raft's messages, and one carries snapshots.
+        wait_for("both streams", lambda: connections_to("127.0.0.3") >= 2, seconds=2)
+        self.kvctl("put", "k", "v", "--timeout", "2s", nodes=[staying])
+
+    @needs_namespaces
+    def test_a_peer_is_reached_soon_after_its_name_changes(self):
+        hosts, staying, moving, port = self.form_with_a_named_peer()
         # The name disappears with the node, as that of a pod does, and then has a new address.
         hosts.write_text("")
         moving.end()
         wait_for("the loss to be noticed", lambda: "is down" in staying.log())
-        with socket.create_server(("127.0.0.2", ports[2])) as old_address:
+        with socket.create_server(("127.0.0.2", port)) as old_address:
             old_address.settimeout(10)
             old_address.accept()[0].close()  # without an answer from DNS, it is still tried
-        moving.address = f"127.0.0.3:{ports[2]}"
-        with socket.create_server(("127.0.0.3", ports[2])) as new_address:
+        moving.address = f"127.0.0.3:{port}"
+        with socket.create_server(("127.0.0.3", port)) as new_address:
             new_address.settimeout(2)
             hosts.write_text("127.0.0.3 peer.test\n")
             new_address.accept()[0].close()
