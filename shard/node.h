@@ -196,6 +196,11 @@ class Node {
 
   // This node's copy of it; never null.
   virtual std::shared_ptr<const DirectoryImage> DirectoryView() const = 0;
+  // The address to tell clients for a node that is on record at `recorded`. The records of a fork
+  // come from the original cluster, so there it is empty until the node's copy has responded.
+  virtual std::string AddressForClients(NodeId node, const std::string& recorded) const {
+    return recorded;
+  }
   // Until the copy has everything that was committed before the call. NO_QUORUM, DEADLINE_EXCEEDED.
   virtual void RefreshDirectory(MonoTime deadline, UniqueFunction<void(Status)> done) = 0;
   // `done` on any strand, when this node's copy has the change.

@@ -379,11 +379,12 @@ void NodeImpl::GatherInfo(UniqueFunction<void(NodeInfo)> done) {
       group.group = replica->id();
       group.core = core.Status();
       group.applied = replica->group().applied();
-      group.leader_address = AddressOf(core.leader());
+      group.leader_address = AddressForClients(core.leader(), AddressOf(core.leader()));
       group.members = DescribeMembers(core);
       const std::map<NodeId, ReplicaLag> lags = replica->Lags();
       for (MemberInfo& member : group.members) {
         if (member.address.empty()) member.address = AddressOf(member.node);
+        member.address = AddressForClients(member.node, member.address);
         if (const auto lag = lags.find(member.node); lag != lags.end()) member.lag = lag->second;
       }
       if (core.role() == raft::Role::kLeader) group.replication = replica->replication();

@@ -67,6 +67,7 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   bool Leads(GroupId group) const override;
   void Info(UniqueFunction<void(NodeInfo)> done) override;
   std::shared_ptr<const DirectoryImage> DirectoryView() const override { return map_.image(); }
+  std::string AddressForClients(NodeId node, const std::string& recorded) const override;
   void RefreshDirectory(MonoTime deadline, UniqueFunction<void(Status)> done) override;
   void ChangeDirectory(DirectoryCall call, MonoTime deadline,
                        UniqueFunction<void(DirectoryAnswer)> done) override;

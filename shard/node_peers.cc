@@ -76,6 +76,16 @@ std::map<NodeId, std::string> NodeImpl::MemberAddresses() const {
   return addresses_;
 }
 
+std::string NodeImpl::AddressForClients(NodeId node, const std::string& recorded) const {
+  if (options_.fork_cluster.empty()) return recorded;
+  {
+    const std::lock_guard lock(mutex_);
+    if (node == identity_.node) return options_.advertise_address;
+  }
+  // The guard makes a peer's address known before it accepts the peer.
+  return peer_transport_.Accepted(node).incarnation ? AddressOf(node) : std::string();
+}
+
 Status NodeImpl::CheckJoin(const JoinCall& call) const {
   if (call.newest_version < identity_.data_version) {
     // Release 0.1.0 does not know the reason VERSION_MISMATCH.

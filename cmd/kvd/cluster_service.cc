@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "cmd/kvd/client_addresses.h"
 #include "cmd/kvd/directory_codec.h"
 #include "cmd/kvd/metrics.h"
 #include "cmd/kvd/replication_codec.h"
@@ -211,6 +212,8 @@ grpc::ServerUnaryReactor* ClusterService::ListNodes(grpc::CallbackServerContext*
                            const gossip::Member* heard = gossip->Find(member.node);
                            if (heard != nullptr) Encode(*heard, *response->add_reports());
                          }
+                         UseClientAddresses(*node_, *response->mutable_nodes());
+                         UseClientAddresses(*node_, *response->mutable_descriptors());
                        }
                        reactor->Finish(ToGrpc(members.status()));
                      });

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/coding.h"
+#include "cmd/kvd/client_addresses.h"
 #include "cmd/kvd/directory_codec.h"
 #include "cmd/kvd/directory_stream.h"
 #include "cmd/kvd/explain.h"
@@ -310,6 +311,7 @@ grpc::ServerUnaryReactor* DirectoryService::LocateKey(grpc::CallbackServerContex
     if (!refreshed.ok()) return reactor->Finish(ToGrpc(refreshed));
     Survey(deadline, [=, this](const Loads& loads) {
       const Status status = Locate(*node_->DirectoryView(), *request, *response);
+      UseClientAddresses(*node_, *response->mutable_nodes());
       const auto load = loads.find(GroupId(response->shard().group_id()));
       if (status.ok() && load != loads.end()) {
         Encode(load->second, *response->mutable_shard()->mutable_load());
@@ -418,8 +420,10 @@ grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDir
   auto told = std::make_shared<View>();
   return DirectoryStream<v1::WatchDirectoryResponse>::Start(
       node_, strand_.get(), DeadlineOf(*context),
-      [told](const View& image, v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
+      [told, node = node_](const View& image,
+                           v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
         EncodeChange(told->get(), *image, out);
+        UseClientAddresses(*node, *out.mutable_nodes());
         *told = image;
         return HasRows(out) ? StreamStep::kSend : StreamStep::kWait;
       });

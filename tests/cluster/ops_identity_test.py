@@ -73,6 +73,23 @@ class Identity(harness.Cluster):
         self.assertEqual(self.rows(), {"k": "original"})
         self.assertEqual(self.rows(nodes=copies), {"k": "fork"})
 
+    def test_a_fork_never_points_clients_to_the_original(self):
+        copies = self.cold_copies()[:2]
+        self.start_all(self.nodes)
+        self.wait_ready()
+        for copy in copies:
+            copy.flags += ["--fork-cluster", "staging"]
+        self.start_all(copies)
+        self.wait_ready(copies)
+        for command in (["node", "list"], ["status"], ["group", "list"], ["shard", "explain", "k"]):
+            shown = self.kvctl(*command, "-o", "json", nodes=copies, check=False).stdout
+            self.assertTrue(json.loads(shown), command)
+            for original in self.nodes:
+                self.assertNotIn(original.address, shown, command)
+        shown = self.kvctl("node", "list", nodes=copies).stdout
+        for copy in copies:
+            self.assertIn(copy.address, shown)
+
     def test_a_whole_cluster_can_move(self):
         copies = self.cold_copies()
         self.start_all(copies)
