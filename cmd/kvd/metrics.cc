@@ -187,6 +187,9 @@ void AddGroup(Families& out, const GroupInfo& group) {
   out.Counter("flotilla_raft_implausible_messages_total",
               "Dropped messages that no correct peer can have sent",
               static_cast<double>(group.core.messages_dropped), labels);
+  out.Counter("flotilla_raft_follower_rollbacks_total",
+              "Followers that had lost entries which they had acknowledged",
+              static_cast<double>(group.core.follower_rollbacks), labels);
   out.Counter("flotilla_kv_versions_collected_total", "Old versions collected",
               static_cast<double>(group.counts.versions_collected), labels);
   for (const raft::FollowerProgress& follower : group.core.followers) {

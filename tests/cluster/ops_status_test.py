@@ -60,6 +60,7 @@ class Reporting(harness.Cluster):
 class Status(Reporting):
     def test_versions_and_every_metric_of_the_alert_rules_are_shown(self):
         self.form(1)
+        self.wait_healthy()
         node = self.nodes[0]
         self.assertRegex(self.kvctl("status").stdout, r"cluster version 2; flotilla \S+ on n1")
         status = json.loads(self.kvctl("status", "-o", "json").stdout)

@@ -73,8 +73,8 @@ std::vector<GatewayRequest> AllKinds() {
   return requests;
 }
 
-std::string EncodeAllKinds() {
-  auto batch = std::make_shared<PendingBatch>(AllKinds(), std::make_shared<NullSink>());
+std::string EncodeAllKinds(std::vector<GatewayRequest> requests = AllKinds()) {
+  auto batch = std::make_shared<PendingBatch>(std::move(requests), std::make_shared<NullSink>());
   std::vector<Ticket> tickets;
   for (std::uint32_t slot = 0; slot < batch->size(); ++slot) tickets.push_back({batch, slot});
   return EncodeForwardedRequests(kFirstDataGroup, tickets, kNow);
@@ -223,6 +223,44 @@ TEST(AdminCodec, ComesBack) {
   EXPECT_EQ(again->durable_range, result.durable_range);
   ASSERT_EQ(again->members.size(), 1u);
   EXPECT_TRUE(again->members[0].voter);
+}
+
+// Two encodings that differ in one flag show where its byte is. This sets the byte's highest bit.
+std::string WithUnknownFlag(std::string bytes, const std::string& other) {
+  const auto flags = std::ranges::mismatch(bytes, other).in1;
+  CHECK(flags != bytes.end());
+  *flags = static_cast<char>(*flags | 0x80);
+  return bytes;
+}
+
+TEST(PeerBodies, UnknownFlagsAreRefused) {
+  const auto request_is_refused = [](const auto& flip) {
+    std::vector<GatewayRequest> other = AllKinds();
+    flip(other);
+    const Bytes body(WithUnknownFlag(EncodeAllKinds(), EncodeAllKinds(other)));
+    return !DecodeForwardedRequests(body, kNow).ok();
+  };
+  EXPECT_TRUE(request_is_refused(
+      [](auto& all) { std::get<BatchGetCall>(all[2].call).lock->early = false; }));
+  EXPECT_TRUE(
+      request_is_refused([](auto& all) { std::get<ScanCall>(all[3].call).request.paced = false; }));
+
+  const auto answer_is_refused = [](const auto& flip) {
+    std::vector<GatewayAnswer> other = AllAnswers();
+    flip(other);
+    return !DecodeForwardedAnswers(WithUnknownFlag(EncodeForwardedAnswers(AllAnswers()),
+                                                   EncodeForwardedAnswers(other)))
+                .ok();
+  };
+  EXPECT_TRUE(answer_is_refused([](auto& all) { all[1].tried_before = false; }));
+  EXPECT_TRUE(
+      answer_is_refused([](auto& all) { std::get<kv::GetResult>(all[2].result).skipped = true; }));
+
+  AdminResult result;
+  result.members.emplace_back();
+  const std::string learner = EncodeAdminResult(result);
+  result.members[0].voter = true;
+  EXPECT_FALSE(DecodeAdminResult(WithUnknownFlag(learner, EncodeAdminResult(result))).ok());
 }
 
 // Whatever the bytes: an error or a value, never a crash, never an endless loop.

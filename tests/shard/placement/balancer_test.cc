@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "shard/placement/draft.h"
 #include "shard/placement/hash_ring.h"
 #include "tests/shard/placement/balancer_world.h"
 
@@ -300,6 +301,17 @@ TEST(BalancerSizes, TriesAShardThatCouldNotBeSplitAgainOnlyMuchLater) {
               HasSubstr("shard 100: 2.0 GiB; more than 1.0 GiB are split, but the last split "
                         "failed: too few keys; it is tried again after 1h00m"));
   EXPECT_EQ(splits(720), 1u);
+}
+
+TEST(BalancerSizes, AJobFromBeforeTheClocksWereSetBackDelaysNothing) {
+  constexpr std::uint64_t kYearMs = 365ULL * 24 * 3600 * 1000;
+  ClusterView view;
+  view.wall = Timestamp(50 * kYearMs << kTimestampCounterBits);
+  JobRecord job;
+  job.updated = view.wall;
+  EXPECT_TRUE(EndedLately(view, job));
+  job.updated = Timestamp(51 * kYearMs << kTimestampCounterBits);
+  EXPECT_FALSE(EndedLately(view, job));
 }
 
 TEST(BalancerSizes, SaysThatASingleHotKeyCannotBeSplit) {
