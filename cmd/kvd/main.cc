@@ -3,15 +3,18 @@
 #include <absl/synchronization/mutex.h>
 #include <unistd.h>
 
+#include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/process_exit.h"
+#include "base/real_executor.h"
 #include "cmd/kvd/config.h"
 #include "cmd/kvd/server.h"
 
@@ -40,6 +43,20 @@ std::map<std::string, std::string> FlotillaVariables() {
   ExitWithMessage(kExitFailed, "error: " + std::string(MessageOf(status)) + "\n");
 }
 
+// Stopping flushes the state machines, and so waits for the disk. The WAL makes that optional.
+void StopWithinLimit(Server& server, Duration grace) {
+  constexpr Duration kFlushTimeMax = std::chrono::seconds(20);
+  RealExecutor executor(1);
+  const std::unique_ptr<Strand> watchdog = executor.NewStrand("stop");
+  watchdog->After(grace + kFlushTimeMax, [] {
+    ExitWithError(Error(Reason::kInternal,
+                        "the node did not stop in time and exits without flushing: check its "
+                        "disks. The next start recovers from the write-ahead log"));
+  });
+  server.Stop();
+  executor.Stop();
+}
+
 int Run(const Config& config) {
   // Debian's abseil has every mutex of gRPC's watched for the order in which it is locked.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
@@ -62,7 +79,7 @@ int Run(const Config& config) {
     (*server)->ReopenLog();
     sigwait(&signals, &signal);
   }
-  (*server)->Stop();
+  StopWithinLimit(**server, config.shutdown_grace);
   return 0;
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Real kvd processes at their limits: a log that nobody reads, and too few file descriptors.
+"""Real kvd processes at their limits: a hung disk, a log that nobody reads, too few descriptors.
 
 usage: ops_limits_test.py BIN_DIRECTORY [TEST...]
 """
@@ -18,6 +18,25 @@ from harness import Writer, fetch, wait_for
 
 harness.start()
 SMALL_FILES = ("--wal-segment", "1MiB", "--balance", "false")
+
+
+class HungDisk(harness.Cluster):
+    FLAGS = (*SMALL_FILES, "--shutdown-grace", "100ms")
+
+    def test_the_node_exits_on_request_and_loses_nothing(self):
+        hangs = self.directory / "hangs"
+        self.form(1, env=lambda _: {"LD_PRELOAD": str(harness.library("disk_faults")),
+                                    "DISK_HANGS": str(hangs)})
+        node = self.nodes[0]
+        self.kvctl("put", "k", "v")
+        hangs.touch()
+        node.send(signal.SIGTERM)
+        self.assertEqual(node.process.wait(timeout=30), 1)
+        self.assertIn("did not stop in time", node.log())
+        hangs.unlink()
+        self.start(node)
+        self.wait_ready()
+        self.assertEqual(self.kvctl("get", "k").stdout, "v")
 
 
 class BlockedLog(harness.Cluster):
