@@ -100,10 +100,13 @@ class TableProfiler final : public rocksdb::TablePropertiesCollector {
   std::uint64_t newest_ = 0;
   std::uint64_t blobs_ = 0;
   std::vector<TableBucket> buckets_;
-  std::size_t key_bytes_ = 0;                     // of the first keys of all buckets
-  std::uint64_t bucket_bytes_ = kBucketBytesMin;  // at which a bucket is full
-  std::uint64_t filled_bytes_ = 0;                // of the last bucket
-  std::string last_key_;                          // of the last bucket, once it is full
+  // The total size of the buckets' first keys.
+  std::size_t key_bytes_ = 0;
+  // A bucket is full at this size.
+  std::uint64_t bucket_bytes_ = kBucketBytesMin;
+  // The size of the last bucket and, once that is full, its last key.
+  std::uint64_t filled_bytes_ = 0;
+  std::string last_key_;
 };
 
 bool DecodeProfile(std::string_view bytes, TableProfile& profile) {

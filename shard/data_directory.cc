@@ -39,12 +39,6 @@ Status FromMaking(const rocksdb::IOStatus& status, std::string_view path) {
                            path, geteuid(), status.ToString()));
 }
 
-constexpr std::string_view kOwnerPrefix = "OWNER-";
-
-std::string OwnerName(NodeUuid uuid) {
-  return fmt::format("{}{:016x}", kOwnerPrefix, uuid.value());
-}
-
 }  // namespace
 
 StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
@@ -84,8 +78,11 @@ StatusOr<std::unique_ptr<DataDirectory>> DataDirectory::Open(
 }
 
 DataDirectory::~DataDirectory() {
-  if (lock_ != nullptr)
-    files_->UnlockFile(lock_, rocksdb::IOOptions(), nullptr).PermitUncheckedError();
+  for (rocksdb::FileLock* lock : {log_lock_, lock_}) {
+    if (lock != nullptr) {
+      files_->UnlockFile(lock, rocksdb::IOOptions(), nullptr).PermitUncheckedError();
+    }
+  }
 }
 
 std::string DataDirectory::group(GroupId group) const {
@@ -148,23 +145,18 @@ StatusOr<bool> DataDirectory::HasLog() const {
   return std::ranges::any_of(names, raft::log::IsLogFileName);
 }
 
-Status DataDirectory::CheckLogOwner(NodeUuid uuid) const {
-  ASSIGN_OR_RETURN(const std::vector<std::string> names, List(wal()));
-  for (const std::string& name : names) {
-    if (!name.starts_with(kOwnerPrefix) || name == OwnerName(uuid)) continue;
-    return Error(Reason::kDataDamaged,
-                 fmt::format("{} holds the log of another node (uuid {}; {}/IDENTITY has {:016x}): "
-                             "mount or link this node's own log there",
-                             wal(), name.substr(kOwnerPrefix.size()), path_, uuid.value()));
-  }
-  return absl::OkStatus();
-}
-
-Status DataDirectory::MarkLogOwner(NodeUuid uuid) const {
-  const std::string path = wal() + "/" + OwnerName(uuid);
-  if (files_->FileExists(path, rocksdb::IOOptions(), nullptr).ok()) return absl::OkStatus();
-  RETURN_IF_ERROR(FromIo(rocksdb::WriteStringToFile(files_.get(), "", path), path));
-  return SyncNames(*files_, wal());
+Status DataDirectory::LockLog() {
+  if (log_lock_ != nullptr) return absl::OkStatus();
+  const std::string lock = wal() + "/LOCK";
+  const rocksdb::IOStatus locked =
+      files_->LockFile(lock, rocksdb::IOOptions(), &log_lock_, nullptr);
+  // A node with a full disk must still start. Nobody holds a lock file that does not exist.
+  if (locked.ok() || locked.IsNoSpace()) return absl::OkStatus();
+  if (Refused(locked)) return FromMaking(locked, lock);
+  return Error(Reason::kBadRequest,
+               fmt::format("{} cannot be locked: another kvd may be using this log; a copy of a "
+                           "data directory needs its own copy of a linked or mounted wal/ ({})",
+                           lock, locked.ToString()));
 }
 
 StatusOr<bool> DataDirectory::HasGroupFiles() const {
@@ -194,7 +186,7 @@ Status DataDirectory::RemoveTree(const std::string& path) const {
 Status DataDirectory::RemoveUnfounded() const {
   ASSIGN_OR_RETURN(const std::vector<std::string> in_wal, List(wal()));
   for (const std::string& name : in_wal) {
-    if (raft::log::IsLogFileName(name) || name.starts_with(kOwnerPrefix)) {
+    if (raft::log::IsLogFileName(name) || name == kLogOwnerFile) {
       RETURN_IF_ERROR(RemoveEntry(wal() + "/" + name));
     }
   }

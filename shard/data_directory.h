@@ -5,7 +5,8 @@
 //   LEASE_PROMISE       how long its votes may be bound by a leader lease (shard/lease_promise.h)
 //   LOCK                held while a node runs on it
 //   wal/                the node's log; may be a mount point or a symbolic link
-//   wal/OWNER-<uuid>    empty; says whose log it is
+//   wal/OWNER           whose log it is (shard/log_owner.h)
+//   wal/LOCK            held while a node uses the log
 //   groups/<id>/        one group's state machine; incoming/ inside receives snapshots
 //   lost-writes/        what asynchronous leaders here had and lost (shard/lost_writes.h)
 #pragma once
@@ -27,6 +28,8 @@ namespace flotilla {
 
 class DataDirectory {
  public:
+  static constexpr char kLogOwnerFile[] = "OWNER";
+
   // Makes the directory and takes its lock; an error says who may be using it.
   // `reserve_bytes` is the space that should stay free on each disk; see FreeBytes().
   static StatusOr<std::unique_ptr<DataDirectory>> Open(std::shared_ptr<rocksdb::FileSystem> files,
@@ -51,10 +54,9 @@ class DataDirectory {
   StatusOr<std::vector<GroupId>> ListGroups() const;
   // Whether wal/ holds a file of the write-ahead log. Other files do not count.
   StatusOr<bool> HasLog() const;
-  // Fails if wal/ is marked as the log of another node. An unmarked log belongs to anyone.
-  Status CheckLogOwner(NodeUuid uuid) const;
-  // Marks wal/, which must exist, as this node's, unless it is already.
-  Status MarkLogOwner(NodeUuid uuid) const;
+  // Takes the lock of wal/, which must exist, unless this object has it. Two data directories may
+  // link to one log.
+  Status LockLog();
   // Whether groups/ holds anything but lost+found.
   StatusOr<bool> HasGroupFiles() const;
   // The free space of the data's disk. If only the log's disk is below the reserve, it is the free
@@ -83,6 +85,7 @@ class DataDirectory {
   const std::string path_;
   const std::uint64_t reserve_bytes_;
   rocksdb::FileLock* lock_ = nullptr;
+  rocksdb::FileLock* log_lock_ = nullptr;
 };
 
 }  // namespace flotilla

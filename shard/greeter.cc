@@ -109,8 +109,8 @@ void Greeter::OnStranger(const std::string& address, ClusterId cluster) {
     stranger_ = Stranger{.address = address, .cluster = cluster};
   } else if (warned_of_.insert(address).second) {
     world_.logger->warn(
-        "{} belongs to cluster {:016x} now, not to this node's {:016x}: if a member was there, "
-        "remove it (`kvctl node list`), or give it another address",
+        "{} belongs to cluster {:016x}, not to this node's {:016x}. That is normal while a fork "
+        "starts; if `kvctl node list` keeps showing a member as down, remove or move that member",
         address, cluster.value(), options_.cluster.value());
   }
 }

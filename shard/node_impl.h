@@ -128,6 +128,8 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
 
   // node_open.cc
   Status OpenIdentity();
+  // If there is a log, checks that it belongs to this identity, and locks it.
+  Status CheckLog(const Identity& identity);
   Status ForkIdentity(std::optional<Identity>& identity);
   Status OpenLog(raft::LogRecovery& recovery);
   // A member's log is gone, whatever else its directory holds.

@@ -9,6 +9,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "kv/damage.h"
+#include "shard/log_owner.h"
 #include "shard/node_impl.h"
 
 namespace flotilla {
@@ -172,6 +173,14 @@ Status NodeImpl::LogIsLost() const {
                            directory_->path()));
 }
 
+Status NodeImpl::CheckLog(const Identity& identity) {
+  ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
+  if (!has_log) return absl::OkStatus();
+  RETURN_IF_ERROR(
+      LogOwner(directory_.get(), options_.log.stamp_file).Check(identity, options_.fork_cluster));
+  return directory_->LockLog();
+}
+
 Status NodeImpl::ForkIdentity(std::optional<Identity>& identity) {
   if (!identity || !identity->member()) {
     return Error(Reason::kBadRequest,
@@ -181,6 +190,7 @@ Status NodeImpl::ForkIdentity(std::optional<Identity>& identity) {
   }
   const Identity forked = Forked(*identity, options_.fork_cluster);
   if (forked == *identity) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckLog(forked));
   RETURN_IF_ERROR(directory_->StoreIdentity(forked));
   world_.logger->warn("node {} has left cluster {:016x} and belongs to its fork {:016x} now",
                       forked.node.value(), identity->cluster.value(), forked.cluster.value());
@@ -193,10 +203,11 @@ Status NodeImpl::OpenIdentity() {
       std::optional<Identity> identity,
       LoadIdentity(directory_->files(), directory_->path(), options_.newest_cluster_version));
   if (!options_.fork_cluster.empty()) RETURN_IF_ERROR(ForkIdentity(identity));
+  if (identity) RETURN_IF_ERROR(CheckLog(*identity));
   if (identity && identity->member()) {
     identity_ = *identity;
     ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
-    return has_log ? directory_->CheckLogOwner(identity_.uuid) : LogIsLost();
+    return has_log ? absl::OkStatus() : LogIsLost();
   }
   if (identity) {
     identity_ = *identity;
@@ -235,8 +246,9 @@ Status NodeImpl::OpenLog(raft::LogRecovery& recovery) {
   world.writer = world_.executor->NewThreadStrand("log");
   world.on_fatal = [this](Status status) { Fatal(status); };
   ASSIGN_OR_RETURN(log_, raft::Log::Open(options, std::move(world), recovery));
+  RETURN_IF_ERROR(directory_->LockLog());
   // A node with a full disk must still start. The next start tries again.
-  directory_->MarkLogOwner(identity_.uuid).IgnoreError();
+  LogOwner(directory_.get(), options_.log.stamp_file).Mark(identity_).IgnoreError();
   for (const std::string& path : {directory_->path(), directory_->wal(), directory_->groups()}) {
     storage_monitor_.Add(path);
   }

@@ -216,6 +216,7 @@ void NodeImpl::ProbePeers() {
   FollowClusterVersion();
   HealthMonitor::View view{.self = identity_.node, .directory = map_.image()};
   if (!has_left_.load()) view.members = MemberAddresses();
+  view.closed_replicas = deferred_.size();
   view.links = MemberLinks(view.members);
   view.reported_stalled = peer_transport_.ReportedStalled();
   if (const std::shared_ptr<Replica> directory = FindReplica(kDirectoryGroup)) {

@@ -5,6 +5,8 @@
 #include <memory>
 #include <utility>
 
+#include "base/coding.h"
+#include "base/crc32c.h"
 #include "raft/log/io_status.h"
 
 namespace flotilla {
@@ -30,6 +32,19 @@ Status ReplaceSmallFile(rocksdb::FileSystem& files, const std::string& directory
   RETURN_IF_ERROR(
       raft::log::FromIo(files.RenameFile(temporary, path, rocksdb::IOOptions(), nullptr), path));
   return SyncNames(files, directory);
+}
+
+std::string WithChecksum(std::string body) {
+  AppendFixed32(body, Crc32c(body));
+  return body;
+}
+
+std::optional<std::string_view> WithoutChecksum(std::string_view bytes) {
+  constexpr std::size_t kChecksumBytes = 4;
+  if (bytes.size() < kChecksumBytes) return std::nullopt;
+  const std::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
+  if (LoadFixed32(bytes.data() + body.size()) != Crc32c(body)) return std::nullopt;
+  return body;
 }
 
 Status SyncNames(rocksdb::FileSystem& files, const std::string& directory) {

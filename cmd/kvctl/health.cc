@@ -50,9 +50,9 @@ const StatusLine* LeaderOf(const std::vector<StatusLine>& lines, std::uint64_t g
 // Adds what the nodes report, each problem once although several nodes may see it.
 void AddReportedProblems(ClusterView& view) {
   const std::vector<NodeSummary> nodes = NodesOf(view);
-  std::set<std::uint64_t> responding;
+  std::set<std::uint64_t> silent;
   for (const NodeSummary& node : nodes) {
-    if (node.first->reachable) responding.insert(node.first->node_id);
+    if (!node.first->reachable) silent.insert(node.first->node_id);
   }
   std::set<std::tuple<v1::ProblemKind, std::uint64_t, std::uint64_t, std::uint64_t>> seen;
   for (const NodeSummary& node : nodes) {
@@ -61,7 +61,7 @@ void AddReportedProblems(ClusterView& view) {
                            problem.kind() == v1::PROBLEM_KIND_PEER_UNREACHABLE;
       // A node that kvctl cannot reach either is listed already.
       if (problem.kind() == v1::PROBLEM_KIND_PEER_UNREACHABLE &&
-          !responding.contains(problem.node_id())) {
+          silent.contains(problem.node_id())) {
         continue;
       }
       const std::uint64_t other_end = of_link ? node.first->node_id : 0;
@@ -86,6 +86,11 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
     if (HasLeft(line.node)) continue;
     if (line.node.state() == v1::NODE_STATE_SLOW_DISK) {
       view.problems.push_back(name + ": its disk does not answer; it gives its leaderships away");
+    } else if (line.node_id == 0 && members.contains(line.address)) {
+      view.problems.push_back(fmt::format(
+          "{0} is not serving: it has lost the data of node {1}, and joins as a new node after "
+          "`kvctl member remove {1}`",
+          name, members.at(line.address)));
     } else if (line.node.state() != v1::NODE_STATE_SERVING) {
       view.problems.push_back(name + " is not serving");
     }

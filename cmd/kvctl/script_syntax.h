@@ -26,8 +26,9 @@ enum class Dialect {
 struct ScriptCommand {
   std::vector<std::string> words;  // never empty
   std::vector<int> columns;        // one for each word
-  int comment_column = 0;          // of a comment that ends the command; 0 if there is none
-  std::string source;              // such as "file:3"; ScriptReader sets it
+  // The column of the comment that ends the command; 0 if there is none.
+  int comment_column = 0;
+  std::string source;  // such as "file:3"; ScriptReader sets it
 
   // The first word in lower case.
   std::string Name() const;

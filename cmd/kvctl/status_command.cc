@@ -94,7 +94,7 @@ std::string ToTable(const Session& session, const ClusterView& view) {
 std::string VersionsLine(const ClusterView& view) {
   std::map<std::string, std::vector<std::string>> nodes_by_binary;
   for (const NodeSummary& node : NodesOf(view)) {
-    if (!node.first->reachable) continue;
+    if (!node.first->reachable || node.first->node_id == 0) continue;
     nodes_by_binary[node.first->node.version()].push_back(fmt::format("n{}", node.first->node_id));
   }
   std::string line = fmt::format("cluster version {}", view.cluster_version);

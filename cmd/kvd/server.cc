@@ -98,7 +98,8 @@ void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t thr
   }
   if (DescriptorLimit() < kDescriptorsFew) {
     logger.warn(
-        "at most {} files may be open, and each group needs up to 20: for hundreds of groups raise "
+        "at most {} files may be open, and each replica needs about 16: for hundreds of replicas "
+        "raise "
         "the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
         DescriptorLimit());
   }
@@ -241,7 +242,7 @@ Status Server::Parts::StartHttp() {
     if (!node->Ready()) {
       page.body = node->state() == NodeState::kSlowDisk
                       ? kSlowDiskPage
-                      : "not a member of a cluster with a leader yet\n";
+                      : "not a member of a cluster, or the directory has no leader\n";
     } else if (report.replicas_work) {
       page = {.code = 200, .body = "ready\n"};
     }

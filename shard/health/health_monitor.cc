@@ -180,6 +180,13 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
   NodeHealth health;
   StalledReplicas stalled;
   if (view_.members.contains(view_.self)) {
+    if (view_.closed_replicas > 0) {
+      AddProblem(health,
+                 {ProblemKind::kReplicaStalled, GroupId(), view_.self,
+                  fmt::format("node {} lacks the file descriptors or memory to open {} of its "
+                              "replicas: raise its limits, or drop a keyspace",
+                              view_.self.value(), view_.closed_replicas)});
+    }
     CheckGroup(kDirectoryGroup, health, stalled);
     // Replicas that the directory no longer lists are about to be removed, and have no leader.
     for (const auto& [group, shard] : view_.directory->shards()) {

@@ -40,6 +40,8 @@ class HealthMonitor {
     StalledReplicas reported_stalled = {};
     std::vector<IdentityConflict> conflicts = {};
     std::uint64_t identity_refusals = 0;
+    // How many replicas the node has no resources to open.
+    std::size_t closed_replicas = 0;
   };
 
   HealthMonitor(Duration election_timeout, std::shared_ptr<spdlog::logger> logger);

@@ -5,8 +5,6 @@
 #include <optional>
 #include <string_view>
 
-#include "base/coding.h"
-#include "base/crc32c.h"
 #include "flotilla/internal/node.pb.h"
 #include "shard/small_file.h"
 
@@ -16,11 +14,8 @@ namespace {
 constexpr char kIncarnationFile[] = "INCARNATION";
 
 bool ParseIncarnationRecord(std::string_view bytes, internal::IncarnationRecord& record) {
-  constexpr std::size_t kChecksumBytes = 4;
-  if (bytes.size() < kChecksumBytes) return false;
-  const std::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
-  return LoadFixed32(bytes.data() + body.size()) == Crc32c(body) &&
-         record.ParseFromString(std::string(body));
+  const std::optional<std::string_view> body = WithoutChecksum(bytes);
+  return body && record.ParseFromString(std::string(*body));
 }
 
 }  // namespace
@@ -71,9 +66,8 @@ Status StoreIncarnations(rocksdb::FileSystem& files, const std::string& director
     added.set_log_position(witness.log_position.value());
   }
   record.set_refusal(state.refusal);
-  std::string bytes = record.SerializeAsString();
-  AppendFixed32(bytes, Crc32c(bytes));
-  return ReplaceSmallFile(files, directory, kIncarnationFile, bytes);
+  return ReplaceSmallFile(files, directory, kIncarnationFile,
+                          WithChecksum(record.SerializeAsString()));
 }
 
 Status RefusedDirectoryError(const std::string& directory, NodeId node,

@@ -157,6 +157,40 @@ class LogOnItsOwnDisk(Host):
         self.wait_ready()
         self.assertEqual(self.kvctl("get", "k").stdout, "v")
 
+    def test_a_copy_or_fork_never_uses_the_log_of_the_original(self):
+        def assert_refused(node, text):
+            node.start([node.address], 1)
+            self.assertEqual(node.process.wait(timeout=20), 1)
+            self.assertIn(text, node.log())
+
+        def link(node, target):
+            (node.data / "wal").unlink()
+            (node.data / "wal").symlink_to(target)
+
+        original = self.one_node(self.link_wal)
+        own_log = original.directory / "fast"
+        original.end()
+        copy = harness.Node(self.directory, 2, harness.free_ports(2), self.FLAGS)
+        self.addCleanup(copy.end)
+        shutil.copytree(original.data, copy.data, symlinks=True)
+        copied_log = shutil.copytree(own_log, copy.directory / "fast")
+        self.check_restart(original)
+        assert_refused(copy, "another kvd may be using this log")
+
+        original.end()
+        copy.flags += ["--fork-cluster", "staging"]
+        assert_refused(copy, "leads to the log of the original node")
+        link(copy, copied_log)
+        copy.start([copy.address], 1)
+        self.wait_ready([copy])
+        self.kvctl("put", "k", "fork", nodes=[copy])
+        copy.end()
+
+        link(original, copied_log)
+        assert_refused(original, "holds the log of another node, in a fork")
+        link(original, own_log)
+        self.check_restart(original)
+
     def test_a_disk_that_is_not_mounted_is_not_an_empty_log(self):
         self.form(1)
         node = harness.Node(self.directory, 2, harness.free_ports(2), self.FLAGS)

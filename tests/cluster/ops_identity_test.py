@@ -89,6 +89,8 @@ class Identity(harness.Cluster):
         shown = self.kvctl("node", "list", nodes=copies).stdout
         for copy in copies:
             self.assertIn(copy.address, shown)
+        wait_for("the missing node to be reported", lambda: "cannot reach node"
+                 in self.kvctl("status", nodes=copies, check=False).stdout)
 
     def test_a_whole_cluster_can_move(self):
         copies = self.cold_copies()
