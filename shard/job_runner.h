@@ -104,7 +104,7 @@ class JobRunner {
   Task<Released> Release(Neighbours pair);
   // `end`, once nothing is left of what was begun.
   Task<Step> GiveUp(Neighbours pair, Step end);
-  Step Postpone(JobId id, std::string why);
+  Step Postpone(JobId id, std::string why, Duration at_most);
   // It has been waiting for this, and nothing else, for so long.
   bool Stuck(JobId id, const std::string& what, Duration within = kGiveUpAfter);
   Task<> Cancel(JobId id);

@@ -33,6 +33,8 @@ constexpr std::uint64_t kLagMax = 256;
 // Between attempts; then twice as long each time.
 constexpr Duration kFirstMergePause = std::chrono::milliseconds(500);
 constexpr Duration kMergePauseMax = std::chrono::seconds(30);
+// Checking whether the members are ready disturbs no writes, so it is repeated more often.
+constexpr Duration kMemberPauseMax = std::chrono::seconds(2);
 
 constexpr char kUntold[] = "waiting for the shards to be told of";
 
@@ -137,7 +139,7 @@ Task<JobRunner::Step> JobRunner::DoMerge(JobRecord job) {
         co_await AskMembers(pair.left, AdminVerb::kInspect, kAnswerTimeout);
     obstacle = WhyNotYet(pair.left, lefts);
   }
-  if (!obstacle.empty()) co_return Postpone(job.id, std::move(obstacle));
+  if (!obstacle.empty()) co_return Postpone(job.id, std::move(obstacle), kMemberPauseMax);
   Step merged = co_await Attempt(std::move(job), pair);
   co_return merged;
 }
@@ -148,7 +150,7 @@ Task<JobRunner::Step> JobRunner::Attempt(JobRecord job, Neighbours pair) {
     const std::vector<AdminResult> flushed =
         co_await AskMembers(*shard, AdminVerb::kSnapshot, kFlushTimeout);
     for (const AdminResult& one : flushed) {
-      if (!one.status.ok()) co_return Postpone(job.id, Failed(one.status));
+      if (!one.status.ok()) co_return Postpone(job.id, Failed(one.status), kMergePauseMax);
     }
   }
   // It is another's by now, who need not find it frozen.
@@ -181,7 +183,7 @@ Task<JobRunner::Step> JobRunner::Attempt(JobRecord job, Neighbours pair) {
   }
   const Released released = co_await Release(pair);
   if (released != Released::kYes) co_return Again(kUntold);
-  co_return Postpone(job.id, std::move(obstacle));
+  co_return Postpone(job.id, std::move(obstacle), kMergePauseMax);
 }
 
 Task<std::string> JobRunner::AwaitFlushed(ShardDescriptor right, AdminResult frozen,
@@ -261,10 +263,10 @@ Task<> JobRunner::Cancel(JobId id) {
   edited.IgnoreError();  // it will be tried again
 }
 
-JobRunner::Step JobRunner::Postpone(JobId id, std::string why) {
+JobRunner::Step JobRunner::Postpone(JobId id, std::string why, Duration at_most) {
   const MonoTime now = world_.clock->Now();
   Pause& pause = pauses_.try_emplace(id, Pause{.since = now}).first->second;
-  pause.time = std::clamp(2 * pause.time, kFirstMergePause, kMergePauseMax);
+  pause.time = std::clamp(2 * pause.time, kFirstMergePause, at_most);
   pause.until = now + pause.time;
   pause.why = std::move(why);
   return Again(pause.why);

@@ -81,6 +81,18 @@ TEST_F(MergingOfThree, AMemberThatIsDownHoldsUpTheMergeAndNothingElse) {
   for (int node = 0; node < 3; ++node) ExpectAllOn(node);
 }
 
+TEST_F(MergingOfThree, ItGoesOnSoonAfterAMemberWasDownForLong) {
+  MakeTwo();
+  const int down = (world_.AwaitLeader(-1, kDirectoryGroup) + 1) % 3;
+  const int up = (down + 1) % 3;
+  world_.cluster().Crash(down);
+  const JobId job = Merge(up);
+  world_.RunFor(seconds(50));
+  ASSERT_TRUE(world_.cluster().Start(down)) << world_.cluster().failure();
+  world_.RunFor(seconds(5));
+  EXPECT_EQ(world_.node(up).DirectoryView()->Find(job)->state, JobState::kDone);
+}
+
 // It has not heard of the merge, and its clients write through it.
 TEST_F(Merging, AWriteOnAStaleRouteReachesTheWhole) {
   MakeTwo();
