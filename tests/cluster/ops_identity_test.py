@@ -118,9 +118,11 @@ class Identity(harness.Cluster):
         self.assertIn("its log lacks writes", node.log())
         self.assertIn(f"kvctl member remove {number}", node.log())
 
-        self.kvctl("member", "remove", number, nodes=self.others(node))
         shutil.rmtree(node.data)
         self.start(node)
+        wait_for("the remedy in the status", lambda: f"after `kvctl member remove {number}`"
+                 in self.kvctl("status", check=False).stdout)
+        self.kvctl("member", "remove", number, nodes=self.others(node))
         self.wait_ready()
         self.assertEqual(self.rows(nodes=[node]), {"k": "v"})
 
