@@ -83,7 +83,7 @@ function(flotilla_kept_seeds world)
   endforeach()
 endfunction()
 flotilla_kept_seeds(--one-shard 436 1047 1524 1548 3524 3852)
-flotilla_kept_seeds(--sharded 135 2647)
+flotilla_kept_seeds(--sharded 135 541 2647)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 600)

@@ -33,6 +33,16 @@ std::optional<std::string> KeyWithin(const ShardDescriptor& shard) {
   return std::nullopt;
 }
 
+// A node that has just started may still have a dropped keyspace in its copy of the directory.
+bool WasDropped(SimCluster& cluster, const DirectoryImage& image, kv::KeyspaceId keyspace) {
+  for (int machine = 0; machine < cluster.size(); ++machine) {
+    if (!cluster.running(machine)) continue;
+    const std::shared_ptr<const DirectoryImage> other = cluster.node(machine)->DirectoryView();
+    if (other->version() > image.version() && other->Find(keyspace) == nullptr) return true;
+  }
+  return false;
+}
+
 struct DrillWrite final : AnswerSink {
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     in_flight = false;
@@ -65,7 +75,7 @@ std::string Drills::WriteEverywhere(MonoTime deadline) {
     const std::shared_ptr<const DirectoryImage> image = cluster_->node(machine)->DirectoryView();
     for (const auto& [group, shard] : image->shards()) {
       const std::optional<std::string> key = KeyWithin(shard);
-      if (!key) continue;
+      if (!key || WasDropped(*cluster_, *image, shard.keyspace)) continue;
       auto& write = writes.emplace_back(std::make_shared<DrillWrite>());
       write->machine = machine;
       write->group = group;
