@@ -439,18 +439,20 @@ void NodeImpl::GiveAway(Duration grace, Closure done) {
     if (replica->leads()) leading.push_back(replica);
   }
   HandOver(std::move(leading), grace,
-           [this, deadline = world_.clock->Now() + grace, done = std::move(done)]() mutable {
-             AwaitCommits(deadline, std::move(done));
+           [this, grace, deadline = world_.clock->Now() + grace, done = std::move(done)]() mutable {
+             AwaitCommits(deadline - grace / 3, deadline, std::move(done));
            });
 }
 
-void NodeImpl::AwaitCommits(MonoTime deadline, Closure done) {
+void NodeImpl::AwaitCommits(MonoTime abort_at, MonoTime deadline, Closure done) {
   if (!transactions_->HasCommitsInFlight() || world_.clock->Now() >= deadline) {
     StopParts(std::move(done));
     return;
   }
-  control_->After(tick_, [this, deadline, done = std::move(done)]() mutable {
-    AwaitCommits(deadline, std::move(done));
+  // A commit may be blocked for longer than the node has left, for example by a stale intent.
+  if (world_.clock->Now() >= abort_at) transactions_->AbandonPrepares();
+  control_->After(tick_, [this, abort_at, deadline, done = std::move(done)]() mutable {
+    AwaitCommits(abort_at, deadline, std::move(done));
   });
 }
 

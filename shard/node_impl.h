@@ -330,8 +330,9 @@ class NodeImpl final : public Node, private raft::TransportHandler, private Repl
   // Leaderships, and then everything.
   void GiveAway(Duration grace, Closure done);
   void HandOver(std::vector<std::shared_ptr<Replica>> leading, Duration grace, Closure then);
-  // Waits until the commits that this node coordinates have an outcome, then stops everything.
-  void AwaitCommits(MonoTime deadline, Closure done);
+  // Waits until the commits that this node coordinates have an outcome, then stops everything. From
+  // `abort_at` on it aborts those that are blocked.
+  void AwaitCommits(MonoTime abort_at, MonoTime deadline, Closure done);
   void StopParts(Closure done);
   void StopFlows(Closure done);
 

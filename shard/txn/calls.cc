@@ -15,19 +15,28 @@ constexpr Duration kStepWithin = std::chrono::seconds(2);
 // Before a part that was turned away is looked at again: the directory needs a moment.
 constexpr Duration kCallPause = std::chrono::milliseconds(10);
 
+StatusOr<Timestamp> TimestampOf(const GatewayAnswer& answer) {
+  if (!answer.status.ok()) return answer.status;
+  return std::get<kv::WriteResult>(answer.result).timestamp;
+}
+
+}  // namespace
+
 // Gathers the answers to requests 0, 1, ... until all are there.
-class AllAnswers final : public AnswerSink {
+class TxnCalls::AllAnswers final : public AnswerSink {
  public:
   using Done = Completion<std::vector<GatewayAnswer>>;
   AllAnswers(std::size_t count, Done done)
-      : answers_(count), open_(count), done_(std::move(done)) {}
+      : answers_(count), answered_(count), open_(count), done_(std::move(done)) {}
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     {
       std::lock_guard lock(mutex_);
+      if (open_ == 0) return;  // abandoned
       for (GatewayAnswer& answer : answers) {
         const std::size_t place = answer.id;
         answers_[place] = std::move(answer);
+        answered_[place] = true;
         --open_;
       }
       if (open_ > 0) return;
@@ -35,19 +44,33 @@ class AllAnswers final : public AnswerSink {
     done_(std::move(answers_));
   }
 
+  // Completes now, with OUTCOME_UNKNOWN for the requests that have no answer yet.
+  void Abandon() {
+    {
+      std::lock_guard lock(mutex_);
+      if (std::exchange(open_, 0) == 0) return;
+    }
+    for (std::size_t i = 0; i < answers_.size(); ++i) {
+      if (!answered_[i])
+        answers_[i].status = Error(Reason::kOutcomeUnknown, "the node is stopping");
+    }
+    done_(std::move(answers_));
+  }
+
  private:
   std::mutex mutex_;
   std::vector<GatewayAnswer> answers_;
+  std::vector<bool> answered_;
   std::size_t open_;
   Done done_;
 };
 
-StatusOr<Timestamp> TimestampOf(const GatewayAnswer& answer) {
-  if (!answer.status.ok()) return answer.status;
-  return std::get<kv::WriteResult>(answer.result).timestamp;
+void TxnCalls::AbandonPrepares() {
+  std::unique_lock lock(preparing_mutex_);
+  const std::list<std::shared_ptr<AllAnswers>> preparing = preparing_;
+  lock.unlock();
+  for (const std::shared_ptr<AllAnswers>& answers : preparing) answers->Abandon();
 }
-
-}  // namespace
 
 MonoTime TxnCalls::Soon() const { return world_.clock->Now() + kStepWithin; }
 
@@ -93,6 +116,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
   std::vector<std::size_t> open(parts.size());
   for (std::size_t i = 0; i < open.size(); ++i) open[i] = i;
   while (!open.empty()) {
+    std::list<std::shared_ptr<AllAnswers>>::iterator listed;
     std::vector<GatewayAnswer> got = co_await AwaitCallback<std::vector<GatewayAnswer>>(
         [&](Completion<std::vector<GatewayAnswer>> done) {
           std::vector<GatewayRequest> requests(open.size());
@@ -101,10 +125,17 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
             requests[i].deadline = deadline;
             requests[i].call = WriteCall{.command = parts[open[i]].prepare};
           }
-          const std::size_t count = requests.size();
-          world_.submit_once(std::move(requests),
-                             std::make_shared<AllAnswers>(count, std::move(done)));
+          auto sink = std::make_shared<AllAnswers>(requests.size(), std::move(done));
+          {
+            const std::lock_guard lock(preparing_mutex_);
+            listed = preparing_.insert(preparing_.end(), sink);
+          }
+          world_.submit_once(std::move(requests), std::move(sink));
         });
+    {
+      const std::lock_guard lock(preparing_mutex_);
+      preparing_.erase(listed);
+    }
     std::vector<std::size_t> again;
     for (std::size_t i = 0; i < got.size(); ++i) {
       if (ReasonOf(got[i].status) == Reason::kWrongShard) again.push_back(open[i]);

@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -57,6 +59,9 @@ class TxnCalls {
   // All parts, at the same time; answers in their order. A part that a group turns away since its
   // shard has changed is asked for again, as long as one group holds all of it: TXN_CONFLICT else.
   Task<std::vector<GatewayAnswer>> Prepare(std::vector<CommitPlan::Part> parts, MonoTime deadline);
+  // Makes every Prepare() in flight stop waiting, as if its missing answers had been lost. The
+  // coordinators then record an abort, unless it is too late for that. Any thread.
+  void AbandonPrepares();
 
   // OK: it is prepared, and this is what its prepare was answered; TXN_ABORTED: it never will be.
   Task<StatusOr<kv::WriteResult>> Fence(kv::TxnId txn, kv::TxnPart part, std::uint32_t number,
@@ -88,9 +93,13 @@ class TxnCalls {
   const World& world() const { return world_; }
 
  private:
+  class AllAnswers;
+
   MonoTime Soon() const;
 
   const World world_;
+  std::mutex preparing_mutex_;
+  std::list<std::shared_ptr<AllAnswers>> preparing_;  // guarded by preparing_mutex_
 };
 
 }  // namespace flotilla

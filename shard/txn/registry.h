@@ -62,6 +62,8 @@ class TxnRegistry final : public Transactions {
   void Drain() { stopping_.store(true); }
   // Includes commits that have been acknowledged but whose intents are not resolved yet.
   bool HasCommitsInFlight() const;
+  // Aborts the commits that still wait for a prepare, so that their clients learn the outcome.
+  void AbandonPrepares() { calls_.AbandonPrepares(); }
   // Ends the flows; what is left of transactions others will settle. `done` on any strand.
   void Stop(Closure done);
 

@@ -12,7 +12,7 @@
 #include "kv/version_codec.h"
 #include "shard/identity.h"
 #include "tests/shard/node_world.h"
-#include "tests/shard/transacting.h"
+#include "tests/shard/transacting_by_hand.h"
 
 namespace flotilla {
 namespace {
@@ -106,7 +106,7 @@ TEST(Versions, OneOldFounderKeepsTheClusterAtTheFirstVersion) {
   }
 }
 
-class RollingRestart : public Transacting {};
+class RollingRestart : public TransactingByHand {};
 
 TEST_F(RollingRestart, ANodeFinishesItsCommitsBeforeItStops) {
   MakeTwoShards();
@@ -123,6 +123,31 @@ TEST_F(RollingRestart, ANodeFinishesItsCommitsBeforeItStops) {
     EXPECT_TRUE(outcome.ok()) << outcome.status();
     Wait(stopped);
     Install(world_, node, kNewestClusterVersion);
+  }
+}
+
+TEST_F(RollingRestart, ACommitThatIsBlockedBeyondTheGracePeriodIsAborted) {
+  MakeTwoShards();
+  int node = 0;
+  for (const bool two_shards : {false, true}) {
+    const std::string key = two_shards ? "a" : "b";
+    const Txn txn = Begin(++node);
+    Put(txn, key, "2");
+    if (two_shards) Put(txn, "y", "2");
+    // The coordinator of this transaction has gone, and its intent stays for ten seconds.
+    const Txn abandoned = Begin(0);
+    ASSERT_TRUE(
+        Prepare(abandoned, {At(keyspace_, key), At(keyspace_, "z")}, 0, 10'000).status.ok());
+    const auto committed = BeginCommit(txn);
+    const auto stopped = std::make_shared<std::optional<bool>>();
+    world_.node(node).Stop(seconds(3), [stopped] { *stopped = true; });
+    const Status outcome = Wait(committed).status();
+    EXPECT_EQ(ReasonOf(outcome), Reason::kTxnAborted) << outcome;
+    Wait(stopped);
+    Install(world_, node, kNewestClusterVersion);
+    world_.RunFor(seconds(15));
+    EXPECT_FALSE(VersionOf(key));
+    EXPECT_FALSE(VersionOf("y"));
   }
 }
 
