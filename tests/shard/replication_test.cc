@@ -110,13 +110,19 @@ TEST_F(Replicating, ALeaderWithAnOldCopyOfTheDirectoryWaitsForAMajority) {
   Lead(others[0]);
   EXPECT_THAT(Alter(directory, kToAsync), IsEmpty());
 
-  world_.Part(others[1], directory);
+  world_.CutOff(others[1]);
   const std::vector<UnsettledNode> unsettled = Alter(directory, kToSync);
   ASSERT_EQ(unsettled.size(), 1u);
   EXPECT_EQ(unsettled[0].node, IdOf(others[1]));
   EXPECT_FALSE(unsettled[0].reason.empty());
   EXPECT_FALSE(IsAsync(others[0]));
 
+  // It reaches only the shard's leader, which has no link to the directory's that it could relay.
+  world_.network().HealAll();
+  world_.Part(others[0], directory);
+  for (int node = 0; node < 5; ++node) {
+    if (node != others[0]) world_.Part(others[1], node);
+  }
   Lead(others[1]);
   for (int i = 0; i < 20; ++i) {
     world_.RunFor(std::chrono::milliseconds(100));

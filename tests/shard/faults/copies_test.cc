@@ -137,6 +137,28 @@ TEST(Copies, AnExactCopyIsRefusedWhileTheOriginalRuns) {
             0U);
 }
 
+TEST(Copies, ANodeThatFindsTheCopyFirstStillKeepsTheOriginal) {
+  NodeWorld world;
+  world.RunFor(seconds(5));
+  world.cluster().Kill(1);
+  world.RunFor(seconds(5));
+  NodeCopy copy(&world.loop(), &world.network(), world.cluster(), 0);
+  for (const int other : {0, 2}) world.network().Cut(copy.id(), NodeWorld::IdOf(other));
+  ASSERT_TRUE(copy.Start().ok());
+  // Node 2 starts with the copy in its `join`, and at first does not reach the original.
+  world.cluster().SetConfigure(
+      [](int /*node*/, NodeOptions& options) { options.join.push_back(NodeCopy::AddressOf(0)); });
+  world.Part(0, 1);
+  ASSERT_TRUE(world.cluster().Start(1));
+  world.RunFor(std::chrono::milliseconds(200));
+  world.network().HealAll();
+  for (const int other : {0, 2}) world.network().Cut(copy.id(), NodeWorld::IdOf(other));
+  world.RunFor(seconds(10));
+  EXPECT_EQ(world.cluster().failure(), "");
+  EXPECT_EQ(ReasonOf(copy.fatal()), Reason::kIdentityConflict);
+  EXPECT_FALSE(copy.took_part());
+}
+
 TEST(Copies, ACopyOfASingleNodeFindsItsOriginal) {
   NodeWorld world({}, 1);
   NodeCopy copy(&world.loop(), &world.network(), world.cluster(), 0);
