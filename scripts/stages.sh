@@ -41,12 +41,11 @@ background_stage() {
   [[ -n $background_logs ]] || background_logs=$(mktemp -d)
   local log=$background_logs/${#background_pids[@]}
   (
-    local self=$BASHPID
+    local self=$BASHPID failed_before=$failed_stages
     chrt --idle --pid 0 "$self" || renice -n 19 -p "$self" || true
-    failed_stages=0
     stage "$@"
     echo "${stage_lines[-1]}" >"$log.line"
-    exit "$failed_stages"
+    ((failed_stages == failed_before))
   ) >"$log" 2>&1 &
   background_pids+=($!)
 }
