@@ -4,7 +4,7 @@
 docker_ready() {
   install_packages docker.io docker-compose
   docker info >/dev/null 2>&1 && return 0
-  ((EUID == 0)) && service docker start >/dev/null 2>&1
+  if ((EUID == 0)); then service docker start >/dev/null 2>&1 || true; fi
   local try
   for ((try = 0; try < 100; try++)); do
     docker info >/dev/null 2>&1 && return 0
