@@ -5,10 +5,12 @@ usage: check_protos.py                        compare with every tests/upgrade/v
        check_protos.py --record COMMIT FILE   store the protos of COMMIT as a descriptor set
 
 A change breaks if it alters the wire format, the JSON form or the generated code of something that
-was released. So everything keeps its name, number, type and file; additions are free.
+was released. So everything keeps its name, number, type and file; additions are free. File
+options are compared by their effect: stating a default is no change.
 """
 
 import argparse
+import re
 import subprocess
 import sys
 import tempfile
@@ -74,10 +76,39 @@ def message_elements(scope: str, file: str,
         yield from message_elements(name, file, message.nested_type)
 
 
+def type_names(messages: Iterable[DescriptorProto],
+               enums: Iterable[EnumDescriptorProto]) -> Iterator[str]:
+    yield from (enum.name for enum in enums)
+    for message in messages:
+        yield message.name
+        yield from type_names(message.nested_type, message.enum_type)
+
+
+def default_java_class(file: FileDescriptorProto) -> str:
+    """The outer class that protoc generates for a file without java_outer_classname."""
+    words = re.findall(r"[A-Za-z]+|[0-9]+", Path(file.name).stem)
+    name = "".join(word[0].upper() + word[1:] for word in words)
+    taken = {*type_names(file.message_type, file.enum_type), *(s.name for s in file.service)}
+    return name + "OuterClass" if name in taken else name
+
+
+def generated_names(file: FileDescriptorProto) -> dict[str, object]:
+    """The naming options of a file, with the defaults that protoc applies for Java."""
+    names: dict[str, object] = {option: getattr(file.options, option) for option in NAMING_OPTIONS}
+    if not file.options.HasField("java_package"):
+        names["java_package"] = file.package
+    if not file.options.HasField("java_outer_classname"):
+        names["java_outer_classname"] = default_java_class(file)
+    if not file.options.HasField("go_package"):
+        # Go has no default. Users named the package on the command line, which overrides the
+        # option, so there is no name to keep.
+        del names["go_package"]
+    return names
+
+
 def file_elements(file: FileDescriptorProto) -> Iterator[Element]:
     yield f"file {file.name}", {
-        "package": file.package, "syntax": file.syntax,
-        **{option: getattr(file.options, option) for option in NAMING_OPTIONS}}
+        "package": file.package, "syntax": file.syntax, **generated_names(file)}
     yield from enum_elements(file.package, file.name, file.enum_type)
     yield from message_elements(file.package, file.name, file.message_type)
     for service in file.service:
@@ -98,8 +129,8 @@ def breaking_changes(released: FileDescriptorSet, current: FileDescriptorSet) ->
                 yield f"{name} was removed or renamed"
                 continue
             for key, value in properties.items():
-                if now[name][key] != value:
-                    yield f"{name}: {key} changed from {value} to {now[name][key]}"
+                if now[name].get(key) != value:
+                    yield f"{name}: {key} changed from {value} to {now[name].get(key)}"
 
 
 def main() -> int:

@@ -1,5 +1,6 @@
 """Makes each kind of change to a small proto file, and checks which ones count as breaking."""
 
+import subprocess
 import unittest
 
 import check_protos
@@ -28,6 +29,10 @@ enum E { E_ZERO = 0; E_ONE = 1; }
 BREAKS = [
     ("package p", "package q", "a.proto: package changed from p to q"),
     ("package p;", 'package p; option java_package = "x";', "java_package changed"),
+    ("package p;", 'package p; option java_package = "";', "java_package changed from p to"),
+    ("package p;", 'package p; option java_outer_classname = "Other";',
+     "java_outer_classname changed from AOuterClass to Other"),
+    ("package p;", "package p; option java_multiple_files = true;", "java_multiple_files changed"),
     ("service S", "service T", "service p.S was removed"),
     ("rpc Get(A) returns (B);", "", "method p.S.Get was removed"),
     ("Get(A)", "Get(B)", "p.S.Get: request changed from .p.A to .p.B"),
@@ -60,6 +65,9 @@ COMPATIBLE = [
     ("bytes key = 1;", "oneof earlier { bool added = 6; } bytes key = 1 [deprecated = true];"),
     ("bool yes = 4;", "bool no = 6; bool yes = 4;"),
     ("E_ONE = 1;", "E_TWO = 2; E_ONE = 1;"),
+    ("package p;", 'package p; option java_package = "p"; option java_multiple_files = false;'),
+    ("package p;", 'package p; option java_outer_classname = "AOuterClass";'),
+    ("package p;", 'package p; option go_package = "p/v1";'),
 ]
 
 
@@ -92,6 +100,33 @@ class Changes(ScratchTest):
         (self.root / "a.proto").rename(self.root / "b.proto")
         self.assertIn("file a.proto was removed", self.changes())
         self.assertIn("message p.A: file changed from a.proto to b.proto", self.changes())
+
+    def test_a_released_go_package_must_stay(self):
+        self.write("a.proto", RELEASED + 'option go_package = "p/v1";')
+        self.released = check_protos.compile_protos(self.root)
+        self.write("a.proto", RELEASED + 'option go_package = "q/v1";')
+        self.assertIn("go_package changed from p/v1 to q/v1", self.changes())
+        self.write("a.proto", RELEASED)
+        self.assertIn("go_package changed from p/v1 to None", self.changes())
+
+    def test_a_new_type_that_renames_the_outer_java_class_is_reported(self):
+        self.write("extra.proto", 'syntax = "proto3";')
+        self.released = check_protos.compile_protos(self.root)
+        self.write("extra.proto", 'syntax = "proto3"; message Extra {}')
+        self.assertIn("java_outer_classname changed from Extra to ExtraOuterClass", self.changes())
+
+
+class JavaNames(ScratchTest):
+    def test_the_default_outer_class_is_the_one_that_protoc_generates(self):
+        files = {"kv.proto": "service KV {}", "cluster.proto": "service Cluster {}",
+                 "two_words-v2beta.proto": "", "keepCase.proto": "",
+                 "deep.proto": "message M { message N { enum Deep { ZERO = 0; } } }"}
+        for name, text in files.items():
+            self.write(name, 'syntax = "proto3";' + text)
+        subprocess.run(["protoc", "--java_out=.", *files], cwd=self.root, check=True)
+        compiled = check_protos.compile_protos(self.root)
+        self.assertCountEqual([check_protos.default_java_class(file) for file in compiled.file],
+                              [path.stem for path in self.root.glob("*.java")])
 
 
 class Baseline(unittest.TestCase):
