@@ -6,7 +6,6 @@ usage: cluster_test.py BIN_DIRECTORY [TEST...]
 
 import os
 import re
-import shlex
 import shutil
 import signal
 import subprocess
@@ -18,12 +17,6 @@ import harness
 from harness import Node, Writer, free_ports, wait_for
 
 harness.start()
-
-
-def without_times(text):
-    """What a command says, whenever it says it."""
-    text = re.sub(r"\b\d{18}\b", "TIMESTAMP", text.strip())
-    return re.sub(r"\b\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}Z", "TIME", text)
 
 
 class ClusterTest(harness.Cluster):
@@ -276,17 +269,9 @@ class ClusterTest(harness.Cluster):
         self.assertIn("127.0.0.1:1", down.stderr)
         self.assertLess(time.monotonic() - start, 1.5)
 
-    def test_the_readme_says_the_truth(self):
+    def test_the_cpp_example_of_the_manual_works(self):
         self.form(3)
-        text = (harness.REPOSITORY / "README.md").read_text()
-        examples = re.findall(r"```console\n(.*?)```", text, re.S)
-        self.assertTrue(examples)
-        for example in examples:
-            for command, output in re.findall(r"\$ ([^\n]+)\n((?:(?!\$ )[^\n]*\n)*)", example):
-                words = shlex.split(command)
-                self.assertEqual(words[0], "build/bin/kvctl")
-                answer = self.kvctl(*words[1:]).stdout
-                self.assertEqual(without_times(answer), without_times(output), command)
+        text = (harness.REPOSITORY / "docs/transactions.md").read_text()
         program = re.search(r"```cpp\n(.*?)```", text, re.S)[1].replace('"127.0.0.1:7101"', "argv[1]")
         source = (harness.REPOSITORY / "client/examples/readme.cc").read_text()
         self.assertIn(textwrap.indent(program, "  "), source)

@@ -181,8 +181,8 @@ class Requests(Base):
         self.assertFalse(self.kv.Delete(kv.DeleteRequest(key=key)).existed)
         self.assertFalse(self.kv.Get(kv.GetRequest(key=key)).found)
 
-    def test_the_example_of_the_readme_works(self):
-        text = (REPOSITORY / "README.md").read_text()
+    def test_the_example_of_the_manual_works(self):
+        text = (REPOSITORY / "docs/keys.md").read_text()
         example = re.search(r"```python\n(.*?)```", text, re.S)[1]
         out = io.StringIO()
         with contextlib.redirect_stdout(out):

@@ -59,7 +59,8 @@ flotilla_test(txn_coordination_test
   DEPS flotilla_sim_lib
   LABELS unit)
 target_compile_definitions(
-  txn_coordination_test PRIVATE FLOTILLA_ISOLATION_TABLE="${PROJECT_SOURCE_DIR}/README.md")
+  txn_coordination_test
+  PRIVATE FLOTILLA_ISOLATION_TABLE="${PROJECT_SOURCE_DIR}/docs/transactions.md")
 
 # Merges with faults at every moment: many worlds, one after the other.
 flotilla_test(merge_faults_test

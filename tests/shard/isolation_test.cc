@@ -1,5 +1,5 @@
 // What each isolation level forbids and what it allows, anomaly by anomaly, on one group and on
-// two: the table in the README.
+// two: the table in docs/transactions.md.
 //
 // The anomalies are those of Adya (Weak Consistency, 1999), in the scripts that Kleppmann's
 // Hermitage made of them. Writes are kept until the commit, so that what only shows in between (G0,
