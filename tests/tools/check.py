@@ -90,16 +90,36 @@ def check_readme(root, folder, report):
         report(f"{folder}/README.md: says it includes {sorted(said)}, but it is {sorted(used)}")
 
 
+def upper_snake(enumerator):
+    """kRefreshRoute gives REFRESH_ROUTE."""
+    return "_".join(re.findall(r"[A-Z][a-z]*", enumerator)).upper()
+
+
 def check_errors(root, report):
+    """docs/errors.md has one row for each reason, with its gRPC code, retry class and exit code."""
     table = root / "base/reasons.inc"
-    reference = root / "proto/ERRORS.md"
+    reference = root / "docs/errors.md"
     if not table.is_file():
         return
-    names = re.findall(r'FLOTILLA_REASON\(\w+, "(\w+)"', table.read_text())
     text = reference.read_text() if reference.is_file() else ""
-    for name in names:
-        if f"| `{name}` |" not in text:
-            report(f"proto/ERRORS.md: has no line for {name}")
+    rows = {}
+    for name, rest in re.findall(r"^\| `(\w+)` \|(.*)\|$",
+                                 text.partition("\n## Reasons\n")[2].partition("\n## ")[0], re.M):
+        if name in rows:
+            report(f"docs/errors.md: has two rows for {name}")
+        rows[name] = [cell.strip(" `") for cell in rest.split("|")]
+    for name, code, retry, exit_code in re.findall(
+            r'FLOTILLA_REASON\(\w+,\s*"(\w+)",\s*(\w+),\s*(\w+),\s*(\d+),', table.read_text()):
+        cells = rows.pop(name, None)
+        expected = [upper_snake(code), upper_snake(retry), exit_code]
+        if cells is None:
+            report(f"docs/errors.md: has no row for {name}")
+        elif cells[:3] != expected:
+            report(f"docs/errors.md: {name} must have {', '.join(expected)}")
+        elif len(cells) != 6 or not cells[3] or not cells[5]:
+            report(f"docs/errors.md: {name} needs a meaning and what to do")
+    for name in rows:
+        report(f"docs/errors.md: {name} is not in base/reasons.inc")
 
 
 def check_reasons_tested(root, report):
@@ -190,7 +210,32 @@ def check(root):
     return violations
 
 
+def self_test_errors():
+    right = "| `A` | NOT_FOUND | `RESTART_TXN` | 4 | Meaning. | | Advice. |\n"
+    for rows, expected in (
+            (right, None),
+            ("", "has no row for A"),
+            (right + right, "has two rows for A"),
+            (right + right.replace("`A`", "`B`"), "B is not in base/reasons.inc"),
+            (right.replace("NOT_FOUND", "ABORTED"), "A must have NOT_FOUND, RESTART_TXN, 4"),
+            (right.replace("RESTART_TXN", "SAFE"), "A must have NOT_FOUND, RESTART_TXN, 4"),
+            (right.replace("4", "5"), "A must have NOT_FOUND, RESTART_TXN, 4"),
+            (right.replace("Meaning.", ""), "A needs a meaning and what to do"),
+            (right.replace("Advice.", ""), "A needs a meaning and what to do")):
+        with tempfile.TemporaryDirectory() as directory:
+            root = pathlib.Path(directory)
+            (root / "base").mkdir()
+            (root / "docs").mkdir()
+            (root / "base/reasons.inc").write_text(
+                'FLOTILLA_REASON(kA, "A", kNotFound, kRestartTxn, 4,\n "")\n')
+            (root / "docs/errors.md").write_text(f"# Errors\n\n## Reasons\n\n{rows}")
+            found = []
+            check_errors(root, found.append)
+            assert found == ([f"docs/errors.md: {expected}"] if expected else []), (rows, found)
+
+
 def self_test():
+    self_test_errors()
     with tempfile.TemporaryDirectory() as directory:
         root = pathlib.Path(directory)
         for name, text in {
