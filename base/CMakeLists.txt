@@ -1,8 +1,19 @@
-flotilla_sources(sources EXCEPT grpc_threads.cc)
-flotilla_library(flotilla_base
-  SOURCES ${sources}
+# The part that the client library needs. It links neither spdlog nor ISA-L.
+set(client_sources
+  address.cc check.cc long_work_pace.cc process_exit.cc random.cc real_clock.cc real_executor.cc
+  session_token.cc stable_hash.cc status.cc text_input.cc)
+flotilla_client_library(flotilla_core
+  SOURCES ${client_sources}
   DEPS
-    absl::status absl::statusor absl::cord absl::any_invocable fmt::fmt spdlog::spdlog
-    absl::strings absl::time Threads::Threads PkgConfig::ISAL)
+    absl::status absl::statusor absl::cord absl::any_invocable absl::strings absl::time fmt::fmt
+    Threads::Threads)
+target_include_directories(flotilla_core SYSTEM PRIVATE ${FLOTILLA_XXHASH_INCLUDE_DIR})
 
-flotilla_library(flotilla_grpc_threads SOURCES grpc_threads.cc DEPS flotilla_grpc)
+flotilla_client_library(flotilla_grpc_threads SOURCES grpc_threads.cc DEPS flotilla_grpc)
+
+if(FLOTILLA_PROGRAMS)
+  flotilla_sources(sources EXCEPT ${client_sources} grpc_threads.cc)
+  flotilla_library(flotilla_base
+    SOURCES ${sources}
+    DEPS flotilla_core spdlog::spdlog PkgConfig::ISAL)
+endif()

@@ -2,13 +2,14 @@
 
 #include <fmt/format.h>
 
-#include "google/rpc/error_details.pb.h"
+#include "flotilla/internal/error_info.pb.h"
 #include "google/rpc/status.pb.h"
 
 namespace flotilla::client {
 namespace {
 
 constexpr std::string_view kDomain = "flotilla";
+constexpr std::string_view kErrorInfoType = "/google.rpc.ErrorInfo";
 
 Reason ReasonOfCode(int code) {
   switch (static_cast<absl::StatusCode>(code)) {
@@ -38,8 +39,9 @@ std::string_view SystemError(std::string_view message) {
 
 Status FromWire(const google::rpc::Status& error) {
   for (const auto& detail : error.details()) {
-    google::rpc::ErrorInfo info;
-    if (!detail.Is<google::rpc::ErrorInfo>() || !detail.UnpackTo(&info)) continue;
+    ::flotilla::internal::ErrorInfo info;
+    if (!detail.type_url().ends_with(kErrorInfoType)) continue;
+    if (!info.ParseFromString(detail.value())) continue;
     if (info.domain() != kDomain) continue;
     const auto reason = ReasonFromName(info.reason());
     if (!reason) continue;  // a newer server's: the code still says enough
@@ -65,14 +67,16 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
 
 void ToWire(const Status& status, google::rpc::Status* error) {
   const ReasonInfo& reason = InfoOf(ReasonOf(status));
-  google::rpc::ErrorInfo info;
+  ::flotilla::internal::ErrorInfo info;
   info.set_reason(std::string(reason.name));
   info.set_domain(std::string(kDomain));
   for (const auto& [key, value] : MetadataOf(status)) (*info.mutable_metadata())[key] = value;
   (*info.mutable_metadata())["retry"] = std::string(RetryName(reason.retry));
   error->set_code(static_cast<int>(reason.code));
   error->set_message(std::string(MessageOf(status)));
-  error->add_details()->PackFrom(info);
+  auto* const detail = error->add_details();
+  detail->set_type_url(fmt::format("type.googleapis.com{}", kErrorInfoType));
+  detail->set_value(info.SerializeAsString());
 }
 
 }  // namespace flotilla::client

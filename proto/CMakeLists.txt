@@ -1,45 +1,68 @@
-# Generated code: messages and services of flotilla.v1, flotilla.internal and google.rpc.
+# Generated code. flotilla_api is the part that the client library links; flotilla_proto adds the
+# protocols between nodes and the server's google.rpc.ErrorInfo.
 
+# Generates the messages of MESSAGES and SERVICES, and the stubs of SERVICES.
 function(flotilla_generate out_sources)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "MESSAGES;SERVICES")
   set(generated "")
-  foreach(source IN LISTS ARGN)
-    string(REGEX REPLACE "\\.proto$" "" stem ${source})
-    set(outputs ${CMAKE_CURRENT_BINARY_DIR}/${stem}.pb.cc ${CMAKE_CURRENT_BINARY_DIR}/${stem}.pb.h
-                ${CMAKE_CURRENT_BINARY_DIR}/${stem}.grpc.pb.cc ${CMAKE_CURRENT_BINARY_DIR}/${stem}.grpc.pb.h)
+  foreach(source IN LISTS arg_MESSAGES arg_SERVICES)
+    string(REGEX REPLACE "\\.proto$" "" stem ${CMAKE_CURRENT_BINARY_DIR}/${source})
+    set(outputs ${stem}.pb.cc ${stem}.pb.h)
+    set(stubs "")
+    if(source IN_LIST arg_SERVICES)
+      list(APPEND outputs ${stem}.grpc.pb.cc ${stem}.grpc.pb.h)
+      set(stubs --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
+                --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>)
+    endif()
     add_custom_command(
       OUTPUT ${outputs}
-      COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR}
-              --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
-              --plugin=protoc-gen-grpc=${GRPC_CPP_PLUGIN}
+      COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR} ${stubs}
               -I ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/${source}
       DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${source}
       VERBATIM)
-    list(APPEND generated ${CMAKE_CURRENT_BINARY_DIR}/${stem}.pb.cc
-         ${CMAKE_CURRENT_BINARY_DIR}/${stem}.grpc.pb.cc)
+    list(APPEND generated ${outputs})
   endforeach()
   set(${out_sources} ${generated} PARENT_SCOPE)
 endfunction()
 
-find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
+# Generated code is not held to our warnings, and its files define the same static names.
+function(flotilla_generated_library name)
+  flotilla_client_library(${name} ${ARGN})
+  target_include_directories(${name} SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
+  target_compile_options(${name} PRIVATE -w)
+  set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
+  if(FLOTILLA_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+    # Optimizing all of it with their checks would take minutes.
+    target_compile_options(${name} PRIVATE -O0 -fno-sanitize=undefined)
+    set_target_properties(${name} PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
+  endif()
+endfunction()
 
-flotilla_generate(sources
-  google/rpc/status.proto
-  google/rpc/error_details.proto
-  flotilla/v1/directory.proto
-  flotilla/v1/kv.proto
-  flotilla/v1/transactions.proto
-  flotilla/v1/cluster.proto
-  flotilla/internal/node.proto
-  flotilla/internal/peer.proto)
+flotilla_generate(api_sources
+  MESSAGES google/rpc/status.proto flotilla/internal/error_info.proto
+  SERVICES
+    flotilla/v1/cluster.proto flotilla/v1/directory.proto flotilla/v1/kv.proto
+    flotilla/v1/transactions.proto)
 
-# Not held to our warnings: the generator writes it.
-add_library(flotilla_proto STATIC ${sources})
-target_include_directories(flotilla_proto SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(flotilla_proto PUBLIC flotilla_grpc PRIVATE flotilla_flags spdlog::spdlog)
-target_compile_options(flotilla_proto PRIVATE -w)
-if(FLOTILLA_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
-  # Optimizing all of it with their checks would take minutes.
-  target_compile_options(flotilla_proto PRIVATE -O0 -fno-sanitize=undefined)
-else()
-  flotilla_use_precompiled(flotilla_proto product)
+# The generated headers as users get them, with nothing under google/.
+set(public_directory ${PROJECT_BINARY_DIR}/include)
+set(public_stamp ${CMAKE_CURRENT_BINARY_DIR}/public_headers.stamp)
+set(export_script ${PROJECT_SOURCE_DIR}/base/cmake/ExportGeneratedHeaders.cmake)
+file(MAKE_DIRECTORY ${public_directory})
+add_custom_command(
+  OUTPUT ${public_stamp}
+  COMMAND ${CMAKE_COMMAND} -DFROM=${CMAKE_CURRENT_BINARY_DIR} -DTO=${public_directory}
+          -P ${export_script}
+  COMMAND ${CMAKE_COMMAND} -E touch ${public_stamp}
+  DEPENDS ${api_sources} ${export_script}
+  VERBATIM)
+
+flotilla_generated_library(flotilla_api SOURCES ${api_sources} ${public_stamp} DEPS flotilla_grpc)
+
+if(FLOTILLA_PROGRAMS)
+  flotilla_generate(internal_sources
+    MESSAGES google/rpc/error_details.proto
+    SERVICES flotilla/internal/node.proto flotilla/internal/peer.proto)
+  flotilla_generated_library(flotilla_proto SOURCES ${internal_sources} DEPS flotilla_api)
+  target_include_directories(flotilla_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 endif()

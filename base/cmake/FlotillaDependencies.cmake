@@ -1,51 +1,69 @@
-# Every library that the project uses, all from Debian 12; `./dev setup` installs them.
+# Every library that the project uses. `./dev setup` installs them from Debian 12, and
+# deploy/conda/environment.yml lists them for other systems.
 
-find_package(Threads REQUIRED)
-find_package(PkgConfig REQUIRED)
-find_package(absl CONFIG REQUIRED)
-find_package(Protobuf REQUIRED)
-find_package(RocksDB CONFIG REQUIRED)
-find_package(fmt CONFIG REQUIRED)
-find_package(spdlog CONFIG REQUIRED)
-find_package(CLI11 CONFIG REQUIRED)
-find_package(tomlplusplus CONFIG REQUIRED)
-find_package(prometheus-cpp CONFIG REQUIRED)
-find_package(GTest CONFIG REQUIRED)
-find_package(benchmark CONFIG REQUIRED)
-pkg_check_modules(GRPC REQUIRED IMPORTED_TARGET grpc++)
-pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
-# Its header is all of it that is used.
-pkg_check_modules(XXHASH REQUIRED libxxhash)
-pkg_check_modules(JEMALLOC REQUIRED jemalloc)
-pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
+include(FlotillaClientDependencies)
+# Only its header is used.
+find_path(FLOTILLA_XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
+
+if(FLOTILLA_PROGRAMS)
+  find_package(PkgConfig REQUIRED)
+  find_package(RocksDB CONFIG REQUIRED)
+  find_package(spdlog CONFIG REQUIRED)
+  find_package(CLI11 CONFIG REQUIRED)
+  find_package(tomlplusplus CONFIG REQUIRED)
+  find_package(prometheus-cpp CONFIG REQUIRED)
+  pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
+  pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
+endif()
+if(FLOTILLA_TESTS)
+  find_package(GTest CONFIG REQUIRED)
+  find_package(benchmark CONFIG REQUIRED)
+endif()
 
 # A program with the property FLOTILLA_ARCHIVES has its busiest libraries linked into it. As shared
 # objects they reach their own functions and thread-local variables through tables, which shows in
 # the CPU time of every write. Sanitizers tell libraries apart by their files, and keep them shared.
+# The lists of archives below are Debian's, so only the presets turn the option on.
+option(FLOTILLA_STATIC_LIBRARIES "Link gRPC, protobuf, RocksDB and jemalloc into kvd" OFF)
+
 function(flotilla_dependency name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SHARED;ARCHIVES")
-  set(archives "$<BOOL:$<TARGET_PROPERTY:FLOTILLA_ARCHIVES>>")
-  if(FLOTILLA_SANITIZE)
-    set(archives 0)
-  endif()
   add_library(${name} INTERFACE)
-  target_link_libraries(${name} INTERFACE "$<IF:${archives},${arg_ARCHIVES},${arg_SHARED}>")
+  if(FLOTILLA_STATIC_LIBRARIES AND NOT FLOTILLA_SANITIZE)
+    set(archives "$<BOOL:$<TARGET_PROPERTY:FLOTILLA_ARCHIVES>>")
+    target_link_libraries(${name} INTERFACE
+      "$<BUILD_INTERFACE:$<IF:${archives},${arg_ARCHIVES},${arg_SHARED}>>"
+      "$<INSTALL_INTERFACE:${arg_SHARED}>")
+  else()
+    target_link_libraries(${name} INTERFACE ${arg_SHARED})
+  endif()
 endfunction()
 
+if(FLOTILLA_STATIC_LIBRARIES AND FLOTILLA_PROGRAMS)
+  pkg_check_modules(GRPC REQUIRED grpc++)
+endif()
 list(TRANSFORM GRPC_LINK_LIBRARIES
   REPLACE "/lib(grpc[+]*|gpr|upb|address_sorting)[.]so$" "/lib\\1.a" OUTPUT_VARIABLE grpc_archives)
 flotilla_dependency(flotilla_grpc
-  SHARED PkgConfig::GRPC protobuf::libprotobuf
+  SHARED gRPC::grpc++ protobuf::libprotobuf
   ARCHIVES ${grpc_archives} -l:libprotobuf.a)
-flotilla_dependency(flotilla_grpc_reflection
-  SHARED grpc++_reflection
-  ARCHIVES -l:libgrpc++_reflection.a)
-flotilla_dependency(flotilla_rocksdb
-  SHARED RocksDB::rocksdb-shared
-  ARCHIVES -l:librocksdb.a snappy z bz2 lz4 zstd)
 
-# The allocator of programs that need a fast one; a sanitizer brings its own.
-add_library(flotilla_allocator INTERFACE)
-if(NOT FLOTILLA_SANITIZE)
-  target_link_libraries(flotilla_allocator INTERFACE -l:libjemalloc_pic.a)
+if(FLOTILLA_PROGRAMS)
+  flotilla_dependency(flotilla_grpc_reflection
+    SHARED gRPC::grpc++_reflection
+    ARCHIVES -l:libgrpc++_reflection.a)
+  flotilla_dependency(flotilla_rocksdb
+    SHARED RocksDB::rocksdb-shared
+    ARCHIVES -l:librocksdb.a snappy z bz2 lz4 zstd)
+
+  # The allocator of programs that need a fast one; a sanitizer brings its own.
+  add_library(flotilla_allocator INTERFACE)
+  if(NOT FLOTILLA_SANITIZE)
+    if(FLOTILLA_STATIC_LIBRARIES)
+      find_library(FLOTILLA_JEMALLOC libjemalloc_pic.a REQUIRED)
+    else()
+      find_library(FLOTILLA_JEMALLOC jemalloc REQUIRED)
+    endif()
+    target_link_libraries(flotilla_allocator INTERFACE ${FLOTILLA_JEMALLOC})
+  endif()
 endif()

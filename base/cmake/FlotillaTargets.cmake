@@ -1,26 +1,31 @@
 # How every target of this project is compiled and linked.
 #
 #   flotilla_library(NAME SOURCES ... DEPS ...)    a static library, include root = the repository
+#   flotilla_client_library(NAME SOURCES ... DEPS ...)   one that is part of flotilla::client
 #   flotilla_binary(NAME SOURCES ... DEPS ...)     a program in build/bin
 #   flotilla_test(NAME SOURCES ... DEPS ... [LABELS ...] [ARGS ...])   a googletest program, one ctest entry
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
-# CHECK is on in every build; what libraries assert in their headers, in all but this one.
-set(CMAKE_CXX_FLAGS_RELEASE "-O2 -gline-tables-only -DNDEBUG")
-set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
 
 option(FLOTILLA_FUZZ "Build the libFuzzer targets" OFF)
 set(FLOTILLA_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 
 add_library(flotilla_flags INTERFACE)
 target_include_directories(flotilla_flags INTERFACE ${PROJECT_SOURCE_DIR})
-target_compile_options(flotilla_flags INTERFACE
-  -Wall -Wextra -Wpedantic -Werror -Wno-unused-parameter -Wnon-virtual-dtor -Woverloaded-virtual
-  -Wimplicit-fallthrough -Wshadow -fno-omit-frame-pointer -pthread)
-add_link_options(-fuse-ld=lld-19)
+# A build of the client library alone keeps the flags and the linker of whoever builds it.
+if(FLOTILLA_PROGRAMS)
+  # CHECK is on in every build; what libraries assert in their headers, in all but this one.
+  set(CMAKE_CXX_FLAGS_RELEASE "-O2 -gline-tables-only -DNDEBUG")
+  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
+  target_compile_options(flotilla_flags INTERFACE
+    -Wall -Wextra -Wpedantic -Werror -Wno-unused-parameter -Wnon-virtual-dtor -Woverloaded-virtual
+    -Wimplicit-fallthrough -Wshadow -fno-omit-frame-pointer -pthread)
+  add_link_options(-fuse-ld=lld)
+endif()
 if(FLOTILLA_SANITIZE)
   set(CMAKE_CXX_FLAGS_RELEASE "-O1 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
@@ -65,6 +70,19 @@ function(flotilla_library name)
   target_link_libraries(${name} PUBLIC flotilla_flags ${arg_DEPS})
   set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
   flotilla_use_precompiled(${name} product)
+endfunction()
+
+# Users link these, so they pass on none of our flags, and they fit into a shared library.
+function(flotilla_client_library name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS")
+  add_library(${name} STATIC ${arg_SOURCES})
+  target_link_libraries(${name} PUBLIC ${arg_DEPS} PRIVATE $<BUILD_INTERFACE:flotilla_flags>)
+  target_compile_features(${name} PUBLIC cxx_std_20)
+  set_target_properties(${name} PROPERTIES
+    UNITY_BUILD ${FLOTILLA_UNITY} POSITION_INDEPENDENT_CODE ON)
+  if(FLOTILLA_PROGRAMS)
+    flotilla_use_precompiled(${name} client)
+  endif()
 endfunction()
 
 function(flotilla_binary name)

@@ -4,6 +4,8 @@
 
 #include <string>
 
+#include "base/crc32c.h"
+
 namespace flotilla {
 namespace {
 
@@ -14,6 +16,13 @@ TEST(SessionToken, CarriesATimestampAsText) {
     EXPECT_EQ(*DecodeSessionToken(token), Timestamp(value));
   }
   EXPECT_EQ(*DecodeSessionToken(""), Timestamp());
+}
+
+TEST(SessionToken, EndsWithTheCrc32cOfWhatPrecedesIt) {
+  for (const std::uint64_t value : {0ull, 450012345678905344ull, ~0ull}) {
+    const std::string token = EncodeSessionToken(Timestamp(value));
+    EXPECT_EQ(std::stoul(token.substr(17), nullptr, 16), Crc32c(token.substr(0, 17)));
+  }
 }
 
 TEST(SessionToken, TheOneThatSortsLaterHasSeenMore) {

@@ -8,7 +8,7 @@ add_custom_command(
   OUTPUT ${etcd_outputs}
   COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR}
           --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
-          --plugin=protoc-gen-grpc=${GRPC_CPP_PLUGIN}
+          --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>
           -I ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/etcd.proto
   DEPENDS etcd.proto
   VERBATIM)
@@ -18,7 +18,7 @@ target_link_libraries(flotilla_bench_etcd PUBLIC flotilla_grpc)
 
 flotilla_library(flotilla_bench_lib
   SOURCES cpu.cc etcd_system.cc flotilla_system.cc load.cc picture.cc report.cc system.cc
-  DEPS flotilla_client flotilla_bench_etcd)
+  DEPS flotilla_client flotilla_base flotilla_bench_etcd)
 flotilla_binary(flotilla_bench SOURCES main.cc
   DEPS flotilla_bench_lib flotilla_allocator CLI11::CLI11)
 

@@ -1,17 +1,17 @@
 flotilla_test(client_parts_test
   SOURCES deadlines_test.cc errors_test.cc pace_test.cc patience_test.cc replica_choice_test.cc retry_test.cc
           routes_test.cc sequences_test.cc shard_map_test.cc txn_target_test.cc
-  DEPS flotilla_client)
+  DEPS flotilla_client flotilla_base flotilla_proto)
 flotilla_test(client_test
   SOURCES client_test.cc client_failure_test.cc no_quorum_test.cc client_routing_test.cc scanner_test.cc transact_test.cc
           transaction_test.cc fake_world.cc
-  DEPS flotilla_client)
-flotilla_test(client_grpc_test SOURCES grpc_test.cc memory_server.cc DEPS flotilla_client)
+  DEPS flotilla_client flotilla_base flotilla_proto)
+flotilla_test(client_grpc_test SOURCES grpc_test.cc memory_server.cc DEPS flotilla_client flotilla_base flotilla_proto)
 
 # The example, against a server in the test's process.
 flotilla_test(client_example_test
   SOURCES example_test.cc memory_server.cc
-  DEPS flotilla_client
+  DEPS flotilla_client flotilla_base flotilla_proto
   ARGS $<TARGET_FILE:flotilla_example>)
 add_dependencies(client_example_test flotilla_example)
-flotilla_test(client_stress_test SOURCES stress_test.cc fake_world.cc DEPS flotilla_client)
+flotilla_test(client_stress_test SOURCES stress_test.cc fake_world.cc DEPS flotilla_client flotilla_base flotilla_proto)

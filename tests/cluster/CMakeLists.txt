@@ -20,7 +20,7 @@ add_test(NAME faults_test
 set_tests_properties(faults_test PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
 
 # Transactions, through the C++ client and kvctl.
-flotilla_library(flotilla_client_load SOURCES client_load.cc DEPS flotilla_client)
+flotilla_library(flotilla_client_load SOURCES client_load.cc DEPS flotilla_client flotilla_base)
 flotilla_binary(bank SOURCES bank.cc DEPS flotilla_client_load)
 flotilla_binary(lists SOURCES lists.cc DEPS flotilla_client_load flotilla_sim_list_check)
 flotilla_binary(diary SOURCES diary.cc DEPS flotilla_client_load)

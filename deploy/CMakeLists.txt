@@ -1,0 +1,45 @@
+# What `cmake --install` installs. The component `runtime` is the Debian package flotilla, and
+# `development` is libflotilla-dev.
+
+include(CMakePackageConfigHelpers)
+
+set(package_directory ${CMAKE_INSTALL_LIBDIR}/cmake/flotilla)
+set(include_directory ${CMAKE_INSTALL_INCLUDEDIR}/flotilla)
+
+install(TARGETS flotilla_client flotilla_core flotilla_api flotilla_grpc_threads flotilla_grpc
+  EXPORT flotillaTargets ARCHIVE COMPONENT development)
+install(EXPORT flotillaTargets
+  NAMESPACE flotilla:: DESTINATION ${package_directory} COMPONENT development)
+# Later releases keep the API of earlier ones.
+write_basic_package_version_file(flotillaConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
+install(FILES
+    ${PROJECT_SOURCE_DIR}/base/cmake/flotillaConfig.cmake
+    ${PROJECT_SOURCE_DIR}/base/cmake/FlotillaClientDependencies.cmake
+    ${CMAKE_CURRENT_BINARY_DIR}/flotillaConfigVersion.cmake
+  DESTINATION ${package_directory} COMPONENT development)
+
+file(GLOB client_headers CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/*.h)
+install(FILES ${client_headers} DESTINATION ${include_directory}/client COMPONENT development)
+set(base_headers
+  check.h clock.h executor.h function.h grpc_threads.h raise.h random.h real_executor.h reasons.inc
+  status.h strong.h types.h)
+list(TRANSFORM base_headers PREPEND ${PROJECT_SOURCE_DIR}/base/)
+install(FILES ${base_headers} DESTINATION ${include_directory}/base COMPONENT development)
+install(DIRECTORY ${PROJECT_BINARY_DIR}/include/flotilla/v1 ${PROJECT_SOURCE_DIR}/proto/flotilla/v1
+  DESTINATION ${include_directory} COMPONENT development)
+
+if(NOT FLOTILLA_PROGRAMS)
+  return()
+endif()
+
+# Programs that were linked against libraries outside the system's directories keep finding them.
+set_target_properties(kvd kvctl PROPERTIES INSTALL_RPATH_USE_LINK_PATH ON)
+install(TARGETS kvd kvctl RUNTIME COMPONENT runtime)
+install(FILES flotilla.sysusers
+  DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
+install(FILES ${PROJECT_SOURCE_DIR}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
+install(FILES prometheus/alerts.yml
+  DESTINATION ${CMAKE_INSTALL_DATADIR}/flotilla COMPONENT runtime)
+configure_file(InstallGenerated.cmake.in InstallGenerated.cmake @ONLY)
+install(SCRIPT ${CMAKE_CURRENT_BINARY_DIR}/InstallGenerated.cmake COMPONENT runtime)
