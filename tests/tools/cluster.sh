@@ -46,7 +46,7 @@ wait_ready() {
     for ((try = 0; try < 200; try++)); do
       curl -sf --noproxy '*' "http://$(node_http "$i")/readyz" >/dev/null && continue 2
       if ! node_running "$i"; then
-        echo "error: node $i has ended; the end of its log:" >&2
+        echo "error: node $i exited. Its log ends with:" >&2
         tail -n 5 "$cluster_directory/n$i/kvd.log" >&2
         return 1
       fi
@@ -58,9 +58,12 @@ wait_ready() {
   done
 }
 
+check_cluster_size() {
+  [[ $1 =~ ^[1-9]$ ]] || { echo "error: ./dev up takes a number of nodes, 1 to 9" >&2; return 2; }
+}
+
 cluster_up() {
   local count=$1 i endpoints
-  [[ $count =~ ^[1-9]$ ]] || { echo "error: ./dev up takes a number of nodes, 1 to 9" >&2; return 2; }
   local known
   if [[ -f $cluster_directory/size ]] && known=$(<"$cluster_directory/size") && ((known != count)); then
     echo "error: there is a cluster of $known nodes in $cluster_directory" >&2
@@ -70,8 +73,8 @@ cluster_up() {
   for ((i = 1; i <= count; i++)); do
     node_running "$i" && continue
     if curl -s --noproxy '*' "http://$(node_http "$i")/healthz" >/dev/null; then
-      echo "error: somebody else answers at $(node_http "$i"), where node $i would" >&2
-      echo "hint:  end that first: another clone's cluster, or one of containers" >&2
+      echo "error: node $i needs $(node_http "$i"), but another process listens there" >&2
+      echo "hint:  stop that process first; it may be \`kvd --dev\`, a container or another checkout's cluster" >&2
       return 1
     fi
   done
@@ -87,11 +90,11 @@ cluster_up() {
   value=$(build/bin/kvctl --endpoints "$endpoints" get greeting)
   cat <<TEXT
 
-$count nodes are up. The key \`greeting\` was put, and reads: $value
+$count nodes are up. A test write to the key \`greeting\` reads back as: $value
 
   gRPC     $endpoints
-  HTTP     http://$(node_http 1)/metrics, and so on
-  data     $cluster_directory/n1 ..., logs in kvd.log there
+  HTTP     http://$(node_http 1)/metrics for node 1
+  data     $cluster_directory/n1 and so on; each node's log is kvd.log there
   pids     $(for ((i = 1; i <= count; i++)); do printf 'n%s=%s ' "$i" "$(<"$cluster_directory/n$i/pid")"; done)
 
 Try:
@@ -100,7 +103,7 @@ Try:
   build/bin/kvctl put color blue && build/bin/kvctl get color
   build/bin/kvctl scan
   build/bin/kvctl leader transfer
-  kill -9 \$(cat .flotilla/n1/pid)      # it goes on; \`./dev up $count\` starts the node again
+  kill -9 \$(cat .flotilla/n1/pid)      # kills node 1; \`./dev up $count\` restarts it
   ./dev down
 TEXT
 }
@@ -160,7 +163,7 @@ cluster_down() {
   done
   if [[ ${1:-} == --wipe ]]; then
     rm -rf "$cluster_directory"
-    echo "the cluster is down; its data is gone"
+    echo "the cluster is down; its data is deleted"
   else
     echo "the cluster is down; its data is in $cluster_directory"
   fi

@@ -1,20 +1,30 @@
 # Installing what the project needs, from Debian 12. Sourced by ./dev.
 
-packages=(
-  clang-19 libclang-rt-19-dev clang-tidy-19 clang-format-19 lld-19 llvm-19 cmake ninja-build ccache
-  pkg-config git python3 curl procps iproute2 nftables ca-certificates
+# What it takes to build kvd and kvctl, and to start them with `./dev up`.
+program_packages=(
+  clang-19 lld-19 cmake ninja-build ccache pkg-config curl
   libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc librocksdb-dev
   libsnappy-dev libbz2-dev liblz4-dev libzstd-dev zlib1g-dev
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev
-  libcivetweb-dev libmicrohttpd-dev
-  libcurl4-openssl-dev libssl-dev libisal-dev libxxhash-dev libedit-dev
-  libjemalloc-dev libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
+  libmicrohttpd-dev libssl-dev libisal-dev libxxhash-dev libedit-dev libjemalloc-dev
+)
+# What `./dev package` adds.
+packaging_packages=(dpkg-dev python3)
+# What the tests and the linters add.
+test_packages=(
+  libclang-rt-19-dev clang-tidy-19 clang-format-19 llvm-19 g++ git procps iproute2 nftables
+  ca-certificates libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
   python3-protobuf flake8 mypy shellcheck
 )
 
 # install_packages NAME...: quick when all are there.
 install_packages() {
   local missing=() package
+  if ! command -v dpkg-query >/dev/null; then
+    echo "error: this command installs Debian 12 packages, and this system has no dpkg" >&2
+    echo "hint:  on other distributions, use \`./dev portable\`; see docs/install.md" >&2
+    return 1
+  fi
   for package in "$@"; do
     dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed ||
       missing+=("$package")
@@ -35,4 +45,8 @@ install_packages() {
     --no-install-recommends "${missing[@]}" >/dev/null
 }
 
-setup() { install_packages "${packages[@]}"; }
+setup() {
+  install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
+  # Debian's packages conflict with a Node.js from another source.
+  command -v npm >/dev/null || install_packages nodejs npm
+}

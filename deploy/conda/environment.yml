@@ -1,0 +1,37 @@
+# Builds and tests Flotilla on any Linux distribution, with current libraries from conda-forge.
+# `./dev portable` uses this file; docs/install.md has the steps.
+name: flotilla
+channels:
+  - conda-forge
+  - nodefaults
+dependencies:
+  # Toolchain
+  - clangxx_linux-64 >=19
+  - cmake >=3.25
+  - lld
+  - ninja
+  - pkgconf
+  - python >=3.11
+  # The client library
+  - fmt
+  - libabseil
+  - libgrpc >=1.80
+  - libprotobuf
+  - xxhash
+  # kvd and kvctl
+  - cli11
+  - isa-l
+  - jemalloc
+  - libedit
+  - libmicrohttpd
+  - prometheus-cpp
+  - rocksdb >=11
+  - spdlog >=1.15
+  - tomlplusplus
+  # Tests
+  - benchmark
+  - gmock
+  - grpcio
+  - gtest
+  - protobuf
+  - rapidcheck
