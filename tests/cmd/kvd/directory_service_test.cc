@@ -12,6 +12,7 @@
 #include "cmd/kvd/cluster_service.h"
 #include "kv/key_codec.h"
 #include "tests/cmd/kvd/fake_node.h"
+#include "tests/cmd/kvd/loopback_server.h"
 
 namespace flotilla {
 namespace {
@@ -20,20 +21,8 @@ using ::testing::ElementsAre;
 
 class DirectoryServiceTest : public ::testing::Test {
  protected:
-  DirectoryServiceTest() {
-    grpc::ServerBuilder builder;
-    int port = 0;
-    builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
-    builder.RegisterService(&service_);
-    builder.RegisterService(&cluster_service_);
-    server_ = builder.BuildAndStart();
-    const auto channel = grpc::CreateChannel("127.0.0.1:" + std::to_string(port),
-                                             grpc::InsecureChannelCredentials());
-    stub_ = v1::Directory::NewStub(channel);
-    cluster_ = v1::Cluster::NewStub(channel);
-  }
   ~DirectoryServiceTest() override {
-    server_->Shutdown();
+    server_.Shutdown();
     executor_.Stop();
   }
 
@@ -83,9 +72,9 @@ class DirectoryServiceTest : public ::testing::Test {
   std::vector<DirectoryCall> calls_;
   DirectoryService service_{{}, &node_, &executor_, &clock_};
   ClusterService cluster_service_{{}, &node_, &clock_};
-  std::unique_ptr<grpc::Server> server_;
-  std::unique_ptr<v1::Directory::Stub> stub_;
-  std::unique_ptr<v1::Cluster::Stub> cluster_;
+  LoopbackServer server_{&service_, &cluster_service_};
+  std::unique_ptr<v1::Directory::Stub> stub_ = v1::Directory::NewStub(server_.channel());
+  std::unique_ptr<v1::Cluster::Stub> cluster_ = v1::Cluster::NewStub(server_.channel());
 };
 
 using Stub = v1::Directory::Stub;

@@ -11,23 +11,15 @@
 #include "base/real_executor.h"
 #include "kv/key_codec.h"
 #include "tests/cmd/kvd/fake_node.h"
+#include "tests/cmd/kvd/loopback_server.h"
 
 namespace flotilla {
 namespace {
 
 class TransactionListings : public ::testing::Test {
  protected:
-  TransactionListings() {
-    grpc::ServerBuilder builder;
-    int port = 0;
-    builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
-    builder.RegisterService(&service_);
-    server_ = builder.BuildAndStart();
-    stub_ = v1::Transactions::NewStub(grpc::CreateChannel("127.0.0.1:" + std::to_string(port),
-                                                          grpc::InsecureChannelCredentials()));
-  }
   ~TransactionListings() override {
-    server_->Shutdown();
+    server_.Shutdown();
     executor_.Stop();
   }
 
@@ -52,8 +44,8 @@ class TransactionListings : public ::testing::Test {
   FakeNode node_;
   RequestMetrics metrics_;
   TransactionsService service_{{}, &node_, &executor_, &clock_, &metrics_, 1};
-  std::unique_ptr<grpc::Server> server_;
-  std::unique_ptr<v1::Transactions::Stub> stub_;
+  LoopbackServer server_{&service_};
+  std::unique_ptr<v1::Transactions::Stub> stub_ = v1::Transactions::NewStub(server_.channel());
 };
 
 TEST_F(TransactionListings, AListOfDeadlocksSaysWhenItIsCut) {
