@@ -17,6 +17,7 @@
 #include "base/text_input.h"
 #include "base/units.h"
 #include "cmd/arguments.h"
+#include "cmd/kvd/config_help.h"
 #include "cmd/kvd/config_options.h"
 
 namespace flotilla {
@@ -99,7 +100,10 @@ class Loader {
     std::ifstream file(path, std::ios::binary);
     std::error_code ignored;
     if (!file || std::filesystem::is_directory(path, ignored)) {
-      mistakes_.push_back(fmt::format("{}: cannot be read: is --config right?", path));
+      mistakes_.push_back(
+          fmt::format("{}: cannot read the configuration file: check its permissions, and the path "
+                      "in --config or FLOTILLA_CONFIG",
+                      path));
       return;
     }
     LineReader reader(file);
@@ -137,7 +141,7 @@ class Loader {
       const std::optional<std::string> text = TextOf(node);
       if (!text) {
         mistakes_.push_back(fmt::format(
-            "{}: `{}` takes a text in quotes, a whole number, true or false", where, name));
+            "{}: `{}` takes a quoted string, a whole number, true or false", where, name));
         continue;
       }
       Set(options_[static_cast<std::size_t>(found - known.begin())].name, *text, where);
@@ -163,8 +167,22 @@ class Loader {
     values_[name] = {text, source};
   }
 
+  // --dev only changes defaults, so call this before the other sources are read.
+  void UseDevDefaults() {
+    dev_ = true;
+    Set("data-dir", "flotilla-dev-data", "--dev");
+    Set("bootstrap-expect", "1", "--dev");
+    Set("log-level", "warning", "--dev");
+  }
+
+  bool AllDefaults() const {
+    return std::ranges::all_of(values_,
+                               [](const auto& value) { return value.second.source == "default"; });
+  }
+
   Config Finish() {
     Config config;
+    config.dev = dev_;
     config.warnings = warnings_;
     for (const ConfigOption& option : options_) {
       const Value& value = values_[option.name];
@@ -179,7 +197,13 @@ class Loader {
     }
     if (config.advertise.empty()) DeriveAdvertise(config);
     // Without the file's values, complaints about missing ones would hide the real cause.
-    if (!file_unread_) Check(config);
+    if (file_unread_) return config;
+    Check(config);
+    if (dev_) {
+      CheckDev(config);
+    } else {
+      CheckBootstrap(config);
+    }
     return config;
   }
 
@@ -225,6 +249,15 @@ class Loader {
   void DeriveAdvertise(Config& config) {
     config.advertise = config.listen;
     const Value& listen = values_["listen"];
+    if (dev_ && IsWildcardAddress(config.listen)) {
+      // This suits a container whose port is published on the host.
+      config.advertise = "127.0.0.1" + config.listen.substr(config.listen.rfind(':'));
+      config.warnings.push_back(
+          fmt::format("{}: listen: `{}` accepts connections from other machines, without "
+                      "authentication. This node advertises {}: set --advertise for remote clients",
+                      listen.source, listen.text, config.advertise));
+      return;
+    }
     if (!OmitsHost(listen.text) || mistaken_.contains("listen") || !config.join.empty()) return;
     const StatusOr<std::string> address =
         ParseAddress(HostName() + config.listen.substr(config.listen.rfind(':')));
@@ -239,14 +272,15 @@ class Loader {
   // What fits each by itself may not fit together.
   void Check(const Config& config) {
     using std::chrono::milliseconds;
-    Require(!config.data_dir.empty(), {"data-dir"}, "names no directory");
-    Require(config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
-            fmt::format("`{}` is --listen already: choose another port", config.http_listen));
+    Require(!config.data_dir.empty(), {"data-dir"}, "is empty: give the path of a directory");
+    Require(
+        config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
+        fmt::format("`{}` is already used by --listen: choose another port", config.http_listen));
     const char* const dialled =
         TrimSpace(values_["advertise"].text).empty() ? "listen" : "advertise";
     Require(!IsWildcardAddress(config.advertise), {dialled},
-            fmt::format("nobody can dial `{}`: name with --advertise the address that others "
-                        "reach this node at",
+            fmt::format("`{}` means all interfaces, so others cannot connect to it: set "
+                        "--advertise to the address at which they reach this node",
                         config.advertise));
     Require(config.heartbeat_interval >= milliseconds(1), {"heartbeat-interval"},
             "must be at least 1ms");
@@ -262,7 +296,7 @@ class Loader {
     Require(config.weight == 0 || (config.weight >= 20 && config.weight <= 1000), {"weight"},
             "must be 0, or 20 to 1000");
     Require(config.replace_after >= std::chrono::seconds(10), {"replace-after"},
-            "must be at least 10s: a node is taken for dead after that");
+            "must be at least 10s, because a node is considered dead after this time");
     Require(config.split_size >= (1 << 20), {"split-size"}, "must be at least 1MiB");
     Require(config.compaction_rate == 0 || config.compaction_rate >= (1 << 20), {"compaction-rate"},
             "must be 0, or at least 1MiB");
@@ -271,25 +305,47 @@ class Loader {
     Require(config.vacuum_threshold > 0, {"vacuum-threshold"}, "must be above 0");
     Require(config.vacuum_age >= std::chrono::seconds(1), {"vacuum-age"}, "must be at least 1s");
     Require(config.requests_max > 0, {"requests-max"}, "must be above 0");
+  }
+
+  void CheckDev(const Config& config) {
+    const std::string conflict =
+        "conflicts with --dev, which runs a one-node cluster: remove one of the two";
+    Require(config.join.empty(), {"join"}, conflict);
+    Require(config.bootstrap_expect == 1, {"bootstrap-expect"}, conflict);
+    Require(config.fork_cluster.empty(), {"fork-cluster"}, conflict);
+  }
+
+  void CheckBootstrap(Config& config) {
     Require(config.bootstrap_expect > 0 || !config.join.empty(), {"join", "bootstrap-expect"},
-            "a node needs others to join, or --bootstrap-expect to found a cluster with (1 for a "
-            "cluster of its own)");
+            "no cluster is configured: set --join to join one, or --bootstrap-expect to bootstrap "
+            "one; --dev starts a one-node cluster for development");
     Require(config.bootstrap_expect <= 1 || !config.join.empty(), {"join", "bootstrap-expect"},
-            "a cluster of several nodes needs addresses to find them by");
+            fmt::format("--bootstrap-expect {} needs the addresses of the other nodes: list them "
+                        "in --join",
+                        config.bootstrap_expect));
+    // The packaged configuration file sets 1, which is easy to overlook when adding peers.
+    const auto is_peer = [&](const std::string& address) { return address != config.advertise; };
+    if (config.bootstrap_expect == 1 && std::ranges::any_of(config.join, is_peer)) {
+      config.warnings.push_back(fmt::format(
+          "{}: bootstrap-expect: with 1, a new node starts a cluster of its own if no member in "
+          "--join responds. Set it to the number of initial nodes, or to 0 to only join",
+          values_["bootstrap-expect"].source));
+    }
   }
 
   std::vector<ConfigOption> options_;
   std::map<std::string, Value> values_;
   std::vector<std::string> warnings_;
   std::vector<std::string> mistakes_;
+  bool dev_ = false;
   bool file_unread_ = false;        // --config names a file that cannot be read or parsed
   std::set<std::string> mistaken_;  // options whose own value is bad
 };
 
 // CLI11 leaves what it does not know; a value that follows an unknown flag is the flag's.
 void ReportUnknown(const std::vector<std::string>& arguments, Loader& loader) {
-  std::vector<std::string> known{"--config", "--print-config", "--check-config", "--help",
-                                 "--version"};
+  std::vector<std::string> known{"--config", "--print-config", "--check-config",
+                                 "--help",   "--dev",          "--version"};
   for (const ConfigOption& option : loader.options()) known.push_back("--" + option.name);
   bool after_flag = false;
   for (const std::string& argument : arguments) {
@@ -299,7 +355,7 @@ void ReportUnknown(const std::vector<std::string>& arguments, Loader& loader) {
           fmt::format("{}: unknown flag{}; see `kvd --help`", name, Suggestion(name, known)));
     } else if (!after_flag) {
       loader.mistakes().push_back(
-          fmt::format("`{}`: no argument is expected here; see `kvd --help`", argument));
+          fmt::format("`{}`: unexpected argument; see `kvd --help`", argument));
     }
     after_flag = argument.starts_with("-") && argument.find('=') == std::string::npos;
   }
@@ -312,10 +368,9 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
                         const std::string& version) {
   ConfigResult result;
   Loader loader;
-  CLI::App app{
-      "kvd: one node of a Flotilla cluster.\n\nOptions come from --config FILE, then "
-      "FLOTILLA_* variables (FLOTILLA_DATA_DIR), then flags; the later wins."};
+  CLI::App app;
   app.name("kvd");
+  DescribeKvd(app);
   app.set_version_flag("--version", version);
   app.allow_extras();
   std::string file;
@@ -324,14 +379,23 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
   }
   bool print = false;
   bool check = false;
-  app.add_option("--config", file, "TOML file")->type_name("PATH");
-  app.add_flag("--print-config", print, "say what holds and where each value came from");
-  app.add_flag("--check-config", check, "report all mistakes and exit");
+  bool dev = false;
+  app.add_flag("--dev", dev,
+               "Start a one-node cluster for development. It keeps its data in ./flotilla-dev-data "
+               "across restarts, and logs only warnings and errors. Other options, such as "
+               "--data-dir and --listen, still apply.");
+  app.add_option("--config", file,
+                 "Read options from this TOML file. Defaults to the variable FLOTILLA_CONFIG.")
+      ->type_name("PATH");
+  app.add_flag("--print-config", print,
+               "Print the value and the source of every option, as TOML, and exit.");
+  app.add_flag("--check-config", check,
+               "Report all errors and warnings in the configuration, and exit.");
   std::map<std::string, std::vector<std::string>> flags;
   for (const ConfigOption& option : loader.options()) {
-    app.add_option("--" + option.name, flags[option.name],
-                   fmt::format("{}{}", option.help,
-                               option.fallback.empty() ? "" : " [" + option.fallback + "]"))
+    app.add_option("--" + option.name, flags[option.name], option.help)
+        ->group(option.topic)
+        ->default_str(option.fallback)
         ->type_name(option.kind)
         ->expected(1)
         ->allow_extra_args(false)
@@ -352,8 +416,13 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
     return result;
   }
   ReportUnknown(app.remaining(), loader);
+  if (dev) loader.UseDevDefaults();
   if (!file.empty()) loader.ReadFile(file);
   loader.ReadEnvironment(environment);
+  if (arguments.empty() && file.empty() && loader.AllDefaults()) {
+    result.mistakes.emplace_back(kGettingStarted);
+    return result;
+  }
   for (const auto& [name, given] : flags) {
     if (given.empty()) continue;
     const auto option = std::find_if(loader.options().begin(), loader.options().end(),

@@ -1,6 +1,6 @@
 // Config: kvd's options, from a TOML file, FLOTILLA_* variables and flags, in that rising order.
 //
-// One table (config.cc) says every option's name, kind, default and meaning; the flags, the
+// One table (config_options.cc) says every option's name, kind, default and meaning; the flags, the
 // variables, the file's keys, --help and --print-config follow from it. All mistakes are collected.
 #pragma once
 
@@ -16,6 +16,8 @@
 namespace flotilla {
 
 struct Config {
+  // --dev was given: the node is a one-node cluster, and prints how to use it.
+  bool dev = false;
   std::string data_dir;
   // All addresses are normalized by base/address.h: "host:port" or "[v6]:port".
   std::string listen;
@@ -69,7 +71,7 @@ struct Config {
 struct ConfigResult {
   enum class Action { kRun, kPrintConfig, kCheckConfig, kExit } action = Action::kRun;
   Config config;
-  // One line each, with file, line and column, or the variable or flag: empty when all is well.
+  // Each names its file, line and column, or its variable or flag. Empty when all is well.
   std::vector<std::string> mistakes;
   // kPrintConfig: what holds and where it came from. kExit: help or version.
   std::string text;

@@ -17,6 +17,8 @@ struct ConfigOption {
   std::string help;
   // Parses the text into its field. BAD_REQUEST says what is accepted.
   std::function<Status(Config&, const std::string&)> assign;
+  // The section of --help that lists it.
+  std::string topic = {};
 
   // Flags that are repeated add up; in the file it may be an array.
   bool IsList() const;

@@ -9,12 +9,14 @@
 #include <cstdlib>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/process_exit.h"
 #include "base/real_executor.h"
+#include "cmd/kvd/announcer.h"
 #include "cmd/kvd/config.h"
 #include "cmd/kvd/server.h"
 
@@ -26,6 +28,9 @@ namespace {
 constexpr char kVersion[] = "flotilla " FLOTILLA_VERSION;
 constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;
+constexpr Duration kFlushTimeMax = std::chrono::seconds(20);
+// Covers the final message of ExitWithError().
+constexpr Duration kExitTimeMax = std::chrono::seconds(5);
 
 std::map<std::string, std::string> FlotillaVariables() {
   std::map<std::string, std::string> variables;
@@ -45,7 +50,6 @@ std::map<std::string, std::string> FlotillaVariables() {
 
 // Stopping flushes the state machines, and so waits for the disk. The WAL makes that optional.
 void StopWithinLimit(Server& server, Duration grace) {
-  constexpr Duration kFlushTimeMax = std::chrono::seconds(20);
   RealExecutor executor(1);
   const std::unique_ptr<Strand> watchdog = executor.NewStrand("stop");
   watchdog->After(grace + kFlushTimeMax, [] {
@@ -57,6 +61,15 @@ void StopWithinLimit(Server& server, Duration grace) {
   executor.Stop();
 }
 
+// Returns the signal, or -1 if none has arrived in time. Without a timeout it waits indefinitely.
+int WaitForSignal(const sigset_t& signals, std::optional<Duration> timeout) {
+  if (!timeout) return sigwaitinfo(&signals, nullptr);
+  const auto seconds = std::chrono::floor<std::chrono::seconds>(*timeout);
+  const timespec limit{.tv_sec = seconds.count(),
+                       .tv_nsec = std::chrono::nanoseconds(*timeout - seconds).count()};
+  return sigtimedwait(&signals, nullptr, &limit);
+}
+
 int Run(const Config& config) {
   // Debian's abseil has every mutex of gRPC's watched for the order in which it is locked.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
@@ -66,19 +79,21 @@ int Run(const Config& config) {
   // Before any thread starts, so that all of them leave the signals to this one.
   pthread_sigmask(SIG_BLOCK, &signals, nullptr);
   std::signal(SIGPIPE, SIG_IGN);
+  const char* const notify_socket = std::getenv("NOTIFY_SOCKET");
+  Announcer announcer(config, notify_socket == nullptr ? "" : notify_socket);
+  announcer.Recovering();
   auto server = Server::Start(config, kVersion, [](const Status& status) {
     // The disk cannot be trusted any more: what was acknowledged is on other disks, and this
     // process must not say another word.
     ExitWithError(status);
   });
   if (!server.ok()) ExitWithError(server.status());
-  int signal = 0;
-  sigwait(&signals, &signal);
-  // What logrotate sends; without a log file nothing happens.
-  while (signal == SIGHUP) {
-    (*server)->ReopenLog();
-    sigwait(&signals, &signal);
+  for (int signal = 0; signal != SIGTERM && signal != SIGINT;) {
+    signal = WaitForSignal(signals, announcer.Poll((*server)->phase()));
+    // What logrotate sends; without a log file nothing happens.
+    if (signal == SIGHUP) (*server)->ReopenLog();
   }
+  announcer.Stopping(config.shutdown_grace + kFlushTimeMax + kExitTimeMax);
   StopWithinLimit(**server, config.shutdown_grace);
   return 0;
 }

@@ -24,6 +24,7 @@
 #include "cmd/kvd/listener.h"
 #include "cmd/kvd/metrics.h"
 #include "cmd/kvd/process_log.h"
+#include "cmd/kvd/start_checks.h"
 #include "cmd/kvd/transactions_service.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node.h"
@@ -31,7 +32,7 @@
 namespace flotilla {
 namespace {
 
-constexpr char kSlowDiskPage[] = "the disk does not answer\n";
+constexpr char kSlowDiskPage[] = "the disk is slow or does not respond\n";
 constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
 constexpr int kDescriptorsFew = 16'384;
 // Only server reflection is synchronous: each of its open streams holds one of these threads.
@@ -98,9 +99,8 @@ void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t thr
   }
   if (DescriptorLimit() < kDescriptorsFew) {
     logger.warn(
-        "at most {} files may be open, and each replica needs about 16: for hundreds of replicas "
-        "raise "
-        "the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
+        "the open-file limit is {}, and each replica needs about 16 files: to hold hundreds of "
+        "replicas, raise the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
         DescriptorLimit());
   }
 }
@@ -149,6 +149,11 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   CaptureProcessOutput(parts->log_queue);
   for (const std::string& warning : config.warnings) parts->logger->warn("{}", warning);
   parts->env = NewHostEnv(parts->logger);
+  rocksdb::FileSystem& files = *parts->env->GetFileSystem();
+  if (config.dev) RETURN_IF_ERROR(CheckDevStart(files, config));
+  if (const auto warning = IgnoredBootstrapWarning(files, config)) {
+    parts->logger->warn("{}", *warning);
+  }
   RaiseDescriptorLimit();
   const HostLimits host = DetectHostLimits();
   const std::uint32_t threads = config.threads != 0 ? config.threads : host.cpus;
@@ -216,7 +221,8 @@ Status Server::Parts::Listen(const std::string& version) {
       grpc::InsecureServerCredentials());
   ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
   grpc = builder.BuildAndStart();
-  if (!grpc) return Error(Reason::kInternal, "gRPC does not start");
+  if (!grpc)
+    return Error(Reason::kInternal, "cannot start the gRPC server: see the log for the cause");
   health_reporter = std::make_unique<HealthReporter>(
       grpc->GetHealthCheckService(),
       std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
@@ -255,7 +261,10 @@ Status Server::Parts::StartHttp() {
     std::future<NodeInfo> info = promise->get_future();
     node->Info([promise](NodeInfo got) { promise->set_value(std::move(got)); });
     if (info.wait_for(std::chrono::seconds(2)) != std::future_status::ready) {
-      return HttpServer::Page{.code = 503, .body = "the node does not answer\n"};
+      return HttpServer::Page{.code = 503,
+                              .body =
+                                  "the node did not report its metrics within 2 s: it is "
+                                  "overloaded, or its disk is slow\n"};
     }
     return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
                             .body = MetricsPage::Render(metrics, info.get(),
@@ -273,14 +282,31 @@ void Server::Parts::WatchHealth() {
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 
+Server::Phase Server::phase() const {
+  switch (parts_->node->state()) {
+    case NodeState::kForming:
+      return Phase::kBootstrapping;
+    case NodeState::kJoining:
+      return Phase::kJoining;
+    case NodeState::kSlowDisk:
+      return Phase::kSlowDisk;
+    case NodeState::kLeft:
+      return Phase::kRemoved;
+    case NodeState::kServing:
+    case NodeState::kStopping:
+      break;
+  }
+  return parts_->node->Ready() ? Phase::kServing : Phase::kNoLeader;
+}
+
 void Server::ReopenLog() {
   if (parts_->config.log_file.empty()) return;
   const Status opened = parts_->log_queue->OpenFile(parts_->config.log_file);
   if (!opened.ok()) {
-    parts_->logger->error("{}; until then it goes on in the file that was moved away",
+    parts_->logger->error("{}; logging continues in the old file until the next SIGHUP",
                           MessageOf(opened));
   } else {
-    parts_->logger->info("{} was opened anew", parts_->config.log_file);
+    parts_->logger->info("reopened the log file {}", parts_->config.log_file);
   }
 }
 

@@ -7,6 +7,8 @@
 #include <cstdio>
 #include <fstream>
 
+#include "cmd/kvd/config_options.h"
+
 namespace flotilla {
 namespace {
 
@@ -138,7 +140,7 @@ TEST_F(ConfigTest, UnknownNamesAreReportedWithTheLikelyOneAndWhereTheyStand) {
           AllOf(StartsWith(path_ + ":3:1: unknown option"), Not(HasSubstr("did you mean"))),
           AllOf(StartsWith("--lsten: unknown flag"), HasSubstr("did you mean `--listen`?")),
           AllOf(StartsWith("--no-such-thing: unknown flag"), Not(HasSubstr("did you mean"))),
-          HasSubstr("`stray`: no argument is expected")));
+          HasSubstr("`stray`: unexpected argument")));
 }
 
 // Kubernetes gives every container some of each service: one called `flotilla` must not stop us.
@@ -219,9 +221,9 @@ TEST_F(ConfigTest, CombinationsThatCannotWorkAreRefused) {
         << bytes;
   }
   EXPECT_THAT(mistakes({"--wal-segment=1GiB"}), IsEmpty());
-  EXPECT_THAT(mistakes({"--data-dir", ""}), ElementsAre(HasSubstr("names no directory")));
+  EXPECT_THAT(mistakes({"--data-dir", ""}), ElementsAre(HasSubstr("data-dir: is empty")));
   EXPECT_THAT(mistakes({"--listen=n1:1", "--http-listen=n1:1"}),
-              ElementsAre(HasSubstr("`n1:1` is --listen already")));
+              ElementsAre(HasSubstr("`n1:1` is already used by --listen")));
   EXPECT_THAT(mistakes({"--listen=0.0.0.0:1"}),
               ElementsAre(AllOf(StartsWith("--listen: "), HasSubstr("--advertise"))));
   EXPECT_THAT(mistakes({"--advertise=[::]:1"}), ElementsAre(StartsWith("--advertise: ")));
@@ -325,9 +327,69 @@ TEST_F(ConfigTest, PrintedControlCharactersCanBeReadBack) {
 TEST_F(ConfigTest, ANodeThatKnowsNobodyMustBeToldToFound) {
   EXPECT_THAT(Load({}).mistakes, ElementsAre(HasSubstr("--bootstrap-expect")));
   EXPECT_THAT(Load({"--bootstrap-expect=3"}).mistakes,
-              ElementsAre(HasSubstr("addresses to find them by")));
+              ElementsAre(HasSubstr("needs the addresses of the other nodes")));
   EXPECT_THAT(Load({"--join=n1:1"}).mistakes, IsEmpty());
   EXPECT_THAT(Load({"--join=n1:1", "--bootstrap-expect=3"}).mistakes, IsEmpty());
+}
+
+TEST_F(ConfigTest, WithoutAnyConfigurationDevIsSuggested) {
+  EXPECT_THAT(Load({}, {{"FLOTILLA_PORT", "1"}}).mistakes,
+              ElementsAre(AllOf(StartsWith("no cluster is configured"), HasSubstr("`kvd --dev`"))));
+  EXPECT_THAT(Load({}, {{"FLOTILLA_JOIN", "n1:1"}}).mistakes, IsEmpty());
+  EXPECT_THAT(Load({}, {{"FLOTILLA_THREADS", "x"}}).mistakes, SizeIs(2));
+}
+
+TEST_F(ConfigTest, DevChangesOnlyDefaults) {
+  const ConfigResult plain = Load({"--dev"});
+  EXPECT_THAT(plain.mistakes, IsEmpty());
+  EXPECT_THAT(plain.config.warnings, IsEmpty());
+  EXPECT_TRUE(plain.config.dev);
+  EXPECT_EQ(plain.config.data_dir, "flotilla-dev-data");
+  EXPECT_EQ(plain.config.bootstrap_expect, 1u);
+  EXPECT_EQ(plain.config.advertise, "127.0.0.1:7101");
+
+  WriteFile("log_level = \"debug\"\n");
+  const ConfigResult got = LoadFile({"--listen=[::1]:1", "--dev"}, {{"FLOTILLA_DATA_DIR", "here"}});
+  EXPECT_THAT(got.mistakes, IsEmpty());
+  EXPECT_EQ(got.config.log_level, "debug");
+  EXPECT_EQ(got.config.data_dir, "here");
+  EXPECT_EQ(got.config.advertise, "[::1]:1");
+}
+
+TEST_F(ConfigTest, DevRefusesOptionsForOtherNodes) {
+  for (const std::string flag :
+       {"--join=n1:1", "--bootstrap-expect=3", "--bootstrap-expect=0", "--fork-cluster=x"}) {
+    EXPECT_THAT(Load({"--dev", flag}).mistakes,
+                ElementsAre(AllOf(StartsWith(flag.substr(0, flag.find('='))),
+                                  HasSubstr("conflicts with --dev"))));
+  }
+  EXPECT_THAT(Load({"--dev"}, {{"FLOTILLA_JOIN", "n1:1"}}).mistakes,
+              ElementsAre(StartsWith("FLOTILLA_JOIN: ")));
+}
+
+// The container image sets FLOTILLA_LISTEN to this.
+TEST_F(ConfigTest, DevOnAllInterfacesAdvertisesLoopbackAndWarns) {
+  const ConfigResult got = Load({"--dev"}, {{"FLOTILLA_LISTEN", "0.0.0.0:7101"}});
+  EXPECT_THAT(got.mistakes, IsEmpty());
+  EXPECT_EQ(got.config.advertise, "127.0.0.1:7101");
+  EXPECT_THAT(got.config.warnings, ElementsAre(HasSubstr("without authentication")));
+}
+
+TEST_F(ConfigTest, BootstrappingAloneDespitePeersGetsAWarning) {
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=n2:1"}).config.warnings,
+              ElementsAre(HasSubstr("starts a cluster of its own")));
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=127.0.0.1:7101"}).config.warnings, IsEmpty());
+}
+
+TEST_F(ConfigTest, HelpDescribesEveryOptionWhateverTheEnvironment) {
+  const std::string help = Load({"--help"}).text;
+  for (const ConfigOption& option : ConfigOptions()) {
+    EXPECT_THAT(help, HasSubstr("\n  --" + option.name + " " + option.kind));
+    EXPECT_THAT(help, HasSubstr("\n" + option.topic + ":\n"));
+    EXPECT_THAT(option.help, EndsWith("."));
+  }
+  EXPECT_EQ(Load({"--dev", "--help"}, {{"FLOTILLA_CONFIG", "/x"}, {"FLOTILLA_THREADS", "7"}}).text,
+            help);
 }
 
 TEST_F(ConfigTest, AllMistakesOfAllSourcesComeAtOnce) {
@@ -375,7 +437,7 @@ TEST_F(ConfigTest, CheckConfigOnlyChecks) {
 TEST_F(ConfigTest, HelpAndVersionEndAtOnce) {
   const ConfigResult help = Load({"--help"});
   EXPECT_EQ(help.action, Asked::kExit);
-  EXPECT_THAT(help.text, AllOf(HasSubstr("--data-dir"), HasSubstr("[flotilla-data]")));
+  EXPECT_THAT(help.text, AllOf(HasSubstr("--data-dir"), HasSubstr("[default: flotilla-data]")));
   const ConfigResult version = Load({"--version"});
   EXPECT_EQ(version.action, Asked::kExit);
   EXPECT_EQ(version.text, "flotilla 1.2.3\n");
