@@ -173,7 +173,8 @@ void BatchReactor<Session>::OnWriteDone(bool ok) {
     outgoing_.clear();
     if (!finished_) {
       finished_ = true;
-      this->Finish({grpc::StatusCode::CANCELLED, "the client has gone"});
+      this->Finish(
+          {grpc::StatusCode::CANCELLED, "the client cancelled the request or disconnected"});
     }
     return;
   }
@@ -203,7 +204,7 @@ void BatchReactor<Session>::FinishIfDrained() {
   if (finished_ || write_under_way_ || gathering_) return;
   if (cancelled_) {
     finished_ = true;
-    this->Finish({grpc::StatusCode::CANCELLED, "the client has gone"});
+    this->Finish({grpc::StatusCode::CANCELLED, "the client cancelled the request or disconnected"});
   } else if (input_ended_ && unanswered_ == 0) {
     finished_ = true;
     this->Finish(grpc::Status::OK);

@@ -189,9 +189,9 @@ bool ClusterService::Knows(std::uint64_t group, grpc::ServerUnaryReactor* reacto
   const GroupId id(group);
   if (!id || id == kDirectoryGroup || id == kFirstDataGroup) return true;
   if (node_->DirectoryView()->Find(id) != nullptr) return true;
-  reactor->Finish(ToGrpc(Error(
-      Reason::kGroupNotFound,
-      fmt::format("there is no group {}: `kvctl shard list` lists those that there are", group))));
+  reactor->Finish(ToGrpc(
+      Error(Reason::kGroupNotFound,
+            fmt::format("there is no group {}: run `kvctl group list` to see the groups", group))));
   return false;
 }
 
@@ -226,7 +226,8 @@ grpc::ServerUnaryReactor* ClusterService::AddReplica(grpc::CallbackServerContext
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
   if (!Knows(request->group_id(), reactor)) return reactor;
   if (request->address().empty()) {
-    reactor->Finish(ToGrpc(Error(Reason::kBadRequest, "name the address of the node to add")));
+    reactor->Finish(ToGrpc(
+        Error(Reason::kBadRequest, "the address is empty: give the HOST:PORT of the node to add")));
     return reactor;
   }
   node_->AddReplica(GroupId(request->group_id()), request->address(), request->promote(),

@@ -3,7 +3,8 @@
 namespace flotilla {
 
 Status CheckReadKey(const std::string& key) {
-  if (key.empty()) return Error(Reason::kBadRequest, "the key is empty: name one");
+  if (key.empty())
+    return Error(Reason::kBadRequest, "the key is empty: a key must have at least one byte");
   if (key.size() <= kv::kKeyBytesMax) return absl::OkStatus();
   return Error(Reason::kKeyTooLarge, fmt::format("the key has {} bytes; at most {} are allowed",
                                                  key.size(), kv::kKeyBytesMax));
@@ -12,7 +13,7 @@ Status CheckReadKey(const std::string& key) {
 Status CheckReadKeys(const google::protobuf::RepeatedPtrField<std::string>& keys) {
   if (static_cast<std::size_t>(keys.size()) > kv::kBatchOpsMax) {
     return Error(Reason::kBatchTooLarge,
-                 fmt::format("{} keys were asked for; at most {} are allowed", keys.size(),
+                 fmt::format("the request has {} keys; at most {} are allowed", keys.size(),
                              kv::kBatchOpsMax));
   }
   std::size_t bytes = 0;
@@ -21,9 +22,10 @@ Status CheckReadKeys(const google::protobuf::RepeatedPtrField<std::string>& keys
     bytes += key.size();
   }
   if (bytes <= kv::kBatchBytesMax) return absl::OkStatus();
-  return Error(Reason::kBatchTooLarge,
-               fmt::format("the keys have {} bytes together; at most {} are allowed: split them",
-                           bytes, kv::kBatchBytesMax));
+  return Error(
+      Reason::kBatchTooLarge,
+      fmt::format("the keys have {} bytes in total; at most {} are allowed: split the request",
+                  bytes, kv::kBatchBytesMax));
 }
 
 Status DecodeTtl(const google::protobuf::Duration& ttl, kv::WriteOp& op) {
@@ -32,8 +34,7 @@ Status DecodeTtl(const google::protobuf::Duration& ttl, kv::WriteOp& op) {
                     ttl.nanos() < 1'000'000'000;
   const std::int64_t ms = sane ? ttl.seconds() * 1000 + ttl.nanos() / 1'000'000 : 0;
   if (ms < 1) {
-    return Error(Reason::kBadRequest,
-                 "the time to live must be between one millisecond and a hundred years");
+    return Error(Reason::kBadRequest, "the time to live must be between 1 ms and 100 years");
   }
   op.ttl_ms = static_cast<std::uint64_t>(ms);
   return absl::OkStatus();

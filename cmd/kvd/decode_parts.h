@@ -43,8 +43,9 @@ Status DecodeBounds(Request& request) {
     request.clear_prefix();
   }
   if (!request.end().empty() && request.end() <= request.start()) {
-    return Error(Reason::kBadRange,
-                 "the range is empty: its end must lie after its start (the end is exclusive)");
+    return Error(
+        Reason::kBadRange,
+        "the range is empty: its end must be greater than its start (the end is exclusive)");
   }
   return absl::OkStatus();
 }

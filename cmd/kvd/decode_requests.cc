@@ -37,7 +37,7 @@ Status DecodeStaleness(const v1::RequestHeader& header, GatewayRequest& call) {
   if (!header.has_max_staleness() || most.seconds() < 0 || most.nanos() < 0 ||
       most.seconds() > kSecondsMax) {
     return Error(Reason::kBadRequest,
-                 "BOUNDED needs a max_staleness in the header: 0 or more, and at most a year");
+                 "BOUNDED consistency needs max_staleness in the header, between 0 and one year");
   }
   call.staleness_max = std::chrono::seconds(most.seconds()) + Duration(most.nanos());
   return absl::OkStatus();
@@ -49,8 +49,9 @@ Status DecodeConsistency(const Request& request, GatewayRequest& call, kv::Consi
                          Timestamp& as_of) {
   const bool snapshot = request.consistency() == v1::CONSISTENCY_SNAPSHOT;
   if (snapshot != (request.read_timestamp() != 0)) {
-    return Error(Reason::kBadRequest,
-                 "SNAPSHOT and read_timestamp belong together: name both, or neither");
+    return Error(
+        Reason::kBadRequest,
+        "SNAPSHOT consistency and read_timestamp must be used together: set both or neither");
   }
   as_of = Timestamp(request.read_timestamp());
   out = kv::Consistency::kLinearizable;
@@ -75,10 +76,9 @@ Status DecodeConsistency(const Request& request, GatewayRequest& call, kv::Consi
       call.read_by = ReadBy::kAnyReplica;
       return DecodeStaleness(request.header(), call);
     default:
-      return Error(
-          Reason::kConsistencyUnavailable,
-          "this server does not know the consistency asked for: use LINEARIZABLE, SESSION, "
-          "BOUNDED, EVENTUAL or SNAPSHOT");
+      return Error(Reason::kConsistencyUnavailable,
+                   "unknown consistency level: use LINEARIZABLE, SESSION, "
+                   "BOUNDED, EVENTUAL or SNAPSHOT");
   }
 }
 
@@ -118,7 +118,7 @@ Status DecodeOperation(const v1::WriteOperation& operation, kv::WriteOp& op) {
       break;
   }
   return Error(Reason::kBadRequest,
-               "an operation of the batch is empty: put, delete or delete_range");
+               "an operation of the batch is empty: set put, delete or delete_range");
 }
 
 Status DecodeFilter(v1::AggregateRequest& request, kv::AggregateRequest& out) {
@@ -175,12 +175,12 @@ Status DecodeRequest(v1::HistoryRequest& request, KeyspaceNames& names, GatewayR
     call.read_by = ReadBy::kConfirmed;
   } else if (request.consistency() != v1::CONSISTENCY_UNSPECIFIED) {
     return Error(Reason::kConsistencyUnavailable,
-                 "a history is read as it is now: use LINEARIZABLE or EVENTUAL");
+                 "History does not support this consistency level: use LINEARIZABLE or EVENTUAL");
   }
   if (request.limit() > kv::kHistoryVersionsMax) {
     return Error(Reason::kBadRequest,
-                 fmt::format("one answer has at most {} versions, and {} are asked for: go on with "
-                             "next_before",
+                 fmt::format("a response holds at most {} versions, but the limit is {}: lower it, "
+                             "and use next_before to read the next page",
                              kv::kHistoryVersionsMax, request.limit()));
   }
   history.request.key = std::move(*request.mutable_key());
@@ -240,7 +240,8 @@ Status DecodeRequest(v1::CompareAndSetRequest& request, KeyspaceNames& names,
   } else {
     op.kind = kv::WriteKind::kDelete;
     if (request.has_ttl()) {
-      return Error(Reason::kBadRequest, "a time to live needs a value: without one it is a delete");
+      return Error(Reason::kBadRequest,
+                   "a time to live needs a value: a request without a value deletes the key");
     }
   }
   RETURN_IF_ERROR(DecodeCondition(request.condition(), op));

@@ -17,8 +17,7 @@ StatusOr<Duration> DecodeRetention(const google::protobuf::Duration& in) {
   constexpr std::int64_t kSecondsMax = 100ll * 366 * 24 * 3600;
   if (in.seconds() < 0 || in.seconds() > kSecondsMax || in.nanos() < 0 ||
       in.nanos() >= 1'000'000'000) {
-    return Error(Reason::kBadRequest,
-                 "old versions can be kept for nothing up to a hundred years: give such a time");
+    return Error(Reason::kBadRequest, "the retention must be between 0 and 100 years");
   }
   return Duration(std::chrono::seconds(in.seconds()) + std::chrono::nanoseconds(in.nanos()));
 }
@@ -41,7 +40,7 @@ std::uint32_t SlotAt(std::string_view bound) {
 Status NoSuchShard(std::uint64_t group) {
   return Error(
       Reason::kShardNotFound,
-      fmt::format("there is no shard {}: list the shards for those that there are", group));
+      fmt::format("there is no shard {}: run `kvctl shard list` to see the shards", group));
 }
 
 // Of two maps by id, what is new, different or gone.
@@ -199,8 +198,7 @@ StatusOr<CreateKeyspaceCall> Decode(const v1::CreateKeyspaceRequest& request,
       spec.partitioning = Partitioning::kHash;
       break;
     default:
-      return Error(Reason::kBadRequest,
-                   "this server does not know the partitioning asked for: use RANGE or HASH");
+      return Error(Reason::kBadRequest, "unknown partitioning: use RANGE or HASH");
   }
   spec.replicas = request.replicas() == 0 ? kReplicasDefault : request.replicas();
   spec.apart = DecodeNames(request.apart());
@@ -235,9 +233,10 @@ StatusOr<AlterKeyspaceCall> Decode(const v1::AlterKeyspaceRequest& request) {
   if (request.has_learners()) call.learners = request.learners();
   if (!call.replicas && !call.apart && !call.require && !call.retention && !call.replication &&
       !call.learners) {
-    return Error(Reason::kBadRequest,
-                 "nothing is to change: give replicas, learners, apart, require, retention or "
-                 "replication");
+    return Error(
+        Reason::kBadRequest,
+        "the request changes nothing: set replicas, learners, apart, require, retention or "
+        "replication");
   }
   return call;
 }
@@ -253,38 +252,45 @@ StatusOr<SplitCall> Decode(const v1::SplitShardRequest& request, const Directory
       return call;
     case v1::SplitShardRequest::kKey:
       if (hashed) {
-        return Error(Reason::kBadRequest, "a shard of a hash keyspace is split at a slot");
+        return Error(Reason::kBadRequest,
+                     "the shard belongs to a hash keyspace: give a slot to split at, not a key");
       }
       if (request.key().empty()) {
-        return Error(Reason::kBadRequest, "the key to split at is empty: name one");
+        return Error(Reason::kBadRequest, "the split key is empty: give a key inside the shard");
       }
       call.key = kv::RangeStart(shard->keyspace, request.key());
       break;
     case v1::SplitShardRequest::kSlot:
       if (!hashed) {
-        return Error(Reason::kBadRequest, "a shard of a range keyspace is split at a key");
+        return Error(Reason::kBadRequest,
+                     "the shard belongs to a range keyspace: give a key to split at, not a slot");
       }
       // Nothing is before slot 0.
       if (request.slot() == 0 || request.slot() >= kv::kSlots) {
         return Error(Reason::kBadRequest,
-                     fmt::format("a shard is split at slot 1 to {}", kv::kSlots - 1));
+                     fmt::format("the split slot must be between 1 and {}", kv::kSlots - 1));
       }
       call.key = kv::SlotBound(shard->keyspace, request.slot());
       break;
   }
   if (call.key <= shard->start || call.key >= shard->end) {
-    return Error(Reason::kBadRequest, fmt::format("shard {} does not hold both sides of that place",
-                                                  shard->group.value()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format(
+            "the split point is not inside shard {}: choose one after its start and before its end",
+            shard->group.value()));
   }
   return call;
 }
 
 StatusOr<MoveCall> Decode(const v1::MoveReplicaRequest& request) {
   if (request.from_node_id() == 0 && request.to_node_id() == 0) {
-    return Error(Reason::kBadRequest, "say from which node to which the replica goes");
+    return Error(Reason::kBadRequest,
+                 "the move names no node: give a source node, a target node or both");
   }
   if (request.from_node_id() == request.to_node_id()) {
-    return Error(Reason::kBadRequest, "a replica cannot go from a node to the same node");
+    return Error(Reason::kBadRequest,
+                 "the source and the target of the move are the same node: choose another target");
   }
   return MoveCall{.group = GroupId(request.group_id()),
                   .from = NodeId(request.from_node_id()),

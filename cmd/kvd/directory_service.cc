@@ -31,8 +31,11 @@ constexpr Duration kSurveyTime = std::chrono::seconds(1);
 using Status = flotilla::Status;
 
 Status NoSuchKeyspace(const std::string& name) {
-  return Error(Reason::kKeyspaceNotFound,
-               fmt::format("there is no keyspace {}: create it, or name another", name));
+  return Error(
+      Reason::kKeyspaceNotFound,
+      fmt::format(
+          "there is no keyspace {}: create it, or run `kvctl keyspace list` to see the keyspaces",
+          name));
 }
 
 StatusOr<const KeyspaceDescriptor*> FindKeyspace(const DirectoryImage& image,
@@ -56,7 +59,7 @@ StatusOr<ShardPage> PageOf(const DirectoryImage& image, const v1::ListShardsRequ
     const ShardDescriptor* shard = image.Find(GroupId(request.group_id()));
     if (shard == nullptr) {
       return Error(Reason::kShardNotFound,
-                   fmt::format("there is no shard {}: list the shards for those that there are",
+                   fmt::format("there is no shard {}: run `kvctl shard list` to see the shards",
                                request.group_id()));
     }
     page.shards.push_back(shard);
@@ -89,7 +92,8 @@ void EncodeNamed(const ShardDescriptor& shard, const DirectoryImage& image, v1::
 Status Locate(const DirectoryImage& image, const v1::LocateKeyRequest& request,
               v1::LocateKeyResponse& response) {
   ASSIGN_OR_RETURN(const KeyspaceDescriptor* keyspace, FindKeyspace(image, request.keyspace()));
-  if (request.key().empty()) return Error(Reason::kBadRequest, "the key is empty: name one");
+  if (request.key().empty())
+    return Error(Reason::kBadRequest, "the key is empty: a key must have at least one byte");
   if (request.key().size() > kv::kKeyBytesMax) {
     return Error(Reason::kKeyTooLarge, fmt::format("the key has {} bytes; at most {} are allowed",
                                                    request.key().size(), kv::kKeyBytesMax));
@@ -98,7 +102,7 @@ Status Locate(const DirectoryImage& image, const v1::LocateKeyRequest& request,
   if (shard == nullptr) {
     return Error(
         Reason::kShardNotFound,
-        fmt::format("no shard holds the key: keyspace {} is on its way out", keyspace->name));
+        fmt::format("no shard holds the key: keyspace {} is being dropped", keyspace->name));
   }
   EncodeWithCount(*keyspace, image, *response.mutable_keyspace());
   EncodeNamed(*shard, image, *response.mutable_shard());
@@ -391,7 +395,7 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
         if (wanted && image->Find(wanted) == nullptr) {
           if (!told->empty()) return StreamStep::kEnd;  // it ended, and was forgotten
           return Error(Reason::kJobNotFound,
-                       fmt::format("there is no job {}: list the jobs for those that there are",
+                       fmt::format("there is no job {}: run `kvctl job list` to see the jobs",
                                    wanted.value()));
         }
         const bool first = !std::exchange(*begun, true);
@@ -438,10 +442,9 @@ grpc::ServerUnaryReactor* DirectoryService::GetTimestamp(grpc::CallbackServerCon
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
   const std::uint32_t count = std::max(request->count(), 1u);
   if (count > kTimestampsMax) {
-    reactor->Finish(
-        ToGrpc(Error(Reason::kBadRequest,
-                     fmt::format("{} timestamps were asked for; at most {} are given at once",
-                                 count, kTimestampsMax))));
+    reactor->Finish(ToGrpc(Error(
+        Reason::kBadRequest, fmt::format("the request is for {} timestamps; at most {} are allowed",
+                                         count, kTimestampsMax))));
     return reactor;
   }
   node_->TakeTimestamps(count, DeadlineOf(*context),

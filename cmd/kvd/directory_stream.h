@@ -58,13 +58,13 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
       if (ok) {
         self->Advance();
       } else {
-        self->End(Error(Reason::kCancelled, "the reader has gone"));
+        self->End(Error(Reason::kCancelled, "the client cancelled the request or disconnected"));
       }
     });
   }
   void OnCancel() override {
     strand_->Post([self = this->shared_from_this()] {
-      self->End(Error(Reason::kCancelled, "the reader has gone"));
+      self->End(Error(Reason::kCancelled, "the client cancelled the request or disconnected"));
     });
   }
   void OnDone() override { self_ = nullptr; }
@@ -84,7 +84,8 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
   void Advance() {
     if (!ready_ || writing_ || ended_) return;
     if (node_->state() == NodeState::kLeft) {
-      End(Error(Reason::kNodeStopping, "the node has left the cluster: follow another one"));
+      End(Error(Reason::kNodeStopping,
+                "this node was removed from the cluster: connect to another node"));
       return;
     }
     response_.Clear();

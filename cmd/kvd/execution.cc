@@ -133,7 +133,8 @@ Status Execution::CheckAnswer() const {
   std::size_t bytes = 0;
   for (const kv::GetResult& one : result_.results) bytes += one.value.size();
   if (!world_.has_room || world_.has_room(bytes)) return absl::OkStatus();
-  return Error(Reason::kOverloaded, "there is no room for the answer: take earlier answers first");
+  return Error(Reason::kOverloaded,
+               "too many responses are waiting on this stream: read them, then retry");
 }
 
 void Execution::Commit() {

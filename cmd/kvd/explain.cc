@@ -31,14 +31,15 @@ std::string Holds(const KeyspaceDescriptor& keyspace, const ShardDescriptor& sha
   if (encoded.start().empty() && encoded.end().empty()) {
     return fmt::format("shard {} holds all keys of the keyspace", shard.group.value());
   }
-  return fmt::format("shard {} holds the keys from its start up to its end", shard.group.value());
+  return fmt::format("shard {} holds the range that contains the key", shard.group.value());
 }
 
 std::string Place(const DirectoryImage& image, const KeyspaceDescriptor& keyspace,
                   const ShardDescriptor& shard) {
-  if (shard.pinned) return "its replicas were put there by hand, and the balancer leaves them";
+  if (shard.pinned) return "its replicas were placed by hand, so the balancer does not move them";
   if (keyspace.partitioning == Partitioning::kRange) {
-    return "its replicas went to the nodes with the fewest, and the balancer evens them out";
+    return "its replicas were placed on the nodes with the fewest replicas, and the balancer keeps "
+           "the counts even";
   }
   std::vector<NodeRecord> takers;
   for (const auto& [id, node] : image.nodes()) {
@@ -46,8 +47,8 @@ std::string Place(const DirectoryImage& image, const KeyspaceDescriptor& keyspac
   }
   const std::vector<NodeId> wanted = HashRing(takers).PlaceShard(RingKey(shard), RuleOf(keyspace));
   const bool there = std::set<NodeId>(wanted.begin(), wanted.end()) == shard.voters;
-  return fmt::format("the ring of hashes puts its replicas on {}{}", Names(wanted),
-                     there ? "" : ", and they are on their way there");
+  return fmt::format("the hash ring places its replicas on {}{}", Names(wanted),
+                     there ? "" : ", and they have yet to move there");
 }
 
 }  // namespace
@@ -59,16 +60,18 @@ std::vector<std::string> WhyThere(const DirectoryImage& image, const KeyspaceDes
     reasons.push_back(fmt::format("keyspace {} is partitioned by hash: the key's slot is {} of {}",
                                   keyspace.name, kv::SlotOf(user_key).value(), kv::kSlots));
   } else {
-    reasons.push_back(fmt::format("keyspace {} is partitioned by ranges of keys", keyspace.name));
+    reasons.push_back(fmt::format("keyspace {} is partitioned by key range", keyspace.name));
   }
   reasons.push_back(Holds(keyspace, shard));
   reasons.push_back(Place(image, keyspace, shard));
   if (!keyspace.apart.empty()) {
-    reasons.push_back(fmt::format("no two on nodes that share {}, as long as there are enough",
-                                  fmt::join(keyspace.apart, " or ")));
+    reasons.push_back(
+        fmt::format("no two replicas are on nodes with the same {}, if there are enough nodes",
+                    fmt::join(keyspace.apart, " or ")));
   }
   if (!keyspace.require.empty()) {
-    reasons.push_back(fmt::format("only on nodes with {}", LabelsText(keyspace.require)));
+    reasons.push_back(
+        fmt::format("replicas are only on nodes with {}", LabelsText(keyspace.require)));
   }
   reasons.push_back(ReplicationText(image.ReplicationOf(shard.group)));
   return reasons;

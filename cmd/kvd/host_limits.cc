@@ -183,10 +183,11 @@ ReplicaCapacity CapacityOfHost(std::uint64_t memory_bytes) {
       std::max<std::int64_t>(std::min<std::int64_t>(by_descriptors, by_memory), 1));
   capacity.check_room = [memory_bytes](std::size_t open, std::size_t opening) {
     if (open + opening >= memory_bytes / 4 * 3 / kReplicaBytes) {
-      return Error(Reason::kOverloaded,
-                   fmt::format("{} MiB of memory hold no more than {} replicas: restart the node "
-                               "with more memory, or drop a keyspace",
-                               memory_bytes / kMebibyte, open));
+      return Error(
+          Reason::kOverloaded,
+          fmt::format("{} MiB of memory is enough for at most {} replicas: restart the node "
+                      "with more memory, or drop a keyspace",
+                      memory_bytes / kMebibyte, open));
     }
     // An operator may raise the limit of a running process with prlimit.
     const int now = DescriptorLimit();

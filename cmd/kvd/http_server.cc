@@ -34,10 +34,10 @@ HttpServer::Page PageFor(const HttpServer::Pages& pages, std::string_view method
                            : path == "/metrics" ? &pages.metrics
                                                 : nullptr;
   if (page == nullptr) {
-    return {.code = 404, .body = "the pages are /healthz, /readyz and /metrics\n"};
+    return {.code = 404, .body = "not found; the pages are /healthz, /readyz and /metrics\n"};
   }
   if (method != "GET" && method != "HEAD") {
-    return {.code = 405, .body = "only GET and HEAD are served here\n"};
+    return {.code = 405, .body = "method not allowed; use GET or HEAD\n"};
   }
   return (*page)();
 }
@@ -59,10 +59,9 @@ MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, cons
 }
 
 Status CannotServeHttp(const std::string& address, std::string_view why) {
-  return Error(Reason::kBadRequest,
-               fmt::format("cannot serve HTTP on {}: {}; is the port in use, or the address not "
-                           "this machine's? choose another --http-listen",
-                           address, why));
+  return Error(Reason::kBadRequest, fmt::format("cannot serve HTTP on {}: {}; set --http-listen to "
+                                                "a free port on an address of this machine",
+                                                address, why));
 }
 
 }  // namespace

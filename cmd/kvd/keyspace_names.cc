@@ -20,7 +20,7 @@ StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
                (name.size() <= kShown
                     ? fmt::format("there is no keyspace {}", name)
                     : fmt::format("there is no keyspace with a name of {} bytes", name.size())) +
-                   ": create it, or name another");
+                   ": create it, or run `kvctl keyspace list` to see the keyspaces");
 }
 
 }  // namespace flotilla

@@ -40,10 +40,11 @@ StatusOr<std::unique_ptr<Listener>> Listener::Open(const std::string& address,
     if (listener->wake_ >= 0) return listener;
     why = std::strerror(errno);
   }
-  return Error(Reason::kBadRequest,
-               fmt::format("cannot listen on {}: {}; is the port in use, or the address not this "
-                           "machine's? choose another --listen",
-                           address, why));
+  return Error(
+      Reason::kBadRequest,
+      fmt::format(
+          "cannot listen on {}: {}; set --listen to a free port on an address of this machine",
+          address, why));
 }
 
 Listener::~Listener() {
@@ -97,10 +98,10 @@ void Listener::Refuse(bool out_of_descriptors) {
   if (std::exchange(refusing_, true)) return;
   const int limit = DescriptorLimit();
   logger_->error(
-      "{} of {} file descriptors are in use{}: new connections are refused until some are given "
-      "back; raise `ulimit -n`, or close connections",
+      "{} of {} file descriptors are in use{}: new connections are refused until some are closed; "
+      "raise the open-file limit (`ulimit -Hn`, LimitNOFILE=), or use fewer connections",
       out_of_descriptors ? limit : ConnectionsBelow(limit), limit,
-      out_of_descriptors ? "" : ", and the rest is kept for log and data");
+      out_of_descriptors ? "" : ", and the rest are reserved for WAL and data files");
 }
 
 }  // namespace flotilla

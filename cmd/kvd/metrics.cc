@@ -108,41 +108,45 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   out.Gauge("flotilla_groups", "Groups with a replica on this node",
             static_cast<double>(groups.size()));
   out.Gauge("flotilla_groups_led", "Groups that this node leads", led);
-  out.Gauge("flotilla_groups_quiescent", "Groups that have fallen silent for want of work",
+  out.Gauge("flotilla_groups_quiescent", "Idle groups that are quiesced and send no heartbeats",
             quiescent);
-  out.Gauge("flotilla_groups_without_leader", "Groups of which this node knows no leader",
+  out.Gauge("flotilla_groups_without_leader", "Groups on this node with no known leader",
             leaderless);
-  out.Gauge("flotilla_groups_keys_estimate", "Keys of all groups, versions included; an estimate",
-            keys);
-  out.Gauge("flotilla_groups_disk_bytes", "Bytes of all state machines' files", disk_bytes);
+  out.Gauge("flotilla_groups_keys_estimate",
+            "Estimated number of keys in all groups, including old versions", keys);
+  out.Gauge("flotilla_groups_disk_bytes", "Size of the data files of all groups", disk_bytes);
   out.Gauge("flotilla_groups_memtable_bytes", "Bytes in memtables of all groups", memtable_bytes);
   out.Gauge("flotilla_groups_sessions", "Client sessions of all groups", sessions);
   out.Gauge("flotilla_groups_follower_lag_entries_max",
-            "Entries that the follower lacks that lags most, of the groups led here", lag_max);
-  out.Gauge("flotilla_groups_follower_lag_bytes_max", "The same in bytes of the log",
+            "Largest follower lag among the groups that this node leads, in log entries", lag_max);
+  out.Gauge("flotilla_groups_follower_lag_bytes_max",
+            "Largest follower lag among the groups that this node leads, in bytes",
             static_cast<double>(worst.bytes));
   out.Gauge("flotilla_groups_follower_lag_seconds_max",
-            "The age of the oldest entry that a follower has yet to acknowledge",
+            "Age of the oldest entry that a follower has not acknowledged, among the groups that "
+            "this node leads",
             InSeconds(worst.time));
   out.Counter("flotilla_groups_applied_commands_total", "Commands applied by all groups",
               counts.commands);
   out.Counter("flotilla_kv_write_stalls_total",
-              "How often RocksDB has begun to delay or stop the writes of a group",
+              "Times that RocksDB began to delay or stop the writes of a group",
               counts.write_stalls);
-  out.Gauge("flotilla_kv_write_stalled_groups", "Groups whose writes RocksDB delays or stops now",
-            stalled);
+  out.Gauge("flotilla_kv_write_stalled_groups",
+            "Groups whose writes RocksDB is delaying or stopping", stalled);
   out.Gauge("flotilla_vacuum_dead_versions",
-            "Superseded versions in files of all groups, as far as each file tells", dead);
-  out.Gauge("flotilla_vacuum_dead_bytes", "Bytes of their keys and values, uncompressed",
-            dead_bytes);
+            "Estimated number of superseded versions in the data files of all groups", dead);
+  out.Gauge("flotilla_vacuum_dead_bytes",
+            "Uncompressed size of the keys and values of superseded versions", dead_bytes);
   out.Gauge("flotilla_vacuum_due_versions",
-            "Those, and deletions, that neither retention nor readers keep", due);
-  out.Counter("flotilla_vacuum_runs_total", "Vacuums of a group that have ended", counts.vacuums);
-  out.Gauge("flotilla_vacuum_running", "Vacuums under way", running);
-  out.Counter("flotilla_vacuum_seconds_total", "Time that vacuums took, their rests included",
-              counts.vacuum_seconds);
+            "Superseded versions and tombstones that neither retention nor a reader still needs",
+            due);
+  out.Counter("flotilla_vacuum_runs_total", "Finished vacuum runs, summed over all groups",
+              counts.vacuums);
+  out.Gauge("flotilla_vacuum_running", "Vacuum runs in progress", running);
+  out.Counter("flotilla_vacuum_seconds_total",
+              "Time spent in vacuum runs, including throttling pauses", counts.vacuum_seconds);
   out.Counter("flotilla_vacuum_collected_versions_total",
-              "Versions dropped, by vacuums and by other compactions", counts.collected);
+              "Versions removed by vacuum runs and other compactions", counts.collected);
 }
 
 // Who holds the collectors up is named by `kvctl vacuum status`.
@@ -156,9 +160,12 @@ void AddReader(Families& out, const NodeInfo& node) {
     const std::uint64_t reads_at_ms = MillisecondsOf(node.oldest_reader->reads_at);
     age = static_cast<double>(now_ms - std::min(now_ms, reads_at_ms)) / 1000;
   }
-  out.Gauge("flotilla_vacuum_oldest_reader_age_seconds",
-            "How far back the oldest transaction reads that this node has heard of; 0: none", age);
-  out.Gauge("flotilla_vacuum_oldest_reader_node", "The node that coordinates it; 0: none",
+  out.Gauge(
+      "flotilla_vacuum_oldest_reader_age_seconds",
+      "Age of the read timestamp of the oldest transaction known to this node; 0 if there is none",
+      age);
+  out.Gauge("flotilla_vacuum_oldest_reader_node",
+            "Id of the node that coordinates the oldest transaction; 0 if there is none",
             node.oldest_reader ? static_cast<double>(node.oldest_reader->node.value()) : 0);
 }
 
@@ -167,35 +174,37 @@ void AddGroup(Families& out, const GroupInfo& group) {
   const auto gauge = [&](const char* name, const char* help, std::uint64_t value) {
     out.Gauge(name, help, static_cast<double>(value), labels);
   };
-  gauge("flotilla_raft_term", "Current term", group.core.term.value());
+  gauge("flotilla_raft_term", "Current Raft term", group.core.term.value());
   gauge("flotilla_raft_leader", "1 when this node leads the group",
         group.core.role == raft::Role::kLeader ? 1 : 0);
   gauge("flotilla_raft_leader_node", "The leader's node id; 0 when none is known",
         group.core.leader.value());
-  gauge("flotilla_raft_last_index", "Last index of the log", group.core.last.value());
-  gauge("flotilla_raft_commit_index", "Commit index", group.core.commit.value());
-  gauge("flotilla_raft_applied_index", "Applied index", group.applied.value());
-  gauge("flotilla_raft_snapshot_index", "Index before the first one in the log",
+  gauge("flotilla_raft_last_index", "Index of the last entry in the Raft log",
+        group.core.last.value());
+  gauge("flotilla_raft_commit_index", "Index of the last committed entry",
+        group.core.commit.value());
+  gauge("flotilla_raft_applied_index", "Index of the last applied entry", group.applied.value());
+  gauge("flotilla_raft_snapshot_index", "Index up to which the Raft log has been truncated",
         group.core.snapshot.index.value());
-  gauge("flotilla_kv_keys_estimate", "Keys, versions included; an estimate",
-        group.sizes.keys_estimate);
-  gauge("flotilla_kv_disk_bytes", "Bytes of the state machine's files", group.sizes.disk_bytes);
+  gauge("flotilla_kv_keys_estimate",
+        "Estimated number of keys in the group, including old versions", group.sizes.keys_estimate);
+  gauge("flotilla_kv_disk_bytes", "Size of the group's data files", group.sizes.disk_bytes);
   gauge("flotilla_kv_memtable_bytes", "Bytes in memtables", group.sizes.memtable_bytes);
   gauge("flotilla_kv_sessions", "Client sessions", group.counts.sessions);
   out.Counter("flotilla_kv_applied_commands_total", "Commands applied",
               static_cast<double>(group.counts.applied_commands), labels);
   out.Counter("flotilla_raft_implausible_messages_total",
-              "Dropped messages that no correct peer can have sent",
+              "Raft messages dropped because they violate the protocol",
               static_cast<double>(group.core.messages_dropped), labels);
   out.Counter("flotilla_raft_follower_rollbacks_total",
-              "Followers that had lost entries which they had acknowledged",
+              "Times that a follower was found to have lost acknowledged entries",
               static_cast<double>(group.core.follower_rollbacks), labels);
   out.Counter("flotilla_kv_versions_collected_total", "Old versions collected",
               static_cast<double>(group.counts.versions_collected), labels);
   for (const raft::FollowerProgress& follower : group.core.followers) {
     MetricLabels of_follower = labels;
     of_follower.push_back({"follower", std::to_string(follower.node.value())});
-    out.Gauge("flotilla_raft_follower_lag_entries", "Entries that a follower lacks",
+    out.Gauge("flotilla_raft_follower_lag_entries", "Follower lag in log entries",
               static_cast<double>(group.core.last.value() - follower.match.value()),
               std::move(of_follower));
   }
@@ -203,10 +212,10 @@ void AddGroup(Families& out, const GroupInfo& group) {
     if (!member.lag) continue;
     MetricLabels of_follower = labels;
     of_follower.push_back({"follower", std::to_string(member.node.value())});
-    out.Gauge("flotilla_raft_follower_lag_bytes", "The same in bytes of the log",
+    out.Gauge("flotilla_raft_follower_lag_bytes", "Follower lag in bytes",
               static_cast<double>(member.lag->bytes), of_follower);
     out.Gauge("flotilla_raft_follower_lag_seconds",
-              "The age of the oldest entry that a follower has yet to acknowledge",
+              "Age of the oldest entry that the follower has not acknowledged",
               InSeconds(member.lag->time), of_follower);
   }
 }
@@ -251,14 +260,16 @@ void AddHealth(Families& out, const NodeHealth& health) {
         count(ProblemKind::kShardUnavailable));
   gauge(
       "flotilla_shards_under_replicated",
-      "Shards with a replica on this node that have fewer live voters than their keyspace asks for",
+      "Shards with a replica on this node that have fewer live voters than their keyspace requires",
       health.under_replicated_shards);
   gauge("flotilla_replicas_stalled",
-        "Replicas on this node, or followers of its leaders, that do not advance",
+        "Replicas on this node, and followers of groups that it leads, that make no progress",
         count(ProblemKind::kReplicaStalled));
-  gauge("flotilla_identity_conflicts", "Members of which a copy was refused within the last minute",
+  gauge("flotilla_identity_conflicts",
+        "Members for which this node refused a copied data directory within the last minute",
         count(ProblemKind::kDuplicateIdentity));
-  out.Counter("flotilla_identity_refusals_total", "Copies of members that this node has refused",
+  out.Counter("flotilla_identity_refusals_total",
+              "Copies of members' data directories that this node has refused",
               static_cast<double>(health.identity_refusals));
 }
 
@@ -288,19 +299,21 @@ void AddDescriptors(Families& out) {
        one.increment(error)) {
     ++open;
   }
-  out.Gauge("process_open_fds", "Files and connections that this process has open", open);
+  out.Gauge("process_open_fds", "Open file descriptors", open);
   rlimit limit{};
   if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
-  out.Gauge("process_max_fds", "How many it may have", static_cast<double>(limit.rlim_cur));
+  out.Gauge("process_max_fds", "Limit on open file descriptors",
+            static_cast<double>(limit.rlim_cur));
 }
 
 void AddDisk(Families& out, const DataDisk& disk) {
   std::error_code error;
   const std::filesystem::space_info space = std::filesystem::space(disk.directory, error);
   if (error) return;
-  out.Gauge("flotilla_disk_free_bytes", "Bytes free where the node's data is",
+  out.Gauge("flotilla_disk_free_bytes", "Free space on the disk of the data directory",
             static_cast<double>(space.available));
-  out.Gauge("flotilla_disk_reserve_bytes", "With fewer free, writes are refused with DISK_FULL",
+  out.Gauge("flotilla_disk_reserve_bytes",
+            "Free space below which writes are refused with DISK_FULL",
             static_cast<double>(disk.reserve_bytes));
 }
 
@@ -335,11 +348,13 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
          {std::pair("ok", one.ok.load()), std::pair("error", one.failed.load())}) {
       MetricLabels labels = method;
       labels.push_back({"result", result});
-      out.Counter("flotilla_requests_total", "Requests, scans and commits, streams' included",
+      out.Counter("flotilla_requests_total",
+                  "Requests by method and result, including those on streams",
                   static_cast<double>(count), std::move(labels));
     }
     ClientMetric::Histogram& histogram =
-        out.Histogram("flotilla_request_duration_seconds", "From arrival to answer", method)
+        out.Histogram("flotilla_request_duration_seconds",
+                      "Time from the arrival of a request to its response", method)
             .histogram;
     std::uint64_t cumulative = 0;
     for (std::size_t bucket = 0; bucket <= RequestMetrics::kBounds.size(); ++bucket) {
@@ -353,31 +368,33 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
     histogram.sample_sum = static_cast<double>(one.nanoseconds.load()) / 1e9;
   }
   for (const Reason reason : kAllReasons) {
-    out.Counter("flotilla_errors_total", "Requests that ended with an error, by its reason",
+    out.Counter("flotilla_errors_total", "Failed requests by error reason",
                 static_cast<double>(requests.errors_[static_cast<std::size_t>(reason)].load()),
                 {{"reason", std::string(InfoOf(reason).name)}});
   }
   out.Counter("flotilla_pipelined_requests_total",
-              "Requests that came on streams, those within transactions included",
+              "Requests received on streams, including those in transactions",
               static_cast<double>(requests.pipelined_.load()));
   out.Gauge("flotilla_node_id", "This node's id; 0 until it is a member",
             static_cast<double>(node.node.value()));
-  out.Gauge("flotilla_log_segments", "Segments of the log", static_cast<double>(node.log.segments));
-  out.Gauge("flotilla_log_live_bytes", "Bytes of log that are still needed",
+  out.Gauge("flotilla_log_segments", "Segment files of the write-ahead log",
+            static_cast<double>(node.log.segments));
+  out.Gauge("flotilla_log_live_bytes", "Bytes of the write-ahead log that are still needed",
             static_cast<double>(node.log.live_bytes));
-  out.Gauge("flotilla_log_pending_bytes", "Bytes that wait for the log's writer",
+  out.Gauge("flotilla_log_pending_bytes", "Bytes waiting to be written to the write-ahead log",
             static_cast<double>(node.log.pending_bytes));
-  out.Counter("flotilla_log_appended_bytes_total", "Bytes written to the log",
+  out.Counter("flotilla_log_appended_bytes_total", "Bytes written to the write-ahead log",
               static_cast<double>(node.log.appended_bytes));
-  out.Counter("flotilla_log_entries_total", "Entries written to the log",
+  out.Counter("flotilla_log_entries_total", "Entries written to the write-ahead log",
               static_cast<double>(node.log.entries));
-  out.Counter("flotilla_log_syncs_total", "Syncs of the log", static_cast<double>(node.log.syncs));
-  out.Counter("flotilla_log_sync_seconds_total", "Time spent in syncs of the log",
+  out.Counter("flotilla_log_syncs_total", "Syncs of the write-ahead log",
+              static_cast<double>(node.log.syncs));
+  out.Counter("flotilla_log_sync_seconds_total", "Time spent syncing the write-ahead log",
               InSeconds(node.log.sync_time_total));
-  out.Gauge(
-      "flotilla_lost_writes",
-      "Writes that were lost with asynchronous leaders here, and are kept (`kvctl lost-writes`)",
-      static_cast<double>(node.lost_writes.writes));
+  out.Gauge("flotilla_lost_writes",
+            "Asynchronously replicated writes that were lost in a failover and are saved on this "
+            "node (see `kvctl lost-writes`)",
+            static_cast<double>(node.lost_writes.writes));
   AddSyncLatency(out, node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines that were dropped because the output was blocked or failed",
@@ -400,8 +417,8 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
             static_cast<double>(process.resident_bytes));
   // Once: what the system makes of it moves a little with the clock.
   static const double start_seconds = StartSeconds();
-  out.Gauge("process_start_time_seconds", "When this process began, since the epoch",
-            start_seconds);
+  out.Gauge("process_start_time_seconds",
+            "Start time of the process, in seconds since the Unix epoch", start_seconds);
   AddDescriptors(out);
   return out.Text();
 }

@@ -30,9 +30,10 @@ std::string EncodePageToken(std::uint8_t kind, std::string_view resume) {
 
 StatusOr<std::string> DecodePageToken(std::uint8_t kind, std::string_view token) {
   if (token.empty()) return std::string();
-  Status bad = Error(Reason::kBadToken,
-                     "the page token is damaged or comes from another listing: repeat the same "
-                     "request with the token of its own last page, or start anew");
+  Status bad =
+      Error(Reason::kBadToken,
+            "the page token is invalid or belongs to another listing: repeat the same request with "
+            "the token from its previous page, or start again without a token");
   std::string bytes;
   for (std::size_t i = 0; i + 1 < token.size(); i += 2) {
     const std::string_view digits(kDigits);

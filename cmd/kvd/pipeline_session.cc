@@ -12,7 +12,7 @@ namespace {
 
 Status TooManyOpen() {
   return Error(Reason::kOverloaded,
-               "too many requests are open on this stream: wait for answers first");
+               "too many requests are in flight on this stream: wait for responses, then retry");
 }
 
 // The answer of the n-th open read has room for 1/n of the first one's, which for 100,000 comes to
@@ -113,7 +113,8 @@ Status PipelineSession::Decode(v1::Request& request, KeyspaceNames& names, Gatew
       break;
   }
   return Error(Reason::kUnimplemented,
-               "this version of the server does not know the request: update the server");
+               "the request is empty, or this server version does not support it: check the "
+               "request, or upgrade the server");
 }
 
 void PipelineSession::OnRequests(v1::PipelineRequest& batch) {

@@ -26,8 +26,8 @@ inline constexpr std::size_t kRoomAgainBytes = 4 * kv::kBatchBytesMax;
 // Of a read whose deadline has passed meanwhile: nobody waits for it any more.
 inline Status PutOffTooLong() {
   return Error(Reason::kDeadlineExceeded,
-               "the deadline passed before the client had taken the answers that came first; the "
-               "request had no effect: take answers as they come, or ask for less at a time");
+               "the deadline passed while earlier responses on this stream were unread; the "
+               "request had no effect: read responses as they arrive, or request less at a time");
 }
 
 template <class Read>

@@ -18,7 +18,7 @@ StatusOr<Duration> DecodeLag(const google::protobuf::Duration& in) {
   if (in.seconds() < 0 || in.seconds() > kSecondsMax || in.nanos() < 0 ||
       in.nanos() >= 1'000'000'000) {
     return Error(Reason::kBadRequest,
-                 "followers may be up to a day behind, or without a bound (0): give such a time");
+                 "the maximum replication lag must be at most one day, or 0 for no limit");
   }
   return Duration(std::chrono::seconds(in.seconds()) + std::chrono::nanoseconds(in.nanos()));
 }
@@ -36,8 +36,9 @@ v1::LostWriteKind KindOf(kv::WriteKind kind) {
 }
 
 Status NoName() {
-  return Error(Reason::kBadRequest,
-               "name the lost writes that are meant: `kvctl lost-writes list` shows them");
+  return Error(
+      Reason::kBadRequest,
+      "the name of the lost writes is empty: run `kvctl lost-writes list` to see the names");
 }
 
 }  // namespace
@@ -68,8 +69,7 @@ StatusOr<ReplicationChange> Decode(const v1::Replication& replication) {
       change.mode = ReplicationMode::kAsync;
       break;
     default:
-      return Error(Reason::kBadRequest,
-                   "this server does not know the replication asked for: use SYNC or ASYNC");
+      return Error(Reason::kBadRequest, "unknown replication mode: use SYNC or ASYNC");
   }
   switch (replication.at_max_lag()) {
     case v1::AT_MAX_LAG_UNSPECIFIED:
@@ -81,7 +81,8 @@ StatusOr<ReplicationChange> Decode(const v1::Replication& replication) {
       change.refuse = true;
       break;
     default:
-      return Error(Reason::kBadRequest, "writes at the bound on lag either WAIT, or are REFUSEd");
+      return Error(Reason::kBadRequest,
+                   "unknown action for writes at the lag limit: use WAIT or REFUSE");
   }
   if (replication.has_max_lag()) {
     ASSIGN_OR_RETURN(change.time, DecodeLag(replication.max_lag()));
@@ -152,7 +153,9 @@ StatusOr<LostRequest> Decode(const v1::ReadLostWritesRequest& request) {
                    DecodePageToken(kLostWritesListing, request.page_token()));
   Reader reader(resume);
   if (!resume.empty() && (!reader.Varint(read.from.offset) || !reader.Varint(read.from.writes))) {
-    return Error(Reason::kBadToken, "the page token is none of these writes'");
+    return Error(
+        Reason::kBadToken,
+        "the page token does not belong to these lost writes: start again without a token");
   }
   return read;
 }
@@ -172,10 +175,10 @@ std::string ReplicationText(const ReplicationPolicy& policy) {
   }
   if (bound.bytes != 0) bounds.push_back(fmt::format("{} KiB", bound.bytes >> 10));
   if (bound.entries != 0) bounds.push_back(fmt::format("{} entries", bound.entries));
-  if (bounds.empty()) return "a write waits for its leader's disk alone, and no bound for others";
+  if (bounds.empty())
+    return "a write waits only for the leader's disk, with no limit on follower lag";
   return fmt::format(
-      "a write waits for its leader's disk alone, while the others are less than {} "
-      "behind",
+      "a write waits only for the leader's disk, as long as the followers are less than {} behind",
       fmt::join(bounds, ", "));
 }
 

@@ -79,7 +79,7 @@ void ScanReactor::OnPage(GatewayAnswer answer) {
 
 void ScanReactor::OnWriteDone(bool ok) {
   if (!ok) {
-    End(Error(Reason::kCancelled, "the client has gone"));
+    End(Error(Reason::kCancelled, "the client cancelled the request or disconnected"));
   } else if (page_.continuation_token().empty() || (limited_ && rows_left_ == 0)) {
     End(absl::OkStatus());
   } else {

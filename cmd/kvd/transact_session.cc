@@ -44,14 +44,15 @@ std::size_t BytesOfRequest(const v1::TxnRequest& request) {
 Status NotOpen(std::uint64_t number) {
   return Error(
       Reason::kTxnNotFound,
-      fmt::format("no transaction {} is open on this stream: it was not begun here, or has "
-                  "ended",
-                  number));
+      fmt::format(
+          "transaction {} is not open on this stream: it has ended, or was never begun on it",
+          number));
 }
 
 Status TooMuch() {
   return Error(Reason::kOverloaded,
-               "too much is open on this stream: wait for answers, or end transactions, first");
+               "too many requests or transactions are open on this stream: wait for responses or "
+               "end transactions, then retry");
 }
 
 v1::TxnResponse Done() {
@@ -119,7 +120,8 @@ void TransactSession::TakeIn(v1::TxnRequest& request, MonoTime now) {
   if (request.request_case() == v1::TxnRequest::REQUEST_NOT_SET) {
     Refuse(request, now,
            Error(Reason::kUnimplemented,
-                 "this version of the server does not know the request: update the server"));
+                 "the request is empty, or this server version does not support it: check the "
+                 "request, or upgrade the server"));
     return;
   }
   auto step = std::make_shared<Step>();

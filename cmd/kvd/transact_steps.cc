@@ -94,7 +94,7 @@ void TransactSession::Begin(const LanePtr& lane, const std::shared_ptr<Step>& st
   if (in_use) {
     Finish(lane, *step,
            Error(Reason::kBadRequest,
-                 fmt::format("transaction {} of this stream is open already: end it first, or "
+                 fmt::format("transaction {} is already open on this stream: end it first, or "
                              "choose another number",
                              step->request.transaction())));
     return;

@@ -34,7 +34,7 @@ StatusOr<kv::Isolation> DecodeIsolation(v1::Isolation isolation) {
       return kv::Isolation::kSerializable;
     default:
       return Error(Reason::kBadRequest,
-                   "this server does not know the isolation level asked for: use READ_UNCOMMITTED, "
+                   "unknown isolation level: use READ_UNCOMMITTED, "
                    "READ_COMMITTED, REPEATABLE_READ or SERIALIZABLE");
   }
 }
@@ -74,7 +74,7 @@ Status DecodeTime(const google::protobuf::Duration& time, const char* what, Dura
   if (out >= std::chrono::milliseconds(1) && out <= std::chrono::seconds(kSecondsMax)) {
     return absl::OkStatus();
   }
-  return Error(Reason::kBadRequest, fmt::format("{} is from 1 ms to 10 minutes", what));
+  return Error(Reason::kBadRequest, fmt::format("{} must be between 1 ms and 10 minutes", what));
 }
 
 void EncodeTime(Duration time, google::protobuf::Duration& out) {
@@ -91,7 +91,7 @@ StatusOr<Locking> DecodeLocking(v1::Locking locking) {
       return Locking::kPessimistic;
     default:
       return Error(Reason::kBadRequest,
-                   "this server does not know the locking asked for: use OPTIMISTIC or "
+                   "unknown locking mode: use OPTIMISTIC or "
                    "PESSIMISTIC");
   }
 }
@@ -110,8 +110,7 @@ Status DecodeLock(const Request& request, std::optional<TxnLock>& out) {
       read.strength = LockStrength::kUpdate;
       break;
     default:
-      return Error(Reason::kBadRequest,
-                   "this server does not know the lock asked for: use SHARE or UPDATE");
+      return Error(Reason::kBadRequest, "unknown lock mode: use SHARE or UPDATE");
   }
   switch (lock.patience()) {
     case v1::LOCK_PATIENCE_UNSPECIFIED:
@@ -126,10 +125,10 @@ Status DecodeLock(const Request& request, std::optional<TxnLock>& out) {
       break;
     default:
       return Error(Reason::kBadRequest,
-                   "this server does not know what to do when it is locked: use WAIT, NO_WAIT or "
+                   "unknown lock wait policy: use WAIT, NO_WAIT or "
                    "SKIP_LOCKED");
   }
-  return lock.has_timeout() ? DecodeTime(lock.timeout(), "a lock's timeout", read.within)
+  return lock.has_timeout() ? DecodeTime(lock.timeout(), "the lock timeout", read.within)
                             : absl::OkStatus();
 }
 
@@ -167,7 +166,7 @@ StatusOr<DecodedExecute::Operation> DecodeOperation(v1::ExecuteOperation& operat
     case v1::ExecuteOperation::OPERATION_NOT_SET:
       break;
   }
-  return Error(Reason::kBadRequest, "an operation is empty: put, delete or get");
+  return Error(Reason::kBadRequest, "an operation is empty: set put, delete or get");
 }
 
 // That all keyspaces are there, before anything is moved out of the request.
@@ -199,11 +198,11 @@ StatusOr<DecodedBegin> Decode(const v1::TxnBegin& begin, KeyspaceNames& names) {
   out.options.read_only = begin.read_only();
   out.options.read_timestamp = Timestamp(begin.read_timestamp());
   if (begin.has_timeout()) {
-    RETURN_IF_ERROR(DecodeTime(begin.timeout(), "a transaction's timeout", out.options.timeout));
+    RETURN_IF_ERROR(DecodeTime(begin.timeout(), "the transaction timeout", out.options.timeout));
   }
   ASSIGN_OR_RETURN(out.options.locking, DecodeLocking(begin.locking()));
   if (begin.has_lock_timeout()) {
-    RETURN_IF_ERROR(DecodeTime(begin.lock_timeout(), "a lock's timeout", out.options.lock_timeout));
+    RETURN_IF_ERROR(DecodeTime(begin.lock_timeout(), "the lock timeout", out.options.lock_timeout));
   }
   out.options.first_try = kv::TxnId(begin.first_transaction_id());
   out.options.early_reads = begin.early_reads();
@@ -269,7 +268,7 @@ StatusOr<TxnMutation> Decode(v1::TxnDelete& erase, kv::KeyspaceId fallback, Keys
 
 Status CheckSavepoint(const std::string& name) {
   if (!name.empty() && name.size() <= kSavepointBytesMax) return absl::OkStatus();
-  return Error(Reason::kBadRequest, fmt::format("a savepoint's name has 1 to {} bytes, not {}",
+  return Error(Reason::kBadRequest, fmt::format("a savepoint name must have 1 to {} bytes, not {}",
                                                 kSavepointBytesMax, name.size()));
 }
 

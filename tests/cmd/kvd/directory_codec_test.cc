@@ -202,7 +202,7 @@ TEST_F(DirectoryCodecTest, SaysWhyAKeyIsWhereItIs) {
   ASSERT_THAT(reasons, SizeIs(5));
   EXPECT_THAT(reasons[0], HasSubstr(std::to_string(kv::SlotOf("ada").value())));
   EXPECT_THAT(reasons[1], HasSubstr("holds slots"));
-  EXPECT_THAT(reasons[2], HasSubstr("ring of hashes"));
+  EXPECT_THAT(reasons[2], HasSubstr("hash ring"));
   EXPECT_THAT(reasons[3], HasSubstr("zone"));
   EXPECT_THAT(reasons[4], HasSubstr("majority"));
   const KeyspaceDescriptor& words = *image().FindKeyspace("words");

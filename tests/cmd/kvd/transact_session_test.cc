@@ -201,7 +201,7 @@ TEST_F(TransactSessionTest, TransactionsOfOneStreamAreIndependent) {
 }
 
 TEST_F(TransactSessionTest, AFailedWriteKeepsTheCommitFromHappening) {
-  transactions_.next_write = Error(Reason::kBatchTooLarge, "too much");
+  transactions_.next_write = Error(Reason::kBatchTooLarge, "too many");
   Send(R"(requests { id: 1 begin {} }
           requests { id: 2 put { key: "a" } }
           requests { id: 3 put { key: "b" } }
