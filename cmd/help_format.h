@@ -16,7 +16,8 @@
 //
 // In the description and the footer each line is wrapped on its own, and a line that starts with a
 // space is printed unchanged. An unindented line that is Capitalized and ends with a colon, such as
-// "Exit codes:", starts a section. An option's value name is its type_name().
+// "Exit codes:", starts a section. An option's value name is its option_text(), or else its
+// type_name().
 #pragma once
 
 #include <CLI/CLI.hpp>
@@ -114,6 +115,7 @@ class HelpFormatter final : public CLI::FormatterBase {
     for (const std::string& name : option.get_lnames()) term += ", --" + name;
     term.erase(0, 2);
     if (option.get_items_expected_max() == 0) return term;
+    if (!option.get_option_text().empty()) return term + " " + option.get_option_text();
     // CLI11 appends ":" and the description of each validator. The colon of HOST:PORT stays.
     std::string value = option.get_type_name();
     if (const std::size_t port = value.find(":PORT"); port != std::string::npos) {
@@ -194,7 +196,7 @@ class HelpFormatter final : public CLI::FormatterBase {
     }
     if (root == &app) return sections;
     for (const CLI::Option* option : root->get_options()) {
-      if (option->get_group().empty()) continue;
+      if (option->get_group().empty() || option == root->get_version_ptr()) continue;
       const bool shadowed =
           option != root->get_help_ptr() && app.get_option_no_throw(option->get_name()) != nullptr;
       if (!shadowed) add("Global options", OptionItem(*root, *option));

@@ -32,45 +32,70 @@ void CheckWords(CLI::App& app) {
   for (CLI::App* const command : app.get_subcommands({})) CheckWords(*command);
 }
 
-std::unique_ptr<CLI::App> BuildApp(Session& session) {
-  auto app =
-      std::make_unique<CLI::App>("Reads, writes and administers a Flotilla cluster.", "kvctl");
+void AddGlobalOptions(CLI::App& app, Session& session) {
   GlobalFlags& flags = session.flags;
-  app->fallthrough();
-  app->ignore_case();  // of command names; each command inherits this
-  app->require_subcommand(1);
   CLI::Option* const endpoints =
-      app->add_option("--endpoints", flags.endpoints, "nodes of the cluster, HOST:PORT,...")
+      AddOption(app, "--endpoints HOST:PORT,...", flags.endpoints,
+                "Nodes to connect to. Any node serves any request.")
+          ->default_str(fmt::format("{}", fmt::join(GlobalFlags().endpoints, ",")))
           ->delimiter(',')
           ->allow_extra_args(false);  // what follows is the command's
   // In a shell the flags that it was started with stand, and they go before the environment.
   if (!session.in_shell) endpoints->envname("KVCTL_ENDPOINTS");
-  app->add_option("--keyspace", flags.keyspace, "the keyspace; default: \"default\"");
-  app->add_option("--consistency", flags.consistency,
-                  "of reads: linearizable, session, bounded, eventual or snapshot")
+  AddOption(app, "--keyspace NAME", flags.keyspace,
+            "The keyspace to use. Without it, data commands use `default`, and listings and vacuum "
+            "cover all keyspaces.");
+  AddOption(app, "--timeout DURATION", flags.timeout, "Time limit of each request.")
+      ->default_str(GlobalFlags().timeout);
+  AddOption(app, "--consistency LEVEL", flags.consistency,
+            "Read consistency: linearizable, session, bounded, eventual or snapshot. The default "
+            "is the strongest that the keyspace offers.")
       ->check(CLI::IsMember({"linearizable", "session", "bounded", "eventual", "snapshot"}));
-  app->add_option("--at", flags.at,
-                  "of snapshot: read as of this time (2026-01-31T12:00:00Z) or cluster timestamp "
-                  "(`kvctl timestamp`)")
+  app.add_option("--at", flags.at, "Read a snapshot as of this time or cluster timestamp.")
       ->type_name("TIMESTAMP")
       ->transform(TimestampValue);
-  app->add_option("--staleness", flags.staleness, "of bounded: how old at most, such as 500ms");
-  app->add_option("--session", flags.session,
-                  "read what this session has written and read: the token that the command before "
-                  "printed, or `begin`");
-  app->add_option("--timeout", flags.timeout, "of each request, such as 500ms or 5s");
-  app->add_option("-o,--output", flags.output, "table, json or plain")
+  AddOption(app, "--staleness DURATION", flags.staleness,
+            "Maximum age of the data that a bounded read returns.")
+      ->default_str(GlobalFlags().staleness);
+  AddOption(app, "--session TOKEN", flags.session,
+            "Read your own writes across commands. Pass `begin` first, then the token that the "
+            "previous command printed.");
+  AddOption(app, "-o,--output FORMAT", flags.output,
+            "Output format: table, json or plain. The default is table for lists on a terminal, "
+            "and plain otherwise.")
       ->check(CLI::IsMember({"table", "json", "plain"}));
-  app->add_flag("--hex", flags.hex, "keys and values in hexadecimal, given and shown");
-  app->add_flag("--no-color", flags.no_color, "no colours");
-  app->add_flag("-v,--verbose", flags.verbose, "more messages on standard error");
+  app.add_flag("--hex", flags.hex, "Read and print keys and values in hexadecimal.");
+  app.add_flag("--no-color", flags.no_color, "Print without color.");
+  app.add_flag("-v,--verbose", flags.verbose,
+               "Print details, such as versions, to standard error.");
+  app.set_version_flag("--version", std::string());  // RunCommandLine() prints the version.
+}
+
+// The words that `option` accepts, which CLI11 lists in its type name as "TEXT:{a,b}".
+std::vector<std::string> ChoicesOf(const CLI::Option& option) {
+  const std::string type = option.get_type_name();
+  const std::size_t open = type.find('{');
+  if (open == std::string::npos) return {};
+  return SplitCommaList(type.substr(open + 1, type.find('}') - open - 1));
+}
+
+std::unique_ptr<CLI::App> BuildApp(Session& session) {
+  auto app = std::make_unique<CLI::App>("", "kvctl");
+  GlobalFlags& flags = session.flags;
+  app->fallthrough();
+  app->ignore_case();  // of command names; each command inherits this
+  app->require_subcommand(1);
+  AddGlobalOptions(*app, session);
   app->parse_complete_callback([&flags, &session, parsed = app.get()] {
     if (const auto staleness = DurationOption("--staleness", flags.staleness); !staleness.ok()) {
       throw CLI::ValidationError(std::string(MessageOf(staleness.status())));
     }
     const bool snapshot = flags.consistency == "snapshot";
     if (snapshot != (flags.at != 0) && (snapshot || !flags.consistency.empty())) {
-      throw CLI::ValidationError("--at and --consistency snapshot belong together");
+      throw CLI::ValidationError(
+          snapshot ? "--consistency snapshot needs --at TIMESTAMP"
+                   : "--at reads a snapshot, so it cannot be used with --consistency " +
+                         flags.consistency);
     }
     ReviewOptions(*parsed, session);
   });
@@ -95,11 +120,8 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddBenchCommand(*app, session);
   AddShellCommand(*app, session);
   AddCompletionCommands(*app, session);
-  app->footer(
-      "Exit codes: 0 done, 1 failed, 2 usage, 3 key not found, 4 condition or conflict,\n"
-      "5 unavailable or timed out, 6 refused (too large, full), 7 outcome unknown,\n"
-      "8 not allowed, 9 unhealthy.\n"
-      "KVCTL_ENDPOINTS names the nodes when --endpoints does not.");
+  AddHelpCommand(*app, session);
+  DescribeProgram(*app);
   CheckWords(*app);
   return app;
 }
@@ -109,16 +131,27 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
 int RunCommandLine(Session& session, const std::vector<std::string>& words) {
   session.exit_code = kDone;
   const auto app = BuildApp(session);
+  if (words.empty()) {
+    session.Note(HelpOf(*app));
+    return session.Fail(kUsage, "no command given", "choose one of the commands above");
+  }
   try {
     std::vector<std::string> given = ForParser(words);
     MarkBrackets(given);
     app->parse(std::move(given));
     session.TellSession();
   } catch (const CLI::CallForHelp&) {
-    const CLI::App* command = Innermost(app.get());
-    session.Print(command->help(command->get_parent() ? PathOf(command->get_parent()) : ""));
+    session.Print(HelpOf(*Innermost(app.get())));
+  } catch (const CLI::CallForVersion&) {
+    if (app->get_subcommands().empty()) {
+      PrintProgramVersion(session);
+    } else {
+      // `cas KEY VALUE --version 5` must not look like a success.
+      session.Fail(kUsage, "--version shows kvctl's version and cannot be used with a command",
+                   fmt::format("see `{} --help`", PathOf(Innermost(app.get()))));
+    }
   } catch (const CLI::ParseError& error) {
-    session.Fail(kUsage, Explain(*app, error, words),
+    session.Fail(kUsage, Explain(*app, error),
                  fmt::format("see `{} --help`", PathOf(Innermost(app.get()))));
   }
   return session.exit_code;
@@ -131,7 +164,7 @@ std::vector<std::string> Complete(const std::vector<std::string>& words) {
   for (std::size_t i = 0; i + 1 < words.size(); ++i) {
     for (const CLI::App* sub : at->get_subcommands([](const CLI::App*) { return true; })) {
       if (sub->get_name() == ToLowerAscii(words[i])) {
-        at = sub;
+        if (sub->get_name() != "help") at = sub;  // `help` is followed by a command.
         break;
       }
     }
@@ -141,6 +174,14 @@ std::vector<std::string> Complete(const std::vector<std::string>& words) {
   const auto offer = [&](const std::string& candidate) {
     if (candidate.rfind(part, 0) == 0 && !candidate.empty()) candidates.push_back(candidate);
   };
+  if (words.size() > 1 && words[words.size() - 2].starts_with('-')) {
+    for (const CLI::App* from = at; from != nullptr; from = from->get_parent()) {
+      const CLI::Option* const option = from->get_option_no_throw(words[words.size() - 2]);
+      if (option == nullptr || option->get_items_expected_max() == 0) continue;
+      for (const std::string& choice : ChoicesOf(*option)) offer(choice);
+      return candidates;
+    }
+  }
   for (const CLI::App* sub : at->get_subcommands([](const CLI::App*) { return true; })) {
     offer(sub->get_name());
   }

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "cmd/kvctl/command.h"
 #include "cmd/kvctl/session.h"
 
 namespace flotilla::kvctl {
@@ -39,5 +40,14 @@ void AddJobCommands(CLI::App& app, Session& session);         // job
 void AddBenchCommand(CLI::App& app, Session& session);        // bench
 void AddShellCommand(CLI::App& app, Session& session);        // shell
 void AddCompletionCommands(CLI::App& app, Session& session);  // completion, version
+void AddHelpCommand(CLI::App& app, Session& session);         // help
+
+// Gives the program its description, topics, examples and footer. Call it after adding the
+// commands.
+void DescribeProgram(CLI::App& app);
+// The help of `command` itself, whichever subcommands were parsed.
+std::string HelpOf(const CLI::App& command);
+// Prints what `kvctl version` and `kvctl --version` print.
+void PrintProgramVersion(Session& session);
 
 }  // namespace flotilla::kvctl

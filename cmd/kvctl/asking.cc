@@ -43,7 +43,7 @@ StatusOr<std::set<std::string>> AnsweringNodes(Session& session) {
     if (line.reachable) {
       addresses.insert(line.address);
     } else {
-      session.Note(fmt::format("not asked: {}", line.error));
+      session.Warn(fmt::format("skipped an unreachable node: {}", line.error));
     }
   }
   return addresses;

@@ -12,12 +12,13 @@ namespace flotilla::kvctl {
 namespace {
 
 constexpr char kFormat[] =
-    "One operation a line; # starts a comment:\n"
-    "  put KEY VALUE\n"
-    "  delete KEY\n"
-    "  delete-range FROM TO\n"
-    "Words with blanks go in quotes; \\n, \\t and \\xNN are understood outside of '...'.\n"
-    "The file may be UTF-8 or UTF-16, with any line ends.";
+    "File format:\n"
+    "  put KEY VALUE         Write a key.\n"
+    "  delete KEY            Delete a key.\n"
+    "  delete-range FROM TO  Delete the keys from FROM (inclusive) to TO (exclusive).\n\n"
+    "Write one operation per line. `#` starts a comment. Quote words that contain spaces. The "
+    "escapes `\\n`, `\\t` and `\\xNN` work everywhere except in single quotes. The file may be "
+    "UTF-8 or UTF-16, with any line endings.";
 
 Status AddOperation(const Session& session, const ScriptCommand& command,
                     client::WriteBatch& batch) {
@@ -66,7 +67,9 @@ StatusOr<client::WriteBatch> Parse(const Session& session, const std::string& fi
     return true;
   };
   RETURN_IF_ERROR(ScriptReader(session, Dialect::kBatch, file).ForEach(input, add));
-  if (batch.empty()) return Error(Reason::kBadRequest, file + " has no operation");
+  if (batch.empty())
+    return Error(Reason::kBadRequest,
+                 file + " has no operations: see `kvctl help batch` for the format");
   return batch;
 }
 
@@ -94,8 +97,13 @@ Status Batch(Session& session, const std::string& file) {
 
 void AddBatchCommand(CLI::App& app, Session& session) {
   auto file = std::make_shared<std::string>();
-  CLI::App* command = app.add_subcommand("batch", "Write several keys in one atomic step");
-  command->add_option("-f,--file", *file, "the operations; - reads standard input")->required();
+  CLI::App* command = AddCommand(
+      app, "batch",
+      "Apply a file of writes atomically.\n\nEither all operations take effect or none does, even "
+      "across shards. A batch holds up to 100,000 operations and 64 MiB.",
+      {{"", "printf 'put account/alice 100\\nput account/bob 50\\n' | kvctl batch -f -"}});
+  AddOption(*command, "-f,--file PATH", *file, "The file of operations. `-` reads standard input.")
+      ->required();
   command->footer(kFormat);
   command->callback([=, &session] {
     const Status status = Batch(session, *file);

@@ -180,8 +180,10 @@ Status Bench(Session& session, const BenchFlags& flags) {
   Report(session, load, elapsed.count(), interrupted);
   const auto removed = RemoveKeys(load);
   if (!removed.ok()) {
-    return Annotate(removed.status(),
-                    fmt::format("the keys below {} were left behind", load.prefix));
+    return Annotate(
+        removed.status(),
+        fmt::format("could not delete the benchmark's keys (run `kvctl delete --prefix {}`)",
+                    load.prefix));
   }
   session.Detail(fmt::format("removed {} keys", *removed));
   return load.last_error;
@@ -191,18 +193,30 @@ Status Bench(Session& session, const BenchFlags& flags) {
 
 void AddBenchCommand(CLI::App& app, Session& session) {
   auto flags = std::make_shared<BenchFlags>();
-  CLI::App* command = app.add_subcommand("bench", "Put a load on the cluster and time it");
-  command->add_option("--op", flags->op, "put, get or mixed")
+  CLI::App* command =
+      AddCommand(app, "bench",
+                 "Run a short benchmark and report throughput and latency.\n\nThe benchmark uses "
+                 "its own keys under kvctl-bench/ and deletes them at the end, also after Ctrl-C.",
+                 {{"", "kvctl bench --op mixed --outstanding 16 --duration 1s"}});
+  AddOption(*command, "--op OPERATION", flags->op,
+            "The workload: put, get, or mixed (half of each).")
+      ->default_str(flags->op)
       ->check(CLI::IsMember({"put", "get", "mixed"}));
-  command->add_option("--outstanding", flags->outstanding, "operations at a time; default 64")
+  AddOption(*command, "--outstanding N", flags->outstanding,
+            "Number of operations in flight, up to 10000.")
+      ->default_str(std::to_string(flags->outstanding))
       ->check(CLI::Range(1, 10'000));
-  command->add_option("--value-size", flags->value_bytes, "such as 256 or 4KiB; default 256")
+  command
+      ->add_option("--value-size", flags->value_bytes, "Size of each value in bytes, up to 8MiB.")
       ->type_name("SIZE")
+      ->default_str(std::to_string(flags->value_bytes))
       ->transform(SizeValue)
       ->check(CLI::Range(0, 8 << 20));
-  command->add_option("--keys", flags->keys, "different keys; default 10000")
+  AddOption(*command, "--keys N", flags->keys, "Number of distinct keys.")
+      ->default_str(std::to_string(flags->keys))
       ->check(CLI::Range(1, 100'000'000));
-  command->add_option("--duration", flags->duration, "default 5s");
+  AddOption(*command, "--duration DURATION", flags->duration, "How long to run.")
+      ->default_str(flags->duration);
   command->callback([=, &session] {
     const Status status = Bench(session, *flags);
     if (!status.ok()) session.Fail(status);

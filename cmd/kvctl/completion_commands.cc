@@ -19,43 +19,60 @@ _kvctl() {
 complete -o default -F _kvctl kvctl
 )";
 
-constexpr char kZsh[] = R"(#compdef kvctl
+constexpr char kZsh[] = R"zsh(#compdef kvctl
 # kvctl completion for zsh:  source <(kvctl completion zsh)
 _kvctl() {
   local -a candidates
-  candidates=("${(@f)$(kvctl __complete "${words[@]:1:$((CURRENT - 1))}" 2>/dev/null)}")
-  compadd -a candidates
+  candidates=(${(f)"$(kvctl __complete "${(@)words[2,CURRENT]}" 2>/dev/null)"})
+  compadd -a candidates || _files
 }
-compdef _kvctl kvctl
-)";
+# Loaded from $fpath, this file is the body of the function.
+if [[ $funcstack[1] == _kvctl ]]; then _kvctl "$@"; else compdef _kvctl kvctl; fi
+)zsh";
 
 constexpr char kFish[] = R"(# kvctl completion for fish:  kvctl completion fish | source
 complete -c kvctl -f -a '(kvctl __complete (commandline -opc)[2..-1] (commandline -ct) 2>/dev/null)'
+complete -c kvctl -n '__fish_prev_arg_in -f --file' -F
 )";
 
 }  // namespace
 
-void AddCompletionCommands(CLI::App& app, Session& session) {
-  CLI::App* completion =
-      app.add_subcommand("completion", "Print a script for a shell's completion");
-  completion->require_subcommand(1);
-  const auto add = [&](const char* shell, const char* script) {
-    completion->add_subcommand(shell, fmt::format("For {}", shell))->callback([script, &session] {
-      session.Print(script);
-    });
-  };
-  add("bash", kBash);
-  add("zsh", kZsh);
-  add("fish", kFish);
+void PrintProgramVersion(Session& session) {
+  if (session.FormatFor(false) == Format::kJson) {
+    session.PrintLine(JsonObject().Text("version", FLOTILLA_VERSION).str());
+  } else {
+    session.PrintLine("kvctl " FLOTILLA_VERSION);
+  }
+}
 
-  CLI::App* command = app.add_subcommand("version", "Print kvctl's version");
-  command->callback([&session] {
-    if (session.FormatFor(false) == Format::kJson) {
-      session.PrintLine(JsonObject().Text("version", FLOTILLA_VERSION).str());
-    } else {
-      session.PrintLine("kvctl " FLOTILLA_VERSION);
-    }
-  });
+void AddCompletionCommands(CLI::App& app, Session& session) {
+  CLI::App* completion = AddCommand(
+      app, "completion",
+      "Print a tab completion script for bash, zsh or fish.\n\nThe Debian package installs these "
+      "scripts already.",
+      {{"Enable completion in the current bash session.", "source <(kvctl completion bash)"}});
+  completion->require_subcommand(1);
+  const auto add = [&](const char* shell, const char* script, const HelpExample& example) {
+    AddCommand(*completion, shell, fmt::format("Print the completion script for {}.", shell),
+               {example})
+        ->callback([script, &session] { session.Print(script); });
+  };
+  add("bash", kBash,
+      {"Enable it for future sessions.",
+       "kvctl completion bash > ~/.kvctl.bash\necho 'source ~/.kvctl.bash' >> ~/.bashrc"});
+  add("zsh", kZsh,
+      {"Enable it for future sessions. It must be loaded after compinit.",
+       "kvctl completion zsh > ~/.kvctl.zsh\necho 'source ~/.kvctl.zsh' >> ~/.zshrc"});
+  add("fish", kFish,
+      {"Enable it for future sessions.",
+       "mkdir -p ~/.config/fish/completions\nkvctl completion fish > "
+       "~/.config/fish/completions/kvctl.fish"});
+
+  AddCommand(
+      app, "version",
+      "Print the version of kvctl.\n\n`kvctl upgrade status` shows the versions of the nodes.",
+      {{"", "kvctl version"}})
+      ->callback([&session] { PrintProgramVersion(session); });
 }
 
 }  // namespace flotilla::kvctl

@@ -56,8 +56,8 @@ Status Count(Session& session, const CountFlags& flags, const CLI::App& given, b
   }
   Report(session, json, fmt::format("{}", sum ? total.sum() : std::int64_t(total.count())));
   if (sum && total.not_integers() > 0) {
-    session.Detail(
-        fmt::format("{} of {} values are no integers", total.not_integers(), total.count()));
+    session.Detail(fmt::format("skipped {} of {} values that are not integers",
+                               total.not_integers(), total.count()));
   }
   return absl::OkStatus();
 }
@@ -66,16 +66,24 @@ Status Count(Session& session, const CountFlags& flags, const CLI::App& given, b
 
 void AddCountCommands(CLI::App& app, Session& session) {
   auto flags = std::make_shared<CountFlags>();
-  const auto add = [&](const char* name, const char* help, bool sum) {
-    CLI::App* command = app.add_subcommand(name, help);
-    CLI::Option* prefix = command->add_option("--prefix", flags->prefix, "keys that begin so");
-    command->add_option("--from", flags->from, "first key")->excludes(prefix);
-    command->add_option("--to", flags->to, "end, exclusive")->excludes(prefix);
-    CLI::Option* is = command->add_option("--value-is", flags->is, "only such values");
-    CLI::Option* contains =
-        command->add_option("--value-contains", flags->contains, "only values with this in them")
-            ->excludes(is);
-    command->add_option("--value-prefix", flags->begins, "only values that begin so")
+  const auto add = [&](const char* name, const char* help, std::vector<HelpExample> examples,
+                       bool sum) {
+    CLI::App* command = AddCommand(app, name, help, std::move(examples));
+    CLI::Option* prefix = AddOption(*command, "--prefix PREFIX", flags->prefix,
+                                    "Include only keys that start with this prefix.");
+    AddOption(*command, "--from KEY", flags->from,
+              "Start of the range, inclusive. The default is the first key.")
+        ->excludes(prefix);
+    AddOption(*command, "--to KEY", flags->to,
+              "End of the range, exclusive. By default the range has no end.")
+        ->excludes(prefix);
+    CLI::Option* is = AddOption(*command, "--value-is VALUE", flags->is,
+                                "Include only keys with exactly this value.");
+    CLI::Option* contains = AddOption(*command, "--value-contains TEXT", flags->contains,
+                                      "Include only keys whose value contains this text.")
+                                ->excludes(is);
+    AddOption(*command, "--value-prefix PREFIX", flags->begins,
+              "Include only keys whose value starts with this prefix.")
         ->excludes(is)
         ->excludes(contains);
     command->callback([=, &session] {
@@ -83,8 +91,16 @@ void AddCountCommands(CLI::App& app, Session& session) {
       if (!status.ok()) session.Fail(status);
     });
   };
-  add("count", "Count keys, without bringing them here", false);
-  add("sum", "Add up the values that are integers", true);
+  add("count",
+      "Count keys.\n\nThe nodes do the counting, so no keys or values are transferred. Give either "
+      "a prefix or a range, and at most one --value filter.",
+      {{"", "kvctl count --prefix user/"},
+       {"Count the keys with a given value.", "kvctl count --value-is blue"}},
+      false);
+  add("sum",
+      "Add up the values that are decimal integers.\n\nThe nodes compute the sum and skip other "
+      "values. Give either a prefix or a range, and at most one --value filter.",
+      {{"", "kvctl sum --prefix account/"}}, true);
 }
 
 }  // namespace flotilla::kvctl

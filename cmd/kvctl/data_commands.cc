@@ -26,7 +26,7 @@ StatusOr<std::string> ValueIn(const Session& session, const std::string& file) {
   std::erase_if(digits, [](unsigned char c) { return std::isspace(c) != 0; });
   if (auto bytes = FromHex(digits); bytes && lines.error().empty()) return *std::move(bytes);
   return Error(Reason::kBadRequest,
-               fmt::format("{} is not hexadecimal, and --hex is given: pass it through `xxd -p`",
+               fmt::format("{} is not hexadecimal, which --hex requires: convert it with `xxd -p`",
                            file == "-" ? "standard input" : file));
 }
 
@@ -37,10 +37,12 @@ struct ValueArgument {
 
   StatusOr<std::string> Read(const Session& session) const {
     if (!file.empty() && text) {
-      return Error(Reason::kBadRequest, "a value and --file are given: choose one");
+      return Error(Reason::kBadRequest, "give either VALUE or --file, not both");
     }
     if (!file.empty()) return ValueIn(session, file);
-    if (!text) return Error(Reason::kBadRequest, "no value: give VALUE, - or --file");
+    if (!text)
+      return Error(Reason::kBadRequest,
+                   "no value given: pass VALUE, `-` for standard input, or --file");
     if (*text == "-") return ValueIn(session, "-");
     return session.Argument(*text);
   }
@@ -139,7 +141,7 @@ Status Get(Session& session, const std::vector<std::string>& arguments) {
   for (std::size_t i = 0; i < keys.size(); ++i) {
     if (!results[i].found) {
       session.Fail(kNotFound, fmt::format("key {} does not exist", session.Show(keys[i])),
-                   "`kvctl scan --prefix ...` lists keys");
+                   "check the key and --keyspace; `kvctl scan --keys-only` lists the keys");
     } else {
       session.Detail(
           fmt::format("{}: version {}", session.Show(keys[i]), results[i].version.value()));
@@ -160,7 +162,7 @@ struct DeleteFlags {
 
 Status DeleteRange(Session& session, const DeleteFlags& flags) {
   if (!flags.key.empty() || (!flags.prefix.empty() && !(flags.from + flags.to).empty())) {
-    return Error(Reason::kBadRequest, "give one of KEY, --prefix, and --from with --to");
+    return Error(Reason::kBadRequest, "give only one of KEY, --prefix, or a range (--from, --to)");
   }
   ASSIGN_OR_RETURN(const std::string prefix, session.Argument(flags.prefix));
   ASSIGN_OR_RETURN(std::string from, session.Argument(flags.from));
@@ -182,7 +184,8 @@ Status DeleteRange(Session& session, const DeleteFlags& flags) {
 Status Delete(Session& session, const DeleteFlags& flags) {
   if (!(flags.prefix + flags.from + flags.to).empty()) return DeleteRange(session, flags);
   if (flags.key.empty()) {
-    return Error(Reason::kBadRequest, "what to delete? give KEY, --prefix, or --from and --to");
+    return Error(Reason::kBadRequest,
+                 "nothing to delete: give KEY, --prefix, or a range (--from, --to)");
   }
   ASSIGN_OR_RETURN(const std::string key, session.Argument(flags.key));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
@@ -234,7 +237,7 @@ Status Cas(Session& session, const CasFlags& flags) {
   if (!flags.remove) {
     ASSIGN_OR_RETURN(value, flags.value.Read(session));
   } else if (flags.value.text || !flags.value.file.empty()) {
-    return Error(Reason::kBadRequest, "a value and --delete are given: choose one");
+    return Error(Reason::kBadRequest, "give either a value or --delete, not both");
   }
   ASSIGN_OR_RETURN(const client::WriteOptions options, TtlOption(flags.ttl));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
@@ -250,39 +253,70 @@ void AddDataCommands(CLI::App& app, Session& session) {
   const auto run = [&session](const Status& status) {
     if (!status.ok()) session.Fail(status);
   };
+  const auto add_value = [](CLI::App& command, ValueArgument& value, std::string& ttl) {
+    command.add_option("VALUE", value.text,
+                       "The value, up to 8 MiB. `-` reads it from standard input.");
+    AddOption(command, "--file PATH", value.file, "Read the value from this file instead.");
+    AddOption(command, "--ttl DURATION", ttl,
+              "Expire the key after this long. By default it never expires.");
+  };
 
   auto put = std::make_shared<PutFlags>();
-  CLI::App* command = app.add_subcommand("put", "Write a key");
-  command->add_option("KEY", put->key)->required();
-  command->add_option("VALUE", put->value.text, "the value; - reads standard input");
-  command->add_option("--file", put->value.file, "take the value from this file");
-  command->add_option("--ttl", put->ttl, "the key expires after this long, such as 30s");
+  CLI::App* command = AddCommand(
+      app, "put", "Write a key.\n\nCreates the key, or replaces its value and its TTL.",
+      {{"", "kvctl put color blue"},
+       {"Write a key that expires in 30 seconds.", "kvctl put session/42 alice --ttl 30s"},
+       {"Take the value from standard input.", "echo hello | kvctl put greeting -"}});
+  command->add_option("KEY", put->key, "The key, up to 16 KiB.")->required();
+  add_value(*command, put->value, put->ttl);
   command->callback([=, &session] { run(Put(session, *put)); });
 
   auto keys = std::make_shared<std::vector<std::string>>();
-  command = app.add_subcommand("get", "Read one key or several");
-  command->add_option("KEY", *keys)->required();
+  command = AddCommand(app, "get",
+                       "Read one or more keys.\n\nFor one key, plain output is the value alone, "
+                       "byte for byte. For several keys it is one line each, with a tab between "
+                       "key and value. The exit code is 3 if a key does not exist.",
+                       {{"", "kvctl get color"},
+                        {"Read two keys, with their versions.", "kvctl get color greeting -o json"},
+                        {"Read from any replica that is at most 10 seconds behind.",
+                         "kvctl get color --consistency bounded --staleness 10s"}});
+  command->add_option("KEY", *keys, "The keys to read.")->required();
   command->callback([=, &session] { run(Get(session, *keys)); });
 
   auto removal = std::make_shared<DeleteFlags>();
-  command = app.add_subcommand("delete", "Delete a key, or all keys of a prefix or range");
-  command->add_option("KEY", removal->key);
-  command->add_option("--prefix", removal->prefix, "all keys that start so");
-  command->add_option("--from", removal->from, "all keys from this one on");
-  command->add_option("--to", removal->to, "up to this one, itself not");
+  command =
+      AddCommand(app, "delete",
+                 "Delete a key, or all keys with a prefix or in a range.\n\nA range of up to "
+                 "100,000 keys is deleted atomically; a larger one is deleted in several steps. "
+                 "The exit code is 3 if KEY does not exist.",
+                 {{"", "kvctl delete greeting"},
+                  {"Delete every key that starts with session/.", "kvctl delete --prefix session/"},
+                  {"Delete a range.", "kvctl delete --from log/2024 --to log/2025"}});
+  command->add_option("KEY", removal->key, "The key to delete.");
+  AddOption(*command, "--prefix PREFIX", removal->prefix,
+            "Delete all keys that start with this prefix.");
+  AddOption(*command, "--from KEY", removal->from,
+            "Start of the range, inclusive. The default is the first key.");
+  AddOption(*command, "--to KEY", removal->to,
+            "End of the range, exclusive. By default the range has no end.");
   command->callback([=, &session] { run(Delete(session, *removal)); });
 
   auto cas = std::make_shared<CasFlags>();
-  command = app.add_subcommand("cas", "Write or delete a key if a condition holds");
-  command->add_option("KEY", cas->key)->required();
-  command->add_option("VALUE", cas->value.text, "the value; - reads standard input");
-  command->add_option("--file", cas->value.file, "take the value from this file");
-  command->add_option("--if-version", cas->if_version, "the key has this version");
-  command->add_option("--if-value", cas->if_value, "the key has this value");
-  command->add_flag("--if-absent", cas->if_absent, "the key does not exist");
-  command->add_flag("--if-exists", cas->if_exists, "the key exists");
-  command->add_flag("--delete", cas->remove, "delete the key instead of writing it");
-  command->add_option("--ttl", cas->ttl, "the key expires after this long, such as 30s");
+  command = AddCommand(
+      app, "cas",
+      "Write or delete a key only if a condition holds (compare-and-set).\n\nGive exactly one of "
+      "the --if options. If the condition fails, nothing changes and the exit code is 4.",
+      {{"Create a key unless it exists.", "kvctl cas owner alice --if-absent"},
+       {"Replace a known value.", "kvctl cas owner bob --if-value alice"},
+       {"Delete the key if it still has that value.", "kvctl cas owner --delete --if-value bob"}});
+  command->add_option("KEY", cas->key, "The key, up to 16 KiB.")->required();
+  AddOption(*command, "--if-version VERSION", cas->if_version,
+            "Require this version, as `kvctl get -o json` shows it.");
+  AddOption(*command, "--if-value VALUE", cas->if_value, "Require this value.");
+  command->add_flag("--if-absent", cas->if_absent, "Require that the key does not exist.");
+  command->add_flag("--if-exists", cas->if_exists, "Require that the key exists.");
+  command->add_flag("--delete", cas->remove, "Delete the key instead of writing it.");
+  add_value(*command, cas->value, cas->ttl);
   command->callback([=, &session] { run(Cas(session, *cas)); });
 }
 

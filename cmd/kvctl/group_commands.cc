@@ -120,7 +120,9 @@ StatusOr<Groups> Ask(Session& session, const v1::ListShardsRequest& request) {
   ASSIGN_OR_RETURN(const ClusterView view, AskEveryNode(session));
   auto shards = FetchShards(session, request);
   // Nodes answer without a quorum; the directory may not.
-  if (!shards.ok()) session.Note(fmt::format("no shards: {}", MessageOf(shards.status())));
+  if (!shards.ok())
+    session.Warn(
+        fmt::format("keyspaces and key ranges are not shown: {}", MessageOf(shards.status())));
   return GroupsOf(view.lines, shards.ok() ? *shards : std::vector<v1::Shard>());
 }
 
@@ -150,7 +152,7 @@ Status ListGroups(Session& session) {
                group.shard ? From(session, *group.shard) : "-",
                group.shard ? To(session, *group.shard) : "-", name, term, commit,
                fmt::format("{}", WorstLag(group)), Roles(group),
-               leader == nullptr ? "no leader" : (idle ? "asleep" : "awake")});
+               leader == nullptr ? "no leader" : (idle ? "quiesced" : "active")});
   }
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("groups", json.str()).str());
   if (format == Format::kTable) session.Print(table.Render(session.Color()));
@@ -163,9 +165,8 @@ StatusOr<GroupView> Find(Session& session, std::uint64_t id) {
   ASSIGN_OR_RETURN(Groups groups, Ask(session, request));
   const auto found = groups.find(id);
   if (found != groups.end()) return std::move(found->second);
-  return Error(
-      Reason::kGroupNotFound,
-      fmt::format("there is no group {}: `kvctl group list` lists those that there are", id));
+  return Error(Reason::kGroupNotFound,
+               fmt::format("there is no group {}: `kvctl group list` shows the groups", id));
 }
 
 Status ShowGroup(Session& session, std::uint64_t id) {
@@ -192,8 +193,8 @@ Status ShowGroup(Session& session, std::uint64_t id) {
   }
   for (const std::uint64_t node : Silent(group)) {
     if (format == Format::kPlain) session.PrintLine(fmt::format("{}\t-\t?\t-\t-\t-\t-", node));
-    table.Add(
-        {fmt::format("n{}", node), "-", "no answer", "-", "-", "-", "-", "-", "-", "-", "-", "-"});
+    table.Add({fmt::format("n{}", node), "-", "unreachable", "-", "-", "-", "-", "-", "-", "-", "-",
+               "-"});
   }
   if (format == Format::kTable) {
     session.Print(table.Render(session.Color()));
@@ -214,9 +215,12 @@ Status SetReplication(Session& session, std::uint64_t id, const ReplicationFlags
   ASSIGN_OR_RETURN(const v1::SetReplicationResponse set,
                    admin->Cluster(&v1::Cluster::Stub::SetReplication, request));
   NoteUnsettled(session, set.unsettled());
+  const bool inherit = flags.mode == "inherit";
   Report(session, JsonObject().Number64("group_id", id).Text("replication", flags.mode),
-         flags.mode == "inherit" ? fmt::format("group {} replicates as its keyspace has it", id)
-                                 : fmt::format("group {} replicates {}", id, flags.mode));
+         session.ForPeople() ? fmt::format("group {} now uses {} replication", id,
+                                           inherit ? "its keyspace's" : flags.mode)
+                             : fmt::format("group {} replicates {}", id,
+                                           inherit ? "as its keyspace has it" : flags.mode));
   return absl::OkStatus();
 }
 
@@ -268,24 +272,44 @@ void AddGroupCommands(CLI::App& app, Session& session) {
   };
   auto id = std::make_shared<std::uint64_t>(0);
   auto nodes = std::make_shared<std::vector<std::string>>();
-  CLI::App* group = app.add_subcommand("group", "The Raft groups behind the shards");
+  constexpr char kGroupHelp[] = "The group's ID, which is also its shard's ID.";
+  CLI::App* group =
+      AddCommand(app, "group",
+                 "Inspect and configure Raft groups.\n\nEach shard is replicated by one group. "
+                 "Group 1 is the directory, which stores the cluster's metadata.",
+                 {{"", "kvctl group list"}});
   group->require_subcommand(1);
-  CLI::App* command = group->add_subcommand("list", "Show them: leader, term, who is behind");
+  CLI::App* command = AddCommand(
+      *group, "list", "List the groups with their leader, term, commit index and largest lag.",
+      {{"", "kvctl group list --keyspace orders"}});
   command->callback([=, &session] { run(ListGroups(session)); });
-  command = group->add_subcommand("show", "Show the replicas of one");
-  command->add_option("GROUP", *id, "its number, which is its shard's")->required();
+  command =
+      AddCommand(*group, "show", "Show the role, log position and lag of each replica of a group.",
+                 {{"", "kvctl group show 3"}});
+  command->add_option("GROUP", *id, kGroupHelp)->required();
   command->callback([=, &session] { run(ShowGroup(session, *id)); });
   auto replication = std::make_shared<ReplicationFlags>();
-  command = group->add_subcommand("set-replication", "Set when its writes are answered");
-  command->add_option("GROUP", *id, "its number")->required();
-  command->add_option("MODE", replication->mode, "sync, async, or inherit: as its keyspace")
+  command = AddCommand(
+      *group, "set-replication",
+      "Override the keyspace's replication mode for one group.\n\nLag limits that are not given "
+      "stay unchanged. With async replication, a failover can lose recent writes.",
+      {{"", "kvctl group set-replication 3 async --max-lag 200ms"},
+       {"Remove the override.", "kvctl group set-replication 3 inherit"}});
+  command->add_option("GROUP", *id, kGroupHelp)->required();
+  command
+      ->add_option("MODE", replication->mode,
+                   "sync, async, or inherit to follow the keyspace's setting.")
       ->required()
       ->check(CLI::IsMember({"sync", "async", "inherit"}));
-  AddLagFlags(*command, *replication);
+  AddLagFlags(*command, *replication, /*show_defaults=*/false);
   command->callback([=, &session] { run(SetReplication(session, *id, *replication)); });
-  command = group->add_subcommand("snapshot", "Take a snapshot now and let the log before it go");
-  command->add_option("GROUP", *id, "its number")->required();
-  command->add_option("NODE", *nodes, "of which nodes; default: all that have a replica");
+  command = AddCommand(*group, "snapshot",
+                       "Take a Raft snapshot now and truncate the log up to it.\n\nThis frees log "
+                       "space. It is not a backup.",
+                       {{"", "kvctl group snapshot 3"}});
+  command->add_option("GROUP", *id, kGroupHelp)->required();
+  command->add_option("NODE", *nodes,
+                      "The nodes' IDs or addresses. The default is every node with a replica.");
   command->callback([=, &session] { run(Snapshot(session, *id, *nodes)); });
 }
 

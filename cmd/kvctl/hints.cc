@@ -9,66 +9,72 @@ namespace flotilla::kvctl {
 std::string HintFor(const Status& status) {
   switch (ReasonOf(status)) {
     case Reason::kUnreachable:
-      return "start a node there (`./dev up` starts three), or name others with --endpoints";
+      return "check that kvd is running there, or pass other nodes with --endpoints; `kvd --dev` "
+             "starts a local one-node cluster";
     case Reason::kNoQuorum:
-      return "start the missing nodes; `kvctl status` shows which";
+      return "start the nodes that are down; `kvctl status` lists them";
     case Reason::kNotLeader:
-      return "an election is under way: try again, or see `kvctl status`";
+      return "a leader election is in progress: retry, or check `kvctl status`";
     case Reason::kNodeStopping:
     case Reason::kNotReady:
-      return "try again in a moment, or name other nodes with --endpoints";
+      return "retry shortly, or pass other nodes with --endpoints";
     case Reason::kDeadlineExceeded:
-      return "allow more time with --timeout, or see `kvctl status`";
+      return "allow more time with --timeout, or check `kvctl status`";
     case Reason::kOverloaded:
-      return "try again in a moment, with less at a time";
+      return "retry shortly, with fewer concurrent requests";
     case Reason::kDiskFull:
-      return "free space on the node's disk, or add a node with more";
+      return "free space on the node's disk, or add a node";
+    case Reason::kLagBoundReached:
+      return "retry when the followers have caught up; `kvctl group list` shows their lag";
     case Reason::kConditionFailed: {
       const ErrorMetadata metadata = MetadataOf(status);
       const auto actual = metadata.find(std::string(kActualVersionMetadata));
-      if (actual == metadata.end()) return "read the key again";
-      if (actual->second == "0") return "the key does not exist; --if-absent creates it";
-      return fmt::format("the key is at version {}: read it again, then --if-version {}",
-                         actual->second, actual->second);
+      if (actual == metadata.end()) return "read the key again, then retry";
+      if (actual->second == "0") return "the key does not exist; use --if-absent to create it";
+      return fmt::format(
+          "the key is at version {0}: read it again, then retry with --if-version {0}",
+          actual->second);
     }
     case Reason::kTxnConflict:
     case Reason::kTxnAborted:
-      return "begin it anew, and read again";
+      return "retry the whole transaction, including its reads";
     case Reason::kDeadlock:
-      return "begin it anew, and read again; `kvctl lock deadlocks` shows the last ones";
+      return "retry the whole transaction; `kvctl lock deadlocks` shows recent deadlocks";
     case Reason::kLockTimeout:
-      return "try again, or begin it anew; `kvctl lock list` shows who has locked what";
+      return "retry; `kvctl lock list` shows which transaction holds the lock";
     case Reason::kTxnNotFound:
-      return "`kvctl txn list` shows those that are open";
+      return "`kvctl txn list` shows the open transactions";
     case Reason::kOutcomeUnknown:
     case Reason::kSessionExpired: {
       const ErrorMetadata metadata = MetadataOf(status);
       const auto request = metadata.find(std::string(client::kRequestMetadata));
-      if (request == metadata.end()) return "read the key to see whether the write happened";
+      if (request == metadata.end()) return "read the key to see whether the write took effect";
       return request->second.find("Keyspace") != std::string::npos
-                 ? "`kvctl keyspace show` tells whether it happened"
-                 : "`kvctl job list --all` and `kvctl status` tell whether it happened";
+                 ? "`kvctl keyspace show` shows whether the change took effect"
+                 : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
     }
+    case Reason::kTimestampTooOld:
+      return "read at a later timestamp; `kvctl keyspace alter --retention` keeps versions longer";
     case Reason::kNodeNotFound:
       return "`kvctl member list` shows the nodes";
     case Reason::kKeyspaceNotFound:
-      return "`kvctl keyspace list` shows them, `kvctl keyspace create` makes one";
+      return "`kvctl keyspace list` shows the keyspaces, and `kvctl keyspace create` adds one";
     case Reason::kKeyspaceExists:
-      return "`kvctl keyspace show` tells how it is";
+      return "choose another name, or see its settings with `kvctl keyspace show`";
     case Reason::kShardNotFound:
-      return "`kvctl shard list` shows the shards; splits and merges change their numbers";
+      return "`kvctl shard list` shows the shards; splits and merges add and remove shard IDs";
     case Reason::kShardBusy:
-      return "`kvctl job list` shows what is under way; try again when it is done";
+      return "retry when the shard's job has finished; `kvctl job list` shows it";
     case Reason::kJobNotFound:
       return "`kvctl job list --all` shows the jobs";
     case Reason::kWrongShard:
-      return "shards are changing: try again in a moment";
+      return "a shard is being split, merged or moved: retry shortly";
     case Reason::kMembershipRefused:
-      return "`kvctl status` shows who lags, or whether another change is under way";
+      return "check `kvctl status` for lagging nodes and `kvctl job list` for changes in progress";
     case Reason::kVersionMismatch:
       return "`kvctl upgrade status` shows the release of every node";
     case Reason::kInternal:
-      return "the node's log says more";
+      return "see the node's log for details";
     default:
       return "";
   }

@@ -94,7 +94,7 @@ Status ShowHistory(Session& session, const HistoryFlags& flags) {
   if (session.flags.consistency == "eventual") request.set_consistency(v1::CONSISTENCY_EVENTUAL);
   ASSIGN_OR_RETURN(*request.mutable_key(), session.Argument(flags.key));
   const Format format = session.FormatFor(true);
-  Table table({">version", "time", "by", "value", "then"});
+  Table table({">version", "time", "written by", "value", "status"});
   JsonArray json;
   std::uint64_t left = flags.limit;
   std::uint64_t complete_since = 0;
@@ -131,10 +131,10 @@ Status ShowHistory(Session& session, const HistoryFlags& flags) {
     session.Print(table.Render(session.Color()));
   }
   if (request.before() != 0) {
-    session.Note("there are older versions: ask for more with --limit");
+    session.Note("there are older versions: raise --limit to see them");
   } else if (complete_since != 0 && format == Format::kTable) {
-    session.Note(
-        fmt::format("what was superseded by {} may have been collected", TimeOf(complete_since)));
+    session.Note(fmt::format("vacuum may have removed versions that were superseded before {}",
+                             TimeOf(complete_since)));
   }
   return absl::OkStatus();
 }
@@ -144,9 +144,13 @@ Status ShowHistory(Session& session, const HistoryFlags& flags) {
 void AddHistoryCommand(CLI::App& app, Session& session) {
   auto flags = std::make_shared<HistoryFlags>();
   CLI::App* command =
-      app.add_subcommand("history", "Show the versions of a key that are still there");
-  command->add_option("KEY", flags->key, "the key")->required();
-  command->add_option("--limit", flags->limit, "versions, from the newest on; default 20")
+      AddCommand(app, "history",
+                 "Show the stored versions of a key, newest first.\n\nAn old version stays for at "
+                 "least the retention period of its keyspace, until vacuum removes it.",
+                 {{"", "kvctl history color --limit 5"}});
+  command->add_option("KEY", flags->key, "The key.")->required();
+  AddOption(*command, "--limit N", flags->limit, "Maximum number of versions to show.")
+      ->default_str(std::to_string(flags->limit))
       ->check(CLI::Range(1, 1'000'000));
   command->callback([=, &session] {
     const Status status = ShowHistory(session, *flags);

@@ -28,7 +28,7 @@ Status ListJobs(Session& session, bool all) {
     session.PrintLine(JsonObject().Raw("jobs", json.str()).str());
     return absl::OkStatus();
   }
-  Table table({">job", "what", "state", "step", "why"});
+  Table table({">job", "description", "state", "step", "reason"});
   for (const v1::Job& job : jobs) {
     const std::string state = Lower(v1::JobState_Name(job.state()), "JOB_STATE_");
     const std::string step = job.error().empty() ? job.step() : job.error();
@@ -89,16 +89,24 @@ void AddJobCommands(CLI::App& app, Session& session) {
   };
   auto all = std::make_shared<bool>(false);
   auto id = std::make_shared<std::uint64_t>(0);
-  CLI::App* job = app.add_subcommand("job", "Splits, merges, moves and drains that are under way");
+  CLI::App* job =
+      AddCommand(app, "job",
+                 "List, watch and cancel background jobs.\n\nSplits, merges, replica moves, drains "
+                 "and keyspace drops run as jobs. A command that starts one waits for it unless "
+                 "--no-wait is given. Ctrl-C stops the waiting, not the job.",
+                 {{"", "kvctl job list"}});
   job->require_subcommand(1);
-  CLI::App* command = job->add_subcommand("list", "Show those that run, newest first");
-  command->add_flag("--all", *all, "and those that have ended");
+  CLI::App* command = AddCommand(*job, "list", "List the running jobs, newest first.",
+                                 {{"", "kvctl job list --all"}});
+  command->add_flag("--all", *all, "Include jobs that have ended.");
   command->callback([=, &session] { run(ListJobs(session, *all)); });
-  command = job->add_subcommand("watch", "Follow a job to its end, or all of them");
-  command->add_option("JOB", *id, "its number; default: all, until Ctrl-C");
+  command = AddCommand(*job, "watch", "Follow one job until it ends, or all jobs until Ctrl-C.",
+                       {{"", "kvctl job watch 1"}});
+  command->add_option("JOB", *id, "The job's ID. The default is all jobs.");
   command->callback([=, &session] { run(WatchJobs(session, *id)); });
-  command = job->add_subcommand("cancel", "Take a job back to where it began");
-  command->add_option("JOB", *id, "its number")->required();
+  command = AddCommand(*job, "cancel", "Cancel a job and undo its work, if that is still possible.",
+                       {{"", "kvctl job cancel 1"}});
+  command->add_option("JOB", *id, "The job's ID, from `kvctl job list`.")->required();
   command->callback([=, &session] { run(CancelJob(session, *id)); });
 }
 

@@ -37,8 +37,9 @@ Status ParseLabels(const std::vector<std::string>& pairs, RequiredLabels& labels
   for (const std::string& pair : pairs) {
     const std::size_t equals = pair.find('=');
     if (equals == 0 || equals == std::string::npos) {
-      return Error(Reason::kBadRequest,
-                   fmt::format("--require {} is not a label: write KEY=VALUE", pair));
+      return Error(
+          Reason::kBadRequest,
+          fmt::format("--require {} is not a label: write LABEL=VALUE, such as disk=ssd", pair));
     }
     const std::string_view text = pair;
     labels[std::string(TrimSpace(text.substr(0, equals)))] = TrimSpace(text.substr(equals + 1));
@@ -206,7 +207,9 @@ Status AlterKeyspace(Session& session, const KeyspaceFlags& flags, const CLI::Ap
                    admin->Directory(&Stub::AlterKeyspace, request));
   NoteUnsettled(session, altered.unsettled());
   Report(session, ToJson(altered.keyspace()),
-         fmt::format("altered {}; the balancer follows", flags.name));
+         fmt::format("altered {}; {}", flags.name,
+                     session.ForPeople() ? "the balancer moves replicas in the background if needed"
+                                         : "the balancer follows"));
   return absl::OkStatus();
 }
 
@@ -214,7 +217,8 @@ Status DropKeyspace(Session& session, const KeyspaceFlags& flags) {
   if (!flags.yes) {
     return Error(
         Reason::kBadRequest,
-        fmt::format("this deletes everything in keyspace {}: repeat it with --yes", flags.name));
+        fmt::format("this permanently deletes all data in keyspace {}: add --yes to confirm",
+                    flags.name));
   }
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::DropKeyspaceRequest request;
@@ -224,26 +228,33 @@ Status DropKeyspace(Session& session, const KeyspaceFlags& flags) {
   return Begun(session, dropped.job_id(), flags.wait);
 }
 
-void AddPolicy(CLI::App& command, KeyspaceFlags& flags) {
+// Only a new keyspace has defaults: `alter` leaves a setting that is not given unchanged.
+void AddPolicy(CLI::App& command, KeyspaceFlags& flags, bool is_new) {
   const auto trim = [](const std::string& text) { return std::string(TrimSpace(text)); };
-  command.add_option("--replicas", flags.replicas, "voters per shard; default: 3");
-  command
-      .add_option("--apart", flags.apart,
-                  "a label whose values replicas do not share, such as zone")
+  AddOption(command, "--replicas N", flags.replicas, "Number of voting replicas of each shard.")
+      ->default_str(is_new ? "3" : "");
+  AddOption(command, "--learners N", flags.learners,
+            "Number of non-voting read replicas of each shard.")
+      ->default_str(is_new ? "0" : "");
+  AddOption(command, "--apart LABEL,...", flags.apart,
+            "Spread each shard's replicas over nodes that differ in this label, such as zone.")
       ->transform(trim)
       ->delimiter(',')
       ->allow_extra_args(false);  // what follows is the command's
-  command.add_option("--require", flags.require, "only nodes with this label, KEY=VALUE")
+  AddOption(command, "--require LABEL=VALUE,...", flags.require,
+            "Place replicas only on nodes that have all of these labels.")
       ->transform(trim)
       ->delimiter(',')
       ->allow_extra_args(false);
-  command.add_option("--retention", flags.retention, "how long old versions are kept, such as 1h");
-  command.add_option("--learners", flags.learners, "read replicas per shard; default: 0");
-  command
-      .add_option("--replication", flags.replication.mode,
-                  "sync: a write waits for a majority; async: for its leader alone")
+  AddOption(command, "--retention DURATION", flags.retention,
+            "How long old versions stay readable with --at and `kvctl history`.")
+      ->default_str(is_new ? "that of the default keyspace" : "");
+  AddOption(command, "--replication MODE", flags.replication.mode,
+            "sync acknowledges a write once a majority has it. async acknowledges it once the "
+            "leader has it, so a failover can lose recent writes.")
+      ->default_str(is_new ? "sync" : "")
       ->check(CLI::IsMember({"sync", "async"}));
-  AddLagFlags(command, flags.replication);
+  AddLagFlags(command, flags.replication, is_new);
 }
 
 }  // namespace
@@ -252,35 +263,61 @@ void AddKeyspaceCommands(CLI::App& app, Session& session) {
   const auto run = [&session](const Status& status) {
     if (!status.ok()) session.Fail(status);
   };
+  constexpr char kNameHelp[] = "The keyspace's name.";
   auto flags = std::make_shared<KeyspaceFlags>();
-  CLI::App* keyspace = app.add_subcommand("keyspace", "Named sets of keys, each with a policy");
+  CLI::App* keyspace = AddCommand(
+      app, "keyspace",
+      "Create, inspect, change and drop keyspaces.\n\nA keyspace is a named set of keys with its "
+      "own partitioning, replication and placement. Select one with the global --keyspace option.",
+      {{"", "kvctl keyspace list"}});
   keyspace->require_subcommand(1);
 
-  CLI::App* command = keyspace->add_subcommand("create", "Create a keyspace");
-  command->add_option("NAME", flags->name, "a-z, 0-9, '_', '-' and '.'")->required();
-  command->add_option("--partitioning", flags->partitioning, "range or hash")
+  CLI::App* command =
+      AddCommand(*keyspace, "create", "Create a keyspace.",
+                 {{"Create a keyspace and write to it.",
+                   "kvctl keyspace create orders\nkvctl --keyspace orders put order/1 pending"},
+                  {"Spread keys over four shards by hash.",
+                   "kvctl keyspace create sessions --partitioning hash --shards 4"},
+                  {"Trade durability for lower write latency.",
+                   "kvctl keyspace create metrics --replication async --max-lag 500ms"}});
+  command->add_option("NAME", flags->name, "1 to 128 characters from a-z, 0-9, `_`, `-` and `.`.")
+      ->required();
+  AddOption(*command, "--partitioning KIND", flags->partitioning,
+            "How keys map to shards: range keeps neighboring keys together, and hash spreads them "
+            "evenly.")
+      ->default_str(flags->partitioning)
       ->check(CLI::IsMember({"range", "hash"}));
-  command->add_option("--shards", flags->shards, "hash: how many to begin with");
-  command->add_option("--split-at", flags->split_at, "range: a key to split at; repeat it")
+  AddOption(*command, "--shards N", flags->shards,
+            "Initial number of shards, for hash partitioning.")
+      ->default_str("1");
+  AddOption(*command, "--split-at KEY", flags->split_at,
+            "Start a shard at this key, for range partitioning. Repeat the option for more shards.")
       ->allow_extra_args(false);
-  AddPolicy(*command, *flags);
+  AddPolicy(*command, *flags, /*is_new=*/true);
   command->callback([=, &session] { run(CreateKeyspace(session, *flags)); });
 
-  command = keyspace->add_subcommand("list", "Show them");
+  command =
+      AddCommand(*keyspace, "list", "List the keyspaces.", {{"", "kvctl keyspace list -o table"}});
   command->callback([=, &session] { run(ListKeyspaces(session)); });
-  command = keyspace->add_subcommand("show", "Show one");
-  command->add_option("NAME", flags->name, "its name")->required();
+  command = AddCommand(*keyspace, "show", "Show the settings of a keyspace.",
+                       {{"", "kvctl keyspace show orders"}});
+  command->add_option("NAME", flags->name, kNameHelp)->required();
   command->callback([=, &session] { run(ShowKeyspace(session, flags->name)); });
 
-  command = keyspace->add_subcommand("alter", "Change what is given; `none` takes labels away");
-  command->add_option("NAME", flags->name, "its name")->required();
-  AddPolicy(*command, *flags);
+  command = AddCommand(*keyspace, "alter",
+                       "Change the settings of a keyspace.\n\nSettings that are not given stay "
+                       "unchanged. `--apart none` and `--require none` remove those constraints. "
+                       "The balancer moves replicas in the background to match.",
+                       {{"", "kvctl keyspace alter orders --retention 1h"}});
+  command->add_option("NAME", flags->name, kNameHelp)->required();
+  AddPolicy(*command, *flags, /*is_new=*/false);
   command->callback([=, &session] { run(AlterKeyspace(session, *flags, *command)); });
 
-  command = keyspace->add_subcommand("drop", "Delete a keyspace with everything in it");
-  command->add_option("NAME", flags->name, "its name")->required();
-  command->add_flag("--yes", flags->yes, "really");
-  command->add_flag("!--no-wait", flags->wait, "do not wait for the job's end");
+  command = AddCommand(*keyspace, "drop", "Delete a keyspace and all of its data.",
+                       {{"", "kvctl keyspace drop sessions --yes"}});
+  command->add_option("NAME", flags->name, kNameHelp)->required();
+  command->add_flag("--yes", flags->yes, "Confirm the deletion. Nothing is deleted without this.");
+  AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(DropKeyspace(session, *flags)); });
 }
 

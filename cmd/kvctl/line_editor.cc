@@ -46,6 +46,7 @@ struct LineEditor::Callbacks {
     LineEditor& self = Of(editor);
     std::string& bytes = self.undecoded_;
     while (NeedsMoreBytes(bytes)) {
+      if (!self.ctrl_c_.WaitForInput(STDIN_FILENO)) return -1;
       char byte = 0;
       const ssize_t count = read(STDIN_FILENO, &byte, 1);
       if (count < 0 && errno == EINTR) continue;  // such as after the window was resized
@@ -124,7 +125,14 @@ LineEditor::~LineEditor() {
 std::optional<std::string> LineEditor::Next() {
   int count = 0;
   saw_invalid_byte_ = false;
+  ctrl_c_.Clear();
   const char* line = el_gets(editor_, &count);
+  if (line == nullptr && ctrl_c_.Pressed()) {
+    undecoded_.clear();
+    fmt::print("^C\n");
+    std::fflush(stdout);
+    return std::string();
+  }
   if (line == nullptr || count <= 0) return std::nullopt;
   std::string text(line, static_cast<std::size_t>(count));
   while (!text.empty() && (text.back() == '\n' || text.back() == '\r')) text.pop_back();

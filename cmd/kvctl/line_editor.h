@@ -8,6 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "cmd/kvctl/ctrl_c.h"
+
 struct editline;
 struct history;
 
@@ -26,8 +28,10 @@ class LineEditor {
 
   // From the next line on.
   void SetPrompt(std::string prompt) { prompt_ = std::move(prompt); }
-  // Without its end; nothing after Ctrl-D.
+  // Without its end; nothing after Ctrl-D; empty after Ctrl-C.
   std::optional<std::string> Next();
+  // While the editor exists, Ctrl-C does not end the process. Next() clears this.
+  const CtrlC& ctrl_c() const { return ctrl_c_; }
 
   // Whether somebody types.
   static bool AtTerminal();
@@ -35,6 +39,7 @@ class LineEditor {
  private:
   struct Callbacks;
 
+  CtrlC ctrl_c_;
   std::string prompt_;
   const Completer completer_;
   const std::string file_;

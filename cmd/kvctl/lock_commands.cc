@@ -26,7 +26,7 @@ Status OfEveryNode(Session& session, Ask ask, Take take) {
     if (answer.ok()) {
       take(*answer);
     } else {
-      session.Note(fmt::format("not listed: {}", MessageOf(answer.status())));
+      session.Warn(fmt::format("the list is incomplete: {}", MessageOf(answer.status())));
     }
   }
   return absl::OkStatus();
@@ -48,7 +48,8 @@ Status ListDeadlocks(Session& session) {
       [&](const v1::ListDeadlocksResponse& some) {
         found.insert(found.end(), some.deadlocks().begin(), some.deadlocks().end());
         if (some.more())
-          session.Note(fmt::format("node {} has older deadlocks than were listed", some.node_id()));
+          session.Warn(
+              fmt::format("the list is truncated: node {} has older deadlocks", some.node_id()));
       }));
   const auto moment = [](const v1::Deadlock& one) {
     return std::pair(one.at().seconds(), one.at().nanos());
@@ -58,7 +59,7 @@ Status ListDeadlocks(Session& session) {
   const Format format = session.FormatFor(true);
   JsonArray json;
   Table table(
-      {"at", ">transaction", "node", "waited for", "keyspace", ">which had", "rolled back"});
+      {"time", ">transaction", "node", "waited for", "keyspace", ">held by", "rolled back"});
   for (const v1::Deadlock& one : found) {
     const std::string at = UtcTime(
         static_cast<std::uint64_t>(one.at().seconds() * 1000 + one.at().nanos() / 1'000'000));
@@ -154,7 +155,7 @@ Status ListLocks(Session& session, std::uint64_t transaction) {
   }
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("locks", json.str()).str());
   if (format == Format::kTable) session.Print(table.Render(session.Color()));
-  if (more) session.Note("there are more locks than were listed");
+  if (more) session.Warn("the list is truncated: there are more locks");
   return absl::OkStatus();
 }
 
@@ -162,12 +163,17 @@ void AddLockCommands(CLI::App& app, Session& session) {
   const auto run = [&session](const Status& status) {
     if (!status.ok()) session.Fail(status);
   };
-  CLI::App* lock = app.add_subcommand("lock", "What transactions have locked");
+  CLI::App* lock = AddCommand(app, "lock", "Inspect transaction locks and deadlocks.",
+                              {{"", "kvctl lock list"}});
   lock->require_subcommand(1);
-  CLI::App* command = lock->add_subcommand("list", "Show the locks of all transactions");
+  CLI::App* command = AddCommand(
+      *lock, "list", "List the locks that transactions hold, and how many others wait for each.",
+      {{"", "kvctl lock list -o table"}});
   command->callback([=, &session] { run(ListLocks(session, 0)); });
   command =
-      lock->add_subcommand("deadlocks", "Show the last transactions that waited for each other");
+      AddCommand(*lock, "deadlocks",
+                 "Show recent deadlocks and the transaction that was aborted to resolve each.",
+                 {{"", "kvctl lock deadlocks"}});
   command->callback([=, &session] { run(ListDeadlocks(session)); });
 }
 

@@ -37,7 +37,7 @@ StatusOr<v1::ListLostWritesResponse> FetchAll(Session& session) {
   ASSIGN_OR_RETURN(v1::ListLostWritesResponse all,
                    admin->Cluster(&ClusterStub::ListLostWrites, {}));
   for (const std::uint64_t node : all.silent_node_ids()) {
-    session.Note(fmt::format("n{} does not answer, and may have more", node));
+    session.Warn(fmt::format("n{} is unreachable and may have more lost writes", node));
   }
   return all;
 }
@@ -47,11 +47,9 @@ StatusOr<v1::LostWrites> Find(Session& session, const std::string& name) {
   for (const v1::LostWrites& one : all.found()) {
     if (one.name() == name) return one;
   }
-  return Error(
-      Reason::kBadRequest,
-      fmt::format("no node that answers has lost writes {}: `kvctl lost-writes list` shows "
-                  "those that there are",
-                  name));
+  return Error(Reason::kBadRequest, fmt::format("no reachable node has a set of lost writes named "
+                                                "{}: `kvctl lost-writes list` shows the names",
+                                                name));
 }
 
 // `take` returns false to end it.
@@ -135,7 +133,7 @@ Status Show(Session& session, const LostFlags& flags) {
   ASSIGN_OR_RETURN(const v1::LostWrites of, Find(session, flags.name));
   const Format format = session.FormatFor(true);
   JsonArray json;
-  Table table({"time", "keyspace", "what", "key", "value", "note"});
+  Table table({"time", "keyspace", "operation", "key", "value", "note"});
   std::uint64_t shown = 0;
   RETURN_IF_ERROR(Read(session, of, [&](const v1::LostWrite& write) {
     if (shown == flags.limit) return false;
@@ -156,7 +154,8 @@ Status Show(Session& session, const LostFlags& flags) {
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("writes", json.str()).str());
   if (format == Format::kTable) session.Print(table.Render(session.Color()));
   if (shown < of.writes()) {
-    session.Note(fmt::format("and {} more: see them with --limit", of.writes() - shown));
+    session.Note(fmt::format("{} more writes are not shown: raise --limit to see them",
+                             of.writes() - shown));
   }
   return absl::OkStatus();
 }
@@ -217,9 +216,17 @@ class Replaying {
   void Tell(const LostKeys& lost) const {
     const std::size_t left = uncertain_ + lost.dropped() + lost.range_deletions();
     std::string text = fmt::format("{}{} keys written", dry_run_ ? "would be: " : "", written_);
-    if (changed_ > 0) text += fmt::format(", {} left as they are now", changed_);
+    const bool for_people = session_->ForPeople();
+    if (for_people && dry_run_) text = fmt::format("dry run: {} keys would be written", written_);
+    if (changed_ > 0) {
+      text +=
+          fmt::format(", {} {}", changed_,
+                      for_people ? "skipped to keep their current value" : "left as they are now");
+    }
     if (expired_ > 0) text += fmt::format(", {} expired", expired_);
-    if (left > 0) text += fmt::format(", {} for you to judge", left);
+    if (left > 0) {
+      text += fmt::format(", {} {}", left, for_people ? "need manual review" : "for you to judge");
+    }
     Report(*session_,
            JsonObject()
                .Bool("dry_run", dry_run_)
@@ -276,7 +283,7 @@ Status Replay(Session& session, const LostFlags& flags) {
     if (!keyspace.empty() && where.first != keyspace) continue;
     status = replaying.Write(where.first, where.second, value);
     if (++done % 1'000 == 0) {
-      session.Progress(fmt::format("{} of {} keys", done, lost.keys().size()));
+      session.Progress(fmt::format("replayed {} of {} keys", done, lost.keys().size()));
     }
   }
   session.Progress("");
@@ -284,7 +291,9 @@ Status Replay(Session& session, const LostFlags& flags) {
   // What was written stays so, and is told.
   replaying.Tell(lost);
   if (status.ok() && !flags.dry_run) {
-    session.Note(fmt::format("they are still kept: `kvctl lost-writes discard {}`", flags.name));
+    session.Note(fmt::format(
+        "the lost writes are still saved; `kvctl lost-writes discard {} --yes` deletes them",
+        flags.name));
   }
   return status;
 }
@@ -292,9 +301,9 @@ Status Replay(Session& session, const LostFlags& flags) {
 Status Discard(Session& session, const LostFlags& flags) {
   ASSIGN_OR_RETURN(const v1::LostWrites of, Find(session, flags.name));
   if (!flags.yes) {
-    return Error(Reason::kBadRequest, fmt::format("this removes {} lost writes for good: repeat it "
-                                                  "with --yes",
-                                                  of.writes()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("this permanently deletes {} lost writes: add --yes to confirm", of.writes()));
   }
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::DiscardLostWritesRequest request;
@@ -312,28 +321,45 @@ void AddLostWritesCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto flags = std::make_shared<LostFlags>();
-  CLI::App* lost = app.add_subcommand(
-      "lost-writes", "What asynchronous leaders had answered for, and was lost with them");
+  CLI::App* lost = AddCommand(
+      app, "lost-writes",
+      "Recover writes that asynchronous replication lost in a failover.\n\nAn asynchronous leader "
+      "acknowledges writes before its followers have them, so a new leader may lack some. When the "
+      "old leader returns, it saves those writes as a named set, which stays until you discard it.",
+      {{"", "kvctl lost-writes list"}});
   lost->require_subcommand(1);
-  CLI::App* command = lost->add_subcommand("list", "Show what is kept, on all nodes");
+  CLI::App* command = AddCommand(*lost, "list", "List the saved sets of lost writes on all nodes.",
+                                 {{"", "kvctl lost-writes list -o table"}});
   command->callback([=, &session] { run(List(session)); });
-  const auto add = [&](const char* name, const char* help) {
-    CLI::App* one = lost->add_subcommand(name, help);
-    one->add_option("NAME", flags->name, "as `list` has it")->required();
+  const auto add = [&](const char* name, const char* help, std::vector<HelpExample> examples) {
+    CLI::App* one = AddCommand(*lost, name, help, std::move(examples));
+    one->add_option("NAME", flags->name, "The set's name, from `kvctl lost-writes list`.")
+        ->required();
     return one;
   };
-  command = add("show", "Show the writes");
-  command->add_option("--limit", flags->limit, "how many; default 1000");
+  command = add("show", "Show the writes in a set.", {{"", "kvctl lost-writes show 5-1-1042"}});
+  AddOption(*command, "--limit N", flags->limit, "Maximum number of writes to show.")
+      ->default_str(std::to_string(flags->limit));
   command->callback([=, &session] { run(Show(session, *flags)); });
-  command = add("replay", "Write again what nobody has changed since");
-  CLI::Option* absent =
-      command->add_flag("--if-absent", flags->if_absent, "write keys that do not exist now");
-  command->add_flag("--overwrite", flags->overwrite, "write all, whatever there is now")
+  command =
+      add("replay",
+          "Apply the lost writes again.\n\nBy default, restores the last lost value of each key "
+          "that has not been written since. Conditional writes and range deletions are counted but "
+          "not replayed: review them with `kvctl lost-writes show`. The set is kept.",
+          {{"Check first, then replay.",
+            "kvctl lost-writes replay 5-1-1042 --dry-run\nkvctl lost-writes replay 5-1-1042"}});
+  CLI::Option* absent = command->add_flag("--if-absent", flags->if_absent,
+                                          "Restore only keys that do not exist now.");
+  command
+      ->add_flag("--overwrite", flags->overwrite,
+                 "Restore every key, even if it has been written since.")
       ->excludes(absent);
-  command->add_flag("--dry-run", flags->dry_run, "only say what would be done");
+  command->add_flag("--dry-run", flags->dry_run,
+                    "Count what would be restored, and change nothing.");
   command->callback([=, &session] { run(Replay(session, *flags)); });
-  command = add("discard", "Remove them for good");
-  command->add_flag("--yes", flags->yes, "really");
+  command = add("discard", "Delete a set of lost writes permanently.",
+                {{"", "kvctl lost-writes discard 5-1-1042 --yes"}});
+  command->add_flag("--yes", flags->yes, "Confirm the deletion. Nothing is deleted without this.");
   command->callback([=, &session] { run(Discard(session, *flags)); });
 }
 

@@ -114,26 +114,48 @@ void AddMemberCommands(CLI::App& app, Session& session) {
   auto group = std::make_shared<std::uint64_t>(kFirstDataGroup.value());
   auto learner = std::make_shared<bool>(false);
 
-  CLI::App* member = app.add_subcommand("member", "The nodes of the cluster");
+  CLI::App* member = AddCommand(app, "member",
+                                "List, add and remove the nodes of the cluster.\n\nEach member is "
+                                "a voter or a learner of the directory, the Raft group that stores "
+                                "the cluster's metadata. Both kinds hold shard replicas.",
+                                {{"", "kvctl member list"}});
   member->require_subcommand(1);
-  CLI::App* command = member->add_subcommand("list", "Show them");
+  CLI::App* command = AddCommand(
+      *member, "list", "List the members with their addresses and their roles in the directory.",
+      {{"", "kvctl member list -o table"}});
   command->callback([=, &session] { run(ListMembers(session)); });
-  command = member->add_subcommand("add", "Add a node that runs with --join");
-  command->add_option("ADDRESS", *node, "HOST:PORT where it listens")->required();
-  command->add_flag("--learner", *learner, "it does not vote on the directory");
+  command = AddCommand(*member, "add",
+                       "Add a running node to the cluster.\n\nStart the node first, with an empty "
+                       "data directory and `kvd --join`. A node that can reach one of its --join "
+                       "addresses joins without this command.",
+                       {{"", "kvctl member add db4:7101 --learner"}});
+  command->add_option("ADDRESS", *node, "The node's address, as HOST:PORT.")->required();
+  command->add_flag("--learner", *learner, "Add the node as a non-voting member of the directory.");
   command->callback([=, &session] { run(AddMember(session, *node, *learner)); });
-  command = member->add_subcommand("remove", "Empty a node and remove it");
-  command->add_option("NODE", *node, "its number or address")->required();
+  command = AddCommand(*member, "remove",
+                       "Move a node's replicas to other nodes and remove it from the "
+                       "cluster.\n\nWaits for a minute, or for --timeout if that is longer. Exit "
+                       "code 7 means that the removal may still be in progress.",
+                       {{"", "kvctl member remove n4"}});
+  command->add_option("NODE", *node, kNodeHelp)->required();
   command->callback([=, &session] { run(RemoveMember(session, *node)); });
-  command = member->add_subcommand("promote", "Let a node vote on the directory, too");
-  command->add_option("NODE", *node, "its number or address")->required();
+  command = AddCommand(*member, "promote", "Make a learner a voting member of the directory.",
+                       {{"", "kvctl member promote n4"}});
+  command->add_option("NODE", *node, kNodeHelp)->required();
   command->callback([=, &session] { run(PromoteMember(session, *node)); });
 
-  CLI::App* leader = app.add_subcommand("leader", "The leader of a group");
+  CLI::App* leader = AddCommand(app, "leader", "Move the leadership of a Raft group.",
+                                {{"", "kvctl leader transfer"}});
   leader->require_subcommand(1);
-  command = leader->add_subcommand("transfer", "Hand leadership over");
-  command->add_option("NODE", *node, "to whom; default: who is furthest along");
-  command->add_option("--group", *group, "of which; default: the first of the data");
+  command =
+      AddCommand(*leader, "transfer", "Transfer a group's leadership to another voter.",
+                 {{"Make node 2 the leader of group 3.", "kvctl leader transfer n2 --group 3"}});
+  command->add_option("NODE", *node,
+                      "The new leader's ID or address. The default is the most up-to-date voter.");
+  AddOption(*command, "--group GROUP", *group,
+            "The group's ID. Group 1 is the directory, and group 2 is the first shard of the "
+            "default keyspace.")
+      ->default_str(std::to_string(*group));
   command->callback([=, &session] { run(TransferLeadership(session, *group, *node)); });
 }
 

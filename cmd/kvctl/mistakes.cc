@@ -74,8 +74,11 @@ std::string Nearest(const std::string& word, const std::vector<std::string>& can
   return nearest;
 }
 
-std::string Explain(const CLI::App& app, const CLI::ParseError& error,
-                    const std::vector<std::string>& words) {
+std::string UnknownCommand(const CLI::App& parent, const std::string& word) {
+  return fmt::format("unknown command '{}'{}", word, Meant(Nearest(word, SubcommandsOf(parent))));
+}
+
+std::string Explain(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App* innermost = Innermost(&app);
   const auto extras = app.remaining(true);
   const auto flag = std::find_if(extras.begin(), extras.end(), [](const std::string& extra) {
@@ -87,9 +90,13 @@ std::string Explain(const CLI::App& app, const CLI::ParseError& error,
   }
   const auto commands = SubcommandsOf(*innermost);
   if (!commands.empty()) {
-    if (extras.empty()) return words.empty() ? "no command given" : "the command is not complete";
-    return fmt::format("unknown command '{}'{}", extras.front(),
-                       Meant(Nearest(extras.front(), commands)));
+    if (!extras.empty()) return UnknownCommand(*innermost, extras.front());
+    // `txn` also runs without a subcommand, so its error is about something else.
+    if (innermost->get_require_subcommand_min() > 0 && error.get_name() == "RequiredError") {
+      if (innermost == &app) return "no command given";
+      return fmt::format("`{}` needs a subcommand: {}", PathOf(innermost),
+                         fmt::join(commands, ", "));
+    }
   }
   if (!extras.empty()) return fmt::format("unexpected argument '{}'", extras.front());
   const std::string text = error.what();

@@ -13,8 +13,10 @@ const CLI::App* Innermost(const CLI::App* app);
 std::string PathOf(const CLI::App* app);
 
 // Says which word is wrong and, if one comes close, what was probably meant.
-std::string Explain(const CLI::App& app, const CLI::ParseError& error,
-                    const std::vector<std::string>& words);
+std::string Explain(const CLI::App& app, const CLI::ParseError& error);
+
+// Says that `parent` has no command `word`, and suggests the nearest one.
+std::string UnknownCommand(const CLI::App& parent, const std::string& word);
 
 // The candidate that `word` is a slip of the finger away from; empty: none.
 std::string Nearest(const std::string& word, const std::vector<std::string>& candidates);

@@ -156,29 +156,49 @@ void AddNodeCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto flags = std::make_shared<DrainFlags>();
-  CLI::App* node = app.add_subcommand("node", "Nodes as the balancer sees them");
+  CLI::App* node =
+      AddCommand(app, "node", "Show the load of nodes, and drain or decommission them.",
+                 {{"", "kvctl node list"}});
   node->require_subcommand(1);
-  const auto add = [&](const char* name, const char* help) {
-    CLI::App* command = node->add_subcommand(name, help);
-    command->add_option("NODE", flags->node, "its number or address")->required();
+  const auto add = [&](const char* name, const char* help, std::vector<HelpExample> examples) {
+    CLI::App* command = AddCommand(*node, name, help, std::move(examples));
+    command->add_option("NODE", flags->node, kNodeHelp)->required();
     return command;
   };
-  const auto add_drain = [&](const char* name, const char* help) {
-    CLI::App* command = add(name, help);
-    command->add_flag("--dry-run", flags->dry_run, "only say what would be moved, and why");
-    command->add_flag("!--no-wait", flags->wait, "do not wait for the job's end");
+  const auto add_drain = [&](const char* name, const char* help,
+                             std::vector<HelpExample> examples) {
+    CLI::App* command = add(name, help, std::move(examples));
+    command->add_flag("--dry-run", flags->dry_run,
+                      "Show what would move where, and change nothing.");
+    AddNoWaitFlag(*command, flags->wait);
     return command;
   };
-  CLI::App* command = node->add_subcommand("list", "Show them: role, labels, weight");
+  CLI::App* command = AddCommand(
+      *node, "list", "List the nodes with their state, labels, weight, load and disk use.",
+      {{"", "kvctl node list -o table"}});
   command->callback([=, &session] { run(ListNodes(session)); });
-  command = add_drain("drain", "Move everything off a node; it may come back");
+  command = add_drain("drain",
+                      "Move all replicas and leaderships off a node, for maintenance.\n\nThe node "
+                      "stays a member, and `kvctl node activate` puts it back into service. The "
+                      "job waits while a replica fits on no other node; --dry-run shows which.",
+                      {{"Check the plan, then drain the node.",
+                        "kvctl node drain n4 --dry-run\nkvctl node drain n4"}});
   command->callback([=, &session] { run(Drain(session, *flags, false)); });
-  command = add("activate", "Let a drained node take replicas again");
+  command = add("activate", "Let a drained node receive replicas again.",
+                {{"", "kvctl node activate n4"}});
   command->callback([=, &session] { run(Drain(session, *flags, true)); });
-  command = add_drain("decommission", "Move everything off a node, for ever");
+  command = add_drain("decommission",
+                      "Move all replicas off a node and retire it permanently.\n\nA decommissioned "
+                      "node cannot be activated again.",
+                      {{"", "kvctl node decommission n4"}});
   command->callback([=, &session] { run(Decommission(session, *flags)); });
 
-  command = app.add_subcommand("timestamp", "Print a new timestamp of the cluster's clock");
+  command = AddCommand(
+      app, "timestamp",
+      "Print the current cluster timestamp.\n\nPass it to --at to read the data as it was at this "
+      "point.",
+      {{"Read a value that has since been overwritten.",
+        "before=$(kvctl timestamp)\nkvctl put color red\nkvctl get color --at \"$before\""}});
   command->callback([=, &session] { run(ShowTimestamp(session)); });
 }
 

@@ -80,10 +80,6 @@ StatusOr<std::vector<TxnOperation>> OperationsOf(const Session& session, const c
 
 }  // namespace
 
-const char kOneShotWords[] =
-    "In one request: --if 'KEY is VALUE' (or `version N`, `absent`, `exists`; may be repeated)\n"
-    "--then 'put KEY VALUE; delete KEY...; get KEY...' --else '...'";
-
 StatusOr<client::OneShot> ParseOneShot(const Session& session, const OneShotText& text) {
   client::OneShot one_shot;
   for (const std::string& condition : text.conditions) {

@@ -10,9 +10,6 @@
 
 namespace flotilla::kvctl {
 
-// What --if, --then and --else say; for people.
-extern const char kOneShotWords[];
-
 struct OneShotText {
   std::vector<std::string> conditions = {};  // each "KEY is VALUE", "KEY absent", ...
   std::string success = {};                  // commands, separated by semicolons

@@ -51,26 +51,36 @@ void AddReplicaCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto flags = std::make_shared<ReplicaFlags>();
-  CLI::App* replica = app.add_subcommand("replica", "The replicas of one group, by hand");
+  CLI::App* replica =
+      AddCommand(app, "replica",
+                 "Add, promote and remove the replicas of one group manually.\n\nThe balancer "
+                 "keeps the number of voters that the keyspace asks for. To change that number, "
+                 "use `kvctl keyspace alter --replicas`.",
+                 {{"Add a read replica, then remove it.",
+                   "kvctl replica add --group 3 --node n4 --learner\nkvctl replica remove --group "
+                   "3 --node n4"}});
   replica->require_subcommand(1);
-  const auto add = [&](const char* name, const char* help) {
-    CLI::App* command = replica->add_subcommand(name, help);
-    command->add_option("--group", flags->group, "the group's number, which is its shard's")
+  const auto add = [&](const char* name, const char* help, std::vector<HelpExample> examples) {
+    CLI::App* command = AddCommand(*replica, name, help, std::move(examples));
+    AddOption(*command, "--group GROUP", flags->group,
+              "The group's ID, which is also its shard's ID.")
         ->required();
-    command->add_option("--node", flags->node, "a node's number or address")->required();
+    AddOption(*command, "--node NODE", flags->node, kNodeHelp)->required();
     return command;
   };
-  CLI::App* command = add("add", "Give a node a replica");
+  CLI::App* command = add("add", "Add a replica of a group on a node.",
+                          {{"", "kvctl replica add --group 3 --node n4 --learner"}});
   command->add_flag("--learner", flags->learner,
-                    "a read replica: it never votes and holds up no write");
-  command->add_flag("!--no-wait", flags->wait, "do not wait for the job's end");
+                    "Add a non-voting read replica. Writes never wait for it.");
+  AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(Change(session, *flags, /*add=*/true)); });
-  command = add("remove", "Take a node's replica away");
-  command->add_flag("!--no-wait", flags->wait, "do not wait for the job's end");
-  command->callback([=, &session] { run(Change(session, *flags, /*add=*/false)); });
-  command =
-      add("promote", "Let a learner vote that has caught up; the balancer keeps to the number");
+  command = add("promote", "Make a learner that has caught up a voter.",
+                {{"", "kvctl replica promote --group 3 --node n4"}});
   command->callback([=, &session] { run(Promote(session, *flags)); });
+  command = add("remove", "Remove a group's replica from a node.",
+                {{"", "kvctl replica remove --group 3 --node n4"}});
+  AddNoWaitFlag(*command, flags->wait);
+  command->callback([=, &session] { run(Change(session, *flags, /*add=*/false)); });
 }
 
 }  // namespace flotilla::kvctl

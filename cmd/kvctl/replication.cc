@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/units.h"
+#include "cmd/kvctl/command.h"
 #include "cmd/kvctl/text.h"
 
 namespace flotilla::kvctl {
@@ -26,12 +27,19 @@ std::string TimeText(const google::protobuf::Duration& duration) {
 
 }  // namespace
 
-void AddLagFlags(CLI::App& command, ReplicationFlags& flags) {
-  command.add_option("--max-lag", flags.max_lag,
-                     "async: how far followers may fall behind, such as 500ms; 0: no bound");
-  command.add_option("--max-lag-bytes", flags.max_lag_bytes, "the same in log, such as 64MiB");
-  command.add_option("--max-lag-entries", flags.max_lag_entries, "the same in entries of the log");
-  command.add_option("--at-max-lag", flags.at_max_lag, "writes then wait or are refused")
+void AddLagFlags(CLI::App& command, ReplicationFlags& flags, bool show_defaults) {
+  AddOption(command, "--max-lag DURATION", flags.max_lag,
+            "With async replication, how far followers may fall behind in time; 0 means no limit.")
+      ->default_str(show_defaults ? "1s" : "");
+  AddOption(command, "--max-lag-bytes SIZE", flags.max_lag_bytes,
+            "The same limit in bytes of log; 0 means no limit.")
+      ->default_str(show_defaults ? "64MiB" : "");
+  AddOption(command, "--max-lag-entries N", flags.max_lag_entries,
+            "The same limit in log entries; 0 means no limit.")
+      ->default_str(show_defaults ? "0" : "");
+  AddOption(command, "--at-max-lag ACTION", flags.at_max_lag,
+            "What happens to writes at a lag limit: wait or refuse.")
+      ->default_str(show_defaults ? "wait" : "")
       ->check(CLI::IsMember({"wait", "refuse"}));
 }
 

@@ -27,7 +27,7 @@ struct ReplicationFlags {
 };
 
 // --max-lag and its like; the mode is a flag of some commands and an argument of others.
-void AddLagFlags(CLI::App& command, ReplicationFlags& flags);
+void AddLagFlags(CLI::App& command, ReplicationFlags& flags, bool show_defaults);
 // What is given. BAD_REQUEST.
 Status FillReplication(const ReplicationFlags& flags, v1::Replication& out);
 
@@ -43,7 +43,7 @@ template <class Nodes>
 void NoteUnsettled(Session& session, const Nodes& nodes) {
   for (const v1::UnsettledNode& node : nodes) {
     session.Note("n" + std::to_string(node.node_id()) +
-                 " may go by the replication of before for a while: " + node.reason());
+                 " may keep using the previous replication settings for a while: " + node.reason());
   }
 }
 

@@ -74,7 +74,7 @@ class Printer {
 
 Status Scan(Session& session, const ScanFlags& flags) {
   if (!flags.prefix.empty() && !(flags.from + flags.to).empty()) {
-    return Error(Reason::kBadRequest, "--prefix and --from or --to are given: choose one");
+    return Error(Reason::kBadRequest, "give either --prefix or a range (--from, --to), not both");
   }
   client::ScanOptions options;
   ASSIGN_OR_RETURN(options.prefix, session.Argument(flags.prefix));
@@ -103,13 +103,23 @@ Status Scan(Session& session, const ScanFlags& flags) {
 
 void AddScanCommand(CLI::App& app, Session& session) {
   auto flags = std::make_shared<ScanFlags>();
-  CLI::App* command = app.add_subcommand("scan", "List keys in order");
-  command->add_option("--prefix", flags->prefix, "keys that start so");
-  command->add_option("--from", flags->from, "keys from this one on");
-  command->add_option("--to", flags->to, "up to this one, itself not");
-  command->add_option("--limit", flags->limit, "rows at most; 0: all");
-  command->add_flag("--reverse", flags->reverse, "the last key first");
-  command->add_flag("--keys-only", flags->keys_only, "no values");
+  CLI::App* command =
+      AddCommand(app, "scan",
+                 "List keys and their values in key order.\n\nWithout a prefix or a range, lists "
+                 "the whole keyspace. Plain output has one line for each key, with a tab before "
+                 "the value; tabs, newlines, backslashes and unprintable bytes are escaped.",
+                 {{"", "kvctl scan --prefix user/"},
+                  {"List the last ten keys.", "kvctl scan --reverse --limit 10 --keys-only"}});
+  AddOption(*command, "--prefix PREFIX", flags->prefix,
+            "List only keys that start with this prefix.");
+  AddOption(*command, "--from KEY", flags->from,
+            "Start of the range, inclusive. The default is the first key.");
+  AddOption(*command, "--to KEY", flags->to,
+            "End of the range, exclusive. By default the range has no end.");
+  AddOption(*command, "--limit N", flags->limit, "Maximum number of keys; 0 means no limit.")
+      ->default_str("0");
+  command->add_flag("--reverse", flags->reverse, "List in descending order.");
+  command->add_flag("--keys-only", flags->keys_only, "Omit the values.");
   command->callback([=, &session] {
     const Status status = Scan(session, *flags);
     if (!status.ok()) session.Fail(status);

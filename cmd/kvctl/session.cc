@@ -43,7 +43,10 @@ StatusOr<client::Client*> Session::Client() {
   options.connection_timeout = std::min<Duration>(timeout, std::chrono::milliseconds(900));
   options.wait_for_ready = false;
   ASSIGN_OR_RETURN(std::unique_ptr<client::Client> made, client::Client::Create(options));
-  if (!flags.session.empty()) RETURN_IF_ERROR(made->JoinSession(Token()));
+  // The interactive shell carries its session from one client to the next.
+  if (!flags.session.empty() || (flags.consistency == "session" && !token_.empty())) {
+    RETURN_IF_ERROR(made->JoinSession(Token()));
+  }
   client_ = std::move(made);
   client_key_ = ClientKey();
   admin_.reset();
@@ -112,6 +115,11 @@ std::string Session::Token() const {
   return std::max({given, token_, client_ ? client_->SessionToken() : std::string()});
 }
 
+void Session::ResetClient() {
+  token_ = Token();
+  client_.reset();
+}
+
 void Session::TellSession() {
   if (!flags.session.empty() && exit_code != kUsage) Note("session: " + Token());
 }
@@ -120,7 +128,7 @@ StatusOr<std::string> Session::Argument(const std::string& text) const {
   if (!flags.hex) return text;
   if (auto bytes = FromHex(text)) return *std::move(bytes);
   return Error(Reason::kBadRequest,
-               fmt::format("'{}' is not hexadecimal, and --hex is given", text));
+               fmt::format("'{}' is not hexadecimal: with --hex, write two digits per byte", text));
 }
 
 StatusOr<std::string> Session::ReadFile(const std::string& path) {
@@ -188,7 +196,7 @@ int Session::Finish() {
   return Fail(kFailed,
               fmt::format("the output could not be written{}{}", error == 0 ? "" : ": ",
                           error == 0 ? "" : std::strerror(error)),
-              "free some space, or write elsewhere: what is there is not all");
+              "the output is incomplete: free disk space, or write it elsewhere");
 }
 
 int Session::Fail(const Status& status) {

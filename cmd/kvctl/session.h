@@ -74,6 +74,10 @@ class Session {
   void NoteToken(const std::string& token) { token_ = std::max(token_, token); }
   // With --session: tells what it has seen by now, for the next command.
   void TellSession();
+  // The newest session token that is known; empty: the session begins.
+  std::string Token() const;
+  // Discards the client after it was shut down. The next Client() makes a new one.
+  void ResetClient();
   // BAD_REQUEST unless it reads like 150ms, 5s, 2m.
   StatusOr<Duration> Timeout() const;
 
@@ -90,6 +94,9 @@ class Session {
   Format FormatFor(bool many) const;
   bool Color() const;
   bool IsTerminal() const;
+  // Whether a person reads the output: -o table, or a terminal without -o. Only then may a result
+  // be worded differently from the released plain output, which scripts depend on.
+  bool ForPeople() const { return flags.output.empty() ? IsTerminal() : flags.output == "table"; }
   void Print(std::string_view text);      // as it is
   void PrintLine(std::string_view text);  // and a newline
   // As people should see it: escaped, or hexadecimal with --hex.
@@ -111,8 +118,6 @@ class Session {
 
  private:
   std::string ClientKey() const;
-  // Of a session: the newest that is known; empty: it begins.
-  std::string Token() const;
 
   std::FILE* const out_;
   std::FILE* const err_;

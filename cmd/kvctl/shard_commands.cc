@@ -114,9 +114,13 @@ void AddRows(const Session& session, const v1::Shard& shard, Table& table) {
     table.Add({"size",
                fmt::format("{}, ~{} keys", HumanBytes(shard.load().bytes()), shard.load().keys())});
   }
-  if (shard.pinned()) table.Add({"pinned", "yes: put there by hand"});
+  if (shard.pinned()) {
+    table.Add({"pinned", session.ForPeople() ? "yes (placed manually)" : "yes: put there by hand"});
+  }
   if (shard.has_replication()) {
-    table.Add({"replication", ReplicationText(shard.replication()) + "; its own"});
+    table.Add(
+        {"replication", ReplicationText(shard.replication()) +
+                            (session.ForPeople() ? " (overrides the keyspace)" : "; its own")});
   }
 }
 
@@ -209,37 +213,56 @@ void AddShardCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto flags = std::make_shared<ShardFlags>();
-  CLI::App* shard = app.add_subcommand("shard", "Parts of keyspaces, each held by a group");
+  CLI::App* shard =
+      AddCommand(app, "shard",
+                 "Inspect, split, merge and move shards.\n\nA shard is a part of a keyspace, "
+                 "replicated by the Raft group with the same ID. The balancer splits, merges and "
+                 "moves shards automatically; these commands do it on demand.",
+                 {{"", "kvctl shard list"}});
   shard->require_subcommand(1);
-  const auto add = [&](const char* name, const char* help) {
-    CLI::App* command = shard->add_subcommand(name, help);
-    command->add_option("SHARD", flags->shard, "its number")->required();
-    return command;
-  };
-  const auto add_job = [&](const char* name, const char* help) {
-    CLI::App* command = add(name, help);
-    command->add_flag("!--no-wait", flags->wait, "do not wait for the job's end");
+  const auto add = [&](const char* name, const char* help, std::vector<HelpExample> examples) {
+    CLI::App* command = AddCommand(*shard, name, help, std::move(examples));
+    command->add_option("SHARD", flags->shard, "The shard's ID, from `kvctl shard list`.")
+        ->required();
     return command;
   };
 
-  CLI::App* command = shard->add_subcommand("list", "Show them; of one keyspace with --keyspace");
-  command->add_option("--node", flags->node, "only those with a replica there");
+  CLI::App* command =
+      AddCommand(*shard, "list", "List shards with their key ranges, replicas, leaders and load.",
+                 {{"List the shards of one keyspace.", "kvctl shard list --keyspace orders"}});
+  AddOption(*command, "--node NODE", flags->node,
+            "List only shards with a replica on this node (ID or address).");
   command->callback([=, &session] { run(ListShards(session, flags->node)); });
-  command = add("show", "Show one");
+  command = add("show", "Show the key range, replicas and size of a shard.",
+                {{"", "kvctl shard show 3"}});
   command->callback([=, &session] { run(ShowShard(session, flags->shard)); });
-  command = shard->add_subcommand("explain", "Say where a key is, and why");
-  command->add_option("KEY", flags->key, "the key; it need not exist")->required();
+  command = AddCommand(*shard, "explain", "Show which shard and nodes hold a key, and why.",
+                       {{"", "kvctl shard explain order/1 --keyspace orders"}});
+  command->add_option("KEY", flags->key, "The key. It does not have to exist.")->required();
   command->callback([=, &session] { run(Explain(session, flags->key)); });
 
-  command = add_job("split", "Make two of a shard; in the middle, unless told where");
-  CLI::Option* at = command->add_option("--at", flags->key, "range: first key of the new shard");
-  command->add_option("--at-slot", flags->slot, "hash: its first slot")->excludes(at);
+  command =
+      add("split",
+          "Split a shard in two.\n\nWithout --at or --at-slot, the shard is split in the middle.",
+          {{"", "kvctl shard split 3 --at order/5000"}});
+  CLI::Option* at = AddOption(*command, "--at KEY", flags->key,
+                              "First key of the new shard, for range partitioning.");
+  AddOption(*command, "--at-slot SLOT", flags->slot,
+            "First hash slot of the new shard, for hash partitioning.")
+      ->excludes(at);
+  AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(Split(session, *flags, *command)); });
-  command = add_job("merge", "Let a shard take in its right neighbour");
+  command = add("merge", "Merge the next shard, in key or slot order, into this one.",
+                {{"", "kvctl shard merge 3"}});
+  AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(Merge(session, *flags)); });
-  command = add_job("move", "Move a replica to another node");
-  command->add_option("--from", flags->from, "a node; without it a replica is added");
-  command->add_option("--to", flags->to, "a node; without it the replica is removed");
+  command = add("move", "Move one replica of a shard to another node.",
+                {{"", "kvctl shard move 3 --from n1 --to n4"}});
+  AddOption(*command, "--from NODE", flags->from,
+            "The node that gives up its replica. Without it, a replica is only added.");
+  AddOption(*command, "--to NODE", flags->to,
+            "The node that receives the replica. Without it, a replica is only removed.");
+  AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(Move(session, *flags)); });
 }
 

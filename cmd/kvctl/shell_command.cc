@@ -1,8 +1,9 @@
-// shell: kvctl's commands one after another on one connection, with history and completion.
+// shell: kvctl's commands one after another, typed with history and completion, or from a pipe.
 #include <cstdio>
 #include <iostream>
 
 #include "cmd/kvctl/app.h"
+#include "cmd/kvctl/cancellable.h"
 #include "cmd/kvctl/line_editor.h"
 #include "cmd/kvctl/script_reader.h"
 
@@ -10,26 +11,26 @@ namespace flotilla::kvctl {
 namespace {
 
 constexpr char kHelp[] =
-    "put, get, delete, cas, scan, count, sum, batch, txn, status, member, leader, snapshot, node,\n"
-    "keyspace, shard, group, job, timestamp, bench, version: as on the command line, global flags\n"
-    "included; `put --help` tells more. Words with blanks go in quotes. `exit` or Ctrl-D leaves.";
+    "\nIn this shell, type commands without `kvctl`, and quote words that contain spaces.\n"
+    "Ctrl-C cancels the line or the running command. `exit` or Ctrl-D leaves.";
+
+bool IsShellExit(const ScriptCommand& command) {
+  return command.Name() == "exit" || command.Name() == "quit";
+}
 
 // Runs one command; false: the shell is to end.
 bool RunShellCommand(Session& session, const ScriptCommand& command) {
   const std::string first = command.Name();
-  if (first == "exit" || first == "quit") return false;
-  if (first == "help") {
-    session.PrintLine(kHelp);
-    return true;
-  }
+  if (IsShellExit(command)) return false;
   if (first == "shell") {
-    session.Fail(kUsage, "this is the shell", "");
+    session.Fail(kUsage, "you are already in the shell", "type a command, or `help` to list them");
     return true;
   }
   // Flags given on one line do not stay for the next.
   const GlobalFlags flags = session.flags;
   RunCommandLine(session, command.words);
   session.flags = flags;
+  if (first == "help" && command.words.size() == 1) session.PrintLine(kHelp);
   std::fflush(stdout);
   return true;
 }
@@ -45,8 +46,10 @@ void RunInteractively(Session& session) {
     const auto commands = ScriptReader(session, Dialect::kShell, "").Parse(*line);
     if (!commands.ok()) {
       session.Fail(commands.status());
-    } else if (!commands->empty() && !RunShellCommand(session, commands->front())) {
-      break;
+    } else if (!commands->empty()) {
+      if (IsShellExit(commands->front())) break;
+      RunInChildProcess(session, editor.ctrl_c(),
+                        [&] { RunShellCommand(session, commands->front()); });
     }
   }
   session.exit_code = kDone;
@@ -68,8 +71,17 @@ void RunScript(Session& session) {
 }  // namespace
 
 void AddShellCommand(CLI::App& app, Session& session) {
-  CLI::App* command =
-      app.add_subcommand("shell", "Type commands one after another; also from a pipe");
+  CLI::App* command = AddCommand(
+      app, "shell",
+      "Run kvctl commands at an interactive prompt, or from a pipe.\n\n"
+      "Type commands without `kvctl`. Global options given to `kvctl shell` apply to every "
+      "command; those on a line apply to that line only. Tab completes commands and options, "
+      "Ctrl-C cancels the line or the running command, and `exit` or Ctrl-D leaves. The history is "
+      "kept in $XDG_STATE_HOME/kvctl_history, or else in ~/.kvctl_history.\n\n"
+      "Commands from a pipe share one connection. The first one that fails ends the shell with its "
+      "exit code.",
+      {{"", "kvctl shell"},
+       {"Run a script.", "printf 'put color blue\\nget color\\n' | kvctl shell"}});
   command->callback([&session] {
     session.in_shell = true;
     if (LineEditor::AtTerminal()) {

@@ -119,7 +119,7 @@ Status AskForReplicas(Session& session, ClusterView& view) {
 Status Show(Session& session) {
   ASSIGN_OR_RETURN(ClusterView view, AskEveryNode(session));
   if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
-    session.Note(fmt::format("replicas were not counted: {}", MessageOf(asked)));
+    session.Warn(fmt::format("could not check for under-replicated shards: {}", MessageOf(asked)));
   }
   if (session.FormatFor(true) == Format::kJson) {
     session.PrintLine(ToJson(view));
@@ -129,8 +129,9 @@ Status Show(Session& session) {
     if (view.cluster_version != 0) session.PrintLine(VersionsLine(view));
     if (view.lost_writes > 0) {
       session.PrintLine(fmt::format(
-          "{} writes were lost with asynchronous leaders, and are kept: `kvctl lost-writes list`",
-          view.lost_writes));
+          "{} {}: `kvctl lost-writes list`", view.lost_writes,
+          session.ForPeople() ? "asynchronous writes were lost in a failover and saved for recovery"
+                              : "writes were lost with asynchronous leaders, and are kept"));
     }
     for (const std::string& note : view.notes) session.PrintLine(note);
     if (view.problems.empty()) {
@@ -162,8 +163,16 @@ void Watch(Session& session) {
 void AddStatusCommand(CLI::App& app, Session& session) {
   auto watch = std::make_shared<bool>(false);
   CLI::App* command =
-      app.add_subcommand("status", "Show every node; exit code 9 when something is wrong");
-  command->add_flag("--watch", *watch, "again every second, until Ctrl-C");
+      AddCommand(app, "status",
+                 "Show the state of every node and check the cluster's health.\n\n"
+                 "For each node, DIRECTORY is its role in the Raft group that stores the cluster's "
+                 "metadata, SHARDS is the number of shards with a replica on it, LEADS is how many "
+                 "of those it leads, and LAG is its largest replication lag in log entries.\n\n"
+                 "The exit code is 9 if there is a problem, such as an unreachable node or a group "
+                 "without a leader.",
+                 {{"", "kvctl status"},
+                  {"Get one record per replica, for a script.", "kvctl status -o json"}});
+  command->add_flag("--watch", *watch, "Refresh every second until Ctrl-C.");
   command->callback([=, &session] {
     if (*watch) return Watch(session);
     const Status status = Show(session);

@@ -9,6 +9,7 @@
 
 #include "cmd/kvctl/app.h"
 #include "cmd/kvctl/asking.h"
+#include "cmd/kvctl/cancellable.h"
 #include "cmd/kvctl/json.h"
 #include "cmd/kvctl/line_editor.h"
 #include "cmd/kvctl/locks.h"
@@ -80,6 +81,22 @@ StatusOr<bool> RunTypedLine(const Session& session, TxnScript& script, const std
   return true;
 }
 
+// As RunTypedLine(), but Ctrl-C cancels the statement and rolls the transaction back.
+StatusOr<bool> RunCancellably(Session& session, TxnScript& script, const CtrlC& ctrl_c,
+                              const std::string& line) {
+  const auto client = session.Client();
+  if (line.empty() || !client.ok()) return RunTypedLine(session, script, line);
+  StatusOr<bool> more = true;
+  if (!RunOrShutDown(**client, ctrl_c, [&] { more = RunTypedLine(session, script, line); }))
+    return more;
+  const bool was_open = script.open();
+  script.Finish().IgnoreError();
+  session.ResetClient();
+  if (ReasonOf(more.status()) == Reason::kOutcomeUnknown) return more;
+  session.Note(was_open ? "\ncancelled; the transaction has been rolled back" : "\ncancelled");
+  return more.value_or(true);
+}
+
 void RunInteractively(Session& session, const client::TransactionOptions& options) {
   TxnScript script(session, options, /*interactive=*/true);
   LineEditor editor("txn> ", TxnScript::Complete, HistoryFile());
@@ -88,7 +105,8 @@ void RunInteractively(Session& session, const client::TransactionOptions& option
     editor.SetPrompt(script.open() ? "txn*> " : "txn> ");
     const auto line = editor.Next();
     if (!line) session.PrintLine("");
-    const StatusOr<bool> more = line ? RunTypedLine(session, script, *line) : false;
+    const StatusOr<bool> more =
+        line ? RunCancellably(session, script, editor.ctrl_c(), *line) : false;
     if (!more.ok()) session.Fail(more.status());
     std::fflush(stdout);
     if (more.ok() && !*more) break;
@@ -102,8 +120,8 @@ Status Transact(Session& session, const TxnFlags& flags) {
     if (flags.read_only || session.flags.at != 0 || flags.pessimistic ||
         flags.isolation != TxnFlags().isolation) {
       return Error(Reason::kBadRequest,
-                   "--if, --then and --else are one request, and go without --read-only, --at, "
-                   "--isolation and --pessimistic");
+                   "--if, --then and --else cannot be combined with --read-only, --at, --isolation "
+                   "or --pessimistic");
     }
     return RunOneShot(session, flags.one_shot);
   }
@@ -126,7 +144,8 @@ Status Transact(Session& session, const TxnFlags& flags) {
 Status NotOpen(std::uint64_t id) {
   return Error(
       Reason::kTxnNotFound,
-      fmt::format("no node has transaction {} open: it has ended, or is being committed", id));
+      fmt::format("transaction {} is not open on any reachable node: it has ended or is committing",
+                  id));
 }
 
 // Of all nodes, oldest first.
@@ -139,10 +158,10 @@ StatusOr<std::vector<v1::TransactionStatus>> OpenTransactions(Session& session) 
     if (some.ok()) {
       open.insert(open.end(), some->transactions().begin(), some->transactions().end());
       if (some->more()) {
-        session.Note(fmt::format("{} has newer transactions than were listed", node));
+        session.Warn(fmt::format("the list is truncated: {} has more, newer transactions", node));
       }
     } else {
-      session.Note(fmt::format("not listed: {}", MessageOf(some.status())));
+      session.Warn(fmt::format("the list is incomplete: {}", MessageOf(some.status())));
     }
   }
   std::sort(open.begin(), open.end(),
@@ -158,8 +177,8 @@ Status ListTransactions(Session& session, std::uint64_t only) {
     if (open.empty()) return NotOpen(only);
   }
   const Format format = session.FormatFor(true);
-  Table table(
-      {">transaction", "node", ">age", "isolation", "locking", "phase", ">written", ">read"});
+  Table table({">transaction", "node", ">age", "isolation", "locking", "phase", ">keys written",
+               ">keys read"});
   JsonArray json;
   for (const v1::TransactionStatus& one : open) {
     const std::string isolation = Lower(v1::Isolation_Name(one.isolation()), "ISOLATION_");
@@ -220,48 +239,76 @@ void AddTxnCommands(CLI::App& app, Session& session) {
   };
   auto flags = std::make_shared<TxnFlags>();
   auto id = std::make_shared<std::uint64_t>(0);
-  CLI::App* txn = app.add_subcommand("txn", "Read and write many keys in one transaction");
+  CLI::App* txn = AddCommand(
+      app, "txn",
+      "Run a transaction, or inspect and abort open ones.\n\n"
+      "Reads statements from -c, -f or standard input; on a terminal it prompts for them. A script "
+      "stops at its first error, and a transaction that was not committed is rolled back. The exit "
+      "code is 4 after a conflict (retry the transaction) and 7 if the outcome of the commit is "
+      "unknown.\n\n"
+      "With --if, --then and --else, the whole transaction is one request: it checks the "
+      "conditions and runs one of the two branches atomically. The exit code is 4 if a condition "
+      "fails.",
+      {{"Read one key and write two, atomically.",
+        "kvctl txn -c 'get account/alice; put account/alice 90; put account/bob 60; commit'"},
+       {"Lock a key before changing it.",
+        "kvctl txn --pessimistic -c 'get color for update; put color green; commit'"},
+       {"Run a conditional transaction in one request.",
+        "kvctl txn --if 'color is green' --then 'put color blue' --else 'get color'"}});
   txn->require_subcommand(0, 1);
   CLI::Option* const file =
-      txn->add_option("-f,--file", flags->file, "the commands; - reads standard input");
-  CLI::Option* const commands =
-      txn->add_option("-c,--commands", flags->commands, "the commands, separated by semicolons")
-          ->excludes(file);
-  txn->add_option("--if", flags->one_shot.conditions, "what must hold, in one request")
+      AddOption(*txn, "-f,--file PATH", flags->file,
+                "Read the statements from this file. `-` reads standard input.");
+  CLI::Option* const commands = AddOption(*txn, "-c,--commands STATEMENTS", flags->commands,
+                                          "Run these statements, separated by semicolons.")
+                                    ->excludes(file);
+  AddOption(*txn, "--if CONDITION", flags->one_shot.conditions,
+            "A condition: `KEY is VALUE`, `KEY version N`, `KEY absent` or `KEY exists`. Repeat "
+            "the option for more conditions.")
       ->allow_extra_args(false)
       ->excludes(file)
       ->excludes(commands);
   for (const auto& [name, side, what] :
-       {std::tuple("--then", &flags->one_shot.success, "commands, done if it does"),
-        std::tuple("--else", &flags->one_shot.failure, "commands, done if it does not")}) {
-    txn->add_option(name, *side, what)->excludes(file)->excludes(commands);
+       {std::tuple("--then STATEMENTS", &flags->one_shot.success,
+                   "The put, delete and get statements to run if all conditions hold."),
+        std::tuple("--else STATEMENTS", &flags->one_shot.failure,
+                   "The put, delete and get statements to run if a condition fails.")}) {
+    AddOption(*txn, name, *side, what)->excludes(file)->excludes(commands);
   }
-  txn->add_option("--isolation", flags->isolation,
-                  "read-uncommitted, read-committed, repeatable-read or serializable (default)");
-  txn->add_flag("--read-only", flags->read_only, "nothing will be written; --at implies it");
-  txn->add_flag("--pessimistic", flags->pessimistic,
-                "lock what is written, and, if serializable, what is read, on the way");
-  txn->add_option("--lock-timeout", flags->lock_timeout,
-                  "how long to wait for a lock; default: as long as --timeout");
-  txn->add_option("--lifetime", flags->lifetime,
-                  "a transaction that takes longer is rolled back; default 60s, up to 10m");
-  txn->footer(std::string("From a terminal without -f and -c: type them.\n") + kTxnCommands + "\n" +
-              kOneShotWords);
+  AddOption(
+      *txn, "--isolation LEVEL", flags->isolation,
+      "The isolation level: read-uncommitted, read-committed, repeatable-read or serializable.")
+      ->default_str(flags->isolation);
+  txn->add_flag("--read-only", flags->read_only, "Refuse writes. --at implies this.");
+  txn->add_flag(
+      "--pessimistic", flags->pessimistic,
+      "Lock keys when they are written and, at the serializable level, when they are read.");
+  AddOption(*txn, "--lock-timeout DURATION", flags->lock_timeout,
+            "How long to wait for a lock. The default is the value of --timeout.");
+  AddOption(*txn, "--lifetime DURATION", flags->lifetime,
+            "Abort a transaction that is open for longer than this, at most 10m.")
+      ->default_str(flags->lifetime);
   txn->callback([=, &session] {
     if (txn->get_subcommands().empty()) run(Transact(session, *flags));
   });
-  CLI::App* command = txn->add_subcommand("list", "Show the transactions that are open");
+  constexpr char kIdHelp[] = "The transaction's ID, from `kvctl txn list`.";
+  CLI::App* command =
+      AddCommand(*txn, "list", "List the open transactions of all nodes, oldest first.",
+                 {{"", "kvctl txn list"}});
   command->callback([=, &session] { run(ListTransactions(session, 0)); });
-  command = txn->add_subcommand("show", "Show a transaction, and what it has locked");
-  command->add_option("TRANSACTION", *id, "its number")->required();
+  command = AddCommand(*txn, "show", "Show an open transaction and the locks that it holds.",
+                       {{"", "kvctl txn show 115964116992000001"}});
+  command->add_option("TRANSACTION", *id, kIdHelp)->required();
   command->callback([=, &session] {
     Status status = ListTransactions(session, *id);
     if (status.ok()) status = ListLocks(session, *id);
     run(status);
   });
-  command = txn->add_subcommand("abort", "Roll a transaction back");
-  command->add_option("TRANSACTION", *id, "its number")->required();
+  command = AddCommand(*txn, "abort", "Roll back an open transaction and release its locks.",
+                       {{"", "kvctl txn abort 115964116992000001"}});
+  command->add_option("TRANSACTION", *id, kIdHelp)->required();
   command->callback([=, &session] { run(AbortTransaction(session, *id)); });
+  txn->footer(kTxnCommands);  // Last, so that the subcommands do not inherit it.
 }
 
 }  // namespace flotilla::kvctl

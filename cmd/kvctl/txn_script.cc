@@ -107,14 +107,22 @@ bool Ends(const Status& status) {
 }  // namespace
 
 const char kTxnCommands[] =
-    "begin [LEVEL] [read-only|pessimistic]\n"
-    "                            read-uncommitted, read-committed, repeatable-read, serializable\n"
-    "get KEY...                  put KEY VALUE       delete KEY...       scan [FROM [TO]]\n"
-    "get KEY... for update|share [nowait|skip-locked]                    scan ... for update|share "
-    "...\n"
-    "savepoint NAME              rollback [to NAME]  commit\n"
-    "Words with blanks go in quotes; `#` starts a comment. Without `begin` the first command "
-    "begins.";
+    "Statements:\n"
+    "  begin [LEVEL] [MODE]     Start a transaction. Without it, the first statement starts one.\n"
+    "  get KEY... [LOCK]        Read keys.\n"
+    "  scan [FROM [TO]] [LOCK]  Read the keys from FROM (inclusive) to TO (exclusive).\n"
+    "  put KEY VALUE            Write a key.\n"
+    "  delete KEY...            Delete keys.\n"
+    "  savepoint NAME           Set a savepoint.\n"
+    "  rollback [to NAME]       Roll back the transaction, or only the writes since a savepoint.\n"
+    "  commit                   Commit the transaction.\n"
+    "  exit                     Leave, and roll back an open transaction.\n"
+    "\n"
+    "LEVEL is read-uncommitted, read-committed, repeatable-read or serializable.\n"
+    "MODE is read-only or pessimistic.\n"
+    "LOCK is `for update` or `for share`, optionally followed by `nowait` or `skip-locked`.\n"
+    "Semicolons separate statements, and `#` starts a comment. Quote words that contain spaces.\n"
+    "At the prompt, Ctrl-C discards the line. During a statement, it rolls back the transaction.";
 
 StatusOr<client::Isolation> IsolationNamed(const std::string& name) {
   std::string hyphenated = ToLowerAscii(TrimSpace(name));
@@ -123,7 +131,7 @@ StatusOr<client::Isolation> IsolationNamed(const std::string& name) {
     if (hyphenated == text) return level;
   }
   return Error(Reason::kBadRequest,
-               fmt::format("'{}' is no isolation level: read-uncommitted, read-committed, "
+               fmt::format("unknown isolation level '{}': use read-uncommitted, read-committed, "
                            "repeatable-read or serializable",
                            name));
 }
@@ -214,7 +222,7 @@ Status TxnScript::Dispatch(const ScriptCommand& command) {
     return Taken();
   }
   return Error(Reason::kBadRequest,
-               fmt::format("'{}' is no command of a transaction: `help` lists them",
+               fmt::format("unknown statement '{}': `help` lists the statements",
                            Escape(command.words.front().substr(0, 40))));
 }
 
@@ -239,7 +247,8 @@ void TxnScript::Say(std::string_view words) {
 
 Status TxnScript::Begin(const Words& words) {
   if (txn_ != nullptr) {
-    return Error(Reason::kBadRequest, "a transaction is open: commit it, or roll it back, first");
+    return Error(Reason::kBadRequest,
+                 "a transaction is already open: commit it or roll it back first");
   }
   client::TransactionOptions options = options_;
   for (const std::string& word : words) {

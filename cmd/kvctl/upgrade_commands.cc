@@ -67,7 +67,7 @@ std::string UpgradeJson(const v1::UpgradeStatus& status) {
 }
 
 void PrintNodeVersions(Session& session, const v1::UpgradeStatus& status, Format format) {
-  Table table({"node", "address", "release", "supports", "data needs"});
+  Table table({"node", "address", "release", "supports", "data version"});
   for (const v1::NodeVersions& node : status.nodes()) {
     std::vector<std::string> row = {
         fmt::format("{}{}", format == Format::kPlain ? "" : "n", node.node_id()), node.address(),
@@ -124,16 +124,25 @@ Status FinalizeUpgrade(Session& session, bool dry_run) {
 }  // namespace
 
 void AddUpgradeCommands(CLI::App& app, Session& session) {
-  CLI::App* upgrade = app.add_subcommand("upgrade", "Show or raise the cluster version");
+  CLI::App* upgrade =
+      AddCommand(app, "upgrade",
+                 "Check or finalize a rolling upgrade.\n\nRestart the nodes with the new release "
+                 "one at a time, then finalize the upgrade to raise the cluster version.",
+                 {{"", "kvctl upgrade status"}});
   upgrade->require_subcommand(1);
-  upgrade->add_subcommand("status", "Show the cluster version and the release of every node")
+  AddCommand(*upgrade, "status", "Show the cluster version and the release that each node runs.",
+             {{"", "kvctl upgrade status -o table"}})
       ->callback([&session] {
         if (const Status shown = ShowUpgrade(session); !shown.ok()) session.Fail(shown);
       });
   auto dry_run = std::make_shared<bool>(false);
-  CLI::App* finalize = upgrade->add_subcommand(
-      "finalize", "Raise the cluster version; afterwards no node can go back to an older release");
-  finalize->add_flag("--dry-run", *dry_run, "Check the nodes and change nothing");
+  CLI::App* finalize = AddCommand(
+      *upgrade, "finalize",
+      "Raise the cluster version once every node runs the new release.\n\nThis cannot be undone: "
+      "afterwards no node can go back to a release that does not support the new version.",
+      {{"Check first, then finalize.",
+        "kvctl upgrade finalize --dry-run\nkvctl upgrade finalize"}});
+  finalize->add_flag("--dry-run", *dry_run, "Check the nodes and change nothing.");
   finalize->callback([dry_run, &session] {
     if (const Status done = FinalizeUpgrade(session, *dry_run); !done.ok()) session.Fail(done);
   });

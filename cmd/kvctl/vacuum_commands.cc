@@ -52,7 +52,7 @@ std::string ReaderName(const v1::OldReader& reader) {
 }
 
 std::string LastRun(const v1::VacuumRunStatus& run) {
-  if (run.running()) return "under way";
+  if (run.running()) return "running";
   if (run.runs() == 0) return "none";
   if (!run.failure().empty()) return run.failure();
   return fmt::format("{} dropped in {:.1f}s", run.versions_dropped(), Seconds(run.took()));
@@ -98,13 +98,13 @@ Status ShowStatus(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   const Format format = session.FormatFor(true);
   Table table({"node", ">group", "keyspace", ">versions", ">dead", ">bytes", ">due", ">files",
-               ">kept", "held up by", "last run"});
+               ">kept", "blocked by", "last run"});
   JsonArray groups;
   JsonArray readers;
   for (const std::string& address : nodes) {
     const auto node = admin->VacuumStatus(address);
     if (!node.ok()) {
-      session.Note(fmt::format("not shown: {}", MessageOf(node.status())));
+      session.Warn(fmt::format("the list is incomplete: {}", MessageOf(node.status())));
       continue;
     }
     for (const v1::GroupVacuum& group : node->groups()) {
@@ -166,7 +166,7 @@ StatusOr<std::vector<Place>> PlacesOf(Session& session, const std::vector<std::u
   });
   if (!places.empty()) return places;
   return Error(Reason::kGroupNotFound,
-               "no node that answers has such a group: `kvctl vacuum status` lists them");
+               "no reachable node has a matching group: `kvctl vacuum status` lists the groups");
 }
 
 Status Run(Session& session, const std::vector<std::uint64_t>& groups) {
@@ -179,8 +179,8 @@ Status Run(Session& session, const std::vector<std::uint64_t>& groups) {
   Status failed;
   std::uint64_t done = 0;
   for (const Place& place : places) {
-    session.Progress(fmt::format("group {} on n{} ({} of {})", place.group_id, place.node_id,
-                                 ++done, places.size()));
+    session.Progress(fmt::format("vacuuming group {} on n{} ({} of {})", place.group_id,
+                                 place.node_id, ++done, places.size()));
     const auto response = admin.VacuumRun(place.address, place.group_id);
     if (!response.ok()) {
       // Every group gets its turn, whatever becomes of another.
@@ -218,14 +218,27 @@ void AddVacuumCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto groups = std::make_shared<std::vector<std::uint64_t>>();
-  CLI::App* vacuum = app.add_subcommand("vacuum", "The collector of old versions");
+  CLI::App* vacuum =
+      AddCommand(app, "vacuum",
+                 "Inspect and run the garbage collection of old MVCC versions.\n\nNodes vacuum "
+                 "automatically unless they run with `--vacuum false`.",
+                 {{"", "kvctl vacuum status"}});
   vacuum->require_subcommand(1);
-  CLI::App* command = vacuum->add_subcommand(
-      "status", "Show what old versions there are on each node, and who holds them up");
+  CLI::App* command =
+      AddCommand(*vacuum, "status",
+                 "Show the old versions in each replica, and what blocks their removal.\n\nDEAD "
+                 "counts superseded versions, and DUE counts those that may be removed now. KEPT "
+                 "is how far back snapshot reads can go. BLOCKED BY names a transaction that needs "
+                 "versions beyond the retention period.",
+                 {{"", "kvctl vacuum status --keyspace orders -o table"}});
   command->callback([=, &session] { run(ShowStatus(session)); });
-  command = vacuum->add_subcommand(
-      "run", "Drop what neither the retention nor a reader keeps; of --keyspace, or of all");
-  command->add_option("GROUP", *groups, "of these groups alone");
+  command = AddCommand(*vacuum, "run",
+                       "Remove old versions now.\n\nKeeps versions that are within the retention "
+                       "period or that an open transaction needs.",
+                       {{"", "kvctl vacuum run --keyspace orders"}});
+  command->add_option(
+      "GROUP", *groups,
+      "The IDs of the groups to vacuum. The default is all groups, or those of --keyspace.");
   command->callback([=, &session] { run(Run(session, *groups)); });
 }
 
