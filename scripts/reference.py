@@ -17,7 +17,7 @@ DOCS = Path(__file__).resolve().parents[1] / "docs"
 PROGRAMS = ("kvd", "kvctl")
 GLOBAL_OPTIONS = "Global options"
 HEADING = re.compile(r"[A-Z][\w ,/-]{0,40}:")
-ITEM = re.compile(r"  (\S.*?)(?:  +(\S.*))?")
+ITEM = re.compile(r"  (?!\d+\. )(\S.*?)(?:  +(\S.*))?")  # A numbered list stays as it is.
 CONTINUATION_INDENT = "    "
 
 
@@ -155,7 +155,8 @@ def markdown_block(page: Page, section: Section, block: Block) -> str:
     if isinstance(block, Paragraph):
         return markdown_text(block.text)
     if isinstance(block, Verbatim):
-        return "\n".join(["```sh" if section.title == "Examples" else "```text", *block.lines, "```"])
+        language = "sh" if section.title == "Examples" else "text"
+        return "\n".join([f"```{language}", *block.lines, "```"])
     kind = ("Command" if section.lists_commands() else
             "Argument" if section.title == "Arguments" else
             "Option" if block.rows[0][0].startswith("-") else "Name")

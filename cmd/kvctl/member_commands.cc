@@ -124,11 +124,12 @@ void AddMemberCommands(CLI::App& app, Session& session) {
       *member, "list", "List the members with their addresses and their roles in the directory.",
       {{"", "kvctl member list -o table"}});
   command->callback([=, &session] { run(ListMembers(session)); });
-  command = AddCommand(*member, "add",
-                       "Add a running node to the cluster.\n\nStart the node first, with an empty "
-                       "data directory and `kvd --join`. A node that can reach one of its --join "
-                       "addresses joins without this command.",
-                       {{"", "kvctl member add db4:7101 --learner"}});
+  command = AddCommand(
+      *member, "add",
+      "Add a running node to the cluster.\n\nStart the node first, with an empty data directory "
+      "and `kvd --join`. Such a node asks to join by itself, so this command is rarely needed. The "
+      "node must be able to reach one of its --join addresses in either case.",
+      {{"", "kvctl member add db4:7101 --learner"}});
   command->add_option("ADDRESS", *node, "The node's address, as HOST:PORT.")->required();
   command->add_flag("--learner", *learner, "Add the node as a non-voting member of the directory.");
   command->callback([=, &session] { run(AddMember(session, *node, *learner)); });

@@ -30,6 +30,7 @@ sys.dont_write_bytecode = True
 sys.path.insert(0, str(SCRIPTS))
 import reference  # noqa: E402
 
+NO_NODE = f"127.0.0.1:{harness.free_ports(1)[0]}"  # keeps kvctl away from its default endpoints
 USAGE = 2  # the exit code for an invalid command line
 GLOBAL_FLAGS = {"--help", "--endpoints", "--keyspace", "--timeout", "--consistency", "--at",
                 "--staleness", "--session", "--output", "--hex", "--no-color", "--verbose"}
@@ -42,7 +43,8 @@ def pages():
 
 
 def run(*command, **options):
-    env = {**os.environ, "PATH": f"{BINARIES}:{os.environ['PATH']}", **options.pop("env", {})}
+    env = {**os.environ, "PATH": f"{BINARIES}:{os.environ['PATH']}", "KVCTL_ENDPOINTS": NO_NODE,
+           **options.pop("env", {})}
     return subprocess.run(command, env=env, capture_output=True, text=True, timeout=120,
                           stdin=subprocess.DEVNULL, **options)
 
@@ -76,7 +78,7 @@ class Help(unittest.TestCase):
     def test_no_help_or_hint_names_the_development_script(self):
         for source in (harness.REPOSITORY / "cmd" / "kvctl").glob("*.cc"):
             self.assertNotIn("./dev", source.read_text(), source)
-        refused = run("kvctl", "get", "k", "--endpoints", f"127.0.0.1:{harness.free_ports(1)[0]}")
+        refused = run("kvctl", "get", "k")
         self.assertIn("`kvd --dev`", refused.stderr)
 
     def test_version(self):
@@ -290,9 +292,8 @@ class Examples(KvctlCluster):
     """Runs each example as written, except that made-up addresses and IDs become real ones."""
 
     # The tests below run these families; test_the_other_commands() runs all the rest.
-    MANUAL_PLACEMENT = ("member", "keyspace", "replica", "group", "leader", "shard", "job",
-                        "vacuum")
-    SEPARATE = (*MANUAL_PLACEMENT, "", "txn", "node", "lost-writes")
+    MANUAL_PLACEMENT = ("member", "replica", "group", "leader", "shard", "job", "vacuum")
+    SEPARATE = (*MANUAL_PLACEMENT, "", "txn", "keyspace", "node", "lost-writes")
 
     def run_examples(self, names, real=None):
         for name in names:
@@ -313,12 +314,12 @@ class Examples(KvctlCluster):
     def test_manual_placement(self):
         self.FLAGS = ("--balance", "false")  # The balancer would undo the examples.
         self.form(3)
-        # The new node has nobody to ask, so it waits to be added.
-        *ports, unused = harness.free_ports(3)
-        new = harness.Node(self.directory, 4, ports, self.FLAGS)
+        self.run_examples(commands_of("keyspace"))  # `orders` is shard 3, on nodes 1 to 3.
+        new = harness.Node(self.directory, 4, harness.free_ports(2),
+                           [*self.FLAGS, "--promote-joined", "false"])
         self.addCleanup(new.end)
-        new.start([f"127.0.0.1:{unused}"], 0)
-        wait_for("the new node", lambda: harness.fetch(f"http://{new.http}/healthz")[0] == 200)
+        new.start(self.join, 0)
+        self.wait_ready([new])
         names = [name for name in commands_of(*self.MANUAL_PLACEMENT) if name != "member remove"]
         for name in names:
             if name.endswith(" promote"):
