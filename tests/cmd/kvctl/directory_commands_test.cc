@@ -191,7 +191,8 @@ TEST_F(KvctlDirectory, ReplicationIsSetForAKeyspaceOrAGroup) {
   node.set_node_id(3);
   node.set_reason("no connection");
   const Outcome inherit = Run({"group", "set-replication", "7", "inherit"});
-  EXPECT_THAT(inherit.err, HasSubstr("n3 may go by the replication of before for a while: no con"));
+  EXPECT_THAT(inherit.err,
+              HasSubstr("n3 may keep using the previous replication settings for a while: no con"));
   EXPECT_THAT(
       server_.asked,
       ElementsAre("AlterKeyspaceRequest name: \"users\" replication { mode: REPLICATION_MODE_ASYNC "
@@ -230,7 +231,7 @@ TEST_F(KvctlDirectory, LostWritesAreShownAndDiscardedByName) {
   server_.lost.add_silent_node_ids(3);
   const Outcome list = Run({"lost-writes", "list"});
   EXPECT_EQ(list.out, "7-3-10\tn2\t7\t2\t2023-11-14T22:13:20.123Z\t2023-11-14T22:13:21.123Z\n");
-  EXPECT_THAT(list.err, HasSubstr("n3 does not answer, and may have more"));
+  EXPECT_THAT(list.err, HasSubstr("n3 is unreachable and may have more"));
 
   server_.lost_writes.resize(2);
   for (v1::LostWrite& write : server_.lost_writes) {
@@ -266,7 +267,7 @@ TEST_F(KvctlDirectory, AnErrorHasItsExitCodeAndAHint) {
   EXPECT_EQ(exists.exit_code, 1);
   EXPECT_EQ(exists.err,
             "error: there is a keyspace users already\n"
-            "hint:  `kvctl keyspace show` tells how it is\n");
+            "hint:  choose another name, or see its settings with `kvctl keyspace show`\n");
   server_.error = Error(Reason::kShardBusy, "job 8 is about shard 2");
   EXPECT_EQ(Run({"shard", "merge", "2"}).exit_code, kUnavailable);
 }
@@ -395,7 +396,7 @@ TEST_F(KvctlDirectory, GroupsAreShownByTheirNodesOwnWord) {
             "2\tdefault\tn1\t6\t90\t5\tn1 leader, n2 ?, n3 ?\n");
   const Outcome table = Run({"group", "list", "-o", "table"});
   EXPECT_THAT(table.out, HasSubstr("GROUP  KEYSPACE"));
-  EXPECT_THAT(table.out, HasSubstr("awake"));
+  EXPECT_THAT(table.out, HasSubstr("active"));
   EXPECT_EQ(Run({"group", "show", "2"}).out, "1\t" + server_.address() +
                                                  "\tleader\t6\t90\t85\t5\n"
                                                  "2\t-\t?\t-\t-\t-\t-\n"

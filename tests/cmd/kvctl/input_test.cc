@@ -62,7 +62,7 @@ TEST_F(KvctlInput, EmptyValuesInDestructiveCommandsGetAWarning) {
   EXPECT_THAT(RunBatch("delete-range a ''").err, testing::HasSubstr(":1:16: TO is empty"));
   EXPECT_EQ(Run({"delete", "--from", "a"}).err, "");
   EXPECT_EQ(Run({"scan", "--to=", "--keyspace="}).err, "");
-  EXPECT_THAT(Run({"delete", "--prefix="}).err, testing::StartsWith("error: what to delete?"));
+  EXPECT_THAT(Run({"delete", "--prefix="}).err, testing::StartsWith("error: nothing to delete"));
 }
 
 TEST_F(KvctlInput, IntegersAreDecimal) {
