@@ -1,0 +1,53 @@
+"""The Python client for Flotilla, a replicated, sharded, transactional key-value store.
+
+    with flotilla.Client("127.0.0.1:7101") as client:
+        client.put("color", "blue")
+        entry = client.get("color")
+
+AsyncClient has the same methods for asyncio.
+"""
+
+from ._asyncio import AsyncClient, AsyncTransaction
+from ._blocking import Client, Transaction
+from ._search_path import SearchPath as _SearchPath
+from ._transaction import Savepoint
+from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Data, Delete,
+                     DeleteRange, Duration, Entry, ExecuteResult, Get, GroupStatus, Isolation,
+                     KeyVersion, Keyspace, Lock, Put, Status)
+from .errors import (AbortedError, BadRangeError, BadRequestError, BadTokenError,
+                     BatchTooLargeError, ConditionFailedError, ConsistencyUnavailableError,
+                     DataDamagedError, DeadlineExceededError, DeadlockError, DiskFullError,
+                     FailedPreconditionError, FlotillaError, GroupNotFoundError,
+                     IdentityConflictError, InternalError, InvalidArgumentError, JobNotFoundError,
+                     KeyTooLargeError, KeyspaceExistsError, KeyspaceNotFoundError,
+                     LagBoundReachedError, LockTimeoutError, MembershipRefusedError, NoQuorumError,
+                     NodeNotFoundError, NodeStoppingError, NotFoundError, NotLeaderError,
+                     NotReadyError, OutcomeUnknownError, OverloadedError, PermissionDeniedError,
+                     RequestCancelledError, ResourceExhaustedError, Retry, SessionExpiredError,
+                     ShardBusyError, ShardNotFoundError, TimestampTooOldError, TxnAbortedError,
+                     TxnConflictError, TxnNotFoundError, UnavailableError, UnimplementedError,
+                     UnreachableError, ValueTooLargeError, VersionMismatchError, WrongClusterError,
+                     WrongShardError)
+
+__version__ = "0.2.0"
+
+__all__ = [
+    "AbortedError", "Aggregate", "AsyncClient", "AsyncTransaction", "BadRangeError",
+    "BadRequestError", "BadTokenError", "BatchResult", "BatchTooLargeError", "Client", "Compare",
+    "Condition", "ConditionFailedError", "Consistency", "ConsistencyUnavailableError", "Data",
+    "DataDamagedError", "DeadlineExceededError", "DeadlockError", "Delete", "DeleteRange",
+    "DiskFullError", "Duration", "Entry", "ExecuteResult", "FailedPreconditionError",
+    "FlotillaError", "Get", "GroupNotFoundError", "GroupStatus", "IdentityConflictError",
+    "InternalError", "InvalidArgumentError", "Isolation", "JobNotFoundError", "KeyTooLargeError",
+    "KeyVersion", "Keyspace", "KeyspaceExistsError", "KeyspaceNotFoundError",
+    "LagBoundReachedError", "Lock", "LockTimeoutError", "MembershipRefusedError", "NoQuorumError",
+    "NodeNotFoundError", "NodeStoppingError", "NotFoundError", "NotLeaderError", "NotReadyError",
+    "OutcomeUnknownError", "OverloadedError", "PermissionDeniedError", "Put",
+    "RequestCancelledError", "ResourceExhaustedError", "Retry", "Savepoint", "SessionExpiredError",
+    "ShardBusyError", "ShardNotFoundError", "Status", "TimestampTooOldError", "Transaction",
+    "TxnAbortedError", "TxnConflictError", "TxnNotFoundError", "UnavailableError",
+    "UnimplementedError", "UnreachableError", "ValueTooLargeError", "VersionMismatchError",
+    "WrongClusterError", "WrongShardError",
+]
+
+__path__ = _SearchPath(__path__, __name__)  # type: ignore[assignment]

@@ -1,0 +1,319 @@
+"""The asyncio client: runs the shared operations on grpc.aio."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import functools
+import os
+import weakref
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import grpc  # type: ignore[import]
+
+from . import _operations as operations
+from ._base import BaseClient, BaseTransaction
+from ._transaction import Transact, TransactionState, begin_fields
+from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
+from ._types import Duration, Isolation
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
+
+T = TypeVar("T")
+
+
+class _Tasks:
+    """The background tasks of one client, all on one event loop."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.get_running_loop()
+        self.pid = os.getpid()
+        self._running: set[asyncio.Task[None]] = set()
+
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        task = self.loop.create_task(coroutine)
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
+
+    async def join(self) -> None:
+        if self._running:
+            await asyncio.wait(self._running)
+
+
+class _Call:
+    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
+        self._loop = tasks.loop
+        self._incoming: collections.deque[Event] = collections.deque()
+        self._arrived = asyncio.Event()
+        try:
+            self._rpc = start()
+        except grpc.aio.UsageError:  # The channel is closed.
+            self._rpc = None
+            self._incoming.append(CLOSED)
+        else:
+            tasks.start(self._read())
+
+    async def _read(self) -> None:
+        ended = CLOSED
+        try:
+            await self._read_messages()
+        except grpc.RpcError as error:
+            ended = Ended.of(error)
+        finally:
+            self._deliver(ended)
+            self.cancel()
+
+    async def _read_messages(self) -> None:
+        self._deliver(await self._rpc or b"")
+
+    def _deliver(self, event: Event) -> None:
+        self._incoming.append(event)
+        self._arrived.set()
+
+    def cancel(self) -> None:
+        if self._rpc is not None:
+            self._rpc.cancel()
+
+    async def receive(self, timeout: float) -> Event:
+        if not self._incoming:
+            self._arrived.clear()
+            timer = self._loop.call_later(timeout, self._arrived.set)
+            try:
+                await self._arrived.wait()
+            finally:
+                timer.cancel()
+        return self._incoming.popleft() if self._incoming else None
+
+
+class _Stream(_Call):
+    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
+        self._outgoing: asyncio.Queue[bytes | None] = asyncio.Queue()
+        super().__init__(tasks, start)
+        if self._rpc is not None:
+            tasks.start(self._write())
+
+    async def _read_messages(self) -> None:
+        async for message in self._rpc:
+            self._deliver(message)
+
+    async def _write(self) -> None:
+        try:
+            while (request := await self._outgoing.get()) is not None:
+                await self._rpc.write(request)
+        except (grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+            pass  # The stream has ended, and the reader reports why.
+
+    def send(self, request: bytes) -> None:
+        self._outgoing.put_nowait(request)
+
+    def cancel(self) -> None:
+        super().cancel()
+        self._outgoing.put_nowait(None)
+
+
+class _Channel:
+    def __init__(self, address: str, tasks: _Tasks) -> None:
+        self._channel = grpc.aio.insecure_channel(address, CHANNEL_OPTIONS)
+        self._tasks = tasks
+        self._calls: weakref.WeakSet[_Call] = weakref.WeakSet()
+
+    def call(self, method: str, request: bytes, timeout: float) -> Call:
+        call = _Call(self._tasks,
+                     lambda: self._channel.unary_unary(method)(request, timeout=timeout))
+        self._calls.add(call)
+        return call
+
+    def stream(self, method: str, timeout: float) -> Stream:
+        stream = _Stream(self._tasks, lambda: self._channel.stream_stream(method)(timeout=timeout))
+        self._calls.add(stream)
+        return stream
+
+    def close(self) -> None:
+        # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
+        for call in list(self._calls):
+            call.cancel()
+        self._tasks.start(self._channel.close())
+
+
+async def _run(operation: Op[T]) -> T:
+    event: Event = None
+    try:
+        while True:
+            wait = operation.send(event)
+            if isinstance(wait.call, _Call):
+                event = await wait.call.receive(wait.seconds)
+            else:
+                event = None
+                await asyncio.sleep(wait.seconds)
+    except StopIteration as stop:
+        result: T = stop.value
+        return result
+    finally:
+        operation.close()
+
+
+class _Rows(AsyncIterator[T]):
+    def __init__(self, pages: Pages[T], run: Callable[[Op[list[T]]], Awaitable[list[T]]]) -> None:
+        self._pages = pages
+        self._run = run
+        self._rows: collections.deque[T] = collections.deque()
+        self._fetching = False
+
+    async def __anext__(self) -> T:
+        while not self._rows:
+            if self._pages.done:
+                raise StopAsyncIteration
+            if self._fetching:
+                raise RuntimeError("another task is already advancing this iterator")
+            self._fetching = True
+            try:
+                self._rows.extend(await self._run(self._pages.fetch()))
+            finally:
+                self._fetching = False
+        return self._rows.popleft()
+
+
+def _method(operation: Callable[Concatenate[Any, P], Op[T]]
+            ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
+    @functools.wraps(operation)
+    async def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        result: T = await self._run(operation(self._state, *args, **kwargs))
+        return result
+
+    return method
+
+
+def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
+              ) -> Callable[Concatenate[Any, P], AsyncIterator[T]]:
+    @functools.wraps(operation)
+    def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
+        return _Rows(operation(self._state, *args, **kwargs), self._run)
+
+    return method
+
+
+class AsyncTransaction(BaseTransaction):
+    """An interactive transaction; see AsyncClient.transaction() and AsyncClient.transact().
+
+    Concurrent calls run one after another. Cancelling one that is in flight rolls the transaction
+    back, unless it is the commit.
+    """
+
+    def __init__(self, state: TransactionState, client: AsyncClient) -> None:
+        self._state = state
+        self._client = client
+        self._lock: asyncio.Lock | None = None
+
+    async def _run(self, operation: Op[T]) -> T:
+        # Python 3.9 ties a lock to the event loop that is current when it is created.
+        self._lock = self._lock or asyncio.Lock()
+        async with self._lock:
+            return await self._client._run(operation)
+
+    async def __aenter__(self) -> AsyncTransaction:
+        await self._run(self._state.start())
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self._run(self._state.leave(error))
+
+    get = _method(TransactionState.get)
+    batch_get = _method(TransactionState.batch_get)
+    scan = _iterator(TransactionState.scan)
+    put = _method(TransactionState.put)
+    delete = _method(TransactionState.delete)
+    savepoint = _method(TransactionState.savepoint)
+    rollback_to = _method(TransactionState.rollback_to)
+    commit = _method(TransactionState.commit)
+    rollback = _method(TransactionState.rollback)
+
+
+class AsyncClient(BaseClient[AsyncTransaction]):
+    """An asyncio client, for any number of tasks on the event loop that first uses it.
+
+    A write or commit whose task is cancelled takes effect once or not at all.
+    """
+
+    _tasks: _Tasks | None = None
+
+    def _own_tasks(self) -> _Tasks:
+        if self._tasks is None or self._tasks.pid != os.getpid():
+            self._tasks = _Tasks()
+        if self._tasks.loop is not asyncio.get_running_loop():
+            raise RuntimeError("this AsyncClient belongs to another event loop; create a new one")
+        return self._tasks
+
+    def _connect(self, address: str) -> Channel:
+        return _Channel(address, self._own_tasks())
+
+    def _wrap(self, state: TransactionState) -> AsyncTransaction:
+        return AsyncTransaction(state, self)
+
+    async def _run(self, operation: Op[T]) -> T:
+        self._own_tasks()
+        return await _run(operation)
+
+    async def close(self) -> None:
+        """Closes the connections, which ends calls in flight and rolls back open transactions."""
+        tasks = self._own_tasks()
+        self._state.close()
+        await tasks.join()
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self.close()
+
+    async def transact(self, function: Callable[[AsyncTransaction], Awaitable[T]], *,
+                       isolation: Isolation = Isolation.SERIALIZABLE, pessimistic: bool = False,
+                       lock_timeout: Duration | None = None, read_only: bool = False,
+                       read_timestamp: int | None = None, keyspace: str | None = None,
+                       timeout: Duration | None = None) -> T:
+        """Awaits `function` in a transaction, commits, and returns the function's result.
+
+        After a conflict or a node failure it calls the function again in a new transaction, until
+        `timeout` (default: the client's). It never does so after a commit that may have succeeded;
+        it raises OutcomeUnknownError. The other options are those of transaction().
+        """
+        attempts = Transact(self._state, begin_fields(
+            self._state, isolation, pessimistic, lock_timeout, read_only, read_timestamp, keyspace),
+            timeout)
+        while True:
+            state = attempts.next_attempt()
+            transaction = AsyncTransaction(state, self)
+            try:
+                await transaction._run(state.start())
+                result = await function(transaction)
+                await transaction._run(state.finish())
+                return result
+            except BaseException as error:
+                if not await transaction._run(attempts.recover(state, error)):
+                    raise
+
+    get = _method(operations.get)
+    batch_get = _method(operations.batch_get)
+    scan = _iterator(operations.scan)
+    count = _method(operations.count)
+    aggregate = _method(operations.aggregate)
+    history = _iterator(operations.history)
+    put = _method(operations.put)
+    delete = _method(operations.delete)
+    delete_range = _method(operations.delete_range)
+    delete_prefix = _method(operations.delete_prefix)
+    compare_and_swap = _method(operations.compare_and_swap)
+    increment = _method(operations.increment)
+    batch = _method(operations.batch)
+    execute = _method(operations.execute)
+    timestamp = _method(operations.timestamp)
+    create_keyspace = _method(operations.create_keyspace)
+    list_keyspaces = _method(operations.list_keyspaces)
+    drop_keyspace = _method(operations.drop_keyspace)
+    status = _method(operations.status)

@@ -1,0 +1,246 @@
+"""The blocking client: runs the shared operations on gRPC's threaded API."""
+
+from __future__ import annotations
+
+import collections
+import functools
+import inspect
+import queue
+import threading
+import time
+from collections.abc import Callable, Iterator
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import grpc  # type: ignore[import]
+
+from . import _operations as operations
+from ._base import BaseClient, BaseTransaction
+from ._transaction import Transact, TransactionState, begin_fields
+from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
+from ._types import Duration, Isolation
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
+
+T = TypeVar("T")
+
+
+class _Call:
+    def __init__(self, start: Callable[[], Any]) -> None:
+        try:
+            self._rpc = start()
+        except ValueError:  # Another thread has closed the channel.
+            self._rpc = None
+
+    def cancel(self) -> None:
+        if self._rpc is not None:
+            self._rpc.cancel()
+
+    def receive(self, timeout: float) -> Event:
+        if self._rpc is None:
+            return CLOSED
+        try:
+            error = self._rpc.exception(timeout)
+            return bytes(self._rpc.result()) if error is None else Ended.of(error)
+        except grpc.FutureTimeoutError:
+            return None
+        except grpc.FutureCancelledError:
+            return CLOSED
+
+
+class _Stream(_Call):
+    def __init__(self, start: Callable[[Iterator[bytes]], Any]) -> None:
+        self._outgoing: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        self._incoming: queue.SimpleQueue[Event] = queue.SimpleQueue()
+        super().__init__(lambda: start(iter(self._outgoing.get, None)))
+        # gRPC cannot read from a stream with a timeout.
+        threading.Thread(target=self._read, name="flotilla-stream", daemon=True).start()
+
+    def _read(self) -> None:
+        ended = CLOSED
+        try:
+            for message in self._rpc or ():
+                self._incoming.put(message)
+        except grpc.RpcError as error:
+            ended = Ended.of(error)
+        finally:
+            self._incoming.put(ended)
+            self._outgoing.put(None)
+
+    def send(self, request: bytes) -> None:
+        self._outgoing.put(request)
+
+    def receive(self, timeout: float) -> Event:
+        try:
+            return self._incoming.get(timeout=timeout)
+        except queue.Empty:
+            return None
+
+
+class _Channel:
+    def __init__(self, address: str) -> None:
+        self._channel = grpc.insecure_channel(address, CHANNEL_OPTIONS)
+
+    def call(self, method: str, request: bytes, timeout: float) -> Call:
+        return _Call(lambda: self._channel.unary_unary(method).future(request, timeout=timeout))
+
+    def stream(self, method: str, timeout: float) -> Stream:
+        return _Stream(lambda source: self._channel.stream_stream(method)(source, timeout=timeout))
+
+    def close(self) -> None:
+        self._channel.close()
+
+
+def _run(operation: Op[T]) -> T:
+    event: Event = None
+    try:
+        while True:
+            wait = operation.send(event)
+            if isinstance(wait.call, _Call):
+                event = wait.call.receive(max(wait.seconds, 0))
+            else:
+                event = None
+                time.sleep(wait.seconds)
+    except StopIteration as stop:
+        result: T = stop.value
+        return result
+    finally:
+        operation.close()
+
+
+class _Rows(Iterator[T]):
+    def __init__(self, pages: Pages[T], run: Callable[[Op[list[T]]], list[T]]) -> None:
+        self._pages = pages
+        self._run = run
+        self._rows: collections.deque[T] = collections.deque()
+
+    def __next__(self) -> T:
+        while not self._rows:
+            if self._pages.done:
+                raise StopIteration
+            self._rows.extend(self._run(self._pages.fetch()))
+        return self._rows.popleft()
+
+
+def _method(operation: Callable[Concatenate[Any, P], Op[T]]) -> Callable[Concatenate[Any, P], T]:
+    @functools.wraps(operation)
+    def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        result: T = self._run(operation(self._state, *args, **kwargs))
+        return result
+
+    return method
+
+
+def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
+              ) -> Callable[Concatenate[Any, P], Iterator[T]]:
+    @functools.wraps(operation)
+    def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+        return _Rows(operation(self._state, *args, **kwargs), self._run)
+
+    return method
+
+
+class Transaction(BaseTransaction):
+    """An interactive transaction; see Client.transaction() and Client.transact()."""
+
+    def __init__(self, state: TransactionState) -> None:
+        self._state = state
+        self._lock = threading.Lock()
+
+    def _run(self, operation: Op[T]) -> T:
+        with self._lock:
+            return _run(operation)
+
+    def __enter__(self) -> Transaction:
+        self._run(self._state.start())
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                 traceback: TracebackType | None) -> None:
+        self._run(self._state.leave(error))
+
+    get = _method(TransactionState.get)
+    batch_get = _method(TransactionState.batch_get)
+    scan = _iterator(TransactionState.scan)
+    put = _method(TransactionState.put)
+    delete = _method(TransactionState.delete)
+    savepoint = _method(TransactionState.savepoint)
+    rollback_to = _method(TransactionState.rollback_to)
+    commit = _method(TransactionState.commit)
+    rollback = _method(TransactionState.rollback)
+
+
+class Client(BaseClient[Transaction]):
+    """A blocking client. It is thread-safe, and one is enough for a process."""
+
+    def _connect(self, address: str) -> Channel:
+        return _Channel(address)
+
+    def _wrap(self, state: TransactionState) -> Transaction:
+        return Transaction(state)
+
+    def _run(self, operation: Op[T]) -> T:
+        return _run(operation)
+
+    def close(self) -> None:
+        """Closes the connections, which ends calls in flight and rolls back open transactions."""
+        self._state.close()
+
+    def __enter__(self) -> Client:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                 traceback: TracebackType | None) -> None:
+        self.close()
+
+    def transact(self, function: Callable[[Transaction], T], *,
+                 isolation: Isolation = Isolation.SERIALIZABLE, pessimistic: bool = False,
+                 lock_timeout: Duration | None = None, read_only: bool = False,
+                 read_timestamp: int | None = None, keyspace: str | None = None,
+                 timeout: Duration | None = None) -> T:
+        """Calls `function` in a transaction, commits, and returns the function's result.
+
+        After a conflict or a node failure it calls the function again in a new transaction, until
+        `timeout` (default: the client's). It never does so after a commit that may have succeeded;
+        it raises OutcomeUnknownError. The other options are those of transaction().
+        """
+        attempts = Transact(self._state, begin_fields(
+            self._state, isolation, pessimistic, lock_timeout, read_only, read_timestamp, keyspace),
+            timeout)
+        while True:
+            state = attempts.next_attempt()
+            transaction = Transaction(state)
+            try:
+                transaction._run(state.start())
+                result = function(transaction)
+                if inspect.iscoroutine(result):
+                    result.close()
+                    raise TypeError("the function is a coroutine function; use AsyncClient")
+                transaction._run(state.finish())
+                return result
+            except BaseException as error:
+                if not transaction._run(attempts.recover(state, error)):
+                    raise
+
+    get = _method(operations.get)
+    batch_get = _method(operations.batch_get)
+    scan = _iterator(operations.scan)
+    count = _method(operations.count)
+    aggregate = _method(operations.aggregate)
+    history = _iterator(operations.history)
+    put = _method(operations.put)
+    delete = _method(operations.delete)
+    delete_range = _method(operations.delete_range)
+    delete_prefix = _method(operations.delete_prefix)
+    compare_and_swap = _method(operations.compare_and_swap)
+    increment = _method(operations.increment)
+    batch = _method(operations.batch)
+    execute = _method(operations.execute)
+    timestamp = _method(operations.timestamp)
+    create_keyspace = _method(operations.create_keyspace)
+    list_keyspaces = _method(operations.list_keyspaces)
+    drop_keyspace = _method(operations.drop_keyspace)
+    status = _method(operations.status)

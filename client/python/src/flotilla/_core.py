@@ -1,0 +1,347 @@
+"""Carries out requests: connecting, stall detection, failover and exactly-once retries."""
+
+from __future__ import annotations
+
+import collections
+import os
+import time
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import TypeVar
+
+from google.protobuf.message import DecodeError
+
+from . import _decode as decode
+from . import _encode as encode
+from . import errors
+from ._endpoints import Connection, Endpoints, parse_endpoints
+from ._proto import Fields, Message, message_class
+from ._retry import Effect, RequestAttempts, leaves_in_doubt
+from ._sessions import RequestId, Sessions, encode_token
+from ._transport import Call, Channel, Ended, Op, Wait
+from ._types import Consistency, Duration
+
+T = TypeVar("T")
+
+PIPELINE = "/flotilla.v1.KV/Pipeline"
+TRANSACT = "/flotilla.v1.Transactions/Transact"
+_GET_TIMESTAMP = "/flotilla.v1.Directory/GetTimestamp"
+
+TIMEOUT_MAX = 30 * 86_400
+# A large request gets time to cross a network this slow before it counts as stalled.
+_BYTES_PER_SECOND = 8 << 20
+
+
+class NoResponse(Exception):
+    """An attempt failed without a word from the server. It never reaches the application."""
+
+    def __init__(self, error: errors.FlotillaError, *, sent: bool = True) -> None:
+        self.error = error
+        self.sent = sent
+
+
+@dataclass(frozen=True)
+class Attempt:
+    connection: Connection
+    deadline: float
+    # How long the node may be silent before it is probed. None waits until the deadline.
+    stall_timeout: float | None
+    # Whether the request could move to another node, which makes the probe stricter.
+    movable: bool = False
+
+
+@dataclass(frozen=True)
+class _Process:
+    """The state that a forked child must not share with its parent."""
+
+    endpoints: Endpoints
+    sessions: Sessions
+
+
+def closed_error() -> errors.FlotillaError:
+    return errors.RequestCancelledError("the client is closed")
+
+
+def parse(response: str, payload: bytes) -> Message:
+    try:
+        return message_class(response).FromString(payload)
+    except DecodeError:
+        raise NoResponse(errors.UnreachableError("the response is malformed")) from None
+
+
+class Core:
+    """The state of one client. Thread-safe."""
+
+    def __init__(self, endpoints: str | Iterable[str], connect: Callable[[str], Channel],
+                 keyspace: str, timeout: Duration, stall_timeout: Duration) -> None:
+        self.addresses = parse_endpoints(endpoints)
+        self.keyspace = encode.text("keyspace", keyspace)
+        self.timeout = encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
+        self.stall_timeout = encode.seconds("stall_timeout", stall_timeout, high=TIMEOUT_MAX)
+        self._connect = connect
+        self._closed = False
+        # By process id. A child keeps its parent's entry, whose channels it must not even close.
+        self._processes = {os.getpid(): _Process(Endpoints(self.addresses, connect), Sessions())}
+
+    def _process(self) -> _Process:
+        pid = os.getpid()
+        if pid not in self._processes:
+            seen = max(process.sessions.seen for process in list(self._processes.values()))
+            self._processes.setdefault(
+                pid, _Process(Endpoints(self.addresses, self._connect), Sessions(seen)))
+        return self._processes[pid]
+
+    @property
+    def endpoints(self) -> Endpoints:
+        return self._process().endpoints
+
+    @property
+    def sessions(self) -> Sessions:
+        return self._process().sessions
+
+    def close(self) -> None:
+        self._closed = True
+        self.endpoints.close()
+
+    def seconds(self, timeout: Duration | None) -> float:
+        if timeout is None:
+            return self.timeout
+        return encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
+
+    def deadline(self, timeout: Duration | None) -> float:
+        return time.monotonic() + self.seconds(timeout)
+
+    def keyspace_or_default(self, keyspace: str | None) -> str:
+        return self.keyspace if keyspace is None else encode.text("keyspace", keyspace)
+
+    def observe(self, timestamp: int) -> None:
+        """Records the timestamp of a result, so that SESSION reads reflect it."""
+        self.sessions.note_seen(timestamp)
+        self.sessions.note_cluster_time(timestamp)
+
+    # Requests.
+
+    def timestamp(self, deadline: float) -> Op[int]:
+        response = yield from self.unary("Directory", "GetTimestamp", {}, deadline)
+        return int(response.timestamp)
+
+    def prepare_read(self, fields: Fields, deadline: float) -> Op[None]:
+        """Adds the session token or the snapshot's timestamp to the fields of a read."""
+        if fields["consistency"] == Consistency.SESSION.value:
+            fields["header"]["session"] = encode_token(self.sessions.seen)
+        if fields["consistency"] == Consistency.SNAPSHOT.value and not fields["read_timestamp"]:
+            fields["read_timestamp"] = yield from self.timestamp(deadline)
+
+    def unary(self, service: str, method: str, fields: Fields, deadline: float,
+              effect: Effect = Effect.NONE) -> Op[Message]:
+        payload = message_class(f"{method}Request")(**fields).SerializeToString()
+
+        def send(attempt: Attempt) -> Op[Message]:
+            response = yield from self._call(attempt, f"/flotilla.v1.{service}/{method}", payload)
+            return parse(f"{method}Response", response)
+
+        return (yield from self.retry(send, effect, deadline))
+
+    def read(self, kind: str, fields: Fields, deadline: float) -> Op[Message]:
+        """Sends the read that is field `kind` of flotilla.v1.Request."""
+        yield from self.prepare_read(fields, deadline)
+        batch = message_class("PipelineRequest")(requests=[{kind: fields}])
+        response = yield from self.retry(
+            lambda attempt: self._single(attempt, PIPELINE, batch, kind), Effect.NONE, deadline)
+        self.observe(response.header.timestamp)
+        return response
+
+    def write(self, kind: str, fields: Fields, keyspace: str | None,
+              deadline: float) -> Op[Message]:
+        """Sends the write that is field `kind` of flotilla.v1.Request, exactly once."""
+        batch = message_class("PipelineRequest")(requests=[{kind: fields}])
+        header = getattr(batch.requests[0], kind).header
+        header.keyspace = self.keyspace_or_default(keyspace)
+        sessions = self.sessions
+        request_id: RequestId | None = None
+
+        def send(attempt: Attempt) -> Op[Message]:
+            nonlocal request_id
+            request_id = request_id or sessions.begin_write()
+            request_id.stamp(header)
+            try:
+                return (yield from self._single(attempt, PIPELINE, batch, kind))
+            except errors.SessionExpiredError as error:
+                # The retry policy allows another attempt only if no earlier one is in doubt.
+                expired, request_id = request_id, None
+                sessions.expired(expired, int(error.metadata.get("timestamp", 0)))
+                sessions.end_write(expired)
+                raise
+
+        try:
+            response = yield from self.retry(send, Effect.DEDUPLICATED, deadline)
+        except errors.ConditionFailedError as error:
+            self.observe(error.actual_version)
+            raise
+        finally:
+            if request_id is not None:
+                sessions.end_write(request_id)
+        self.observe(response.header.timestamp)
+        return response
+
+    def execute(self, fields: Fields, effect: Effect, deadline: float) -> Op[Message]:
+        batch = message_class("TransactRequest")(requests=[{"execute": fields}])
+        response = yield from self.retry(
+            lambda attempt: self._single(attempt, TRANSACT, batch, "executed"), effect, deadline)
+        self.observe(response.timestamp)
+        return response
+
+    # Attempts.
+
+    def retry(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
+        """Runs `send` on a responsive node until it succeeds or the retry policy gives up."""
+        attempts = RequestAttempts(effect)
+        # Doubling the stall timeout for each endpoint lets a slow network succeed in the end.
+        silences: collections.Counter[str] = collections.Counter()
+        repeatable = effect is not Effect.UNREPEATABLE
+        endpoints = self.endpoints
+        while True:
+            connection = None if self._closed else endpoints.acquire()
+            if connection is None:
+                raise attempts.final(closed_error())
+            patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
+            attempt = Attempt(connection, deadline, patience if repeatable else None,
+                              movable=len(self.addresses) > 1)
+            try:
+                yield from self._greet(attempt, 2 * patience)
+                return (yield from send(attempt))
+            except NoResponse as failure:
+                error, in_doubt = failure.error, failure.sent
+                silences[connection.address] += 1
+            except errors.FlotillaError as refusal:
+                error, in_doubt = refusal, leaves_in_doubt(refusal)
+                if in_doubt or isinstance(refusal, errors.UnavailableError):
+                    endpoints.avoid(connection)
+            finally:
+                endpoints.release(connection)
+            remaining = deadline - time.monotonic()
+            yield Wait(attempts.failed(error, in_doubt=in_doubt, remaining=remaining))
+
+    def _greet(self, attempt: Attempt, timeout: float) -> Op[None]:
+        """Checks a new or suspect connection, so that no write is put in doubt by a dead node."""
+        connection = attempt.connection
+        # A request that cannot be resent deserves more recent evidence.
+        max_age = self.stall_timeout if attempt.stall_timeout is None else 60
+        if connection.silent_since is not None or time.monotonic() - connection.heard_at > max_age:
+            try:
+                yield from self._probe(connection, PIPELINE, timeout, attempt.deadline)
+            except NoResponse as failure:
+                if isinstance(failure.error, errors.DeadlineExceededError):
+                    failure.error = errors.UnreachableError(failure.error.message)
+                failure.sent = False
+                raise
+        if time.monotonic() >= attempt.deadline:
+            raise NoResponse(errors.DeadlineExceededError("the timeout passed"), sent=False)
+
+    def _probe(self, connection: Connection, method: str, timeout: float,
+               deadline: float) -> Op[None]:
+        """Sends an empty request, and raises NoResponse unless the node shows signs of life."""
+        started = time.monotonic()
+        call = connection.channel.call(method, b"", max(deadline - started, 0.001))
+        try:
+            while True:
+                waited_from = time.monotonic()
+                event = yield Wait(min(timeout, deadline - waited_from), call)
+                now = time.monotonic()
+                # If the wait overran, this process was busy and may have missed the response.
+                if event is not None or now >= deadline or now - waited_from < 1.25 * timeout:
+                    break
+        finally:
+            call.cancel()
+        if isinstance(event, bytes):
+            if method == PIPELINE:
+                self.sessions.note_cluster_time(self._greeting_time(connection, event))
+            connection.heard()
+        elif isinstance(event, Ended):
+            failure = self._ended(connection, event)
+            raise failure if isinstance(failure, NoResponse) else self._refused(connection, failure)
+        elif connection.heard_at < started:
+            raise self._timed_out(connection) if now >= deadline else self._stalled(connection)
+
+    def _greeting_time(self, connection: Connection, payload: bytes) -> int:
+        try:
+            return int(parse("PipelineResponse", payload).timestamp)
+        except NoResponse as failure:
+            raise self._refused(connection, failure.error) from None
+
+    def _single(self, attempt: Attempt, method: str, batch: Message, expected: str) -> Op[Message]:
+        """Sends one request over a streaming method.
+
+        Unlike a unary method, this gives the server a deadline slightly before the client's, so a
+        write that waited in vain gets a definite error instead of an unknown outcome.
+        """
+        batch.requests[0].timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
+        payload = yield from self._call(attempt, method, batch.SerializeToString())
+        responses = parse(f"{method.rpartition('/')[2]}Response", payload).responses
+        if len(responses) != 1:
+            raise errors.InternalError(f"the server sent {len(responses)} responses to one request")
+        return decode.body(responses[0], expected)
+
+    def _call(self, attempt: Attempt, method: str, payload: bytes) -> Op[bytes]:
+        call = attempt.connection.channel.call(
+            method, payload, max(attempt.deadline - time.monotonic(), 0.001))
+        try:
+            return (yield from self.receive(attempt, call, len(payload)))
+        finally:
+            call.cancel()
+
+    def receive(self, attempt: Attempt, call: Call, sent_bytes: int) -> Op[bytes]:
+        """Waits for the next message of `call` for as long as the node appears to be working."""
+        connection, deadline = attempt.connection, attempt.deadline
+        patience = (TIMEOUT_MAX if attempt.stall_timeout is None
+                    else attempt.stall_timeout + sent_bytes / _BYTES_PER_SECOND)
+        while True:
+            started = time.monotonic()
+            event = yield Wait(min(patience, deadline - started), call)
+            if event is None and time.monotonic() >= deadline:
+                raise self._timed_out(connection)
+            if event is None and connection.heard_at < started:
+                # A timestamp needs a quorum, so it also exposes a node that is partitioned away.
+                method = _GET_TIMESTAMP if attempt.movable else PIPELINE
+                try:
+                    yield from self._probe(connection, method, patience, deadline)
+                except NoResponse:
+                    event = yield Wait(0, call)
+                    if event is None:
+                        raise
+            if isinstance(event, Ended):
+                raise self._ended(connection, event)
+            if event is not None:
+                connection.heard()
+                return event
+
+    # Failures of a connection. Each method steers later attempts away and returns the exception.
+
+    def _ended(self, connection: Connection, event: Ended) -> NoResponse | errors.FlotillaError:
+        if self._closed:
+            return NoResponse(closed_error())
+        error = decode.trailer_error(event.trailer)
+        if error is not None:
+            return error
+        error = decode.transport_error(event.code, f"{connection.address}: {event.message}")
+        if isinstance(error, errors.DeadlineExceededError):
+            return self._timed_out(connection)
+        self.endpoints.avoid(connection, reconnect=True)
+        return NoResponse(error)
+
+    def _refused(self, connection: Connection, error: errors.FlotillaError) -> NoResponse:
+        self.endpoints.avoid(connection)
+        return NoResponse(errors.UnreachableError(f"{connection.address} is not serving ({error})")
+                          if error.retry is errors.Retry.CHECK_OUTCOME else error)
+
+    def _stalled(self, connection: Connection) -> NoResponse:
+        self.endpoints.avoid(connection, reconnect=True, penalty=self.stall_timeout)
+        return NoResponse(errors.UnreachableError(f"{connection.address} does not respond"))
+
+    def _timed_out(self, connection: Connection) -> NoResponse:
+        # One short timeout says little about the connection, but a series of them does.
+        now = time.monotonic()
+        since = connection.silent_since = connection.silent_since or now
+        self.endpoints.avoid(connection, reconnect=now - since > 2 * self.stall_timeout)
+        return NoResponse(errors.DeadlineExceededError(
+            f"{connection.address} did not respond before the timeout"))
