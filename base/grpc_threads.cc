@@ -3,6 +3,7 @@
 #include <grpc/support/cpu.h>
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/version_info.h>
 
 #include <atomic>
 #include <chrono>
@@ -84,7 +85,9 @@ class GrpcThreads::Calls {
   bool over_ = false;
 };
 
-GrpcThreads::GrpcThreads() : calls_(std::make_unique<Calls>()) {}
+bool GrpcThreads::AreNeeded() { return GRPC_CPP_VERSION_MAJOR == 1 && GRPC_CPP_VERSION_MINOR < 80; }
+
+GrpcThreads::GrpcThreads() : calls_(AreNeeded() ? std::make_unique<Calls>() : nullptr) {}
 
 GrpcThreads::~GrpcThreads() = default;
 

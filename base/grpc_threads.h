@@ -22,6 +22,10 @@ namespace flotilla {
 
 class GrpcThreads {
  public:
+  // False with current gRPC, which runs callbacks on its event engine. The object then does
+  // nothing.
+  static bool AreNeeded();
+
   GrpcThreads();
   ~GrpcThreads();
   GrpcThreads(const GrpcThreads&) = delete;

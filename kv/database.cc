@@ -20,6 +20,7 @@
 #include "kv/collector.h"
 #include "kv/damage.h"
 #include "kv/engine_log.h"
+#include "kv/engine_version.h"
 #include "kv/full_disk.h"
 #include "kv/inline_env.h"
 #include "kv/key_codec.h"
@@ -86,6 +87,7 @@ std::uint64_t TableBytesMax(const StoreOptions& options) {
 rocksdb::ColumnFamilyOptions SmallFamily(const StoreOptions& options,
                                          const StoreResources& resources) {
   rocksdb::BlockBasedTableOptions table;
+  table.format_version = kTableFormatVersion;
   table.block_cache = resources.block_cache;
   rocksdb::ColumnFamilyOptions family;
   family.arena_block_size = kArenaBlockBytes;
@@ -102,6 +104,7 @@ rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
                                             const StoreResources& resources,
                                             std::shared_ptr<CollectorState> collector) {
   rocksdb::BlockBasedTableOptions table;
+  table.format_version = kTableFormatVersion;
   table.block_cache = resources.block_cache;
   table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
   table.whole_key_filtering = false;
@@ -268,13 +271,12 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
       {"locks", SmallFamily(options, resources)},
       {"meta", SmallFamily(options, resources)}};
   RETURN_IF_ERROR(CheckManifest(*resources.env, path));
-  rocksdb::DB* db = nullptr;
   rocksdb::Status opened;
   {
     // RocksDB begins a thread here, which looks after every database every ten seconds: of a
     // thousand that is a hundred wake-ups a second, if it is exact.
     const CoarseTimers coarse(std::chrono::milliseconds(200));
-    opened = rocksdb::DB::Open(db_options, path, families, &database->handles_, &db);
+    opened = OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
   }
   // What the files say fits nothing that we ever wrote.
   if (opened.IsNotFound() || opened.IsInvalidArgument() || opened.IsNotSupported()) {
@@ -283,7 +285,6 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   if (const Status status = FromRocks(opened, path); !status.ok()) {
     return LacksPlace(status) ? Annotate(status, FindDamage(*resources.env, path)) : status;
   }
-  database->db_.reset(db);
   database->monitor_->set_running(true);
   database->versions_ = database->handles_[1];
   database->locks_ = database->handles_[2];
@@ -304,7 +305,8 @@ std::unique_ptr<rocksdb::Iterator> Database::Iterate(rocksdb::ReadOptions option
                                                      rocksdb::ColumnFamilyHandle* family) const {
   // RocksDB 7.8 (until 8.5.3, pull request 11782) steps over the first block of a table that is not
   // the first of its level without a word, if it cannot be read, unless range tombstones are
-  // ignored. Compactions are not concerned.
+  // ignored. Compactions are not concerned. Later releases must see the same rows: a merge deletes
+  // the stale rows that it sees, and its files may go to a replica that runs 7.8.
   options.ignore_range_deletions = true;
   return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options, family));
 }
@@ -447,8 +449,10 @@ StatusOr<bool> Database::HasRows(rocksdb::ColumnFamilyHandle* family) const {
 Status Database::RemoveOutside(const ShardRange& range, rocksdb::WriteBatch& batch) const {
   // RocksDB 7.8 asserts the wrong thing of a compaction whose empty table cannot be synced, and
   // ends the process: ranges that are removed from nothing would come to that on a full disk.
-  ASSIGN_OR_RETURN(const bool some, HasRows(versions_));
-  if (!some) return absl::OkStatus();
+  if constexpr (kAssertsOnIoErrors) {
+    ASSIGN_OR_RETURN(const bool some, HasRows(versions_));
+    if (!some) return absl::OkStatus();
+  }
   if (!range.start.empty()) {
     RETURN_IF_ERROR(FromRocks(batch.DeleteRange(versions_, "", range.start), "removing a range"));
   }

@@ -5,7 +5,8 @@
 // them for ever. So RocksDB's recovery is not used, and shortages (of space, descriptors or memory)
 // are kept off its record. RocksDB repeats a failed compaction by itself. Database repeats a failed
 // flush, and refuses writes until it succeeds. Writes to the manifest wait (shortage_guard.h). Any
-// error that RocksDB does record is final.
+// error that RocksDB does record is final. Later releases are treated the same, because their
+// recovery covers a full disk but no other shortage.
 #pragma once
 
 #include <rocksdb/io_status.h>

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "kv/engine_version.h"
 #include "kv/lean_env.h"
 #include "kv/manifest_guard.h"
 #include "kv/noted_file.h"
@@ -90,7 +91,7 @@ class Files final : public rocksdb::FileSystemWrapper {
 
   IOStatus NewWritableFile(const std::string& path, const FileOptions& options,
                            std::unique_ptr<FSWritableFile>* file, IODebugContext* debug) override {
-    if (IsOptionsFile(path)) return IOStatus::NotSupported(path);
+    if (kOptionsFileIsOptional && IsOptionsFile(path)) return IOStatus::NotSupported(path);
     const IOStatus opened = target()->NewWritableFile(path, options, file, debug);
     if (!opened.ok() || !path.ends_with(".sst")) return Wrap(opened, file);
     *file = std::make_unique<Table>(std::move(*file), target(), path);
@@ -134,6 +135,7 @@ FullDiskEnv::~FullDiskEnv() = default;
 // looked for (WalManager::GetSortedWalFiles), and ends the process.
 rocksdb::Status FullDiskEnv::FileExists(const std::string& path) {
   const rocksdb::Status exists = EnvWrapper::FileExists(path);
+  if constexpr (!kAssertsOnIoErrors) return exists;
   return exists.IsIOError() && path.ends_with("/archive") ? rocksdb::Status::NotFound(path)
                                                           : exists;
 }

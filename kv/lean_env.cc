@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "kv/engine_version.h"
 #include "kv/manifest_guard.h"
 
 namespace flotilla::kv {
@@ -20,8 +21,7 @@ class LeanFiles final : public rocksdb::FileSystemWrapper {
   rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
                                     std::unique_ptr<rocksdb::FSWritableFile>* file,
                                     rocksdb::IODebugContext* debug) override {
-    // RocksDB goes on without it (fail_if_options_file_error is off).
-    if (IsOptionsFile(path)) return rocksdb::IOStatus::NotSupported(path);
+    if (kOptionsFileIsOptional && IsOptionsFile(path)) return rocksdb::IOStatus::NotSupported(path);
     return target()->NewWritableFile(path, options, file, debug);
   }
 };

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <utility>
 
+#include "kv/engine_version.h"
 #include "kv/noted_file.h"
 
 namespace flotilla::kv {
@@ -68,6 +69,7 @@ class GuardedFiles final : public rocksdb::FileSystemWrapper {
 }  // namespace
 
 std::shared_ptr<rocksdb::FileSystem> GuardManifest(std::shared_ptr<rocksdb::FileSystem> files) {
+  if constexpr (!kDeletesTablesAfterManifestError) return files;
   return std::make_shared<GuardedFiles>(std::move(files));
 }
 

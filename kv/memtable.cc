@@ -55,7 +55,7 @@ class Memtable final : public rocksdb::MemTableRep {
     return new (arena->AllocateAligned(sizeof(Rows))) Rows(this);
   }
   // Without an arena it is MemTableRep::Get() that asks, which is done with the iterator when it
-  // returns, and never deletes it (RocksDB 7.8).
+  // returns, and never deletes it (RocksDB 7.8 to 11.8).
   Iterator* GetDynamicPrefixIterator(rocksdb::Arena* arena) override {
     if (arena != nullptr) return GetIterator(arena);
     thread_local std::optional<Rows> rows;

@@ -343,7 +343,7 @@ void RangeCache::Rewrite(const Touched& touched) {
 // ---- the block cache's share --------------------------------------------------------------------
 
 // On any thread that uses the block cache.
-void RangeCache::Release(const rocksdb::Slice&, void* ticket) {
+void RangeCache::Release(void* ticket) {
   const std::unique_ptr<Ticket> owned(static_cast<Ticket*>(ticket));
   if (!owned->dropped->exchange(true)) owned->any_dropped->store(true);
 }
@@ -355,8 +355,8 @@ void RangeCache::Charge(Piece& piece) {
   piece.dropped = std::make_shared<std::atomic<bool>>(false);
   auto ticket = std::make_unique<Ticket>(Ticket{piece.dropped, any_dropped_});
   // Should the cache be full of what is in use, it lets go of the piece at once.
-  cache_->Insert(Name(id_, piece.number).slice(), ticket.release(), piece.charged, &Release)
-      .PermitUncheckedError();
+  InsertIntoCache<Release>(*cache_, Name(id_, piece.number).slice(), ticket.release(),
+                           piece.charged);
 }
 
 void RangeCache::Discharge(const Piece& piece) {

@@ -12,8 +12,6 @@
 // Threads: Find and fills by any reader; BeginWrites and EndWrites by the one writer.
 #pragma once
 
-#include <rocksdb/cache.h>
-
 #include <atomic>
 #include <cstdint>
 #include <map>
@@ -25,6 +23,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "kv/block_cache.h"
 
 namespace flotilla::kv {
 
@@ -152,7 +151,7 @@ class RangeCache {
 
   // It was used; without the mutex.
   void Touch(std::uint64_t number) const;
-  static void Release(const rocksdb::Slice& name, void* ticket);
+  static void Release(void* ticket);
 
   const std::shared_ptr<rocksdb::Cache> cache_;
   const std::uint64_t id_;

@@ -40,7 +40,7 @@ std::size_t RowCache::SlotOf(std::string_view encoded_key) {
   return std::hash<std::string_view>()(encoded_key) % kSlots;
 }
 
-void RowCache::Delete(const rocksdb::Slice&, void* row) { delete static_cast<Row*>(row); }
+void RowCache::Delete(void* row) { delete static_cast<Row*>(row); }
 
 RowCache::Token RowCache::Begin(std::string_view encoded_key) const {
   if (cache_ == nullptr) return kNoToken;
@@ -61,7 +61,7 @@ void RowCache::Keep(std::string_view encoded_key, Token token, Timestamp timesta
   if (slot.begun.load() != token) return;
   slot.used = true;
   // Should the cache be full of what is in use, it deletes the row at once.
-  cache_->Insert(NameOf(encoded_key), row.release(), charge, &Delete).PermitUncheckedError();
+  InsertIntoCache<Delete>(*cache_, NameOf(encoded_key), row.release(), charge);
 }
 
 void RowCache::BeginWrite(std::string_view encoded_key, Timestamp timestamp,

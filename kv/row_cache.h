@@ -12,8 +12,6 @@
 // Threads: Find, Begin and Keep by any reader; BeginWrite and EndWrite by the one writer.
 #pragma once
 
-#include <rocksdb/cache.h>
-
 #include <array>
 #include <atomic>
 #include <cstdint>
@@ -24,6 +22,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "kv/block_cache.h"
 
 namespace flotilla::kv {
 
@@ -87,7 +86,7 @@ class RowCache {
 
   rocksdb::Slice NameOf(std::string_view encoded_key) const;
   static std::size_t SlotOf(std::string_view encoded_key);
-  static void Delete(const rocksdb::Slice& key, void* row);
+  static void Delete(void* row);
 
   const std::shared_ptr<rocksdb::Cache> cache_;
   std::uint64_t id_ = 0;

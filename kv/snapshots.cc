@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/planted.h"
 #include "kv/damage.h"
+#include "kv/engine_version.h"
 #include "kv/inline_env.h"
 #include "kv/store_impl.h"
 
@@ -142,7 +143,7 @@ Status StoreImpl::FlushNow() {
 Status StoreImpl::Checkpoint(const std::string& directory) {
   RETURN_IF_ERROR(FromRocks(database_->db().DisableFileDeletions(), directory));
   const Status made = LinkFiles(directory);
-  database_->db().EnableFileDeletions(/*force=*/false).PermitUncheckedError();
+  EnableFileDeletions(database_->db()).PermitUncheckedError();
   RunBackgroundWork();
   if (!made.ok()) RemoveFlatDirectory(directory).IgnoreError();
   return made;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "kv/engine_version.h"
 #include "kv/key_codec.h"
 
 namespace flotilla::kv {
@@ -143,7 +144,8 @@ Reclaimable FindReclaimable(const VersionFiles& files, const ShardRange& range,
       (blob_garbage && files.blobs_worth_rewriting(kBlobGarbageFraction))) {
     found.excess_bytes = files.table_bytes() + files.blob_bytes;
   }
-  found.needs_flush = files.removal_missing(range) || (blob_garbage && files.blobs_orphaned());
+  found.needs_flush = files.removal_missing(range) ||
+                      (kKeepsOrphanedBlobs && blob_garbage && files.blobs_orphaned());
   return found;
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/planted.h"
 #include "base/timestamp.h"
+#include "kv/engine_version.h"
 #include "kv/key_codec.h"
 #include "kv/store_impl.h"
 #include "kv/txn/command.h"
@@ -93,7 +94,7 @@ Status StoreImpl::PrepareReclaim() {
     if (unflushed_birth_ != 0 || ranges_.size() > 1) return absl::OkStatus();
   }
   ASSIGN_OR_RETURN(const VersionFiles files, database_->Files());
-  if (files.blobs_orphaned()) {
+  if (kKeepsOrphanedBlobs && files.blobs_orphaned()) {
     RETURN_IF_ERROR(database_->ReleaseOrphanedBlobs([this] {
       if (!options_.inline_background_work) return database_->FlushAndWait();
       const Status requested = RequestFlush();

@@ -63,6 +63,7 @@ class Meeting {
 };
 
 TEST(GrpcThreads, OfTwoOneWorks) {
+  if (!GrpcThreads::AreNeeded()) GTEST_SKIP() << "this gRPC has no such threads";
   if (gpr_cpu_num_cores() > 5) GTEST_SKIP() << "with more cores more of them work";
   {
     const GrpcThreads threads;
