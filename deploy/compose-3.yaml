@@ -1,17 +1,17 @@
 # A cluster of 3 nodes, each with a named volume.
 #
-#   docker-compose -f deploy/compose-3.yaml up -d --build
-#   docker-compose -f deploy/compose-3.yaml exec n1 kvctl status
+#   docker compose -f deploy/compose-3.yaml up -d --build
+#   docker compose -f deploy/compose-3.yaml exec n1 kvctl status
 #
+# `docker-compose` 1.29 works as well.
 # From the host: kvctl --endpoints 127.0.0.1:7101 to 127.0.0.1:7103; any node serves any request.
 # With `--profile monitoring`, Prometheus on 127.0.0.1:9090 scrapes every node.
 x-node: &node
   image: flotilla
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  # n1 builds the image for all services. It is never taken from a registry.
+  pull_policy: never
   restart: unless-stopped
-  # Time to hand leaderships over and flush.
+  # Time to transfer leaderships and flush.
   stop_grace_period: 15s
 
 x-environment: &environment
@@ -21,6 +21,9 @@ x-environment: &environment
 services:
   n1:
     <<: *node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     hostname: n1
     environment:
       <<: *environment
@@ -53,6 +56,7 @@ services:
     profiles: [monitoring]
     build: prometheus
     image: flotilla-prometheus
+    pull_policy: never
     volumes: ["prometheus:/var/lib/prometheus"]
     ports: ["127.0.0.1:${FLOTILLA_PROMETHEUS_PORT:-9090}:9090"]
 

@@ -1,19 +1,19 @@
 # A cluster of 5 nodes in 3 zones, each with a named volume. Once it has formed, `init` makes a
 # keyspace, `fleet`, of 8 shards, each with replicas in all 3 zones.
 #
-#   docker-compose -f deploy/compose-5.yaml up -d --build
-#   docker-compose -f deploy/compose-5.yaml exec n1 kvctl status
-#   docker-compose -f deploy/compose-5.yaml exec n1 kvctl shard list --keyspace fleet
+#   docker compose -f deploy/compose-5.yaml up -d --build
+#   docker compose -f deploy/compose-5.yaml exec n1 kvctl status
+#   docker compose -f deploy/compose-5.yaml exec n1 kvctl shard list --keyspace fleet
 #
+# `docker-compose` 1.29 works as well.
 # From the host: kvctl --endpoints 127.0.0.1:7101 to 127.0.0.1:7105; any node serves any request.
 # With `--profile monitoring`, Prometheus on 127.0.0.1:9090 scrapes every node.
 x-node: &node
   image: flotilla
-  build:
-    context: ..
-    dockerfile: deploy/Dockerfile
+  # n1 builds the image for all services. It is never taken from a registry.
+  pull_policy: never
   restart: unless-stopped
-  # Time to hand leaderships over and flush.
+  # Time to transfer leaderships and flush.
   stop_grace_period: 15s
 
 x-environment: &environment
@@ -23,6 +23,9 @@ x-environment: &environment
 services:
   n1:
     <<: *node
+    build:
+      context: ..
+      dockerfile: deploy/Dockerfile
     hostname: n1
     environment:
       <<: *environment
@@ -79,6 +82,7 @@ services:
   # Ends when the keyspace is there; harmless when it was there before.
   init:
     image: flotilla
+    pull_policy: never
     restart: "no"
     depends_on: [n1, n2, n3, n4, n5]
     environment:
@@ -97,6 +101,7 @@ services:
     profiles: [monitoring]
     build: prometheus
     image: flotilla-prometheus
+    pull_policy: never
     volumes: ["prometheus:/var/lib/prometheus"]
     ports: ["127.0.0.1:${FLOTILLA_PROMETHEUS_PORT:-9090}:9090"]
 

@@ -19,6 +19,6 @@ package_check() {
     exit 2
   fi
   package "$@"
-  install_packages debootstrap iproute2
+  install_packages debootstrap systemd-container
   PYTHONPATH=tests/cluster python3 tests/install/bare_system_check.py build/packages
 }

@@ -2,7 +2,7 @@
 """The compose files on a real Docker engine: kill, pause, cut off, restart one container after the
 other; no acknowledged write is lost. With 5 nodes: replicas in three zones.
 
-usage: compose_check.py NODES
+usage: compose_check.py NODES [COMPOSE_PROGRAM]
 
 Containers, network and volumes are named flotilla-check-*, and are removed at the end.
 """
@@ -28,7 +28,8 @@ def run(*command, check=True, env=None):
 
 
 class Cluster:
-    def __init__(self, count):
+    def __init__(self, count, program):
+        self.program = program
         self.names = [f"n{i}" for i in range(1, count + 1)]
         self.project = f"flotilla-check-{count}"
         self.file = REPOSITORY / "deploy" / f"compose-{count}.yaml"
@@ -44,7 +45,7 @@ class Cluster:
         self.inner = ",".join(f"{name}:7101" for name in self.names)
 
     def compose(self, *arguments):
-        return run("docker-compose", "-p", self.project, "-f", str(self.file), *arguments,
+        return run(self.program, "-p", self.project, "-f", str(self.file), *arguments,
                    env=self.env)
 
     def container(self, name):
@@ -117,7 +118,7 @@ def caught_up(cluster):
 
 
 def rolling_restart(cluster, writer):
-    """As deploy/README.md says; a new container of each node, on its old volume."""
+    """As docs/operations.md says; a new container of each node, on its old volume."""
     told = len(writer.errors)
     writer.gap()
     for name in cluster.names:
@@ -179,8 +180,21 @@ def check_from_host(cluster):
     print("  every published port reads and writes", flush=True)
 
 
+def check_one_build(cluster):
+    """`up --build` builds the image once, and every node runs that image."""
+    cluster.compose("up", "-d", "--build", *cluster.names)
+    builds = cluster.compose("config").count("deploy/Dockerfile")
+    images = {run("docker", "inspect", "-f", "{{.Image}}", cluster.container(name))
+              for name in cluster.names}
+    if builds != 1 or len(images) != 1:
+        raise AssertionError(f"{builds} services build the image; the nodes run {images}")
+    owner = run("docker", "exec", cluster.container("n1"), "dpkg", "--search", "/usr/bin/kvd")
+    assert owner == "flotilla: /usr/bin/kvd\n", owner
+    print("  one image, with the package, serves all nodes", flush=True)
+
+
 def check(cluster):
-    cluster.compose("up", "-d", *cluster.names)
+    check_one_build(cluster)
     cluster.wait_healthy()
     print(f"  {len(cluster.names)} containers have formed a cluster", flush=True)
     check_from_host(cluster)
@@ -209,8 +223,7 @@ def check(cluster):
     cluster.compose("stop", *cluster.names)
     for name in cluster.names:
         code = run("docker", "inspect", "-f", "{{.State.ExitCode}}",
-                   run("docker", "ps", "-aq", "-f",
-                       f"name={cluster.project}_{name}_1").strip()).strip()
+                   cluster.compose("ps", "-a", "-q", name).strip()).strip()
         if code != "0":
             raise AssertionError(f"{name} did not stop cleanly: exit code {code}")
     cluster.compose("start", *cluster.names)
@@ -223,10 +236,11 @@ def check(cluster):
 
 def main():
     count = int(sys.argv[1])
-    cluster = Cluster(count)
+    cluster = Cluster(count, sys.argv[2] if len(sys.argv) > 2 else "docker-compose")
     remove = ("--profile", "monitoring", "down", "-v", "--remove-orphans", "-t", "2")
     cluster.compose(*remove)
-    print(f"compose-{count}.yaml:", flush=True)
+    print(f"compose-{count}.yaml, with Compose {cluster.compose('version', '--short').strip()}:",
+          flush=True)
     try:
         check(cluster)
     except AssertionError as failure:

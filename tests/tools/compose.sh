@@ -28,14 +28,29 @@ base_image() {
   rm -rf "$root"
 }
 
+# Prints the path of Compose 2, which Debian 12 does not have, from conda-forge.
+compose_v2() {
+  local environment=$PWD/build/compose
+  if [[ ! -x $environment/bin/docker-compose ]]; then
+    if ! command -v micromamba >/dev/null; then
+      echo "error: testing Compose 2 needs micromamba, which is not on the PATH" >&2
+      return 1
+    fi
+    micromamba create --yes --quiet --prefix "$environment" --channel conda-forge \
+      'docker-compose=2' >&2
+  fi
+  echo "$environment/bin/docker-compose"
+}
+
 # compose_check [3|5]: both when not said.
 compose_check() {
   docker_ready
   base_image
-  echo "building the image; the first time takes minutes"
-  docker build -q -t flotilla -f deploy/Dockerfile . >/dev/null
+  echo "the first run builds the image, which takes minutes"
   docker build -q -t flotilla-prometheus deploy/prometheus >/dev/null
   (($#)) || set -- 3 5
-  local count
-  for count in "$@"; do python3 tests/compose/compose_check.py "$count"; done
+  local count program
+  for count in "$@"; do python3 tests/compose/compose_check.py "$count" /usr/bin/docker-compose; done
+  program=$(compose_v2)
+  for count in "$@"; do python3 tests/compose/compose_check.py "$count" "$program"; done
 }

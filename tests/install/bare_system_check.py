@@ -1,0 +1,132 @@
+"""./dev package-check: the Debian packages in a bare Debian 12 tree that boots systemd.
+
+usage: bare_system_check.py PACKAGE_DIRECTORY
+
+Needs root. Only apt sees the network; the nodes run in a network namespace of their own.
+"""
+
+import contextlib
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+import manual
+from harness import wait_for
+
+
+def run(*command):
+    done = subprocess.run(command, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, timeout=1800)
+    if done.returncode != 0:
+        raise AssertionError(f"{command} ended with {done.returncode}:\n{done.stdout[-4000:]}")
+    return done.stdout
+
+
+def expect(what, found, wanted):
+    if found != wanted:
+        raise AssertionError(f"{what}: {found!r}, not {wanted!r}")
+    print(f"  {what}", flush=True)
+
+
+class Tree:
+    def __init__(self, root, packages):
+        self.root = root
+        self.nspawn = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--pipe",
+                       "--setenv=DEBIAN_FRONTEND=noninteractive", f"--directory={root}"]
+        run("debootstrap", "--variant=minbase", "bookworm", root)
+        shutil.copytree(packages, root / "packages")
+
+    def install(self, packages):
+        run(*self.nspawn, "sh", "-ec",
+            f"apt-get update -qq; apt-get install -y --no-install-recommends {packages}")
+
+    def shell(self, script):
+        """Runs the script without a network, and ends whatever it leaves running."""
+        return run(*self.nspawn, "--private-network", "sh", "-ec", script)
+
+    @contextlib.contextmanager
+    def booted(self):
+        """Yields a function that runs a script in the booted system."""
+        container = subprocess.Popen([*self.nspawn, "--private-network", "--boot"],
+                                     stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+        children = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children")
+
+        def init():
+            for pid in children.read_text().split():
+                if pathlib.Path(f"/proc/{pid}/root/run/systemd/private").exists():
+                    return pid
+            return None
+
+        try:
+            pid = wait_for("systemd to start", init)
+            yield lambda script: run("nsenter", "--target", pid, "--all", "env", "-i",
+                                     "PATH=/usr/sbin:/usr/bin", "sh", "-ec", script)
+        finally:
+            container.send_signal(signal.SIGTERM)
+            container.wait(timeout=120)
+
+
+def with_dev_node(script):
+    return f"cd /tmp; kvd --dev >kvd.log 2>&1 & timeout 60 sh -c 'until kvctl get x; " \
+           f"[ $? = 3 ]; do sleep 0.2; done' >/dev/null 2>&1; {script}"
+
+
+def check_programs(tree):
+    tree.install("/packages/flotilla_*.deb")
+    expect("a key is put and read with nothing installed but the package",
+           tree.shell(with_dev_node("kvctl put color blue; kvctl get color")), "ok\nblue\n")
+
+
+def check_service(tree):
+    tree.install("systemd man-db")
+    main_pid = "systemctl show --property MainPID --value flotilla"
+    with tree.booted() as shell:
+        expect("the installation starts no node", shell(main_pid), "0\n")
+        expect("the man pages are found", shell("man -w kvd kvctl"),
+               "/usr/share/man/man1/kvd.1.gz\n/usr/share/man/man1/kvctl.1.gz\n")
+        shell("systemctl enable --now flotilla")
+        expect("the unit is of type notify",
+               shell("systemctl show --property Type --value flotilla"), "notify\n")
+        expect("the node serves as soon as systemctl returns", shell("kvctl put a 1"), "ok\n")
+        shell("systemctl restart flotilla")
+        expect("the key survives a restart", shell("kvctl get a"), "1\n")
+
+        before = shell(main_pid)
+        shell("echo '# edited' >>/etc/flotilla/flotilla.toml; dpkg -i /packages/flotilla_*.deb")
+        expect("an upgrade does not restart the node", shell(main_pid), before)
+        expect("an upgrade keeps the configuration",
+               shell("tail -n 1 /etc/flotilla/flotilla.toml"), "# edited\n")
+
+        shell("dpkg --purge flotilla")
+        expect("a purge stops the node", shell(f"test -d /proc/{before.strip()} || echo gone"),
+               "gone\n")
+        shell("dpkg -i /packages/flotilla_*.deb; systemctl start flotilla")
+        expect("a purge keeps the data", shell("kvctl get a"), "1\n")
+
+
+def check_library(tree):
+    tree.install("/packages/libflotilla-dev_*.deb cmake g++ make")
+    manual.write_project(tree.root / "project", manual.FIND_PACKAGE)
+    tree.shell("cmake -S /project -B /project/build; cmake --build /project/build")
+    expect("the manual's C++ program builds and runs",
+           tree.shell(with_dev_node("/project/build/app 127.0.0.1:7101")), manual.OUTPUT)
+
+
+def main():
+    with tempfile.TemporaryDirectory(prefix="flotilla-bare-") as directory:
+        print("creating a bare Debian 12 tree", flush=True)
+        tree = Tree(pathlib.Path(directory) / "root", pathlib.Path(sys.argv[1]))
+        try:
+            check_programs(tree)
+            check_service(tree)
+            check_library(tree)
+        except AssertionError as failure:
+            sys.exit(f"FAILED: {failure}")
+    print("PASSED")
+
+
+if __name__ == "__main__":
+    main()
