@@ -12,6 +12,7 @@ import socket
 import threading
 import time
 import unittest
+import unittest.mock
 
 from support import ClientTest, async_client, flotilla, harness, run, start_cluster
 
@@ -135,9 +136,31 @@ class LostMessages(Proxied):
         self.assertEqual(client.increment("n"), 1)
         self.assertTrue(self.proxy.holding.is_set())
 
+    def test_a_lost_quorum_is_reported_rather_than_the_dead_nodes(self):
+        self.proxy.hold.update(get=100, GetTimestamp=100)
+        dead = f"127.0.0.1:{harness.free_ports(1)[0]}"
+        client = self.connect([self.proxy.address, dead], stall_timeout=0.2)
+        self.assertRaises(flotilla.NoQuorumError, client.get, "k", timeout=1)
+
 
 class AsyncLostMessages(LostMessages):
     make = async_client
+
+    @unittest.mock.patch("flotilla._asyncio.IN_FLIGHT_MAX", 1)
+    def test_requests_queue_but_not_for_long_behind_a_slow_one(self):
+        self.proxy.hold["put"] = 1
+        client = self.connect(self.proxy.address, stall_timeout=0.7).target
+
+        async def main():
+            slow, queued, patient = (asyncio.ensure_future(client.put(key, "v", timeout=timeout))
+                                     for key, timeout in (("a", 60), ("b", 0.1), ("c", 30)))
+            await asyncio.wait([queued])
+            self.assertIsInstance(queued.exception(), flotilla.DeadlineExceededError)
+            await patient
+            self.assertTrue(slow.cancel())
+
+        run(main())
+        self.assertEqual([put.key for put in self.proxy.requests("put")], [b"a", b"c"])
 
     def test_a_cancelled_write_releases_its_request_id(self):
         self.proxy.hold["put"] = 1

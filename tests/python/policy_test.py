@@ -106,6 +106,12 @@ class Retries(unittest.TestCase):
         self.assertIs(self.final(_retry.Effect.DEDUPLICATED, (flotilla.NoQuorumError(), False),
                                  (flotilla.DeadlineExceededError(), False)), flotilla.NoQuorumError)
 
+    def test_a_write_refused_at_the_servers_deadline_is_not_sent_again(self):
+        for kind in (flotilla.DeadlineExceededError, flotilla.NoQuorumError):
+            with self.assertRaises(kind):
+                _retry.RequestAttempts(_retry.Effect.DEDUPLICATED).failed(
+                    kind(), in_doubt=False, remaining=_retry.SERVER_MARGIN)
+
     def test_backoff_grows_and_has_jitter(self):
         for failures, ceiling in ((1, 0.01), (3, 0.04), (10_000, 0.5)):
             pauses = {_retry.backoff(failures) for _ in range(20)}

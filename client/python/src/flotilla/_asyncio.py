@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import grpc  # type: ignore[import]
+import grpc  # type: ignore
 
 from . import _operations as operations
 from ._base import BaseClient, BaseTransaction
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 T = TypeVar("T")
+
+IN_FLIGHT_MAX = 128
 
 
 class _Tasks:
@@ -45,11 +47,76 @@ class _Tasks:
             await asyncio.wait(self._running)
 
 
-class _Call:
-    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
-        self._loop = tasks.loop
+class _Inbox:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
         self._incoming: collections.deque[Event] = collections.deque()
         self._arrived = asyncio.Event()
+
+    def _deliver(self, event: Event) -> None:
+        self._incoming.append(event)
+        self._arrived.set()
+
+    async def receive(self, timeout: float) -> Event:
+        if not self._incoming:
+            self._arrived.clear()
+            timer = self._loop.call_later(timeout, self._arrived.set)
+            try:
+                await self._arrived.wait()
+            finally:
+                timer.cancel()
+        return self._incoming.popleft() if self._incoming else None
+
+
+class _Gate:
+    """Admits requests in order, a limited number at a time.
+
+    Thousands of simultaneous calls would delay the event loop until healthy nodes look stalled. A
+    slow request stops counting after `hold` seconds, so a lock or a lost shard cannot block others.
+    """
+
+    def __init__(self, hold: float) -> None:
+        self.hold = hold
+        self._admitted: set[_Admission] = set()
+        self._waiting: collections.OrderedDict[_Admission, None] = collections.OrderedDict()
+
+    def enter(self) -> _Admission:
+        admission = _Admission(self)
+        self._waiting[admission] = None
+        self._advance()
+        return admission
+
+    def leave(self, admission: _Admission) -> None:
+        self._waiting.pop(admission, None)
+        self._admitted.discard(admission)
+        self._advance()
+
+    def _advance(self) -> None:
+        while self._waiting and len(self._admitted) < IN_FLIGHT_MAX:
+            admission, _ = self._waiting.popitem(last=False)
+            self._admitted.add(admission)
+            admission.grant()
+
+
+class _Admission(_Inbox):
+    def __init__(self, gate: _Gate) -> None:
+        super().__init__()
+        self._gate = gate
+        self._timer: asyncio.TimerHandle | None = None
+
+    def grant(self) -> None:
+        self._timer = self._loop.call_later(self._gate.hold, self.cancel)
+        self._deliver(b"")
+
+    def cancel(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._gate.leave(self)
+
+
+class _Call(_Inbox):
+    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
+        super().__init__()
         try:
             self._rpc = start()
         except grpc.aio.UsageError:  # The channel is closed.
@@ -71,23 +138,9 @@ class _Call:
     async def _read_messages(self) -> None:
         self._deliver(await self._rpc or b"")
 
-    def _deliver(self, event: Event) -> None:
-        self._incoming.append(event)
-        self._arrived.set()
-
     def cancel(self) -> None:
         if self._rpc is not None:
             self._rpc.cancel()
-
-    async def receive(self, timeout: float) -> Event:
-        if not self._incoming:
-            self._arrived.clear()
-            timer = self._loop.call_later(timeout, self._arrived.set)
-            try:
-                await self._arrived.wait()
-            finally:
-                timer.cancel()
-        return self._incoming.popleft() if self._incoming else None
 
 
 class _Stream(_Call):
@@ -145,7 +198,7 @@ async def _run(operation: Op[T]) -> T:
     try:
         while True:
             wait = operation.send(event)
-            if isinstance(wait.call, _Call):
+            if isinstance(wait.call, _Inbox):
                 event = await wait.call.receive(wait.seconds)
             else:
                 event = None
@@ -241,16 +294,21 @@ class AsyncClient(BaseClient[AsyncTransaction]):
     """
 
     _tasks: _Tasks | None = None
+    _gate: _Gate
 
     def _own_tasks(self) -> _Tasks:
         if self._tasks is None or self._tasks.pid != os.getpid():
             self._tasks = _Tasks()
+            self._gate = _Gate(self._state.stall_timeout)
         if self._tasks.loop is not asyncio.get_running_loop():
             raise RuntimeError("this AsyncClient belongs to another event loop; create a new one")
         return self._tasks
 
     def _connect(self, address: str) -> Channel:
         return _Channel(address, self._own_tasks())
+
+    def _admit(self) -> Call:
+        return self._gate.enter()
 
     def _wrap(self, state: TransactionState) -> AsyncTransaction:
         return AsyncTransaction(state, self)

@@ -9,7 +9,7 @@ from . import _encode as encode
 from ._core import Core
 from ._sessions import decode_token, encode_token
 from ._transaction import LIFETIME_MAX, TransactionState, begin_fields
-from ._transport import Channel
+from ._transport import Call, Channel
 from ._types import Duration, Isolation
 
 
@@ -48,10 +48,14 @@ class BaseClient(Generic[TransactionT]):
             stall_timeout: A node that is silent for this long is probed, and is abandoned if it
                 stays silent as long again. Connecting may take twice this time.
         """
-        self._state = Core(endpoints, self._connect, keyspace, timeout, stall_timeout)
+        self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout)
 
     def _connect(self, address: str) -> Channel:
         raise NotImplementedError
+
+    def _admit(self) -> Call | None:
+        """Returns a place in a queue for a request to wait on, and to cancel when it has ended."""
+        return None
 
     def _wrap(self, state: TransactionState) -> TransactionT:
         raise NotImplementedError

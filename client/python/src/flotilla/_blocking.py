@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import grpc  # type: ignore[import]
+import grpc  # type: ignore
 
 from . import _operations as operations
 from ._base import BaseClient, BaseTransaction

@@ -46,8 +46,6 @@ class Attempt:
     deadline: float
     # How long the node may be silent before it is probed. None waits until the deadline.
     stall_timeout: float | None
-    # Whether the request could move to another node, which makes the probe stricter.
-    movable: bool = False
 
 
 @dataclass(frozen=True)
@@ -73,12 +71,14 @@ class Core:
     """The state of one client. Thread-safe."""
 
     def __init__(self, endpoints: str | Iterable[str], connect: Callable[[str], Channel],
-                 keyspace: str, timeout: Duration, stall_timeout: Duration) -> None:
+                 admit: Callable[[], Call | None], keyspace: str, timeout: Duration,
+                 stall_timeout: Duration) -> None:
         self.addresses = parse_endpoints(endpoints)
         self.keyspace = encode.text("keyspace", keyspace)
         self.timeout = encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
         self.stall_timeout = encode.seconds("stall_timeout", stall_timeout, high=TIMEOUT_MAX)
         self._connect = connect
+        self._admit = admit
         self._closed = False
         # By process id. A child keeps its parent's entry, whose channels it must not even close.
         self._processes = {os.getpid(): _Process(Endpoints(self.addresses, connect), Sessions())}
@@ -195,6 +195,17 @@ class Core:
 
     def retry(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
         """Runs `send` on a responsive node until it succeeds or the retry policy gives up."""
+        admission = self._admit()
+        try:
+            if admission and (yield Wait(deadline - time.monotonic(), admission)) is None:
+                raise errors.DeadlineExceededError(
+                    "the request was still queued behind this client's other requests")
+            return (yield from self._attempts(send, effect, deadline))
+        finally:
+            if admission:
+                admission.cancel()
+
+    def _attempts(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
         attempts = RequestAttempts(effect)
         # Doubling the stall timeout for each endpoint lets a slow network succeed in the end.
         silences: collections.Counter[str] = collections.Counter()
@@ -205,8 +216,7 @@ class Core:
             if connection is None:
                 raise attempts.final(closed_error())
             patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
-            attempt = Attempt(connection, deadline, patience if repeatable else None,
-                              movable=len(self.addresses) > 1)
+            attempt = Attempt(connection, deadline, patience if repeatable else None)
             try:
                 yield from self._greet(attempt, 2 * patience)
                 return (yield from send(attempt))
@@ -229,7 +239,7 @@ class Core:
         max_age = self.stall_timeout if attempt.stall_timeout is None else 60
         if connection.silent_since is not None or time.monotonic() - connection.heard_at > max_age:
             try:
-                yield from self._probe(connection, PIPELINE, timeout, attempt.deadline)
+                yield from self._check_alive(connection, timeout, attempt.deadline)
             except NoResponse as failure:
                 if isinstance(failure.error, errors.DeadlineExceededError):
                     failure.error = errors.UnreachableError(failure.error.message)
@@ -239,41 +249,53 @@ class Core:
             raise NoResponse(errors.DeadlineExceededError("the timeout passed"), sent=False)
 
     def _probe(self, connection: Connection, method: str, timeout: float,
-               deadline: float) -> Op[None]:
-        """Sends an empty request, and raises NoResponse unless the node shows signs of life."""
-        started = time.monotonic()
-        call = connection.channel.call(method, b"", max(deadline - started, 0.001))
+               deadline: float) -> Op[bytes | None]:
+        """Sends an empty request. Returns the response, or None after `timeout`."""
+        call = connection.channel.call(method, b"", max(deadline - time.monotonic(), 0.001))
         try:
             while True:
-                waited_from = time.monotonic()
-                event = yield Wait(min(timeout, deadline - waited_from), call)
+                started = time.monotonic()
+                event = yield Wait(min(timeout, deadline - started), call)
                 now = time.monotonic()
                 # If the wait overran, this process was busy and may have missed the response.
-                if event is not None or now >= deadline or now - waited_from < 1.25 * timeout:
+                if event is not None or now >= deadline or now - started < 1.25 * timeout:
                     break
         finally:
             call.cancel()
-        if isinstance(event, bytes):
-            if method == PIPELINE:
-                self.sessions.note_cluster_time(self._greeting_time(connection, event))
-            connection.heard()
-        elif isinstance(event, Ended):
+        if isinstance(event, Ended):
             failure = self._ended(connection, event)
             raise failure if isinstance(failure, NoResponse) else self._refused(connection, failure)
-        elif connection.heard_at < started:
-            raise self._timed_out(connection) if now >= deadline else self._stalled(connection)
+        if event is None and now >= deadline:
+            raise self._timed_out(connection)
+        return event
 
-    def _greeting_time(self, connection: Connection, payload: bytes) -> int:
-        try:
-            return int(parse("PipelineResponse", payload).timestamp)
-        except NoResponse as failure:
-            raise self._refused(connection, failure.error) from None
+    def _check_alive(self, connection: Connection, timeout: float, deadline: float) -> Op[None]:
+        """Raises NoResponse unless the node responds, which even a busy node does promptly."""
+        started = time.monotonic()
+        greeting = yield from self._probe(connection, PIPELINE, timeout, deadline)
+        if greeting is not None:
+            try:
+                self.sessions.note_cluster_time(parse("PipelineResponse", greeting).timestamp)
+            except NoResponse as failure:
+                raise self._refused(connection, failure.error) from None
+            connection.heard(served=False)
+        elif connection.heard_at < started:
+            raise self._stalled(connection)
+
+    def _check_quorum(self, connection: Connection, timeout: float, deadline: float) -> Op[None]:
+        """Raises NoResponse if the node appears to be partitioned from the cluster."""
+        started = time.monotonic()
+        if (yield from self._probe(connection, _GET_TIMESTAMP, timeout, deadline)) is not None:
+            connection.heard(served=True)
+        elif connection.served_at < started:
+            raise self._refused(connection, errors.NoQuorumError(
+                f"{connection.address} is running but does not reach a quorum"))
 
     def _single(self, attempt: Attempt, method: str, batch: Message, expected: str) -> Op[Message]:
         """Sends one request over a streaming method.
 
-        Unlike a unary method, this gives the server a deadline slightly before the client's, so a
-        write that waited in vain gets a definite error instead of an unknown outcome.
+        Unlike a unary method, this gives the server a deadline slightly before the client's, so
+        that the server can still report what became of a request that ran out of time.
         """
         batch.requests[0].timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
         payload = yield from self._call(attempt, method, batch.SerializeToString())
@@ -300,11 +322,11 @@ class Core:
             event = yield Wait(min(patience, deadline - started), call)
             if event is None and time.monotonic() >= deadline:
                 raise self._timed_out(connection)
-            if event is None and connection.heard_at < started:
-                # A timestamp needs a quorum, so it also exposes a node that is partitioned away.
-                method = _GET_TIMESTAMP if attempt.movable else PIPELINE
+            if event is None and connection.served_at < started:
                 try:
-                    yield from self._probe(connection, method, patience, deadline)
+                    yield from self._check_alive(connection, patience, deadline)
+                    if len(self.addresses) > 1:
+                        yield from self._check_quorum(connection, patience, deadline)
                 except NoResponse:
                     event = yield Wait(0, call)
                     if event is None:
@@ -312,7 +334,7 @@ class Core:
             if isinstance(event, Ended):
                 raise self._ended(connection, event)
             if event is not None:
-                connection.heard()
+                connection.heard(served=True)
                 return event
 
     # Failures of a connection. Each method steers later attempts away and returns the exception.

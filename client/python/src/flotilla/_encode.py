@@ -10,6 +10,7 @@ from typing import TypeVar
 
 from . import errors
 from ._proto import Fields
+from ._retry import SERVER_MARGIN
 from ._types import (Compare, Condition, Consistency, Data, Delete, DeleteRange, Duration, Get,
                      Lock, Put)
 
@@ -112,7 +113,7 @@ def duration(what: str, given: Duration | None, low: float = 0.001) -> Fields | 
 
 def server_timeout_ms(remaining: float) -> int:
     """Returns a timeout that ends early enough for the server's explanation to arrive."""
-    return max(1, math.floor((remaining - min(0.1, remaining / 5)) * 1000))
+    return max(1, math.floor((remaining - min(SERVER_MARGIN, remaining / 5)) * 1000))
 
 
 def items(what: str, given: Iterable[T], limit: int = BATCH_OPERATIONS_MAX) -> list[T]:

@@ -44,11 +44,14 @@ class Connection:
         self.address = address
         self.channel = connect(address)
         self.heard_at = -math.inf  # When the last response arrived.
-        self.silent_since: float | None = None  # When a call first timed out after that.
+        self.served_at = -math.inf  # When the last one arrived that was more than a greeting.
+        self.silent_since: float | None = None  # The first timeout since `heard_at`.
         self.users = 0  # Guarded by the lock of Endpoints.
 
-    def heard(self) -> None:
+    def heard(self, *, served: bool) -> None:
         self.heard_at = time.monotonic()
+        if served:
+            self.served_at = self.heard_at
         self.silent_since = None
 
     def close(self) -> None:

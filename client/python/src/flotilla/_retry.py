@@ -12,6 +12,8 @@ _BACKOFF_MIN = 0.01
 _BACKOFF_MAX = 0.5
 # An attempt with less time than this would only replace a clear error with a timeout.
 _ATTEMPT_MIN = 0.02
+# The server's deadline for a request is up to this much before the client's.
+SERVER_MARGIN = 0.1
 
 # Stateless, so that neither random.seed() nor fork() makes two clients draw the same numbers.
 RANDOM = random.SystemRandom()
@@ -50,8 +52,8 @@ def outcome_unknown(cause: FlotillaError, what: str = "write") -> FlotillaError:
     if cause.retry is Retry.CHECK_OUTCOME:
         return cause
     error = errors.OutcomeUnknownError(
-        f"the {what} may or may not have taken effect; check before repeating it ({cause})",
-        cause.metadata)
+        f"the {what} may or may not have taken effect; check before repeating it "
+        f"(last error: {cause})", cause.metadata)
     error.__cause__ = cause
     return error
 
@@ -64,8 +66,12 @@ class Attempts:
         self._cause: FlotillaError | None = None
 
     def cause(self, latest: FlotillaError) -> FlotillaError:
-        """Returns `latest`, or an earlier error if `latest` only says that time ran out."""
-        if self._cause is None or not isinstance(latest, errors.DeadlineExceededError):
+        """Returns `latest`, or an earlier error that says more."""
+        # Without a quorum, the rounds over the endpoints also meet the nodes that are down.
+        symptom = isinstance(latest, errors.DeadlineExceededError) or (
+            isinstance(latest, errors.UnreachableError)
+            and isinstance(self._cause, errors.NoQuorumError))
+        if self._cause is None or not symptom:
             self._cause = latest
         return self._cause
 
@@ -92,6 +98,10 @@ class RequestAttempts:
         if self._effect is not Effect.NONE and in_doubt:
             self.in_doubt = True
         cause = self._attempts.cause(error)
+        if self._effect is not Effect.NONE and not self.in_doubt \
+                and not isinstance(error, errors.UnreachableError):
+            # A hurried attempt after the server's deadline would put a clear failure in doubt.
+            remaining -= SERVER_MARGIN
         pause = self._attempts.pause(remaining) if self._may_repeat(error) else None
         if pause is None:
             raise self.final(cause)
