@@ -24,9 +24,9 @@ def setUpModule():
     ClientTest.cluster = start_cluster(unittest.addModuleCleanup, 1)
 
 
-def add_one(txn):
-    entry = txn.get("n")
-    txn.put("n", str(int(entry.value) + 1 if entry else 1))
+def add_one(txn, key="n"):
+    entry = txn.get(key)
+    txn.put(key, str(int(entry.value) + 1 if entry else 1))
 
 
 class Proxied(ClientTest):
@@ -233,6 +233,18 @@ class Failover(unittest.TestCase):
             self.addCleanup(client.close)
         return clients
 
+    def strand(self, pool, make, kind, call):
+        """Starts a call that the leader applies, but whose response a proxy withholds."""
+        proxy = Proxy(self.leader.address)
+        self.addCleanup(proxy.close)
+        proxy.hold[kind] = 1
+        client = make([proxy.address, *(node.address for node in self.cluster.others(self.leader))],
+                      timeout=60, stall_timeout=60)
+        self.addCleanup(client.close)
+        result = pool.submit(call, client, f"stranded/{kind}/{make.__name__}")
+        self.assertTrue(proxy.holding.wait(30))
+        return proxy, result
+
     def test_a_frozen_leader(self):
         clients = self.connect(stall_timeout=0.3)
         transactions = [client.transaction() for client in clients]
@@ -307,21 +319,33 @@ class Failover(unittest.TestCase):
                              lambda: any(worker.done() for worker in workers)
                              or all(len(done) >= goal for done, goal in goals))
 
-        with concurrent.futures.ThreadPoolExecutor(4 * self.WORKERS) as pool:
+        with concurrent.futures.ThreadPoolExecutor(4 * self.WORKERS + 4) as pool:
             workers = [pool.submit(work, name) for name in names[:self.WORKERS]
                        for work in (count, transact)]
             workers += [pool.submit(run, work(name)) for name in names[self.WORKERS:]
                         for work in (count_async, transact_async)]
             try:
                 wait_for_progress()
+                # The workers may be between requests at the kill. These calls certainly are not.
+                makers = (flotilla.Client, async_client)
+                writes = [self.strand(pool, make, "compare_and_set",
+                                      lambda client, key: client.increment(key)) for make in makers]
+                commits = [self.strand(pool, make, "commit", lambda client, key: client.transact(
+                    lambda txn: add_one(txn, key))) for make in makers]
                 self.leader.end(signal.SIGKILL)
                 self.addCleanup(self.cluster.start, self.leader)
+                for proxy, _ in writes + commits:
+                    proxy.close()
                 wait_for_progress()
             finally:
                 stop.set()
             for worker in workers:
                 worker.result()
 
+        self.assertEqual([result.result() for _, result in writes], [1, 1])
+        for _, result in commits:
+            self.assertIsInstance(result.exception(), flotilla.OutcomeUnknownError)
+        self.assertEqual([row.value for row in blocking.scan(prefix="stranded/")], [b"1"] * 4)
         for seen, scan in zip(rows, scans):
             self.assertEqual([(row.key, row.value) for row in (*seen, *scan)],
                              [(b"row/%02d" % i, b"old") for i in range(30)])
