@@ -31,6 +31,7 @@ dependencies:
   # Tests
   - benchmark
   - gmock
+  - googleapis-common-protos
   - grpcio
   - gtest
   - protobuf
