@@ -9,34 +9,34 @@ groups:
           or (max_over_time(up{job="flotilla"}[1d]) unless up{job="flotilla"})
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is down or cannot be scraped"
       - alert: FlotillaNoLeader
         expr: flotilla_groups_without_leader > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of {{ $value }} of its groups"
+          summary: "{{ $value }} groups on {{ $labels.instance }} have no known leader"
       - alert: FlotillaDiskLow
         # Below the reserve others lead in the node's place, or writes fail with DISK_FULL.
         expr: >-
           flotilla_disk_free_bytes < 4 * flotilla_disk_reserve_bytes
           or increase(flotilla_errors_total{reason="DISK_FULL"}[5m]) > 0
         annotations:
-          summary: "The disk of {{ $labels.instance }} is nearly full: make room"
+          summary: "The disk of {{ $labels.instance }} is nearly full: free disk space"
       - alert: FlotillaLogSyncsSlow
         expr: >-
           rate(flotilla_log_sync_seconds_total[5m]) / rate(flotilla_log_syncs_total[5m]) > 0.1
         for: 5m
         annotations:
-          summary: "A sync of the log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          summary: "Raft log syncs on {{ $labels.instance }} take {{ $value | humanizeDuration }} on average"
       - alert: FlotillaReplicationLag
         expr: flotilla_groups_follower_lag_seconds_max > 30
         for: 5m
         annotations:
-          summary: "A follower of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          summary: "A follower of a group led by {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
       - alert: FlotillaLostWrites
         expr: flotilla_lost_writes > 0
         annotations:
-          summary: "{{ $labels.instance }} keeps {{ $value }} lost writes: see `kvctl lost-writes`"
+          summary: "{{ $labels.instance }} has saved {{ $value }} lost writes: see `kvctl lost-writes list`"
       - alert: FlotillaShardUnavailable
         expr: flotilla_shards_unavailable > 0
         for: 30s
@@ -46,7 +46,7 @@ groups:
         expr: flotilla_replicas_stalled > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} sees {{ $value }} replicas that do not advance"
+          summary: "{{ $labels.instance }} reports {{ $value }} stalled replicas"
       - alert: FlotillaLinkBroken
         expr: flotilla_links_broken > 0
         for: 1m
@@ -61,9 +61,9 @@ groups:
         expr: flotilla_shards_under_replicated > 0 and flotilla_peers > 0
         for: 15m
         annotations:
-          summary: "{{ $value }} shards on {{ $labels.instance }} lack live replicas"
+          summary: "{{ $value }} shards on {{ $labels.instance }} are under-replicated"
       - alert: FlotillaWriteStall
         expr: flotilla_kv_write_stalled_groups > 0
         for: 5m
         annotations:
-          summary: "RocksDB on {{ $labels.instance }} holds writes back: compaction cannot keep up"
+          summary: "RocksDB on {{ $labels.instance }} is stalling writes: compaction cannot keep up"
