@@ -51,7 +51,7 @@ TEST(Reasons, UnknownOnesReadAsInternal) {
 
 // What callers were promised: code, retry class, exit code and meaning.
 TEST(Reasons, AreWhatTheReferenceSays) {
-  std::ifstream file("proto/ERRORS.md");
+  std::ifstream file("docs/errors.md");
   ASSERT_TRUE(file.good());
   std::stringstream reference;
   reference << file.rdbuf();
@@ -59,7 +59,7 @@ TEST(Reasons, AreWhatTheReferenceSays) {
     const ReasonInfo& info = InfoOf(reason);
     std::stringstream line;
     line << "| `" << info.name << "` | " << CodeName(info.code) << " | `" << RetryName(info.retry)
-         << "` | " << info.exit_code << " | " << info.meaning << " |\n";
+         << "` | " << info.exit_code << " | " << info.meaning << " |";
     EXPECT_NE(reference.str().find(line.str()), std::string::npos) << line.str();
   }
 }
