@@ -154,8 +154,8 @@ Status LogQueue::OpenFile(const std::string& path) {
   if (file < 0 && errno == ENXIO) file = open(path.c_str(), O_RDWR | kFlags, 0666);
   if (file < 0) {
     return Error(Reason::kBadRequest,
-                 fmt::format("the log cannot be written to {}: {}; give its directory to the user "
-                             "that runs this, or choose another file",
+                 fmt::format("cannot write the log to {}: {}; make its directory writable for this "
+                             "user, or choose another file",
                              path, std::strerror(errno)));
   }
   std::shared_ptr<const LogOutput> output = std::make_shared<LogOutput>(file);

@@ -52,8 +52,9 @@ StatusOr<Timestamp> DecodeSessionToken(std::string_view token) {
     std::from_chars(digits, digits + kTimestampDigits, seen, 16);
     if (EncodeSessionToken(Timestamp(seen)) == token) return Timestamp(seen);
   }
-  return Error(Reason::kBadRequest,
-               "the session token is damaged: pass it on as it came, or begin a new session");
+  return Error(
+      Reason::kBadRequest,
+      "the session token is invalid: pass it exactly as it was returned, or start a new session");
 }
 
 }  // namespace flotilla

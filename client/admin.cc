@@ -27,7 +27,7 @@ Status ToStatus(const grpc::Status& status, const std::string& address, Duration
   if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED &&
       status.error_details().empty()) {
     return Error(Reason::kDeadlineExceeded,
-                 fmt::format("{} gave no answer within {:g} s", address, InSeconds(timeout)));
+                 fmt::format("{} did not respond within {:g} s", address, InSeconds(timeout)));
   }
   return FromGrpc(static_cast<int>(status.error_code()), status.error_message(),
                   status.error_details(), address);

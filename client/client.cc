@@ -249,7 +249,7 @@ Status ValidateOptions(const ClientOptions& options) {
     if (!mistakes.empty()) mistakes += "; ";
     mistakes += mistake;
   };
-  expect(!options.endpoints.empty(), "no endpoints: name at least one node as host:port");
+  expect(!options.endpoints.empty(), "no endpoints: specify at least one node as host:port");
   for (const std::string& endpoint : options.endpoints) {
     const Status parsed = ParseEndpoint(endpoint).status();
     expect(parsed.ok(), fmt::format("endpoint {}", MessageOf(parsed)));

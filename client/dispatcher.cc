@@ -93,9 +93,9 @@ Dispatcher::Dispatcher(const ClientOptions& options, const ClientWorld& world)
 void Dispatcher::Submit(std::unique_ptr<Call> call, Duration timeout, Admission admission) {
   if (call->bytes > kCallBytesMax) {
     const bool one = call->request.has_put() || call->request.has_compare_and_set();
-    call->outcome = Error(one ? Reason::kValueTooLarge : Reason::kBatchTooLarge,
-                          fmt::format("the request has {} bytes; no server takes more than {}",
-                                      call->bytes, kCallBytesMax));
+    call->outcome =
+        Error(one ? Reason::kValueTooLarge : Reason::kBatchTooLarge,
+              fmt::format("the request has {} bytes; the limit is {}", call->bytes, kCallBytesMax));
     RunCallback(*call);
     return;
   }
@@ -111,8 +111,8 @@ void Dispatcher::Submit(std::unique_ptr<Call> call, Duration timeout, Admission 
   if (admission == Admission::kBounded && calls_.size() >= options_.outstanding_max) {
     lock.unlock();
     call->outcome = Error(Reason::kOverloaded,
-                          fmt::format("{} calls are outstanding in this client, the most that it "
-                                      "allows: wait for answers, or raise outstanding_max",
+                          fmt::format("{} calls are outstanding, which is this client's limit: "
+                                      "wait for responses, or raise outstanding_max",
                                       options_.outstanding_max));
     RunCallback(*call);
     return;
@@ -215,7 +215,7 @@ void Dispatcher::Answered(Lane& lane, v1::PipelineResponse& responses) {
       AttemptFailed(
           call,
           Error(Reason::kInternal,
-                fmt::format("{} gave an answer that does not fit the request", lane.address)),
+                fmt::format("{} sent a response that does not match the request", lane.address)),
           now);
       continue;
     }

@@ -108,8 +108,7 @@ class GrpcStream final : public Stream<Requests>,
     auto self = std::move(self_);
     const auto gate = gate_;
     if (malformed_) {
-      observer_->OnClosed(
-          Error(Reason::kUnreachable, address_ + " sent bytes that are no answers"));
+      observer_->OnClosed(Error(Reason::kUnreachable, address_ + " sent a malformed response"));
     } else if (status.ok()) {
       observer_->OnClosed(Error(Reason::kUnreachable, address_ + " closed the connection"));
     } else {
@@ -195,7 +194,7 @@ class GrpcDirectoryWatch final : public DirectoryWatch,
     auto self = std::move(self_);
     const auto gate = gate_;
     if (status.ok()) {
-      observer_->OnDirectoryClosed(Error(Reason::kUnreachable, address_ + " ended the stream"));
+      observer_->OnDirectoryClosed(Error(Reason::kUnreachable, address_ + " closed the stream"));
     } else {
       observer_->OnDirectoryClosed(FromGrpc(static_cast<int>(status.error_code()),
                                             status.error_message(), status.error_details(),

@@ -59,7 +59,7 @@ void Dispatcher::ExpireCalls(MonoTime now) {
 Status Dispatcher::ExpiryError(const Call& call) const {
   if (call.lane != nullptr && ReasonOf(call.last_error) != Reason::kNoQuorum) {
     return Error(Reason::kDeadlineExceeded,
-                 fmt::format("{} gave no answer before the deadline", call.lane->address));
+                 fmt::format("{} did not respond before the deadline", call.lane->address));
   }
   if (!call.last_error.ok()) {
     // Why it never got anywhere says more than that the time is up.
@@ -69,7 +69,7 @@ Status Dispatcher::ExpiryError(const Call& call) const {
                  MetadataOf(call.last_error));
   }
   return Error(Reason::kDeadlineExceeded,
-               fmt::format("the deadline passed before the request left ({})",
+               fmt::format("the deadline passed before the request was sent ({})",
                            MessageOf(routes_.Unreachable())));
 }
 
@@ -103,7 +103,7 @@ void Dispatcher::CheckLanes(MonoTime now) {
           if (lane->probing) due = lane->heard + patience;
         }
         error = Error(Reason::kUnreachable,
-                      fmt::format("{} has been silent for {:g} s", address, InSeconds(patience)));
+                      fmt::format("{} has not responded for {:g} s", address, InSeconds(patience)));
       } else if (spare > 0) {
         --spare;
         due = lane->heard + options_.idle_timeout;

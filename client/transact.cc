@@ -151,8 +151,9 @@ void StartExecute(std::shared_ptr<Transactor> transactor, const std::string& cli
                                                         v1::TxnResponse* got) mutable {
       if (!status.ok()) return ended(status);
       if (!got->has_executed()) {
-        return ended(Error(Reason::kInternal,
-                           "the node's answer does not fit the request: update one of them"));
+        return ended(Error(
+            Reason::kInternal,
+            "the node's response does not match the request: upgrade the client or the server"));
       }
       v1::ExecuteResponse& executed = *got->mutable_executed();
       transactor->session().Saw(Timestamp(executed.timestamp()));

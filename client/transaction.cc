@@ -23,17 +23,18 @@ constexpr std::size_t kHeldCallsMax = 1'000;
 
 using Admission = Transactor::Admission;
 
-Status Ended() { return Error(Reason::kBadRequest, "the transaction has ended: begin another"); }
+Status Ended() { return Error(Reason::kBadRequest, "the transaction has ended: begin a new one"); }
 
 Status NoSavepoint(const std::string& name) {
   return Error(Reason::kBadRequest,
-               fmt::format("there is no savepoint '{}' to go back to, or a write before it had "
-                           "failed already: begin the transaction anew",
+               fmt::format("cannot roll back to savepoint '{}': it does not exist, or a write "
+                           "before it failed; retry the transaction",
                            name));
 }
 
 Status Unfit() {
-  return Error(Reason::kInternal, "the node's answer does not fit the request: update one of them");
+  return Error(Reason::kInternal,
+               "the node's response does not match the request: upgrade the client or the server");
 }
 
 }  // namespace

@@ -24,7 +24,7 @@ Status Stopped() { return Error(Reason::kCancelled, "the client has been shut do
 
 Status Late() {
   return Error(Reason::kDeadlineExceeded,
-               "the deadline has passed before the transaction was answered");
+               "the deadline passed before the transaction received a response");
 }
 
 // Of a call that is about to be queued.
@@ -62,8 +62,8 @@ void Run(Done& done, Args&&... args) noexcept {
 Status WithoutAnswer(const TxnCall& call, const Status& why) {
   if (!call.perhaps) return why;
   return Error(Reason::kOutcomeUnknown,
-               fmt::format("the transaction may or may not have been committed ({}); read what it "
-                           "wrote to find out",
+               fmt::format("the transaction may or may not have been committed ({}); read the keys "
+                           "it wrote to find out",
                            MessageOf(why)));
 }
 
@@ -142,9 +142,10 @@ void Transactor::Send(const std::shared_ptr<TxnSeat>& seat, Calls calls, Admissi
     refused = Stopped();
   } else if (admission == Admission::kBounded &&
              outstanding_ + calls.size() > options_.outstanding_max) {
-    refused = Error(Reason::kOverloaded,
-                    fmt::format("{} calls of transactions are outstanding already: wait for some",
-                                outstanding_));
+    refused =
+        Error(Reason::kOverloaded,
+              fmt::format("{} transaction calls are already outstanding: wait for some to complete",
+                          outstanding_));
   }
   if (seat->lane == nullptr) seat->near = Near(calls);
   for (std::unique_ptr<TxnCall>& call : calls) {
@@ -177,7 +178,7 @@ void Transactor::Place(std::unique_ptr<TxnCall> call, MonoTime now) {
     seat.lane = LaneFor(*address, now);
     if (seat.lane == nullptr) {
       return End(std::move(call),
-                 Error(Reason::kUnimplemented, "this network carries no transactions"));
+                 Error(Reason::kUnimplemented, "this transport does not support transactions"));
     }
   }
   TxnLane& lane = *seat.lane;
@@ -403,11 +404,11 @@ void Transactor::Lose(TxnLane& lane, const Status& status, MonoTime now) {
   lane.stream = nullptr;
   lane.why_down = status;
   if (connected && !stopping_ && ReasonOf(status) != Reason::kUnimplemented) {
-    lane.why_down =
-        Error(Reason::kUnreachable,
-              fmt::format("the stream to {} has broken, and the transaction with it ({}): begin it "
-                          "anew",
-                          lane.address, MessageOf(status)));
+    lane.why_down = Error(
+        Reason::kUnreachable,
+        fmt::format(
+            "the transaction was lost because the stream to {} broke ({}): retry the transaction",
+            lane.address, MessageOf(status)));
   }
   routes_.Failed(lane.address, status, now);
   std::shared_ptr<TxnLane> self;
@@ -516,7 +517,8 @@ void Transactor::CheckLanes(MonoTime now) {
     if (lane->stream != nullptr) lane->stream->Close();
     Lose(*lane,
          Error(Reason::kUnreachable,
-               fmt::format("{} does not answer: the node is paused, or cut off", lane->address)),
+               fmt::format("{} is not responding: the node may be paused or partitioned",
+                           lane->address)),
          now);
   }
 }

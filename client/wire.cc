@@ -168,7 +168,7 @@ void Run(Callback<T>& callback, Call& call) {
 Status CheckKeyspace(const std::optional<std::string>& name) {
   if (!name || IsUtf8(*name)) return absl::OkStatus();
   return Error(Reason::kBadRequest,
-               "the keyspace's name is not UTF-8: it has only a-z, 0-9, '_', '-' and '.'");
+               "the keyspace name is not valid UTF-8: use only a-z, 0-9, '_', '-' and '.'");
 }
 
 void SetDuration(Duration from, google::protobuf::Duration* to) {

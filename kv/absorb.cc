@@ -73,15 +73,15 @@ class FileWriter {
 Status StoreImpl::TakeOver(const Absorb& absorb, rocksdb::WriteBatch& batch) {
   if (!IsMember()) {
     return Error(Reason::kInternal,
-                 fmt::format("{}: node {} is not a member of the group, which absorbs group {}: it "
-                             "should have been sent a snapshot",
+                 fmt::format("{}: node {} is not a member of this group, so it cannot apply the "
+                             "merge of group {}; it should have received a snapshot instead",
                              DbPath(), options_.self.value(), absorb.right.value()));
   }
   const std::shared_ptr<Store> store =
       options_.store_of ? options_.store_of(absorb.right) : nullptr;
   if (store == nullptr) {
     return Error(Reason::kInternal,
-                 fmt::format("{}: group {} is to be absorbed and is not on this node", DbPath(),
+                 fmt::format("{}: cannot merge group {}: this node has no replica of it", DbPath(),
                              absorb.right.value()));
   }
   const auto& right = static_cast<const StoreImpl&>(*store);  // there is no other kind
@@ -134,8 +134,8 @@ Status StoreImpl::CheckFrozen(const Absorb& absorb) const {
   if (range_ == absorb.held && durable() >= absorb.frozen_at) return absl::OkStatus();
   if (Planted(Plant::kMergedInMidst)) return absl::OkStatus();
   return Error(Reason::kInternal,
-               fmt::format("{}: it is to be absorbed at epoch {}, frozen and flushed at index {}; "
-                           "but it is at epoch {}, {}, and flushed up to index {}",
+               fmt::format("{}: the merge expects this group at epoch {}, frozen and flushed to "
+                           "index {}, but it is at epoch {}, {}, and flushed to index {}",
                            DbPath(), absorb.held.epoch.value(), absorb.frozen_at.value(),
                            range_.epoch.value(), range_.frozen ? "frozen" : "not frozen",
                            durable().value()));
@@ -182,10 +182,9 @@ Status StoreImpl::CopyRows(const Database& from, rocksdb::ColumnFamilyHandle* fr
   reads.iterate_upper_bound = &range.limit;
   const std::unique_ptr<rocksdb::Iterator> rows = from.Iterate(reads, from_family);
   for (rows->Seek(range.start); rows->Valid(); rows->Next()) {
-    RETURN_IF_ERROR(
-        FromRocks(batch.Put(to_family, rows->key(), rows->value()), "absorbing a group"));
+    RETURN_IF_ERROR(FromRocks(batch.Put(to_family, rows->key(), rows->value()), "merging a group"));
   }
-  return FromRocks(rows->status(), "absorbing a group");
+  return FromRocks(rows->status(), "merging a group");
 }
 
 }  // namespace flotilla::kv

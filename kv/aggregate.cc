@@ -15,8 +15,8 @@ namespace {
 
 Status Overflow() {
   return Error(Reason::kBadRequest,
-               "the sum of the values leaves the range of 64-bit integers: ask for parts of the "
-               "range, and add them up in a larger type");
+               "the sum of the values overflows a 64-bit integer: sum smaller ranges and add the "
+               "results in a wider type");
 }
 
 Status AddTo(std::int64_t number, std::int64_t& sum) {
@@ -115,7 +115,8 @@ Status AddPage(const AggregatePage& page, AggregatePage& total) {
 StatusOr<AggregatePage> StoreImpl::Aggregate(const AggregateRequest& asked, InTheWay obstacle) {
   AggregateRequest request = asked;
   if (request.first_slot >= request.past_last_slot || request.past_last_slot > kSlots) {
-    return Error(Reason::kBadRequest, "a count names slots, from 0 to 65536");
+    return Error(Reason::kBadRequest,
+                 "invalid slot range for an aggregate: it must be non-empty and within 0 to 65536");
   }
   std::shared_lock lock(database_mutex_);
   RETURN_IF_ERROR(CheckOpen());

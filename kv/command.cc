@@ -16,7 +16,7 @@ constexpr std::uint8_t kHasSession = 1;
 constexpr std::uint8_t kHasSince = 2;
 
 Status MalformedCommand(std::string_view what) {
-  return Error(Reason::kBadRequest, fmt::format("a malformed command: {}", what));
+  return Error(Reason::kBadRequest, fmt::format("malformed command: {}", what));
 }
 
 bool ReadCondition(Reader& reader, WriteOp& op) {
@@ -67,23 +67,23 @@ Status ReadHead(Reader& reader, CommandView& command, std::uint64_t& ops) {
   if (!reader.Byte(version) || version != kVersion) return MalformedCommand("unknown version");
   if (!reader.Byte(flags) || flags > (kHasSession | kHasSince) || !reader.Varint(keyspace) ||
       keyspace > UINT32_MAX) {
-    return MalformedCommand("its head");
+    return MalformedCommand("invalid header");
   }
   command.keyspace = KeyspaceId(static_cast<std::uint32_t>(keyspace));
   if ((flags & kHasSession) != 0) {
     std::uint64_t client = 0;
     if (!reader.Fixed64(client) || !reader.Varint(command.session.sequence) ||
         !reader.Varint(command.session.acknowledged_below)) {
-      return MalformedCommand("its session");
+      return MalformedCommand("invalid session");
     }
     command.session.client = ClientId(client);
   }
   if ((flags & kHasSince) != 0) {
     std::uint64_t since = 0;
-    if (!reader.Fixed64(since)) return MalformedCommand("its session");
+    if (!reader.Fixed64(since)) return MalformedCommand("invalid session");
     command.session.since = Timestamp(since);
   }
-  if (!reader.Varint(ops) || ops > kBatchOpsMax) return MalformedCommand("its count of operations");
+  if (!reader.Varint(ops) || ops > kBatchOpsMax) return MalformedCommand("invalid operation count");
   return absl::OkStatus();
 }
 
@@ -117,19 +117,21 @@ Status CheckOp(const WriteOp& op) {
     RETURN_IF_ERROR(CheckKey(op.end, "the end of the range"));
     if (!op.end.empty() && op.end <= op.key) {
       return Error(Reason::kBadRange,
-                   "the range is empty: its end must lie after its start (the end is exclusive)");
+                   "the range is empty: its end (exclusive) must be greater than its start");
     }
     if (op.condition != ConditionKind::kNone) {
-      return Error(Reason::kBadRequest, "a delete of a range takes no condition");
+      return Error(Reason::kBadRequest, "a range delete cannot have a condition");
     }
     return absl::OkStatus();
   }
-  if (op.key.empty()) return Error(Reason::kBadRequest, "the key is empty: name one");
+  if (op.key.empty())
+    return Error(Reason::kBadRequest, "the key is empty: a key must have at least one byte");
   RETURN_IF_ERROR(CheckKey(op.key, "the key"));
   if (op.value.size() > kValueBytesMax || op.condition_value.size() > kValueBytesMax) {
-    return Error(Reason::kValueTooLarge,
-                 fmt::format("the value has {} bytes; at most {} are allowed: split it over keys",
-                             std::max(op.value.size(), op.condition_value.size()), kValueBytesMax));
+    return Error(
+        Reason::kValueTooLarge,
+        fmt::format("the value has {} bytes; at most {} are allowed: split it across several keys",
+                    std::max(op.value.size(), op.condition_value.size()), kValueBytesMax));
   }
   return absl::OkStatus();
 }
@@ -142,7 +144,7 @@ Status ValidateCommand(const CommandView& command) {
                  fmt::format("the batch has {} operations; at most {} are allowed: split it",
                              command.ops.size(), kBatchOpsMax));
   }
-  if (command.ops.empty()) return Error(Reason::kBadRequest, "the batch has no operation");
+  if (command.ops.empty()) return Error(Reason::kBadRequest, "the batch has no operations");
   std::size_t bytes = 0;
   for (const WriteOp& op : command.ops) {
     RETURN_IF_ERROR(CheckOp(op));
@@ -157,7 +159,7 @@ Status ValidateCommand(const CommandView& command) {
   const Session& session = command.session;
   if (static_cast<bool>(session.client) != (session.sequence != 0)) {
     return Error(Reason::kBadRequest,
-                 "a client id needs a sequence number, counted from 1, and the other way round");
+                 "a client id and a sequence number (starting at 1) must be set together");
   }
   if (session.acknowledged_below > session.sequence) {
     return Error(Reason::kBadRequest,
@@ -222,9 +224,9 @@ Status DecodeCommand(std::string_view bytes, CommandView& command) {
   std::uint64_t count = 0;
   RETURN_IF_ERROR(ReadHead(reader, command, count));
   for (std::uint64_t i = 0; i < count; ++i) {
-    if (!ReadOp(reader, command.ops.emplace_back())) return MalformedCommand("an operation");
+    if (!ReadOp(reader, command.ops.emplace_back())) return MalformedCommand("invalid operation");
   }
-  if (!reader.empty()) return MalformedCommand("bytes after its end");
+  if (!reader.empty()) return MalformedCommand("trailing bytes");
   return absl::OkStatus();
 }
 
@@ -250,7 +252,7 @@ StatusOr<CommandBatchReader> CommandBatchReader::Open(std::string_view payload) 
   std::uint8_t version = 0;
   std::uint64_t first = 0;
   if (!reader.Byte(version) || version != kVersion || !reader.Fixed64(first)) {
-    return Error(Reason::kDataDamaged, "a log entry is not a batch of commands of this version");
+    return Error(Reason::kDataDamaged, "a log entry is not a command batch in a supported format");
   }
   CommandBatchReader batch;
   batch.rest_ = reader.rest();

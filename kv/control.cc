@@ -178,7 +178,8 @@ StatusOr<ControlCommand> DecodeControl(std::string_view bytes) {
   ControlCommand command;
   if (!reader.Byte(version) || version != kControlVersion || !reader.Byte(kind) ||
       !reader.Varint(epoch) || !ReadChange(reader, kind, command) || !reader.empty()) {
-    return Error(Reason::kDataDamaged, "a log entry is not a control command of this version");
+    return Error(Reason::kDataDamaged,
+                 "a log entry is not a control command in a supported format");
   }
   command.expected_epoch = Epoch(epoch);
   return command;

@@ -83,7 +83,7 @@ rocksdb::Options OptionsOf(rocksdb::Env& env) {
 std::string DamagedEnd(rocksdb::Env& env, const std::string& path) {
   std::uint64_t bytes = 0;
   env.GetFileSize(path, &bytes).PermitUncheckedError();
-  return fmt::format("{} before offset {}, its end", path, bytes);
+  return fmt::format("{} before offset {} (end of file)", path, bytes);
 }
 
 std::string FindDamagedTable(rocksdb::Env& env, const std::string& path) {

@@ -61,8 +61,7 @@ int WriteBuffersMax(const StoreOptions& options) {
 constexpr int kFlushPollUs = 1'000;
 
 Status FlushesAreBehind() {
-  return Error(Reason::kNotReady,
-               "the state machine is being flushed as fast as its disk allows: try again");
+  return Error(Reason::kNotReady, "memtable flushes are waiting for the disk: try again");
 }
 
 // Of memory for a memtable: what an idle group has of each kind of its own is counted in thousands.
@@ -330,8 +329,8 @@ Status Database::Write(rocksdb::WriteBatch& batch) {
   const rocksdb::Status written = db_->Write(options, &batch);
   if (!written.IsIncomplete()) return FromRocks(written, "writing to the state machine");
   return Error(Reason::kDiskFull,
-               fmt::format("the memtables are full and cannot be flushed ({}): make space on the "
-                           "disk, if it is full; it is tried again by itself",
+               fmt::format("the memtables are full and cannot be flushed ({}): free disk space if "
+                           "the disk is full; the write is retried automatically",
                            written.ToString()));
 }
 
@@ -339,8 +338,8 @@ Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes
   const std::uint64_t free_bytes = FreeBytes(*env.GetFileSystem(), path);
   if (free_bytes >= bytes) return absl::OkStatus();
   return Error(Reason::kDiskFull,
-               fmt::format("{}: {} bytes may be needed, and {} are free: make space; it is tried "
-                           "again by itself",
+               fmt::format("{}: up to {} bytes are needed, but only {} are free: free disk space; "
+                           "the operation is retried automatically",
                            path, bytes, free_bytes));
 }
 
@@ -349,7 +348,7 @@ Status Database::Resume() {
   const rocksdb::Status resumed = db_->Resume();
   if (!resumed.IsBusy()) return FromRocks(resumed, "resuming after a failed flush or compaction");
   // RocksDB is about to do so itself.
-  return Error(Reason::kDiskFull, "the state machine waits for space on its disk");
+  return Error(Reason::kDiskFull, "the state machine is waiting for free disk space");
 }
 
 bool Database::MemtablesAreEmpty() const {
@@ -396,7 +395,8 @@ Status Database::CheckFlushesProceed() {
 
 Status Database::WaitForMemtableRoom() {
   if (SealedMemtables() >= kWriteBuffers) {
-    log_->Warn(group_, fmt::format("writes stall: {} memtables wait for a flush", kWriteBuffers));
+    log_->Warn(group_, fmt::format("writes are stalled: {} memtables are waiting to be flushed",
+                                   kWriteBuffers));
     monitor_->ChangeStalls(1);
     Status status;
     while (status.ok() && SealedMemtables() >= kWriteBuffers) {
@@ -442,7 +442,7 @@ StatusOr<bool> Database::HasRows(rocksdb::ColumnFamilyHandle* family) const {
   options.total_order_seek = true;
   const std::unique_ptr<rocksdb::Iterator> rows = Iterate(options, family);
   rows->SeekToFirst();
-  RETURN_IF_ERROR(FromRocks(rows->status(), "looking for rows"));
+  RETURN_IF_ERROR(FromRocks(rows->status(), "checking for rows"));
   return rows->Valid();
 }
 
@@ -497,10 +497,10 @@ StatusOr<VersionFiles> Database::Files() const {
     db_->GetColumnFamilyMetaData(versions_, &family);
     rocksdb::TablePropertiesCollection properties;
     RETURN_IF_ERROR(FromRocks(db_->GetPropertiesOfAllTables(versions_, &properties),
-                              "reading the properties of tables"));
+                              "reading SST file properties"));
     if (std::optional<VersionFiles> files = Describe(family, properties)) return *std::move(files);
   }
-  return Error(Reason::kShardBusy, "compactions are replacing the tables: try again in a moment");
+  return Error(Reason::kShardBusy, "a compaction is replacing the SST files: try again shortly");
 }
 
 // RocksDB 7.8 deletes the blob files that are older than the oldest one that a table refers to,
@@ -544,12 +544,13 @@ Status Database::Compact(const VacuumSlice& slice, bool blobs) {
   const rocksdb::Status done = db_->CompactFiles(options, versions_, names, slice.output_level);
   if (blobs) empty_blob_files(kBlobFilesEmptied);
   if (done.IsShutdownInProgress()) {
-    return Error(Reason::kNotReady, "another state takes the place of the one that is compacted");
+    return Error(Reason::kNotReady,
+                 "the compaction was cancelled because the database is being replaced");
   }
   // Aborted: a compaction has one of them; or it has just ended, and they are gone.
   if (!done.IsAborted() && !done.IsInvalidArgument()) return FromRocks(done, "compacting");
   return Error(Reason::kShardBusy,
-               fmt::format("another compaction is under way ({}): it is tried again in a moment",
+               fmt::format("another compaction is in progress ({}): this one is retried shortly",
                            done.ToString()));
 }
 

@@ -33,9 +33,9 @@ Status FromRocks(const rocksdb::Status& status, std::string_view where) {
   if (status.ok()) return absl::OkStatus();
   const std::string what = fmt::format("{}: {}", where, status.ToString());
   if (LacksDescriptors(status)) {
-    return Error(Reason::kOverloaded, what +
-                                          ": raise the limit of open files (`ulimit -n`, or "
-                                          "LimitNOFILE= of the service)");
+    return Error(
+        Reason::kOverloaded,
+        what + ": raise the open-file limit (`ulimit -n`, or LimitNOFILE= in the systemd unit)");
   }
   if (LacksMemory(status)) return Error(Reason::kOverloaded, what + ": free memory on this host");
   if (SaysDiskFull(status) || LacksQuota(status) || status.IsCompactionTooLarge()) {

@@ -78,7 +78,7 @@ void EngineMonitor::OnCompactionCompleted(rocksdb::DB* /*db*/,
 void EngineMonitor::OnBackgroundError(rocksdb::BackgroundErrorReason reason,
                                       rocksdb::Status* status) {
   using Cause = rocksdb::BackgroundErrorReason;
-  Status error = FromRocks(*status, "a background job");
+  Status error = FromRocks(*status, "RocksDB background job");
   const bool shortage = hides_shortages_ && IsShortage(*status);
   if (shortage && reason == Cause::kCompaction) {
     compaction_failed_ = true;
@@ -92,10 +92,9 @@ void EngineMonitor::OnBackgroundError(rocksdb::BackgroundErrorReason reason,
     *status = rocksdb::Status::OK();
   } else if (hides_shortages_ && running()) {
     if (shortage) {
-      error = Error(Reason::kInternal,
-                    fmt::format("the manifest could not be synced ({}): free what is lacking and "
-                                "start the node again",
-                                status->ToString()));
+      error = Error(Reason::kInternal, fmt::format("the manifest could not be synced ({}): free "
+                                                   "the exhausted resource and restart the node",
+                                                   status->ToString()));
     }
     SetFailure(final_failure_, error);
   }

@@ -122,7 +122,7 @@ Status Evaluator::Finish() {
     const std::array<rocksdb::Slice, 2> value{ToSlice(header), ToSlice(row.value)};
     Check(batch_.Put(database_.versions(), rocksdb::SliceParts(&key, 1),
                      rocksdb::SliceParts(value.data(), 2)),
-          "gathering writes");
+          "building a write batch");
   }
   ranges_.BeginWrites(ranges_want_it ? &range_writes_ : nullptr);
   return failure_;
@@ -163,7 +163,8 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
                              Timestamp& last_timestamp) {
   ASSIGN_OR_RETURN(CommandBatchReader reader, CommandBatchReader::Open(payload));
   if (reader.first() <= last_timestamp) {
-    return Error(Reason::kDataDamaged, "a log entry's timestamp does not lie after those before");
+    return Error(Reason::kDataDamaged,
+                 "a log entry's timestamp is not greater than those of earlier entries");
   }
   last_timestamp = reader.first();
   if (expiry_due_) {
@@ -339,7 +340,7 @@ void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint6
     const std::uint64_t look_ms = LookAt(expires_at_ms, MillisecondsOf(timestamp));
     std::string row;
     AppendFixed64(row, timestamp.value());
-    Check(batch_.Put(database_.meta(), ExpiryKey(look_ms, encoded), row), "gathering writes");
+    Check(batch_.Put(database_.meta(), ExpiryKey(look_ms, encoded), row), "building a write batch");
     if (earliest_expiry_ms_ == 0 || look_ms < earliest_expiry_ms_) earliest_expiry_ms_ = look_ms;
   }
 }
@@ -354,7 +355,7 @@ void Evaluator::WriteVersion(const TxnWrite& write, Timestamp commit, TxnId txn)
 }
 
 void Evaluator::WriteLock(const std::string& row_key, std::string_view row) {
-  Check(batch_.Put(database_.locks(), row_key, ToSlice(row)), "gathering locks");
+  Check(batch_.Put(database_.locks(), row_key, ToSlice(row)), "adding a lock to a write batch");
 }
 
 void Evaluator::WriteIntent(std::string row_key, std::string row) {
@@ -363,7 +364,7 @@ void Evaluator::WriteIntent(std::string row_key, std::string row) {
 }
 
 void Evaluator::RemoveLock(const std::string& row_key) {
-  Check(batch_.Delete(database_.locks(), row_key), "gathering locks");
+  Check(batch_.Delete(database_.locks(), row_key), "removing a lock in a write batch");
 }
 
 std::string_view Evaluator::TakeIntent(const std::string& row_key) {
@@ -565,11 +566,11 @@ Status Evaluator::ExpireDue(Timestamp now, std::size_t slice_max) {
                       newest.timestamp == Timestamp(LoadFixed64(value.data()));
     if (same && newest.expires_at_ms > now_ms) {
       Check(batch_.Put(database_.meta(), ExpiryKey(newest.expires_at_ms, encoded), due->value()),
-            "gathering writes");
+            "building a write batch");
     } else if (same) {
       Tombstone(encoded, now, TxnId(), newest.expires_at_ms);
     }
-    Check(batch_.Delete(database_.meta(), due->key()), "gathering writes");
+    Check(batch_.Delete(database_.meta(), due->key()), "building a write batch");
     expired_some_ = true;
   }
   Check(due->status(), "reading the index of expiring keys");

@@ -64,7 +64,9 @@ class Table final : public WritableFile {
   bool Fits(const rocksdb::Slice& data) const {
     return FreeBytes(*files_, path_) >= data.size() + kManifestRoomBytes;
   }
-  static IOStatus NoRoom() { return Soften(IOStatus::NoSpace("kept for the manifest")); }
+  static IOStatus NoRoom() {
+    return Soften(IOStatus::NoSpace("the remaining space is reserved for the manifest"));
+  }
 
   rocksdb::FileSystem* const files_;
   const std::string path_;

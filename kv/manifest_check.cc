@@ -94,7 +94,7 @@ Status CheckManifest(rocksdb::Env& env, const std::string& directory) {
   const std::string current = directory + "/CURRENT";
   if (env.FileExists(current).IsNotFound()) {
     if (!HasTables(env, directory)) return absl::OkStatus();
-    return Damaged(current + " is missing, but there are tables beside where it was");
+    return Damaged(current + " is missing, but its directory contains SST files");
   }
   std::string name;
   std::string data;
@@ -106,7 +106,7 @@ Status CheckManifest(rocksdb::Env& env, const std::string& directory) {
   if (unsound == data.size()) return absl::OkStatus();
   for (std::size_t offset = unsound + 1; offset < data.size(); ++offset) {
     if (!RecordAt(data, offset)) continue;
-    return Damaged(fmt::format("{} is damaged at offset {}, though another record follows at {}",
+    return Damaged(fmt::format("{} is corrupt at offset {}; a valid record follows at offset {}",
                                path, unsound, offset));
   }
   // The first ones were synced before anything named the file: RocksDB says what is wrong with

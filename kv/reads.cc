@@ -58,8 +58,8 @@ struct Missed {
 
 Status ValuesTooLarge(std::size_t keys) {
   return Error(Reason::kBatchTooLarge,
-               fmt::format("the values of these {} keys have more than {} bytes together, which is "
-                           "the most that one answer carries: ask for fewer keys at once",
+               fmt::format("the values of these {} keys exceed the response limit of {} bytes: "
+                           "request fewer keys at a time",
                            keys, kBatchBytesMax));
 }
 
@@ -72,11 +72,12 @@ Status StoreImpl::Located(const Status& status) {
 Status StoreImpl::CheckKept(Timestamp as_of) const {
   const Timestamp safe(safe_point_.load());
   if (!as_of || as_of >= safe || Planted(Plant::kReadsCollected)) return absl::OkStatus();
-  return Error(Reason::kTimestampTooOld,
-               fmt::format("group {} keeps no whole history as of timestamp {}: the oldest that "
-                           "can be read is {}; read as of a later one, or have the keyspace keep "
-                           "versions for longer (`kvctl keyspace alter --retention`)",
-                           options_.group.value(), as_of.value(), safe.value()));
+  return Error(
+      Reason::kTimestampTooOld,
+      fmt::format("group {} has garbage-collected the versions needed to read at timestamp {}; the "
+                  "oldest readable timestamp is {}: read at a later timestamp, or increase the "
+                  "retention (`kvctl keyspace alter --retention`)",
+                  options_.group.value(), as_of.value(), safe.value()));
 }
 
 StatusOr<GetResult> Store::Get(KeyspaceId keyspace, std::string_view key, Timestamp as_of,

@@ -272,7 +272,9 @@ StatusOr<ScanPage> StoreImpl::ScanRange(const ScanRequest& request) {
 
 StatusOr<ScanPage> StoreImpl::ScanSlots(const ScanRequest& request) {
   if (request.first_slot >= request.past_last_slot || request.past_last_slot > kSlots) {
-    return Error(Reason::kBadRequest, "a scan of a hashed keyspace names slots, from 0 to 65536");
+    return Error(Reason::kBadRequest,
+                 "invalid slot range for a scan of a hash keyspace: it must be non-empty and "
+                 "within 0 to 65536");
   }
   const UserRange range(request.keyspace, request.start, request.end, request.first_slot,
                         request.past_last_slot);

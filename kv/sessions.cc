@@ -75,7 +75,7 @@ Status Sessions::Load(const Database& database) {
     bool good = key.size() == 17 && reader.Varint(chunk.acknowledged_below) &&
                 reader.Varint(chunk.pruned_below) && reader.Fixed64(last_active) &&
                 reader.Varint(count);
-    if (!good) return Error(Reason::kDataDamaged, "a client's session is damaged");
+    if (!good) return Error(Reason::kDataDamaged, "a stored client session is corrupt");
     Client& client = clients_[ClientId(LoadOrdered64(key.data() + 1))];
     // Chunks come in the order of their numbers: the last one has the newest bounds.
     client.acknowledged_below = chunk.acknowledged_below;
@@ -85,13 +85,13 @@ Status Sessions::Load(const Database& database) {
     for (std::uint64_t i = 0; i < count; ++i) {
       WriteResult result;
       if (!ReadResult(reader, sequence, result)) {
-        return Error(Reason::kDataDamaged, "a client's session is damaged");
+        return Error(Reason::kDataDamaged, "a stored client session is corrupt");
       }
       client.results[sequence] = result;
     }
     std::uint64_t unsure_until = 0;
     if (!reader.empty() && !reader.Fixed64(unsure_until)) {
-      return Error(Reason::kDataDamaged, "a client's session is damaged");
+      return Error(Reason::kDataDamaged, "a stored client session is corrupt");
     }
     client.unsure_until = Timestamp(unsure_until);
     client.chunks.push_back({.number = LoadOrdered64(key.data() + 9), .last_sequence = sequence});
@@ -102,7 +102,7 @@ Status Sessions::Load(const Database& database) {
       database.db().Get(rocksdb::ReadOptions(), database.meta(), kForgottenKey, &forgotten);
   if (!read.IsNotFound()) RETURN_IF_ERROR(FromRocks(read, "reading sessions"));
   if (!read.IsNotFound() && forgotten.size() != 8) {
-    return Error(Reason::kDataDamaged, "the time of the last forgotten session is damaged");
+    return Error(Reason::kDataDamaged, "the stored time of the last expired session is corrupt");
   }
   forgotten_ = read.IsNotFound() ? Timestamp() : Timestamp(LoadFixed64(forgotten.data()));
   for (auto& [id, client] : clients_) {

@@ -56,17 +56,18 @@ bool DecodeShardRange(std::string_view bytes, ShardRange& range) {
 }
 
 Status WrongShard(GroupId group, const ShardRange& range) {
-  const std::string why = range.frozen   ? "is being merged into another and answers for no key"
+  const std::string why = range.frozen   ? "is being merged into another group and serves no keys"
                           : range.closed ? "belongs to a keyspace that is being dropped"
                                          : "does not hold all keys of the request";
-  return Error(Reason::kWrongShard,
-               fmt::format("group {} {} (epoch {}): learn from the directory which group does, and "
-                           "ask that one",
-                           group.value(), why, range.epoch.value()),
-               {{std::string(kGroupMetadata), std::to_string(group.value())},
-                {std::string(kEpochMetadata), std::to_string(range.epoch.value())},
-                {std::string(kRangeStartMetadata), Hexadecimal(range.start)},
-                {std::string(kRangeEndMetadata), Hexadecimal(range.end)}});
+  return Error(
+      Reason::kWrongShard,
+      fmt::format(
+          "group {} {} (epoch {}): look up the keys' group in the directory and retry there",
+          group.value(), why, range.epoch.value()),
+      {{std::string(kGroupMetadata), std::to_string(group.value())},
+       {std::string(kEpochMetadata), std::to_string(range.epoch.value())},
+       {std::string(kRangeStartMetadata), Hexadecimal(range.start)},
+       {std::string(kRangeEndMetadata), Hexadecimal(range.end)}});
 }
 
 }  // namespace flotilla::kv

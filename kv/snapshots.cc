@@ -24,12 +24,11 @@ Status CheckReceived(rocksdb::Env& env, const std::string& directory) {
   if (!env.FileExists(directory).ok()) return absl::OkStatus();  // it was on its way already
   const std::string damage = FindDamageOfCopy(env, directory);
   if (damage.empty()) return absl::OkStatus();
-  return Error(
-      Reason::kDataDamaged,
-      fmt::format("{}: the received snapshot is damaged, and was not installed: the disk of "
-                  "the group's leader has the file so, or this one's; remove the node whose "
-                  "disk fails from the cluster, and start this one again",
-                  damage));
+  return Error(Reason::kDataDamaged,
+               fmt::format("{}: the received snapshot is corrupt and was not installed; the fault "
+                           "is on the disk of the group's leader or of this node: remove the node "
+                           "with the failing disk from the cluster, and restart this node",
+                           damage));
 }
 
 }  // namespace
@@ -135,7 +134,7 @@ Status StoreImpl::FlushNow() {
   }
   if (flushed()) return absl::OkStatus();
   return Error(Reason::kInternal,
-               fmt::format("{}: the flush for a checkpoint did not take place", DbPath()));
+               fmt::format("{}: the flush before a checkpoint did not complete", DbPath()));
 }
 
 // RocksDB 7.8 makes one as well, but asks for logs, too, and then waits for ever if a reader lets
@@ -243,7 +242,7 @@ void StoreImpl::LetGoOfState() {
 
 Status StoreImpl::OpenAnew() {
   if (!database_) {
-    OnBackgroundError(Error(Reason::kNotReady, "another state took the place of this one"));
+    OnBackgroundError(Error(Reason::kNotReady, "the state machine's database was replaced"));
     RETURN_IF_ERROR(OpenDatabase());
   }
   return LoadMeta();
@@ -281,7 +280,7 @@ Status StoreImpl::InstallSnapshot(const std::string& directory, const raft::Snap
   RETURN_IF_ERROR(RemoveFlatDirectory(DbPath() + ".old"));
   if (mark() == wanted) return absl::OkStatus();
   return Error(Reason::kDataDamaged,
-               fmt::format("{}: the received snapshot holds index {}, not {} as announced",
+               fmt::format("{}: the received snapshot is at index {}, but index {} was announced",
                            DbPath(), mark().index.value(), wanted.index.value()));
 }
 

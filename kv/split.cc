@@ -202,7 +202,8 @@ void StoreImpl::DropFilesOutside() {
 Status StoreImpl::MakeChild(GroupId child, const ShardRange& range) {
   if (!options_.directory_of) {
     return Error(Reason::kInternal,
-                 fmt::format("{}: nobody says where group {} is to be", DbPath(), child.value()));
+                 fmt::format("{}: no directory is configured for the new group {}", DbPath(),
+                             child.value()));
   }
   const std::string place = options_.directory_of(child);
   ASSIGN_OR_RETURN(const bool made, Find(*resources_.env, place));
@@ -237,8 +238,9 @@ Status StoreImpl::FinishBirth() {
   RETURN_IF_ERROR(FromRocks(rocksdb::ReadFileToString(resources_.env, path, &text), path));
   ShardRange range;
   if (!DecodeBirth(text, range)) {
-    return Error(Reason::kDataDamaged,
-                 fmt::format("{}: it does not say what a group that was split off holds", path));
+    return Error(
+        Reason::kDataDamaged,
+        fmt::format("{}: the recorded key range of a group created by a split is malformed", path));
   }
   std::string self;
   AppendFixed64(self, options_.group.value());

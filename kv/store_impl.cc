@@ -204,8 +204,7 @@ Status StoreImpl::RefreshNextExpiry() {
 
 Status StoreImpl::CheckOpen() const {
   if (database_) return absl::OkStatus();
-  return Error(Reason::kNotReady,
-               fmt::format("{}: a snapshot is taking the place of the state", DbPath()));
+  return Error(Reason::kNotReady, fmt::format("{}: a snapshot is being installed", DbPath()));
 }
 
 raft::SnapshotMark StoreImpl::mark() const {
@@ -250,7 +249,8 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   // What was cancelled or busy, here or in a store that is being absorbed, is repeated as well.
   if (!raft::IsShortage(status))
     status = Error(Reason::kOverloaded, std::string(MessageOf(status)));
-  resources_.log->Warn(options_.group, fmt::format("applying has to wait: {}", MessageOf(status)));
+  resources_.log->Warn(options_.group,
+                       fmt::format("applying log entries is paused: {}", MessageOf(status)));
   // What memory has learned of commands that did not get into the database is forgotten.
   out_of_space_ = true;
   ASSIGN_OR_RETURN(const raft::SnapshotMark mark, ReadState());
@@ -470,7 +470,8 @@ void StoreImpl::Flush(UniqueFunction<void(StatusOr<raft::Index>)> done) {
     return;
   }
   if (const Status prepared = PrepareReclaim(); !prepared.ok()) {
-    resources_.log->Warn(options_.group, fmt::format("freeing space: {}", MessageOf(prepared)));
+    resources_.log->Warn(options_.group,
+                         fmt::format("could not reclaim disk space: {}", MessageOf(prepared)));
   }
   const std::uint64_t target = applied_.load();
   {

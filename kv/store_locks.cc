@@ -123,7 +123,7 @@ Status StoreImpl::CopyLocks(const StoreImpl& from, rocksdb::WriteBatch& batch) c
   return ForEachRow(*from.database_, from.DbPath(), [&](const Row& row) {
     return FromRocks(batch.Put(database_->locks(), LockRowKey(row.tag, row.key, row.txn),
                                rocksdb::Slice(row.value.data(), row.value.size())),
-                     "absorbing a group");
+                     "merging a group");
   });
 }
 

@@ -155,8 +155,8 @@ void Ahead::Finished(State after, const Status& status) {
     return;
   }
   looks_until_retry_ = kRetryLooks;
-  world_.logger->warn("group {}: running ahead of the quorum has to wait: {}", world_.group.value(),
-                      MessageOf(status));
+  world_.logger->warn("group {}: cannot apply entries ahead of the quorum yet: {}",
+                      world_.group.value(), MessageOf(status));
 }
 
 // Whether it would overwrite what was answered, and from where on.
@@ -195,7 +195,8 @@ void Ahead::FallBack(Index first) {
   CHECK(state_ == State::kNone || state_ == State::kAhead);
   const State before = std::exchange(state_, State::kFallingBack);
   world_.logger->error(
-      "group {}: another leader goes on without entries {} to {}, which had been answered here",
+      "group {}: the new leader does not have entries {} to {}, which this node had acknowledged "
+      "to clients",
       world_.group.value(), first.value(), told_.value());
   world_.pump->Post([this, first, last = told_, before] {
     Status status = Planted(Plant::kLostUnsaved) ? absl::OkStatus() : SaveFrom(first, last);

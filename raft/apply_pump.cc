@@ -25,7 +25,7 @@ void FailAll(std::vector<PlacedProposal>& proposals, const Status& status) {
 
 Status Stopping() {
   return Error(Reason::kOutcomeUnknown,
-               "the node stopped while the write was under way: repeat it with the same client id "
+               "the node stopped while the write was in flight: retry it with the same client id "
                "and sequence number");
 }
 

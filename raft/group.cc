@@ -454,10 +454,10 @@ void Group::StepDown() { core_->StepDown(); }
 
 void Group::AbandonProposals() {
   for (PendingProposal& proposal : proposals_) {
-    proposal.placed.proposal->Fail(Error(
-        Reason::kOutcomeUnknown,
-        "the leader's disk does not answer, and another node leads: repeat the write with the "
-        "same client id and sequence number"));
+    proposal.placed.proposal->Fail(
+        Error(Reason::kOutcomeUnknown,
+              "the leader's disk stalled and another node became leader: retry the write with the "
+              "same client id and sequence number"));
   }
   proposals_.clear();
 }
@@ -568,10 +568,9 @@ void Group::Stop() {
       stopped_ = true;
     }
     for (PendingProposal& proposal : proposals_) {
-      proposal.placed.proposal->Fail(
-          Error(Reason::kOutcomeUnknown,
-                "the node stopped while the write was under way: repeat it with the same client id "
-                "and sequence number"));
+      proposal.placed.proposal->Fail(Error(Reason::kOutcomeUnknown,
+                                           "the node stopped while the write was in flight: retry "
+                                           "it with the same client id and sequence number"));
     }
     proposals_.clear();
     unsettled_ = ahead_->Unsettled(*core_);

@@ -9,7 +9,7 @@ namespace flotilla::raft {
 namespace {
 
 std::string DescribePromise(std::uint64_t promise_us) {
-  if (promise_us == 0) return "supports no leader lease";
+  if (promise_us == 0) return "does not support leader leases";
   return fmt::format("supports a leader lease of {} ms", promise_us / 1000);
 }
 
@@ -29,7 +29,7 @@ bool NoticeLog::Due(MonoTime& next) const {
 void NoticeLog::WriteOne(const MessageDropped& notice) {
   if (!Due(next_dropped_)) return;
   logger_->warn(
-      "group {}: dropped a message of node {} in term {}: {}. Check whether a node runs on a "
+      "group {}: dropped a message from node {} in term {}: {}. Check whether a node runs on a "
       "copied or restored data directory",
       group_.value(), notice.from.value(), notice.term.value(), notice.why);
 }
@@ -37,8 +37,8 @@ void NoticeLog::WriteOne(const MessageDropped& notice) {
 void NoticeLog::WriteOne(const FollowerRolledBack& notice) {
   if (!Due(next_rolled_back_)) return;
   logger_->warn(
-      "group {}: node {} had acknowledged the log up to index {} and no longer has all of it; "
-      "sending it again. Check whether that node runs on a copied or restored data directory",
+      "group {}: node {} lost log entries that it had acknowledged (up to index {}); sending them "
+      "again. Check whether that node runs on a copied or restored data directory",
       group_.value(), notice.node.value(), notice.acknowledged.value());
 }
 

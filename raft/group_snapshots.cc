@@ -76,8 +76,8 @@ void Group::SendSnapshot(NodeId to) {
   pump_->Post([this, to, wanted = newest] {
     StatusOr<SnapshotInfo> snapshot = world_.machine->TakeSnapshot();
     if (!snapshot.ok()) {
-      world_.logger->warn("group {}: no snapshot for node {}: {}", options_.group.value(),
-                          to.value(), MessageOf(snapshot.status()));
+      world_.logger->warn("group {}: cannot create a snapshot for node {}: {}",
+                          options_.group.value(), to.value(), MessageOf(snapshot.status()));
       Post([this, to, wanted, status = snapshot.status()] {
         EndSnapshot(to, wanted, false, {});
         if (!MayPass(status)) world_.listener->OnFatal(Annotate(status, "taking a snapshot"));
@@ -135,8 +135,8 @@ void Group::InstallSnapshot(const SnapshotMark& mark) {
   while (!proposals_.empty() && proposals_.front().placed.index <= mark.index) {
     proposals_.front().placed.proposal->Fail(
         Error(Reason::kOutcomeUnknown,
-              "leadership was lost and the outcome is not known here: repeat the write with the "
-              "same client id and sequence number"));
+              "leadership was lost and the outcome of the write is unknown: retry it with the same "
+              "client id and sequence number"));
     proposals_.pop_front();
   }
   pump_->Post([this, mark] {

@@ -76,8 +76,9 @@ Task<Status> OutgoingSnapshot::Send() {
 
 Task<StatusOr<std::string>> OutgoingSnapshot::Call(PeerMethod method, std::string body) {
   if (!options_.wanted()) {
-    co_return Error(Reason::kNotLeader,
-                    "the snapshot is not wanted any more: another leads, or sends");
+    co_return Error(
+        Reason::kNotLeader,
+        "the snapshot is no longer needed: another node is the leader or is sending one");
   }
   const StatusOr<Bytes> answer =
       co_await AwaitCallback<StatusOr<Bytes>>([&](Completion<StatusOr<Bytes>> done) {
@@ -145,7 +146,9 @@ StatusOr<std::string_view> OutgoingSnapshot::ReadData(std::uint64_t number, std:
       reader_->Read(begin, end - begin, rocksdb::IOOptions(), &slice, buffer_.get(), nullptr),
       path));
   if (slice.size() < offset - begin + bytes) {
-    return Error(Reason::kInternal, fmt::format("{}: shorter than its snapshot says", path));
+    return Error(
+        Reason::kInternal,
+        fmt::format("{}: the file is shorter than the size recorded in the snapshot", path));
   }
   return std::string_view(slice.data() + (offset - begin), bytes);
 }

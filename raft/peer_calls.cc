@@ -30,7 +30,7 @@ void PeerCalls::Call(NodeId to, PeerMethod method, Bytes body, Duration timeout,
     std::unique_lock lock(mutex_);
     if (stopped_) {
       lock.unlock();
-      done(Error(Reason::kNodeStopping, "this node is stopping: ask another one"));
+      done(Error(Reason::kNodeStopping, "this node is stopping: try another node"));
       return;
     }
     call.id = next_id_++;
@@ -73,7 +73,7 @@ void PeerCalls::ExpireDue(MonoTime watched_until) {
     WatchUntil(next);
   }
   for (const std::uint64_t id : due) {
-    Finish(id, Error(Reason::kDeadlineExceeded, "the peer did not answer in time"));
+    Finish(id, Error(Reason::kDeadlineExceeded, "the peer did not respond in time"));
   }
 }
 
@@ -129,10 +129,11 @@ void PeerCalls::OnUnimplemented(NodeId from, const raft::Call& call) {
       return;
     }
   }
-  Finish(call.id, Error(Reason::kUnimplemented,
-                        "node " + std::to_string(from.value()) +
-                            " runs a release that does not know the request: see `kvctl upgrade "
-                            "status`"));
+  Finish(
+      call.id,
+      Error(Reason::kUnimplemented,
+            "node " + std::to_string(from.value()) +
+                " runs a release that does not support the request: see `kvctl upgrade status`"));
 }
 
 void PeerCalls::OnUnreachable(NodeId node) {
@@ -169,7 +170,7 @@ void PeerCalls::Stop() {
     waiting.swap(waiting_);
   }
   for (auto& [id, one] : waiting) {
-    one.done(Error(Reason::kNodeStopping, "this node is stopping: ask another one"));
+    one.done(Error(Reason::kNodeStopping, "this node is stopping: try another node"));
   }
 }
 

@@ -15,12 +15,12 @@ StatusOr<RestoredState> Reconcile(GroupId group, const RecoveredGroup& logged,
   restored.snapshot.configuration = mark.configuration;
 
   if (logged.start_index > mark.index) {
-    return Error(Reason::kDataDamaged,
-                 fmt::format("group {}: the log starts after index {}, but the state machine has "
-                             "only what was applied up to index {}: part of the group's data "
-                             "directory is missing; remove this node from the cluster, empty its "
-                             "data directory and let it join again",
-                             group.value(), logged.start_index.value(), mark.index.value()));
+    return Error(
+        Reason::kDataDamaged,
+        fmt::format("group {}: the log starts after index {}, but the state machine has applied "
+                    "only up to index {}: part of the group's data directory is missing; remove "
+                    "this node from the cluster, empty its data directory and let it join again",
+                    group.value(), logged.start_index.value(), mark.index.value()));
   }
   const Index last = logged.start_index + logged.entries.size();
   const auto term_at = [&](Index index) {
@@ -56,9 +56,8 @@ StatusOr<RestoredState> Reconcile(GroupId group, const RecoveredGroup& logged,
   if (restored.hard_state.commit > restored_last) {
     return Error(
         Reason::kDataDamaged,
-        fmt::format("group {}: the log says that index {} is committed but ends at index "
-                    "{}: remove this node from the cluster, empty its data directory and "
-                    "let it join again",
+        fmt::format("group {}: the log records commit index {} but ends at index {}: remove this "
+                    "node from the cluster, empty its data directory and let it join again",
                     group.value(), restored.hard_state.commit.value(), restored_last.value()));
   }
   return restored;

@@ -86,7 +86,7 @@ void SnapshotTransfer::Send(GroupId group, NodeId to, const SnapshotInfo& snapsh
         return;
       }
     }
-    logger_->info("group {}: sending a snapshot of index {} to node {} ({} files)", group.value(),
+    logger_->info("group {}: sending a snapshot at index {} to node {} ({} files)", group.value(),
                   snapshot.mark.index.value(), to.value(), snapshot.files.size());
     const OutgoingSnapshot::Options outgoing_options{.id = options_.seed + next_outgoing_++,
                                                      .group = group,
@@ -225,9 +225,9 @@ Status SnapshotTransfer::CheckRoom(const Incoming& incoming) {
   if (fits && left >= kept) return absl::OkStatus();
   const Status status =
       Error(Reason::kDiskFull,
-            fmt::format("{}: a snapshot does not fit into the {} MiB that are free, of which {} "
-                        "are kept and {} are for others on their way: make space; it is tried "
-                        "again by itself",
+            fmt::format("{}: not enough space for a snapshot: {} MiB are free, of which {} MiB are "
+                        "reserved and {} MiB are needed by other incoming snapshots; free disk "
+                        "space, and the transfer is retried automatically",
                         directory, free_bytes >> 20, kept >> 20, promised >> 20));
   // It is announced several times.
   if (std::exchange(refused_, incoming.open.id) != incoming.open.id) {
@@ -286,8 +286,8 @@ Status SnapshotTransfer::CheckFiles(NodeId from, const Incoming& incoming) const
   const std::uint64_t group = incoming.open.group.value();
   return Error(
       Reason::kDataDamaged,
-      fmt::format("{}: node {} has this file of group {} damaged, so that no other node can get "
-                  "the group's data from it: let a replica elsewhere lead (`kvctl leader transfer "
+      fmt::format("{}: node {} has a corrupt copy of this file of group {} and cannot send a "
+                  "snapshot: transfer leadership to another replica (`kvctl leader transfer "
                   "--group {}`), then remove node {} from the cluster (`kvctl member remove {}`)",
                   damage, from.value(), group, group, from.value(), from.value()));
 }
@@ -301,12 +301,13 @@ StatusOr<std::string> SnapshotTransfer::WritePart(NodeId from, const SnapshotPar
   }
   if (!incoming || incoming->open.id != part.id || incoming->open.index != part.index ||
       incoming->open.term != part.term) {
-    return Error(Reason::kBadRequest, "a part of a snapshot that was not announced here");
+    return Error(Reason::kBadRequest, "received a chunk of a snapshot that was not announced");
   }
   ++incoming->heard;
   const rocksdb::IOOptions io;
   const std::vector<SnapshotFile>& files = incoming->open.files;
-  if (part.file > files.size()) return Error(Reason::kBadRequest, "a part of an unknown file");
+  if (part.file > files.size())
+    return Error(Reason::kBadRequest, "received a snapshot chunk for an unknown file");
   if (incoming->writer && incoming->file != part.file) {
     RETURN_IF_ERROR(FromIo(incoming->writer->Sync(io, nullptr), files[incoming->file].name));
     RETURN_IF_ERROR(FromIo(incoming->writer->Close(io, nullptr), files[incoming->file].name));
@@ -317,7 +318,7 @@ StatusOr<std::string> SnapshotTransfer::WritePart(NodeId from, const SnapshotPar
     if (incoming->complete) return std::string();
     for (std::size_t i = 0; i < files.size(); ++i) {
       if (incoming->offsets[i] != files[i].bytes) {
-        return Error(Reason::kBadRequest, "the snapshot ended before all its parts arrived");
+        return Error(Reason::kBadRequest, "the snapshot ended before all of its chunks arrived");
       }
     }
     std::unique_ptr<rocksdb::FSDirectory> directory;
@@ -331,7 +332,7 @@ StatusOr<std::string> SnapshotTransfer::WritePart(NodeId from, const SnapshotPar
   }
   std::uint64_t& offset = incoming->offsets[part.file];
   if (part.offset != offset || offset + part.data.size() > files[part.file].bytes) {
-    return Error(Reason::kBadRequest, "a part of a snapshot at an unexpected offset");
+    return Error(Reason::kBadRequest, "received a snapshot chunk at an unexpected offset");
   }
   const std::string path = incoming->directory + "/" + files[part.file].name;
   if (!incoming->writer) {

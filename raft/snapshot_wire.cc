@@ -89,7 +89,7 @@ StatusOr<SnapshotPart> DecodeSnapshotPart(std::string_view body) {
       !reader.Prefixed(part.data)) {
     return Malformed("part");
   }
-  if (Crc32c(part.data) != crc) return Malformed("part: its checksum differs");
+  if (Crc32c(part.data) != crc) return Malformed("part: checksum mismatch");
   return part;
 }
 

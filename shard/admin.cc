@@ -143,7 +143,7 @@ void Admin::Execute(AdminRequest request, MonoTime deadline, Done done) {
       RunThere(member, std::move(request), deadline, std::move(done));
     } else {
       done(Failed(Error(Reason::kNotReady,
-                        fmt::format("this node has no replica of group {}: ask another node",
+                        fmt::format("this node has no replica of group {}: try another node",
                                     request.group.value()))));
     }
     return;
@@ -178,8 +178,8 @@ Admin::Done Admin::InTime(GroupId group, MonoTime deadline, Done done) {
     if (!open) return;
     open->Answer(
         Failed(Error(Reason::kOutcomeUnknown,
-                     fmt::format("group {} waits for a disk or for a majority of its voters, and "
-                                 "may still do what it was asked: see `kvctl status`",
+                     fmt::format("group {} is waiting for a disk or for a majority of its voters; "
+                                 "the operation may still complete: see `kvctl status`",
                                  group.value()))));
   });
   return [first](AdminResult result) { first->Answer(std::move(result)); };
@@ -203,53 +203,53 @@ void Admin::RunOnLeader(const std::shared_ptr<Replica>& replica, AdminRequest re
     return;
   }
   Owed<AdminResult> owed = Owing(std::move(done));
-  replica->group().Post(
-      [this, replica, request = std::move(request), deadline, owed = std::move(owed)]() mutable {
-        Done done = owed.Take();
-        if (!replica->leads()) {
-          done(Failed(NotLeaderError(request.group, replica->leader())));
-          return;
+  replica->group().Post([this, replica, request = std::move(request), deadline,
+                         owed = std::move(owed)]() mutable {
+    Done done = owed.Take();
+    if (!replica->leads()) {
+      done(Failed(NotLeaderError(request.group, replica->leader())));
+      return;
+    }
+    Membership& membership = replica->membership();
+    switch (request.verb) {
+      case AdminVerb::kAddMember:
+        AddMember(replica, std::move(request), deadline, std::move(done));
+        return;
+      case AdminVerb::kRemove:
+        Remove(replica, std::move(request), deadline, std::move(done));
+        return;
+      case AdminVerb::kPromote:
+        membership.Promote(request.node, deadline, StatusOnly(std::move(done)));
+        return;
+      case AdminVerb::kReplaceVoter:
+        membership.ReplaceVoter(request.replaced, request.node, deadline,
+                                StatusOnly(std::move(done)));
+        return;
+      case AdminVerb::kTransfer:
+        replica->TransferLeadership(request.node, deadline, WithNode(std::move(done)));
+        return;
+      case AdminVerb::kListMembers: {
+        AdminResult result;
+        result.members = DescribeMembers(replica->group().core());
+        for (MemberInfo& member : result.members) {
+          if (member.address.empty()) member.address = address_of_(member.node);
         }
-        Membership& membership = replica->membership();
-        switch (request.verb) {
-          case AdminVerb::kAddMember:
-            AddMember(replica, std::move(request), deadline, std::move(done));
-            return;
-          case AdminVerb::kRemove:
-            Remove(replica, std::move(request), deadline, std::move(done));
-            return;
-          case AdminVerb::kPromote:
-            membership.Promote(request.node, deadline, StatusOnly(std::move(done)));
-            return;
-          case AdminVerb::kReplaceVoter:
-            membership.ReplaceVoter(request.replaced, request.node, deadline,
-                                    StatusOnly(std::move(done)));
-            return;
-          case AdminVerb::kTransfer:
-            replica->TransferLeadership(request.node, deadline, WithNode(std::move(done)));
-            return;
-          case AdminVerb::kListMembers: {
-            AdminResult result;
-            result.members = DescribeMembers(replica->group().core());
-            for (MemberInfo& member : result.members) {
-              if (member.address.empty()) member.address = address_of_(member.node);
-            }
-            done(std::move(result));
-            return;
-          }
-          case AdminVerb::kControl:
-            Control(replica, request, std::move(done));
-            return;
-          case AdminVerb::kMiddle:
-            FindMiddle(replica, std::move(done));
-            return;
-          case AdminVerb::kAddAddress:
-          case AdminVerb::kSnapshot:
-          case AdminVerb::kInspect:
-            break;
-        }
-        done(Failed(Error(Reason::kInternal, "an administrative verb took the wrong path")));
-      });
+        done(std::move(result));
+        return;
+      }
+      case AdminVerb::kControl:
+        Control(replica, request, std::move(done));
+        return;
+      case AdminVerb::kMiddle:
+        FindMiddle(replica, std::move(done));
+        return;
+      case AdminVerb::kAddAddress:
+      case AdminVerb::kSnapshot:
+      case AdminVerb::kInspect:
+        break;
+    }
+    done(Failed(Error(Reason::kInternal, "an administrative request reached the wrong handler")));
+  });
 }
 
 // On the leader's raft strand. A member whose place another one is said to have must be there: the
@@ -279,10 +279,11 @@ void Admin::AddMember(const std::shared_ptr<Replica>& replica, AdminRequest requ
        done = std::move(done)](const StatusOr<Bytes>& answer) mutable {
         const StatusOr<Hello> hello = answer.ok() ? DecodeHello(answer->view()) : answer.status();
         if (!hello.ok() || hello->uuid != request.uuid) {
-          done(Failed(Error(Reason::kMembershipRefused,
-                            fmt::format("{} is the address of node {}: give node {} one of its own "
-                                        "(`--advertise`)",
-                                        request.address, there.value(), request.node.value()))));
+          done(Failed(Error(
+              Reason::kMembershipRefused,
+              fmt::format(
+                  "{} is the address of node {}: give node {} its own address (`--advertise`)",
+                  request.address, there.value(), request.node.value()))));
           return;
         }
         replica->group().Post(
@@ -320,7 +321,7 @@ void Admin::AddAddress(const std::shared_ptr<Replica>& replica, AdminRequest req
        done = std::move(done)](StatusOr<Bytes> answer) mutable {
         if (!answer.ok()) {
           done(Failed(Annotate(answer.status(),
-                               fmt::format("no node answers at {}: start it with `--join` first",
+                               fmt::format("no node responds at {}: start it with `--join` first",
                                            request.address))));
           return;
         }

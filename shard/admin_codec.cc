@@ -8,7 +8,7 @@ namespace flotilla {
 namespace {
 
 Status MalformedAdmin() {
-  return Error(Reason::kBadRequest, "a peer sent a malformed administrative call");
+  return Error(Reason::kBadRequest, "a peer sent a malformed administrative request");
 }
 
 }  // namespace

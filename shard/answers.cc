@@ -15,8 +15,8 @@ namespace flotilla {
 Status Declined(const kv::WriteResult& result) {
   if (result.outcome == kv::WriteOutcome::kTooLarge) {
     return Error(Reason::kBatchTooLarge,
-                 fmt::format("the write changes too much at once (at most {} keys, and {} MiB in "
-                             "several shards): split it, or delete smaller ranges",
+                 fmt::format("the write is too large (at most {} keys, and {} MiB if it spans "
+                             "shards): split it, or delete smaller ranges",
                              kv::kBatchOpsMax, kv::kBatchBytesMax >> 20));
   }
   const std::string found =
@@ -24,7 +24,7 @@ Status Declined(const kv::WriteResult& result) {
                             : std::string("the key does not exist");
   return Error(
       Reason::kConditionFailed,
-      fmt::format("the condition of operation {} does not hold: {}; read it again and decide",
+      fmt::format("the condition of operation {} failed: {}; read the key again before retrying",
                   result.failed_op, found),
       {{std::string(kActualVersionMetadata), std::to_string(result.actual_version.value())},
        {"operation", std::to_string(result.failed_op)}});
@@ -46,8 +46,8 @@ GatewayAnswer WriteAnswer(const kv::WriteResult& result, const kv::Store& store,
     case kv::WriteOutcome::kSessionExpired:
       answer.status =
           Error(Reason::kSessionExpired,
-                "the result of this sequence number is no longer kept: read what is "
-                "there, and go on with a new client id",
+                "the result for this sequence number is no longer stored: read the keys to check "
+                "the outcome, and continue with a new client id",
                 {{std::string(kTimestampMetadata), std::to_string(result.timestamp.value())}});
       break;
     case kv::WriteOutcome::kWrongShard:
@@ -62,17 +62,17 @@ GatewayAnswer WriteAnswer(const kv::WriteResult& result, const kv::Store& store,
     case kv::WriteOutcome::kTxnAborted:
       answer.status =
           Error(Reason::kTxnAborted,
-                "the transaction was rolled back by others, who found its time was up, or were "
-                "told to: begin it anew",
+                "the transaction was aborted (it expired, or was aborted on request): retry the "
+                "transaction",
                 {{std::string(kTimestampMetadata), std::to_string(result.timestamp.value())}});
       break;
     case kv::WriteOutcome::kTxnTooLate:
-      answer.status = GivenUp(true, "the transaction's time was up");
+      answer.status = GivenUp(true, "the transaction expired");
       break;
     case kv::WriteOutcome::kTxnTooOld:
       answer.status = Error(Reason::kTimestampTooOld,
-                            "the transaction began too long ago to be committed: it was rolled "
-                            "back; begin it anew, and keep it shorter");
+                            "the transaction is too old to commit and was rolled back: retry it, "
+                            "and keep it shorter");
       break;
   }
   return answer;
@@ -171,7 +171,7 @@ class ReadServer {
     } else if (const auto* history = std::get_if<HistoryCall>(&request.call)) {
       take(store_.History(history->request, obstacle));
     } else {
-      answer.status = Error(Reason::kInternal, "a write was sent down the path of reads");
+      answer.status = Error(Reason::kInternal, "a write request reached the read path");
     }
     if (found) {
       blocked_.push_back({.ticket = ticket, .obstacle = *std::move(found)});
@@ -332,24 +332,24 @@ bool Fits(const GatewayRequest& request, const GatewayAnswer& answer) {
 }
 
 Status StoppingError() {
-  return Error(Reason::kNodeStopping, "the node is stopping: ask another one");
+  return Error(Reason::kNodeStopping, "the node is stopping: try another node");
 }
 
 Status LeftError() {
-  return Error(Reason::kNodeStopping, "the node has left the cluster: ask another one");
+  return Error(Reason::kNodeStopping, "the node has left the cluster: try another node");
 }
 
 Status NotLeaderError(GroupId group, NodeId leader) {
   if (!leader) {
     return Error(Reason::kNotLeader,
-                 fmt::format("this node does not lead group {}, and knows no leader: ask another "
-                             "node, or see `kvctl status`",
+                 fmt::format("this node is not the leader of group {}, and the leader is unknown: "
+                             "try another node, or see `kvctl status`",
                              group.value()));
   }
-  return Error(
-      Reason::kNotLeader,
-      fmt::format("this node does not lead group {}: node {} does", group.value(), leader.value()),
-      {{std::string(kLeaderNodeMetadata), std::to_string(leader.value())}});
+  return Error(Reason::kNotLeader,
+               fmt::format("this node is not the leader of group {}: the leader is node {}",
+                           group.value(), leader.value()),
+               {{std::string(kLeaderNodeMetadata), std::to_string(leader.value())}});
 }
 
 NodeId LeaderNamedBy(const Status& not_leader) {
@@ -363,12 +363,12 @@ NodeId LeaderNamedBy(const Status& not_leader) {
 Status GivenUp(bool in_flight_write, std::string_view why) {
   if (in_flight_write) {
     return Error(Reason::kOutcomeUnknown,
-                 fmt::format("{}; the write may or may not have happened: repeat it with the same "
+                 fmt::format("{}; the write may or may not have happened: retry it with the same "
                              "client id and sequence number, or read the key",
                              why));
   }
   return Error(Reason::kDeadlineExceeded,
-               fmt::format("{}; the request had no effect: try again, with more time", why));
+               fmt::format("{}; the request had no effect: retry with a longer timeout", why));
 }
 
 }  // namespace flotilla

@@ -32,11 +32,11 @@ bool Refused(const rocksdb::IOStatus& status) {
 // Of what is made when a node starts: the first to notice whose directory it is.
 Status FromMaking(const rocksdb::IOStatus& status, std::string_view path) {
   if (status.ok() || !Refused(status)) return FromIo(status, path);
-  return Error(Reason::kBadRequest,
-               fmt::format("{} is not writable by uid {}: give the data directory to that user "
-                           "(`chown -R`), have its disk mounted for writing, or choose another "
-                           "--data-dir ({})",
-                           path, geteuid(), status.ToString()));
+  return Error(
+      Reason::kBadRequest,
+      fmt::format("{} is not writable by uid {}: make that user the owner of the data directory "
+                  "(`chown -R`), mount its disk read-write, or choose another --data-dir ({})",
+                  path, geteuid(), status.ToString()));
 }
 
 }  // namespace

@@ -60,10 +60,11 @@ void Formation::Round() {
   AskAll();
   TryToFound();
   if (++rounds_ % kRoundsBetweenWords == 0) {
-    world_.logger->info("not a member of a cluster yet: {}",
-                        joining_ ? fmt::format("asking {} to be let in", fmt::join(Others(), ", "))
-                                 : fmt::format("{} of {} new nodes have found each other",
-                                               seen_.size() + 1, options_.expect));
+    world_.logger->info(
+        "not a member of a cluster yet: {}",
+        joining_ ? fmt::format("requesting to join through {}", fmt::join(Others(), ", "))
+                 : fmt::format("discovered {} of {} bootstrap nodes", seen_.size() + 1,
+                               options_.expect));
   }
   const Duration pause = kRoundPause + kRoundPause * random_.Below(100) / 100;
   world_.strand->After(pause, [self = shared_from_this()] { self->Round(); });
@@ -106,7 +107,7 @@ void Formation::OnAnswer(const std::string& address, const Hello& hello) {
     return;
   }
   if (founding_here_ || proposing_) return;
-  if (!joining_) world_.logger->info("{} belongs to a cluster: asking to be let in", address);
+  if (!joining_) world_.logger->info("{} belongs to a cluster: requesting to join it", address);
   joining_ = true;
   Join(address);
 }
@@ -187,7 +188,7 @@ void Formation::Propose(Founding founding) {
 // All have promised. From here on every founder ends up with this founding, by this word or by
 // asking a founder that has heard it.
 void Formation::TellToFound(const Founding& founding) {
-  world_.logger->info("founding cluster {:016x} with {} nodes", founding.cluster.value(),
+  world_.logger->info("bootstrapping cluster {:016x} with {} nodes", founding.cluster.value(),
                       founding.members.records.size());
   const std::string body = EncodeFoundingCall({.coordinator = options_.uuid, .founding = founding});
   FoundHere(founding, [self = shared_from_this(), founding, body](const Status& status) {
@@ -206,7 +207,7 @@ void Formation::TellToFound(const Founding& founding) {
 
 void Formation::FoundHere(const Founding& founding, UniqueFunction<void(Status)> done) {
   if (founding_here_ || ended_) {
-    done(Error(Reason::kNotReady, "a founding is under way here"));
+    done(Error(Reason::kNotReady, "this node is already bootstrapping a cluster"));
     return;
   }
   founding_here_ = true;
@@ -214,7 +215,7 @@ void Formation::FoundHere(const Founding& founding, UniqueFunction<void(Status)>
                [self = shared_from_this(), done = std::move(done)](Status status) mutable {
                  if (!status.ok()) {
                    self->founding_here_ = false;
-                   self->world_.logger->error("founding failed: {}", MessageOf(status));
+                   self->world_.logger->error("cluster bootstrap failed: {}", MessageOf(status));
                  }
                  done(std::move(status));
                });
@@ -261,7 +262,7 @@ void Formation::Join(const std::string& address) {
            const std::string refusal(MessageOf(admission->status));
            if (refusal == refusal_) return;
            refusal_ = refusal;
-           world_.logger->warn("{} did not let this node in, which goes on asking: {}", address,
+           world_.logger->warn("{} rejected this node's join request; retrying: {}", address,
                                refusal);
            return;
          }

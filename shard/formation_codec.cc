@@ -9,7 +9,7 @@ namespace {
 constexpr std::uint64_t kHeardOfMax = 1000;
 
 Status MalformedFormation() {
-  return Error(Reason::kBadRequest, "a node that is no member sent a malformed request");
+  return Error(Reason::kBadRequest, "a non-member node sent a malformed request");
 }
 
 }  // namespace

@@ -72,7 +72,7 @@ StatusOr<Founding> DecodeFounding(std::string_view bytes) {
   ClusterVersion version;
   if (!reader.Fixed64(cluster) || !reader.Prefixed(encoded) ||
       !ReadTrailingVersion(reader, version) || !reader.empty() || cluster == 0) {
-    return Error(Reason::kBadRequest, "a malformed founding of a cluster");
+    return Error(Reason::kBadRequest, "malformed cluster bootstrap record");
   }
   ASSIGN_OR_RETURN(Members members, DecodeMembers(encoded));
   return Founding{.cluster = ClusterId(cluster), .members = std::move(members), .version = version};

@@ -55,13 +55,12 @@ void Greeter::Round() {
   if (ended_) return;
   if (kin_.empty() && stranger_) {
     ended_ = true;
-    world_.refuse(Error(
-        Reason::kWrongCluster,
-        fmt::format("the data in {} belongs to cluster {:016x}, but {} to cluster {:016x}: give "
-                    "the node its own data directory, or an empty one to join that cluster, or "
-                    "mend `join`",
-                    options_.data_directory, options_.cluster.value(), stranger_->address,
-                    stranger_->cluster.value())));
+    world_.refuse(Error(Reason::kWrongCluster,
+                        fmt::format("the data in {} belongs to cluster {:016x}, but {} belongs to "
+                                    "cluster {:016x}: use this node's own data directory, use an "
+                                    "empty one to join that cluster, or correct `--join`",
+                                    options_.data_directory, options_.cluster.value(),
+                                    stranger_->address, stranger_->cluster.value())));
     return;
   }
   const bool on_record = world_.on_record();
@@ -109,8 +108,9 @@ void Greeter::OnStranger(const std::string& address, ClusterId cluster) {
     stranger_ = Stranger{.address = address, .cluster = cluster};
   } else if (warned_of_.insert(address).second) {
     world_.logger->warn(
-        "{} belongs to cluster {:016x}, not to this node's {:016x}. That is normal while a fork "
-        "starts; if `kvctl node list` keeps showing a member as down, remove or move that member",
+        "{} belongs to cluster {:016x}, not to this node's cluster {:016x}. That is normal while a "
+        "fork starts; if `kvctl node list` keeps showing a member as down, remove or move that "
+        "member",
         address, cluster.value(), options_.cluster.value());
   }
 }
@@ -120,7 +120,8 @@ void Greeter::Announce() {
   if (kin_.empty()) return;
   const std::string& address = kin_[next_++ % kin_.size()];
   if (next_ <= kin_.size()) {
-    world_.logger->info("telling {} that this node's address is {} now", address, options_.address);
+    world_.logger->info("notifying {} that this node's address is now {}", address,
+                        options_.address);
   }
   const JoinCall call{.uuid = options_.uuid,
                       .address = options_.address,
@@ -134,7 +135,7 @@ void Greeter::Announce() {
          if (admission->status.ok()) {
            world_.meet(admission->members);
          } else if (warned_of_.insert(std::string(MessageOf(admission->status))).second) {
-           world_.logger->warn("{} did not take this node's address: {}", address,
+           world_.logger->warn("{} rejected this node's address: {}", address,
                                MessageOf(admission->status));
          }
        });

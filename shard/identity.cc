@@ -29,7 +29,7 @@ bool ParseNumber(std::string_view text, int base, std::uint64_t& value) {
   return error == std::errc() && end == text.data() + text.size();
 }
 
-Status Damaged() { return Error(Reason::kDataDamaged, "the text is not an identity"); }
+Status Damaged() { return Error(Reason::kDataDamaged, "not a valid identity record"); }
 
 }  // namespace
 
@@ -122,11 +122,10 @@ StatusOr<std::optional<Identity>> LoadIdentity(rocksdb::FileSystem& files,
     return Annotate(identity.status(), directory);
   }
   if (!identity.ok()) {
-    return Error(
-        Reason::kDataDamaged,
-        fmt::format("{}/IDENTITY is damaged: restore it, or empty the data directory and let the "
-                    "node join again as a new one",
-                    directory));
+    return Error(Reason::kDataDamaged,
+                 fmt::format("{}/IDENTITY is corrupt: restore it, or empty the data directory and "
+                             "let the node join again as a new node",
+                             directory));
   }
   return std::optional<Identity>(*std::move(identity));
 }

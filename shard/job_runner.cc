@@ -21,7 +21,7 @@ constexpr Duration kFlushFirstTimeout = std::chrono::seconds(2);
 // So long shards that have no leader keep their keyspace from going.
 constexpr Duration kDropsAnyway = std::chrono::minutes(1);
 // What Close() says of them.
-constexpr std::string_view kNoAnswer = " does not answer";
+constexpr std::string_view kNoAnswer = " is not responding";
 // So long a new replica that answers may stand still: it does until it has all of a snapshot.
 constexpr Duration kStandsStill = std::chrono::hours(1);
 
@@ -124,7 +124,7 @@ Task<JobRunner::Step> JobRunner::Do(JobRecord job) {
       co_return step;
     }
   }
-  co_return End(JobState::kFailed, "this version does not know the kind of job");
+  co_return End(JobState::kFailed, "this release does not support this kind of job");
 }
 
 Task<AdminResult> JobRunner::Ask(AdminRequest request, Duration within) {
@@ -179,7 +179,7 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   if (image->Find(job.other) != nullptr) co_return End(JobState::kDone);
   const ShardDescriptor* shard = image->Find(job.group);
-  if (shard == nullptr) co_return End(JobState::kFailed, "the shard has gone");
+  if (shard == nullptr) co_return End(JobState::kFailed, "the shard no longer exists");
   if (job.state == JobState::kCancelling) {
     Step cancelled = co_await CancelByFence(*shard);
     co_return cancelled;
@@ -190,13 +190,13 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
     if (middle.key.empty()) {
       co_return End(JobState::kFailed, "the shard has too few keys to be split");
     }
-    Step found = Again("has a key to split at");
+    Step found = Again("split key chosen");
     found.key = middle.key;
     co_return found;
   }
   // What it was split at before belongs to others by now.
   if (job.key <= shard->start || job.key >= shard->end) {
-    co_return End(JobState::kFailed, "the key to split at does not lie inside the shard any more");
+    co_return End(JobState::kFailed, "the split key is no longer inside the shard");
   }
   // What is in memory is flushed when the shard is split, while nobody writes to it: let that be
   // little. The second time leaves what came during the first, which may have taken long. A member
@@ -212,11 +212,11 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
   switch (split.outcome) {
     case kv::ControlOutcome::kApplied:
     case kv::ControlOutcome::kEpochDiffers:
-      co_return Again("waiting for the shards to be told of");
+      co_return Again("waiting for the directory to record the shard changes");
     case kv::ControlOutcome::kUnfit:
-      co_return End(JobState::kFailed, "the key to split at does not fit the shard");
+      co_return End(JobState::kFailed, "the split key is not valid for the shard");
     default:
-      co_return Again("waiting for another change of the shard to end");
+      co_return Again("waiting for another change of the shard to finish");
   }
 }
 
@@ -225,7 +225,7 @@ Task<JobRunner::Step> JobRunner::CancelByFence(ShardDescriptor shard) {
   const AdminResult fenced = co_await Ask(Fence(shard));
   if (!fenced.status.ok()) co_return Again(Failed(fenced.status));
   if (fenced.outcome == kv::ControlOutcome::kApplied) co_return End(JobState::kCancelled);
-  co_return Again("waiting for another change of the shard to end");
+  co_return Again("waiting for another change of the shard to finish");
 }
 
 // ---- moving -----------------------------------------------------------------------------------
@@ -233,7 +233,7 @@ Task<JobRunner::Step> JobRunner::CancelByFence(ShardDescriptor shard) {
 Task<JobRunner::Step> JobRunner::DoMove(JobRecord job) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   const ShardDescriptor* found = image->Find(job.group);
-  if (found == nullptr) co_return End(JobState::kFailed, "the shard has gone");
+  if (found == nullptr) co_return End(JobState::kFailed, "the shard no longer exists");
   const ShardDescriptor shard = *found;
   const bool arrived = !job.to || (job.learner ? shard.Has(job.to) : shard.voters.contains(job.to));
   if (arrived && (!job.from || !shard.Has(job.from))) co_return End(JobState::kDone);
@@ -255,8 +255,8 @@ Task<JobRunner::Step> JobRunner::DoMove(JobRecord job) {
       Step end =
           End(JobState::kFailed,
               fmt::format("node {} {}", job.to.value(),
-                          silent ? "does not answer, or has no room for the shard: see its log"
-                                 : "is to be empty"));
+                          silent ? "is not responding, or has no room for the shard: see its log"
+                                 : "is draining or decommissioned"));
       Step failed = co_await CancelMove(std::move(job), shard, std::move(end));
       co_return failed;
     }
@@ -317,7 +317,7 @@ Task<JobRunner::Step> JobRunner::CancelMove(JobRecord job, ShardDescriptor shard
     if (now == nullptr || !now->Has(job.to)) co_return end;
     go_on = co_await SleepFor(kPause);
   }
-  co_return Again("waiting for the shard to be told of");
+  co_return Again("waiting for the directory to record the shard change");
 }
 
 // ---- emptying nodes ---------------------------------------------------------------------------
@@ -333,7 +333,7 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
     };
     const Status edited = co_await Edit(std::move(change));
     // Either that has ended the job, or the node is empty by now.
-    co_return Again(edited.ok() ? "it is empty" : Failed(edited));
+    co_return Again(edited.ok() ? "the node has no replicas left" : Failed(edited));
   }
   if (left > 0) {
     co_return Again(fmt::format("{} replicas are left", left));
@@ -347,7 +347,7 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
     const Status edited = co_await Edit(std::move(change));
     if (!edited.ok()) co_return Again(Failed(edited));
     if (done) co_return End(JobState::kDone);
-    co_return Again("it is empty");
+    co_return Again("the node has no replicas left");
   }
   const AdminResult removed = co_await Ask(Request(AdminVerb::kRemove, kDirectoryGroup, job.from));
   if (!removed.status.ok() && ReasonOf(removed.status) != Reason::kNodeNotFound) {
@@ -411,8 +411,8 @@ Task<std::string> JobRunner::Close(ShardDescriptor shard) {
     }
     if (asked.outcome == kv::ControlOutcome::kInUse) {
       co_return fmt::format(
-          "transactions that have written in {} and in other keyspaces are being brought to their "
-          "end, for which each of their shards needs a leader: see `kvctl shard list`",
+          "waiting for transactions that wrote to {} and to other keyspaces to be resolved, which "
+          "needs a leader for each of their shards: see `kvctl shard list`",
           name);
     }
     epoch = asked.range.epoch;

@@ -49,15 +49,16 @@ LeasePromise::LeasePromise(Duration wanted, World world)
   const std::optional<Duration> loaded = LoadPromise(*world_);
   const Duration earlier = loaded.value_or(kUnknownPromise);
   if (!loaded) {
-    world_->logger->warn("{} cannot be read: this node does not vote for {} s, then rewrites it",
-                         PromisePath(*world_), InSeconds(earlier));
+    world_->logger->warn(
+        "cannot read {}: this node will not vote for {} s, and will then rewrite the file",
+        PromisePath(*world_), InSeconds(earlier));
   }
   earlier_promises_end_ = world_->clock->Now() + earlier;
   if (own > earlier) {
     const Status stored = StorePromise(*world_, own);
     recorded_ = stored.ok();
     if (!recorded_) {
-      world_->logger->warn("this node supports no leader lease until it is restarted: {}",
+      world_->logger->warn("this node does not support leader leases until it is restarted: {}",
                            MessageOf(stored));
     }
   } else if (own < earlier) {

@@ -37,16 +37,17 @@ Status LogOwner::Check(const Identity& identity, std::string_view fork) const {
   owner.cluster = ClusterId(record.cluster_id());
   if (owner.cluster == identity.cluster) return absl::OkStatus();
   if (owner.cluster && (fork.empty() || Forked(owner, fork).cluster != identity.cluster)) {
-    return foreign("another node, in a fork of this cluster or in its original");
+    return foreign(
+        "another node, from a fork of this cluster or from the cluster it was forked from");
   }
   const bool shared = !record.wal_id().empty() && record.wal_id() == FileId(wal) &&
                       record.data_id() != FileId(directory_->path());
   if (fork.empty() || !shared) return absl::OkStatus();
-  return Error(Reason::kBadRequest,
-               fmt::format("{} leads to the log of the original node, which a fork would destroy: "
-                           "copy the log too (`cp -aL` follows links), and mount or link the copy "
-                           "there",
-                           wal));
+  return Error(
+      Reason::kBadRequest,
+      fmt::format("{} points to the log of the original node, which a fork would destroy: copy the "
+                  "log too (`cp -aL` follows links), and mount or link the copy there",
+                  wal));
 }
 
 Status LogOwner::Mark(const Identity& identity) const {

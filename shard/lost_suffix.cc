@@ -18,9 +18,8 @@ namespace {
 constexpr std::uint8_t kSuffixFormat = 1;
 
 Status Foreign(const raft::Entry& entry, std::string_view what) {
-  return Error(Reason::kDataDamaged,
-               fmt::format("entry {} of term {} is not what a leader proposes: {}",
-                           entry.index.value(), entry.term.value(), what));
+  return Error(Reason::kDataDamaged, fmt::format("entry {} of term {} is not a valid proposal: {}",
+                                                 entry.index.value(), entry.term.value(), what));
 }
 
 bool ReadPlain(std::string_view command, Timestamp timestamp, std::vector<LostWrite>& writes) {
@@ -113,7 +112,7 @@ StatusOr<std::vector<LostWrite>> ReadLostWrites(const raft::Entry& entry) {
   while (commands.Next(command, timestamp)) {
     const bool known = kv::IsTxnCommand(command) ? ReadStep(command, timestamp, writes)
                                                  : ReadPlain(command, timestamp, writes);
-    if (!known) return Foreign(entry, "a command that is unknown");
+    if (!known) return Foreign(entry, "unknown command");
   }
   RETURN_IF_ERROR(commands.status());
   return writes;

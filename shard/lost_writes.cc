@@ -29,7 +29,7 @@ constexpr std::size_t kPageWritesMax = 10'000;
 
 Status Damaged(std::string_view path, std::uint64_t offset) {
   return Error(Reason::kDataDamaged,
-               fmt::format("{} is damaged at offset {}: what comes before it can be read; `kvctl "
+               fmt::format("{} is corrupt at offset {}: the records before it are readable; `kvctl "
                            "lost-writes discard` removes the file",
                            path, offset));
 }
@@ -196,11 +196,10 @@ Status LostWrites::Save(GroupId group, const std::vector<raft::Entry>& entries, 
   std::lock_guard lock(mutex_);
   suffixes_[name] = suffix;
   logger_->error(
-      "group {} {} {} writes that this node had answered for: "
-      "`kvctl lost-writes show {}` has them",
+      "group {} {} {} writes that this node had acknowledged: see `kvctl lost-writes show {}`",
       group.value(),
-      found == Found::kOverwritten ? "has a new leader, which never had"
-                                   : "has gone on elsewhere, and perhaps without",
+      found == Found::kOverwritten ? "has a new leader that never received"
+                                   : "has continued on other nodes and may have lost",
       suffix.writes, NameOf(WholeWith(suffixes_, suffix).value_or(suffix)));
   return absl::OkStatus();
 }
@@ -219,9 +218,9 @@ Status LostWrites::Check(const LostSuffix& suffix) const {
                     kv::FreeBytes(*files_, Above(directory_)) >= suffix.bytes + bytes;
   if (others < limits_.files_max && fits) return absl::OkStatus();
   return Error(Reason::kDiskFull,
-               fmt::format("{} has {} files, and no room for {} lost writes of group {}, which "
-                           "waits for it: see `kvctl lost-writes list`, and discard what nobody "
-                           "needs, or make space on the disk",
+               fmt::format("{} has {} files and no room for {} lost writes of group {}, whose "
+                           "replica is blocked until they are saved: discard unneeded ones (see "
+                           "`kvctl lost-writes list`), or free disk space",
                            directory_, suffixes_.size(), suffix.writes, suffix.group.value()));
 }
 

@@ -240,7 +240,7 @@ void LostWritesCalls::Ask(NodeId node, LostRequest request, MonoTime deadline,
     LostAnswer answer;
     answer.status =
         Error(Reason::kBadRequest,
-              fmt::format("no node that answers has lost writes {}: see `kvctl lost-writes list`",
+              fmt::format("no reachable node has lost writes {}: see `kvctl lost-writes list`",
                           request.name));
     done(std::move(answer));
   });

@@ -30,7 +30,7 @@ std::string StepText(const MemberStep& step) {
     case AdminVerb::kAddMember:
       return fmt::format("adding node {}", step.node.value());
     case AdminVerb::kPromote:
-      return fmt::format("node {} catches up", step.node.value());
+      return fmt::format("node {} is catching up", step.node.value());
     default:
       return fmt::format("removing node {}", step.node.value());
   }

@@ -71,7 +71,7 @@ StatusOr<Members> DecodeMembers(std::string_view bytes) {
     }
   }
   if (!good || !reader.empty()) {
-    return Error(Reason::kDataDamaged, "the addresses in a group's configuration are damaged");
+    return Error(Reason::kDataDamaged, "the addresses in a group's configuration are corrupt");
   }
   members.next_node = NodeId(next);
   return members;

@@ -18,10 +18,10 @@ constexpr Duration kPatience = std::chrono::seconds(1);
 constexpr std::size_t kRemovedMax = 64;
 
 Status WasRemoved(const std::string& who) {
-  return Error(Reason::kNodeNotFound,
-               fmt::format("{} has been removed: empty its data directory to let it join as a new "
-                           "one",
-                           who));
+  return Error(
+      Reason::kNodeNotFound,
+      fmt::format("{} has been removed: empty its data directory to let it join as a new node",
+                  who));
 }
 
 void Forget(NodeId node, Members& members) {
@@ -70,11 +70,10 @@ void Membership::Add(NodeId member, NodeUuid uuid, const std::string& address, b
   }
   const MemberRecord* const same = members->FindAddress(address);
   if (same != nullptr && known == members->records.end()) {
-    done(
-        Error(Reason::kMembershipRefused,
-              fmt::format("{} is the address of node {} already, which had another data directory: "
-                          "remove that node first, then let the new one join",
-                          address, same->node.value())));
+    done(Error(Reason::kMembershipRefused,
+               fmt::format("{} is already the address of node {}, which had a different data "
+                           "directory: remove that node first, then let the new one join",
+                           address, same->node.value())));
     return;
   }
   const raft::Configuration& now = group_->core().configuration();
@@ -140,7 +139,7 @@ void Membership::RemoveSafely(NodeId node, MonoTime deadline, MonoTime patient_u
       AwaitCurrent(node, deadline, std::move(done));
     } else {
       done(Error(Reason::kNodeNotFound,
-                 fmt::format("node {} is no member of group {}", node.value(), id_.value())));
+                 fmt::format("node {} is not a member of group {}", node.value(), id_.value())));
     }
     return;
   }
@@ -158,8 +157,8 @@ void Membership::RemoveSafely(NodeId node, MonoTime deadline, MonoTime patient_u
       return;
     }
     done(Error(Reason::kMembershipRefused,
-               fmt::format("without node {} group {} would have no majority of voters that are "
-                           "running: start the others, or remove those that are lost first",
+               fmt::format("without node {}, group {} would not have a majority of running voters: "
+                           "start the other voters, or remove the lost ones first",
                            node.value(), id_.value())));
     return;
   }
@@ -193,8 +192,9 @@ void Membership::Promote(NodeId node, MonoTime deadline, Done done) {
     return;
   }
   if (!now.learners.contains(node)) {
-    done(Error(Reason::kNodeNotFound, fmt::format("node {} is no member of group {}: add it first",
-                                                  node.value(), id_.value())));
+    done(Error(Reason::kNodeNotFound,
+               fmt::format("node {} is not a member of group {}: add it first", node.value(),
+                           id_.value())));
     return;
   }
   for (MemberRecord& record : members->records) {
@@ -229,7 +229,7 @@ void Membership::ReplaceLost(NodeId voter, NodeId by, MonoTime deadline, MonoTim
   }
   if (by && !now.learners.contains(by)) {
     done(Error(Reason::kMembershipRefused,
-               fmt::format("node {} is no learner of group {}", by.value(), id_.value())));
+               fmt::format("node {} is not a learner of group {}", by.value(), id_.value())));
     return;
   }
   for (MemberRecord& record : members->records) {
@@ -255,7 +255,7 @@ void Membership::ReplaceLost(NodeId voter, NodeId by, MonoTime deadline, MonoTim
       return;
     }
     done(Error(Reason::kMembershipRefused,
-               fmt::format("node {} is running, and goes on to vote in group {}", voter.value(),
+               fmt::format("node {} is running, so it remains a voter of group {}", voter.value(),
                            id_.value())));
     return;
   }
@@ -322,11 +322,11 @@ Status Membership::Refusal(raft::MembershipRefusal refusal) const {
   switch (refusal) {
     case raft::MembershipRefusal::kNotLeader:
       return Error(Reason::kNotLeader,
-                   fmt::format("this node does not lead group {}", id_.value()));
+                   fmt::format("this node is not the leader of group {}", id_.value()));
     case raft::MembershipRefusal::kChangeUnderWay:
       return Error(Reason::kMembershipRefused,
-                   fmt::format("another change of the members of group {} is under way and has "
-                               "not ended in time: see `kvctl member list`, and try again",
+                   fmt::format("another membership change of group {} is in progress and did not "
+                               "finish in time: see `kvctl member list`, and try again",
                                id_.value()));
     case raft::MembershipRefusal::kNotCaughtUp:
       return Error(Reason::kMembershipRefused,
@@ -340,7 +340,7 @@ Status Membership::Refusal(raft::MembershipRefusal refusal) const {
     case raft::MembershipRefusal::kNoChange:
       break;
   }
-  return Error(Reason::kInternal, "the change of members was refused");
+  return Error(Reason::kInternal, "the membership change was refused");
 }
 
 void Membership::TryLater() {
@@ -368,8 +368,8 @@ void Membership::Progress() {
       wait.done(wait.node);
     } else {
       wait.done(Error(Reason::kOutcomeUnknown,
-                      "the change of members was not committed in time and may still be: see "
-                      "`kvctl member list`"));
+                      "the membership change was not committed in time and may still take effect: "
+                      "see `kvctl member list`"));
     }
   }
 }
@@ -408,8 +408,8 @@ void Membership::OnDeposed() {
   waits.swap(waits_);
   for (Wait& wait : waits) {
     wait.done(Error(Reason::kOutcomeUnknown,
-                    "leadership was lost while the members changed; the change may still happen: "
-                    "see `kvctl member list`"));
+                    "leadership was lost during the membership change, which may still take "
+                    "effect: see `kvctl member list`"));
   }
 }
 

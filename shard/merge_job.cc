@@ -36,7 +36,7 @@ constexpr Duration kMergePauseMax = std::chrono::seconds(30);
 // Checking whether the members are ready disturbs no writes, so it is repeated more often.
 constexpr Duration kMemberPauseMax = std::chrono::seconds(2);
 
-constexpr char kUntold[] = "waiting for the shards to be told of";
+constexpr char kUntold[] = "waiting for the directory to record the shard changes";
 
 bool AnyFrozen(const std::vector<AdminResult>& members) {
   return std::ranges::any_of(
@@ -50,7 +50,7 @@ std::string WhyNotYet(const ShardDescriptor& shard, const std::vector<AdminResul
   for (const AdminResult& member : members) newest = std::max(newest, member.index);
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     const AdminResult& member = members[i];
-    if (!member.status.ok()) return fmt::format("node {} does not answer", nodes[i].value());
+    if (!member.status.ok()) return fmt::format("node {} is not responding", nodes[i].value());
     if (member.range.epoch < shard.epoch || newest - member.index > kLagMax) {
       return fmt::format("node {} is behind", nodes[i].value());
     }
@@ -80,7 +80,7 @@ Task<JobRunner::Step> JobRunner::DoMerge(JobRecord job) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   const ShardDescriptor* left = image->Find(job.group);
   const ShardDescriptor* right = image->Find(job.other);
-  if (left == nullptr) co_return End(JobState::kFailed, "the shard has gone");
+  if (left == nullptr) co_return End(JobState::kFailed, "the shard no longer exists");
   if (right == nullptr) co_return End(JobState::kDone);
   if (left->end != right->start) co_return Again(kUntold);
   const Neighbours pair{.left = *left, .right = *right};
@@ -88,7 +88,7 @@ Task<JobRunner::Step> JobRunner::DoMerge(JobRecord job) {
       co_await AskMembers(pair.right, AdminVerb::kInspect, kAnswerTimeout);
   if (AnyFrozen(rights)) {
     const Released released = co_await Release(pair);
-    co_return Again(released == Released::kYes ? "begins again" : kUntold);
+    co_return Again(released == Released::kYes ? "restarting the merge" : kUntold);
   }
   NodeId emptied = EmptiedMember(*image, pair.left);
   if (!emptied) emptied = EmptiedMember(*image, pair.right);
@@ -119,7 +119,8 @@ Task<JobRunner::Step> JobRunner::DoMerge(JobRecord job) {
   }
   if (emptied) {
     Step ended = co_await GiveUp(
-        pair, End(JobState::kFailed, fmt::format("node {} is being emptied", emptied.value())));
+        pair, End(JobState::kFailed,
+                  fmt::format("node {} is draining or decommissioned", emptied.value())));
     co_return ended;
   }
   const auto pause = pauses_.find(job.id);
@@ -130,7 +131,7 @@ Task<JobRunner::Step> JobRunner::DoMerge(JobRecord job) {
       co_return ended;
     }
     if (now < pause->second.until) {
-      co_return Again(fmt::format("tries again soon: {}", pause->second.why));
+      co_return Again(fmt::format("retrying soon: {}", pause->second.why));
     }
   }
   std::string obstacle = WhyNotYet(pair.right, rights);
@@ -196,7 +197,7 @@ Task<std::string> JobRunner::AwaitFlushed(ShardDescriptor right, AdminResult fro
     bool flush = false;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       if (HasFlushed(members[i], frozen)) continue;
-      late = fmt::format("node {} has not said in time that it is ready", nodes[i].value());
+      late = fmt::format("node {} did not confirm in time that it is ready", nodes[i].value());
       if (!members[i].status.ok()) co_return late;
       flush |= members[i].index >= frozen.index && members[i].durable < frozen.index;
     }

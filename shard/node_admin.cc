@@ -24,10 +24,10 @@ void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promot
       if (there) request.node = id;
     }
     if (!request.node) {
-      done(Error(Reason::kBadRequest,
-                 fmt::format("no node of the cluster is at {}: see `kvctl member list`; a new one "
-                             "joins the cluster first",
-                             address)));
+      done(
+          Error(Reason::kBadRequest, fmt::format("the cluster has no node at {}: see `kvctl member "
+                                                 "list`; a new node must join the cluster first",
+                                                 address)));
       return;
     }
   }

@@ -60,16 +60,16 @@ void NodeImpl::OnGossip(const std::vector<gossip::Change>& changes) {
     const std::uint64_t node = change.node.value();
     switch (change.kind) {
       case gossip::ChangeKind::kAlive:
-        world_.logger->info("node {} is there", node);
+        world_.logger->info("node {} is alive", node);
         break;
       case gossip::ChangeKind::kSuspect:
-        world_.logger->info("node {} does not answer, and is suspected to be down", node);
+        world_.logger->info("node {} is not responding and is suspected to be down", node);
         break;
       case gossip::ChangeKind::kDead:
-        world_.logger->warn("node {} is down, or nobody can reach it", node);
+        world_.logger->warn("node {} is down or unreachable from all nodes", node);
         break;
       case gossip::ChangeKind::kLeft:
-        world_.logger->info("node {} has said farewell", node);
+        world_.logger->info("node {} announced that it is shutting down", node);
         break;
       case gossip::ChangeKind::kForgotten:
       case gossip::ChangeKind::kProfile:

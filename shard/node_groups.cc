@@ -266,7 +266,7 @@ void NodeImpl::FinishOpening(GroupId group, const Status& opened) {
     Fatal(Annotate(opened, fmt::format("group {}", group.value())));
     return;
   }
-  world_.logger->error("group {} cannot be opened, which is tried again: {}", group.value(),
+  world_.logger->error("group {} cannot be opened; will retry: {}", group.value(),
                        MessageOf(opened));
   // Nor will its leader cease to speak to it.
   std::lock_guard lock(mutex_);
@@ -372,7 +372,7 @@ void NodeImpl::Retire(const std::shared_ptr<Replica>& replica) {
   measured_.erase(group);
   storage_monitor_.RemoveGroup(group);
   router_->SetReplica(group, nullptr);
-  world_.logger->info("group {}: this node's replica goes", group.value());
+  world_.logger->info("group {}: removing this node's replica", group.value());
   replica->Retire([this, group] { disk_->Post([this, group] { Remove(group); }); });
 }
 
@@ -404,8 +404,8 @@ void NodeImpl::Remove(GroupId group) {
   }
   if (queued.ok() || stopping_.load()) return;
   // A full disk, mostly. Until then no other replica of the group can come.
-  world_.logger->warn("group {} cannot be forgotten yet, which is tried again: {}", group.value(),
-                      MessageOf(queued));
+  world_.logger->warn("the replica of group {} cannot be removed yet; will retry: {}",
+                      group.value(), MessageOf(queued));
   disk_->After(kFullDiskPause, [this, group] { Remove(group); });
 }
 
@@ -431,7 +431,7 @@ void NodeImpl::RemoveFiles(GroupId group) {
   snapshots_->Discard(group);
   if (const Status removed = directory_->RemoveGroup(group); !removed.ok()) {
     // Until then no other replica of the group can come.
-    world_.logger->warn("the files of group {} cannot be removed yet, which is tried again: {}",
+    world_.logger->warn("the files of group {} cannot be removed yet; will retry: {}",
                         group.value(), MessageOf(removed));
     disk_->After(kFullDiskPause, [this, group] { RemoveFiles(group); });
     return;
@@ -503,7 +503,7 @@ Task<> NodeImpl::TellDirectory(std::string of, DirectoryEditor::Change change, C
   const MonoTime deadline = world_.clock->Now() + kReportTimeout;
   const StatusOr<Timestamp> told = co_await editor_->Edit(std::move(change), deadline);
   if (!told.ok()) {
-    world_.logger->debug("the directory was not told of {}, which is tried again: {}", of,
+    world_.logger->debug("could not record {} in the directory; will retry: {}", of,
                          MessageOf(told.status()));
   }
   then();

@@ -106,7 +106,7 @@ void NodeImpl::Fatal(const Status& status) {
     fatal_ = status;
     told = static_cast<bool>(on_fatal_);
   }
-  world_.logger->critical("the node cannot go on: {}", MessageOf(status));
+  world_.logger->critical("the node is stopping after a fatal error: {}", MessageOf(status));
   if (told) on_fatal_(status);  // else by Start()
 }
 
@@ -405,7 +405,7 @@ void NodeImpl::StateHash(
     GroupId group, UniqueFunction<void(StatusOr<std::pair<raft::Index, std::uint64_t>>)> done) {
   const std::shared_ptr<Replica> replica = FindReplica(GroupOr(group));
   if (!replica) {
-    done(Error(Reason::kGroupNotFound, "no such group here"));
+    done(Error(Reason::kGroupNotFound, "this node has no replica of the group"));
     return;
   }
   replica->group().PostToApply([replica, done = std::move(done)]() mutable {

@@ -18,10 +18,12 @@ constexpr Duration kLeavingPause = std::chrono::milliseconds(20);
 constexpr Duration kLeavingFullDiskPause = std::chrono::seconds(5);
 
 Status GoesOn(NodeId node, const JobRecord* job) {
-  return Error(Reason::kOutcomeUnknown,
-               fmt::format("node {} leaves the cluster once it is empty, which goes on ({}): see "
-                           "`kvctl job list`, and why by `kvctl node drain {} --dry-run`",
-                           node.value(), job == nullptr ? "it is empty" : job->step, node.value()));
+  return Error(
+      Reason::kOutcomeUnknown,
+      fmt::format("node {} is still being drained and will then leave the cluster ({}): see `kvctl "
+                  "job list`, and `kvctl node drain {} --dry-run` for what remains",
+                  node.value(), job == nullptr ? "the node has no replicas left" : job->step,
+                  node.value()));
 }
 
 // What is not known to be committed of a log that nobody else goes on with.
@@ -83,8 +85,9 @@ Task<Status> NodeImpl::Decommission(NodeId node, MonoTime deadline) {
     const NodeRecord* known = image->Find(node);
     const bool leaves = known != nullptr && known->role == NodeRole::kDecommissioned;
     if (job == nullptr && !leaves) {
-      co_return Error(Reason::kCancelled,
-                      fmt::format("node {} stays: its removal was cancelled", node.value()));
+      co_return Error(
+          Reason::kCancelled,
+          fmt::format("node {} remains a member: its removal was cancelled", node.value()));
     }
     if (world_.clock->Now() + kLeavingPause >= deadline) co_return GoesOn(node, job);
     const bool go_on = co_await SleepFor(kLeavingPause);
@@ -123,12 +126,12 @@ void NodeImpl::NoteWhetherLeft() {
   if (!state_.compare_exchange_strong(expected, now)) return;
   if (left) {
     world_.logger->warn(
-        "node {} is no longer a member of cluster {:016x}: see `kvctl lost-writes list`, asked of "
-        "this node, for writes that nobody else may have, then stop it; to join again it needs an "
-        "empty data directory",
+        "node {} is no longer a member of cluster {:016x}: run `kvctl lost-writes list` against "
+        "this node to check for writes that no other node has, then stop it; to join again it "
+        "needs an empty data directory",
         identity_.node.value(), identity_.cluster.value());
   } else {
-    world_.logger->info("node {} is a member after all", identity_.node.value());
+    world_.logger->info("node {} is still a member of the cluster", identity_.node.value());
   }
   router_->SetLeft(left);
   // Of the shards that have gone on without it this node hears no more.
@@ -145,8 +148,7 @@ void NodeImpl::KeepLeftBehind() {
     if (!kept.ok()) failed = kept;
   }
   if (failed.ok() || stopping_.load() || !has_left_.load()) return;
-  world_.logger->warn("lost writes cannot be kept yet, which is tried again: {}",
-                      MessageOf(failed));
+  world_.logger->warn("lost writes cannot be saved yet; will retry: {}", MessageOf(failed));
   disk_->After(kLeavingFullDiskPause, [this] { KeepLeftBehind(); });
 }
 

@@ -126,7 +126,7 @@ void NodeImpl::AnswerAddressCall(raft::PeerMethod method, Bytes body,
       default:
         break;
     }
-    reply(Error(Reason::kUnimplemented, "this version does not know the peer's request"));
+    reply(Error(Reason::kUnimplemented, "this release does not support the peer's request"));
   });
 }
 
@@ -192,7 +192,7 @@ void NodeImpl::OpenFoundedGroups(const Identity& identity, UniqueFunction<void(S
     }
     control_->Post([this, identity, opened, done = std::move(done)]() mutable {
       if (ReasonOf(opened) == Reason::kDiskFull) {
-        world_.logger->error("the first groups cannot be opened, which is tried again: {}",
+        world_.logger->error("the initial groups cannot be opened; will retry: {}",
                              MessageOf(opened));
         control_->After(kJoinRetryPause, [this, identity, done = std::move(done)]() mutable {
           OpenFoundedGroups(identity, std::move(done));
@@ -200,7 +200,7 @@ void NodeImpl::OpenFoundedGroups(const Identity& identity, UniqueFunction<void(S
         return;
       }
       if (!opened.ok()) {
-        Fatal(Annotate(opened, "opening the first groups"));
+        Fatal(Annotate(opened, "opening the initial groups"));
       } else {
         BecomeMember(identity, identity.founding->members.records);
       }
@@ -353,7 +353,7 @@ void NodeImpl::LearnAddress(NodeId node, const std::string& address) {
 
 void NodeImpl::Admit(JoinCall call, UniqueFunction<void(StatusOr<Bytes>)> reply) {
   if (!identity_.member()) {
-    reply(Error(Reason::kNotReady, "this node is not a member of a cluster itself"));
+    reply(Error(Reason::kNotReady, "the contacted node is not a member of a cluster yet"));
     return;
   }
   if (Status refusal = CheckJoin(call); !refusal.ok()) {

@@ -26,9 +26,9 @@ StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const Wor
   auto node = std::make_unique<NodeImpl>(options, world);
   const Status opened = node->OpenData();
   if (ReasonOf(opened) == Reason::kDiskFull && !IsOutOfDescriptors(opened)) {
-    return Annotate(opened, fmt::format("the disk of {} is full: make space there, and start the "
-                                        "node again",
-                                        options.data_directory));
+    return Annotate(opened,
+                    fmt::format("the disk of {} is full: free disk space and restart the node",
+                                options.data_directory));
   }
   RETURN_IF_ERROR(opened);
   return std::unique_ptr<Node>(std::move(node));
@@ -157,7 +157,8 @@ Status NodeImpl::OpenData() {
   for (const GroupId group : groups) recovery.groups.try_emplace(group);
   RETURN_IF_ERROR(OpenGroups(recovery.groups));
   world_.logger->info(
-      "node {} of cluster {:016x}: {} groups, {} MiB of log ({} read), {} torn bytes cut off",
+      "node {} of cluster {:016x}: recovered {} groups, {} MiB of log ({} read), {} bytes of torn "
+      "writes truncated",
       identity_.node.value(), identity_.cluster.value(), recovery.groups.size(),
       recovery.bytes >> 20, recovery.bytes_read >> 20, recovery.torn_bytes);
   return absl::OkStatus();
@@ -166,9 +167,9 @@ Status NodeImpl::OpenData() {
 Status NodeImpl::LogIsLost() const {
   return Error(Reason::kDataDamaged,
                fmt::format("{} is missing or empty, but this is node {} of a cluster. If the log "
-                           "has its own disk, mount that and start again. Otherwise: a node that "
-                           "lost its log must not vote again; remove it from the cluster (`kvctl "
-                           "member remove {}`), empty {} and let it join anew",
+                           "has its own disk, mount it and start again. Otherwise, because a node "
+                           "that lost its log must not vote again, remove it from the cluster "
+                           "(`kvctl member remove {}`), empty {} and let it join again",
                            directory_->wal(), identity_.node.value(), identity_.node.value(),
                            directory_->path()));
 }
@@ -192,7 +193,7 @@ Status NodeImpl::ForkIdentity(std::optional<Identity>& identity) {
   if (forked == *identity) return absl::OkStatus();
   RETURN_IF_ERROR(CheckLog(forked));
   RETURN_IF_ERROR(directory_->StoreIdentity(forked));
-  world_.logger->warn("node {} has left cluster {:016x} and belongs to its fork {:016x} now",
+  world_.logger->warn("node {} has left cluster {:016x} and now belongs to its fork {:016x}",
                       forked.node.value(), identity->cluster.value(), forked.cluster.value());
   identity = forked;
   return absl::OkStatus();
@@ -215,18 +216,19 @@ Status NodeImpl::OpenIdentity() {
     // The identity is the first file that a node writes.
     ASSIGN_OR_RETURN(const bool has_log, directory_->HasLog());
     if (has_log) {
-      return Error(Reason::kDataDamaged,
-                   fmt::format("{}/IDENTITY is missing, but {} holds a node's log: restore the "
-                               "file; or remove that node from the cluster, empty {} and let it "
-                               "join again as a new one",
-                               directory_->path(), directory_->wal(), directory_->path()));
+      return Error(
+          Reason::kDataDamaged,
+          fmt::format(
+              "{}/IDENTITY is missing, but {} holds a node's log: restore the file; or remove that "
+              "node from the cluster, empty {} and let it join again as a new node",
+              directory_->path(), directory_->wal(), directory_->path()));
     }
     ASSIGN_OR_RETURN(const bool has_groups, directory_->HasGroupFiles());
     if (has_groups) {
       return Error(
           Reason::kDataDamaged,
-          fmt::format("{} is no node's directory, but {} has files, which a new node would "
-                      "remove: choose another --data-dir, or empty this one",
+          fmt::format("{} is not a node's data directory, but {} contains files that a new node "
+                      "would delete: choose another --data-dir, or empty this one",
                       directory_->path(), directory_->groups()));
     }
     identity_.uuid = NodeUuid(random_.Next() | 1);
@@ -333,8 +335,8 @@ Status NodeImpl::OpenGroups(const std::map<GroupId, raft::RecoveredGroup>& group
         Annotate(DeferGroup(group, groups.at(group)), fmt::format("group {}", group.value())));
   }
   if (!deferred_.empty()) {
-    world_.logger->error("{} of {} replicas stay closed until there is room: {}", deferred_.size(),
-                         groups.size(), MessageOf(no_room));
+    world_.logger->error("{} of {} replicas stay closed until resources are available: {}",
+                         deferred_.size(), groups.size(), MessageOf(no_room));
   }
   return absl::OkStatus();
 }

@@ -41,12 +41,12 @@ void NodeImpl::MakeOracle() {
       const std::chrono::microseconds wall = world_.clock->WallNow();
       if (!reached) {
         world_.logger->warn(
-            "too few of the directory's voters say what time it is: the store's "
-            "time goes on from where it was, until they do");
+            "too few directory voters reported their clocks: cluster time continues from its last "
+            "value until enough do");
       } else if (wall > *reached + OracleTime::kAheadMax) {
         world_.logger->warn(
-            "this node's clock is {} s ahead of most others', which the store's time follows: set "
-            "it right",
+            "this node's clock is {} s ahead of the majority, which cluster time follows: correct "
+            "this node's clock",
             std::chrono::duration_cast<std::chrono::seconds>(wall - *reached).count());
       }
       done(reached);

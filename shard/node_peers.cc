@@ -104,8 +104,8 @@ Status NodeImpl::CheckJoin(const JoinCall& call) const {
   const bool has_run = call.member || (guard_ && guard_->HasWitnessed(node->second));
   if (call.address == known || !has_run) return absl::OkStatus();
   return Error(Reason::kMembershipRefused,
-               fmt::format("node {} is known at {}; a new address is accepted once the node has "
-                           "fallen silent there and responds at the new one",
+               fmt::format("node {} is registered at {}; a new address is accepted once the node "
+                           "stops responding there and responds at the new one",
                            node->second.value(), known));
 }
 

@@ -81,7 +81,7 @@ StatusOr<NodeStats> DecodeNodeStats(std::string_view body) {
     good = ReadShard(reader, stats.leads.emplace_back());
   }
   if (!good || !reader.empty()) {
-    return Error(Reason::kBadRequest, "a node's report of its shards is malformed");
+    return Error(Reason::kBadRequest, "a node sent a malformed report of its shards");
   }
   return stats;
 }
@@ -108,7 +108,7 @@ StatusOr<std::vector<ShardSurvey>> DecodeSurvey(std::string_view body) {
     shard.leader = NodeId(leader);
   }
   if (!good || !reader.empty()) {
-    return Error(Reason::kBadRequest, "a node's survey of all shards is malformed");
+    return Error(Reason::kBadRequest, "a node sent a malformed survey of all shards");
   }
   return shards;
 }

@@ -157,9 +157,9 @@ void NodeImpl::WatchDisk() {
   const NodeState wanted = slow ? NodeState::kSlowDisk : NodeState::kServing;
   if (state_.compare_exchange_strong(expected, wanted)) {
     if (slow) {
-      world_.logger->error("the disk does not answer: giving leaderships away");
+      world_.logger->error("the disk is not responding: transferring leadership to other nodes");
     } else {
-      world_.logger->info("the disk answers again");
+      world_.logger->info("the disk is responding again");
     }
   }
   if (!slow) return;
@@ -223,12 +223,12 @@ void NodeImpl::WatchSpace() {
   if (changed) {
     if (low) {
       world_.logger->error(
-          "{} MiB are free in {}, less than the reserve of {} MiB: other nodes that have more lead "
-          "in its place, or else writes are refused until there is space again",
+          "{} MiB are free in {}, less than the reserve of {} MiB: leadership moves to nodes with "
+          "more space; where it cannot, writes are refused until space is freed",
           free_bytes >> 20, of_wal ? directory_->wal() : options_.data_directory,
           options_.disk_reserve_bytes >> 20);
     } else {
-      world_.logger->info("there is space again in {}", options_.data_directory);
+      world_.logger->info("free space in {} is above the reserve again", options_.data_directory);
     }
   }
   for (const std::shared_ptr<Replica>& replica : Replicas()) {

@@ -88,7 +88,8 @@ void NodeImpl::RunVacuum(GroupId group, MonoTime deadline,
     vacuum_->Run(group, answer);
     control_->After(deadline - world_.clock->Now(), [answer] {
       answer(Error(Reason::kDeadlineExceeded,
-                   "the vacuum is not done yet, and goes on: see `kvctl vacuum status`"));
+                   "the vacuum has not finished and continues in the background: see `kvctl vacuum "
+                   "status`"));
     });
   });
 }

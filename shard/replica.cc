@@ -354,9 +354,9 @@ void Replica::OnLeadership(const raft::LeadershipChange& change) {
   leader_.store(change.leader.value(), std::memory_order_relaxed);
   const bool leading = change.role == raft::Role::kLeader;
   if (leading && !leads()) {
-    world_.logger->info("group {}: leading in term {}", id_.value(), change.term.value());
+    world_.logger->info("group {}: became leader in term {}", id_.value(), change.term.value());
   } else if (!leading && leads()) {
-    world_.logger->info("group {}: leads no more; term {}, leader {}", id_.value(),
+    world_.logger->info("group {}: stepped down as leader; term {}, leader {}", id_.value(),
                         change.term.value(), change.leader.value());
   }
   leads_.store(leading, std::memory_order_relaxed);
@@ -413,10 +413,11 @@ void Replica::TransferLeadership(NodeId target, MonoTime deadline,
   }
   if (!group_->TransferLeadership(target)) {
     done(Error(Reason::kMembershipRefused,
-               target ? fmt::format("node {} is no voter of group {}, or a transfer is under way: "
-                                    "see `kvctl member list`",
+               target ? fmt::format("node {} is not a voter of group {}, or a leader transfer is "
+                                    "in progress: see `kvctl member list`",
                                     target.value(), id_.value())
-                      : fmt::format("group {} has no other voter to lead it", id_.value())));
+                      : fmt::format("group {} has no other voter to transfer leadership to",
+                                    id_.value())));
     return;
   }
   transfers_.push_back({.deadline = deadline, .done = std::move(done)});
@@ -444,8 +445,8 @@ void Replica::SettleTransfers() {
       wait.done(core.leader());
     } else if (given_up || now >= wait.deadline) {
       wait.done(Error(Reason::kNoQuorum,
-                      "the transfer did not succeed in time: the target may be down or lag behind; "
-                      "see `kvctl status`"));
+                      "the leader transfer did not complete in time: the target may be down or "
+                      "lagging; see `kvctl status`"));
     } else {
       waiting.push_back(std::move(wait));
     }

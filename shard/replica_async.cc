@@ -26,9 +26,9 @@ static_assert(2 * kOracleWithin <= OracleLead::kSilence);
 
 Status NothingConfirmed(GroupId group) {
   return Error(Reason::kConsistencyUnavailable,
-               fmt::format("group {} replicates asynchronously: nobody can confirm that a read is "
-                           "the newest; name no consistency for what its leader has, or SESSION, "
-                           "BOUNDED, EVENTUAL or SNAPSHOT",
+               fmt::format("group {} replicates asynchronously and cannot confirm that a read is "
+                           "up to date: leave the consistency unset to read the leader's state, or "
+                           "use SESSION, BOUNDED, EVENTUAL or SNAPSHOT",
                            group.value()));
 }
 
@@ -50,7 +50,7 @@ void Replica::SetReplication(const ReplicationPolicy& policy) {
 void Replica::GoByPolicy(const ReplicationPolicy& policy) {
   if (policy == in_force_) return;
   if (policy.mode != in_force_.mode) {
-    world_.logger->info("group {}: replicates {}", id_.value(),
+    world_.logger->info("group {}: now replicates {}", id_.value(),
                         policy.asynchronous() ? "asynchronously" : "synchronously");
     // What was closed for readers while it did the other thing stays so.
     settled_at_.store(0);
@@ -133,10 +133,11 @@ bool Replica::LagIsTooLarge() {
   if (!lag_.Reached(in_force_.lag_max, world_.clock->Now())) return false;
   group_->Hurry();
   if (in_force_.lag_max.refuse) {
-    FailWrites(Error(Reason::kLagBoundReached,
-                     fmt::format("the followers of group {} are {} entries and {} KiB behind, as "
-                                 "far as its keyspace allows: see `kvctl group show {}`",
-                                 id_.value(), lag_.entries(), lag_.bytes() >> 10, id_.value())));
+    FailWrites(
+        Error(Reason::kLagBoundReached,
+              fmt::format("the followers of group {} are {} entries and {} KiB behind, which "
+                          "reaches the keyspace's lag bound: see `kvctl group show {}`",
+                          id_.value(), lag_.entries(), lag_.bytes() >> 10, id_.value())));
   }
   return true;
 }
@@ -200,8 +201,8 @@ void Replica::TendOracleLead() {
     if (!IsTxn(ticket)) return false;
     OnWritten(ticket);
     answers.Fail(ticket, Error(Reason::kNoQuorum,
-                               "transactions need timestamps of the directory's group, which does "
-                               "not answer: see `kvctl status`"));
+                               "transactions need timestamps from the directory group, which is "
+                               "not responding: see `kvctl status`"));
     return true;
   });
 }

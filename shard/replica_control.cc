@@ -48,10 +48,10 @@ void Replica::ProposeControl(const kv::ControlCommand& command, ControlDone done
     last_was_lone_ = false;
     return;
   }
-  raw->Take()(Error(Reason::kShardBusy,
-                    fmt::format("group {} changes its members or its leader, or has much to "
-                                "replicate: try again in a moment",
-                                id_.value())));
+  raw->Take()(
+      Error(Reason::kShardBusy, fmt::format("group {} is changing its members or its leader, or "
+                                            "has a replication backlog: try again shortly",
+                                            id_.value())));
 }
 
 std::map<NodeId, ReplicaLag> Replica::Lags() const {

@@ -29,10 +29,11 @@ constexpr std::uint32_t kSkippedMax = 1'000;
 constexpr std::size_t kEarlyBytesMax = 64 * 1024;
 
 Status TooManyLocks(GroupId group) {
-  return Error(Reason::kOverloaded,
-               fmt::format("too many locks are held or waited for in group {}: end transactions, "
-                           "and try again",
-                           group.value()));
+  return Error(
+      Reason::kOverloaded,
+      fmt::format(
+          "too many locks are held or awaited in group {}: finish open transactions, and try again",
+          group.value()));
 }
 
 LockSpan SpanOf(kv::KeyspaceId keyspace, const std::string& key, LockStrength strength) {

@@ -85,8 +85,8 @@ class Replica::EntryProposal final : public kv::WriteProposal {
     if (results.size() != tickets_.size()) {
       // A copy of this node has led the same term, and its entry was committed at this index.
       Fail(Error(Reason::kOutcomeUnknown,
-                 "another entry took the place of the write: repeat it with the same client id "
-                 "and sequence number"));
+                 "another log entry replaced the write: retry it with the same client id and "
+                 "sequence number"));
       return;
     }
     std::vector<Ticket> reads;
@@ -194,8 +194,8 @@ bool Replica::WayIsFree() const {
 void Replica::ProposeWrites() {
   if (DiskFull()) {
     FailWrites(
-        Error(Reason::kDiskFull, fmt::format("the disk of node {}, which leads group {}, is full: "
-                                             "free space there; reads go on",
+        Error(Reason::kDiskFull, fmt::format("the disk of node {}, the leader of group {}, is "
+                                             "full: free disk space there; reads are still served",
                                              self_.value(), id_.value())));
     return;
   }
@@ -292,10 +292,10 @@ void Replica::OnGranted(const Grant& grant) {
     if (*grant.first <= last_timestamp_) return;
   }
   if (*grant.first <= last_timestamp_) {
-    const Status status =
-        Error(Reason::kInternal,
-              fmt::format("the oracle gave timestamp {} to group {}, which is at {} already",
-                          grant.first->value(), id_.value(), last_timestamp_.value()));
+    const Status status = Error(
+        Reason::kInternal,
+        fmt::format("the timestamp oracle gave timestamp {} to group {}, which is already at {}",
+                    grant.first->value(), id_.value(), last_timestamp_.value()));
     world_.logger->error("{}", MessageOf(status));
     FailWrites(status);
     return;

@@ -197,11 +197,10 @@ Task<Status> ReplicationWatch::Follow(ReplicationNews news) {
     std::erase_if(pending, [](const auto& one) { return one->settled.load(); });
     if (pending.empty()) break;
     if (!go_on || world_.clock->Now() >= deadline) {
-      co_return Error(
-          Reason::kNoQuorum,
-          fmt::format("{} of its groups, one is {}, have yet to bring to a majority what "
-                      "they answered for before",
-                      pending.size(), pending.front()->replica->id().value()));
+      co_return Error(Reason::kNoQuorum,
+                      fmt::format("{} of the node's groups (such as group {}) have not yet "
+                                  "replicated their acknowledged writes to a majority",
+                                  pending.size(), pending.front()->replica->id().value()));
     }
   }
   co_return absl::OkStatus();

@@ -40,8 +40,8 @@ constexpr int kMomentsMax = 5;
 
 Status FutureError() {
   return Error(Reason::kBadRequest,
-               "the timestamp lies in the future: read as of one that the cluster has given, as "
-               "answers carry them, and `kvctl timestamp` does");
+               "the timestamp is in the future: use one that the cluster has issued, from a "
+               "response or from `kvctl timestamp`");
 }
 
 }  // namespace
@@ -184,10 +184,10 @@ void RequestRouter::Admit(std::vector<GatewayRequest> requests, std::shared_ptr<
     first_deadline = std::min(first_deadline, request.deadline);
   }
   if (count < requests.size()) {
-    Refuse(
-        requests, count,
-        Error(Reason::kOverloaded, "the node has too many requests open: slow down and try again"),
-        *sink);
+    Refuse(requests, count,
+           Error(Reason::kOverloaded,
+                 "the node has too many requests in flight: slow down and try again"),
+           *sink);
     requests.erase(requests.begin() + static_cast<std::ptrdiff_t>(count), requests.end());
   }
   if (requests.empty()) return;

@@ -41,8 +41,8 @@ constexpr Duration kWhoLeadsTimeout = std::chrono::milliseconds(500);
 
 Status OtherFormatError() {
   return Error(Reason::kNotReady,
-               "the node that was asked and the one that leads run versions of kvd which forward "
-               "nothing to each other: ask the leader's node, and bring all to one version");
+               "this node and the leader run kvd releases that cannot forward requests to each "
+               "other: send the request to the leader, and upgrade all nodes to the same release");
 }
 
 std::size_t WeightOf(const Ticket& ticket) { return WeightOf(ticket.request()); }
@@ -208,7 +208,7 @@ void RequestRouter::OnForwardedAnswers(std::uint64_t id, const Bytes& body) {
     } else {
       if (answer.status.ok() && !Fits(ticket.request(), answer)) {
         answer.status = Error(ticket.is_write() ? Reason::kOutcomeUnknown : Reason::kInternal,
-                              "the leader's node gave an answer that does not fit the request");
+                              "the leader sent a response that does not match the request");
       }
       answers.Add(ticket, std::move(answer));
     }

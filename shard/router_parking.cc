@@ -83,17 +83,16 @@ void RequestRouter::RetryParked(bool extra) {
       answers.Fail(one.ticket, kv::WrongShard(group, {}));
     } else if (misplaced) {
       answers.Fail(one.ticket, Error(Reason::kNotReady,
-                                     "the directory has not said for a while which group holds the "
+                                     "the directory has not yet recorded which group holds the "
                                      "keys: see `kvctl job list` and `kvctl shard list`"));
     } else if (replica && one.ticket.request().read_by == ReadBy::kAnyReplica &&
                now - one.since >= options_.no_leader_timeout) {
-      answers.Fail(
-          one.ticket,
-          Error(Reason::kConsistencyUnavailable,
-                fmt::format("the replica of group {} on this node is not as new as the read asks "
-                            "for, and there is no leader that knows what is new: allow more "
-                            "staleness, read with EVENTUAL, or see `kvctl status`",
-                            group.value())));
+      answers.Fail(one.ticket,
+                   Error(Reason::kConsistencyUnavailable,
+                         fmt::format("the replica of group {} on this node is too stale for the "
+                                     "read, and the group has no leader to catch up from: allow "
+                                     "more staleness, read with EVENTUAL, or see `kvctl status`",
+                                     group.value())));
     } else if (const std::string missing = MissingQuorum(one, now); !missing.empty()) {
       answers.Fail(one.ticket, Error(Reason::kNoQuorum, missing));
     } else if (now - one.since >= options_.no_leader_timeout) {

@@ -313,7 +313,7 @@ Status DecodeTxnCommand(std::string_view encoded, TxnCommand& command) {
       reader.empty()) {
     return absl::OkStatus();
   }
-  return Error(Reason::kBadRequest, "a malformed step of a transaction");
+  return Error(Reason::kBadRequest, "malformed transaction command");
 }
 
 bool PeekTxnCommand(std::string_view encoded, std::string_view& key) {

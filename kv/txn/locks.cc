@@ -25,8 +25,8 @@ std::string KeyOf(const Obstacle& obstacle) {
 
 Status Conflict(const Obstacle& obstacle, Timestamp version) {
   return Error(Reason::kTxnConflict,
-               fmt::format("key '{}' was changed by others since the transaction began (it has "
-                           "version {}): begin it anew",
+               fmt::format("key '{}' was modified after the transaction began (it has version {}): "
+                           "retry the transaction",
                            KeyOf(obstacle), version.value()),
                {{"key", KeyOf(obstacle)},
                 {std::string(kActualVersionMetadata), std::to_string(version.value())}});
@@ -35,16 +35,16 @@ Status Conflict(const Obstacle& obstacle, Timestamp version) {
 Status Preceded(const Obstacle& obstacle) {
   return Error(
       Reason::kTxnConflict,
-      fmt::format("transaction {}, which began earlier, is being committed and has key "
-                  "'{}': begin this one anew",
-                  obstacle.holder.txn.value(), KeyOf(obstacle)),
+      fmt::format(
+          "the older transaction {} is committing and has locked key '{}': retry the transaction",
+          obstacle.holder.txn.value(), KeyOf(obstacle)),
       {{"key", KeyOf(obstacle)}, {"transaction", std::to_string(obstacle.holder.txn.value())}});
 }
 
 Status Locked(const Obstacle& obstacle) {
   return Error(Reason::kLockTimeout,
-               fmt::format("key '{}' is locked by transaction {}, whose outcome did not become "
-                           "known in time: try again, or see `kvctl lock list`",
+               fmt::format("key '{}' is locked by transaction {}, which was not resolved in time: "
+                           "try again, or see `kvctl lock list`",
                            KeyOf(obstacle), obstacle.holder.txn.value()),
                {{"transaction", std::to_string(obstacle.holder.txn.value())}});
 }

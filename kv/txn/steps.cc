@@ -324,7 +324,7 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
     if (commit && kind != LockKind::kShared && !forgotten) {
       LockValue lock;
       if (!DecodeLock(versions_.TakeIntent(row_key), lock)) {
-        versions_.Damaged("an intent is not there, or malformed");
+        versions_.Damaged("a write intent is missing or malformed");
         return result;
       }
       // All versions of a key are older than its intent. So only one that was prepared after the

@@ -19,14 +19,15 @@ class BodyCheck {
       : from_(message.from), term_(message.term), receiver_(receiver), log_(*receiver.log) {}
 
   std::string_view operator()(const VoteRequest& request) const {
-    if (request.last_term > term_) return "a vote request with entries of a later term";
+    if (request.last_term > term_)
+      return "a vote request whose last log term is later than its own term";
     return {};
   }
 
   std::string_view operator()(const AppendRequest& request) const {
     if (const std::string_view why = CheckLeader(); !why.empty()) return why;
-    if (request.previous_index.value() > kTermOrIndexMax) return "an index that no log reaches";
-    if (request.previous_term > term_) return "entries of a later term than their leader's";
+    if (request.previous_index.value() > kTermOrIndexMax) return "an implausibly large log index";
+    if (request.previous_term > term_) return "entries with a later term than the leader's";
     Index index = request.previous_index;
     Term newest = request.previous_term;
     if (const std::string_view why = CheckEntry(index, newest); !why.empty()) return why;
@@ -62,8 +63,8 @@ class BodyCheck {
   std::string_view operator()(const SnapshotRequest& request) const {
     if (const std::string_view why = CheckLeader(); !why.empty()) return why;
     const SnapshotMark& mark = request.mark;
-    if (mark.index.value() > kTermOrIndexMax) return "an index that no log reaches";
-    if (mark.term > term_) return "a snapshot of a later term than its leader's";
+    if (mark.index.value() > kTermOrIndexMax) return "an implausibly large log index";
+    if (mark.term > term_) return "a snapshot with a later term than the leader's";
     if (mark.index > receiver_.commit && !IsUsable(mark.configuration)) {
       return "a snapshot with an invalid configuration";
     }
@@ -101,7 +102,8 @@ class BodyCheck {
     const Term committed = log_.TermAt(receiver_.commit).value_or(Term());
     const bool conflicts = index <= receiver_.commit ? own || term > committed : term < committed;
     if (conflicts) return "a log that conflicts with committed entries";
-    if (own && log_.last_term() == term_) return "a log that conflicts with its leader's own";
+    if (own && log_.last_term() == term_)
+      return "entries that conflict with earlier entries from the same leader";
     return {};
   }
 
@@ -118,7 +120,7 @@ std::string_view WhyImplausible(const Message& message, const Receiver& receiver
   if (message.from == receiver.self) return "a message from a node with this node's own id";
   if (message.term < receiver.term) return {};  // only its term is looked at
   if (message.term.value() > kTermOrIndexMax || message.term - receiver.term > kTermJumpMax) {
-    return "a term that no election can have reached";
+    return "an implausibly large term";
   }
   return std::visit(BodyCheck(message, receiver), message.body);
 }

@@ -5,13 +5,13 @@
 namespace flotilla::raft {
 
 Status StorageChanged(const std::string& path, std::string_view how) {
-  return Error(Reason::kDataDamaged,
-               fmt::format("the storage changed under the running node: {} {}. Put the original "
-                           "files back, or mount their disk again, and start the node. If they are "
-                           "lost, remove the node from the cluster and let it join again with an "
-                           "empty data directory",
-                           path, how),
-               {{"file", path}});
+  return Error(
+      Reason::kDataDamaged,
+      fmt::format("the storage changed while the node was running: {} {}. Restore the original "
+                  "files, or mount their disk again, and start the node. If they are lost, remove "
+                  "the node from the cluster and let it join again with an empty data directory",
+                  path, how),
+      {{"file", path}});
 }
 
 Status CheckSameFile(const std::string& path, const FileStamp& before,

@@ -22,14 +22,13 @@ inline Status FromIo(const rocksdb::IOStatus& status, std::string_view what) {
 
 // DATA_DAMAGED with file, offset and the way out.
 inline Status Damaged(std::string_view file, std::uint64_t offset, std::string_view what) {
-  return Error(
-      Reason::kDataDamaged,
-      fmt::format("the log is damaged in {} at offset {}: {}. This node does not go on with "
-                  "it. If the other replicas are well, remove this node from the cluster, "
-                  "move its data directory away and join it again; otherwise restore the "
-                  "file from a copy of the disk",
-                  file, offset, what),
-      {{"file", std::string(file)}, {"offset", fmt::format("{}", offset)}});
+  return Error(Reason::kDataDamaged,
+               fmt::format("the Raft log is corrupt in {} at offset {}: {}. The node cannot run "
+                           "with this log. If the other replicas are healthy, remove this node "
+                           "from the cluster, move its data directory away and let it join again; "
+                           "otherwise restore the file from a copy of the disk",
+                           file, offset, what),
+               {{"file", std::string(file)}, {"offset", fmt::format("{}", offset)}});
 }
 
 }  // namespace flotilla::raft::log

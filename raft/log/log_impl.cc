@@ -273,10 +273,10 @@ void LogImpl::SetFull(const Status& error) {
   full_error_ = absl::OkStatus();
   if (full_) {
     // Any failure to make a file reads as a full disk: the remedy and the way on are the same.
-    full_error_ = Error(Reason::kDiskFull,
-                        fmt::format("the log can get no further segment ({}); writes go on by "
-                                    "themselves once it can",
-                                    MessageOf(error)));
+    full_error_ =
+        Error(Reason::kDiskFull, fmt::format("cannot create a new log segment ({}); writes resume "
+                                             "automatically once one can be created",
+                                             MessageOf(error)));
     RetryLater();
   }
   PublishRoom();
@@ -301,7 +301,8 @@ void LogImpl::RetryLater() {
 
 void LogImpl::Fail(const Status& error, std::vector<QueuedWrite> lost) {
   if (std::exchange(failed_, true)) return;
-  const Status status = Annotate(error, "the log's disk has failed; nothing is written any more");
+  const Status status =
+      Annotate(error, "the Raft log's disk failed; the log accepts no more writes");
   std::vector<QueuedWrite> waiting = state_.Close(status);
   std::move(waiting.begin(), waiting.end(), std::back_inserter(lost));
   for (QueuedWrite& queued : lost) {
@@ -316,7 +317,7 @@ void LogImpl::FinishStop(Closure done) {
     }
     // Says that everything before it is synced, so that damage there will be seen as such.
     if (!failed_ && !writer_->untouched()) WriteOneBatch(LogState::Mode::kMark);
-    const Status status = Error(Reason::kNodeStopping, "the node is stopping: ask another one");
+    const Status status = Error(Reason::kNodeStopping, "the node is stopping: try another node");
     for (QueuedWrite& queued : state_.Close(status)) {
       if (queued.done) queued.done(status);
     }

@@ -39,8 +39,8 @@ Status LogState::AdmitLocked(std::size_t bytes, bool small) const {
   if (!closed_.ok()) return closed_;
   if (pending_bytes_ > 0 && pending_bytes_ + bytes > options_.pending_bytes_max) {
     return Error(Reason::kOverloaded,
-                 fmt::format("{} bytes wait for the log's disk already, and {} more would exceed "
-                             "the bound of {}: retry after a pause",
+                 fmt::format("{} bytes are already queued for the Raft log, and {} more would "
+                             "exceed the limit of {}: retry after a pause",
                              pending_bytes_, bytes, options_.pending_bytes_max));
   }
   if (full_) {

@@ -75,10 +75,9 @@ StatusOr<ReadPlan> LogState::PlanRead(GroupId group, IndexRange range, std::size
   const bool present = found != groups_.end() && !range.empty() &&
                        range.first > found->second.start() && range.first <= found->second.last();
   if (!present) {
-    return Error(Reason::kNotReady,
-                 fmt::format("the log no longer has entry {} of group {}: it was released or "
-                             "overwritten; ask the group again",
-                             range.first.value(), group.value()));
+    return Error(Reason::kNotReady, fmt::format("the log no longer has entry {} of group {}: it "
+                                                "was truncated or overwritten; retry the request",
+                                                range.first.value(), group.value()));
   }
   const GroupIndex& index = found->second;
   const Index end = std::min(range.end, index.last().Next());

@@ -62,7 +62,7 @@ StatusOr<Entry> RecordReader::Read(const Segment& segment, const LocatedEntry& l
                      record.group == located.group && record.index == located.index &&
                      record.term == item.term && record.payload.size() == item.bytes;
   if (!sound) {
-    return Damaged(segment.path, item.offset, "the record of an entry that lay here is not valid");
+    return Damaged(segment.path, item.offset, "the record of a log entry is invalid");
   }
   return Entry{record.term, record.index, record.entry_kind, Bytes(buffer_, record.payload)};
 }

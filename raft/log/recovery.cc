@@ -74,7 +74,7 @@ class Recoverer {
 Status Recoverer::ReadFile(const std::string& path, std::size_t bytes, std::string& data) {
   std::uint64_t file_bytes = 0;
   RETURN_IF_ERROR(
-      FromIo(files_.GetFileSize(path, kIo, &file_bytes, nullptr), "asking the size of " + path));
+      FromIo(files_.GetFileSize(path, kIo, &file_bytes, nullptr), "getting the size of " + path));
   bytes = std::min<std::size_t>(bytes, file_bytes);
   data.resize(bytes);
   rocksdb::FileOptions options;
@@ -102,8 +102,8 @@ Status Recoverer::ReadHeaders(const std::vector<std::uint64_t>& generations) {
     std::string sector;
     const std::string path = segments_.PathOf(generation);
     Found& found = found_[generation];
-    RETURN_IF_ERROR(
-        FromIo(files_.GetFileSize(path, kIo, &found.bytes, nullptr), "asking the size of " + path));
+    RETURN_IF_ERROR(FromIo(files_.GetFileSize(path, kIo, &found.bytes, nullptr),
+                           "getting the size of " + path));
     log_bytes_ += found.bytes;
     RETURN_IF_ERROR(ReadFile(path, kSectorBytes, sector));
     const HeaderState state = DecodeSegmentHeader(sector, found.header);
@@ -114,7 +114,7 @@ Status Recoverer::ReadHeaders(const std::vector<std::uint64_t>& generations) {
     if (state == HeaderState::kBlank) RETURN_IF_ERROR(CheckBlank(generation));
     // A file gets its name when all of it is on the disk.
     if (sector.size() < kSectorBytes || (found.valid && found.bytes < found.header.bytes)) {
-      return Damaged(path, found.bytes, "the file is cut off here");
+      return Damaged(path, found.bytes, "the file is truncated");
     }
   }
   return absl::OkStatus();
@@ -127,8 +127,8 @@ Status Recoverer::CheckBlank(std::uint64_t generation) {
     const std::string_view sector = std::string_view(buffer_).substr(offset, kSectorBytes);
     if (!SeemsSyncedBatch(sector, generation)) continue;
     return Damaged(path, 0,
-                   fmt::format("the segment's header is gone, though the batch at offset {} says "
-                               "that it had been synced",
+                   fmt::format("the segment header is missing, although the batch at offset {} "
+                               "records that it was synced",
                                offset));
   }
   return absl::OkStatus();
@@ -188,9 +188,7 @@ StatusOr<std::string> Recoverer::SummaryOf(const SegmentHeader& header, std::uin
   std::string summary = Summarize(header, buffer_, limit, end, oldest);
   if (end == limit) return summary;
   return Damaged(path, end,
-                 fmt::format("no valid batch begins here, though the log was synced up to "
-                             "offset {}",
-                             limit));
+                 fmt::format("invalid batch, although the log was synced up to offset {}", limit));
 }
 
 Status Recoverer::ReplaySegment(const SegmentHeader& header, std::string_view summary) {
@@ -200,7 +198,7 @@ Status Recoverer::ReplaySegment(const SegmentHeader& header, std::string_view su
   std::uint64_t offset = 0;
   while (reader.Next(record, offset)) {
     if (offset + record.payload_bytes > header.bytes) {
-      return Damaged(path, offset, "a record reaches beyond the end of the file");
+      return Damaged(path, offset, "a record extends beyond the end of the file");
     }
     std::string what;
     if (!replay_.Apply(record, static_cast<std::uint32_t>(header.generation),
@@ -209,7 +207,8 @@ Status Recoverer::ReplaySegment(const SegmentHeader& header, std::string_view su
     }
   }
   if (!reader.sound()) {
-    return Damaged(segments_.SummaryPathOf(header.generation), 0, "its records make no sense");
+    return Damaged(segments_.SummaryPathOf(header.generation), 0,
+                   "the segment summary has invalid records");
   }
   ++recovery_.segments_read;
   return absl::OkStatus();
@@ -225,8 +224,8 @@ Status Recoverer::CheckTornTail(const SegmentHeader& header, std::string_view da
     if (!DecodeBatchHeader(data.substr(offset), seed, batch)) continue;
     if (batch.synced > Position{header.generation, end}) {
       return Damaged(segments_.PathOf(header.generation), end,
-                     fmt::format("no valid batch begins here, though the one at offset {} says "
-                                 "that the log was synced up to offset {}",
+                     fmt::format("invalid batch, although the batch at offset {} records that the "
+                                 "log was synced up to offset {}",
                                  offset, batch.synced.offset));
     }
     garbage_end = std::max(garbage_end,
@@ -244,11 +243,11 @@ StatusOr<std::vector<SegmentHeader>> Recoverer::FollowChain(const SegmentHeader&
     const std::uint64_t generation = chain.back().previous_end.generation;
     if (generation >= chain.back().generation) {
       return Damaged(segments_.PathOf(chain.back().generation), 0,
-                     "its header names a later segment as the one before");
+                     "the segment header names a later segment as its predecessor");
     }
     const auto found = found_.find(generation);
     if (found == found_.end()) {
-      return Damaged(segments_.PathOf(generation), 0, "the file is missing, and is still needed");
+      return Damaged(segments_.PathOf(generation), 0, "the file is missing but still needed");
     }
     if (!found->second.valid) {
       return Damaged(segments_.PathOf(generation), 0, "the segment's header is not valid");
@@ -256,7 +255,7 @@ StatusOr<std::vector<SegmentHeader>> Recoverer::FollowChain(const SegmentHeader&
     chain.push_back(found->second.header);
   }
   if (chain.back().generation != oldest && oldest != 0) {
-    return Damaged(segments_.PathOf(oldest), 0, "the file is missing, and is still needed");
+    return Damaged(segments_.PathOf(oldest), 0, "the file is missing but still needed");
   }
   std::reverse(chain.begin(), chain.end());
   return chain;
@@ -349,7 +348,7 @@ StatusOr<RecoveredTail> Recoverer::Run() {
         EncodeSummary(ChecksumSeed(newest->generation, newest->salt), tail.end, newest_summary);
     if (const auto gap = replay_.FindGap()) {
       return Damaged(segments_.PathOf(chain.front().generation), 0,
-                     fmt::format("entry {} of group {} is nowhere in the log", gap->index.value(),
+                     fmt::format("entry {} of group {} is missing from the log", gap->index.value(),
                                  gap->group.value()));
     }
     for (const SegmentHeader& header : chain) {

@@ -70,7 +70,7 @@ bool Replay::ApplyEntry(ReplayedGroup& group, const Record& record, std::uint32_
   group.configurations.erase(record.index);
   if (record.entry_kind != EntryKind::kConfiguration) return true;
   if (!DecodeConfiguration(record.payload, group.configurations[record.index])) {
-    what = fmt::format("entry {} is not a configuration", record.index.value());
+    what = fmt::format("entry {} has an invalid configuration", record.index.value());
     return false;
   }
   return true;

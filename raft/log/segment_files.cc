@@ -79,7 +79,7 @@ std::string SegmentFiles::SparePath(std::string_view name) const {
 
 StatusOr<std::vector<std::uint64_t>> SegmentFiles::OpenDirectory() {
   RETURN_IF_ERROR(FromIo(files_.CreateDirIfMissing(directory_path_, kIo, nullptr),
-                         "making the log's directory " + directory_path_));
+                         "creating the log directory " + directory_path_));
   const std::size_t slash = directory_path_.find_last_of('/');
   const std::string parent = slash == std::string::npos ? "."
                              : slash == 0               ? "/"
@@ -108,7 +108,7 @@ StatusOr<std::vector<std::uint64_t>> SegmentFiles::OpenDirectory() {
     } else if (std::string_view(name).ends_with(kSpareSuffix)) {
       std::uint64_t bytes = 0;
       RETURN_IF_ERROR(
-          FromIo(files_.GetFileSize(path, kIo, &bytes, nullptr), "asking the size of " + path));
+          FromIo(files_.GetFileSize(path, kIo, &bytes, nullptr), "getting the size of " + path));
       if (bytes == segment_bytes_ && spares_.size() < spares_max_) {
         ASSIGN_OR_RETURN(SegmentHandle file, OpenFile(path));
         spares_.push_back({path, std::move(file)});
@@ -192,8 +192,8 @@ Status SegmentFiles::StartFilling(std::size_t bytes) {
   // Writing until the disk is full would take the last space from everyone else.
   if (files_.GetFreeSpace(directory_path_, kIo, &free_bytes, nullptr).ok() && free_bytes < bytes) {
     return Error(Reason::kDiskFull,
-                 fmt::format("the log needs another segment of {} bytes in {}, and only {} bytes "
-                             "are free: make space; writes go on by themselves then",
+                 fmt::format("the log needs a new segment of {} bytes in {}, but only {} bytes are "
+                             "free: free disk space; writes then resume automatically",
                              bytes, directory_path_, free_bytes));
   }
   auto filling = std::make_unique<Filling>();
@@ -208,7 +208,7 @@ Status SegmentFiles::StartFilling(std::size_t bytes) {
   file_options.use_direct_writes = direct_io_;
   RETURN_IF_ERROR(
       FromIo(files_.NewWritableFile(filling->path, file_options, &filling->file, nullptr),
-             "making the log segment " + filling->path));
+             "creating the log segment " + filling->path));
   filling_ = std::move(filling);
   return absl::OkStatus();
 }
@@ -219,7 +219,7 @@ Status SegmentFiles::WriteZeros(Filling& filling, std::size_t bytes_max) {
   while (filling.written < end) {
     const std::size_t bytes = std::min(kFillBytes, end - filling.written);
     RETURN_IF_ERROR(FromIo(filling.file->Append(rocksdb::Slice(kZeros, bytes), kIo, nullptr),
-                           "filling the log segment " + filling.path));
+                           "preallocating the log segment " + filling.path));
     filling.written += bytes;
   }
   // In slices: a large sync at the end would hold up those of the log.
@@ -296,14 +296,14 @@ Status SegmentFiles::WriteSummary(std::uint64_t generation, std::string_view con
   const auto write = [&]() -> Status {
     std::unique_ptr<rocksdb::FSWritableFile> file;
     RETURN_IF_ERROR(FromIo(files_.NewWritableFile(path, PlainOptions(), &file, nullptr),
-                           "making the summary " + path));
+                           "creating the segment summary " + path));
     RETURN_IF_ERROR(
         FromIo(file->Append(rocksdb::Slice(content.data(), content.size()), kIo, nullptr),
-               "writing the summary " + path));
+               "writing the segment summary " + path));
     // A sync would hold up those of the log, and this file may be lost.
-    RETURN_IF_ERROR(
-        FromIo(file->RangeSync(0, content.size(), kIo, nullptr), "writing the summary " + path));
-    return FromIo(file->Close(kIo, nullptr), "closing the summary " + path);
+    RETURN_IF_ERROR(FromIo(file->RangeSync(0, content.size(), kIo, nullptr),
+                           "writing the segment summary " + path));
+    return FromIo(file->Close(kIo, nullptr), "closing the segment summary " + path);
   };
   Status status = write();
   if (!status.ok()) Discard(path);

@@ -205,7 +205,7 @@ Status DecodeBody(const std::shared_ptr<const internal::PeerBatch>& owner,
     case internal::GroupMessage::BODY_NOT_SET:
       break;
   }
-  return Malformed("message: its kind is unknown");
+  return Malformed("message: unknown kind");
 }
 
 }  // namespace

@@ -56,7 +56,9 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
     if (!from_) {
       const grpc::Status known = transport_->CheckHello(batch_->hello());
       if (!batch_->has_hello() || !known.ok()) {
-        Finish(known.ok() ? grpc::Status(grpc::StatusCode::INVALID_ARGUMENT, "no hello") : known);
+        Finish(known.ok() ? grpc::Status(grpc::StatusCode::INVALID_ARGUMENT,
+                                         "the stream did not begin with a hello message")
+                          : known);
         return;
       }
       from_ = NodeId(batch_->hello().from());
@@ -66,8 +68,9 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
     }
     const Status delivered = transport_->Deliver(std::move(batch_), from_);
     if (!delivered.ok() && !std::exchange(complained_, true)) {
-      transport_->logger_->warn("node {}: {}; its like on this stream are dropped without a word",
-                                from_.value(), MessageOf(delivered));
+      transport_->logger_->warn(
+          "node {}: {}; further such messages on this stream are dropped without logging",
+          from_.value(), MessageOf(delivered));
     }
     Next();
   }
@@ -127,15 +130,15 @@ grpc::Status GrpcTransport::CheckHello(const internal::Hello& hello) {
   std::lock_guard lock(mutex_);
   if (hello.version() != kPeerProtocolVersion) {
     return {grpc::StatusCode::FAILED_PRECONDITION,
-            fmt::format("this node speaks version {} of the peer protocol, not {}",
-                        kPeerProtocolVersion, hello.version())};
+            fmt::format("this node uses peer protocol version {}, not {}", kPeerProtocolVersion,
+                        hello.version())};
   }
   if (!self_) return {grpc::StatusCode::UNAVAILABLE, "this node is not a member yet"};
   if (ClusterId(hello.cluster_id()) != cluster_ || NodeId(hello.to()) != self_ ||
       NodeId(hello.from()) == self_ || hello.from() == 0) {
     const std::string why = fmt::format(
-        "WRONG_CLUSTER: this is node {} of cluster {:016x}; the peer looks for node {} of cluster "
-        "{:016x}: check the addresses, and whose data directory is where",
+        "WRONG_CLUSTER: this is node {} of cluster {:016x}, but the peer expects node {} of "
+        "cluster {:016x}: check the addresses and data directories of both nodes",
         self_.value(), cluster_.value(), hello.to(), hello.cluster_id());
     LogStranger(hello, why);
     return {grpc::StatusCode::PERMISSION_DENIED, why};
@@ -157,7 +160,8 @@ void GrpcTransport::LogStranger(const internal::Hello& hello, const std::string&
   constexpr std::size_t kStrangersMax = 64;
   if (strangers_.size() >= kStrangersMax) return;
   if (!strangers_.emplace(hello.cluster_id(), hello.from()).second) return;
-  logger_->warn("turned away node {}, who keeps trying: {}", hello.from(), why);
+  logger_->warn("rejected a connection from node {}, which will keep retrying: {}", hello.from(),
+                why);
 }
 
 void GrpcTransport::Lost(NodeId node) {

@@ -32,7 +32,7 @@ StatusOr<CloseMessage> DecodeCloseMessage(std::string_view body) {
     good = reader.Varint(group) && reader.Varint(number);
   }
   if (good && reader.empty()) return message;
-  return Error(Reason::kBadRequest, "a peer sent a malformed message on closed times");
+  return Error(Reason::kBadRequest, "a peer sent a malformed closed-timestamp message");
 }
 
 }  // namespace flotilla

@@ -13,7 +13,7 @@ constexpr std::string_view kByHand = "by hand";
 StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
                                        const SetReplicationCall& call) {
   if (call.group == kDirectoryGroup) {
-    return Error(Reason::kBadRequest, "the directory always waits for a majority of its voters");
+    return Error(Reason::kBadRequest, "the directory group always replicates synchronously");
   }
   const ShardDescriptor* known = image.Find(call.group);
   if (known == nullptr) {

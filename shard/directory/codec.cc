@@ -330,7 +330,7 @@ StatusOr<DirectoryRow> DecodeAs(std::string_view key, std::string_view value) {
   Decode(fields, row);
   if (fields.complete() && RowKey(DirectoryRow(row)) == key) return DirectoryRow(std::move(row));
   return Error(Reason::kDataDamaged,
-               fmt::format("the directory's row {} is damaged, or of a newer version",
+               fmt::format("directory row {} is corrupt, or was written by a newer release",
                            key.substr(0, key.find('/'))));
 }
 
@@ -372,7 +372,7 @@ StatusOr<RowId> ParseRowKey(std::string_view key) {
         std::pair(kNodePrefix, RowKind::kNode), std::pair(kJobPrefix, RowKind::kJob)}) {
     if (const std::optional<RowId> id = numbered(prefix, kind)) return *id;
   }
-  return Error(Reason::kDataDamaged, "the directory has a row of a kind that nobody knows");
+  return Error(Reason::kDataDamaged, "the directory has a row of an unknown kind");
 }
 
 StatusOr<DirectoryRow> DecodeRow(std::string_view key, std::string_view value) {
@@ -393,7 +393,7 @@ StatusOr<DirectoryRow> DecodeRow(std::string_view key, std::string_view value) {
     case RowKind::kVersion:
       return DecodeAs<ActiveVersion>(key, value);
   }
-  return Error(Reason::kInternal, "a row of no kind");
+  return Error(Reason::kInternal, "a directory row has no kind");
 }
 
 }  // namespace flotilla

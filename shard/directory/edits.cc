@@ -26,15 +26,15 @@ bool IsNameByte(char byte) {
 
 Status BadReplicas(std::uint32_t replicas) {
   return Error(Reason::kBadRequest,
-               fmt::format("a shard has 1 to {} replicas, not {}", kReplicasMax, replicas));
+               fmt::format("a shard must have 1 to {} replicas, not {}", kReplicasMax, replicas));
 }
 
 Status CheckLearners(std::uint32_t learners) {
   if (learners <= kReplicasMax) return absl::OkStatus();
-  return Error(Reason::kBadRequest,
-               fmt::format("the balancer places up to {} learners of a shard, not {}: add more by "
-                           "hand",
-                           kReplicasMax, learners));
+  return Error(
+      Reason::kBadRequest,
+      fmt::format("the balancer places at most {} learners per shard, not {}: add more manually",
+                  kReplicasMax, learners));
 }
 
 Status CheckSpec(const KeyspaceSpec& spec) {
@@ -42,7 +42,8 @@ Status CheckSpec(const KeyspaceSpec& spec) {
       !std::all_of(spec.name.begin(), spec.name.end(), IsNameByte)) {
     return Error(
         Reason::kBadRequest,
-        fmt::format("a keyspace's name has 1 to {} of a-z, 0-9, '_', '-' and '.'", kNameBytesMax));
+        fmt::format("a keyspace name must have 1 to {} characters from a-z, 0-9, '_', '-' and '.'",
+                    kNameBytesMax));
   }
   if (spec.replicas == 0 || spec.replicas > kReplicasMax) {
     return BadReplicas(spec.replicas);
@@ -51,12 +52,12 @@ Status CheckSpec(const KeyspaceSpec& spec) {
   const bool hash = spec.partitioning == Partitioning::kHash;
   if (hash ? !spec.split_keys.empty() : spec.shards != 1) {
     return Error(Reason::kBadRequest,
-                 "a hash keyspace is split by a number of shards, a range keyspace by keys");
+                 "a hash keyspace takes a shard count, and a range keyspace takes split keys");
   }
   if (spec.shards == 0 ||
       std::max<std::size_t>(spec.shards, spec.split_keys.size() + 1) > kShardsMax) {
     return Error(Reason::kBadRequest,
-                 fmt::format("a keyspace begins with 1 to {} shards", kShardsMax));
+                 fmt::format("a new keyspace must have 1 to {} shards", kShardsMax));
   }
   return absl::OkStatus();
 }
@@ -183,7 +184,7 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
                                        const Placement& placement) {
   RETURN_IF_ERROR(CheckSpec(spec));
   if (image.FindKeyspace(spec.name) != nullptr) {
-    return Error(Reason::kKeyspaceExists, fmt::format("there is a keyspace {} already", spec.name));
+    return Error(Reason::kKeyspaceExists, fmt::format("keyspace {} already exists", spec.name));
   }
   Counters counters = image.counters();
   KeyspaceDescriptor keyspace;
@@ -214,10 +215,9 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
     shard.epoch = kFoundedEpoch;
     for (const NodeId node : placement(keyspace, shard)) shard.voters.insert(node);
     if (shard.voters.empty()) {
-      return Error(Reason::kNoQuorum,
-                   fmt::format("no node may hold keyspace {}: see its constraints and `kvctl node "
-                               "list`",
-                               spec.name));
+      return Error(Reason::kNoQuorum, fmt::format("no node is eligible for keyspace {}: check its "
+                                                  "placement constraints and `kvctl node list`",
+                                                  spec.name));
     }
     counters.next_group = GroupId(shard.group.value() + 1);
     edit.put.emplace_back(std::move(shard));
@@ -245,7 +245,8 @@ StatusOr<DirectoryEdit> BeginDropKeyspace(const DirectoryImage& image, std::stri
   const KeyspaceDescriptor* found = image.FindKeyspace(name);
   if (found == nullptr) return NoSuchKeyspace(name);
   if (found->id == kv::kDefaultKeyspace) {
-    return Error(Reason::kBadRequest, "the keyspace default cannot be dropped: delete its keys");
+    return Error(Reason::kBadRequest,
+                 "the default keyspace cannot be dropped: delete its keys instead");
   }
   DirectoryEdit edit;
   if (found->dropping) return edit;
@@ -273,10 +274,11 @@ StatusOr<DirectoryEdit> RecordNode(const DirectoryImage& image, const NodeRecord
   DirectoryEdit edit;
   const NodeRecord* known = image.Find(node.node);
   if (known != nullptr && known->role == NodeRole::kDecommissioned) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("node {} was decommissioned: empty its data directory and let it join "
-                             "as a new one",
-                             node.node.value()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format(
+            "node {} was decommissioned: empty its data directory and let it join as a new node",
+            node.node.value()));
   }
   NodeRecord now = node;
   // What people have decided about a node is not the node's to say.
@@ -296,17 +298,17 @@ StatusOr<DirectoryEdit> SetNodeRole(const DirectoryImage& image, NodeId node, No
   if (known->role == role) return edit;
   if (known->role == NodeRole::kDecommissioned) {
     return Error(Reason::kBadRequest,
-                 fmt::format("node {} was decommissioned, and does not come back: while it is not "
-                             "empty, `kvctl job cancel` with its job's number lets it stay",
+                 fmt::format("node {} was decommissioned and cannot be reactivated: while it still "
+                             "has replicas, cancel its job with `kvctl job cancel` to keep it",
                              node.value()));
   }
   const bool last = std::none_of(image.nodes().begin(), image.nodes().end(), [&](const auto& one) {
     return one.first != node && one.second.role == NodeRole::kActive;
   });
   if (role != NodeRole::kActive && last) {
-    return Error(Reason::kMembershipRefused,
-                 fmt::format("node {} is the last one that is not being emptied: add another first",
-                             node.value()));
+    return Error(
+        Reason::kMembershipRefused,
+        fmt::format("node {} is the last active node: add another node first", node.value()));
   }
   NodeRecord now = *known;
   now.role = role;

@@ -152,19 +152,20 @@ Status DirectoryImage::CheckTiling() const {
     std::string reached = kv::KeyspaceStart(id);
     const std::string end = kv::KeyspaceEnd(id);
     for (const ShardDescriptor* shard : Overlapping(reached, end)) {
-      if (shard->keyspace != id) return NotTiled(keyspace, "are another's");
+      if (shard->keyspace != id) return NotTiled(keyspace, "include a shard of another keyspace");
       if (shard->start != reached) {
         return NotTiled(
             keyspace, fmt::format("leave a gap or overlap before group {}", shard->group.value()));
       }
       reached = shard->end;
     }
-    if (reached != end) return NotTiled(keyspace, "end before it does");
+    if (reached != end) return NotTiled(keyspace, "do not reach the end of the keyspace");
   }
   for (const auto& [group, shard] : shards_) {
     if (keyspaces_.contains(shard.keyspace)) continue;
-    return Error(Reason::kInternal, fmt::format("shard {} is of keyspace {}, which is none",
-                                                group.value(), shard.keyspace.value()));
+    return Error(Reason::kInternal,
+                 fmt::format("shard {} belongs to keyspace {}, which does not exist", group.value(),
+                             shard.keyspace.value()));
   }
   return absl::OkStatus();
 }

@@ -20,11 +20,12 @@ StatusOr<const ShardDescriptor*> FreeShard(const DirectoryImage& image, GroupId 
                  fmt::format("there is no shard {}: see `kvctl shard list`", group.value()));
   }
   if (const JobRecord* job = JobAbout(image, group)) {
-    return Error(Reason::kShardBusy,
-                 fmt::format("job {} is about shard {}: wait for it (`kvctl job watch {}`), or "
-                             "cancel it",
-                             job->id.value(), group.value(), job->id.value()),
-                 {{"job", std::to_string(job->id.value())}});
+    return Error(
+        Reason::kShardBusy,
+        fmt::format(
+            "job {} is running on shard {}: wait for it (`kvctl job watch {}`), or cancel it",
+            job->id.value(), group.value(), job->id.value()),
+        {{"job", std::to_string(job->id.value())}});
   }
   return shard;
 }
@@ -37,12 +38,13 @@ Status CheckTarget(const DirectoryImage& image, const ShardDescriptor& shard, No
                  fmt::format("there is no node {}: see `kvctl node list`", to.value()));
   }
   if (learner ? shard.Has(to) : shard.voters.contains(to)) {
-    return Error(Reason::kBadRequest, fmt::format("node {} has a replica of shard {} already",
+    return Error(Reason::kBadRequest, fmt::format("node {} already has a replica of shard {}",
                                                   to.value(), shard.group.value()));
   }
   if (node->role != NodeRole::kActive) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("node {} is being emptied: choose another one", to.value()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("node {} is draining or decommissioned: choose another node", to.value()));
   }
   return absl::OkStatus();
 }
@@ -104,8 +106,7 @@ StatusOr<DirectoryEdit> BeginSplit(const DirectoryImage& image, const SplitCall&
   if (!call.key.empty() &&
       (call.key <= shard->start || call.key >= shard->end || !kv::IsBoundary(call.key))) {
     return Error(Reason::kBadRequest,
-                 fmt::format("the key to split at does not lie inside shard {}: see `kvctl shard "
-                             "show {}`",
+                 fmt::format("the split key is not inside shard {}: see `kvctl shard show {}`",
                              call.group.value(), call.group.value()));
   }
   Counters counters = image.counters();
@@ -125,16 +126,16 @@ StatusOr<DirectoryEdit> BeginMerge(const DirectoryImage& image, const MergeCall&
   ASSIGN_OR_RETURN(const ShardDescriptor* left, FreeShard(image, call.left));
   const ShardDescriptor* right = image.Locate(left->end);
   if (right == nullptr || right->keyspace != left->keyspace) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("shard {} is the last of its keyspace: there is nothing to its right "
-                             "to merge with",
-                             call.left.value()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("shard {} is the last of its keyspace and has no right neighbor to merge with",
+                    call.left.value()));
   }
   RETURN_IF_ERROR(FreeShard(image, right->group).status());
   if (left->replication != right->replication) {
     return Error(Reason::kBadRequest,
-                 fmt::format("shards {} and {} replicate differently: set them alike first, with "
-                             "`kvctl group set-replication`",
+                 fmt::format("shards {} and {} have different replication settings: make them "
+                             "equal first with `kvctl group set-replication`",
                              left->group.value(), right->group.value()));
   }
   JobRecord job;
@@ -154,7 +155,7 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
                                   std::string_view reason, Timestamp now) {
   ASSIGN_OR_RETURN(const ShardDescriptor* shard, FreeShard(image, call.group));
   if (!call.from && !call.to) {
-    return Error(Reason::kBadRequest, "say which node is to give a replica, or to get one");
+    return Error(Reason::kBadRequest, "specify a source node, a target node, or both");
   }
   const bool learner = AboutLearner(*shard, call);
   if (call.to) RETURN_IF_ERROR(CheckTarget(image, *shard, call.to, learner));
@@ -163,15 +164,14 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
                                                   call.from.value(), call.group.value()));
   }
   if (learner && shard->voters.contains(call.from)) {
-    return Error(
-        Reason::kBadRequest,
-        fmt::format("node {} votes in group {}, and a learner does not make up for it: move "
-                    "the voter, and add the learner",
-                    call.from.value(), call.group.value()));
+    return Error(Reason::kBadRequest,
+                 fmt::format("node {} is a voter of group {} and cannot be replaced by a learner: "
+                             "move the voter and add the learner separately",
+                             call.from.value(), call.group.value()));
   }
   if (!call.to && shard->voters.size() == 1 && shard->voters.contains(call.from)) {
     return Error(Reason::kBadRequest,
-                 fmt::format("node {} has the only voter of shard {}: name a node to move it to",
+                 fmt::format("node {} has the only voter of shard {}: specify a node to move it to",
                              call.from.value(), call.group.value()));
   }
   JobRecord job;
@@ -276,7 +276,7 @@ StatusOr<DirectoryEdit> CancelJob(const DirectoryImage& image, JobId id, Timesta
   }
   if (job->state != JobState::kRunning) return DirectoryEdit();
   if (job->kind == JobKind::kDropKeyspace) {
-    return Error(Reason::kBadRequest, "the removal of a keyspace cannot be taken back");
+    return Error(Reason::kBadRequest, "dropping a keyspace cannot be cancelled");
   }
   JobRecord cancelled = *job;
   cancelled.state = JobState::kCancelling;

@@ -130,8 +130,7 @@ class Locator {
   Location Unknown(kv::KeyspaceId keyspace) const {
     if (image_.shards().empty()) return In(kFirstDataGroup);
     return Failed(
-        Error(Reason::kKeyspaceNotFound,
-              fmt::format("keyspace {} is not there any more: it was dropped", keyspace.value())));
+        Error(Reason::kKeyspaceNotFound, fmt::format("keyspace {} was dropped", keyspace.value())));
   }
 
   const DirectoryImage& image_;

@@ -248,7 +248,8 @@ std::string EncodeMessage(const Message& message) {
 
 StatusOr<Message> DecodeMessage(std::string_view bytes) {
   if (bytes.size() > kMessageBytesMax) {
-    return Error(Reason::kBadRequest, "a node sent a gossip message beyond the limit of 64 KiB");
+    return Error(Reason::kBadRequest,
+                 "a node sent a gossip message that exceeds the limit of 64 KiB");
   }
   Reader reader(bytes);
   Message message;

@@ -110,7 +110,7 @@ void HealthMonitor::CheckGroup(GroupId group, NodeHealth& health, StalledReplica
   // A quiesced leader does not notice that its followers are gone, so the links decide first.
   std::string unavailable = DescribeMissingQuorum(group, kLinkProblemAfter);
   if (unavailable.empty() && progress.leader.time() >= unavailable_after_) {
-    unavailable = fmt::format("{} cannot commit: node {} knows no leader of it", GroupName(group),
+    unavailable = fmt::format("{} cannot commit: node {} knows of no leader", GroupName(group),
                               view_.self.value());
   } else if (unavailable.empty() && progress.commit.time() >= unavailable_after_) {
     unavailable = fmt::format("{} cannot commit: no majority acknowledges its leader, node {}",
@@ -213,7 +213,8 @@ void HealthMonitor::LogChanges(const NodeHealth& health) {
     if (!logged_.contains(key)) logger_->warn("{}", problem.message);
     current.insert(key);
   }
-  if (current.empty() && !logged_.empty()) logger_->info("the reported problems have ended");
+  if (current.empty() && !logged_.empty())
+    logger_->info("all reported health problems are resolved");
   logged_ = std::move(current);
 }
 

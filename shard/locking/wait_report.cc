@@ -49,7 +49,7 @@ StatusOr<std::vector<One>> Decode(std::string_view bytes, Read read) {
       reader.empty()) {
     return all;
   }
-  return Error(Reason::kBadRequest, "a peer sent a malformed report of locks");
+  return Error(Reason::kBadRequest, "a peer sent a malformed lock report");
 }
 
 bool ReadFixedTxn(Reader& reader, kv::TxnId& txn) {
@@ -128,14 +128,13 @@ Status DeadlockError(const Deadlock& deadlock) {
     const Deadlock::Step& step = deadlock.cycle[i];
     const Deadlock::Step& next = deadlock.cycle[(i + 1) % deadlock.cycle.size()];
     cycle += fmt::format(
-        "{}transaction {} waits for key '{}', which transaction {} has or waits "
-        "for before it",
+        "{}transaction {} waits for key '{}', which transaction {} holds or is queued for",
         i == 0 ? "" : "; ", step.waiter.txn.value(), Readable(step.key), next.waiter.txn.value());
     txns += fmt::format("{}{}", i == 0 ? "" : ",", step.waiter.txn.value());
   }
   return Error(Reason::kDeadlock,
-               fmt::format("the transaction was rolled back, being the youngest of those that wait "
-                           "for each other: {}; begin it anew",
+               fmt::format("the transaction was rolled back because it is the youngest in a "
+                           "deadlock: {}; retry the transaction",
                            cycle),
                {{"cycle", txns}, {"transaction", std::to_string(deadlock.victim.value())}});
 }
@@ -143,9 +142,9 @@ Status DeadlockError(const Deadlock& deadlock) {
 Status LockedError(std::string_view key, const LockOwner& holder, Duration waited) {
   const std::string whose = holder.txn ? fmt::format("transaction {}, which node {} coordinates",
                                                      holder.txn.value(), holder.coordinator.value())
-                                       : std::string("a write that is under way");
+                                       : std::string("a write in flight");
   const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(waited).count();
-  const std::string how_long = ms == 0 ? "" : fmt::format(", and was so for {} ms", ms);
+  const std::string how_long = ms == 0 ? "" : fmt::format(" (waited {} ms)", ms);
   return Error(Reason::kLockTimeout,
                fmt::format("key '{}' is locked by {}{}: try again, or see `kvctl lock list`",
                            Readable(key), whose, how_long),

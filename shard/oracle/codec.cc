@@ -9,7 +9,7 @@ namespace {
 constexpr std::uint64_t kFirstMax = std::uint64_t{1} << 63;
 
 Status Malformed() {
-  return Error(Reason::kBadRequest, "a peer sent a malformed message about timestamps");
+  return Error(Reason::kBadRequest, "a peer sent a malformed timestamp oracle message");
 }
 
 }  // namespace

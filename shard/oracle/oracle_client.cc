@@ -15,14 +15,14 @@ namespace {
 constexpr Duration kCallTimeout = std::chrono::milliseconds(300);
 constexpr Duration kRetryPause = std::chrono::milliseconds(10);
 
-Status Stopping() { return Error(Reason::kNodeStopping, "the node is stopping: ask another one"); }
+Status Stopping() { return Error(Reason::kNodeStopping, "the node is stopping: try another node"); }
 
 Status TooLate(const Status& last) {
   if (ReasonOf(last) == Reason::kDiskFull) {
-    return Annotate(last, "the directory's leader cannot give out timestamps");
+    return Annotate(last, "the directory's leader cannot allocate timestamps");
   }
   return Error(Reason::kNoQuorum,
-               fmt::format("the directory, which gives out timestamps, has no leader that answers "
+               fmt::format("the directory, which allocates timestamps, has no reachable leader "
                            "({}): see `kvctl status`, and try again",
                            MessageOf(last)));
 }
@@ -53,8 +53,9 @@ OracleClient::OracleClient(World world) : world_(std::move(world)) {
 void OracleClient::Take(std::uint64_t count, MonoTime deadline, Done done) {
   Waiting waiting{.count = count, .deadline = deadline, .done = std::move(done)};
   if (count == 0 || count > kTimestampsTakenMax) {
-    waiting.done(Error(Reason::kBadRequest, fmt::format("1 to {} timestamps at once, not {}",
-                                                        kTimestampsTakenMax, count)));
+    waiting.done(
+        Error(Reason::kBadRequest, fmt::format("a request must be for 1 to {} timestamps, not {}",
+                                               kTimestampsTakenMax, count)));
   } else if (!world_.leads()) {
     Add(std::move(waiting), /*later=*/false);
   } else {
@@ -112,7 +113,7 @@ void OracleClient::Ask(std::uint64_t count, Done done) {
   }
   const NodeId leader = world_.leader();
   if (!leader) {
-    done(Error(Reason::kNotLeader, "this node knows no leader of the directory"));
+    done(Error(Reason::kNotLeader, "the directory's leader is unknown to this node"));
     return;
   }
   world_.calls->Call(leader, raft::PeerMethod::kTimestamps,

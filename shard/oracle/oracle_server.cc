@@ -21,8 +21,8 @@ constexpr Duration kWaitMin = std::chrono::milliseconds(1);
 
 void OracleServer::Take(std::uint64_t count, const OracleAsker& asker, Done done) {
   if (count == 0 || count > kTimestampsTakenMax) {
-    done(Error(Reason::kBadRequest,
-               fmt::format("1 to {} timestamps at once, not {}", kTimestampsTakenMax, count)));
+    done(Error(Reason::kBadRequest, fmt::format("a request must be for 1 to {} timestamps, not {}",
+                                                kTimestampsTakenMax, count)));
     return;
   }
   world_.confirm(asker, [this, waiting = Waiting{.count = count, .done = std::move(done)}](
@@ -151,7 +151,7 @@ void OracleServer::OnDeposed() {
     waiting.swap(waiting_);
   }
   for (Waiting& one : waiting) {
-    one.done(Error(Reason::kNotLeader, "this node leads the directory no more"));
+    one.done(Error(Reason::kNotLeader, "this node is no longer the directory's leader"));
   }
 }
 

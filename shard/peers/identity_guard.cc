@@ -169,7 +169,7 @@ void IdentityGuard::Call(const std::string& address, NodeId expected) {
 
 StatusOr<Bytes> IdentityGuard::OnRequest(const Bytes& body) {
   const std::optional<Introduction> peer = Introduction::Decode(body);
-  if (!peer) return Error(Reason::kBadRequest, "the introduction is malformed");
+  if (!peer) return Error(Reason::kBadRequest, "a peer sent a malformed identity handshake");
   std::string refusal;
   if (!stopped_ && peer->cluster == state_.cluster && peer->node != options_.node &&
       (contacts_.size() < kContactsMax || contacts_.contains(peer->node))) {

@@ -51,11 +51,11 @@ void ObstructWaiting(Draft& draft, const std::set<NodeId>& voters) {
   for (const NodeId voter : voters) {
     const NodeState& node = draft.node(voter);
     if (node.view->liveness != Liveness::kDead || node.lost) continue;
-    draft.Obstruct(fmt::format("{}, which votes on the directory, is dead since {}; another does "
-                               "instead after {}",
-                               NodeText(voter), DurationText(draft.view().now - node.view->since),
-                               DurationText(draft.options().dead_after)),
-                   GroupId());
+    draft.Obstruct(
+        fmt::format("{}, a directory voter, has been dead for {}; it is replaced after {}",
+                    NodeText(voter), DurationText(draft.view().now - node.view->since),
+                    DurationText(draft.options().dead_after)),
+        GroupId());
   }
 }
 
@@ -69,8 +69,8 @@ void CompleteVoters(Draft& draft, const DirectoryMembers& members,
   const NodeId to = PickVoter(draft, members, apart);
   if (!to) return;
   draft.ReplaceVoter(NodeId(), to,
-                     {Purpose::kRepair,
-                      fmt::format("{} voters stand no more losses than {}", voters, voters - 1)});
+                     {Purpose::kRepair, fmt::format("{} voters tolerate no more failures than {}",
+                                                    voters, voters - 1)});
 }
 
 }  // namespace
@@ -84,15 +84,14 @@ void RepairDirectory(Draft& draft) {
     if (!draft.node(voter).lost) continue;
     if (!MostAlive(draft, members.voters)) {
       draft.Obstruct(
-          "most of the directory's voters are dead: nothing can change before they return",
+          "a majority of the directory's voters is dead: nothing can change until they return",
           GroupId());
       return;
     }
     const NodeId to = PickVoter(draft, members, apart);
     // Without a successor an even number is better off as an odd one, which stops no sooner.
     if (!to && members.voters.size() % 2 != 0) {
-      draft.Obstruct(fmt::format("{}, which votes on the directory, is lost, and no other node can "
-                                 "vote instead",
+      draft.Obstruct(fmt::format("{}, a directory voter, is lost, and no other node can replace it",
                                  NodeText(voter)),
                      GroupId());
       return;

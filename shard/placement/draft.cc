@@ -41,7 +41,7 @@ std::string NodeText(NodeId node) { return fmt::format("node {}", node.value());
 std::string LostText(const Draft& draft, NodeId id) {
   const NodeState& node = draft.node(id);
   if (node.view->record.role == NodeRole::kDecommissioned) {
-    return NodeText(id) + " is decommissioned and does not answer";
+    return NodeText(id) + " is decommissioned and is not responding";
   }
   return fmt::format("{} has been dead for {}; the limit is {}", NodeText(id),
                      DurationText(draft.view().now - node.view->since),
@@ -313,7 +313,8 @@ void Draft::Move(ShardState& shard, NodeId from, NodeId to, const Cause& cause) 
 void Draft::Remove(ShardState& shard, NodeId from, const Cause& cause) {
   if (shard.leader == from) {
     if (const NodeId heir = PickLeader(shard, from, /*leaving_too=*/true)) {
-      Transfer(shard, heir, {cause.purpose, cause.reason + "; its replica here is to go"});
+      Transfer(shard, heir,
+               {cause.purpose, cause.reason + "; the leader's replica is being removed"});
     }
   }
   Action& action = Append(shard, ActionKind::kRemoveReplica, cause);

@@ -177,11 +177,13 @@ class EveningReplicas final : public Evening {
            draft_.ConflictsAfter(shard, from, to) <= draft_.ConflictsOf(shard, shard.voters);
   }
   void Take(ShardState& shard, const NodeCost& from, const NodeCost& to) override {
-    draft_.Move(shard, from.node, to.node,
-                {Purpose::kReplicas,
-                 fmt::format("{} has {} replicas, {} has {}; with bytes and load, {:.2f} to {:.2f}",
-                             NodeText(from.node), from.number, NodeText(to.node), to.number,
-                             from.fill(), to.fill())});
+    draft_.Move(
+        shard, from.node, to.node,
+        {Purpose::kReplicas,
+         fmt::format(
+             "{} has {} replicas, {} has {}; weighted by bytes and load, {:.2f} versus {:.2f}",
+             NodeText(from.node), from.number, NodeText(to.node), to.number, from.fill(),
+             to.fill())});
   }
 };
 

@@ -106,32 +106,32 @@ class Limits {
 
   std::string Refusal(const Action& action) const {
     if (action.kind == ActionKind::kReplaceVoter) {
-      return changed_.contains(action.group) ? "for an earlier change of who votes" : "";
+      return changed_.contains(action.group) ? "for an earlier voter change" : "";
     }
     if (changed_.contains(action.group) || (action.other && changed_.contains(action.other))) {
       return "for an earlier change of the shard";
     }
     const auto shard = shards_.find(action.group);
     CHECK(shard != shards_.end());
-    if (shard->second->moving) return "for a running job of the shard";
+    if (shard->second->moving) return "for a running job on the shard";
     if (const auto held = held_.find(action.purpose); held != held_.end()) {
       for (const NodeId node : {action.from, action.to}) {
         if (held->second.contains(node)) {
-          return fmt::format("for an earlier step of {}", NodeText(node));
+          return fmt::format("for an earlier step on {}", NodeText(node));
         }
       }
     }
     const Duration settle = draft_.options().settle_after;
     const bool even = action.purpose == Purpose::kReplicas || action.purpose == Purpose::kLeaders;
     if (even && !draft_.Quiet(*shard->second, settle)) {
-      return fmt::format("for {} without a change of the shard", DurationText(settle));
+      return fmt::format("until the shard has been unchanged for {}", DurationText(settle));
     }
     return action.kind == ActionKind::kTransferLeader ? TransferRefusal() : JobRefusal(action);
   }
 
   std::string TransferRefusal() const {
     const std::uint32_t most = draft_.options().transfers_max;
-    return transfers_ < most ? "" : fmt::format("at most {} leaderships at a time", most);
+    return transfers_ < most ? "" : fmt::format("at most {} leader transfers at a time", most);
   }
 
   std::string JobRefusal(const Action& action) const {
@@ -146,7 +146,7 @@ class Limits {
                                                              : options.merges_max;
     const auto of_kind = of_kind_.find(kind);
     if (of_kind != of_kind_.end() && of_kind->second >= kind_max) {
-      return fmt::format("at most {} jobs of its kind at a time", kind_max);
+      return fmt::format("at most {} jobs of this kind at a time", kind_max);
     }
     for (const NodeId node : NodesOf(kind, action.group, action.other, action.from, action.to)) {
       const auto of_node = of_node_.find(node);

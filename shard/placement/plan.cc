@@ -78,16 +78,17 @@ std::string ActionText(const Action& action) {
     case ActionKind::kRemoveReplica:
       return fmt::format("remove {}shard {} from node {}", learner, group, from);
     case ActionKind::kTransferLeader:
-      return fmt::format("lead shard {} on node {} instead of node {}", group, to, from);
+      return fmt::format("transfer leadership of shard {} to node {} from node {}", group, to,
+                         from);
     case ActionKind::kSplit:
       if (action.key.empty()) return fmt::format("split shard {} in the middle", group);
       return fmt::format("split shard {} at {}", group, KeyText(action.key));
     case ActionKind::kMerge:
       return fmt::format("merge shard {} with shard {}", group, action.other.value());
     case ActionKind::kReplaceVoter:
-      if (!action.to) return fmt::format("node {} votes on the directory no more", from);
-      if (!action.from) return fmt::format("node {} votes on the directory, too", to);
-      return fmt::format("node {} votes on the directory instead of node {}", to, from);
+      if (!action.to) return fmt::format("remove node {} as a directory voter", from);
+      if (!action.from) return fmt::format("add node {} as a directory voter", to);
+      return fmt::format("make node {} a directory voter instead of node {}", to, from);
   }
   return "?";
 }
@@ -117,8 +118,8 @@ std::string PlanText(const Plan& plan, std::size_t later_max) {
     } else if (obstacle.shards == 1) {
       out += fmt::format("  shard {}: {}\n", obstacle.example.value(), obstacle.text);
     } else {
-      out += fmt::format("  {} shards (one is {}): {}\n", obstacle.shards, obstacle.example.value(),
-                         obstacle.text);
+      out += fmt::format("  {} shards (such as {}): {}\n", obstacle.shards,
+                         obstacle.example.value(), obstacle.text);
     }
   }
   return out;

@@ -41,7 +41,7 @@ void DrainReplica(Draft& draft, ShardState& shard, NodeId from) {
     return;
   }
   if (!to) {
-    draft.Obstruct(fmt::format("cannot leave {}: no other node {}is alive, active and has room",
+    draft.Obstruct(fmt::format("cannot move off {}: no other node {}is alive, active and has room",
                                NodeText(from),
                                shard.keyspace->require.empty()
                                    ? ""
@@ -111,10 +111,10 @@ bool MoveApart(Draft& draft, ShardState& shard, const std::vector<NodeId>& nodes
   const std::vector<NodeId> voters(shard.voters.begin(), shard.voters.end());
   const Exchange best = BestExchange(draft, shard, voters, nodes, /*by_fill=*/true);
   if (!best.to || std::get<0>(best.cost) >= now) {
-    draft.Obstruct(fmt::format("replicas share their {}: no node that could take one would "
-                               "spread them better",
-                               ApartText(*shard.keyspace)),
-                   shard.group());
+    draft.Obstruct(
+        fmt::format("replicas share the same {}: no eligible node would spread them better",
+                    ApartText(*shard.keyspace)),
+        shard.group());
     return false;
   }
   draft.Move(shard, best.from, best.to,
@@ -140,7 +140,7 @@ bool MoveOnRing(Draft& draft, ShardState& shard, const std::vector<NodeId>& plac
                draft.ConflictsOf(shard, std::set<NodeId>(places.begin(), places.end())));
   if (!best.to || std::get<0>(best.cost) > most) return false;
   draft.Move(shard, best.from, best.to,
-             {Purpose::kRing, fmt::format("{} is next to it on the ring, {} is not",
+             {Purpose::kRing, fmt::format("the hash ring assigns it to {}, not to {}",
                                           NodeText(best.to), NodeText(best.from))});
   return true;
 }

@@ -69,7 +69,7 @@ void ObstructTooFew(Draft& draft, const ShardState& shard, std::size_t fit) {
                   "room{}",
                   shard.voters.size(), replicas, replicas - fit, RequiredText(*shard.keyspace),
                   fit > shard.voters.size()
-                      ? "; an even number of voters would be lost sooner than an odd one"
+                      ? "; an even number of voters would lose quorum sooner than an odd number"
                       : ""),
       shard.group());
 }
@@ -174,7 +174,7 @@ std::size_t Slack(const Draft& draft, const ShardState& shard) {
 void ObstructWaiting(Draft& draft) {
   for (const auto& [id, node] : draft.nodes()) {
     if (node.view->liveness != Liveness::kDead || node.lost || node.replicas == 0) continue;
-    draft.Obstruct(fmt::format("{} is dead since {}; its {} replicas are replaced after {}",
+    draft.Obstruct(fmt::format("{} has been dead for {}; its {} replicas are replaced after {}",
                                NodeText(id), DurationText(draft.view().now - node.view->since),
                                node.replicas, DurationText(draft.options().dead_after)),
                    GroupId());
@@ -195,10 +195,11 @@ void Repair(Draft& draft) {
   });
   for (ShardState* shard : shards) {
     if (!draft.HasQuorum(*shard)) {
-      draft.Obstruct("most of its voters are dead or behind: nothing can change before they return",
-                     shard->group());
+      draft.Obstruct(
+          "a majority of its voters is dead or behind: nothing can change until they return",
+          shard->group());
     } else if (!shard->leader) {
-      draft.Obstruct("nobody leads it at the moment", shard->group());
+      draft.Obstruct("it currently has no leader", shard->group());
     } else {
       while (RepairVoters(draft, *shard)) {
       }

@@ -36,7 +36,7 @@ bool SplitHot(Draft& draft, ShardState& shard, std::string reason) {
   if (!key) {
     const bool hash = shard.keyspace->partitioning == Partitioning::kHash;
     draft.Obstruct(
-        fmt::format("{}, but no {} is known that would part it", reason, hash ? "slot" : "key"),
+        fmt::format("{}, but no {} to split it at is known", reason, hash ? "slot" : "key"),
         shard.group());
     return false;
   }
@@ -58,7 +58,7 @@ const JobRecord* FutileSplit(const ClusterView& view, GroupId group) {
 // What is big is split in its middle, which its leader finds once the job runs.
 void SplitBig(Draft& draft, ShardState& shard, std::string reason) {
   if (const JobRecord* futile = FutileSplit(draft.view(), shard.group())) {
-    draft.Obstruct(fmt::format("{}, but the last split {}; it is tried again after {}", reason,
+    draft.Obstruct(fmt::format("{}, but the last split {}; it is retried after {}", reason,
                                futile->state == JobState::kFailed ? "failed: " + futile->error
                                                                   : "was cancelled",
                                DurationText(kLately)),
@@ -167,13 +167,13 @@ void SplitShards(Draft& draft) {
     }
     for (const NodeId node : members) ++added[node];
     if (hot && SplitHot(draft, shard,
-                        fmt::format("{}; more than {} are split", LoadText(view.load()),
+                        fmt::format("{}; the split threshold is {}", LoadText(view.load()),
                                     LoadText(options.split_requests_per_s)))) {
       continue;
     }
     if (big) {
       SplitBig(draft, shard,
-               fmt::format("{}; more than {} are split", BytesText(view.bytes),
+               fmt::format("{}; the split threshold is {}", BytesText(view.bytes),
                            BytesText(options.split_bytes)));
     }
   }

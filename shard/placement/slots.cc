@@ -24,8 +24,9 @@ std::vector<KeyRange> Between(kv::KeyspaceId keyspace, std::vector<std::string> 
 
 StatusOr<std::vector<KeyRange>> SplitIntoSlotRuns(kv::KeyspaceId keyspace, std::uint32_t shards) {
   if (shards == 0 || shards > kv::kSlots) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("a hash keyspace has 1 to {} shards, not {}", kv::kSlots, shards));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("a hash keyspace must have 1 to {} shards, not {}", kv::kSlots, shards));
   }
   std::vector<std::string> boundaries;
   for (std::uint64_t i = 1; i < shards; ++i) {
@@ -40,12 +41,13 @@ StatusOr<std::vector<KeyRange>> SplitAtKeys(kv::KeyspaceId keyspace,
   std::vector<std::string> boundaries;
   for (std::size_t i = 0; i < user_keys.size(); ++i) {
     if (user_keys[i].empty()) {
-      return Error(Reason::kBadRequest, "a split point is a key, and no key is empty");
+      return Error(Reason::kBadRequest, "a split key must not be empty");
     }
     if (i > 0 && user_keys[i] <= user_keys[i - 1]) {
-      return Error(
-          Reason::kBadRequest,
-          fmt::format("split points ascend; number {} does not come after the one before", i + 1));
+      return Error(Reason::kBadRequest,
+                   fmt::format("split keys must be in ascending order: key number {} is not "
+                               "greater than the previous one",
+                               i + 1));
     }
     boundaries.push_back(kv::EncodeKey(keyspace, user_keys[i]));
   }

@@ -152,7 +152,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
     for (const std::size_t part : open) {
       answers[part].status = Error(Reason::kTxnConflict,
                                    "a shard that the transaction uses was split, merged or dropped "
-                                   "while it was committed: begin it anew");
+                                   "during the commit: retry the transaction");
     }
     break;
   }

@@ -42,8 +42,8 @@ struct Outcome {
 // Without a version: the record is asked before anybody is told, as of what might pass later.
 Status Expired() {
   return Error(Reason::kTxnConflict,
-               "a key that the transaction has read or written expired before all of its groups "
-               "were ready to commit: begin it anew");
+               "a key that the transaction read or wrote expired before all of its groups were "
+               "prepared: retry the transaction");
 }
 
 Outcome OutcomeOf(const std::vector<GatewayAnswer>& answers) {
@@ -136,9 +136,9 @@ Task<StatusOr<Timestamp>> Coordinator::LookUp(Finisher::Ending ending, MonoTime 
   finisher_.Add(std::move(ending));
   if (decided) co_return end;
   if (Planted(Plant::kTxnPerhapsMeansNo)) {
-    co_return Error(Reason::kTxnAborted, "the groups of the transaction did not answer in time");
+    co_return Error(Reason::kTxnAborted, "the transaction's groups did not respond in time");
   }
-  co_return GivenUp(true, "the groups of the transaction did not answer in time");
+  co_return GivenUp(true, "the transaction's groups did not respond in time");
 }
 
 }  // namespace flotilla

@@ -32,8 +32,7 @@ struct Item {
 };
 
 Status Dropped(kv::KeyspaceId keyspace) {
-  return Error(Reason::kKeyspaceNotFound,
-               fmt::format("keyspace {} is not there any more: it was dropped", keyspace.value()));
+  return Error(Reason::kKeyspaceNotFound, fmt::format("keyspace {} was dropped", keyspace.value()));
 }
 
 bool IsDropping(const std::string& key, const DirectoryImage& image) {
@@ -128,8 +127,8 @@ class Parting {
   StatusOr<CommitPlan> Finish() {
     if (parts_.size() > kv::kTxnPartsMax) {
       return Error(Reason::kBatchTooLarge,
-                   fmt::format("the transaction has parts in too many groups ({}, the limit is "
-                               "{}): read and write less in one",
+                   fmt::format("the transaction spans too many groups ({}, the limit is {}): split "
+                               "it into smaller transactions",
                                parts_.size(), kv::kTxnPartsMax));
     }
     CommitPlan plan;

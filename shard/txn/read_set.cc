@@ -13,15 +13,15 @@ namespace {
 
 Status TooMuch() {
   return Error(Reason::kBatchTooLarge,
-               fmt::format("a serializable transaction may read {} keys and ranges: read with "
-                           "repeatable_read, or read-only, or less",
+               fmt::format("a serializable transaction may read at most {} keys and ranges: read "
+                           "less, use repeatable_read, or make it read-only",
                            kv::kBatchOpsMax));
 }
 
 Status LockLost() {
   return Error(Reason::kTxnConflict,
-               "what the transaction had locked was changed by others, as its lock was lost (there "
-               "is a new leader): begin it anew");
+               "a key that the transaction had locked was modified after a leader change released "
+               "the lock: retry the transaction");
 }
 
 }  // namespace

@@ -19,15 +19,17 @@ constexpr Duration kTimeoutMax = std::chrono::minutes(10);
 Status Check(const TxnOptions& options) {
   if (options.read_timestamp && !options.read_only) {
     return Error(Reason::kBadRequest,
-                 "a transaction that writes reads as of its beginning: only a read-only one can "
-                 "name a timestamp");
+                 "only a read-only transaction can specify a read timestamp; a read-write "
+                 "transaction reads at its start timestamp");
   }
   if (options.read_only && options.locking == Locking::kPessimistic) {
-    return Error(Reason::kBadRequest,
-                 "a read-only transaction locks nothing: begin it as an optimistic one");
+    return Error(
+        Reason::kBadRequest,
+        "a read-only transaction takes no locks and cannot be pessimistic: begin it as optimistic");
   }
   if (options.timeout <= Duration(0) || options.timeout > kTimeoutMax) {
-    return Error(Reason::kBadRequest, "a transaction's timeout is from 1 ms to 10 minutes");
+    return Error(Reason::kBadRequest,
+                 "a transaction's timeout must be between 1 ms and 10 minutes");
   }
   return absl::OkStatus();
 }
@@ -95,7 +97,7 @@ Status TxnRegistry::Refusal() const {
   if (stopping_.load()) return StoppingError();
   std::lock_guard lock(open_->mutex);
   if (open_->by_id.size() < world_.open_max) return absl::OkStatus();
-  return Error(Reason::kOverloaded, "the node has too many transactions open: try again");
+  return Error(Reason::kOverloaded, "the node has too many open transactions: try again");
 }
 
 void TxnRegistry::Begin(const TxnOptions& options, MonoTime deadline,
@@ -221,9 +223,9 @@ void TxnRegistry::Expire() {
   const MonoTime now = world_.clock->Now();
   for (const auto& txn : Open()) {
     if (txn->expires() > now) continue;
-    txn->Abort(Error(Reason::kTxnAborted,
-                     "the transaction's timeout has passed, and it was rolled back: begin it "
-                     "anew, with more time"));
+    txn->Abort(
+        Error(Reason::kTxnAborted,
+              "the transaction timed out and was rolled back: retry it with a longer timeout"));
   }
 }
 

@@ -41,7 +41,8 @@ Status TransactionImpl::CheckOpen() const {
 Status TransactionImpl::CheckWritable() const {
   RETURN_IF_ERROR(CheckOpen());
   if (!options_.read_only) return absl::OkStatus();
-  return Error(Reason::kBadRequest, "the transaction is read-only: begin one that is not");
+  return Error(Reason::kBadRequest,
+               "the transaction is read-only: begin a read-write transaction instead");
 }
 
 // ---- reads ------------------------------------------------------------------------------------
@@ -294,7 +295,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
     if (!open.ok()) {
       at_once = open;
     } else if (reads_open_ > 0) {
-      at_once = Error(Reason::kBadRequest, "a read of the transaction is still under way");
+      at_once = Error(Reason::kBadRequest, "a read of the transaction is still in flight");
     } else if (writes_.empty() && !(ReadsAtStart() && found_locked_ && !reads_.empty())) {
       // Reads as of one timestamp need nothing more.
       at_once = reads_at_;
@@ -324,7 +325,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
   });
   if (begun) return;
   const Status stopping =
-      Error(Reason::kNodeStopping, "the node is stopping: begin it anew elsewhere");
+      Error(Reason::kNodeStopping, "the node is stopping: retry the transaction on another node");
   {
     std::lock_guard lock(mutex_);
     locked = End(stopping);
@@ -373,9 +374,9 @@ void TransactionImpl::ConfirmAndRollBack(MonoTime deadline, UniqueFunction<void(
                     done = std::move(done)](const StatusOr<Timestamp>& end) mutable {
     self->RollBack();  // it may not even have begun to commit
     if (ReasonOf(end.status()) != Reason::kOutcomeUnknown) return done(end.status());
-    done(Error(
-        Reason::kTxnAborted,
-        "nobody can tell whether what the transaction had read was committed: begin it anew"));
+    done(Error(Reason::kTxnAborted,
+               "could not determine whether the data that the transaction read was committed: "
+               "retry the transaction"));
   });
 }
 
@@ -418,10 +419,9 @@ Status TransactionImpl::NoteFailure(Status status) {
   const double age_s = InSeconds(world_->clock->Now() - begun_);
   Status why = Error(
       Reason::kTxnAborted,
-      fmt::format("the transaction reads as of its beginning, {:.0f} s ago, which is longer than "
-                  "old versions are kept for it ({}): begin it anew, and let it take less time, or "
-                  "have versions kept for longer (`kvctl keyspace alter --retention`, `kvd "
-                  "--vacuum-hold`)",
+      fmt::format("the transaction began {:.0f} s ago, and the versions at its read timestamp are "
+                  "no longer retained ({}): retry it and keep it shorter, or retain versions "
+                  "longer (`kvctl keyspace alter --retention`, `kvd --vacuum-hold`)",
                   age_s, MessageOf(status)));
   Abort(why);
   return why;

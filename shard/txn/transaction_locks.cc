@@ -21,8 +21,8 @@ constexpr Duration kLetGoWithin = std::chrono::seconds(1);
 
 Status Overtaken() {
   return Error(Reason::kTxnConflict,
-               "what the transaction locked was changed after its first read, which does not see "
-               "that: begin it anew, and lock before you read");
+               "a key that the transaction locked was modified after the transaction's first read: "
+               "retry the transaction, and lock keys before reading");
 }
 
 // As they were found when they were read again, one result for each.

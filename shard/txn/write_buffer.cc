@@ -54,8 +54,8 @@ Status WriteBuffer::Add(std::vector<TxnMutation> mutations) {
   if (std::max(writes_.size() + more_keys, undone) > kv::kBatchOpsMax ||
       kept_bytes + more_bytes > kv::kBatchBytesMax) {
     return Error(Reason::kBatchTooLarge,
-                 fmt::format("a transaction may write {} keys and {} MiB: commit what there is, "
-                             "and go on in another",
+                 fmt::format("a transaction may write at most {} keys and {} MiB: commit it, and "
+                             "continue in a new transaction",
                              kv::kBatchOpsMax, kv::kBatchBytesMax >> 20));
   }
   for (TxnMutation& one : mutations) {
@@ -89,7 +89,7 @@ void WriteBuffer::Set(const Key& key, std::optional<Write> write) {
 Status WriteBuffer::SetSavepoint(const std::string& name) {
   if (savepoints_.size() >= kSavepointsMax) {
     return Error(Reason::kBatchTooLarge,
-                 fmt::format("a transaction may have {} savepoints", kSavepointsMax));
+                 fmt::format("a transaction may have at most {} savepoints", kSavepointsMax));
   }
   savepoints_.emplace_back(name, undo_.size());
   return absl::OkStatus();

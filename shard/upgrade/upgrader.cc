@@ -173,9 +173,10 @@ Task<StatusOr<UpgradeStatus>> Upgrader::Raise(MonoTime deadline) {
     if (image.cluster_version() >= target) return edit;
     for (const auto& [node, address] : world_.members()) {
       if (marked.contains(node)) continue;
-      return Error(Reason::kVersionMismatch,
-                   fmt::format("node {} at {} joined or was restarted meanwhile: finalize again",
-                               node.value(), address));
+      return Error(
+          Reason::kVersionMismatch,
+          fmt::format("node {} at {} joined or restarted during finalization: finalize again",
+                      node.value(), address));
     }
     edit.put.emplace_back(ActiveVersion{.version = target});
     return edit;

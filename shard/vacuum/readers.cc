@@ -28,8 +28,9 @@ StatusOr<std::optional<OldestReader>> DecodeReader(std::string_view bytes, NodeI
   std::uint64_t reads_at = 0;
   std::uint64_t txn = 0;
   if (!in.Varint(reads_at) || !in.Varint(txn) || !in.empty() || (reads_at == 0) != (txn == 0)) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("node {} says of its readers what cannot be read", node.value()));
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("node {} sent a malformed report of its oldest read timestamp", node.value()));
   }
   if (txn == 0) return std::optional<OldestReader>();
   return std::optional(

@@ -42,7 +42,7 @@ void Vacuum::Run(GroupId group, UniqueFunction<void(StatusOr<VacuumReport>)> don
   } else if (world_.scope->stopping()) {
     done(Error(Reason::kNodeStopping, "the node is stopping"));
   } else if (wanted_.size() >= kWantedMax) {
-    done(Error(Reason::kOverloaded, "too many vacuums were asked for: try again later"));
+    done(Error(Reason::kOverloaded, "too many vacuum requests are pending: try again later"));
   } else {
     wanted_.push_back({.group = group, .done = std::move(done)});
     Begin();
@@ -78,7 +78,7 @@ Task<> Vacuum::Work() {
     std::weak_ptr<Replica> chosen = Choose(pass);
     if (chosen.expired()) break;
     const Status status = co_await Pass(std::move(chosen), std::move(pass), options_.pause);
-    if (!status.ok()) world_.logger->debug("a vacuum: {}", MessageOf(status));
+    if (!status.ok()) world_.logger->debug("vacuum pass failed: {}", MessageOf(status));
   }
   working_ = false;
   for (Wanted& wanted : std::exchange(wanted_, {})) {
@@ -186,8 +186,10 @@ Task<Status> Vacuum::Thorough(std::weak_ptr<Replica> weak) {
   if (const std::shared_ptr<Replica> replica = weak.lock(); !replica) {
     co_return Gone();
   } else if (!moved) {
-    world_.logger->info("group {}: the vacuum goes without the last seconds",
-                        replica->id().value());
+    world_.logger->info(
+        "group {}: could not advance the group's timestamp; the vacuum skips versions from the "
+        "last few seconds",
+        replica->id().value());
   }
   const StatusOr<raft::Index> flushed =
       co_await AwaitCallback<StatusOr<raft::Index>>([&](Completion<StatusOr<raft::Index>> done) {

@@ -95,7 +95,7 @@ Finding Refusal(Verdict verdict, const Status& status, const Damage& damage) {
   const bool places = damage.file == FileKind::kLog || damage.file == FileKind::kTable ||
                       damage.file == FileKind::kBlob;
   const bool place = !places || damage.kind > DamageKind::kZeroByte || says("offset");
-  const bool remedy = says("join it again") || says("join again") || says("join anew");
+  const bool remedy = says("join again");
   const bool good = ReasonOf(status) == Reason::kDataDamaged && names && place && remedy;
   return {good ? verdict : Verdict::kPoorRefusal, text};
 }

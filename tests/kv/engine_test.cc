@@ -426,7 +426,8 @@ TEST(Engine, WriteStallsAreCountedAndLogged) {
   writer.join();
   EXPECT_TRUE(Eventually([&] { return !one.store().Counts().write_stalled; }));
   EXPECT_GE(one.store().Counts().write_stalls, 1U);
-  EXPECT_NE(one.log().text().find("group 2: writes stall"), std::string::npos) << one.log().text();
+  EXPECT_NE(one.log().text().find("group 2: writes are stalled"), std::string::npos)
+      << one.log().text();
 }
 
 TEST(Engine, NormalOperationLogsNothing) {

@@ -246,7 +246,7 @@ TEST_F(SnapshotTransferTest, OneThatWouldTakeTheLastRoomIsNotBegun) {
   Send(snapshot);
   loop.RunFor(seconds(60));
   ASSERT_EQ(results.size(), 1u);
-  EXPECT_NE(MessageOf(results[0]).find("does not fit"), std::string_view::npos);
+  EXPECT_NE(MessageOf(results[0]).find("not enough space for a snapshot"), std::string_view::npos);
   EXPECT_EQ(parts, 0);
   receiver->disk.SetCapacity(19 * kMiB);
   Send(snapshot);
@@ -274,7 +274,7 @@ TEST_F(SnapshotTransferTest, TwoThatFitAloneAndNotTogetherDoNotFillTheDisk) {
   Send(snapshot, GroupId(8));
   loop.RunFor(seconds(60));
   ExpectArrived(snapshot, /*transfers=*/2);
-  EXPECT_NE(MessageOf(results[0]).find("does not fit"), std::string_view::npos)
+  EXPECT_NE(MessageOf(results[0]).find("not enough space for a snapshot"), std::string_view::npos)
       << MessageOf(results[0]);
 }
 

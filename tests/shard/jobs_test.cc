@@ -74,7 +74,7 @@ TEST_F(Shards, AMoveToANodeThatIsDeadOrHasNoRoomIsGivenUp) {
     world_.RunFor(std::chrono::minutes(6));
     const JobRecord job = *AwaitJob(0, begun.job);
     EXPECT_EQ(job.state, JobState::kFailed) << job.step;
-    EXPECT_NE(job.error.find("does not answer, or has no room"), std::string::npos) << job.error;
+    EXPECT_NE(job.error.find("is not responding, or has no room"), std::string::npos) << job.error;
     EXPECT_EQ(image_->Find(shard.group)->Members(), shard.Members());
   }
 }

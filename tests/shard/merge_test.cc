@@ -71,7 +71,7 @@ TEST_F(MergingOfThree, AMemberThatIsDownHoldsUpTheMergeAndNothingElse) {
   EXPECT_LT(writers.slowest(), milliseconds(100));
   const JobRecord waits = *world_.node(up).DirectoryView()->Find(job);
   EXPECT_EQ(waits.state, JobState::kRunning);
-  EXPECT_NE(waits.step.find(fmt::format("node {} does not answer", down + 1)), std::string::npos)
+  EXPECT_NE(waits.step.find(fmt::format("node {} is not responding", down + 1)), std::string::npos)
       << waits.step;
   ASSERT_TRUE(world_.cluster().Start(down)) << world_.cluster().failure();
   EXPECT_TRUE(writers.Await([&] { return ShardsOf(up, keyspace_) == 1; }));

@@ -47,7 +47,7 @@ class LogRecoveryTest : public ::testing::Test, public LogHarness {
     const ErrorMetadata metadata = MetadataOf(status);
     EXPECT_EQ(metadata.at("file"), PathOf(file));
     EXPECT_EQ(metadata.at("offset"), fmt::format("{}", offset));
-    EXPECT_NE(MessageOf(status).find("join it again"), std::string_view::npos);
+    EXPECT_NE(MessageOf(status).find("let it join again"), std::string_view::npos);
   }
 };
 

@@ -104,7 +104,7 @@ TEST(Strangers, AStreamMustSayWhoItIs) {
   future.Write(Exchange::Hello(kPeerProtocolVersion + 1));
   const grpc::Status status = future.Finish();
   EXPECT_EQ(status.error_code(), grpc::StatusCode::FAILED_PRECONDITION);
-  EXPECT_THAT(status.error_message(), HasSubstr("version 1 of the peer protocol, not 2"));
+  EXPECT_THAT(status.error_message(), HasSubstr("peer protocol version 1, not 2"));
 }
 
 TEST(Strangers, AMalformedBatchIsDroppedAloneAndSaidOnce) {

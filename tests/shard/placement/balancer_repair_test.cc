@@ -20,7 +20,8 @@ TEST(BalancerRepair, WaitsForADeadNodeAndThenReplacesIt) {
   world.Pass(std::chrono::minutes(4));
   Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
-  EXPECT_THAT(PlanText(plan), HasSubstr("node 3 is dead since 4m00s; its 1 replicas are replaced"));
+  EXPECT_THAT(PlanText(plan),
+              HasSubstr("node 3 has been dead for 4m00s; its 1 replicas are replaced"));
   world.Pass(std::chrono::minutes(1));
   plan = world.Make();
   ASSERT_EQ(plan.actions.size(), 1u);
@@ -85,8 +86,8 @@ TEST(BalancerRepair, SaysWhatIsMissingWhereNoNodeCanTakeTheReplica) {
   const Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
   EXPECT_THAT(PlanText(plan),
-              HasSubstr("2 shards (one is 100): a replica is lost (node 3 has been dead for 6m00s; "
-                        "the limit is 5m00s), and no other node can take one"));
+              HasSubstr("2 shards (such as 100): a replica is lost (node 3 has been dead for "
+                        "6m00s; the limit is 5m00s), and no other node can take one"));
 }
 
 TEST(BalancerRepair, LeavesAShardWithoutAQuorumAlone) {
@@ -97,7 +98,7 @@ TEST(BalancerRepair, LeavesAShardWithoutAQuorumAlone) {
   world.Pass(std::chrono::hours(1));
   const Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
-  EXPECT_THAT(PlanText(plan), HasSubstr("most of its voters are dead or behind"));
+  EXPECT_THAT(PlanText(plan), HasSubstr("a majority of its voters is dead or behind"));
 }
 
 TEST(BalancerRepair, SaysOnASingleNodeWhyThereIsOneReplica) {

@@ -37,7 +37,7 @@ TEST(BalancerDrain, SaysWhyANodeCannotBeEmptied) {
   world.SettleWell();
   EXPECT_EQ(world.Leaders().count(NodeId(1)), 0u) << "leaderships go even so";
   EXPECT_THAT(PlanText(world.Make()),
-              HasSubstr("3 shards (one is 100): cannot leave node 1: no other node is alive"));
+              HasSubstr("3 shards (such as 100): cannot move off node 1: no other node is alive"));
 }
 
 // It does not come back, so that nothing is gained by waiting.
@@ -243,7 +243,7 @@ TEST(BalancerSizes, AHotRangeIsSplitAndItsHalvesLandOnDifferentLeaders) {
   const auto split = std::find_if(plan.actions.begin(), plan.actions.end(),
                                   [](const Action& one) { return one.kind == ActionKind::kSplit; });
   ASSERT_NE(split, plan.actions.end()) << PlanText(plan);
-  EXPECT_EQ(split->reason, "30000 requests/s; more than 20000 requests/s are split");
+  EXPECT_EQ(split->reason, "30000 requests/s; the split threshold is 20000 requests/s");
   EXPECT_EQ(split->key, world.KeyAt(world.keyspace_id(), 150));
   world.SettleWell();
   EXPECT_EQ(world.view().shards.size(), before + 1);
@@ -289,8 +289,8 @@ TEST(BalancerSizes, TriesAShardThatCouldNotBeSplitAgainOnlyMuchLater) {
   world.Shards(1, {{1, 2, 3}});
   world.Put(world.keyspace_id(), 7, 0, 2ull << 30);
   const Plan plan = world.Make();
-  EXPECT_THAT(PlanText(plan), HasSubstr("split shard 100 in the middle  2.0 GiB; more than 1.0 GiB "
-                                        "are split"));
+  EXPECT_THAT(PlanText(plan),
+              HasSubstr("split shard 100 in the middle  2.0 GiB; the split threshold is 1.0 GiB"));
   const auto splits = [&](int ticks) {
     std::size_t count = 0;
     for (int i = 0; i < ticks; ++i) count += world.Tick().actions.size();
@@ -298,8 +298,8 @@ TEST(BalancerSizes, TriesAShardThatCouldNotBeSplitAgainOnlyMuchLater) {
   };
   EXPECT_EQ(splits(100), 1u);
   EXPECT_THAT(PlanText(world.Make()),
-              HasSubstr("shard 100: 2.0 GiB; more than 1.0 GiB are split, but the last split "
-                        "failed: too few keys; it is tried again after 1h00m"));
+              HasSubstr("shard 100: 2.0 GiB; the split threshold is 1.0 GiB, but the last split "
+                        "failed: too few keys; it is retried after 1h00m"));
   EXPECT_EQ(splits(720), 1u);
 }
 
@@ -320,8 +320,8 @@ TEST(BalancerSizes, SaysThatASingleHotKeyCannotBeSplit) {
   world.Put(world.keyspace_id(), 7, 90'000, 10);
   world.SettleWell();
   EXPECT_THAT(PlanText(world.Make(SplitFrom(20'000))),
-              HasSubstr("90000 requests/s; more than 20000 requests/s are "
-                        "split, but no key is known that would part it"));
+              HasSubstr("90000 requests/s; the split threshold is 20000 requests/s, but no key to "
+                        "split it at is known"));
 }
 
 TEST(BalancerSizes, SplitsHashShardsBetweenSlots) {

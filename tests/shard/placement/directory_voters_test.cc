@@ -39,8 +39,7 @@ TEST(DirectoryVoters, WhoIsLostIsReplacedAndNotBefore) {
   world.Pass(std::chrono::minutes(4));
   Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
-  EXPECT_THAT(PlanText(plan),
-              HasSubstr("node 2, which votes on the directory, is dead since 4m00s"));
+  EXPECT_THAT(PlanText(plan), HasSubstr("node 2, a directory voter, has been dead for 4m00s"));
   world.Pass(std::chrono::minutes(1));
   plan = world.Make();
   ASSERT_EQ(plan.actions.size(), 1u);
@@ -48,7 +47,7 @@ TEST(DirectoryVoters, WhoIsLostIsReplacedAndNotBefore) {
   EXPECT_EQ(plan.actions[0].group, kDirectoryGroup);
   EXPECT_EQ(PlanText(plan),
             "now (1):\n"
-            "  repair  node 4 votes on the directory instead of node 2  node 2 has been dead for "
+            "  repair  make node 4 a directory voter instead of node 2  node 2 has been dead for "
             "5m00s; the limit is 5m00s\n");
 }
 
@@ -65,11 +64,11 @@ TEST(DirectoryVoters, OnlyALearnerThatLivesStaysAndHasCaughtUpIsMadeAVoter) {
   world.SetRole(NodeId(5), NodeRole::kDraining);
   world.members().behind = {NodeId(6)};
   world.KillForGood(2);
-  EXPECT_EQ(world.Now(), "node 7 votes on the directory instead of node 2");
+  EXPECT_EQ(world.Now(), "make node 7 a directory voter instead of node 2");
   world.members().learners.erase(NodeId(7));
   const Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
-  EXPECT_THAT(PlanText(plan), HasSubstr("is lost, and no other node can vote instead"));
+  EXPECT_THAT(PlanText(plan), HasSubstr("is lost, and no other node can replace it"));
 }
 
 TEST(DirectoryVoters, OnePerZoneWhereKeyspacesAskForIt) {
@@ -83,9 +82,9 @@ TEST(DirectoryVoters, OnePerZoneWhereKeyspacesAskForIt) {
   in_zone(4, "a");
   in_zone(5, "b");
   world.KillForGood(2);
-  EXPECT_EQ(world.Now(), "node 4 votes on the directory instead of node 2");
+  EXPECT_EQ(world.Now(), "make node 4 a directory voter instead of node 2");
   world.keyspace(world.keyspace_id()).apart = {"zone"};
-  EXPECT_EQ(world.Now(), "node 5 votes on the directory instead of node 2");
+  EXPECT_EQ(world.Now(), "make node 5 a directory voter instead of node 2");
 }
 
 TEST(DirectoryVoters, OneChangeAtATime) {
@@ -94,9 +93,9 @@ TEST(DirectoryVoters, OneChangeAtATime) {
   world.KillForGood(3);
   const Plan plan = world.Make();
   ASSERT_EQ(plan.actions.size(), 1u);
-  EXPECT_EQ(ActionText(plan.actions[0]), "node 6 votes on the directory instead of node 2");
+  EXPECT_EQ(ActionText(plan.actions[0]), "make node 6 a directory voter instead of node 2");
   ASSERT_EQ(plan.later.size(), 1u);
-  EXPECT_EQ(ActionText(plan.later[0]), "node 7 votes on the directory instead of node 3");
+  EXPECT_EQ(ActionText(plan.later[0]), "make node 7 a directory voter instead of node 3");
 }
 
 TEST(DirectoryVoters, NothingChangesWithoutAQuorum) {
@@ -105,14 +104,14 @@ TEST(DirectoryVoters, NothingChangesWithoutAQuorum) {
   world.KillForGood(3);
   const Plan plan = world.Make();
   EXPECT_TRUE(plan.Settled());
-  EXPECT_THAT(PlanText(plan), HasSubstr("most of the directory's voters are dead"));
+  EXPECT_THAT(PlanText(plan), HasSubstr("a majority of the directory's voters is dead"));
 }
 
 // A node that came in the place of the lost one votes already.
 TEST(DirectoryVoters, OfAnEvenNumberOneThatIsLostNeedsNoSuccessor) {
   Voting world(4, 0);
   world.KillForGood(2);
-  EXPECT_EQ(world.Now(), "node 2 votes on the directory no more");
+  EXPECT_EQ(world.Now(), "remove node 2 as a directory voter");
 }
 
 TEST(DirectoryVoters, AnotherVotesInThePlaceOfOneThatWasRemoved) {
@@ -120,12 +119,10 @@ TEST(DirectoryVoters, AnotherVotesInThePlaceOfOneThatWasRemoved) {
     Voting world(voters, 3);
     world.Kill(NodeId(voters + 1));
     world.members().behind = {NodeId(voters + 2)};
-    EXPECT_EQ(
-        PlanText(world.Make()),
-        fmt::format("now (1):\n"
-                    "  repair  node {} votes on the directory, too  {} voters stand no more losses "
-                    "than {}\n",
-                    voters + 3, voters, voters - 1));
+    EXPECT_EQ(PlanText(world.Make()), fmt::format("now (1):\n"
+                                                  "  repair  add node {} as a directory voter  {} "
+                                                  "voters tolerate no more failures than {}\n",
+                                                  voters + 3, voters, voters - 1));
     world.SetRole(NodeId(voters + 3), NodeRole::kDraining);
     EXPECT_EQ(PlanText(world.Make()), "nothing to do\n");
   }

@@ -31,15 +31,15 @@ TEST(PlanText, HasALineWithItsReasonForEachActionAndEachObstacle) {
   plan.obstacles.push_back({.text = "node 2 is odd", .shards = 0, .example = {}});
   EXPECT_EQ(PlanText(plan, 1),
             "now (2):\n"
-            "  repair   move shard 12 from node 3 to node 5       because\n"
-            "  leaders  lead shard 7 on node 2 instead of node 1  because\n"
+            "  repair   move shard 12 from node 3 to node 5                   because\n"
+            "  leaders  transfer leadership of shard 7 to node 2 from node 1  because\n"
             "later (2):\n"
             "  repair  move shard 13 from node 3 to node 5  because; waits: at most 2 jobs at a "
             "time on node 5\n"
             "  and 1 more\n"
             "cannot (3):\n"
             "  shard 4: is stuck\n"
-            "  9 shards (one is 5): are stuck\n"
+            "  9 shards (such as 5): are stuck\n"
             "  node 2 is odd\n");
 }
 
@@ -59,9 +59,9 @@ TEST(ActionText, SaysEveryKindInWords) {
   action.other = GroupId(9);
   EXPECT_EQ(ActionText(action), "merge shard 1 with shard 9");
   action.kind = ActionKind::kReplaceVoter;
-  EXPECT_EQ(ActionText(action), "node 3 votes on the directory instead of node 2");
+  EXPECT_EQ(ActionText(action), "make node 3 a directory voter instead of node 2");
   action.to = NodeId();
-  EXPECT_EQ(ActionText(action), "node 2 votes on the directory no more");
+  EXPECT_EQ(ActionText(action), "remove node 2 as a directory voter");
 }
 
 }  // namespace
