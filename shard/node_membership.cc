@@ -299,8 +299,10 @@ void NodeImpl::Greet() {
   world.on_record = [this] {
     std::lock_guard lock(mutex_);
     if (addresses_.empty() && met_.empty()) return false;
-    const auto known = addresses_.find(identity_.node);
-    return known == addresses_.end() || known->second == options_.advertise_address;
+    // Right after a start, only the bootstrap addresses are known, and the node may have moved.
+    const auto& addresses = addresses_.empty() ? met_ : addresses_;
+    const auto known = addresses.find(identity_.node);
+    return known == addresses.end() || known->second == options_.advertise_address;
   };
   world.meet = [this](const Members& members) {
     Meet(members.records);
@@ -354,6 +356,12 @@ void NodeImpl::LearnAddress(NodeId node, const std::string& address) {
 void NodeImpl::Admit(JoinCall call, UniqueFunction<void(StatusOr<Bytes>)> reply) {
   if (!identity_.member()) {
     reply(Error(Reason::kNotReady, "the contacted node is not a member of a cluster yet"));
+    return;
+  }
+  // A new node would be given the old address, and might never learn the new one.
+  if (const std::string recorded = AddressOf(identity_.node);
+      !call.member && !recorded.empty() && recorded != options_.advertise_address) {
+    reply(Error(Reason::kNotReady, "this node's new address is not recorded yet"));
     return;
   }
   if (Status refusal = CheckJoin(call); !refusal.ok()) {

@@ -116,6 +116,7 @@ class Dev(StartTest):
             addresses = free_addresses()
             process, output = self.start_dev("--data-dir", "elsewhere", *addresses)
             self.run_suggested_commands(output())
+            self.wait_for_members([addresses[1]])
             self.stop(process)
         self.assertTrue((self.directory / "elsewhere/IDENTITY").exists())
         self.assertFalse((self.directory / "flotilla-dev-data").exists())
@@ -283,7 +284,7 @@ class PackagedFiles(StartTest):
             outputs.append(self.spawn("--config", self.three_node_config(number, addresses),
                                       f"--data-dir=data{number}", f"--http-listen={http}")[1])
             wait_for(f"node {number}", lambda: harness.fetch(f"http://{http}/readyz")[0] == 200)
-            self.wait_for_members(addresses[:number])
+        self.wait_for_members(addresses[:3])
         self.assertIn("already holds a one-node cluster", outputs[0]())
         self.assertIn("kept", self.kvctl("get", "k", endpoints=[addresses[2]]).stdout)
 
