@@ -44,7 +44,7 @@ class SlowDisk(harness.Cluster):
         self.assertLess(writer.gap(), 2)
         self.assertFalse(leader.leads())
         status, page = fetch(f"http://{leader.http}/readyz")
-        self.assertEqual((status, page), (503, "the disk does not answer\n"))
+        self.assertEqual((status, page), (503, "the disk is slow or does not respond\n"))
         shown = self.kvctl("status", check=False)
         self.assertEqual(shown.returncode, 9)
         self.assertIn("its disk does not answer", shown.stdout)

@@ -179,7 +179,7 @@ class LogOnItsOwnDisk(Host):
 
         original.end()
         copy.flags += ["--fork-cluster", "staging"]
-        assert_refused(copy, "leads to the log of the original node")
+        assert_refused(copy, "points to the log of the original node")
         link(copy, copied_log)
         copy.start([copy.address], 1)
         self.wait_ready([copy])
@@ -187,7 +187,7 @@ class LogOnItsOwnDisk(Host):
         copy.end()
 
         link(original, copied_log)
-        assert_refused(original, "holds the log of another node, in a fork")
+        assert_refused(original, "holds the log of another node, from a fork")
         link(original, own_log)
         self.check_restart(original)
 
@@ -203,7 +203,7 @@ class LogOnItsOwnDisk(Host):
         (wal / "lost+found").mkdir(parents=True)
         node.start(self.join, 0)
         self.assertEqual(node.process.wait(timeout=20), 1)
-        self.assertIn("If the log has its own disk, mount that", node.log())
+        self.assertIn("If the log has its own disk, mount it", node.log())
         self.assertEqual(os.listdir(wal), ["lost+found"])
         shutil.rmtree(wal)
         (node.directory / "disk").rename(wal)
@@ -382,7 +382,7 @@ class Addresses(Host):
         for node in self.nodes:
             self.start(node)
         self.wait_ready()
-        wait_for("gossip", lambda: " is there" in staying.log())
+        wait_for("gossip", lambda: " is alive" in staying.log())
         return hosts, staying, moving, ports[2]
 
     @needs_namespaces

@@ -153,7 +153,7 @@ class Transactions(harness.Cluster):
         for script, key in zip(scripts, keys[1:] + keys[:1]):
             self.say(script, f"get {key} for update")
         self.assertEqual(scripts[3].wait(timeout=30), 4)
-        self.assertIn("the youngest of those that wait for each other", scripts[3].stderr.read())
+        self.assertIn("the youngest in a deadlock", scripts[3].stderr.read())
         for script in reversed(scripts[:3]):
             self.assertEqual(json.loads(script.stdout.readline())["value_text"], "1")
             self.assertEqual(self.finish(script, "commit"), 0)
@@ -171,7 +171,7 @@ class Transactions(harness.Cluster):
             self.kvctl("--keyspace", "money", "put", "a", "1")
             self.assertEqual(self.finish(script, "commit"), code, level)
             if code:
-                self.assertIn("begin it anew", script.stderr.read())
+                self.assertIn("retry the transaction", script.stderr.read())
         # Write skew is what the lower level lets through; two writers of one key it does not.
         script = self.open_script("--isolation", "repeatable-read")
         self.ask(script, "get b")

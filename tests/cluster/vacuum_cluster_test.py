@@ -125,7 +125,7 @@ class Vacuum(harness.Cluster):
         self.assertEqual([one["kind"] for one in history["versions"]], ["deleted"])
         late = self.kvctl(*brief, "--at", first, "get", "key", check=False)
         self.assertEqual(late.returncode, 1, late.stderr)
-        self.assertIn("keeps no whole history", late.stderr)
+        self.assertIn("has garbage-collected the versions", late.stderr)
 
 
 if __name__ == "__main__":
