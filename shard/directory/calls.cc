@@ -25,7 +25,8 @@ StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
   if (job != nullptr && job->kind == JobKind::kMerge) {
     return Error(Reason::kShardBusy,
                  fmt::format("shard {} is being merged: wait for job {}, or cancel it",
-                             call.group.value(), job->id.value()));
+                             call.group.value(), job->id.value()),
+                 {{"job", std::to_string(job->id.value())}});
   }
   ShardDescriptor shard = *known;
   shard.replication.reset();

@@ -363,7 +363,10 @@ TEST_F(ReplicationEdits, BothHalvesOfASplitKeepItAndTheLeftOfAMerge) {
   EXPECT_EQ(Refusal(MergeCall{.left = left.group}), Reason::kBadRequest) << "only one has it";
   Call(SetReplicationCall{.group = right.group});
   Call(MergeCall{.left = left.group});
-  EXPECT_EQ(Refusal(SetReplicationCall{.group = right.group, .change = async}), Reason::kShardBusy);
+  const SetReplicationCall during_merge{.group = right.group, .change = async};
+  EXPECT_EQ(Refusal(during_merge), Reason::kShardBusy);
+  EXPECT_TRUE(
+      MetadataOf(EditFor(during_merge, image_, Timestamp(1), answer_).status()).contains("job"));
   ShardDescriptor merged = whole;
   merged.epoch = Epoch(5);
   Make(TakeReports(image_, {merged}));
