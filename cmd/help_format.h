@@ -35,6 +35,19 @@ struct HelpExample {
   std::string command;  // A shell command. Printed unchanged; may have several lines.
 };
 
+// The options that `app` itself defines. Recent versions of CLI11 also return from get_options()
+// those that it accepts on behalf of its parents.
+template <class App>
+auto OwnOptions(App& app) {
+  auto options = app.get_options();
+  if (app.get_parent() == nullptr) return options;
+  const auto inherited = app.get_parent()->get_options();
+  std::erase_if(options, [&inherited](const CLI::Option* option) {
+    return std::ranges::find(inherited, option) != inherited.end();
+  });
+  return options;
+}
+
 class HelpFormatter final : public CLI::FormatterBase {
  public:
   static constexpr std::size_t kWidth = 100;
@@ -152,7 +165,7 @@ class HelpFormatter final : public CLI::FormatterBase {
       path.insert(0, up->get_name() + " ");
     }
     std::string usage = "Usage: " + path + " [OPTIONS]";
-    for (const CLI::Option* option : app.get_options()) {
+    for (const CLI::Option* option : OwnOptions(app)) {
       if (option->get_group().empty()) continue;
       if (option->get_required()) {
         usage += " " + Term(*option);
@@ -188,7 +201,7 @@ class HelpFormatter final : public CLI::FormatterBase {
     }
     const CLI::App* root = &app;
     while (root->get_parent() != nullptr) root = root->get_parent();
-    for (const CLI::Option* option : app.get_options()) {
+    for (const CLI::Option* option : OwnOptions(app)) {
       // A command's --help is listed once, with the global options.
       if (option->get_group().empty() || (root != &app && option == app.get_help_ptr())) continue;
       add(option->nonpositional() ? Title(option->get_group()) : "Arguments",
@@ -197,8 +210,10 @@ class HelpFormatter final : public CLI::FormatterBase {
     if (root == &app) return sections;
     for (const CLI::Option* option : root->get_options()) {
       if (option->get_group().empty() || option == root->get_version_ptr()) continue;
-      const bool shadowed =
-          option != root->get_help_ptr() && app.get_option_no_throw(option->get_name()) != nullptr;
+      const bool shadowed = option != root->get_help_ptr() &&
+                            std::ranges::any_of(OwnOptions(app), [option](const CLI::Option* own) {
+                              return own->check_name(option->get_name());
+                            });
       if (!shadowed) add("Global options", OptionItem(*root, *option));
     }
     return sections;

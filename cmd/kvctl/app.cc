@@ -25,7 +25,7 @@ std::string Unmarked(std::string word) {
 }
 
 void CheckWords(CLI::App& app) {
-  for (CLI::Option* const option : app.get_options()) {
+  for (CLI::Option* const option : OwnOptions(app)) {
     NormalizeValues(*option);
     if (option->get_items_expected_max() > 0) option->transform(Unmarked);
   }
@@ -144,6 +144,10 @@ int RunCommandLine(Session& session, const std::vector<std::string>& words) {
     session.Print(HelpOf(*Innermost(app.get())));
   } catch (const CLI::CallForVersion&) {
     if (app->get_subcommands().empty()) {
+      // Recent versions of CLI11 report --version before they store the other options.
+      for (const std::string& format : app->get_option("--output")->results()) {
+        session.flags.output = ToLowerAscii(format);
+      }
       PrintProgramVersion(session);
     } else {
       // `cas KEY VALUE --version 5` must not look like a success.
