@@ -15,7 +15,7 @@ test_packages=(
   libclang-rt-19-dev clang-tidy-19 clang-format-19 llvm-19 g++ git procps iproute2 nftables
   ca-certificates libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
   python3-protobuf python3-pip python3-setuptools python3-venv python3-wheel systemd flake8 mypy
-  shellcheck
+  shellcheck zsh fish groff-base
 )
 
 # install_packages NAME...: quick when all are there.
