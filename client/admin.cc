@@ -157,8 +157,8 @@ Status Admin::Each(
 
 Status Admin::WatchJobs(const v1::WatchJobsRequest& request,
                         const std::function<bool(const v1::WatchJobsResponse&)>& news) {
-  return Each(request.GetDescriptor()->name(), [&](const std::string& endpoint,
-                                                   grpc::ClientContext& bounded) {
+  return Each(std::string(request.GetDescriptor()->name()), [&](const std::string& endpoint,
+                                                                grpc::ClientContext& bounded) {
     (void)bounded;  // a job may take longer
     grpc::ClientContext context;
     const auto reader = StubFor<v1::Directory::Stub>(endpoint).WatchJobs(&context, request);

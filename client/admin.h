@@ -125,7 +125,7 @@ class Admin {
                                                               Response*),
                                  const Request& request) {
     Response response;
-    RETURN_IF_ERROR(Each(Request::descriptor()->name(),
+    RETURN_IF_ERROR(Each(std::string(Request::descriptor()->name()),
                          [&](const std::string& endpoint, grpc::ClientContext& context) {
                            response.Clear();
                            return (StubFor<Stub>(endpoint).*method)(&context, request, &response);

@@ -87,7 +87,7 @@ class GrpcStream final : public Stream<Requests>,
       RemoveHold();
       return;
     }
-    auto* responses = google::protobuf::Arena::CreateMessage<Responses>(&arena_);
+    auto* responses = Responses::default_instance().New(&arena_);
     const grpc::Status parsed =
         grpc::SerializationTraits<Responses>::Deserialize(&incoming_, responses);
     incoming_.Clear();

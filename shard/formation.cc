@@ -1,5 +1,6 @@
 #include "shard/formation.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>

@@ -94,7 +94,13 @@ StatusOr<Identity> DecodeIdentity(std::string_view text, ClusterVersion newest) 
                     .data_version = ClusterVersion(static_cast<std::uint32_t>(data_version)),
                     .cluster_version = ClusterVersion(static_cast<std::uint32_t>(cluster_version))};
   if (const std::string& hex = fields["founding"]; !hex.empty()) {
-    ASSIGN_OR_RETURN(Founding founding, DecodeFounding(absl::HexStringToBytes(hex)));
+    std::string bytes;
+#if defined(ABSL_LTS_RELEASE_VERSION) && ABSL_LTS_RELEASE_VERSION < 20240722
+    bytes = absl::HexStringToBytes(hex);
+#else
+    if (!absl::HexStringToBytes(hex, &bytes)) bytes.clear();
+#endif
+    ASSIGN_OR_RETURN(Founding founding, DecodeFounding(bytes));
     identity.founding = std::move(founding);
   }
   return identity;

@@ -11,6 +11,8 @@ set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 
+# Off by default, because a newer compiler or library must not break a user's build.
+option(FLOTILLA_WERROR "Treat warnings as errors" OFF)
 option(FLOTILLA_FUZZ "Build the libFuzzer targets" OFF)
 set(FLOTILLA_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 
@@ -22,8 +24,9 @@ if(FLOTILLA_PROGRAMS)
   set(CMAKE_CXX_FLAGS_RELEASE "-O2 -gline-tables-only -DNDEBUG")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
   target_compile_options(flotilla_flags INTERFACE
-    -Wall -Wextra -Wpedantic -Werror -Wno-unused-parameter -Wnon-virtual-dtor -Woverloaded-virtual
-    -Wimplicit-fallthrough -Wshadow -fno-omit-frame-pointer -pthread)
+    -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -Wshadow
+    -fno-omit-frame-pointer -pthread)
   add_link_options(-fuse-ld=lld)
 endif()
 if(FLOTILLA_SANITIZE)

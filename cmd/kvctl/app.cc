@@ -1,6 +1,7 @@
 #include "cmd/kvctl/app.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

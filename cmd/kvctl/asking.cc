@@ -1,6 +1,7 @@
 #include "cmd/kvctl/asking.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 

@@ -1,5 +1,6 @@
 // keyspace create|list|show|alter|drop.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "base/text_input.h"
 #include "base/units.h"

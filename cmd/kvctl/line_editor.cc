@@ -1,6 +1,7 @@
 #include "cmd/kvctl/line_editor.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <histedit.h>
 #include <unistd.h>
 

@@ -1,5 +1,6 @@
 // lock list|deadlocks.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>

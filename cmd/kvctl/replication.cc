@@ -1,6 +1,7 @@
 #include "cmd/kvctl/replication.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <vector>
 

@@ -1,5 +1,6 @@
 // status.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <map>
 

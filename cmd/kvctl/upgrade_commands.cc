@@ -1,5 +1,6 @@
 // upgrade status|finalize.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <memory>
 #include <string>

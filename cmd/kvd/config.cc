@@ -1,6 +1,7 @@
 #include "cmd/kvd/config.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <toml++/toml.h>
 #include <unistd.h>
 

@@ -1,6 +1,7 @@
 #include "cmd/kvd/config_options.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>

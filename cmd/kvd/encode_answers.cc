@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <utility>
 
 #include "base/check.h"
@@ -209,7 +210,7 @@ void EncodeError(const Status& status, google::rpc::Status& out) {
   for (const auto& [key, value] : MetadataOf(status)) {
     (*info.mutable_metadata())[key] = Printable(value);
   }
-  out.add_details()->PackFrom(info);
+  std::ignore = out.add_details()->PackFrom(info);
 }
 
 }  // namespace flotilla

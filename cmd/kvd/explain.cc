@@ -1,5 +1,6 @@
 #include "cmd/kvd/explain.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>

@@ -1,5 +1,6 @@
 #include "cmd/kvd/replication_codec.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <utility>

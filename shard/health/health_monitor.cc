@@ -1,5 +1,6 @@
 #include "shard/health/health_monitor.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>

@@ -1,6 +1,7 @@
 // Relocation: off nodes that are to be empty, onto nodes with the right labels, and to where the
 // ring wants shards.
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>

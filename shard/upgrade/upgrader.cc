@@ -1,5 +1,6 @@
 #include "shard/upgrade/upgrader.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>

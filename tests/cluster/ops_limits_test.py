@@ -133,7 +133,8 @@ class FewDescriptors(harness.Cluster):
         self.limits = {1: 256}
         self.start(node)
         self.wait_ready()
-        wait_for("the warning", lambda: "replicas stay closed until resources are available" in node.log())
+        wait_for("the warning",
+                 lambda: "replicas stay closed until resources are available" in node.log())
         wait_for("a line in the status", lambda: "lacks the file descriptors"
                  in self.kvctl("status", check=False).stdout)
         self.assertEqual(self.kvctl("--keyspace", "old", "get", "k").stdout, "v")
