@@ -40,5 +40,9 @@ portable() {
   required_stage build in_portable_environment cmake --build build/portable
   stage 'unit tests' in_portable_environment "${ctest[@]}" -LE '^(sim|cluster|debian)$'
   stage 'process tests' in_portable_environment "${ctest[@]}" -L '^cluster$' -LE '^debian$'
+  if [[ -x build/bin/kvd ]]; then
+    stage 'with the Debian build' in_portable_environment env PYTHONPATH=tests/cluster \
+      python3 tests/upgrade/other_build_check.py build/portable/bin build/bin/kvd
+  fi
   finish_stages
 }

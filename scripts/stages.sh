@@ -6,7 +6,7 @@ failed_stages=0
 background_pids=()
 background_logs=
 
-stage_line() { printf '%-20s %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) "$3"; }
+stage_line() { printf '%-22s %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) "$3"; }
 
 # stage NAME COMMAND...: runs COMMAND and goes on if it fails. Do not call this in a condition,
 # where bash would ignore `set -e` inside COMMAND.

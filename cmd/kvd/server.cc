@@ -14,6 +14,7 @@
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "cmd/kvd/cluster_service.h"
+#include "cmd/kvd/connection_acceptor.h"
 #include "cmd/kvd/descriptors.h"
 #include "cmd/kvd/directory_service.h"
 #include "cmd/kvd/health_reporter.h"
@@ -124,7 +125,7 @@ struct Server::Parts {
   std::unique_ptr<ClusterService> cluster;
   std::unique_ptr<DirectoryService> directory;
   std::unique_ptr<Listener> listener;
-  std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> acceptor;
+  std::unique_ptr<ConnectionAcceptor> acceptor;
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
   std::unique_ptr<HttpServer> http;
@@ -216,9 +217,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(cluster.get());
   builder.RegisterService(directory.get());
   builder.RegisterService(transport->service());
-  acceptor = builder.experimental().AddExternalConnectionAcceptor(
-      grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
-      grpc::InsecureServerCredentials());
+  acceptor = std::make_unique<ConnectionAcceptor>(builder);
   ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
   grpc = builder.BuildAndStart();
   if (!grpc)
@@ -229,9 +228,9 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Cluster::service_full_name(),
                                v1::Directory::service_full_name()});
   listener->Start(*executor, [this](int descriptor) {
-    grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
-    connection.fd = descriptor;
-    acceptor->HandleNewConnection(&connection);
+    if (const Status accepted = acceptor->Accept(descriptor); !accepted.ok()) {
+      logger->warn("gRPC refused a new connection: {}", MessageOf(accepted));
+    }
   });
   return absl::OkStatus();
 }

@@ -35,7 +35,7 @@ TEST(ClientErrors, UnknownReasonFallsBackOnTheCode) {
   google::rpc::ErrorInfo info;
   info.set_domain("flotilla");
   info.set_reason("OF_A_LATER_VERSION");
-  wire.add_details()->PackFrom(info);
+  std::ignore = wire.add_details()->PackFrom(info);
   EXPECT_EQ(ReasonOf(FromWire(wire)), Reason::kUnreachable);
   wire.set_code(13);
   EXPECT_EQ(ReasonOf(FromWire(wire)), Reason::kInternal);

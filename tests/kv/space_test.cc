@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/timestamp.h"
+#include "kv/engine_version.h"
 #include "kv/version_codec.h"
 #include "tests/kv/machine.h"
 #include "tests/kv/store_bench.h"
@@ -194,13 +195,12 @@ void WriteUnaccountedBlobs(Bench& bench, int kept) {
   family.enable_blob_files = true;
   family.min_blob_size = kLargeBytes;
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
-  rocksdb::DB* opened = nullptr;
-  ASSERT_TRUE(rocksdb::DB::Open(
-                  options, "/group/db",
+  std::unique_ptr<rocksdb::DB> db;
+  ASSERT_TRUE(
+      OpenRocksDb(options, "/group/db",
                   {{"default", family}, {"versions", family}, {"locks", family}, {"meta", family}},
-                  &handles, &opened)
-                  .ok());
-  const std::unique_ptr<rocksdb::DB> db(opened);
+                  &handles, &db)
+          .ok());
   for (int i = 0; i < kLargeKeys; ++i) {
     std::string key = Encoded(Key(i));
     AppendVersionSuffix(key, Timestamp(1));

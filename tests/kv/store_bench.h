@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "kv/engine_version.h"
 #include "kv/inline_env.h"
 #include "kv/store.h"
 #include "tests/sim/sim_file_system.h"
@@ -83,12 +84,12 @@ class Bench {
   void WithMeta(const std::function<void(rocksdb::DB&, rocksdb::ColumnFamilyHandle*)>& use) {
     Close();
     std::vector<rocksdb::ColumnFamilyHandle*> families;
-    rocksdb::DB* db = nullptr;
+    std::unique_ptr<rocksdb::DB> db;
     rocksdb::DBOptions options;
     options.env = env_.get();
     const rocksdb::ColumnFamilyOptions family;
     ASSERT_TRUE(
-        rocksdb::DB::Open(
+        OpenRocksDb(
             options, options_.directory + "/db",
             {{"default", family}, {"versions", family}, {"locks", family}, {"meta", family}},
             &families, &db)
@@ -97,7 +98,6 @@ class Bench {
     for (rocksdb::ColumnFamilyHandle* const one : families) {
       ASSERT_TRUE(db->DestroyColumnFamilyHandle(one).ok());
     }
-    delete db;
     Open();
   }
 

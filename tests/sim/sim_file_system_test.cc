@@ -252,9 +252,13 @@ struct Database {
     options.write_buffer_size = 256 << 10;
     options.stats_dump_period_sec = 0;
     options.stats_persist_period_sec = 0;
+#if ROCKSDB_MAJOR >= 10
+    status = rocksdb::DB::Open(options, "/node/db", &db);
+#else
     rocksdb::DB* opened = nullptr;
     status = rocksdb::DB::Open(options, "/node/db", &opened);
     db.reset(opened);
+#endif
   }
 
   std::unique_ptr<rocksdb::Env> env;

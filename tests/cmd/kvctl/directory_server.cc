@@ -40,7 +40,7 @@ DirectoryServer::DirectoryServer() {
 DirectoryServer::~DirectoryServer() { server_->Shutdown(gpr_now(GPR_CLOCK_REALTIME)); }
 
 grpc::Status DirectoryServer::Changed(const google::protobuf::Message& request) {
-  asked.push_back(request.GetDescriptor()->name() + " " + request.ShortDebugString());
+  asked.push_back(std::string(request.GetDescriptor()->name()) + " " + request.ShortDebugString());
   if (error.ok()) return grpc::Status::OK;
   google::rpc::Status details;
   client::ToWire(error, &details);

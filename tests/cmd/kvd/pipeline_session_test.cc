@@ -46,7 +46,8 @@ class PipelineSessionTest : public ::testing::Test {
 
   static std::string ReasonIn(const v1::Response& response) {
     google::rpc::ErrorInfo info;
-    if (response.error().details_size() == 1) response.error().details(0).UnpackTo(&info);
+    if (response.error().details_size() == 1)
+      EXPECT_TRUE(response.error().details(0).UnpackTo(&info));
     return info.reason();
   }
 

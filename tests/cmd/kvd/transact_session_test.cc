@@ -54,10 +54,10 @@ class TransactSessionTest : public ::testing::Test {
     if (found == answers_.end()) return "-";
     const v1::TxnResponse& answer = found->second;
     if (!answer.has_error()) {
-      return answer.GetDescriptor()->FindFieldByNumber(answer.response_case())->name();
+      return std::string(answer.GetDescriptor()->FindFieldByNumber(answer.response_case())->name());
     }
     google::rpc::ErrorInfo info;
-    if (answer.error().details_size() == 1) answer.error().details(0).UnpackTo(&info);
+    if (answer.error().details_size() == 1) EXPECT_TRUE(answer.error().details(0).UnpackTo(&info));
     return info.reason();
   }
 
