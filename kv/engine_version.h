@@ -24,8 +24,6 @@ inline constexpr std::uint32_t kTableFormatVersion = 5;
 inline constexpr bool kOldRocksDb = ROCKSDB_MAJOR < 11;
 // Blob files are not deleted once no table refers to any of them (pull request 12235).
 inline constexpr bool kKeepsOrphanedBlobs = kOldRocksDb;
-// Tables are deleted after a failed write to the manifest, although it may name them.
-inline constexpr bool kDeletesTablesAfterManifestError = kOldRocksDb;
 // Assertions fail on two I/O errors: the sync of an empty table, and the lookup of the WAL archive.
 inline constexpr bool kAssertsOnIoErrors = kOldRocksDb;
 
@@ -46,7 +44,13 @@ inline rocksdb::Status OpenRocksDb(rocksdb::DBOptions options, const std::string
   // A snapshot or a split copies the manifest, and each copy is a database of its own.
   options.write_dbid_to_manifest = false;
 #if ROCKSDB_MAJOR >= 10
-  return rocksdb::DB::Open(options, path, families, handles, db);
+  const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, db);
+  // If the OPTIONS file does not fit, only the text of the error says why.
+  if (status.IsIOError() &&
+      status.ToString().find("No space left on device") != std::string::npos) {
+    return rocksdb::Status::NoSpace(status.ToString());
+  }
+  return status;
 #else
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, &opened);

@@ -5,7 +5,6 @@
 #include <string_view>
 #include <utility>
 
-#include "kv/engine_version.h"
 #include "kv/noted_file.h"
 
 namespace flotilla::kv {
@@ -69,7 +68,6 @@ class GuardedFiles final : public rocksdb::FileSystemWrapper {
 }  // namespace
 
 std::shared_ptr<rocksdb::FileSystem> GuardManifest(std::shared_ptr<rocksdb::FileSystem> files) {
-  if constexpr (!kDeletesTablesAfterManifestError) return files;
   return std::make_shared<GuardedFiles>(std::move(files));
 }
 

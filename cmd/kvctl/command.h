@@ -3,6 +3,7 @@
 #pragma once
 
 #include <CLI/CLI.hpp>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +28,15 @@ CLI::Option* AddOption(CLI::App& command, const std::string& usage, T& value,
   const std::size_t space = usage.find(' ');
   return command.add_option(usage.substr(0, space), value, description)
       ->option_text(usage.substr(space + 1));
+}
+
+// Adds an option or argument whose value may be the empty string. Newer releases of CLI11 would
+// leave `value` unset for that.
+inline CLI::Option* AddOptionalText(CLI::App& command, const std::string& name,
+                                    std::optional<std::string>& value,
+                                    const std::string& description) {
+  return command.add_option_function<std::string>(
+      name, [&value](const std::string& text) { value = text; }, description);
 }
 
 // Adds --no-wait to a command that starts a job.

@@ -254,8 +254,8 @@ void AddDataCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   const auto add_value = [](CLI::App& command, ValueArgument& value, std::string& ttl) {
-    command.add_option("VALUE", value.text,
-                       "The value, up to 8 MiB. `-` reads it from standard input.");
+    AddOptionalText(command, "VALUE", value.text,
+                    "The value, up to 8 MiB. `-` reads it from standard input.");
     AddOption(command, "--file PATH", value.file, "Read the value from this file instead.");
     AddOption(command, "--ttl DURATION", ttl,
               "Expire the key after this long. By default it never expires.");
@@ -312,7 +312,8 @@ void AddDataCommands(CLI::App& app, Session& session) {
   command->add_option("KEY", cas->key, "The key, up to 16 KiB.")->required();
   AddOption(*command, "--if-version VERSION", cas->if_version,
             "Require this version, as `kvctl get -o json` shows it.");
-  AddOption(*command, "--if-value VALUE", cas->if_value, "Require this value.");
+  AddOptionalText(*command, "--if-value", cas->if_value, "Require this value.")
+      ->option_text("VALUE");
   command->add_flag("--if-absent", cas->if_absent, "Require that the key does not exist.");
   command->add_flag("--if-exists", cas->if_exists, "Require that the key exists.");
   command->add_flag("--delete", cas->remove, "Delete the key instead of writing it.");

@@ -229,7 +229,7 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Directory::service_full_name()});
   listener->Start(*executor, [this](int descriptor) {
     if (const Status accepted = acceptor->Accept(descriptor); !accepted.ok()) {
-      logger->warn("gRPC refused a new connection: {}", MessageOf(accepted));
+      logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
     }
   });
   return absl::OkStatus();

@@ -34,5 +34,6 @@ dependencies:
   - googleapis-common-protos
   - grpcio
   - gtest
+  - mypy
   - protobuf
   - rapidcheck

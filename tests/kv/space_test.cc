@@ -227,8 +227,11 @@ TEST(Space, BlobGarbageOfAnOlderReleaseIsFreed) {
     bench.Open();
     const std::uint64_t hash = bench.Hash();
     const Reclaimable found = bench.store().Versions().reclaimable;
-    EXPECT_TRUE(found.needs_flush || found.excess_bytes > 0);
-    ASSERT_GT(bench.disk().used_bytes(), kAllBytes);
+    // Otherwise RocksDB has deleted the files itself.
+    if (kept > 0 || kKeepsOrphanedBlobs) {
+      EXPECT_TRUE(found.needs_flush || found.excess_bytes > 0);
+      ASSERT_GT(bench.disk().used_bytes(), kAllBytes);
+    }
     ASSERT_TRUE(Reclaim(bench.store()).ok());
     const auto kept_bytes = static_cast<std::uint64_t>(kept) * kLargeBytes;
     EXPECT_LT(bench.store().Sizes().disk_bytes, kept_bytes + kLargeBytes);

@@ -98,6 +98,7 @@ class Bench {
     for (rocksdb::ColumnFamilyHandle* const one : families) {
       ASSERT_TRUE(db->DestroyColumnFamilyHandle(one).ok());
     }
+    db = nullptr;
     Open();
   }
 

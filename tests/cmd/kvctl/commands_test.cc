@@ -176,6 +176,7 @@ TEST_F(KvctlCommands, KeysThatLookLikeFlagsOrCommandsWork) {
   EXPECT_EQ(Run({"get", "status"}).out, "get");
   EXPECT_EQ(Run({"put", "empty", ""}).exit_code, 0);
   EXPECT_EQ(Run({"get", "empty"}).exit_code, 0);
+  EXPECT_EQ(Run({"cas", "empty", "--if-value", "", ""}).exit_code, 0);
 }
 
 TEST_F(KvctlCommands, BenchRemovesItsKeys) {

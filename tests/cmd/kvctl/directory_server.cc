@@ -1,5 +1,7 @@
 #include "tests/cmd/kvctl/directory_server.h"
 
+#include <google/protobuf/text_format.h>
+
 #include "base/check.h"
 #include "client/errors.h"
 #include "google/rpc/status.pb.h"
@@ -40,7 +42,12 @@ DirectoryServer::DirectoryServer() {
 DirectoryServer::~DirectoryServer() { server_->Shutdown(gpr_now(GPR_CLOCK_REALTIME)); }
 
 grpc::Status DirectoryServer::Changed(const google::protobuf::Message& request) {
-  asked.push_back(std::string(request.GetDescriptor()->name()) + " " + request.ShortDebugString());
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetSingleLineMode(true);
+  std::string fields;
+  if (!printer.PrintToString(request, &fields)) fields = "cannot be printed";
+  if (fields.ends_with(' ')) fields.pop_back();
+  asked.push_back(std::string(request.GetDescriptor()->name()) + " " + fields);
   if (error.ok()) return grpc::Status::OK;
   google::rpc::Status details;
   client::ToWire(error, &details);
