@@ -7,6 +7,8 @@
 #include <atomic>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -16,7 +18,7 @@
 namespace flotilla {
 namespace {
 
-// Overrides every call that needs a descriptor.
+// Overrides GetFreeSpace(), and every call that needs a descriptor.
 class HostFileSystem final : public rocksdb::FileSystemWrapper {
  public:
   using Debug = rocksdb::IODebugContext;
@@ -76,6 +78,17 @@ class HostFileSystem final : public rocksdb::FileSystemWrapper {
   IOStatus LockFile(const std::string& path, const IOOptions& options, rocksdb::FileLock** lock,
                     Debug* debug) override {
     return Translate(path, target()->LockFile(path, options, lock, debug));
+  }
+
+  // For root, RocksDB includes the file system's reserved blocks. They may be reserved for another
+  // user, and the operator does not see them in `df` or flotilla_disk_free_bytes.
+  IOStatus GetFreeSpace(const std::string& path, const IOOptions& options, std::uint64_t* bytes,
+                        Debug* debug) override {
+    std::error_code error;
+    const std::filesystem::space_info space = std::filesystem::space(path, error);
+    if (error) return target()->GetFreeSpace(path, options, bytes, debug);  // for its error codes
+    *bytes = space.available;
+    return IOStatus::OK();
   }
 
  private:
