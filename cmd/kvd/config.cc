@@ -20,6 +20,7 @@
 #include "cmd/arguments.h"
 #include "cmd/kvd/config_help.h"
 #include "cmd/kvd/config_options.h"
+#include "cmd/kvd/start_checks.h"
 
 namespace flotilla {
 namespace {
@@ -62,7 +63,10 @@ std::string Escaped(const std::string& text) {
 }
 
 // Advice for the syntax errors that people make most often in a TOML file; empty if none fits.
-std::string_view SyntaxAdvice(std::string_view line) {
+std::string_view SyntaxAdvice(std::string_view description, std::string_view line) {
+  if (description.find("cannot redefine") != std::string_view::npos) {
+    return "; it is set twice: delete one of the two lines";
+  }
   if (line.find("\u00a0") != std::string_view::npos) return "; the line has a no-break space";
   line = TrimSpace(line);
   const std::size_t equals = line.find('=');
@@ -120,9 +124,9 @@ class Loader {
     } catch (const toml::parse_error& error) {
       const toml::source_position at = error.source().begin;
       const bool in_file = at.line >= 1 && at.line <= lines.size();
-      mistakes_.push_back(fmt::format("{}:{}:{}: {}{}", path, at.line, at.column,
-                                      error.description(),
-                                      in_file ? SyntaxAdvice(lines[at.line - 1]) : ""));
+      mistakes_.push_back(
+          fmt::format("{}:{}:{}: {}{}", path, at.line, at.column, error.description(),
+                      in_file ? SyntaxAdvice(error.description(), lines[at.line - 1]) : ""));
       return;
     }
     file_unread_ = false;
@@ -176,9 +180,15 @@ class Loader {
     Set("log-level", "warning", "--dev");
   }
 
-  bool AllDefaults() const {
-    return std::ranges::all_of(values_,
-                               [](const auto& value) { return value.second.source == "default"; });
+  // True if no option is set and the default data directory does not belong to a member.
+  bool Unconfigured() const {
+    const auto is_default = [](const auto& value) { return value.second.source == "default"; };
+    return std::ranges::all_of(values_, is_default) && !HoldsMember(values_.at("data-dir").text);
+  }
+
+  void RejectArgument(std::string mistake) {
+    argument_rejected_ = true;
+    mistakes_.push_back(std::move(mistake));
   }
 
   Config Finish() {
@@ -189,11 +199,10 @@ class Loader {
       const Value& value = values_[option.name];
       if (const Status status = option.assign(config, value.text); !status.ok()) {
         mistaken_.insert(option.name);
-        mistakes_.push_back(
-            fmt::format("{}: {}: {}", value.source, option.name, MessageOf(status)));
+        mistakes_.push_back(fmt::format("{}: {}", Where(option.name), MessageOf(status)));
       } else if (const auto warning = BareSizeWarning(value.text);
                  warning && option.kind == "SIZE") {
-        config.warnings.push_back(fmt::format("{}: {}: {}", value.source, option.name, *warning));
+        config.warnings.push_back(fmt::format("{}: {}", Where(option.name), *warning));
       }
     }
     if (config.advertise.empty()) DeriveAdvertise(config);
@@ -235,14 +244,21 @@ class Loader {
     return std::nullopt;
   }
 
+  // Names an option and the source of its value, for the start of a message.
+  std::string Where(const std::string& name) const {
+    const std::string& source = values_.at(name).source;
+    if (source == "--" + name) return source;
+    if (source == "default") return fmt::format("--{} (default)", name);
+    return fmt::format("{}: {}", source, name);
+  }
+
   // Reports at the place of the first of `names`; nothing when one of them is mistaken by itself.
   void Require(bool good, std::initializer_list<const char*> names, const std::string& message) {
     if (good) return;
     for (const char* name : names) {
       if (mistaken_.contains(name)) return;
     }
-    const char* const name = *names.begin();
-    mistakes_.push_back(fmt::format("{}: {}: {}", values_[name].source, name, message));
+    mistakes_.push_back(fmt::format("{}: {}", Where(*names.begin()), message));
   }
 
   // A node that listens on `:port` and joins nobody advertises its host name. With peers, a wrong
@@ -254,9 +270,9 @@ class Loader {
       // This suits a container whose port is published on the host.
       config.advertise = "127.0.0.1" + config.listen.substr(config.listen.rfind(':'));
       config.warnings.push_back(
-          fmt::format("{}: listen: `{}` accepts connections from other machines, without "
+          fmt::format("{}: `{}` accepts connections from other machines, without "
                       "authentication. This node advertises {}: set --advertise for remote clients",
-                      listen.source, listen.text, config.advertise));
+                      Where("listen"), listen.text, config.advertise));
       return;
     }
     if (!OmitsHost(listen.text) || mistaken_.contains("listen") || !config.join.empty()) return;
@@ -265,9 +281,9 @@ class Loader {
     if (!address.ok()) return;
     config.advertise = *address;
     config.warnings.push_back(
-        fmt::format("{}: listen: `{}` means all interfaces, and this node advertises {}: set "
+        fmt::format("{}: `{}` means all interfaces, and this node advertises {}: set "
                     "--advertise if clients and other nodes reach it by another name",
-                    listen.source, listen.text, config.advertise));
+                    Where("listen"), listen.text, config.advertise));
   }
 
   // What fits each by itself may not fit together.
@@ -316,21 +332,34 @@ class Loader {
     Require(config.fork_cluster.empty(), {"fork-cluster"}, conflict);
   }
 
+  // For a node that is not a member yet and has no --join.
+  void CheckNewNodeWithoutPeers(const Config& config) {
+    Require(
+        config.bootstrap_expect <= 1, {"bootstrap-expect", "join"},
+        fmt::format("a cluster of {} needs the addresses of the other nodes: list them in --join",
+                    config.bootstrap_expect));
+    // A rejected argument may be a misspelled --join, --bootstrap-expect or --data-dir.
+    const bool explained =
+        argument_rejected_ || mistaken_.contains("join") || mistaken_.contains("bootstrap-expect");
+    if (config.bootstrap_expect > 0 || explained) return;
+    mistakes_.push_back(
+        fmt::format("no cluster is configured, and the data directory `{}` is new or cannot be "
+                    "read: set --join "
+                    "to join a cluster, or --bootstrap-expect to bootstrap one; --dev starts a "
+                    "one-node cluster "
+                    "for development",
+                    config.data_dir));
+  }
+
   void CheckBootstrap(Config& config) {
-    Require(config.bootstrap_expect > 0 || !config.join.empty(), {"join", "bootstrap-expect"},
-            "no cluster is configured: set --join to join one, or --bootstrap-expect to bootstrap "
-            "one; --dev starts a one-node cluster for development");
-    Require(config.bootstrap_expect <= 1 || !config.join.empty(), {"join", "bootstrap-expect"},
-            fmt::format("--bootstrap-expect {} needs the addresses of the other nodes: list them "
-                        "in --join",
-                        config.bootstrap_expect));
+    if (config.join.empty() && !HoldsMember(config.data_dir)) CheckNewNodeWithoutPeers(config);
     // The packaged configuration file sets 1, which is easy to overlook when adding peers.
     const auto is_peer = [&](const std::string& address) { return address != config.advertise; };
     if (config.bootstrap_expect == 1 && std::ranges::any_of(config.join, is_peer)) {
       config.warnings.push_back(fmt::format(
-          "{}: bootstrap-expect: with 1, a new node starts a cluster of its own if no member in "
+          "{}: with 1, a new node starts a cluster of its own if no member in "
           "--join responds. Set it to the number of initial nodes, or to 0 to only join",
-          values_["bootstrap-expect"].source));
+          Where("bootstrap-expect")));
     }
   }
 
@@ -339,6 +368,7 @@ class Loader {
   std::vector<std::string> warnings_;
   std::vector<std::string> mistakes_;
   bool dev_ = false;
+  bool argument_rejected_ = false;
   bool file_unread_ = false;        // --config names a file that cannot be read or parsed
   std::set<std::string> mistaken_;  // options whose own value is bad
 };
@@ -352,11 +382,10 @@ void ReportUnknown(const std::vector<std::string>& arguments, Loader& loader) {
   for (const std::string& argument : arguments) {
     if (argument.starts_with("-")) {
       const std::string name = argument.substr(0, argument.find('='));
-      loader.mistakes().push_back(
+      loader.RejectArgument(
           fmt::format("{}: unknown flag{}; see `kvd --help`", name, Suggestion(name, known)));
     } else if (!after_flag) {
-      loader.mistakes().push_back(
-          fmt::format("`{}`: unexpected argument; see `kvd --help`", argument));
+      loader.RejectArgument(fmt::format("`{}`: unexpected argument; see `kvd --help`", argument));
     }
     after_flag = argument.starts_with("-") && argument.find('=') == std::string::npos;
   }
@@ -420,7 +449,7 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
   if (dev) loader.UseDevDefaults();
   if (!file.empty()) loader.ReadFile(file);
   loader.ReadEnvironment(environment);
-  if (arguments.empty() && file.empty() && loader.AllDefaults()) {
+  if (arguments.empty() && file.empty() && loader.Unconfigured()) {
     result.mistakes.emplace_back(kGettingStarted);
     return result;
   }

@@ -77,7 +77,8 @@ struct ConfigResult {
   std::string text;
 };
 
-// `environment`: the FLOTILLA_* variables, by name.
+// `environment`: the FLOTILLA_* variables, by name. Without --join, this reads the data directory
+// to see whether the node is already a member.
 ConfigResult LoadConfig(const std::vector<std::string>& arguments,
                         const std::map<std::string, std::string>& environment,
                         const std::string& version);

@@ -1,6 +1,7 @@
 #include "cmd/kvd/start_checks.h"
 
 #include <fmt/format.h>
+#include <rocksdb/file_system.h>
 #include <unistd.h>
 
 #include <cstdint>
@@ -45,6 +46,15 @@ Status CheckPortIsFree(const std::string& address) {
 }
 
 }  // namespace
+
+bool HoldsMember(const std::string& directory) {
+  if (directory.empty()) return false;
+  const StatusOr<std::optional<Identity>> identity =
+      LoadIdentity(*rocksdb::FileSystem::Default(), directory);
+  if (identity.ok()) return identity->has_value() && (*identity)->member();
+  const Reason reason = ReasonOf(identity.status());
+  return reason == Reason::kDataDamaged || reason == Reason::kVersionMismatch;
+}
 
 Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
   if (ReadStoredCluster(files, config.data_dir) == StoredCluster::kOther) {

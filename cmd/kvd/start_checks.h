@@ -16,6 +16,10 @@ class FileSystem;
 
 namespace flotilla {
 
+// Returns whether the data directory belongs to a member of a cluster, which needs neither --join
+// nor --bootstrap-expect. A corrupt or newer IDENTITY file counts, so that Node::Open() reports it.
+bool HoldsMember(const std::string& directory);
+
 // For `kvd --dev`. Returns BAD_REQUEST if the data directory belongs to a cluster that has had
 // other nodes, which would learn the loopback address of this one, or if a port is not available.
 Status CheckDevStart(rocksdb::FileSystem& files, const Config& config);

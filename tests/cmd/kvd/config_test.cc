@@ -208,7 +208,7 @@ TEST_F(ConfigTest, CombinationsThatCannotWorkAreRefused) {
     return Load(words).mistakes;
   };
   EXPECT_THAT(mistakes({"--election-timeout=90ms", "--heartbeat-interval=50ms"}),
-              ElementsAre(HasSubstr("--election-timeout: election-timeout: must be at least twice "
+              ElementsAre(HasSubstr("--election-timeout: must be at least twice "
                                     "the heartbeat interval")));
   EXPECT_THAT(mistakes({"--heartbeat-interval=0"}), ElementsAre(HasSubstr("at least 1ms")));
   EXPECT_THAT(mistakes({"--election-timeout=5ms", "--heartbeat-interval=1ms"}),
@@ -319,6 +319,24 @@ TEST_F(ConfigTest, ASyntaxErrorSaysWhatToWrite) {
   EXPECT_THAT(Load({"--config", path_}).mistakes, ElementsAre(HasSubstr("write `name = value`")));
 }
 
+TEST_F(ConfigTest, ADuplicateKeyIsNotBlamedOnQuotes) {
+  WriteFile("bootstrap_expect = 1\nbootstrap_expect = 3\n");
+  EXPECT_THAT(LoadFile().mistakes, ElementsAre(AllOf(StartsWith(path_ + ":2:"),
+                                                     EndsWith("delete one of the two lines"))));
+}
+
+TEST_F(ConfigTest, AnUnknownFlagIsTheOnlyMistake) {
+  EXPECT_THAT(Load({"--name", "a"}).mistakes, ElementsAre(StartsWith("--name: unknown flag")));
+}
+
+TEST_F(ConfigTest, AMistakeNamesItsOptionOnce) {
+  EXPECT_THAT(Load({"--listen=0.0.0.0:7101", "--bootstrap-expect=1"}).mistakes,
+              ElementsAre(StartsWith("--listen: `0.0.0.0:7101` means all interfaces")));
+  EXPECT_THAT(Load({"--listen=127.0.0.1:7201", "--bootstrap-expect=1"}).mistakes,
+              ElementsAre(StartsWith("--http-listen (default): `127.0.0.1:7201`")));
+  EXPECT_THAT(Load({"--threads=1"}).mistakes, ElementsAre(StartsWith("no cluster is configured")));
+}
+
 TEST_F(ConfigTest, PrintedControlCharactersCanBeReadBack) {
   WriteFile(Load({"--print-config", "--bootstrap-expect=1", "--data-dir=a\nb"}).text);
   EXPECT_EQ(LoadFile().config.data_dir, "a\nb");
@@ -394,8 +412,9 @@ TEST_F(ConfigTest, HelpDescribesEveryOptionWhateverTheEnvironment) {
 
 TEST_F(ConfigTest, AllMistakesOfAllSourcesComeAtOnce) {
   WriteFile("replace_after = \"x\"\nunknown = 1\n");
-  const ConfigResult got = Load({"--config", path_, "--threads=x", "--oops", "--wal-segment=1KiB"},
-                                {{"FLOTILLA_MEMTABLE", "x"}});
+  const ConfigResult got = Load(
+      {"--config", path_, "--threads=x", "--oops", "--wal-segment=1KiB", "--bootstrap-expect=3"},
+      {{"FLOTILLA_MEMTABLE", "x"}});
   EXPECT_THAT(got.mistakes, SizeIs(7)) << ::testing::PrintToString(got.mistakes);
 }
 
