@@ -56,6 +56,8 @@ std::shared_ptr<const gossip::GossipView> NodeImpl::GossipView() const {
 // On its strand.
 void NodeImpl::OnGossip(const std::vector<gossip::Change>& changes) {
   bool news = false;
+  // The members stop responding to a node that has been removed, so their silence means nothing.
+  const bool member = !has_left_.load();
   for (const gossip::Change& change : changes) {
     const std::uint64_t node = change.node.value();
     switch (change.kind) {
@@ -63,10 +65,11 @@ void NodeImpl::OnGossip(const std::vector<gossip::Change>& changes) {
         world_.logger->info("node {} is alive", node);
         break;
       case gossip::ChangeKind::kSuspect:
-        world_.logger->info("node {} is not responding and is suspected to be down", node);
+        if (member)
+          world_.logger->info("node {} is not responding and is suspected to be down", node);
         break;
       case gossip::ChangeKind::kDead:
-        world_.logger->warn("node {} is down or unreachable from all nodes", node);
+        if (member) world_.logger->warn("node {} is down or unreachable from all nodes", node);
         break;
       case gossip::ChangeKind::kLeft:
         world_.logger->info("node {} announced that it is shutting down", node);

@@ -157,8 +157,8 @@ Status NodeImpl::OpenData() {
   for (const GroupId group : groups) recovery.groups.try_emplace(group);
   RETURN_IF_ERROR(OpenGroups(recovery.groups));
   world_.logger->info(
-      "node {} of cluster {:016x}: recovered {} groups, {} MiB of log ({} read), {} bytes of torn "
-      "writes truncated",
+      "node {} of cluster {:016x}: recovered {} groups and {} MiB of log (scanned {} MiB of "
+      "preallocated log files); truncated {} bytes of torn writes",
       identity_.node.value(), identity_.cluster.value(), recovery.groups.size(),
       recovery.bytes >> 20, recovery.bytes_read >> 20, recovery.torn_bytes);
   return absl::OkStatus();

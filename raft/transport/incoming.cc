@@ -133,9 +133,20 @@ grpc::Status GrpcTransport::CheckHello(const internal::Hello& hello) {
             fmt::format("this node uses peer protocol version {}, not {}", kPeerProtocolVersion,
                         hello.version())};
   }
-  if (!self_) return {grpc::StatusCode::UNAVAILABLE, "this node is not a member yet"};
-  if (ClusterId(hello.cluster_id()) != cluster_ || NodeId(hello.to()) != self_ ||
-      NodeId(hello.from()) == self_ || hello.from() == 0) {
+  // The peer logs these messages, so "this node" would read as the peer itself.
+  if (!self_)
+    return {grpc::StatusCode::UNAVAILABLE,
+            "the process at that address has not joined a cluster yet"};
+  if (ClusterId(hello.cluster_id()) == cluster_ && NodeId(hello.to()) != self_) {
+    const std::string why = fmt::format(
+        "the address of node {0} now belongs to node {1} of the same cluster. This is expected if "
+        "node {0} was replaced; otherwise check the addresses of both nodes",
+        hello.to(), self_.value());
+    LogStranger(hello, why);
+    return {grpc::StatusCode::PERMISSION_DENIED, why};
+  }
+  if (ClusterId(hello.cluster_id()) != cluster_ || NodeId(hello.from()) == self_ ||
+      hello.from() == 0) {
     const std::string why = fmt::format(
         "WRONG_CLUSTER: this is node {} of cluster {:016x}, but the peer expects node {} of "
         "cluster {:016x}: check the addresses and data directories of both nodes",

@@ -20,13 +20,13 @@ int Count(const std::string& text, const std::string& part) {
 }
 
 // Lets the link be refused a few times.
-void ExpectTurnedAway(TransportNode& a, TransportNode& b) {
+void ExpectTurnedAway(TransportNode& a, TransportNode& b, const std::string& why) {
   a.WaitUntil([&] { return a.unreachable >= 5; });
   a.Send(kB, 1);
   EXPECT_EQ(a.reachable, 0);
   EXPECT_THAT(b.numbers, IsEmpty());
-  EXPECT_EQ(Count(a.Log(), "WRONG_CLUSTER"), 1) << a.Log();
-  EXPECT_EQ(Count(b.Log(), "WRONG_CLUSTER"), 1) << b.Log();
+  EXPECT_EQ(Count(a.Log(), why), 1) << a.Log();
+  EXPECT_EQ(Count(b.Log(), why), 1) << b.Log();
   EXPECT_THAT(a.Log(), HasSubstr("warning: node 2 at " + b.address()));
   EXPECT_THAT(a.Log(), HasSubstr("check the addresses"));
 }
@@ -35,7 +35,7 @@ TEST(Strangers, AnotherClusterIsTurnedAway) {
   TransportNode a(kA);
   TransportNode b({.self = kB, .cluster = ClusterId(0xdead), .link = {}});
   a.Dial(b);
-  ExpectTurnedAway(a, b);
+  ExpectTurnedAway(a, b, "WRONG_CLUSTER");
   EXPECT_THAT(a.Log(), HasSubstr("node 2 of cluster 000000000000dead"));
 }
 
@@ -43,8 +43,8 @@ TEST(Strangers, AnAddressWithAnotherNodeBehindItIsTurnedAway) {
   TransportNode a(kA);
   TransportNode b(NodeId(3));
   a.Dial(kB, b.address());
-  ExpectTurnedAway(a, b);
-  EXPECT_THAT(a.Log(), HasSubstr("this is node 3"));
+  ExpectTurnedAway(a, b, "now belongs to node 3 of the same cluster");
+  EXPECT_EQ(Count(a.Log(), "WRONG_CLUSTER"), 0) << a.Log();
 }
 
 TEST(Strangers, ANodeThatDialsItselfIsTurnedAway) {
@@ -60,6 +60,7 @@ TEST(Strangers, ANodeThatIsNoMemberYetIsReachedOnceItIs) {
   a.Dial(b);
   a.WaitUntil([&] { return a.unreachable >= 2; });
   EXPECT_EQ(a.reachable, 0);
+  EXPECT_THAT(a.Log(), HasSubstr("the process at that address has not joined a cluster yet"));
   b.Start();
   a.WaitUntil([&] { return a.reachable == 1; });
   a.Send(kB, 1);
