@@ -28,6 +28,7 @@ StatusOr<ClusterView> AskEveryNode(Session& session) {
   };
   ask(session.flags.endpoints);
   ask(UnaskedMembers(answers));
+  if (!session.flags.endpoints_given) DropUnreachableNonMembers(answers);
   ClusterView view = ViewOf(answers);
   const bool any = std::any_of(view.lines.begin(), view.lines.end(),
                                [](const StatusLine& line) { return line.reachable; });

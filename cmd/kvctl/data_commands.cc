@@ -304,7 +304,7 @@ void AddDataCommands(CLI::App& app, Session& session) {
   auto cas = std::make_shared<CasFlags>();
   command = AddCommand(
       app, "cas",
-      "Write or delete a key only if a condition holds (compare-and-set).\n\nGive exactly one of "
+      "Write or delete a key only if a condition holds (compare-and-swap).\n\nGive exactly one of "
       "the --if options. If the condition fails, nothing changes and the exit code is 4.",
       {{"Create a key unless it exists.", "kvctl cas owner alice --if-absent"},
        {"Replace a known value.", "kvctl cas owner bob --if-value alice"},
@@ -318,7 +318,12 @@ void AddDataCommands(CLI::App& app, Session& session) {
   command->add_flag("--if-exists", cas->if_exists, "Require that the key exists.");
   command->add_flag("--delete", cas->remove, "Delete the key instead of writing it.");
   add_value(*command, cas->value, cas->ttl);
-  command->callback([=, &session] { run(Cas(session, *cas)); });
+  command->callback([=, &session] {
+    const Status status = Cas(session, *cas);
+    if (!cas->if_absent || ReasonOf(status) != Reason::kConditionFailed) return run(status);
+    // The usual advice, to retry with --if-version, would overwrite the key.
+    session.Fail(status, "the key already exists and was not changed; `kvctl get` shows its value");
+  });
 }
 
 }  // namespace flotilla::kvctl

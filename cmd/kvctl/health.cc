@@ -129,15 +129,40 @@ bool MayHave(const v1::ListNodesResponse& nodes, const v1::NodeDescriptor& node,
   return node.weight() > 0 && has_room;
 }
 
+// The parts of a message about under-replicated shards.
+struct ShortageWording {
+  // Takes the keyspace, the number of shards, the worst shard, its voters and the wanted number.
+  const char* summary;
+  const char* being_repaired;
+  const char* needs_nodes;
+  const char* at_risk;
+  const char* eligible_nodes;  // takes the required labels
+};
+
+constexpr ShortageWording kReleasedShortageWording{
+    .summary = "`{}` lacks replicas of {} shard(s): shard {} has {} of {}",
+    .being_repaired = "; the balancer adds them",
+    .needs_nodes = "; it takes more nodes",
+    .at_risk = ", and the next loss stops it: add a node (`kvd --join`)",
+    .eligible_nodes = "; only active ones with room{} count"};
+
+constexpr ShortageWording kTerminalShortageWording{
+    .summary = "keyspace `{}` has {} under-replicated shard(s): shard {} has {} of {} replicas",
+    .being_repaired = "; the balancer is adding the missing ones",
+    .needs_nodes = "; full replication needs more nodes",
+    .at_risk = " and becomes unavailable if one of them fails: add a node (`kvd --join`)",
+    .eligible_nodes = "; only active nodes with free disk space{} are eligible"};
+
 // Which nodes would help; empty: any.
-std::string Wanted(const v1::Keyspace& keyspace, bool there_are_others) {
+std::string Wanted(const v1::Keyspace& keyspace, bool there_are_others,
+                   const ShortageWording& wording) {
   if (keyspace.require().empty() && !there_are_others) return "";
   std::string labels;
   for (const auto& [label, value] :
        std::map<std::string, std::string>(keyspace.require().begin(), keyspace.require().end())) {
     labels += fmt::format(" and {}={}", label, value);
   }
-  return fmt::format("; only active ones with room{} count", labels);
+  return fmt::format(fmt::runtime(wording.eligible_nodes), labels);
 }
 
 }  // namespace
@@ -172,6 +197,14 @@ std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers) 
     if (!asked) unasked.push_back(address);
   }
   return unasked;
+}
+
+void DropUnreachableNonMembers(std::vector<NodeAnswer>& answers) {
+  const auto members = MembersOf(answers);
+  if (members.empty()) return;
+  std::erase_if(answers, [&](const NodeAnswer& answer) {
+    return !answer.status.ok() && !members.contains(answer.address);
+  });
 }
 
 ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
@@ -238,7 +271,8 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
 }
 
 void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector<v1::Shard>& shards,
-                   const v1::ListNodesResponse& nodes, ClusterView& view) {
+                   const v1::ListNodesResponse& nodes, ClusterView& view, bool for_people) {
+  const ShortageWording& wording = for_people ? kTerminalShortageWording : kReleasedShortageWording;
   std::set<std::uint64_t> answering;
   for (const StatusLine& line : view.lines) {
     if (line.reachable && !HasLeft(line.node)) answering.insert(line.node_id);
@@ -253,20 +287,18 @@ void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector
       if (worst == nullptr || shard.voters_size() < worst->voters_size()) worst = &shard;
     }
     if (worst == nullptr || keyspace.dropping()) continue;
-    const std::string what =
-        fmt::format("`{}` lacks replicas of {} shard(s): shard {} has {} of {}", keyspace.name(),
-                    lacking, worst->group_id(), worst->voters_size(), wanted);
+    const std::string what = fmt::format(fmt::runtime(wording.summary), keyspace.name(), lacking,
+                                         worst->group_id(), worst->voters_size(), wanted);
     const auto fit = std::ranges::count_if(nodes.descriptors(), [&](const auto& node) {
       return answering.contains(node.node_id()) && MayHave(nodes, node, keyspace, *worst);
     });
-    const std::string which = Wanted(keyspace, answering.size() >= keyspace.replicas());
+    const std::string which = Wanted(keyspace, answering.size() >= keyspace.replicas(), wording);
     if (fit >= wanted) {
-      view.notes.push_back(what + "; the balancer adds them");
+      view.notes.push_back(what + wording.being_repaired);
     } else if (answering.size() == 1 || worst->voters_size() >= kVotersToLoseOne) {
-      view.notes.push_back(what + "; it takes more nodes" + which);
+      view.notes.push_back(what + wording.needs_nodes + which);
     } else {
-      view.problems.push_back(what + ", and the next loss stops it: add a node (`kvd --join`)" +
-                              which);
+      view.problems.push_back(what + wording.at_risk + which);
     }
   }
 }

@@ -59,14 +59,19 @@ std::vector<NodeSummary> NodesOf(const ClusterView& view);
 // Addresses of members that nobody has asked yet.
 std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers);
 
+// Removes the addresses that did not respond and belong to no member, unless no member responded.
+// The default endpoints are only guesses, so such an address is not a node.
+void DropUnreachableNonMembers(std::vector<NodeAnswer>& answers);
+
 // An endpoint that cannot be reached counts as a problem only when it is a member's address, or
 // when nobody answered.
 ClusterView ViewOf(const std::vector<NodeAnswer>& answers);
 
 // Adds the keyspaces whose shards have fewer replicas than they ask for. It is a problem where the
 // next loss stops a shard and there are too few nodes to mend that, which the balancer may give
-// replicas to; a cluster of one node is meant so.
+// replicas to; a cluster of one node is meant so. Without `for_people`, the messages keep the
+// released wording of plain and JSON output.
 void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector<v1::Shard>& shards,
-                   const v1::ListNodesResponse& nodes, ClusterView& view);
+                   const v1::ListNodesResponse& nodes, ClusterView& view, bool for_people = false);
 
 }  // namespace flotilla::kvctl

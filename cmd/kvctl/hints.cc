@@ -5,6 +5,22 @@
 #include "client/admin.h"
 
 namespace flotilla::kvctl {
+namespace {
+
+// A node holds requests until its cluster has formed, so the client sees only a timeout.
+constexpr char kMayBeForming[] =
+    "`kvctl status` shows whether nodes are down or the cluster has not formed yet";
+
+std::string UnknownOutcomeHint(const Status& status) {
+  const ErrorMetadata metadata = MetadataOf(status);
+  const auto request = metadata.find(std::string(client::kRequestMetadata));
+  if (request == metadata.end()) return "read the key to see whether the write took effect";
+  return request->second.find("Keyspace") != std::string::npos
+             ? "`kvctl keyspace show` shows whether the change took effect"
+             : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
+}
+
+}  // namespace
 
 std::string HintFor(const Status& status) {
   switch (ReasonOf(status)) {
@@ -19,7 +35,7 @@ std::string HintFor(const Status& status) {
     case Reason::kNotReady:
       return "retry shortly, or pass other nodes with --endpoints";
     case Reason::kDeadlineExceeded:
-      return "allow more time with --timeout, or check `kvctl status`";
+      return fmt::format("allow more time with --timeout; {}", kMayBeForming);
     case Reason::kOverloaded:
       return "retry shortly, with fewer concurrent requests";
     case Reason::kDiskFull:
@@ -45,14 +61,9 @@ std::string HintFor(const Status& status) {
     case Reason::kTxnNotFound:
       return "`kvctl txn list` shows the open transactions";
     case Reason::kOutcomeUnknown:
-    case Reason::kSessionExpired: {
-      const ErrorMetadata metadata = MetadataOf(status);
-      const auto request = metadata.find(std::string(client::kRequestMetadata));
-      if (request == metadata.end()) return "read the key to see whether the write took effect";
-      return request->second.find("Keyspace") != std::string::npos
-                 ? "`kvctl keyspace show` shows whether the change took effect"
-                 : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
-    }
+      return fmt::format("{}; {}", UnknownOutcomeHint(status), kMayBeForming);
+    case Reason::kSessionExpired:
+      return UnknownOutcomeHint(status);
     case Reason::kTimestampTooOld:
       return "read at a later timestamp; `kvctl keyspace alter --retention` keeps versions longer";
     case Reason::kNodeNotFound:

@@ -61,7 +61,7 @@ bool HasEnded(const v1::Job& job) {
          job.state() == v1::JOB_STATE_FAILED;
 }
 
-Status FollowJob(Session& session, std::uint64_t job_id) {
+Status FollowJob(Session& session, std::uint64_t job_id, std::string_view outcome) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::WatchJobsRequest request;
   request.set_job_id(job_id);
@@ -81,12 +81,13 @@ Status FollowJob(Session& session, std::uint64_t job_id) {
     return Error(Reason::kCancelled,
                  fmt::format("job {} ({}) was cancelled", job_id, Describe(last)));
   }
-  Report(session, JobJson(last), fmt::format("done: {}", Describe(last)));
+  const bool reworded = !outcome.empty() && session.ForPeople();
+  Report(session, JobJson(last), "done: " + (reworded ? std::string(outcome) : Describe(last)));
   return absl::OkStatus();
 }
 
-Status Begun(Session& session, std::uint64_t job_id, bool wait) {
-  if (job_id != 0 && wait) return FollowJob(session, job_id);
+Status Begun(Session& session, std::uint64_t job_id, bool wait, std::string_view outcome) {
+  if (job_id != 0 && wait) return FollowJob(session, job_id, outcome);
   Report(session, JsonObject().Number64("job_id", job_id),
          job_id == 0
              ? "done"

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 #include "base/status.h"
 #include "cmd/kvctl/json.h"
@@ -17,10 +18,11 @@ JsonObject JobJson(const v1::Job& job);
 bool HasEnded(const v1::Job& job);
 
 // Shows the job's steps on a terminal until it has ended, and then how. A job that failed or was
-// cancelled is an error.
-Status FollowJob(Session& session, std::uint64_t job_id);
+// cancelled is an error. If `outcome` is given, a person sees it in place of the job's description
+// when the job succeeds.
+Status FollowJob(Session& session, std::uint64_t job_id, std::string_view outcome = {});
 
 // After a command has begun a job: follows it, or only says its number.
-Status Begun(Session& session, std::uint64_t job_id, bool wait);
+Status Begun(Session& session, std::uint64_t job_id, bool wait, std::string_view outcome = {});
 
 }  // namespace flotilla::kvctl

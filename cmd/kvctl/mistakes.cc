@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <string_view>
 
 namespace flotilla::kvctl {
 namespace {
@@ -21,6 +22,14 @@ std::size_t EditDistance(const std::string& a, const std::string& b) {
     }
   }
   return row[b.size()];
+}
+
+// What to use instead of a command of etcdctl; empty for any other word.
+std::string_view EtcdctlAdvice(std::string_view word) {
+  if (word == "del") return "use `kvctl delete KEY` or `kvctl delete --prefix PREFIX`";
+  if (word == "watch") return "Flotilla has no watches yet: poll with `kvctl get` or `kvctl scan`";
+  if (word == "endpoint" || word == "health") return "use `kvctl status`";
+  return "";
 }
 
 std::string Meant(const std::string& nearest) {
@@ -76,17 +85,30 @@ std::string Nearest(const std::string& word, const std::vector<std::string>& can
 }
 
 std::string UnknownCommand(const CLI::App& parent, const std::string& word) {
+  if (const std::string_view advice = EtcdctlAdvice(word);
+      !advice.empty() && parent.get_parent() == nullptr) {
+    return fmt::format("unknown command '{}'; {}", word, advice);
+  }
   return fmt::format("unknown command '{}'{}", word, Meant(Nearest(word, SubcommandsOf(parent))));
 }
 
 std::string Explain(const CLI::App& app, const CLI::ParseError& error) {
   const CLI::App* innermost = Innermost(&app);
   const auto extras = app.remaining(true);
+  // The command is the mistake, not its options. In `endpoint status`, CLI11 finds `status`.
+  if (!extras.empty() &&
+      (innermost == &app ? !EtcdctlAdvice(extras.front()).empty()
+                         : extras.front() == "endpoint" && PathOf(innermost) == "kvctl status")) {
+    return UnknownCommand(app, extras.front());
+  }
   const auto flag = std::find_if(extras.begin(), extras.end(), [](const std::string& extra) {
     return extra.size() > 1 && extra[0] == '-';
   });
   if (flag != extras.end()) {
     const std::string name = flag->substr(0, flag->find('='));
+    if (name == "--prefix" && PathOf(innermost) == "kvctl get") {
+      return "unknown option --prefix; use `kvctl scan --prefix PREFIX` to read keys by prefix";
+    }
     return fmt::format("unknown option {}{}", name, Meant(Nearest(name, FlagsOf(innermost))));
   }
   const auto commands = SubcommandsOf(*innermost);

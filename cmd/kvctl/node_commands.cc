@@ -41,7 +41,7 @@ Status ListNodes(Session& session) {
   const Format format = session.FormatFor(true);
   JsonArray json;
   Table table({"node", "address", "state", "role", "labels", ">weight", ">replicas", ">leaders",
-               ">req/s", ">data", ">disk"});
+               ">req/s", ">data", ">capacity"});
   for (const v1::NodeDescriptor& node : nodes.descriptors()) {
     const v1::NodeReport& report = ReportOf(nodes, node.node_id());
     JsonObject labels;
@@ -88,8 +88,9 @@ struct DrainFlags {
 };
 
 template <class Response>
-Status Told(Session& session, const Response& response, const DrainFlags& flags) {
-  if (!flags.dry_run) return Begun(session, response.job_id(), flags.wait);
+Status Told(Session& session, const Response& response, const DrainFlags& flags,
+            std::string_view outcome = {}) {
+  if (!flags.dry_run) return Begun(session, response.job_id(), flags.wait, outcome);
   std::string_view plan = response.plan();
   while (!plan.empty() && plan.back() == '\n') plan.remove_suffix(1);
   Report(session, JsonObject().Text("plan", plan),
@@ -129,7 +130,8 @@ Status Decommission(Session& session, const DrainFlags& flags) {
   request.set_node_id(node);
   request.set_dry_run(flags.dry_run);
   ASSIGN_OR_RETURN(const v1::DecommissionNodeResponse response, admin->DecommissionNode(request));
-  return Told(session, response, flags);
+  return Told(session, response, flags,
+              fmt::format("n{} is decommissioned and has been removed from the cluster", node));
 }
 
 Status ShowTimestamp(Session& session) {
@@ -174,7 +176,11 @@ void AddNodeCommands(CLI::App& app, Session& session) {
     return command;
   };
   CLI::App* command = AddCommand(
-      *node, "list", "List the nodes with their state, labels, weight, load and disk use.",
+      *node, "list",
+      "List the nodes with their state, labels, weight, load and disk use.\n\nDATA is the size of "
+      "the node's replicas. CAPACITY (disk_bytes in JSON) is DATA plus the space that is still "
+      "available on its disk, as `df` shows it. The balancer fills a node to at most 90% of its "
+      "capacity.",
       {{"", "kvctl node list -o table"}});
   command->callback([=, &session] { run(ListNodes(session)); });
   command = add_drain("drain",

@@ -200,10 +200,12 @@ int Session::Finish() {
               "the output is incomplete: free disk space, or write it elsewhere");
 }
 
-int Session::Fail(const Status& status) {
+int Session::Fail(const Status& status) { return Fail(status, HintFor(status)); }
+
+int Session::Fail(const Status& status, std::string_view hint) {
   const Reason reason = ReasonOf(status);
   const int code = InfoOf(reason).exit_code;
-  Fail(code, MessageOf(status), HintFor(status));
+  Fail(code, MessageOf(status), hint);
   Detail(fmt::format("reason: {}", InfoOf(reason).name));
   return code;
 }

@@ -36,6 +36,7 @@ enum class Format : unsigned char { kAuto, kTable, kJson, kPlain };
 
 struct GlobalFlags {
   std::vector<std::string> endpoints = {"127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"};
+  bool endpoints_given = false;  // by --endpoints or KVCTL_ENDPOINTS
   std::string keyspace;
   bool keyspace_given = false;   // --keyspace was given, perhaps with an empty value
   std::string consistency;       // empty: as the flags below say, or else the strongest
@@ -112,6 +113,8 @@ class Session {
 
   // Prints "error: ..." and "hint:  ..."; returns, and sets, the exit code of the reason.
   int Fail(const Status& status);
+  // The same, with a hint from the command instead of the one for the reason.
+  int Fail(const Status& status, std::string_view hint);
   int Fail(int code, std::string_view error, std::string_view hint);
   // At the end of the run: its exit code, which tells also of output that could not be written.
   int Finish();

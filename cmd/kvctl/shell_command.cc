@@ -14,6 +14,15 @@ constexpr char kHelp[] =
     "\nIn this shell, type commands without `kvctl`, and quote words that contain spaces.\n"
     "Ctrl-C cancels the line or the running command. `exit` or Ctrl-D leaves.";
 
+// Commands copied from the help or the manual begin with the program's name.
+ScriptCommand WithoutProgramName(ScriptCommand command) {
+  if (command.words.size() > 1 && command.Name() == "kvctl") {
+    command.words.erase(command.words.begin());
+    command.columns.erase(command.columns.begin());
+  }
+  return command;
+}
+
 bool IsShellExit(const ScriptCommand& command) {
   return command.Name() == "exit" || command.Name() == "quit";
 }
@@ -47,9 +56,9 @@ void RunInteractively(Session& session) {
     if (!commands.ok()) {
       session.Fail(commands.status());
     } else if (!commands->empty()) {
-      if (IsShellExit(commands->front())) break;
-      RunInChildProcess(session, editor.ctrl_c(),
-                        [&] { RunShellCommand(session, commands->front()); });
+      const ScriptCommand command = WithoutProgramName(commands->front());
+      if (IsShellExit(command)) break;
+      RunInChildProcess(session, editor.ctrl_c(), [&] { RunShellCommand(session, command); });
     }
   }
   session.exit_code = kDone;
@@ -59,7 +68,8 @@ void RunInteractively(Session& session) {
 void RunScript(Session& session) {
   const auto run = [&session](const ScriptCommand& command) {
     session.script_position = command.Where();
-    const bool more = RunShellCommand(session, command) && session.exit_code == kDone;
+    const bool more =
+        RunShellCommand(session, WithoutProgramName(command)) && session.exit_code == kDone;
     session.script_position.clear();
     return more;
   };
@@ -74,7 +84,8 @@ void AddShellCommand(CLI::App& app, Session& session) {
   CLI::App* command = AddCommand(
       app, "shell",
       "Run kvctl commands at an interactive prompt, or from a pipe.\n\n"
-      "Type commands without `kvctl`. Global options given to `kvctl shell` apply to every "
+      "The leading `kvctl` of a command is optional. Global options given to `kvctl shell` apply "
+      "to every "
       "command; those on a line apply to that line only. Tab completes commands and options, "
       "Ctrl-C cancels the line or the running command, and `exit` or Ctrl-D leaves. The history is "
       "kept in $XDG_STATE_HOME/kvctl_history, or else in ~/.kvctl_history.\n\n"

@@ -113,7 +113,8 @@ Status AskForReplicas(Session& session, ClusterView& view) {
                    admin->Directory(&v1::Directory::Stub::ListKeyspaces, {}));
   ASSIGN_OR_RETURN(const std::vector<v1::Shard> shards, FetchShards(session, {}));
   ASSIGN_OR_RETURN(const v1::ListNodesResponse nodes, admin->ListNodes());
-  CountReplicas({keyspaces.keyspaces().begin(), keyspaces.keyspaces().end()}, shards, nodes, view);
+  CountReplicas({keyspaces.keyspaces().begin(), keyspaces.keyspaces().end()}, shards, nodes, view,
+                session.ForPeople());
   return absl::OkStatus();
 }
 
@@ -168,7 +169,8 @@ void AddStatusCommand(CLI::App& app, Session& session) {
                  "Show the state of every node and check the cluster's health.\n\n"
                  "For each node, DIRECTORY is its role in the Raft group that stores the cluster's "
                  "metadata, SHARDS is the number of shards with a replica on it, LEADS is how many "
-                 "of those it leads, and LAG is its largest replication lag in log entries.\n\n"
+                 "of those it leads, and LAG is its largest replication lag in log entries. DISK "
+                 "and LOG are the space that its replicas and its write-ahead log use.\n\n"
                  "The exit code is 9 if there is a problem, such as an unreachable node or a group "
                  "without a leader.",
                  {{"", "kvctl status"},

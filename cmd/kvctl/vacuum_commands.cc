@@ -1,5 +1,6 @@
 // vacuum status|run: the collector of old versions, on every node.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
@@ -20,6 +21,9 @@ namespace {
 
 // For one group on one node; a node that does not answer any more is noticed sooner.
 constexpr Duration kRunTimeout = std::chrono::hours(1);
+// A node listens for the open transactions of its peers for 5 s after it starts, and checks once a
+// second whether that time is over (shard/vacuum/readers.h).
+constexpr std::int64_t kVacuumWarmUpSeconds = 7;
 
 double Seconds(const google::protobuf::Duration& duration) {
   return static_cast<double>(duration.seconds()) + static_cast<double>(duration.nanos()) / 1e9;
@@ -134,7 +138,20 @@ struct Place {
   std::uint64_t node_id = 0;
   std::uint64_t group_id = 0;
   bool leads = false;
+  bool just_started = false;
 };
+
+void WarnOfRecentStarts(const Session& session, const std::vector<Place>& places) {
+  std::set<std::string> nodes;
+  for (const Place& place : places) {
+    if (place.just_started) nodes.insert(fmt::format("n{}", place.node_id));
+  }
+  if (nodes.empty()) return;
+  session.Warn(fmt::format(
+      "{} started only seconds ago. A node keeps extra versions until it has heard which "
+      "transactions are open on other nodes: run this command again in {} seconds to remove them",
+      fmt::join(nodes, ", "), kVacuumWarmUpSeconds));
+}
 
 StatusOr<std::vector<Place>> PlacesOf(Session& session, const std::vector<std::uint64_t>& wanted) {
   ASSIGN_OR_RETURN(const ClusterView view, AskEveryNode(session));
@@ -159,7 +176,8 @@ StatusOr<std::vector<Place>> PlacesOf(Session& session, const std::vector<std::u
     places.push_back({.address = line.address,
                       .node_id = line.node_id,
                       .group_id = line.group.group_id(),
-                      .leads = line.group.role() == v1::ROLE_LEADER});
+                      .leads = line.group.role() == v1::ROLE_LEADER,
+                      .just_started = line.node.uptime().seconds() < kVacuumWarmUpSeconds});
   }
   std::ranges::sort(places, {}, [](const Place& place) {
     return std::tuple(place.group_id, !place.leads, place.node_id);
@@ -171,6 +189,7 @@ StatusOr<std::vector<Place>> PlacesOf(Session& session, const std::vector<std::u
 
 Status Run(Session& session, const std::vector<std::uint64_t>& groups) {
   ASSIGN_OR_RETURN(const std::vector<Place> places, PlacesOf(session, groups));
+  WarnOfRecentStarts(session, places);
   ASSIGN_OR_RETURN(auto* const regular, session.Admin());
   client::Admin admin(regular->endpoints(), kRunTimeout);
   const Format format = session.FormatFor(true);
@@ -234,7 +253,9 @@ void AddVacuumCommands(CLI::App& app, Session& session) {
   command->callback([=, &session] { run(ShowStatus(session)); });
   command = AddCommand(*vacuum, "run",
                        "Remove old versions now.\n\nKeeps versions that are within the retention "
-                       "period or that an open transaction needs.",
+                       "period or that an open transaction needs. For a few seconds after it "
+                       "starts, a node does not yet know the transactions of other nodes and keeps "
+                       "more; the command then prints a warning.",
                        {{"", "kvctl vacuum run --keyspace orders"}});
   command->add_option(
       "GROUP", *groups,

@@ -111,6 +111,17 @@ class Dev(StartTest):
         self.start_dev()
         self.assertIn("hello", self.run_program("kvctl", "get", "greeting").stdout)
 
+    @needs_default_ports
+    def test_unused_default_endpoints_are_not_reported(self):
+        self.start_dev()
+        self.run_program("kvctl", "put", "a", "b")  # waits for the shard's first leader
+        for command in ("status", "status -o json", "txn list", "lock list", "vacuum status"):
+            result = self.run_program("kvctl", *command.split())
+            self.assertNotRegex(result.stdout + result.stderr, r":710[23]")
+        named = self.run_program("kvctl", "status", "--endpoints",
+                                 "127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103")
+        self.assertRegex(named.stdout, r"127.0.0.1:7102 +unreachable")
+
     def test_other_addresses_and_another_directory(self):
         for _ in range(2):  # The second start moves the node to new ports.
             addresses = free_addresses()
@@ -165,6 +176,27 @@ class Dev(StartTest):
         self.nodes[1].start(self.join, 0)
         self.wait_ready()
         self.assert_refuses_all_nodes()
+
+
+class Member(StartTest):
+    def test_only_a_member_starts_without_join_and_bootstrap_expect(self):
+        addresses = free_addresses()
+        for check in ([], ["--check-config"]):
+            result = self.run_program("kvd", "--bootstrap-expect=0", *addresses, *check, code=2)
+            self.assertRegex(result.stderr, "^error: no cluster is configured.*`flotilla-data`")
+        self.assertEqual(list(self.directory.iterdir()), [])
+
+        for expect in (1, 0, 3):
+            process, _ = self.spawn(f"--bootstrap-expect={expect}", *addresses)
+            wait_for("the node", lambda: process.poll() is not None
+                     or harness.fetch(f"http://{addresses[3]}/readyz")[0] == 200)
+            self.kvctl("put", f"key{expect}", "value", endpoints=[addresses[1]])
+            self.assertEqual(self.kvctl("get", "key1", endpoints=[addresses[1]]).stdout, "value")
+            self.stop(process)
+        self.run_program("kvd", "--bootstrap-expect=0", "--check-config")
+
+        (self.directory / "flotilla-data/IDENTITY").write_text("corrupt")
+        self.assertIn("IDENTITY", self.run_program("kvd", *addresses, code=1).stderr)
 
 
 class Notifications(StartTest):

@@ -120,11 +120,31 @@ TEST_F(KvctlCommands, HexIsOfValuesInFilesToo) {
   std::remove(path.c_str());
 }
 
+TEST_F(KvctlCommands, HabitsFromEtcdctlGetAdvice) {
+  const std::pair<std::vector<std::string>, const char*> cases[] = {
+      {{"del", "k"}, "`kvctl delete KEY`"},
+      {{"del", "k", "--prefix"}, "`kvctl delete --prefix PREFIX`"},
+      {{"get", "k", "--prefix"}, "`kvctl scan --prefix PREFIX`"},
+      {{"watch", "k"}, "no watches"},
+      {{"endpoint", "status"}, "use `kvctl status`"},
+      {{"endpoint", "health", "--cluster"}, "use `kvctl status`"},
+      {{"health"}, "use `kvctl status`"},
+      {{"put", "k", "v", "watch"}, "unexpected argument 'watch'"}};
+  for (const auto& [words, advice] : cases) {
+    const Outcome outcome = Run(words);
+    EXPECT_EQ(outcome.exit_code, 2) << words.front();
+    EXPECT_NE(outcome.err.find(advice), std::string::npos) << outcome.err;
+  }
+}
+
 TEST_F(KvctlCommands, CasTellsAConflictAndTheActualVersion) {
   EXPECT_EQ(Run({"cas", "k", "v1", "--if-absent"}).exit_code, 0);
   const Outcome again = Run({"cas", "k", "v2", "--if-absent"});
   EXPECT_EQ(again.exit_code, 4);
-  EXPECT_NE(again.err.find("hint:  the key is at version "), std::string::npos) << again.err;
+  EXPECT_NE(again.err.find("hint:  the key already exists"), std::string::npos) << again.err;
+  EXPECT_EQ(again.err.find("--if-version"), std::string::npos) << again.err;
+  const Outcome stale = Run({"cas", "k", "v2", "--if-version", "1"});
+  EXPECT_NE(stale.err.find("hint:  the key is at version "), std::string::npos) << stale.err;
   EXPECT_EQ(Run({"cas", "k", "v2", "--if-value", "v1"}).exit_code, 0);
   EXPECT_EQ(Run({"cas", "k", "v3", "--if-version", "1"}).exit_code, 4);
   EXPECT_EQ(Run({"cas", "k", "--delete", "--if-exists"}).exit_code, 0);

@@ -349,7 +349,7 @@ TEST_F(KvctlDirectory, WhatHasEndedIsNotCalledCancelled) {
 TEST_F(KvctlDirectory, NodesAreListedDrainedAndTakenBack) {
   EXPECT_EQ(Run({"node", "list"}).out, "3\thost3:7101\tsuspect\tdraining\tdisk=ssd,zone=c\n");
   EXPECT_THAT(Run({"node", "list", "-o", "table"}).out,
-              HasSubstr("7        2     15  3.0 MiB  1.0 GiB"));
+              HasSubstr("7        2     15  3.0 MiB   1.0 GiB"));
   server_.plan = "move shard 2 from n3 to n1: n3 drains\n";
   EXPECT_EQ(Run({"node", "drain", "host3:7101", "--dry-run"}).out,
             "move shard 2 from n3 to n1: n3 drains\n");
@@ -360,6 +360,10 @@ TEST_F(KvctlDirectory, NodesAreListedDrainedAndTakenBack) {
   EXPECT_EQ(server_.asked.back(), "DrainNodeRequest node_id: 3 undo: true");
   EXPECT_EQ(Run({"node", "decommission", "n3", "--no-wait"}).exit_code, 0);
   EXPECT_EQ(server_.asked.back(), "DecommissionNodeRequest node_id: 3");
+}
+
+TEST_F(KvctlDirectory, TheNodeTableCallsTheCapacityByItsName) {
+  EXPECT_THAT(Run({"node", "list", "-o", "table"}).out, HasSubstr("DATA  CAPACITY\n"));
 }
 
 TEST_F(KvctlDirectory, ATimestampIsANumberAndATime) {

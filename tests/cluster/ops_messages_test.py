@@ -1,0 +1,69 @@
+#!/usr/bin/env python3
+"""What kvctl and the logs tell an operator in situations that are easy to misread.
+
+usage: ops_messages_test.py BIN_DIRECTORY [TEST...]
+"""
+
+import subprocess
+import unittest
+
+import harness
+from harness import wait_for
+
+harness.start()
+
+
+class Messages(harness.Cluster):
+    def test_a_timeout_suggests_that_the_cluster_has_not_formed(self):
+        node = harness.Node(self.directory, 1, harness.free_ports(2))
+        self.nodes = [node]
+        node.start([node.address], 3)
+        wait_for("the node", lambda: harness.fetch(f"http://{node.http}/healthz")[0] == 200)
+        for command in ("get a", "put a b", "keyspace list"):
+            result = self.kvctl("--timeout", "500ms", *command.split(), check=False)
+            self.assertRegex(result.stderr, "hint: .*the cluster has not formed yet")
+
+    def test_vacuum_warns_only_while_a_node_has_just_started(self):
+        self.form(1)
+        self.assertIn("n1 started only seconds ago", self.kvctl("vacuum", "run").stderr)
+        wait_for("the warning to end", lambda: not self.kvctl("vacuum", "run").stderr, pause=0.5)
+
+    def test_under_replication_is_reworded_only_for_people(self):
+        self.form(1)
+        self.kvctl("put", "a", "b")  # waits for the shard's first leader
+        self.assertIn("1 of 3 replicas; full replication needs more nodes",
+                      self.kvctl("status", "-o", "table").stdout)
+        for output in ("plain", "json"):
+            self.assertIn("1 of 3; it takes more nodes", self.kvctl("status", "-o", output).stdout)
+
+    def test_the_shell_accepts_the_program_name(self):
+        self.form(1)
+        result = subprocess.run(self.shell(), input="kvctl put a kvctl\nkvctl get a\n", text=True,
+                                capture_output=True, timeout=60)
+        self.assertEqual((result.stdout, result.stderr), ("ok\nkvctl\n", ""))
+
+    def test_recovery_explains_its_figures(self):
+        self.form(1)
+        self.nodes[0].end()
+        self.start(self.nodes[0])
+        wait_for("the log line", lambda: "MiB of preallocated log files" in self.nodes[0].log(), 20)
+
+    def test_a_decommissioned_node_is_confirmed_and_does_not_accuse_its_peers(self):
+        self.form(4)
+        leaving, stopped = self.nodes[3], self.nodes[2]
+        members = self.others(leaving)
+        result = self.kvctl("node", "decommission", leaving.address, "-o", "table")
+        self.assertRegex(result.stdout, r"n\d is decommissioned and has been removed")
+        self.assertNotIn(leaving.address, self.kvctl("member", "list", nodes=members).stdout)
+        wait_for("the node to notice", lambda: "is no longer a member" in leaving.log())
+
+        # A real failure serves as the clock: the removed node has heard nothing for longer.
+        stopped.end()
+        before = len(members[0].log())
+        wait_for("a member to report it", lambda: "is down or" in members[0].log()[before:])
+        self.assertNotRegex(leaving.log().split("is no longer a member")[1],
+                            "suspected to be down|is down or")
+
+
+if __name__ == "__main__":
+    unittest.main()
