@@ -17,9 +17,11 @@ using PageMemory = std::unique_ptr<char, FreePages>;
 // Whole pages.
 inline PageMemory AllocatePages(std::size_t bytes) {
   CHECK_EQ(bytes % kPageBytes, 0u);
-  PageMemory memory(static_cast<char*>(std::aligned_alloc(kPageBytes, bytes)));
-  CHECK(memory != nullptr);
-  return memory;
+  // Not aligned_alloc(): conda-forge's jemalloc replaces free() but not that function.
+  void* memory = nullptr;
+  const int error = posix_memalign(&memory, kPageBytes, bytes);
+  CHECK_EQ(error, 0);
+  return PageMemory(static_cast<char*>(memory));
 }
 
 }  // namespace flotilla::raft::log

@@ -198,6 +198,8 @@ def check(root):
                 report(f"{name}:{number}: clocks, threads, sleeps and chance appear in base/ only")
             if in_product and "NewIterator(" in line and name != "kv/database.cc":
                 report(f"{name}:{number}: rows are gone through by Database::Iterate()")
+            if "aligned_alloc(" in line and not line.lstrip().startswith("//"):
+                report(f"{name}:{number}: conda-forge's jemalloc lacks aligned_alloc; use posix_memalign")
             if UNDONE.search(line):
                 report(f"{name}:{number}: left undone in words")
     for folder in ALLOWED:
@@ -244,6 +246,7 @@ def self_test():
             "kv/c.cc": "std::this_thread::sleep_for(x);\n",
             "kv/d.cc": "\n" * 700,
             "kv/f.cc": "db.NewIterator(options);\n",
+            "kv/h.cc": "std::aligned_alloc(8, 8);\n",
             "kv/g.cc": "if (Planted(Plant::kUnknown)) return;\n",
             "base/planted.inc": 'FLOTILLA_PLANT(kUnused, "unused", "")\n',
             "kv/e.cc": "return Error(Reason::kLater);\n",
@@ -269,7 +272,8 @@ def self_test():
         found = "\n".join(check(root))
         PROMISED_REASONS.remove("PROMISED")
         for expected in ("base/ must not include raft/group.h", "the core must not include",
-                         "gRPC appears", "clocks, threads", "700 lines", "has no README",
+                         "gRPC appears", "clocks, threads", "700 lines", "use posix_memalign",
+                         "has no README",
                          "no test provokes C_SORTED", "PROMISED is returned by now",
                          "rows are gone through by", "has no kUnknown", "kUnused is planted nowhere"):
             assert expected in found, expected
