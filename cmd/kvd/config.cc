@@ -344,10 +344,8 @@ class Loader {
     if (config.bootstrap_expect > 0 || explained) return;
     mistakes_.push_back(
         fmt::format("no cluster is configured, and the data directory `{}` is new or cannot be "
-                    "read: set --join "
-                    "to join a cluster, or --bootstrap-expect to bootstrap one; --dev starts a "
-                    "one-node cluster "
-                    "for development",
+                    "read: set --join to join a cluster, or --bootstrap-expect to bootstrap one; "
+                    "--dev starts a one-node cluster for development",
                     config.data_dir));
   }
 

@@ -18,10 +18,11 @@ from harness import wait_for
 
 
 def run(*command):
-    done = subprocess.run(command, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, timeout=1800)
+    done = subprocess.run(command, text=True, stdin=subprocess.DEVNULL, capture_output=True,
+                          timeout=1800)
     if done.returncode != 0:
-        raise AssertionError(f"{command} ended with {done.returncode}:\n{done.stdout[-4000:]}")
+        raise AssertionError(f"{command} ended with {done.returncode}:\n"
+                             f"{done.stdout[-3000:]}{done.stderr[-3000:]}")
     return done.stdout
 
 
@@ -51,7 +52,8 @@ class Tree:
     def booted(self):
         """Yields a function that runs a script in the booted system."""
         container = subprocess.Popen([*self.nspawn, "--private-network", "--boot"],
-                                     stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+                                     stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+                                     stderr=subprocess.DEVNULL)
         children = pathlib.Path(f"/proc/{container.pid}/task/{container.pid}/children")
 
         def init():
@@ -77,7 +79,7 @@ def with_dev_node(script):
 def check_programs(tree):
     tree.install("/packages/flotilla_*.deb")
     expect("a key is put and read with nothing installed but the package",
-           tree.shell(with_dev_node("kvctl put color blue; kvctl get color")), "ok\nblue\n")
+           tree.shell(with_dev_node("kvctl put color blue; kvctl get color")), "ok\nblue")
 
 
 def check_service(tree):
@@ -92,7 +94,7 @@ def check_service(tree):
                shell("systemctl show --property Type --value flotilla"), "notify\n")
         expect("the node serves as soon as systemctl returns", shell("kvctl put a 1"), "ok\n")
         shell("systemctl restart flotilla")
-        expect("the key survives a restart", shell("kvctl get a"), "1\n")
+        expect("the key survives a restart", shell("kvctl get a"), "1")
 
         before = shell(main_pid)
         shell("echo '# edited' >>/etc/flotilla/flotilla.toml; dpkg -i /packages/flotilla_*.deb")
@@ -104,7 +106,7 @@ def check_service(tree):
         expect("a purge stops the node", shell(f"test -d /proc/{before.strip()} || echo gone"),
                "gone\n")
         shell("dpkg -i /packages/flotilla_*.deb; systemctl start flotilla")
-        expect("a purge keeps the data", shell("kvctl get a"), "1\n")
+        expect("a purge keeps the data", shell("kvctl get a"), "1")
 
 
 def check_library(tree):

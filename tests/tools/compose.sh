@@ -52,5 +52,7 @@ compose_check() {
   local count program
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" /usr/bin/docker-compose; done
   program=$(compose_v2)
+  # BuildKit has a cache of its own, and would compile everything a second time.
+  export DOCKER_BUILDKIT=${DOCKER_BUILDKIT:-0}
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" "$program"; done
 }
