@@ -92,7 +92,8 @@ class Installation(harness.Cluster):
 
         self.form(1)
         self.assertEqual(run(build / "app", self.endpoints()), manual.OUTPUT)
-        call = "import ctypes, sys; print(ctypes.CDLL(sys.argv[1]).CountNodes(sys.argv[2].encode()))"
+        call = ("import ctypes, sys\n"
+                "print(ctypes.CDLL(sys.argv[1]).CountNodes(sys.argv[2].encode()))")
         self.assertEqual(
             run(sys.executable, "-c", call, build / "neighbor/libplugin.so", self.endpoints()),
             "1\n")
