@@ -19,7 +19,7 @@
 #include "kv/engine_errors.h"
 #include "kv/engine_monitor.h"
 #include "kv/space.h"
-#include "kv/store.h"
+#include "kv/store_options.h"
 #include "kv/vacuum_plan.h"
 
 namespace flotilla::kv {

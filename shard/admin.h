@@ -17,7 +17,7 @@
 #include "base/status.h"
 #include "raft/peer_calls.h"
 #include "shard/members.h"
-#include "shard/node.h"
+#include "shard/member_info.h"
 #include "shard/replica.h"
 
 namespace flotilla {

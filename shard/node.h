@@ -29,6 +29,7 @@
 #include "shard/health/health.h"
 #include "shard/locking/lock_info.h"
 #include "shard/lost_writes_calls.h"
+#include "shard/member_info.h"
 #include "shard/placement/balancer.h"
 #include "shard/replica_capacity.h"
 #include "shard/replica_lag.h"
@@ -115,16 +116,6 @@ struct NodeOptions {
 
 // kLeft: it was removed from the cluster, and refers everybody to the others.
 enum class NodeState : std::uint8_t { kForming, kJoining, kServing, kStopping, kSlowDisk, kLeft };
-
-struct MemberInfo {
-  NodeId node;
-  std::string address;
-  bool voter = false;
-  raft::Index match;  // the leader's view; 0 elsewhere
-  bool active = false;
-  bool in_snapshot = false;
-  std::optional<ReplicaLag> lag = {};  // of a follower, by its leader's view
-};
 
 struct GroupInfo {
   GroupId group;
