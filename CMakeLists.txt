@@ -19,7 +19,7 @@ if(FLOTILLA_PROGRAMS
     "library with this compiler, pass -DFLOTILLA_PROGRAMS=OFF.")
 endif()
 
-list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/base/cmake)
+list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/scripts/cmake)
 include(GNUInstallDirs)
 include(FlotillaTargets)
 include(FlotillaDependencies)

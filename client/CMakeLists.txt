@@ -1,4 +1,4 @@
-flotilla_sources(sources)
+flotilla_sources(sources FOLDERS internal/*)
 flotilla_client_library(flotilla_client
   SOURCES ${sources}
   DEPS flotilla_core flotilla_api flotilla_grpc_threads)

@@ -7,13 +7,13 @@
 #include "base/address.h"
 #include "base/random.h"
 #include "base/session_token.h"
-#include "client/attempts.h"
-#include "client/dispatcher.h"
-#include "client/own_world.h"
-#include "client/transact.h"
-#include "client/transactor.h"
-#include "client/waiter.h"
-#include "client/wire.h"
+#include "client/internal/call/waiter.h"
+#include "client/internal/dispatch/dispatcher.h"
+#include "client/internal/policy/attempts.h"
+#include "client/internal/transport/own_world.h"
+#include "client/internal/txn/transact.h"
+#include "client/internal/txn/transactor.h"
+#include "client/internal/wire/wire.h"
 
 namespace flotilla::client {
 namespace {

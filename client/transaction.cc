@@ -7,12 +7,12 @@
 #include <optional>
 #include <utility>
 
-#include "client/retry.h"
-#include "client/transact.h"
-#include "client/transactor.h"
-#include "client/txn_requests.h"
-#include "client/waiter.h"
-#include "client/wire.h"
+#include "client/internal/call/waiter.h"
+#include "client/internal/policy/retry.h"
+#include "client/internal/txn/transact.h"
+#include "client/internal/txn/transactor.h"
+#include "client/internal/wire/txn_requests.h"
+#include "client/internal/wire/wire.h"
 
 namespace flotilla::client {
 namespace {

@@ -13,8 +13,8 @@ install(EXPORT flotillaTargets
 # Later releases keep the API of earlier ones.
 write_basic_package_version_file(flotillaConfigVersion.cmake COMPATIBILITY AnyNewerVersion)
 install(FILES
-    ${PROJECT_SOURCE_DIR}/base/cmake/flotillaConfig.cmake
-    ${PROJECT_SOURCE_DIR}/base/cmake/FlotillaClientDependencies.cmake
+    ${PROJECT_SOURCE_DIR}/scripts/cmake/flotillaConfig.cmake
+    ${PROJECT_SOURCE_DIR}/scripts/cmake/FlotillaClientDependencies.cmake
     ${CMAKE_CURRENT_BINARY_DIR}/flotillaConfigVersion.cmake
   DESTINATION ${package_directory} COMPONENT development)
 

@@ -3,10 +3,11 @@
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 # This layer depends on one file only, so that it outlives changes to the code.
-COPY tests/tools/setup.sh tests/tools/
-RUN bash -c 'source tests/tools/setup.sh \
+COPY scripts/setup.sh scripts/
+RUN bash -c 'source scripts/setup.sh \
     && install_packages "${program_packages[@]}" "${packaging_packages[@]}"'
 COPY CMakeLists.txt CMakePresets.json ./
+COPY scripts/cmake scripts/cmake
 COPY base base
 COPY proto proto
 COPY raft raft

@@ -16,15 +16,15 @@
 #include <string>
 #include <vector>
 
-#include "kv/command.h"
-#include "kv/control.h"
-#include "kv/limits.h"
-#include "kv/request.h"
-#include "kv/shard_range.h"
-#include "kv/space.h"
-#include "kv/store_options.h"
+#include "kv/engine/space.h"
+#include "kv/engine/vacuum_plan.h"
+#include "kv/format/command.h"
+#include "kv/format/control.h"
 #include "kv/txn/locks.h"
-#include "kv/vacuum_plan.h"
+#include "kv/types/limits.h"
+#include "kv/types/request.h"
+#include "kv/types/shard_range.h"
+#include "kv/types/store_options.h"
 #include "raft/state_machine.h"
 
 namespace flotilla::kv {
@@ -72,7 +72,7 @@ struct VersionStats {
   std::uint64_t live() const { return versions - dead; }
 };
 
-// One pass of the collector over a group's files, in slices (kv/vacuum_plan.h).
+// One pass of the collector over a group's files, in slices (kv/engine/vacuum_plan.h).
 struct VacuumPass {
   // As in VacuumRules.
   double fraction_min = 0.05;

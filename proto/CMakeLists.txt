@@ -47,7 +47,7 @@ flotilla_generate(api_sources
 # The generated headers as users get them, with nothing under google/.
 set(public_directory ${PROJECT_BINARY_DIR}/include)
 set(public_stamp ${CMAKE_CURRENT_BINARY_DIR}/public_headers.stamp)
-set(export_script ${PROJECT_SOURCE_DIR}/base/cmake/ExportGeneratedHeaders.cmake)
+set(export_script ${PROJECT_SOURCE_DIR}/scripts/cmake/ExportGeneratedHeaders.cmake)
 file(MAKE_DIRECTORY ${public_directory})
 add_custom_command(
   OUTPUT ${public_stamp}

@@ -10,7 +10,7 @@
 //                      ▼               ▼               ▼              ▼
 //                  Persister       transport       ApplyPump     snapshots
 //
-// Place in the picture: below shard/replica.h, which proposes and reads through it.
+// Place in the picture: below shard/replica/replica.h, which proposes and reads through it.
 // Threads: methods marked "any thread" may be called from anywhere, all others on the raft strand.
 #pragma once
 

@@ -30,14 +30,14 @@ enum class PeerMethod : std::uint32_t {
   kSnapshotPart = 4,
   kAdmin = 5,       // membership, transfer, snapshot: see shard/admin_codec.h
   kTimestamps = 6,  // of the oracle
-  kNodeStats = 8,   // one way: shard/node_stats.h
+  kNodeStats = 8,   // one way: shard/control/node_stats.h
   kWhoLeads = 7,    // a group, for a node that has no replica of it
   kGossip = 9,      // one way: shard/gossip/codec.h
-  kWaits = 10,      // who waits for whom: shard/locking/wait_report.h
+  kWaits = 10,      // who waits for whom: shard/wire/wait_report.h
   kOpenTxns = 11,   // which of these go on: as above
   kReaders = 12,    // one way: shard/vacuum/readers.h
   kHurry = 13,      // one way: somebody waits for what this transaction has left (fixed64)
-  kClose = 14,      // one way: a time, for some groups: shard/closed/codec.h
+  kClose = 14,      // one way: a time, for some groups: shard/routing/close_codec.h
   kClosed = 15,     // one way: likewise
   // Of CallAddress(), from nodes that are no members:
   kHello = 16,    // forming: who is there
@@ -45,10 +45,10 @@ enum class PeerMethod : std::uint32_t {
   kFound = 18,    // forming: become a member of it
   kJoin = 19,     // an existing cluster: let me in
   // Of members again:
-  kReplication = 20,  // a policy has changed: shard/replication_watch.h
-  kLostWrites = 21,   // what is kept of them: shard/lost_writes_calls.h
-  kSurvey = 22,       // the load of all shards, of the directory's leader: shard/node_stats.h
-  kPlan = 23,         // the balancer's as text, of the same, if this node were drained (fixed64)
+  kReplication = 20,  // a policy has changed: shard/control/replication_watch.h
+  kLostWrites = 21,   // what is kept of them: shard/lost_writes/lost_writes_calls.h
+  kSurvey = 22,  // the load of all shards, of the directory's leader: shard/control/node_stats.h
+  kPlan = 23,    // the balancer's as text, of the same, if this node were drained (fixed64)
   // Unknown to release 0.1.0; the bodies are in flotilla/internal/node.proto. Of CallAddress():
   kIntroduce = 24,
   kVersions = 25,

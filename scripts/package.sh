@@ -6,7 +6,7 @@ package() {
     echo "error: ./dev package and ./dev package-check take no options" >&2
     exit 2
   fi
-  # shellcheck disable=SC2154  # The lists are in tests/tools/setup.sh.
+  # shellcheck disable=SC2154  # The lists are in scripts/setup.sh.
   install_packages "${program_packages[@]}" "${packaging_packages[@]}"
   build_programs
   rm -rf build/packages

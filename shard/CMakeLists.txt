@@ -1,10 +1,14 @@
-add_subdirectory(gossip)
+# These four are libraries of their own, so that their tests and tools link nothing else.
+set(libraries directory gossip oracle placement)
+foreach(library IN LISTS libraries)
+  add_subdirectory(${library})
+endforeach()
 
-flotilla_sources(sources FOLDERS closed health locking peers txn upgrade vacuum)
+flotilla_sources(sources FOLDERS *)
+list(JOIN libraries | pattern)
+list(FILTER sources EXCLUDE REGEX "^(${pattern})/")
 flotilla_library(flotilla_shard
   SOURCES ${sources}
-  DEPS flotilla_directory flotilla_gossip flotilla_oracle flotilla_placement flotilla_kv flotilla_raft flotilla_raft_transport_codec absl::strings)
-
-add_subdirectory(directory)
-add_subdirectory(oracle)
-add_subdirectory(placement)
+  DEPS
+    flotilla_directory flotilla_gossip flotilla_oracle flotilla_placement flotilla_kv flotilla_raft
+    flotilla_raft_transport_codec absl::strings)

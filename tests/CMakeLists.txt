@@ -15,4 +15,4 @@ foreach(folder base raft kv shard client cmd sim cluster bench fuzz corruption s
   endif()
 endforeach()
 
-add_test(NAME check_self_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/tools/check.py --self-test)
+add_test(NAME check_self_test COMMAND Python3::Interpreter ${PROJECT_SOURCE_DIR}/scripts/check.py --self-test)

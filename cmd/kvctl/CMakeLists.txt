@@ -1,4 +1,4 @@
-flotilla_sources(sources EXCEPT main.cc)
+flotilla_sources(sources FOLDERS * EXCEPT main.cc)
 flotilla_library(flotilla_kvctl_lib
   SOURCES ${sources}
   DEPS flotilla_client flotilla_base CLI11::CLI11 PkgConfig::EDIT)

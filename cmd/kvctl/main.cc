@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "cmd/kvctl/app.h"
+#include "cmd/kvctl/cli/app.h"
 
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);

@@ -1,14 +1,13 @@
+# The API without gRPC, which the simulator links too.
+file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
+  metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
 flotilla_library(flotilla_kvd_api
-  SOURCES decode_parts.cc decode_requests.cc directory_codec.cc encode_answers.cc execution.cc
-          explain.cc keyspace_names.cc one_write.cc page_token.cc pipeline_session.cc
-          replication_codec.cc request_metrics.cc scan_token.cc transact_session.cc
-          transact_steps.cc txn_codec.cc vacuum_codec.cc
+  SOURCES ${api_sources}
   DEPS flotilla_shard flotilla_proto)
 
 find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
 
-get_target_property(api_sources flotilla_kvd_api SOURCES)
-flotilla_sources(sources EXCEPT ${api_sources} allocator.cc main.cc)
+flotilla_sources(sources FOLDERS * v1/* EXCEPT ${api_sources} allocator.cc main.cc)
 flotilla_library(flotilla_kvd_lib
   SOURCES ${sources}
   DEPS

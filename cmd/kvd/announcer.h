@@ -11,9 +11,9 @@
 #include <string>
 
 #include "base/clock.h"
-#include "cmd/kvd/config.h"
+#include "cmd/kvd/config/config.h"
+#include "cmd/kvd/host/service_notifier.h"
 #include "cmd/kvd/server.h"
-#include "cmd/kvd/service_notifier.h"
 
 namespace flotilla {
 

@@ -17,7 +17,7 @@
 #include "base/process_exit.h"
 #include "base/real_executor.h"
 #include "cmd/kvd/announcer.h"
-#include "cmd/kvd/config.h"
+#include "cmd/kvd/config/config.h"
 #include "cmd/kvd/server.h"
 
 extern char** environ;

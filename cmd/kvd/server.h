@@ -7,7 +7,7 @@
 
 #include "base/function.h"
 #include "base/status.h"
-#include "cmd/kvd/config.h"
+#include "cmd/kvd/config/config.h"
 
 namespace flotilla {
 

@@ -7,8 +7,8 @@
 #include <mutex>
 
 #include "base/planted.h"
-#include "kv/key_codec.h"
-#include "kv/user_range.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/user_range.h"
 
 namespace flotilla::kv {
 

@@ -31,8 +31,8 @@
 #include <vector>
 
 #include "base/status.h"
-#include "kv/txn/rows.h"
-#include "kv/txn/types.h"
+#include "kv/format/txn_rows.h"
+#include "kv/types/txn_types.h"
 
 namespace flotilla::kv {
 

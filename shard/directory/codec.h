@@ -14,8 +14,8 @@
 #include <variant>
 
 #include "base/status.h"
+#include "shard/api/cluster_version.h"
 #include "shard/directory/descriptors.h"
-#include "shard/upgrade/cluster_version.h"
 
 namespace flotilla {
 

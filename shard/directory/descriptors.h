@@ -15,9 +15,9 @@
 #include "base/clock.h"
 #include "base/strong.h"
 #include "base/types.h"
-#include "kv/request.h"
-#include "shard/members.h"
-#include "shard/replication_policy.h"
+#include "kv/types/request.h"
+#include "shard/api/members.h"
+#include "shard/api/replication_policy.h"
 
 namespace flotilla {
 
@@ -60,7 +60,7 @@ struct KeyspaceDescriptor {
 // Of a shard that was not changed since it was founded.
 inline constexpr Epoch kFoundedEpoch{2};
 
-// A contiguous range of encoded keys (kv/key_codec.h), and the group that holds it.
+// A contiguous range of encoded keys (kv/format/key_codec.h), and the group that holds it.
 struct ShardDescriptor {
   GroupId group;
   kv::KeyspaceId keyspace{0};

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "kv/command.h"
-#include "shard/one_answer.h"
+#include "kv/format/command.h"
+#include "shard/api/one_answer.h"
 
 namespace flotilla {
 namespace {

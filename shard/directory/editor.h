@@ -14,9 +14,9 @@
 
 #include "base/clock.h"
 #include "base/task.h"
+#include "shard/api/gateway.h"
 #include "shard/directory/directory.h"
 #include "shard/directory/edits.h"
-#include "shard/gateway.h"
 
 namespace flotilla {
 

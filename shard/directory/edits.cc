@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "kv/command.h"
-#include "kv/key_codec.h"
-#include "shard/placement/slots.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
+#include "shard/directory/slots.h"
 
 namespace flotilla {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/key_codec.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla {
 namespace {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "base/status.h"
+#include "shard/api/gateway.h"
 #include "shard/directory/image.h"
-#include "shard/gateway.h"
 
 namespace flotilla {
 

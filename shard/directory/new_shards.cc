@@ -6,8 +6,8 @@
 #include <tuple>
 #include <utility>
 
-#include "shard/placement/hash_ring.h"
-#include "shard/placement/spread.h"
+#include "shard/directory/hash_ring.h"
+#include "shard/directory/spread.h"
 
 namespace flotilla {
 namespace {

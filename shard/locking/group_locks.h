@@ -15,10 +15,10 @@
 #include <vector>
 
 #include "raft/core/types.h"
-#include "shard/last_of.h"
+#include "shard/locking/last_of.h"
 #include "shard/locking/lock_table.h"
-#include "shard/locking/wait_report.h"
-#include "shard/pending_batch.h"
+#include "shard/request/pending_batch.h"
+#include "shard/wire/wait_report.h"
 
 namespace flotilla {
 

@@ -6,8 +6,8 @@
 
 #include "base/clock.h"
 #include "base/types.h"
-#include "shard/locking/lock_request.h"
-#include "shard/locking/wait_report.h"
+#include "shard/api/lock_request.h"
+#include "shard/wire/wait_report.h"
 
 namespace flotilla {
 

@@ -25,7 +25,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "shard/locking/lock_request.h"
+#include "shard/api/lock_request.h"
 
 namespace flotilla {
 

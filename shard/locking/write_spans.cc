@@ -3,10 +3,10 @@
 #include <string>
 #include <variant>
 
-#include "kv/command.h"
-#include "kv/key_codec.h"
-#include "kv/slots.h"
-#include "kv/txn/command.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/slots.h"
+#include "kv/format/txn_command.h"
 
 namespace flotilla {
 namespace {

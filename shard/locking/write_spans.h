@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "shard/locking/lock_request.h"
+#include "shard/api/lock_request.h"
 
 namespace flotilla {
 

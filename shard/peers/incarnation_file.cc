@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "flotilla/internal/node.pb.h"
-#include "shard/small_file.h"
+#include "shard/datadir/small_file.h"
 
 namespace flotilla {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "base/status.h"
 #include "base/types.h"
-#include "shard/identity.h"
+#include "shard/datadir/identity.h"
 #include "shard/peers/lineage.h"
 
 namespace flotilla {

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/timestamp.h"
-#include "shard/placement/spread.h"
+#include "shard/directory/spread.h"
 
 namespace flotilla {
 namespace {

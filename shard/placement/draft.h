@@ -11,9 +11,9 @@
 #include <string>
 #include <vector>
 
+#include "shard/directory/hash_ring.h"
 #include "shard/placement/balancer.h"
 #include "shard/placement/cluster_view.h"
-#include "shard/placement/hash_ring.h"
 #include "shard/placement/plan.h"
 
 namespace flotilla {

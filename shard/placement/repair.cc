@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "shard/placement/spread.h"
+#include "shard/directory/spread.h"
 #include "shard/placement/steps.h"
 
 namespace flotilla {

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <tuple>
 
-#include "kv/key_codec.h"
-#include "shard/placement/slots.h"
+#include "kv/format/key_codec.h"
+#include "shard/directory/slots.h"
 #include "shard/placement/steps.h"
 
 namespace flotilla {

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <utility>
 
-#include "shard/one_answer.h"
+#include "shard/api/one_answer.h"
 
 namespace flotilla {
 namespace {

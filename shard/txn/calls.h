@@ -1,4 +1,4 @@
-// TxnCalls: the steps of transactions (kv/txn/command.h) as calls of a gateway, for flows.
+// TxnCalls: the steps of transactions (kv/format/txn_command.h) as calls of a gateway, for flows.
 //
 // On the strand of a scope.
 #pragma once
@@ -16,9 +16,9 @@
 #include "base/clock.h"
 #include "base/task.h"
 #include "base/timestamp.h"
-#include "kv/txn/command.h"
+#include "kv/format/txn_command.h"
+#include "shard/api/gateway.h"
 #include "shard/directory/directory.h"
-#include "shard/gateway.h"
 #include "shard/txn/plan.h"
 
 namespace flotilla {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "shard/answers.h"
+#include "shard/request/answers.h"
 
 namespace flotilla {
 namespace {

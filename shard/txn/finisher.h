@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "base/task.h"
-#include "kv/txn/types.h"
+#include "kv/types/txn_types.h"
 #include "shard/txn/calls.h"
 
 namespace flotilla {

@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "kv/key_codec.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla {
 namespace {

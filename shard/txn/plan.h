@@ -11,7 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/status.h"
-#include "kv/txn/command.h"
+#include "kv/format/txn_command.h"
 #include "shard/directory/image.h"
 #include "shard/txn/read_set.h"
 #include "shard/txn/write_buffer.h"

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <utility>
 
-#include "kv/limits.h"
+#include "kv/types/limits.h"
 
 namespace flotilla {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "base/gathering_strand.h"
-#include "shard/answers.h"
+#include "shard/request/answers.h"
 
 namespace flotilla {
 namespace {

@@ -1,4 +1,4 @@
-// TxnRegistry: the transactions that this node coordinates: see shard/transactions.h.
+// TxnRegistry: the transactions that this node coordinates: see shard/api/transactions.h.
 //
 // Flows of transactions run on a few strands, each transaction on one of them, and the settling of
 // what others have left on the first.
@@ -11,7 +11,7 @@
 
 #include "base/executor.h"
 #include "base/task.h"
-#include "shard/transactions.h"
+#include "shard/api/transactions.h"
 #include "shard/txn/calls.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/settler.h"

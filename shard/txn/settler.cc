@@ -5,7 +5,7 @@
 
 #include "base/planted.h"
 #include "base/timestamp.h"
-#include "kv/key_codec.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla {
 namespace {

@@ -18,8 +18,8 @@
 
 #include "base/clock.h"
 #include "base/task.h"
-#include "kv/shard_range.h"
 #include "kv/txn/locks.h"
+#include "kv/types/shard_range.h"
 #include "shard/txn/calls.h"
 
 namespace flotilla {

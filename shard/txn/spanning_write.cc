@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "base/timestamp.h"
-#include "kv/key_codec.h"
-#include "kv/limits.h"
-#include "shard/answers.h"
+#include "kv/format/key_codec.h"
+#include "kv/types/limits.h"
+#include "shard/request/answers.h"
 
 namespace flotilla {
 namespace {

@@ -24,7 +24,7 @@
 
 #include "base/bytes.h"
 #include "base/task.h"
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "shard/txn/calls.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/read_set.h"

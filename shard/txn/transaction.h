@@ -1,4 +1,4 @@
-// TransactionImpl: see shard/transactions.h.
+// TransactionImpl: see shard/api/transactions.h.
 //
 // Its state is behind a mutex: calls and answers come on any thread, and none waits. Its commit is
 // a flow of the coordinator's.
@@ -14,8 +14,8 @@
 
 #include "base/planted.h"
 #include "base/task.h"
-#include "shard/gateway.h"
-#include "shard/transactions.h"
+#include "shard/api/gateway.h"
+#include "shard/api/transactions.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/read_set.h"
 #include "shard/txn/write_buffer.h"

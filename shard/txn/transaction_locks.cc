@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "kv/key_codec.h"
-#include "kv/limits.h"
-#include "kv/page_overlay.h"
-#include "shard/one_answer.h"
+#include "kv/format/key_codec.h"
+#include "kv/mvcc/page_overlay.h"
+#include "kv/types/limits.h"
+#include "shard/api/one_answer.h"
 #include "shard/txn/transaction.h"
 
 namespace flotilla {

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "kv/limits.h"
-#include "kv/page_overlay.h"
+#include "kv/mvcc/page_overlay.h"
+#include "kv/types/limits.h"
 
 namespace flotilla {
 namespace {

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/request.h"
-#include "shard/transactions.h"
+#include "kv/types/request.h"
+#include "shard/api/transactions.h"
 
 namespace flotilla {
 

@@ -9,7 +9,7 @@
 
 #include "base/planted.h"
 #include "flotilla/internal/node.pb.h"
-#include "shard/address_call.h"
+#include "shard/bootstrap/address_call.h"
 
 namespace flotilla {
 namespace {

@@ -21,10 +21,10 @@
 #include "base/clock.h"
 #include "base/task.h"
 #include "raft/transport/transport.h"
+#include "shard/api/cluster_version.h"
+#include "shard/datadir/identity.h"
 #include "shard/directory/directory.h"
 #include "shard/directory/editor.h"
-#include "shard/identity.h"
-#include "shard/upgrade/cluster_version.h"
 
 namespace flotilla {
 

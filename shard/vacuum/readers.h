@@ -17,7 +17,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/types.h"
-#include "kv/txn/types.h"
+#include "kv/types/txn_types.h"
 
 namespace flotilla {
 

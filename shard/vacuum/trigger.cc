@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/timestamp.h"
-#include "kv/txn/command.h"
+#include "kv/format/txn_command.h"
 
 namespace flotilla {
 namespace {

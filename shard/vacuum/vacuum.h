@@ -25,9 +25,9 @@
 #include "base/function.h"
 #include "base/status.h"
 #include "base/task.h"
-#include "shard/replica.h"
+#include "shard/api/vacuum_report.h"
+#include "shard/replica/replica.h"
 #include "shard/vacuum/trigger.h"
-#include "shard/vacuum/vacuum_report.h"
 
 namespace flotilla {
 

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "cmd/kvctl/histogram.h"
+#include "cmd/kvctl/output/histogram.h"
 #include "tests/bench/report.h"
 
 namespace flotilla::bench {

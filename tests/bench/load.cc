@@ -8,7 +8,7 @@
 #include <mutex>
 
 #include "base/random.h"
-#include "cmd/kvctl/histogram.h"
+#include "cmd/kvctl/output/histogram.h"
 
 namespace flotilla::bench {
 namespace {

@@ -20,7 +20,7 @@
 #include "base/raise.h"
 #include "base/random.h"
 #include "client/client.h"
-#include "cmd/kvctl/histogram.h"
+#include "cmd/kvctl/output/histogram.h"
 #include "tests/bench/system.h"
 
 namespace flotilla::bench {

@@ -14,7 +14,7 @@
 #include "base/executor.h"
 #include "client/client.h"
 #include "client/connection.h"
-#include "client/dispatcher.h"
+#include "client/internal/dispatch/dispatcher.h"
 #include "flotilla/v1/kv.pb.h"
 #include "flotilla/v1/transactions.pb.h"
 

@@ -9,8 +9,8 @@
 
 #include "base/real_executor.h"
 #include "client/client.h"
-#include "client/dispatcher.h"
 #include "client/errors.h"
+#include "client/internal/dispatch/dispatcher.h"
 #include "flotilla/v1/transactions.pb.h"
 
 namespace flotilla::client {

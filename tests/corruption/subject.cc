@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
-#include "kv/limits.h"
+#include "kv/types/limits.h"
 #include "tests/fuzz/lone_log.h"
 
 namespace flotilla::corruption {

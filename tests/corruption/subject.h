@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "kv/command.h"
+#include "kv/format/command.h"
 #include "raft/core/types.h"
 #include "tests/corruption/damage.h"
 #include "tests/corruption/image.h"

@@ -2,9 +2,9 @@
 //
 // input: u8 which request | its protobuf
 
-#include "cmd/kvd/api_codec.h"
-#include "kv/command.h"
-#include "kv/limits.h"
+#include "cmd/kvd/v1/codec/api_codec.h"
+#include "kv/format/command.h"
+#include "kv/types/limits.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

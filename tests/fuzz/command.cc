@@ -1,6 +1,6 @@
 // Commands as they travel, and the batches of them that log entries hold.
 
-#include "kv/command.h"
+#include "kv/format/command.h"
 
 #include "tests/fuzz/fuzz.h"
 

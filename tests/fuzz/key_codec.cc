@@ -3,14 +3,14 @@
 //
 // input: keyspace fixed32 | another | u8 length of the first key | first key | the other key
 
-#include "kv/key_codec.h"
+#include "kv/format/key_codec.h"
 
 #include <algorithm>
 #include <tuple>
 #include <utility>
 
 #include "base/coding.h"
-#include "kv/slots.h"
+#include "kv/format/slots.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

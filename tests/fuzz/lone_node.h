@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "kv/inline_env.h"
-#include "shard/node.h"
+#include "kv/engine/inline_env.h"
+#include "shard/node/node.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/sim_file_system.h"
 #include "tests/sim/sim_process.h"

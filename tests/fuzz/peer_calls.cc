@@ -9,9 +9,9 @@
 
 #include "base/coding.h"
 #include "raft/transport/codec.h"
-#include "shard/admin.h"
-#include "shard/formation_codec.h"
-#include "shard/forward_codec.h"
+#include "shard/admin/admin.h"
+#include "shard/bootstrap/formation_codec.h"
+#include "shard/wire/forward_codec.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
 

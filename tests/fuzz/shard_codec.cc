@@ -3,13 +3,13 @@
 // input: u8 which codec | bytes
 
 #include "base/coding.h"
-#include "kv/command.h"
-#include "shard/admin.h"
-#include "shard/formation_codec.h"
-#include "shard/forward_codec.h"
-#include "shard/identity.h"
-#include "shard/lost_writes_calls.h"
-#include "shard/replication_watch.h"
+#include "kv/format/command.h"
+#include "shard/admin/admin.h"
+#include "shard/bootstrap/formation_codec.h"
+#include "shard/control/replication_watch.h"
+#include "shard/datadir/identity.h"
+#include "shard/lost_writes/lost_writes_calls.h"
+#include "shard/wire/forward_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

@@ -4,7 +4,7 @@
 // input: (prefixed payload)*
 
 #include "base/coding.h"
-#include "kv/inline_env.h"
+#include "kv/engine/inline_env.h"
 #include "kv/store.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/sim/sim_file_system.h"

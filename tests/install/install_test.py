@@ -105,7 +105,7 @@ class Installation(harness.Cluster):
 
     def test_fetch_content(self):
         repository = self.directory / "repository"
-        for folder in ("base", "client", "proto"):
+        for folder in ("base", "client", "proto", "scripts/cmake"):
             shutil.copytree(REPOSITORY / folder, repository / folder)
         shutil.copy(REPOSITORY / "CMakeLists.txt", repository)
         run("git", "init", "-q", "-b", "main", repository)

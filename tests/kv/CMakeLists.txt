@@ -3,49 +3,33 @@ flotilla_library(flotilla_kv_testing
     machine.cc
   DEPS flotilla_kv flotilla_sim_fs GTest::gtest)
 
-flotilla_test(kv_test
-  SOURCES
-    aggregate_test.cc
-    change_table_test.cc
-    codec_test.cc
-    concurrent_reads_test.cc
-    epoch_test.cc
-    hash_test.cc
-    history_test.cc
-    memtable_tree_test.cc
-    range_cache_test.cc
-    range_test.cc
-    replay_test.cc
-    row_cache_test.cc
-    scan_test.cc
-    store_test.cc
-    store_threads_test.cc
-    txn_command_test.cc
-    txn_expiry_test.cc
-    txn_resolve_test.cc
-    txn_session_test.cc
-    txn_test.cc
-    unflushed_commits_test.cc
-    vacuum_plan_test.cc
-    vacuum_test.cc
-  DEPS flotilla_kv flotilla_sim_fs flotilla_kv_testing
-  LABELS unit)
-
-flotilla_test(fall_back_test SOURCES fall_back_test.cc DEPS flotilla_kv_testing LABELS unit)
+flotilla_test(fall_back_test SOURCES store/fall_back_test.cc DEPS flotilla_kv_testing LABELS unit)
 
 flotilla_test(kv_split_test
   SOURCES
-    absorb_crash_test.cc
-    absorb_test.cc
-    split_crash_test.cc
-    split_test.cc
+    store/absorb_crash_test.cc
+    store/absorb_test.cc
+    store/split_crash_test.cc
+    store/split_test.cc
   DEPS flotilla_kv_testing
   LABELS unit)
 
 flotilla_test(kv_space_test
   SOURCES
-    engine_test.cc
-    page_limit_test.cc
-    space_test.cc
+    engine/engine_test.cc
+    store/page_limit_test.cc
+    engine/space_test.cc
   DEPS flotilla_kv_testing
+  LABELS unit)
+
+# All other tests.
+set(taken machine.cc)
+foreach(test fall_back_test kv_split_test kv_space_test)
+  get_target_property(sources ${test} SOURCES)
+  list(APPEND taken ${sources})
+endforeach()
+flotilla_sources(sources FOLDERS * EXCEPT ${taken})
+flotilla_test(kv_test
+  SOURCES ${sources}
+  DEPS flotilla_kv flotilla_sim_fs flotilla_kv_testing
   LABELS unit)

@@ -14,10 +14,10 @@
 #include <vector>
 
 #include "base/random.h"
-#include "kv/inline_env.h"
-#include "kv/key_codec.h"
+#include "kv/engine/inline_env.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/txn_command.h"
 #include "kv/store.h"
-#include "kv/txn/command.h"
 #include "tests/sim/sim_file_system.h"
 
 namespace flotilla::kv {

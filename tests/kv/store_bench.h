@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "base/random.h"
-#include "kv/engine_version.h"
-#include "kv/inline_env.h"
+#include "kv/engine/engine_version.h"
+#include "kv/engine/inline_env.h"
 #include "kv/store.h"
 #include "tests/sim/sim_file_system.h"
 

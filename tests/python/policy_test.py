@@ -34,7 +34,7 @@ class InStepWithTheServer(unittest.TestCase):
             self.assertIn(kind.__name__, flotilla.__all__)
 
     def test_limits(self):
-        text = (REPOSITORY / "kv/limits.h").read_text().replace("'", "")
+        text = (REPOSITORY / "kv/types/limits.h").read_text().replace("'", "")
         limits = {name: int(number) << int(shift or 0)
                   for name, number, shift in re.findall(r"k(\w+)Max = (\d+)(?: << (\d+))?;", text)}
         self.assertEqual(

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/key_codec.h"
-#include "kv/slots.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/slots.h"
 #include "shard/directory/job_edits.h"
 
 namespace flotilla::sim {

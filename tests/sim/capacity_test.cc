@@ -12,7 +12,7 @@
 
 #include "base/logger.h"
 #include "client/client.h"
-#include "client/dispatcher.h"
+#include "client/internal/dispatch/dispatcher.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace flotilla::sim {

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "shard/node.h"
+#include "shard/node/node.h"
 
 namespace flotilla::sim {
 

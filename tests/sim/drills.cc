@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/command.h"
-#include "kv/key_codec.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
 #include "tests/sim/node_copy.h"
 
 namespace flotilla::sim {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/lost_writes_calls.h"
+#include "shard/lost_writes/lost_writes_calls.h"
 #include "tests/sim/roamer.h"
 #include "tests/sim/sim_cluster.h"
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/clock.h"
-#include "kv/txn/types.h"
+#include "kv/types/txn_types.h"
 
 namespace flotilla::sim {
 

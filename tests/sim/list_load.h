@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "shard/transactions.h"
+#include "shard/api/transactions.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/list_history.h"
 #include "tests/sim/sim_cluster.h"

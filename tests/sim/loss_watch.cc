@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "kv/command.h"
+#include "kv/format/command.h"
 
 namespace flotilla::sim {
 namespace {

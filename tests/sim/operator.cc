@@ -18,7 +18,7 @@ constexpr Duration kLinger = std::chrono::seconds(5);
 // Who is let in hears of it sooner.
 constexpr Duration kStrandedAfter = std::chrono::seconds(5);
 constexpr std::size_t kVotersMin = 3;
-// As shard/membership.cc has it.
+// As shard/replica/membership.cc has it.
 constexpr std::size_t kDirectoryVotersMax = 5;
 
 }  // namespace

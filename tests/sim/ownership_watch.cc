@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "kv/command.h"
-#include "kv/key_codec.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla::sim {
 namespace {

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "shard/api/gateway.h"
 #include "shard/directory/image.h"
-#include "shard/gateway.h"
 #include "tests/sim/event_loop.h"
 
 namespace flotilla::sim {

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "kv/command.h"
+#include "kv/format/command.h"
 
 namespace flotilla::sim {
 namespace {

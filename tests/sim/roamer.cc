@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/one_answer.h"
+#include "shard/api/one_answer.h"
 
 namespace flotilla::sim {
 

@@ -9,7 +9,7 @@
 
 #include "base/random.h"
 #include "base/types.h"
-#include "shard/gateway.h"
+#include "shard/api/gateway.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/sim_cluster.h"
 

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "kv/inline_env.h"
-#include "shard/node.h"
+#include "kv/engine/inline_env.h"
+#include "shard/node/node.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/sim_connector.h"
 #include "tests/sim/sim_file_system.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cmd/kvd/pipeline_session.h"
+#include "cmd/kvd/v1/session/pipeline_session.h"
 #include "flotilla/v1/kv.pb.h"
 
 namespace flotilla::sim {

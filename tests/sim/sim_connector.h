@@ -10,7 +10,7 @@
 #include <string>
 
 #include "client/connection.h"
-#include "shard/gateway.h"
+#include "shard/api/gateway.h"
 #include "tests/sim/sim_network.h"
 #include "tests/sim/sim_process.h"
 

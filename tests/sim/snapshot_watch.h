@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/gateway.h"
+#include "shard/api/gateway.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/roamer.h"
 #include "tests/sim/sim_cluster.h"

@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-#include "kv/txn/types.h"
+#include "kv/types/txn_types.h"
 
 namespace flotilla::sim {
 

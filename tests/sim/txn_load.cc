@@ -5,9 +5,9 @@
 #include <algorithm>
 #include <optional>
 
-#include "kv/command.h"
-#include "kv/page_overlay.h"
-#include "shard/one_answer.h"
+#include "kv/format/command.h"
+#include "kv/mvcc/page_overlay.h"
+#include "shard/api/one_answer.h"
 
 namespace flotilla::sim {
 namespace {

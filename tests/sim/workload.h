@@ -13,7 +13,7 @@
 
 #include "base/random.h"
 #include "client/client.h"
-#include "client/dispatcher.h"
+#include "client/internal/dispatch/dispatcher.h"
 #include "tests/sim/history.h"
 #include "tests/sim/sim_connector.h"
 #include "tests/sim/snapshot_watch.h"

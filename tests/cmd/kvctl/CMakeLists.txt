@@ -1,12 +1,9 @@
-flotilla_test(kvctl_parts_test
-  SOURCES health_test.cc lost_keys_test.cc mistakes_test.cc script_syntax_test.cc table_test.cc
-          text_test.cc txn_script_test.cc
-  DEPS flotilla_kvctl_lib)
+flotilla_sources(command_tests FOLDERS commands)
 flotilla_test(kvctl_commands_test
-  SOURCES admin_commands_test.cc commands_test.cc directory_commands_test.cc directory_server.cc
-          input_test.cc kvctl_run.cc
-          ${PROJECT_SOURCE_DIR}/tests/client/memory_server.cc
+  SOURCES ${command_tests} ${PROJECT_SOURCE_DIR}/tests/client/memory_server.cc
   DEPS flotilla_kvctl_lib)
+flotilla_sources(sources FOLDERS * EXCEPT ${command_tests})
+flotilla_test(kvctl_parts_test SOURCES ${sources} DEPS flotilla_kvctl_lib)
 
 add_test(NAME kvctl_full_disk_test
          COMMAND sh -c "\"$0\" version > /dev/full; test $? -eq 1" $<TARGET_FILE:kvctl>)

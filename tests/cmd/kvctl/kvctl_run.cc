@@ -3,7 +3,7 @@
 #include <cstdio>
 #include <functional>
 
-#include "cmd/kvctl/app.h"
+#include "cmd/kvctl/cli/app.h"
 
 namespace flotilla::kvctl {
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "shard/gateway.h"
+#include "shard/api/gateway.h"
 
 namespace flotilla {
 

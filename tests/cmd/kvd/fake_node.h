@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "shard/node.h"
+#include "shard/node/node.h"
 #include "tests/cmd/kvd/fake_gateway.h"
 
 namespace flotilla {

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/transactions.h"
+#include "shard/api/transactions.h"
 
 namespace flotilla {
 

@@ -1,4 +1,5 @@
+flotilla_sources(sources)
 flotilla_test(directory_test
-  SOURCES edits_test.cc image_test.cc
+  SOURCES ${sources}
   DEPS flotilla_directory
   LABELS unit)

@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "kv/key_codec.h"
-#include "kv/slots.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/slots.h"
 #include "shard/directory/calls.h"
 #include "shard/directory/job_edits.h"
 

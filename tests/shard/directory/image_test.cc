@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 #include <spdlog/fmt/fmt.h>
 
-#include "kv/key_codec.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "shard/peers/incarnation_file.h"
-#include "tests/shard/node_world.h"
+#include "tests/shard/system/node_world.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/node_copy.h"
 

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "tests/shard/shards.h"
+#include "tests/shard/system/shards.h"
 #include "tests/sim/sim_file_stamps.h"
 
 namespace flotilla {

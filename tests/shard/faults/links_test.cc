@@ -9,7 +9,7 @@
 #include "raft/peer_calls.h"
 #include "shard/peers/link_table.h"
 #include "tests/raft/idle_group.h"
-#include "tests/shard/node_world.h"
+#include "tests/shard/system/node_world.h"
 #include "tests/sim/drills.h"
 
 namespace flotilla {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/shard/transacting_by_hand.h"
+#include "tests/shard/system/transacting_by_hand.h"
 
 namespace flotilla {
 namespace {

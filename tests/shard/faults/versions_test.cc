@@ -9,10 +9,10 @@
 #include <string>
 
 #include "base/crc32c.h"
-#include "kv/version_codec.h"
-#include "shard/identity.h"
-#include "tests/shard/node_world.h"
-#include "tests/shard/transacting_by_hand.h"
+#include "kv/format/version_codec.h"
+#include "shard/datadir/identity.h"
+#include "tests/shard/system/node_world.h"
+#include "tests/shard/system/transacting_by_hand.h"
 
 namespace flotilla {
 namespace {

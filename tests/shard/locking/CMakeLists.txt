@@ -1,6 +1,5 @@
+flotilla_sources(sources)
 flotilla_test(locking_test
-  SOURCES
-    deadlock_detector_test.cc
-    lock_table_test.cc
+  SOURCES ${sources}
   DEPS flotilla_shard
   LABELS unit)

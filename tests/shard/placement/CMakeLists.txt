@@ -6,7 +6,6 @@ flotilla_test(placement_test
   SOURCES
     hash_ring_test.cc
     ring_picture_test.cc
-    slots_test.cc
   DEPS flotilla_ring_study
   LABELS unit)
 

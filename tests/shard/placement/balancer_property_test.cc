@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
-#include "shard/placement/hash_ring.h"
-#include "shard/placement/spread.h"
+#include "shard/directory/hash_ring.h"
+#include "shard/directory/spread.h"
 #include "tests/shard/placement/placement_sim.h"
 
 namespace flotilla {

@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
+#include "shard/directory/hash_ring.h"
 #include "shard/placement/draft.h"
-#include "shard/placement/hash_ring.h"
 #include "tests/shard/placement/balancer_world.h"
 
 namespace flotilla {

@@ -1,4 +1,4 @@
-#include "shard/placement/hash_ring.h"
+#include "shard/directory/hash_ring.h"
 
 #include <gtest/gtest.h>
 

@@ -6,9 +6,9 @@
 
 #include "base/check.h"
 #include "base/timestamp.h"
-#include "kv/key_codec.h"
-#include "shard/placement/slots.h"
-#include "shard/placement/spread.h"
+#include "kv/format/key_codec.h"
+#include "shard/directory/slots.h"
+#include "shard/directory/spread.h"
 
 namespace flotilla {
 namespace {

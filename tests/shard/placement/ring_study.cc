@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "shard/placement/slots.h"
+#include "shard/directory/slots.h"
 
 namespace flotilla {
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "shard/placement/hash_ring.h"
+#include "shard/directory/hash_ring.h"
 
 namespace flotilla {
 

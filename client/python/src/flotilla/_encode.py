@@ -14,7 +14,7 @@ from ._retry import SERVER_MARGIN
 from ._types import (Compare, Condition, Consistency, Data, Delete, DeleteRange, Duration, Get,
                      Lock, Put)
 
-# The limits of the store (kv/limits.h). Checking them here avoids a useless upload.
+# The limits of the store (kv/types/limits.h). Checking them here avoids a useless upload.
 KEY_BYTES_MAX = 16 << 10
 VALUE_BYTES_MAX = 8 << 20
 BATCH_BYTES_MAX = 64 << 20

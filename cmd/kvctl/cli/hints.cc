@@ -1,0 +1,94 @@
+#include "cmd/kvctl/cli/hints.h"
+
+#include <fmt/format.h>
+
+#include "client/admin.h"
+
+namespace flotilla::kvctl {
+namespace {
+
+// A node holds requests until its cluster has formed, so the client sees only a timeout.
+constexpr char kMayBeForming[] =
+    "`kvctl status` shows whether nodes are down or the cluster has not formed yet";
+
+std::string UnknownOutcomeHint(const Status& status) {
+  const ErrorMetadata metadata = MetadataOf(status);
+  const auto request = metadata.find(std::string(client::kRequestMetadata));
+  if (request == metadata.end()) return "read the key to see whether the write took effect";
+  return request->second.find("Keyspace") != std::string::npos
+             ? "`kvctl keyspace show` shows whether the change took effect"
+             : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
+}
+
+}  // namespace
+
+std::string HintFor(const Status& status) {
+  switch (ReasonOf(status)) {
+    case Reason::kUnreachable:
+      return "check that kvd is running there, or pass other nodes with --endpoints; `kvd --dev` "
+             "starts a local one-node cluster";
+    case Reason::kNoQuorum:
+      return "start the nodes that are down; `kvctl status` lists them";
+    case Reason::kNotLeader:
+      return "a leader election is in progress: retry, or check `kvctl status`";
+    case Reason::kNodeStopping:
+    case Reason::kNotReady:
+      return "retry shortly, or pass other nodes with --endpoints";
+    case Reason::kDeadlineExceeded:
+      return fmt::format("allow more time with --timeout; {}", kMayBeForming);
+    case Reason::kOverloaded:
+      return "retry shortly, with fewer concurrent requests";
+    case Reason::kDiskFull:
+      return "free space on the node's disk, or add a node";
+    case Reason::kLagBoundReached:
+      return "retry when the followers have caught up; `kvctl group list` shows their lag";
+    case Reason::kConditionFailed: {
+      const ErrorMetadata metadata = MetadataOf(status);
+      const auto actual = metadata.find(std::string(kActualVersionMetadata));
+      if (actual == metadata.end()) return "read the key again, then retry";
+      if (actual->second == "0") return "the key does not exist; use --if-absent to create it";
+      return fmt::format(
+          "the key is at version {0}: read it again, then retry with --if-version {0}",
+          actual->second);
+    }
+    case Reason::kTxnConflict:
+    case Reason::kTxnAborted:
+      return "retry the whole transaction, including its reads";
+    case Reason::kDeadlock:
+      return "retry the whole transaction; `kvctl lock deadlocks` shows recent deadlocks";
+    case Reason::kLockTimeout:
+      return "retry; `kvctl lock list` shows which transaction holds the lock";
+    case Reason::kTxnNotFound:
+      return "`kvctl txn list` shows the open transactions";
+    case Reason::kOutcomeUnknown:
+      return fmt::format("{}; {}", UnknownOutcomeHint(status), kMayBeForming);
+    case Reason::kSessionExpired:
+      return UnknownOutcomeHint(status);
+    case Reason::kTimestampTooOld:
+      return "read at a later timestamp; `kvctl keyspace alter --retention` keeps versions longer";
+    case Reason::kNodeNotFound:
+      return "`kvctl member list` shows the nodes";
+    case Reason::kKeyspaceNotFound:
+      return "`kvctl keyspace list` shows the keyspaces, and `kvctl keyspace create` adds one";
+    case Reason::kKeyspaceExists:
+      return "choose another name, or see its settings with `kvctl keyspace show`";
+    case Reason::kShardNotFound:
+      return "`kvctl shard list` shows the shards; splits and merges add and remove shard IDs";
+    case Reason::kShardBusy:
+      return "retry when the shard's job has finished; `kvctl job list` shows it";
+    case Reason::kJobNotFound:
+      return "`kvctl job list --all` shows the jobs";
+    case Reason::kWrongShard:
+      return "a shard is being split, merged or moved: retry shortly";
+    case Reason::kMembershipRefused:
+      return "check `kvctl status` for lagging nodes and `kvctl job list` for changes in progress";
+    case Reason::kVersionMismatch:
+      return "`kvctl upgrade status` shows the release of every node";
+    case Reason::kInternal:
+      return "see the node's log for details";
+    default:
+      return "";
+  }
+}
+
+}  // namespace flotilla::kvctl

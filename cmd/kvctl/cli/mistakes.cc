@@ -1,0 +1,129 @@
+#include "cmd/kvctl/cli/mistakes.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <string_view>
+
+namespace flotilla::kvctl {
+namespace {
+
+std::size_t EditDistance(const std::string& a, const std::string& b) {
+  std::vector<std::size_t> row(b.size() + 1);
+  for (std::size_t j = 0; j <= b.size(); ++j) row[j] = j;
+  for (std::size_t i = 1; i <= a.size(); ++i) {
+    std::size_t diagonal = row[0];
+    row[0] = i;
+    for (std::size_t j = 1; j <= b.size(); ++j) {
+      const std::size_t above = row[j];
+      row[j] = std::min({row[j] + 1, row[j - 1] + 1, diagonal + (a[i - 1] == b[j - 1] ? 0 : 1)});
+      diagonal = above;
+    }
+  }
+  return row[b.size()];
+}
+
+// What to use instead of a command of etcdctl; empty for any other word.
+std::string_view EtcdctlAdvice(std::string_view word) {
+  if (word == "del") return "use `kvctl delete KEY` or `kvctl delete --prefix PREFIX`";
+  if (word == "watch") return "Flotilla has no watches yet: poll with `kvctl get` or `kvctl scan`";
+  if (word == "endpoint" || word == "health") return "use `kvctl status`";
+  return "";
+}
+
+std::string Meant(const std::string& nearest) {
+  return nearest.empty() ? "" : fmt::format("; did you mean {}?", nearest);
+}
+
+std::vector<std::string> SubcommandsOf(const CLI::App& app) {
+  std::vector<std::string> names;
+  for (const CLI::App* command : app.get_subcommands([](const CLI::App*) { return true; })) {
+    names.push_back(command->get_name());
+  }
+  return names;
+}
+
+std::vector<std::string> FlagsOf(const CLI::App* app) {
+  std::vector<std::string> flags;
+  for (; app != nullptr; app = app->get_parent()) {
+    for (const CLI::Option* option : app->get_options()) {
+      for (const std::string& name : option->get_lnames()) flags.push_back("--" + name);
+    }
+  }
+  return flags;
+}
+
+}  // namespace
+
+const CLI::App* Innermost(const CLI::App* app) {
+  for (auto parsed = app->get_subcommands(); !parsed.empty(); parsed = app->get_subcommands()) {
+    app = parsed.front();
+  }
+  return app;
+}
+
+std::string PathOf(const CLI::App* app) {
+  std::string path = app->get_name();
+  for (const CLI::App* up = app->get_parent(); up != nullptr; up = up->get_parent()) {
+    path.insert(0, up->get_name() + " ");
+  }
+  return path;
+}
+
+std::string Nearest(const std::string& word, const std::vector<std::string>& candidates) {
+  std::string nearest;
+  std::size_t best = std::max<std::size_t>(1, word.size() / 3) + 1;
+  for (const std::string& candidate : candidates) {
+    const std::size_t distance = EditDistance(word, candidate);
+    if (distance < best) {
+      best = distance;
+      nearest = candidate;
+    }
+  }
+  return nearest;
+}
+
+std::string UnknownCommand(const CLI::App& parent, const std::string& word) {
+  if (const std::string_view advice = EtcdctlAdvice(word);
+      !advice.empty() && parent.get_parent() == nullptr) {
+    return fmt::format("unknown command '{}'; {}", word, advice);
+  }
+  return fmt::format("unknown command '{}'{}", word, Meant(Nearest(word, SubcommandsOf(parent))));
+}
+
+std::string Explain(const CLI::App& app, const CLI::ParseError& error) {
+  const CLI::App* innermost = Innermost(&app);
+  const auto extras = app.remaining(true);
+  // The command is the mistake, not its options. In `endpoint status`, CLI11 finds `status`.
+  if (!extras.empty() &&
+      (innermost == &app ? !EtcdctlAdvice(extras.front()).empty()
+                         : extras.front() == "endpoint" && PathOf(innermost) == "kvctl status")) {
+    return UnknownCommand(app, extras.front());
+  }
+  const auto flag = std::find_if(extras.begin(), extras.end(), [](const std::string& extra) {
+    return extra.size() > 1 && extra[0] == '-';
+  });
+  if (flag != extras.end()) {
+    const std::string name = flag->substr(0, flag->find('='));
+    if (name == "--prefix" && PathOf(innermost) == "kvctl get") {
+      return "unknown option --prefix; use `kvctl scan --prefix PREFIX` to read keys by prefix";
+    }
+    return fmt::format("unknown option {}{}", name, Meant(Nearest(name, FlagsOf(innermost))));
+  }
+  const auto commands = SubcommandsOf(*innermost);
+  if (!commands.empty()) {
+    if (!extras.empty()) return UnknownCommand(*innermost, extras.front());
+    // `txn` also runs without a subcommand, so its error is about something else.
+    if (innermost->get_require_subcommand_min() > 0 && error.get_name() == "RequiredError") {
+      if (innermost == &app) return "no command given";
+      return fmt::format("`{}` needs a subcommand: {}", PathOf(innermost),
+                         fmt::join(commands, ", "));
+    }
+  }
+  if (!extras.empty()) return fmt::format("unexpected argument '{}'", extras.front());
+  const std::string text = error.what();
+  return text.substr(0, text.find('\n'));
+}
+
+}  // namespace flotilla::kvctl

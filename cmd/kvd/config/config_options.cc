@@ -1,0 +1,363 @@
+#include "cmd/kvd/config/config_options.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cctype>
+#include <filesystem>
+#include <utility>
+
+#include "base/address.h"
+#include "base/text_input.h"
+#include "base/units.h"
+
+namespace flotilla {
+namespace {
+
+using Assign = std::function<Status(Config&, const std::string&)>;
+
+std::string Keyword(const std::string& text) { return ToLowerAscii(TrimSpace(text)); }
+
+Assign Text(std::string Config::* field) {
+  return [field](Config& config, const std::string& text) {
+    config.*field = text;
+    return absl::OkStatus();
+  };
+}
+
+Assign Size(std::uint64_t Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(config.*field, ParseSize(text));
+    return absl::OkStatus();
+  };
+}
+
+Assign Time(Duration Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(config.*field, ParseDuration(text));
+    return absl::OkStatus();
+  };
+}
+
+Assign Number(std::uint32_t Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(const std::uint64_t number, ParseUnsigned(text));
+    if (number > UINT32_MAX) {
+      return Error(
+          Reason::kBadRequest,
+          fmt::format("`{}` is too large: write a whole number up to {}", text, UINT32_MAX));
+    }
+    config.*field = static_cast<std::uint32_t>(number);
+    return absl::OkStatus();
+  };
+}
+
+Assign Switch(bool Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    const std::string word = Keyword(text);
+    const bool on = word == "true" || word == "yes" || word == "on" || word == "1";
+    if (!on && word != "false" && word != "no" && word != "off" && word != "0") {
+      return Error(Reason::kBadRequest, fmt::format("`{}` is neither true nor false", text));
+    }
+    config.*field = on;
+    return absl::OkStatus();
+  };
+}
+
+Assign ListenAddress(std::string Config::* field) {
+  return [field](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(config.*field, ParseListenAddress(text));
+    return absl::OkStatus();
+  };
+}
+
+Status AssignAdvertise(Config& config, const std::string& text) {
+  if (TrimSpace(text).empty()) return absl::OkStatus();
+  if (OmitsHost(text)) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format(
+            "`{}` has no host: write HOST:PORT, the address at which others reach this node",
+            text));
+  }
+  ASSIGN_OR_RETURN(config.advertise, ParseAddress(text));
+  return absl::OkStatus();
+}
+
+Status AssignJoin(Config& config, const std::string& text) {
+  config.join.clear();
+  std::vector<std::string> mistakes;
+  for (const std::string& item : SplitAddressList(text)) {
+    if (const StatusOr<std::string> address = ParseAddress(item); address.ok()) {
+      config.join.push_back(*address);
+    } else {
+      mistakes.emplace_back(MessageOf(address.status()));
+    }
+  }
+  if (mistakes.empty()) return absl::OkStatus();
+  return Error(Reason::kBadRequest, fmt::format("{}", fmt::join(mistakes, "; ")));
+}
+
+Status AssignLabels(Config& config, const std::string& text) {
+  config.labels.clear();
+  for (const std::string& part : SplitCommaList(text)) {
+    const std::size_t equals = part.find('=');
+    if (equals == 0 || equals == std::string::npos || equals + 1 == part.size()) {
+      return Error(Reason::kBadRequest,
+                   fmt::format("`{}` is not a label: write NAME=VALUE, such as zone=a", part));
+    }
+    const std::string_view name = TrimSpace(std::string_view(part).substr(0, equals));
+    if (!config.labels.emplace(name, TrimSpace(std::string_view(part).substr(equals + 1))).second) {
+      return Error(Reason::kBadRequest, fmt::format("the label `{}` is given twice", name));
+    }
+  }
+  return absl::OkStatus();
+}
+
+Status AssignLevel(Config& config, const std::string& text) {
+  const std::string word = Keyword(text) == "warn" ? "warning" : Keyword(text);
+  for (const char* level : {"trace", "debug", "info", "warning", "error", "critical", "off"}) {
+    if (word == level) {
+      config.log_level = word;
+      return absl::OkStatus();
+    }
+  }
+  return Error(
+      Reason::kBadRequest,
+      fmt::format(
+          "`{}` is not a log level: use trace, debug, info, warning, error, critical or off",
+          text));
+}
+
+Status AssignFormat(Config& config, const std::string& text) {
+  const std::string word = Keyword(text);
+  if (word != "text" && word != "json") {
+    return Error(Reason::kBadRequest, fmt::format("`{}` is neither text nor json", text));
+  }
+  config.log_format = word == "json" ? LogFormat::kJson : LogFormat::kText;
+  return absl::OkStatus();
+}
+
+// Looks without making it: the file, or what there is of the directories above it, must be
+// writable.
+Status AssignLogFile(Config& config, const std::string& text) {
+  config.log_file = text;
+  if (text.empty()) return absl::OkStatus();
+  std::error_code ignored;
+  std::filesystem::path there = text;
+  while (!there.empty() && !std::filesystem::exists(there, ignored)) there = there.parent_path();
+  const bool found = there == text;
+  if (there.empty()) there = ".";
+  if (found != std::filesystem::is_directory(there, ignored) && access(there.c_str(), W_OK) == 0) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest,
+               fmt::format("`{}` is not a file that uid {} can write: choose another path, or make "
+                           "the file and its directory writable by that user",
+                           text, geteuid()));
+}
+
+std::vector<ConfigOption> NodeTopic() {
+  return {
+      {"data-dir", "PATH", "flotilla-data",
+       "Directory for the node's write-ahead log (WAL) and data. It is created if it does not "
+       "exist.",
+       Text(&Config::data_dir)},
+      {"listen", "HOST:PORT", "127.0.0.1:7101",
+       "Address to listen on for gRPC, from clients and from other nodes.",
+       ListenAddress(&Config::listen)},
+      {"http-listen", "HOST:PORT", "127.0.0.1:7201",
+       "Address to serve /healthz, /readyz and /metrics on.", ListenAddress(&Config::http_listen)},
+      {"advertise", "HOST:PORT", "",
+       "Address at which clients and other nodes reach this node. Defaults to --listen, so set it "
+       "if that covers all interfaces.",
+       AssignAdvertise},
+  };
+}
+
+std::vector<ConfigOption> MembershipTopic() {
+  return {
+      {"join", "ADDRESS,...", "",
+       "Addresses of nodes to bootstrap a cluster with, or of members of the cluster to join. The "
+       "list may include this node.",
+       AssignJoin},
+      {"bootstrap-expect", "N", "0",
+       "Bootstrap a new cluster once this many new nodes have found each other. 0 only joins an "
+       "existing cluster. Ignored once the node is a member.",
+       Number(&Config::bootstrap_expect)},
+      {"promote-joined", "BOOL", "true",
+       "After joining, become a voter once caught up. With false, the node joins as a learner.",
+       Switch(&Config::promote_joined)},
+      {"fork-cluster", "NAME", "",
+       "Turn this copy of a data directory into a node of a separate cluster. Give every copy the "
+       "same name. This cannot be undone.",
+       Text(&Config::fork_cluster)},
+  };
+}
+
+std::vector<ConfigOption> PlacementTopic() {
+  return {
+      {"labels", "NAME=VALUE,...", "",
+       "Labels of this node for the placement rules of keyspaces, such as zone=a.", AssignLabels},
+      {"weight", "N", "100",
+       "This node's share of the replicas, relative to other nodes: 20 to 1000, or 0 for none.",
+       Number(&Config::weight)},
+      {"balance", "BOOL", "true",
+       "Move replicas and leaders, and split and merge shards, automatically. This and the next "
+       "three options apply while the node leads the directory, so set them alike on all nodes.",
+       Switch(&Config::balance)},
+      {"replace-after", "DURATION", "5m",
+       "Move the replicas and the vote of a node to other nodes once it has been down for this "
+       "long. At least 10s.",
+       Time(&Config::replace_after)},
+      {"split-size", "SIZE", "1GiB", "Split a shard that is larger than this. At least 1MiB.",
+       Size(&Config::split_size)},
+      {"split-load", "N", "200000",
+       "Split a shard that serves more requests per second than this. At least 100.",
+       Number(&Config::split_load)},
+  };
+}
+
+std::vector<ConfigOption> LoggingTopic() {
+  return {
+      {"log-level", "LEVEL", "info",
+       "Lowest severity to log: trace, debug, info, warning, error, critical or off.", AssignLevel},
+      {"log-format", "FORMAT", "text", "Format of log lines: text or json.", AssignFormat},
+      {"log-file", "PATH", "",
+       "Append the log to this file instead of standard error. SIGHUP reopens it.", AssignLogFile},
+  };
+}
+
+std::vector<ConfigOption> TimingTopic() {
+  return {
+      {"request-timeout", "DURATION", "10s",
+       "Timeout for requests that have no deadline of their own.", Time(&Config::request_timeout)},
+      {"election-timeout", "DURATION", "150ms",
+       "A follower starts an election after one to two times this long without a leader. At least "
+       "15ms, and at least twice --heartbeat-interval.",
+       Time(&Config::election_timeout)},
+      {"heartbeat-interval", "DURATION", "50ms",
+       "Time between a leader's heartbeats. At least 1ms.", Time(&Config::heartbeat_interval)},
+      {"quiesce-after", "DURATION", "3s",
+       "Stop the heartbeats of a Raft group that has been idle for this long. 0 never stops them.",
+       Time(&Config::quiesce_after)},
+      {"leases", "BOOL", "false",
+       "Serve linearizable reads under a leader lease, without a round trip to a quorum. Safe only "
+       "if clock rates differ by less than 10%.",
+       Switch(&Config::leases)},
+      {"slow-disk-after", "DURATION", "1s",
+       "If a WAL write takes longer than this, report the node as unhealthy and transfer "
+       "leadership to other nodes.",
+       Time(&Config::slow_disk_after)},
+      {"shutdown-grace", "DURATION", "3s",
+       "Maximum time to transfer leadership and finish commits when stopping.",
+       Time(&Config::shutdown_grace)},
+  };
+}
+
+std::vector<ConfigOption> StorageTopic() {
+  return {
+      {"block-cache", "SIZE", "0",
+       "Size of the block and row cache that all replicas share. 0 uses 1/8 of memory, or up to "
+       "1/4 on a small machine.",
+       Size(&Config::block_cache)},
+      {"write-buffer", "SIZE", "256MiB",
+       "Maximum total size of the memtables of all replicas. The default is capped at 1/8 of "
+       "memory.",
+       Size(&Config::write_buffer)},
+      {"memtable", "SIZE", "32MiB",
+       "Size of one memtable. The default is capped at 1/32 of memory.", Size(&Config::memtable)},
+      {"wal-segment", "SIZE", "64MiB",
+       "Size of one WAL file: a multiple of 4KiB, from 1MiB to 1GiB.", Size(&Config::wal_segment)},
+      {"wal-cache", "SIZE", "64MiB",
+       "Memory for the most recent WAL entries. The default is capped at 1/32 of memory.",
+       Size(&Config::wal_cache)},
+      {"wal-max", "SIZE", "1GiB",
+       "Soft limit on the size of the WAL. Above it, the groups with the oldest entries truncate "
+       "their Raft logs.",
+       Size(&Config::wal_max)},
+      {"compact-after", "SIZE", "128MiB",
+       "Truncate a group's Raft log when it grows beyond this size.", Size(&Config::compact_after)},
+      {"compaction-rate", "SIZE", "256MiB",
+       "Maximum total rate of flushes and compactions, in bytes per second. At least 1MiB, or 0 "
+       "for no limit.",
+       Size(&Config::compaction_rate)},
+      {"snapshot-rate", "SIZE", "32MiB",
+       "Maximum total rate of outgoing snapshots, in bytes per second. At least 1MiB.",
+       Size(&Config::snapshot_rate)},
+  };
+}
+
+std::vector<ConfigOption> VacuumTopic() {
+  return {
+      {"vacuum", "BOOL", "true",
+       "Remove old MVCC versions automatically. With false, only `kvctl vacuum run` and ordinary "
+       "compactions remove them.",
+       Switch(&Config::vacuum)},
+      {"vacuum-threshold", "N", "10000",
+       "Vacuum a group when its collectable versions reach this number plus --vacuum-percent of "
+       "its live versions.",
+       Number(&Config::vacuum_threshold)},
+      {"vacuum-percent", "N", "20",
+       "Percentage of a group's live versions that is added to --vacuum-threshold.",
+       Number(&Config::vacuum_percent)},
+      {"vacuum-age", "DURATION", "1h",
+       "Also vacuum a group that has collectable versions and was not vacuumed for this long. At "
+       "least 1s.",
+       Time(&Config::vacuum_age)},
+      {"vacuum-hold", "DURATION", "5m",
+       "How long an open transaction can keep old versions beyond the retention of their keyspace. "
+       "After that its reads fail.",
+       Time(&Config::vacuum_hold)},
+  };
+}
+
+std::vector<ConfigOption> LimitsTopic() {
+  return {
+      {"disk-reserve", "SIZE", "256MiB",
+       "Disk space to keep free. Below it, the node transfers leadership, or refuses writes with "
+       "DISK_FULL. 0 disables the reserve.",
+       Size(&Config::disk_reserve)},
+      {"threads", "N", "0", "Number of worker threads. 0 uses one for each available CPU.",
+       Number(&Config::threads)},
+      {"requests-max", "N", "100000",
+       "Maximum number of requests in flight. Further requests fail with OVERLOADED.",
+       Number(&Config::requests_max)},
+  };
+}
+
+}  // namespace
+
+bool ConfigOption::IsList() const { return kind.ends_with("..."); }
+
+std::vector<ConfigOption> ConfigOptions() {
+  std::vector<ConfigOption> all;
+  const auto add = [&all](const char* topic, std::vector<ConfigOption> options) {
+    for (ConfigOption& option : options) all.emplace_back(std::move(option)).topic = topic;
+  };
+  add("Node", NodeTopic());
+  add("Cluster membership", MembershipTopic());
+  add("Placement and sharding", PlacementTopic());
+  add("Logging", LoggingTopic());
+  add("Raft and timeouts", TimingTopic());
+  add("Storage", StorageTopic());
+  add("Vacuum", VacuumTopic());
+  add("Resource limits", LimitsTopic());
+  return all;
+}
+
+std::string ConfigOption::FileKey() const {
+  std::string key = name;
+  std::replace(key.begin(), key.end(), '-', '_');
+  return key;
+}
+
+std::string ConfigOption::Variable() const {
+  std::string upper = "FLOTILLA_" + FileKey();
+  for (char& c : upper) c = static_cast<char>(std::toupper(static_cast<unsigned char>(c)));
+  return upper;
+}
+
+}  // namespace flotilla

@@ -1,0 +1,233 @@
+// Evaluator: what commands do, given the state and the log alone.
+//
+// One object per call of Store::Apply. It reads the database as it was before the call and its own
+// effects on top, and gathers everything into one WriteBatch. Unconditional puts read nothing.
+// Apply strand.
+#pragma once
+
+#include <absl/container/btree_map.h>
+#include <rocksdb/iterator.h>
+#include <rocksdb/write_batch.h>
+
+#include <cstdint>
+#include <forward_list>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/timestamp.h"
+#include "kv/apply/followed_rows.h"
+#include "kv/apply/sessions.h"
+#include "kv/cache/change_table.h"
+#include "kv/cache/range_cache.h"
+#include "kv/cache/recent_intents.h"
+#include "kv/cache/row_cache.h"
+#include "kv/engine/database.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/txn_command.h"
+#include "kv/format/version_codec.h"
+#include "kv/txn/locks.h"
+#include "kv/types/shard_range.h"
+
+namespace flotilla::kv {
+
+class UserRange;
+
+class Evaluator {
+ public:
+  // What a reader may find of what was read before.
+  struct Caches {
+    RowCache& rows;
+    RangeCache& ranges;
+    ChangeTable& changes;
+    RecentIntents& intents;
+  };
+  // A command some of whose keys are not in `range` is refused as a whole, and leaves no trace.
+  // `followed`: null when nobody listens.
+  Evaluator(const Database& database, const Caches& caches, const ShardRange& range,
+            Sessions& sessions, Locks& locks, FollowedRows* followed);
+  ~Evaluator();
+
+  // Reserves memory for an entry's payload; a hint.
+  void Reserve(std::size_t bytes);
+
+  // True when keys are to expire with this entry, which is seen to with an empty batch only, or
+  // when the batch has grown large: the caller then commits it and goes on with a fresh evaluator.
+  // `next_expiry_ms` as the store has it: no row of the expiry index lies before.
+  StatusOr<bool> MustStartAfresh(std::string_view payload, std::uint64_t next_expiry_ms);
+
+  // All commands of an entry, in order; results as WriteProposal::Complete() takes them. Call
+  // MustStartAfresh() for the entry before.
+  Status ApplyBatch(std::string_view payload, std::vector<WriteResult>& results,
+                    Timestamp& last_timestamp);
+
+  // The same where the group is frozen: all are refused, and nothing changes, not even the time.
+  static Status RefuseBatch(std::string_view payload, std::vector<WriteResult>& results);
+
+  // After the last entry, once, while the entries' payloads are still there. The caches know what
+  // is about to become visible from then on: tell them how it ended.
+  Status Finish();
+  // All that is to be written; the versions only after Finish().
+  rocksdb::WriteBatch& batch() { return batch_; }
+  // The earliest expiry among the keys written; 0: none had one.
+  std::uint64_t earliest_expiry_ms() const { return earliest_expiry_ms_; }
+  bool expired_some() const { return expired_some_; }
+
+  // ---- for the steps of transactions (kv/apply/txn_steps.h)
+  // ------------------------------------------
+
+  // Whether the key has a version from `at` on, be it a tombstone.
+  bool HasVersionFrom(std::string_view encoded, Timestamp at) {
+    return Read(encoded, false).timestamp >= at;
+  }
+  // When the key last changed; zero: never, as far as is known. A key that has expired has changed
+  // then: whether that has been written down yet differs between replicas.
+  // `limit`: of a change before, or at that time, no more is said than that.
+  Timestamp LastChange(std::string_view encoded, Timestamp limit, Timestamp now) {
+    if (IsUnchangedAfter(encoded, limit, now)) return limit;
+    return Read(encoded, false).ChangedAt(MillisecondsOf(now));
+  }
+  // Zero: there is nothing at that time.
+  Timestamp VersionAt(std::string_view encoded, Timestamp now) {
+    const Newest newest = Read(encoded, false);
+    return newest.Exists(MillisecondsOf(now)) ? newest.timestamp : Timestamp();
+  }
+  // The first key of [start, end) that has changed after the limit, and when it did last. `only`:
+  // of those that are inside; null: of all.
+  std::optional<std::pair<std::string, Timestamp>> ChangeAfter(Timestamp limit,
+                                                               std::string_view start,
+                                                               std::string_view end, Timestamp now,
+                                                               const UserRange* only = nullptr);
+  // What a transaction wrote, as a version of the key. The value stays until Finish().
+  void WriteVersion(const TxnWrite& write, Timestamp commit, TxnId txn);
+  // Rows of the `locks` family; those of intents are read again.
+  void WriteLock(const std::string& row_key, std::string_view row);
+  void WriteIntent(std::string row_key, std::string row);
+  void RemoveLock(const std::string& row_key);
+  // Of an intent that is about to be removed, one or the other. The row stays until Finish();
+  // empty: there is none.
+  std::string_view TakeIntent(const std::string& row_key);
+  void DropIntent(const std::string& row_key) { intents_.Take(row_key); }
+  void Damaged(std::string_view what) { Check(rocksdb::Status::Corruption(std::string(what)), ""); }
+
+ private:
+  // The newest version of a key: in the batch, or else in the database.
+  struct Newest {
+    bool present = false;  // any version at all
+    Timestamp timestamp;
+    bool tombstone = false;
+    std::uint64_t expires_at_ms = 0;
+    std::string value;
+
+    bool Exists(std::uint64_t now_ms) const {
+      return present && !tombstone && (expires_at_ms == 0 || expires_at_ms > now_ms);
+    }
+    Timestamp ChangedAt(std::uint64_t now_ms) const {
+      const bool expired = expires_at_ms != 0 && expires_at_ms <= now_ms;
+      return expired ? Timestamp(expires_at_ms << kTimestampCounterBits) : timestamp;
+    }
+  };
+
+  // A version to be written. They are sorted before they go into the batch: neighbours in a
+  // memtable are found from each other faster than from its head.
+  struct Row {
+    std::uint32_t key_offset = 0;  // in keys_
+    std::uint32_t key_size = 0;
+    std::uint32_t header_offset = 0;  // in headers_
+    std::uint32_t header_size = 0;
+    Timestamp timestamp;
+    std::string_view value;  // in the entry's payload, or in taken_
+  };
+  // By encoded key, the number of its last row.
+  using RowsByKey = absl::btree_map<std::string, std::size_t, std::less<>>;
+
+  std::string_view VersionKeyOf(const Row& row) const {
+    return {keys_.data() + row.key_offset, row.key_size};
+  }
+  std::string_view EncodedKeyOf(const Row& row) const {
+    return VersionKeyOf(row).substr(0, row.key_size - kTimestampBytes);
+  }
+  std::string_view HeaderOf(const Row& row) const {
+    return {headers_.data() + row.header_offset, row.header_size};
+  }
+  // What this batch has written. It is put in order when somebody reads, which in most nobody does.
+  const RowsByKey& Written();
+  Newest ReadWritten(std::size_t number, bool want_value);
+
+  // False: perhaps it has. Keys that expire do so without being written.
+  bool IsUnchangedAfter(std::string_view encoded, Timestamp limit, Timestamp now);
+  // Keys whose time has come by `now` become tombstones of that timestamp; so many of them at most.
+  // Readers hide the rest by themselves.
+  Status ExpireDue(Timestamp now, std::size_t slice_max);
+  // How many of the keys and ranges of the command are the group's.
+  enum class Share : std::uint8_t { kNone, kSome, kAll };
+  Share ShareOf(const CommandView& command);
+  Share ShareOf(KeyspaceId keyspace, const WriteOp& op);
+  // Answers a command that is not all ours.
+  WriteResult Refuse(const CommandView& command, Share share, Timestamp timestamp) const;
+  WriteResult Evaluate(const CommandView& command, Timestamp timestamp);
+  bool ConditionHolds(const WriteOp& op, const Newest& newest, std::uint64_t now_ms) const;
+  void Put(const CommandView& command, const WriteOp& op, Timestamp timestamp);
+  // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
+  void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
+                 std::uint64_t expired_at_ms = 0);
+  // Keys that a deletion of a range has to delete; once there are more than so many, not all.
+  void AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t now_ms,
+                 std::vector<std::string>& doomed, std::size_t doomed_max);
+  Newest Read(std::string_view encoded, bool want_value);
+  void ReadAt(rocksdb::Iterator& rows, Newest& newest, bool want_value);
+  void Take(Timestamp timestamp, std::string_view stored, Newest& newest, bool want_value);
+  // Over all rows, and over the versions of one key at a time, which looks into fewer files.
+  rocksdb::Iterator& Rows();
+  rocksdb::Iterator& Points();
+  void AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
+              std::string_view value);
+  void Check(const rocksdb::Status& status, std::string_view what);
+  // A command some of whose keys somebody has locked.
+  std::optional<Obstacle> ObstacleTo(const CommandView& command) const;
+  // A key gets a value, or loses it.
+  void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
+              std::string_view value);
+
+  const Database& database_;
+  RowCache& cache_;
+  RangeCache& ranges_;
+  ChangeTable& changes_;
+  RecentIntents& intents_;
+  const ShardRange& range_;
+  FollowedRows* const followed_;
+  Sessions& sessions_;
+  Locks& locks_;
+  rocksdb::WriteBatch batch_;
+  std::vector<Row> rows_to_write_;
+  std::vector<RangeCache::Write> range_writes_;
+  std::string keys_;
+  std::string headers_;
+  std::size_t gathered_bytes_ = 0;  // of rows_to_write_, with keys and values
+  std::unique_ptr<rocksdb::Iterator> rows_;
+  std::unique_ptr<rocksdb::Iterator> points_;
+  RowsByKey written_;
+  std::size_t rows_in_written_ = 0;  // the first so many of rows_to_write_
+  bool expiry_due_ = false;
+  std::uint64_t next_expiry_ms_ = 0;  // before the entry
+  std::uint64_t earliest_expiry_ms_ = 0;
+  bool expired_some_ = false;
+  Status failure_;
+  std::string key_;  // reused
+  CommandView command_;
+  TxnCommand txn_command_;
+  std::forward_list<std::string> taken_;  // rows of intents
+};
+
+// Keys may have expired by the time of the batch. `next_expiry_ms`: as the store has it.
+bool ExpiryIsDue(const CommandBatchReader& batch, std::uint64_t next_expiry_ms);
+
+// The key of a row of the expiry index: 'x' ‖ milliseconds, 8 bytes big-endian ‖ encoded key.
+// Its value is the timestamp of the version that expires.
+std::string ExpiryKey(std::uint64_t expires_at_ms, std::string_view encoded_key);
+inline constexpr char kExpiryPrefix = 'x';
+
+}  // namespace flotilla::kv

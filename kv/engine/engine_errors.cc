@@ -1,0 +1,58 @@
+#include "kv/engine/engine_errors.h"
+
+#include <fmt/format.h>
+
+#include <string>
+
+#include "kv/engine/full_disk.h"
+
+namespace flotilla::kv {
+namespace {
+
+// RocksDB keeps no errno, only its text. It sometimes wraps that in a corruption status.
+bool Mentions(const rocksdb::Status& status, std::string_view text) {
+  return status.ToString().find(text) != std::string::npos;
+}
+
+bool LacksDescriptors(const rocksdb::Status& status) {
+  return Mentions(status, "Too many open files");  // EMFILE and ENFILE
+}
+bool LacksMemory(const rocksdb::Status& status) {
+  return Mentions(status, "Cannot allocate memory");
+}
+bool LacksQuota(const rocksdb::Status& status) { return Mentions(status, "Disk quota exceeded"); }
+
+}  // namespace
+
+bool IsShortage(const rocksdb::Status& status) {
+  return !status.ok() && (SaysDiskFull(status) || LacksDescriptors(status) || LacksMemory(status) ||
+                          LacksQuota(status));
+}
+
+Status FromRocks(const rocksdb::Status& status, std::string_view where) {
+  if (status.ok()) return absl::OkStatus();
+  const std::string what = fmt::format("{}: {}", where, status.ToString());
+  if (LacksDescriptors(status)) {
+    return Error(
+        Reason::kOverloaded,
+        what + ": raise the open-file limit (`ulimit -n`, or LimitNOFILE= in the systemd unit)");
+  }
+  if (LacksMemory(status)) return Error(Reason::kOverloaded, what + ": free memory on this host");
+  if (SaysDiskFull(status) || LacksQuota(status) || status.IsCompactionTooLarge()) {
+    return Error(Reason::kDiskFull, what);
+  }
+  // A file that another one names is part of the data.
+  if (status.IsCorruption() || status.IsPathNotFound()) {
+    return Error(Reason::kDataDamaged, what +
+                                           "; remove this node from the cluster, empty its data "
+                                           "directory and let it join again");
+  }
+  const bool cancelled = status.IsShutdownInProgress() || status.IsColumnFamilyDropped() ||
+                         status.IsManualCompactionPaused();
+  if (cancelled || status.IsBusy() || status.IsTryAgain()) {
+    return Error(Reason::kNotReady, what + ": try again");
+  }
+  return Error(Reason::kInternal, what);
+}
+
+}  // namespace flotilla::kv
