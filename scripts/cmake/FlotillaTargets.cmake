@@ -25,7 +25,7 @@ if(FLOTILLA_PROGRAMS)
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
   target_compile_options(flotilla_flags INTERFACE
     -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
-    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -Wshadow
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -Wshadow -Wthread-safety
     -fno-omit-frame-pointer -pthread)
   add_link_options(-fuse-ld=lld)
 endif()

@@ -48,7 +48,7 @@ HealthMonitor::HealthMonitor(Duration election_timeout, std::shared_ptr<spdlog::
 
 void HealthMonitor::Sample(GroupId group, const raft::CoreStatus& status, raft::Index applied,
                            MonoTime now) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto [found, first] = progress_.try_emplace(group);
   Progress& progress = found->second;
   const Duration elapsed = first ? Duration(0) : std::min(now - progress.sampled_at, kSampleGapMax);
@@ -100,7 +100,7 @@ std::string HealthMonitor::DescribeMissingQuorum(GroupId group, Duration at_leas
 }
 
 std::string HealthMonitor::MissingQuorum(GroupId group) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return DescribeMissingQuorum(group, Duration(0));
 }
 
@@ -170,10 +170,12 @@ void HealthMonitor::CheckPeers(NodeHealth& health) const {
 }
 
 StalledReplicas HealthMonitor::Evaluate(View view) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   view_ = std::move(view);
-  std::erase_if(progress_,
-                [&](const auto& one) { return !view_.active_groups.contains(one.first); });
+  std::erase_if(progress_, [&](const auto& one) {
+    mutex_.AssertHeld();
+    return !view_.active_groups.contains(one.first);
+  });
   unreachable_.clear();
   for (const LinkStatus& link : view_.links) {
     if (!link.reachable()) unreachable_[link.node] = link.broken_for;
@@ -220,7 +222,7 @@ void HealthMonitor::LogChanges(const NodeHealth& health) {
 }
 
 NodeHealth HealthMonitor::Report() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return report_;
 }
 

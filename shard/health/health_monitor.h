@@ -5,18 +5,17 @@
 // Any thread; the owner passes the time in.
 #pragma once
 
-#include <absl/base/thread_annotations.h>
 #include <spdlog/logger.h>
 
 #include <map>
 #include <memory>
-#include <mutex>
 #include <set>
 #include <string>
 #include <tuple>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "raft/core/core.h"
 #include "shard/directory/image.h"
 #include "shard/health/health.h"
@@ -83,19 +82,21 @@ class HealthMonitor {
   };
   using Key = std::tuple<ProblemKind, GroupId, NodeId>;
 
-  // These require the mutex.
-  const std::set<NodeId>* VotersOf(GroupId group) const;
+  const std::set<NodeId>* VotersOf(GroupId group) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // The voters that have been unreachable for at least this long.
-  std::vector<NodeId> Unreachable(const std::set<NodeId>& voters, Duration at_least) const;
-  std::string DescribeMissingQuorum(GroupId group, Duration at_least) const;
-  void CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const;
-  void CheckPeers(NodeHealth& health) const;
-  void LogChanges(const NodeHealth& health);
+  std::vector<NodeId> Unreachable(const std::set<NodeId>& voters, Duration at_least) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::string DescribeMissingQuorum(GroupId group, Duration at_least) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CheckPeers(NodeHealth& health) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void LogChanges(const NodeHealth& health) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Duration unavailable_after_;
   const std::shared_ptr<spdlog::logger> logger_;
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   View view_ ABSL_GUARDED_BY(mutex_);
   // For each unreachable member, how long it has been so.
   std::map<NodeId, Duration> unreachable_ ABSL_GUARDED_BY(mutex_);

@@ -63,13 +63,13 @@ void PeerTransport::Enable(raft::Incarnation incarnation, Hooks hooks) {
 }
 
 void PeerTransport::SetStrict(bool strict) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   gate_.SetStrict(strict);
 }
 
 void PeerTransport::Start(ClusterId cluster, NodeId self, raft::TransportHandler* handler) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     self_ = self;
   }
   // A node starts the transport a second time when it has become a member.
@@ -79,7 +79,7 @@ void PeerTransport::Start(ClusterId cluster, NodeId self, raft::TransportHandler
 
 void PeerTransport::Stop() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stopped_ = true;
   }
   inner_->Stop();
@@ -87,7 +87,7 @@ void PeerTransport::Stop() {
 
 void PeerTransport::SetPeers(const std::vector<raft::PeerAddress>& peers) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     addresses_.clear();
     std::set<NodeId> nodes;
     for (const raft::PeerAddress& peer : peers) {
@@ -100,7 +100,7 @@ void PeerTransport::SetPeers(const std::vector<raft::PeerAddress>& peers) {
 }
 
 raft::PeerMessage PeerTransport::Envelope(NodeId to, raft::Call call) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {.from = self_,
           .to = to,
           .payload = std::move(call),
@@ -117,7 +117,7 @@ void PeerTransport::Send(std::vector<raft::PeerMessage> messages) {
                                 .log_position = hooks_.durable_position()};
   std::vector<RelayRun> runs;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::size_t direct = 0;
     for (raft::PeerMessage& message : messages) {
       message.sender = stamp;
@@ -154,7 +154,7 @@ void PeerTransport::Receive(std::vector<raft::PeerMessage> messages, bool relaye
   IncarnationGate::Verdict verdict = IncarnationGate::Verdict::kDrop;
   bool unknown = false;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (stopped_) return;
     verdict = gate_.Check(from, stamp, relayed, now);
     if (verdict == IncarnationGate::Verdict::kDrop) return;
@@ -182,7 +182,7 @@ void PeerTransport::OnProbe(NodeId from, const raft::Call& call) {
   if (!ParseBody(call, probe)) return;
   std::set<NodeId> linked;
   for (const std::uint64_t node : probe.linked_nodes()) linked.emplace(node);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   links_.NoteProbe(from, probe.hears_recipient(), std::move(linked));
   reported_stalled_.erase(from);
   for (const std::uint64_t group : probe.stalled_groups()) reported_stalled_[from].emplace(group);
@@ -195,7 +195,7 @@ void PeerTransport::OnRelay(NodeId from, const raft::Call& call) {
   const NodeId to(batch.to());
   NodeId self;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     self = self_;
   }
   if (!origin || origin == self) return;
@@ -204,7 +204,7 @@ void PeerTransport::OnRelay(NodeId from, const raft::Call& call) {
     if (!messages.ok()) return;
     std::vector<LinkTable::RouteChange> changes;
     {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       changes = links_.NoteRelayed(origin, from, clock_->Now());
     }
     Announce(changes);
@@ -222,7 +222,7 @@ void PeerTransport::OnUnreachable(NodeId node) {
   std::vector<LinkTable::RouteChange> changes;
   bool relayed = false;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     relayed = static_cast<bool>(links_.RelayOf(node));
     changes = links_.NoteLost(node);
   }
@@ -253,11 +253,14 @@ void PeerTransport::Tick(const StalledReplicas& stalled) {
   std::vector<LinkTable::RouteChange> changes;
   std::vector<std::pair<NodeId, internal::LinkProbe>> probes;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (stopped_) return;
     gate_.DropExpired(now);
     changes = links_.Update(now, gate_.strict() && !Planted(Plant::kNoRelay));
-    std::erase_if(reported_stalled_, [&](const auto& by) { return !links_.Hears(by.first, now); });
+    std::erase_if(reported_stalled_, [&](const auto& by) {
+      mutex_.AssertHeld();
+      return !links_.Hears(by.first, now);
+    });
     const std::set<NodeId> linked = links_.Linked(now);
     for (const auto& [node, address] : addresses_) {
       // Release 0.1.0 knows no probes.
@@ -285,7 +288,7 @@ void PeerTransport::Tick(const StalledReplicas& stalled) {
 void PeerTransport::Open() {
   IncarnationGate::Released released;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     released = gate_.Open();
   }
   for (auto& messages : released) Receive(std::move(messages), /*relayed=*/false);
@@ -294,44 +297,44 @@ void PeerTransport::Open() {
 void PeerTransport::Accept(NodeId node, const raft::SenderStamp& stamp) {
   IncarnationGate::Released released;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     released = gate_.Accept(node, stamp, clock_->Now());
   }
   for (auto& messages : released) Receive(std::move(messages), /*relayed=*/false);
 }
 
 void PeerTransport::Reject(NodeId node, raft::Incarnation incarnation) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   gate_.Reject(node, incarnation);
 }
 
 void PeerTransport::Forget(NodeId node) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   gate_.Forget(node);
 }
 
 raft::SenderStamp PeerTransport::Accepted(NodeId node) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return gate_.Accepted(node);
 }
 
 MonoTime PeerTransport::HeardAt(NodeId node) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return gate_.HeardAt(node);
 }
 
 std::map<NodeId, std::string> PeerTransport::Addresses() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return addresses_;
 }
 
 std::vector<LinkStatus> PeerTransport::Links() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return links_.Statuses(clock_->Now());
 }
 
 StalledReplicas PeerTransport::ReportedStalled() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return reported_stalled_;
 }
 

@@ -9,17 +9,15 @@
 // otherwise.
 #pragma once
 
-#include <absl/base/thread_annotations.h>
-
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/mutex.h"
 #include "raft/transport/transport.h"
 #include "shard/peers/incarnation_gate.h"
 #include "shard/peers/link_table.h"
@@ -98,7 +96,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   Hooks hooks_;
   raft::TransportHandler* handler_ = nullptr;
 
-  mutable std::mutex mutex_;
+  mutable Mutex mutex_;
   NodeId self_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeId, std::string> addresses_ ABSL_GUARDED_BY(mutex_);
