@@ -11,6 +11,8 @@ import subprocess
 import sys
 import tempfile
 
+import structure
+
 # What each folder may include of the others (and of itself).
 ALLOWED = {
     "base": set(),
@@ -183,6 +185,7 @@ def check_traps(root, report):
 def check(root):
     violations = []
     report = violations.append
+    product = {}
     for path in tracked(root):
         name = path.relative_to(root).as_posix()
         if path.suffix not in (".h", ".cc"):
@@ -193,6 +196,8 @@ def check(root):
             report(f"{name}: {lines} lines; at most {LINES_MAX}")
         check_includes(name, text, report)
         in_product = name.split("/")[0] in ALLOWED
+        if in_product:
+            product[name] = text
         for number, line in enumerate(text.splitlines(), 1):
             if in_product and not name.startswith("base/") and FORBIDDEN.search(line):
                 report(f"{name}:{number}: clocks, threads, sleeps and chance appear in base/ only")
@@ -202,6 +207,7 @@ def check(root):
                 report(f"{name}:{number}: conda-forge's jemalloc lacks aligned_alloc; use posix_memalign")
             if UNDONE.search(line):
                 report(f"{name}:{number}: left undone in words")
+    violations += structure.layer_violations(product)
     for folder in ALLOWED:
         if (root / folder).is_dir():
             check_readme(root, folder, report)
