@@ -60,9 +60,12 @@ add_custom_command(
 flotilla_generated_library(flotilla_api SOURCES ${api_sources} ${public_stamp} DEPS flotilla_grpc)
 
 if(FLOTILLA_PROGRAMS)
+  file(GLOB internal_messages CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
+    flotilla/internal/*.proto)
+  list(REMOVE_ITEM internal_messages flotilla/internal/error_info.proto flotilla/internal/peer.proto)
   flotilla_generate(internal_sources
-    MESSAGES google/rpc/error_details.proto
-    SERVICES flotilla/internal/node.proto flotilla/internal/peer.proto)
+    MESSAGES google/rpc/error_details.proto ${internal_messages}
+    SERVICES flotilla/internal/peer.proto)
   flotilla_generated_library(flotilla_proto SOURCES ${internal_sources} DEPS flotilla_api)
   target_include_directories(flotilla_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 endif()

@@ -18,6 +18,8 @@ using ClusterVersion = Strong<struct ClusterVersionTag, std::uint32_t>;
 inline constexpr ClusterVersion kFirstClusterVersion{1};
 // Nodes accept messages only from verified incarnations, and relay messages around broken links.
 inline constexpr ClusterVersion kVerifiedPeersVersion{2};
+// Directory rows and the bodies of most peer calls are Protocol Buffers messages.
+inline constexpr ClusterVersion kProtobufVersion{3};
 inline constexpr ClusterVersion kNewestClusterVersion = kVerifiedPeersVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.

@@ -10,6 +10,7 @@
 #include "kv/format/command.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
+#include "shard/request/request_kinds.h"
 #include "shard/wire/forward_codec.h"
 
 namespace flotilla {

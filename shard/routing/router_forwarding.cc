@@ -7,6 +7,7 @@
 #include "kv/format/command.h"
 #include "kv/format/txn_command.h"
 #include "shard/request/answers.h"
+#include "shard/request/request_kinds.h"
 #include "shard/routing/request_router.h"
 #include "shard/wire/forward_codec.h"
 

@@ -22,9 +22,6 @@
 
 namespace flotilla {
 
-// About how many bytes a request takes.
-std::size_t WeightOf(const GatewayRequest& request);
-
 // Tickets of one group. Ticket i has the id i in the answers.
 std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
                                     MonoTime now);
