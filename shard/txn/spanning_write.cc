@@ -12,6 +12,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/types/limits.h"
 #include "shard/request/answers.h"
+#include "shard/txn/condition.h"
 
 namespace flotilla {
 namespace {
@@ -40,22 +41,6 @@ bool IsRange(const kv::WriteOp& op) { return op.kind == kv::WriteKind::kDeleteRa
 bool MustRead(const kv::WriteOp& op) {
   return !IsRange(op) &&
          (op.condition != kv::ConditionKind::kNone || op.kind == kv::WriteKind::kDelete);
-}
-
-bool Holds(const kv::WriteOp& op, const kv::GetResult& found) {
-  switch (op.condition) {
-    case kv::ConditionKind::kNone:
-      return true;
-    case kv::ConditionKind::kAbsent:
-      return !found.found;
-    case kv::ConditionKind::kExists:
-      return found.found;
-    case kv::ConditionKind::kVersionIs:
-      return found.found ? found.version == op.condition_version : !op.condition_version;
-    case kv::ConditionKind::kValueIs:
-      return found.found && found.value == op.condition_value;
-  }
-  return false;
 }
 
 // The first key of the command that is written in any case, whatever there is; of ranges alone the
@@ -148,7 +133,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
     const kv::WriteOp& op = command.ops[i];
     if (op.condition == kv::ConditionKind::kNone) continue;
     const kv::GetResult& found = attempt->found.find(op.key)->second;
-    if (Holds(op, found)) continue;
+    if (ConditionHolds(op, found)) continue;
     kv::TxnDecline decline{.session = command.session,
                            .seen_at = attempt->start,
                            .failed_op = static_cast<std::uint32_t>(i),

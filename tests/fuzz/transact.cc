@@ -35,14 +35,14 @@ void Fuzz(std::string_view input) {
   const auto session = std::make_shared<TransactSession>(
       TransactSession::Options{.transactions_max = 4, .requests_max = 16},
       &node.node().transactions(), &node.node().gateway(), &node.clock(),
-      [&](DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
-          Execution::Callback done) {
-        Execution::Start({.transactions = &node.node().transactions(),
-                          .gateway = &node.node().gateway(),
-                          .timers = timers.get(),
-                          .clock = &node.clock(),
-                          .has_room = std::move(has_room)},
-                         std::move(plan), deadline, Random(1), std::move(done));
+      [&](OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+          OneShotRunner::Callback done) {
+        OneShotRunner::Start({.transactions = &node.node().transactions(),
+                              .gateway = &node.node().gateway(),
+                              .timers = timers.get(),
+                              .clock = &node.clock(),
+                              .has_room = std::move(has_room)},
+                             std::move(plan), deadline, Random(1), std::move(done));
       },
       [&](const v1::TransactResponse& answers) {
         for (const v1::TxnResponse& answer : answers.responses()) {

@@ -5,6 +5,7 @@
 #include <iterator>
 #include <utility>
 
+#include "cmd/kvd/v1/codec/api_codec.h"
 #include "cmd/kvd/v1/codec/decode_parts.h"
 #include "kv/format/key_codec.h"
 
@@ -154,15 +155,17 @@ Status CheckWriteSize(const std::string& key, std::size_t value_bytes) {
                                                    value_bytes, kv::kValueBytesMax));
 }
 
-StatusOr<DecodedExecute::Operation> DecodeOperation(v1::ExecuteOperation& operation,
-                                                    kv::KeyspaceId keyspace, KeyspaceNames& names) {
+StatusOr<OneShotTxn::Operation> DecodeOperation(v1::ExecuteOperation& operation,
+                                                kv::KeyspaceId keyspace, KeyspaceNames& names) {
   switch (operation.operation_case()) {
     case v1::ExecuteOperation::kPut:
       return Decode(*operation.mutable_put(), keyspace, names);
     case v1::ExecuteOperation::kDelete:
       return Decode(*operation.mutable_delete_(), keyspace, names);
-    case v1::ExecuteOperation::kGet:
-      return Decode(*operation.mutable_get(), keyspace, names);
+    case v1::ExecuteOperation::kGet: {
+      ASSIGN_OR_RETURN(DecodedGet get, Decode(*operation.mutable_get(), keyspace, names));
+      return OneShotTxn::Get{.keyspace = get.keyspace, .key = std::move(get.keys.front())};
+    }
     case v1::ExecuteOperation::OPERATION_NOT_SET:
       break;
   }
@@ -272,8 +275,8 @@ Status CheckSavepoint(const std::string& name) {
                                                 kSavepointBytesMax, name.size()));
 }
 
-StatusOr<DecodedExecute> Decode(v1::ExecuteRequest& request, KeyspaceNames& names) {
-  DecodedExecute out;
+StatusOr<OneShotTxn> Decode(v1::ExecuteRequest& request, KeyspaceNames& names) {
+  OneShotTxn out;
   const auto name_of = [](const auto& item) { return NameOf(item); };
   ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(request.keyspace()));
   RETURN_IF_ERROR(FindAll(request.compare(), names, name_of));
@@ -287,11 +290,15 @@ StatusOr<DecodedExecute> Decode(v1::ExecuteRequest& request, KeyspaceNames& name
                              count, kExecuteOperationsMax));
   }
   for (v1::Comparison& one : *request.mutable_compare()) {
-    DecodedExecute::Comparison& comparison = out.compare.emplace_back();
-    ASSIGN_OR_RETURN(comparison.get.keyspace, KeyspaceOf(one, keyspace, names));
+    ASSIGN_OR_RETURN(const kv::KeyspaceId compared, KeyspaceOf(one, keyspace, names));
     RETURN_IF_ERROR(CheckReadKey(one.key()));
-    RETURN_IF_ERROR(DecodeCondition(one.condition(), comparison.op));
-    comparison.get.keys.push_back(std::move(*one.mutable_key()));
+    kv::WriteOp op;
+    RETURN_IF_ERROR(DecodeCondition(one.condition(), op));
+    out.compare.push_back({.keyspace = compared,
+                           .key = std::move(*one.mutable_key()),
+                           .kind = op.condition,
+                           .version = op.condition_version,
+                           .value = std::string(op.condition_value)});
   }
   for (v1::ExecuteOperation& one : *request.mutable_success()) {
     ASSIGN_OR_RETURN(out.success.emplace_back(), DecodeOperation(one, keyspace, names));
@@ -302,21 +309,12 @@ StatusOr<DecodedExecute> Decode(v1::ExecuteRequest& request, KeyspaceNames& name
   return out;
 }
 
-bool Holds(const kv::WriteOp& condition, const kv::GetResult& found) {
-  switch (condition.condition) {
-    case kv::ConditionKind::kNone:
-      return true;
-    case kv::ConditionKind::kAbsent:
-      return !found.found;
-    case kv::ConditionKind::kExists:
-      return found.found;
-    case kv::ConditionKind::kVersionIs:
-      return found.found ? found.version == condition.condition_version
-                         : !condition.condition_version;
-    case kv::ConditionKind::kValueIs:
-      return found.found && found.value == condition.condition_value;
-  }
-  return false;
+void EncodeExecuted(OneShotResult& result, v1::ExecuteResponse& response) {
+  response.set_succeeded(result.succeeded);
+  response.set_timestamp(result.timestamp.value());
+  for (kv::GetResult& one : result.results) EncodeResult(one, *response.add_results());
+  response.set_group_id(result.home.group.value());
+  response.set_leader_id(result.home.leader.value());
 }
 
 void Encode(const TransactionInfo& info, NodeId node, v1::TransactionStatus& out) {

@@ -6,7 +6,6 @@
 
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 #include "base/status.h"
@@ -17,6 +16,7 @@
 #include "shard/api/transactions.h"
 #include "shard/directory/image.h"
 #include "shard/locking/lock_info.h"
+#include "shard/txn/one_shot.h"
 
 namespace flotilla {
 
@@ -47,19 +47,9 @@ StatusOr<TxnMutation> Decode(v1::TxnDelete& erase, kv::KeyspaceId fallback, Keys
 // BAD_REQUEST, unless a savepoint may have this name.
 Status CheckSavepoint(const std::string& name);
 
-struct DecodedExecute {
-  struct Comparison {
-    DecodedGet get;  // one key
-    kv::WriteOp op;  // its condition; views into the request
-  };
-  using Operation = std::variant<TxnMutation, DecodedGet>;
-  std::vector<Comparison> compare;
-  std::vector<Operation> success;
-  std::vector<Operation> failure;
-};
-StatusOr<DecodedExecute> Decode(v1::ExecuteRequest& request, KeyspaceNames& names);
-// Whether the comparison holds for what was read.
-bool Holds(const kv::WriteOp& condition, const kv::GetResult& found);
+StatusOr<OneShotTxn> Decode(v1::ExecuteRequest& request, KeyspaceNames& names);
+// The values are moved out.
+void EncodeExecuted(OneShotResult& result, v1::ExecuteResponse& response);
 
 // `image`: knows the names of keyspaces.
 void Encode(const LockInfo& info, const DirectoryImage& image, v1::Lock& out);

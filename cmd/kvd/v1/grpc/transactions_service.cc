@@ -33,8 +33,8 @@ Random TransactionsService::NextRandom() {
 grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* TransactionsService::Transact(
     grpc::CallbackServerContext*) {
   return BatchReactor<TransactSession>::Start(metrics_, [this](TransactSession::Send send) {
-    const auto execute = [this](DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
-                                Execution::Callback done) {
+    const auto execute = [this](OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+                                OneShotRunner::Callback done) {
       Run(std::move(plan), deadline, std::move(has_room), std::move(done));
     };
     return std::make_shared<TransactSession>(options_, &node_->transactions(), &node_->gateway(),
@@ -42,14 +42,14 @@ grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transactions
   });
 }
 
-void TransactionsService::Run(DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
-                              Execution::Callback done) {
-  Execution::Start({.transactions = &node_->transactions(),
-                    .gateway = &node_->gateway(),
-                    .timers = timers_.get(),
-                    .clock = clock_,
-                    .has_room = std::move(has_room)},
-                   std::move(plan), deadline, NextRandom(), std::move(done));
+void TransactionsService::Run(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+                              OneShotRunner::Callback done) {
+  OneShotRunner::Start({.transactions = &node_->transactions(),
+                        .gateway = &node_->gateway(),
+                        .timers = timers_.get(),
+                        .clock = clock_,
+                        .has_room = std::move(has_room)},
+                       std::move(plan), deadline, NextRandom(), std::move(done));
 }
 
 grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerContext* context,
@@ -58,14 +58,14 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
   const RequestTimer timer(metrics_, Method::kExecute, clock_);
   const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
-  auto plan = std::make_shared<DecodedExecute>();
+  auto plan = std::make_shared<OneShotTxn>();
   const auto decode = [this, request, plan]() -> Status {
     KeyspaceNames names(&node_->gateway());
     // The message is this call's own and nobody reads it again: its strings are moved out.
     ASSIGN_OR_RETURN(*plan, Decode(*const_cast<v1::ExecuteRequest*>(request), names));
     return absl::OkStatus();
   };
-  const auto answer = [reactor, response, timer](StatusOr<Execution::Result> result) {
+  const auto answer = [reactor, response, timer](StatusOr<OneShotResult> result) {
     timer.Done(result.status());
     if (result.ok()) EncodeExecuted(*result, *response);
     reactor->Finish(ToGrpc(result.status()));

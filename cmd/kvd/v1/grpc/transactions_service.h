@@ -10,10 +10,10 @@
 #include "base/executor.h"
 #include "base/random.h"
 #include "cmd/kvd/metrics/metrics.h"
-#include "cmd/kvd/v1/session/execution.h"
 #include "cmd/kvd/v1/session/transact_session.h"
 #include "flotilla/v1/transactions.grpc.pb.h"
 #include "shard/node/node.h"
+#include "shard/txn/one_shot_runner.h"
 
 namespace flotilla {
 
@@ -44,8 +44,8 @@ class TransactionsService final : public v1::Transactions::CallbackService {
  private:
   Random NextRandom();
   // Of Execute, and of the streams' requests that are the same.
-  void Run(DecodedExecute plan, MonoTime deadline, Execution::HasRoom has_room,
-           Execution::Callback done);
+  void Run(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+           OneShotRunner::Callback done);
 
   const TransactSession::Options options_;
   Node* const node_;

@@ -25,11 +25,11 @@
 #include "base/clock.h"
 #include "cmd/kvd/metrics/request_metrics.h"
 #include "cmd/kvd/v1/codec/txn_codec.h"
-#include "cmd/kvd/v1/session/execution.h"
 #include "cmd/kvd/v1/session/put_off_reads.h"
 #include "flotilla/v1/transactions.pb.h"
 #include "shard/api/gateway.h"
 #include "shard/api/transactions.h"
+#include "shard/txn/one_shot_runner.h"
 
 namespace flotilla {
 
@@ -49,9 +49,9 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::TransactResponse)>;
-  // Runs a transaction that is one request (cmd/kvd/v1/session/execution.h).
-  using Execute = std::function<void(DecodedExecute plan, MonoTime deadline, Execution::HasRoom,
-                                     Execution::Callback)>;
+  // Runs a transaction that is one request (shard/txn/one_shot_runner.h).
+  using Execute = std::function<void(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom,
+                                     OneShotRunner::Callback)>;
 
   // All outlive it.
   TransactSession(const Options& options, Transactions* transactions, Gateway* gateway,
@@ -88,7 +88,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     std::shared_ptr<Transaction> txn = {};  // whose it is, once it runs
     std::size_t room = 0;                   // that it has taken for its answer
     // Of a transaction that is one request, if it reads.
-    std::unique_ptr<const DecodedExecute> plan = {};
+    std::unique_ptr<const OneShotTxn> plan = {};
     std::size_t room_wanted = 0;  // in vain
   };
   // The transactions that have one number, one after the other.
@@ -123,9 +123,9 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
 
   // transact_steps.cc
   void RunAlone(const std::shared_ptr<Step>& step);
-  void RunPlan(const std::shared_ptr<Step>& step, DecodedExecute plan);
+  void RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan);
   bool TakeRoom(Step& step, std::size_t bytes);
-  void Executed(const Step& step, StatusOr<Execution::Result> result);
+  void Executed(const Step& step, StatusOr<OneShotResult> result);
   void Begin(const LanePtr& lane, const std::shared_ptr<Step>& step);
   void Begun(const LanePtr& lane, const std::shared_ptr<Step>& step, const DecodedBegin& decoded,
              const StatusOr<std::shared_ptr<Transaction>>& begun);

@@ -10,14 +10,6 @@
 #include "cmd/kvd/v1/session/transact_session.h"
 
 namespace flotilla {
-namespace {
-
-bool Reads(const std::vector<DecodedExecute::Operation>& side) {
-  return std::ranges::any_of(
-      side, [](const auto& one) { return std::holds_alternative<DecodedGet>(one); });
-}
-
-}  // namespace
 
 template <class Decode, class Then>
 void TransactSession::Decoded(const std::shared_ptr<Step>& step, Decode decode, Then then) {
@@ -34,22 +26,21 @@ void TransactSession::RunAlone(const std::shared_ptr<Step>& step) {
   Decoded(
       step,
       [step](KeyspaceNames& names) { return Decode(*step->request.mutable_execute(), names); },
-      [self = shared_from_this(), step](StatusOr<DecodedExecute> plan) {
+      [self = shared_from_this(), step](StatusOr<OneShotTxn> plan) {
         if (!plan.ok()) return self->Executed(*step, plan.status());
-        if (Reads(plan->success) || Reads(plan->failure)) {
-          step->plan = std::make_unique<DecodedExecute>(*plan);
+        if (plan->Reads()) {
+          step->plan = std::make_unique<OneShotTxn>(*plan);
         }
         self->RunPlan(step, *std::move(plan));
       });
 }
 
-// The plan has views into the step's request.
-void TransactSession::RunPlan(const std::shared_ptr<Step>& step, DecodedExecute plan) {
+void TransactSession::RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan) {
   // The second closure keeps both alive for the first.
   execute_(
       std::move(plan), step->deadline,
       [this, open = step.get()](std::size_t bytes) { return TakeRoom(*open, bytes); },
-      [self = shared_from_this(), step](StatusOr<Execution::Result> result) {
+      [self = shared_from_this(), step](StatusOr<OneShotResult> result) {
         if (step->room_wanted == 0) return self->Executed(*step, std::move(result));
         self->PutOff(nullptr, step, std::exchange(step->room_wanted, 0));
       });
@@ -66,7 +57,7 @@ bool TransactSession::TakeRoom(Step& step, std::size_t bytes) {
   return false;
 }
 
-void TransactSession::Executed(const Step& step, StatusOr<Execution::Result> result) {
+void TransactSession::Executed(const Step& step, StatusOr<OneShotResult> result) {
   {
     std::lock_guard lock(mutex_);
     --requests_;

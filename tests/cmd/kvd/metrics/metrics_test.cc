@@ -243,7 +243,7 @@ TEST(MetricsPage, CommitsOnStreamsAreRequests) {
   const StillClock clock;
   const auto session = std::make_shared<TransactSession>(
       TransactSession::Options(), &transactions, &gateway, &clock,
-      [](DecodedExecute, MonoTime, const Execution::HasRoom&, Execution::Callback done) {
+      [](OneShotTxn, MonoTime, const OneShotRunner::HasRoom&, OneShotRunner::Callback done) {
         done(Error(Reason::kDeadlineExceeded, "x"));
       },
       [](const v1::TransactResponse&) {});

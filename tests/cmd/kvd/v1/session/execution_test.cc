@@ -1,9 +1,9 @@
-#include "cmd/kvd/v1/session/execution.h"
-
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
+#include "cmd/kvd/v1/codec/txn_codec.h"
 #include "kv/format/command.h"
+#include "shard/txn/one_shot_runner.h"
 #include "tests/cmd/kvd/fake_gateway.h"
 #include "tests/cmd/kvd/fake_transactions.h"
 
@@ -36,17 +36,17 @@ class HandStrand final : public Strand {
 
 class ExecutionTest : public ::testing::Test {
  protected:
-  Status Start(const std::string& text, Execution::HasRoom has_room = {}) {
+  Status Start(const std::string& text, OneShotRunner::HasRoom has_room = {}) {
     EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request_)) << text;
     KeyspaceNames names(&gateway_);
-    ASSIGN_OR_RETURN(DecodedExecute plan, Decode(request_, names));
-    Execution::Start({.transactions = &transactions_,
-                      .gateway = &gateway_,
-                      .timers = &strand_,
-                      .clock = &clock_,
-                      .has_room = std::move(has_room)},
-                     std::move(plan), clock_.now + std::chrono::seconds(1), Random(1),
-                     [this](StatusOr<Execution::Result> result) { result_ = std::move(result); });
+    ASSIGN_OR_RETURN(OneShotTxn plan, Decode(request_, names));
+    OneShotRunner::Start({.transactions = &transactions_,
+                          .gateway = &gateway_,
+                          .timers = &strand_,
+                          .clock = &clock_,
+                          .has_room = std::move(has_room)},
+                         std::move(plan), clock_.now + std::chrono::seconds(1), Random(1),
+                         [this](StatusOr<OneShotResult> result) { result_ = std::move(result); });
     return absl::OkStatus();
   }
   void Give(Got got) { FakeTransactions::Answer<Got>(transactions_.gets, std::move(got)); }
@@ -82,7 +82,7 @@ class ExecutionTest : public ::testing::Test {
   HandClock clock_;
   HandStrand strand_;
   v1::ExecuteRequest request_;
-  std::optional<StatusOr<Execution::Result>> result_;
+  std::optional<StatusOr<OneShotResult>> result_;
   FakeGateway::Open write_;
 };
 

@@ -23,8 +23,8 @@ class TransactSessionTest : public ::testing::Test {
   void Open(const TransactSession::Options& options) {
     session_ = std::make_shared<TransactSession>(
         options, &transactions_, &gateway_, &clock_,
-        [this](DecodedExecute plan, MonoTime, Execution::HasRoom has_room,
-               Execution::Callback done) {
+        [this](OneShotTxn plan, MonoTime, OneShotRunner::HasRoom has_room,
+               OneShotRunner::Callback done) {
           plans_.push_back(std::move(plan));
           has_room_.push_back(std::move(has_room));
           executions_.push_back(std::move(done));
@@ -84,9 +84,9 @@ class TransactSessionTest : public ::testing::Test {
   FakeGateway gateway_;
   FakeTransactions transactions_;
   StillClock clock_;
-  std::vector<DecodedExecute> plans_;
-  std::vector<Execution::HasRoom> has_room_;
-  std::vector<Execution::Callback> executions_;
+  std::vector<OneShotTxn> plans_;
+  std::vector<OneShotRunner::HasRoom> has_room_;
+  std::vector<OneShotRunner::Callback> executions_;
   std::map<std::uint64_t, v1::TxnResponse> answers_;
   std::vector<std::uint64_t> order_;  // in which they came
   std::size_t unread_bytes_ = 0;
@@ -403,10 +403,10 @@ TEST_F(TransactSessionTest, OneRequestMayBeAWholeTransaction) {
   EXPECT_EQ(Answer(3), "-");
   EXPECT_EQ(Answer(4), "KEYSPACE_NOT_FOUND");
   ASSERT_EQ(plans_.size(), 1u);
-  EXPECT_EQ(plans_[0].compare[0].get.keys.front(), "a");
-  Execution::Result result{.succeeded = true,
-                           .timestamp = Timestamp(7),
-                           .home = {.group = GroupId(7), .leader = NodeId(2)}};
+  EXPECT_EQ(plans_[0].compare[0].key, "a");
+  OneShotResult result{.succeeded = true,
+                       .timestamp = Timestamp(7),
+                       .home = {.group = GroupId(7), .leader = NodeId(2)}};
   result.results.push_back({.found = true, .value = "v"});
   executions_[0](std::move(result));
   EXPECT_EQ(Answer(3), "executed");
@@ -489,21 +489,20 @@ TEST_F(TransactSessionTest, OneShotsWaitForRoomForTheirAnswersBeforeTheyCommit) 
     // All have read before any commits.
     std::vector<bool> fits;
     for (const auto& has_room : std::exchange(has_room_, {})) fits.push_back(has_room(kBytes));
-    std::vector<Execution::Callback> running = std::exchange(executions_, {});
+    std::vector<OneShotRunner::Callback> running = std::exchange(executions_, {});
     for (std::size_t i = 0; i < running.size(); ++i) {
       if (!fits[i]) {
         running[i](Error(Reason::kOverloaded, "no room"));
         continue;
       }
       ++commits;
-      running[i](
-          Execution::Result{.results = {{.found = true, .value = std::string(kBytes, '.')}}});
+      running[i](OneShotResult{.results = {{.found = true, .value = std::string(kBytes, '.')}}});
     }
   }
   EXPECT_EQ(commits, kCount);
   for (std::size_t id = 1; id <= kCount; ++id) EXPECT_EQ(Answer(id), "executed") << id;
   EXPECT_LT(unread_bytes_most_, kUnreadBytesMax + kRoom + kBytes);
-  EXPECT_EQ(std::get<DecodedGet>(plans_.back().success.front()).keys.front(), "a");
+  EXPECT_EQ(std::get<OneShotTxn::Get>(plans_.back().success.front()).key, "a");
 }
 
 }  // namespace
