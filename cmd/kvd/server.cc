@@ -50,31 +50,31 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   options.binary_version = FLOTILLA_VERSION;
   options.labels = config.labels;
   options.weight = config.weight;
-  options.balance = config.balance;
-  options.balancer.dead_after = config.replace_after;
-  options.balancer.split_bytes = config.split_size;
-  options.balancer.split_requests_per_s = config.split_load;
+  options.balance = config.placement.balance;
+  options.balancer.dead_after = config.placement.replace_after;
+  options.balancer.split_bytes = config.placement.split_size;
+  options.balancer.split_requests_per_s = config.placement.split_load;
   options.election_timeout = config.election_timeout;
   options.heartbeat_interval = config.heartbeat_interval;
   options.leases = config.leases;
   options.quiesce_after = config.quiesce_after;
   options.slow_disk_after = config.slow_disk_after;
-  options.block_cache_bytes = config.block_cache;
-  options.write_buffer_bytes = config.write_buffer;
-  options.log.segment_bytes = config.wal_segment;
-  options.log.cache_bytes = config.wal_cache;
-  options.log.live_bytes_soft_max = config.wal_max;
-  options.store.memtable_bytes = config.memtable;
+  options.block_cache_bytes = config.storage.block_cache;
+  options.write_buffer_bytes = config.storage.write_buffer;
+  options.log.segment_bytes = config.storage.wal_segment;
+  options.log.cache_bytes = config.storage.wal_cache;
+  options.log.live_bytes_soft_max = config.storage.wal_max;
+  options.store.memtable_bytes = config.storage.memtable;
   options.admitted_requests_max = config.requests_max;
-  options.compact_after_bytes = config.compact_after;
-  options.background_bytes_per_second_max = config.compaction_rate;
-  options.snapshot_bytes_per_second_max = config.snapshot_rate;
-  options.disk_reserve_bytes = config.disk_reserve;
-  options.vacuum.automatic = config.vacuum;
-  options.vacuum.versions_min = config.vacuum_threshold;
-  options.vacuum.fraction_min = config.vacuum_percent / 100.0;
-  options.vacuum.age_max = config.vacuum_age;
-  options.vacuum.hold_max = config.vacuum_hold;
+  options.compact_after_bytes = config.storage.compact_after;
+  options.background_bytes_per_second_max = config.storage.compaction_rate;
+  options.snapshot_bytes_per_second_max = config.storage.snapshot_rate;
+  options.disk_reserve_bytes = config.storage.disk_reserve;
+  options.vacuum.automatic = config.vacuum.automatic;
+  options.vacuum.versions_min = config.vacuum.threshold;
+  options.vacuum.fraction_min = config.vacuum.percent / 100.0;
+  options.vacuum.age_max = config.vacuum.age;
+  options.vacuum.hold_max = config.vacuum.hold;
   options.log.stamp_file = StampHostFile;
   options.capacity = CapacityOfHost(host.memory_bytes);
   FitToMemory(host.memory_bytes, options);
@@ -265,11 +265,12 @@ Status Server::Parts::StartHttp() {
                                   "the node did not report its metrics within 2 s: it is "
                                   "overloaded, or its disk is slow\n"};
     }
-    return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
-                            .body = MetricsPage::Render(metrics, info.get(),
-                                                        {.directory = config.data_dir,
-                                                         .reserve_bytes = config.disk_reserve},
-                                                        &lasting, log_queue->dropped())};
+    return HttpServer::Page{
+        .type = "text/plain; version=0.0.4; charset=utf-8",
+        .body = MetricsPage::Render(
+            metrics, info.get(),
+            {.directory = config.data_dir, .reserve_bytes = config.storage.disk_reserve}, &lasting,
+            log_queue->dropped())};
   };
   ASSIGN_OR_RETURN(http, HttpServer::Start(config.http_listen, std::move(pages)));
   return absl::OkStatus();

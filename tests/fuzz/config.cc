@@ -45,7 +45,7 @@ void Fuzz(std::string_view input) {
   CHECK(second.config.data_dir == first.config.data_dir);
   CHECK(second.config.join == first.config.join);
   CHECK(second.config.election_timeout == first.config.election_timeout);
-  CHECK_EQ(second.config.wal_segment, first.config.wal_segment);
+  CHECK_EQ(second.config.storage.wal_segment, first.config.storage.wal_segment);
 }
 
 std::vector<std::string> Seeds() {

@@ -307,20 +307,20 @@ class Loader {
     Require(config.election_timeout >= milliseconds(15), {"election-timeout"},
             "must be at least 15ms");
     Require(config.request_timeout > Duration(0), {"request-timeout"}, "must be above 0");
-    Require(config.wal_segment >= (1 << 20) && config.wal_segment <= (1 << 30) &&
-                config.wal_segment % (4 << 10) == 0,
+    Require(config.storage.wal_segment >= (1 << 20) && config.storage.wal_segment <= (1 << 30) &&
+                config.storage.wal_segment % (4 << 10) == 0,
             {"wal-segment"}, "must be a multiple of 4KiB, from 1MiB to 1GiB");
     Require(config.weight == 0 || (config.weight >= 20 && config.weight <= 1000), {"weight"},
             "must be 0, or 20 to 1000");
-    Require(config.replace_after >= std::chrono::seconds(10), {"replace-after"},
+    Require(config.placement.replace_after >= std::chrono::seconds(10), {"replace-after"},
             "must be at least 10s, because a node is considered dead after this time");
-    Require(config.split_size >= (1 << 20), {"split-size"}, "must be at least 1MiB");
-    Require(config.compaction_rate == 0 || config.compaction_rate >= (1 << 20), {"compaction-rate"},
-            "must be 0, or at least 1MiB");
-    Require(config.snapshot_rate >= (1 << 20), {"snapshot-rate"}, "must be at least 1MiB");
-    Require(config.split_load >= 100, {"split-load"}, "must be at least 100");
-    Require(config.vacuum_threshold > 0, {"vacuum-threshold"}, "must be above 0");
-    Require(config.vacuum_age >= std::chrono::seconds(1), {"vacuum-age"}, "must be at least 1s");
+    Require(config.placement.split_size >= (1 << 20), {"split-size"}, "must be at least 1MiB");
+    Require(config.storage.compaction_rate == 0 || config.storage.compaction_rate >= (1 << 20),
+            {"compaction-rate"}, "must be 0, or at least 1MiB");
+    Require(config.storage.snapshot_rate >= (1 << 20), {"snapshot-rate"}, "must be at least 1MiB");
+    Require(config.placement.split_load >= 100, {"split-load"}, "must be at least 100");
+    Require(config.vacuum.threshold > 0, {"vacuum-threshold"}, "must be above 0");
+    Require(config.vacuum.age >= std::chrono::seconds(1), {"vacuum-age"}, "must be at least 1s");
     Require(config.requests_max > 0, {"requests-max"}, "must be above 0");
   }
 

@@ -15,6 +15,34 @@
 
 namespace flotilla {
 
+struct PlacementConfig {
+  bool balance = true;
+  Duration replace_after = std::chrono::minutes(5);
+  std::uint64_t split_size = 1ull << 30;
+  std::uint32_t split_load = 200'000;
+};
+
+struct StorageConfig {
+  std::uint64_t block_cache = 0;
+  std::uint64_t write_buffer = 0;
+  std::uint64_t memtable = 0;
+  std::uint64_t wal_segment = 0;
+  std::uint64_t wal_cache = 0;
+  std::uint64_t wal_max = 0;
+  std::uint64_t compact_after = 0;
+  std::uint64_t compaction_rate = 0;
+  std::uint64_t snapshot_rate = 0;
+  std::uint64_t disk_reserve = 0;
+};
+
+struct VacuumConfig {
+  bool automatic = true;
+  std::uint32_t threshold = 0;
+  std::uint32_t percent = 0;
+  Duration age{};
+  Duration hold{};
+};
+
 struct Config {
   // --dev was given: the node is a one-node cluster, and prints how to use it.
   bool dev = false;
@@ -29,10 +57,7 @@ struct Config {
   std::string fork_cluster;
   std::map<std::string, std::string> labels;
   std::uint32_t weight = 100;
-  bool balance = true;
-  Duration replace_after = std::chrono::minutes(5);
-  std::uint64_t split_size = 1ull << 30;
-  std::uint32_t split_load = 200'000;
+  PlacementConfig placement;
 
   std::string log_level;
   LogFormat log_format = LogFormat::kText;
@@ -46,21 +71,8 @@ struct Config {
   Duration slow_disk_after{};
   bool leases = false;
 
-  std::uint64_t block_cache = 0;
-  std::uint64_t write_buffer = 0;
-  std::uint64_t memtable = 0;
-  std::uint64_t wal_segment = 0;
-  std::uint64_t wal_cache = 0;
-  std::uint64_t wal_max = 0;
-  std::uint64_t compact_after = 0;
-  std::uint64_t compaction_rate = 0;
-  std::uint64_t snapshot_rate = 0;
-  bool vacuum = true;
-  std::uint32_t vacuum_threshold = 0;
-  std::uint32_t vacuum_percent = 0;
-  Duration vacuum_age{};
-  Duration vacuum_hold{};
-  std::uint64_t disk_reserve = 0;
+  StorageConfig storage;
+  VacuumConfig vacuum;
   std::uint32_t threads = 0;
   std::uint32_t requests_max = 0;
 

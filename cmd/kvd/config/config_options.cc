@@ -20,6 +20,16 @@ using Assign = std::function<Status(Config&, const std::string&)>;
 
 std::string Keyword(const std::string& text) { return ToLowerAscii(TrimSpace(text)); }
 
+template <class Field>
+Field& FieldOf(Config& config, Field Config::* field) {
+  return config.*field;
+}
+
+template <class Section, class Field>
+Field& FieldOf(Config& config, Section Config::* section, Field Section::* field) {
+  return (config.*section).*field;
+}
+
 Assign Text(std::string Config::* field) {
   return [field](Config& config, const std::string& text) {
     config.*field = text;
@@ -27,41 +37,45 @@ Assign Text(std::string Config::* field) {
   };
 }
 
-Assign Size(std::uint64_t Config::* field) {
-  return [field](Config& config, const std::string& text) -> Status {
-    ASSIGN_OR_RETURN(config.*field, ParseSize(text));
+template <class... Members>
+Assign Size(Members... path) {
+  return [path...](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(FieldOf(config, path...), ParseSize(text));
     return absl::OkStatus();
   };
 }
 
-Assign Time(Duration Config::* field) {
-  return [field](Config& config, const std::string& text) -> Status {
-    ASSIGN_OR_RETURN(config.*field, ParseDuration(text));
+template <class... Members>
+Assign Time(Members... path) {
+  return [path...](Config& config, const std::string& text) -> Status {
+    ASSIGN_OR_RETURN(FieldOf(config, path...), ParseDuration(text));
     return absl::OkStatus();
   };
 }
 
-Assign Number(std::uint32_t Config::* field) {
-  return [field](Config& config, const std::string& text) -> Status {
+template <class... Members>
+Assign Number(Members... path) {
+  return [path...](Config& config, const std::string& text) -> Status {
     ASSIGN_OR_RETURN(const std::uint64_t number, ParseUnsigned(text));
     if (number > UINT32_MAX) {
       return Error(
           Reason::kBadRequest,
           fmt::format("`{}` is too large: write a whole number up to {}", text, UINT32_MAX));
     }
-    config.*field = static_cast<std::uint32_t>(number);
+    FieldOf(config, path...) = static_cast<std::uint32_t>(number);
     return absl::OkStatus();
   };
 }
 
-Assign Switch(bool Config::* field) {
-  return [field](Config& config, const std::string& text) -> Status {
+template <class... Members>
+Assign Switch(Members... path) {
+  return [path...](Config& config, const std::string& text) -> Status {
     const std::string word = Keyword(text);
     const bool on = word == "true" || word == "yes" || word == "on" || word == "1";
     if (!on && word != "false" && word != "no" && word != "off" && word != "0") {
       return Error(Reason::kBadRequest, fmt::format("`{}` is neither true nor false", text));
     }
-    config.*field = on;
+    FieldOf(config, path...) = on;
     return absl::OkStatus();
   };
 }
@@ -207,16 +221,16 @@ std::vector<ConfigOption> PlacementTopic() {
       {"balance", "BOOL", "true",
        "Move replicas and leaders, and split and merge shards, automatically. This and the next "
        "three options apply while the node leads the directory, so set them alike on all nodes.",
-       Switch(&Config::balance)},
+       Switch(&Config::placement, &PlacementConfig::balance)},
       {"replace-after", "DURATION", "5m",
        "Move the replicas and the vote of a node to other nodes once it has been down for this "
        "long. At least 10s.",
-       Time(&Config::replace_after)},
+       Time(&Config::placement, &PlacementConfig::replace_after)},
       {"split-size", "SIZE", "1GiB", "Split a shard that is larger than this. At least 1MiB.",
-       Size(&Config::split_size)},
+       Size(&Config::placement, &PlacementConfig::split_size)},
       {"split-load", "N", "200000",
        "Split a shard that serves more requests per second than this. At least 100.",
-       Number(&Config::split_load)},
+       Number(&Config::placement, &PlacementConfig::split_load)},
   };
 }
 
@@ -262,31 +276,34 @@ std::vector<ConfigOption> StorageTopic() {
       {"block-cache", "SIZE", "0",
        "Size of the block and row cache that all replicas share. 0 uses 1/8 of memory, or up to "
        "1/4 on a small machine.",
-       Size(&Config::block_cache)},
+       Size(&Config::storage, &StorageConfig::block_cache)},
       {"write-buffer", "SIZE", "256MiB",
        "Maximum total size of the memtables of all replicas. The default is capped at 1/8 of "
        "memory.",
-       Size(&Config::write_buffer)},
+       Size(&Config::storage, &StorageConfig::write_buffer)},
       {"memtable", "SIZE", "32MiB",
-       "Size of one memtable. The default is capped at 1/32 of memory.", Size(&Config::memtable)},
+       "Size of one memtable. The default is capped at 1/32 of memory.",
+       Size(&Config::storage, &StorageConfig::memtable)},
       {"wal-segment", "SIZE", "64MiB",
-       "Size of one WAL file: a multiple of 4KiB, from 1MiB to 1GiB.", Size(&Config::wal_segment)},
+       "Size of one WAL file: a multiple of 4KiB, from 1MiB to 1GiB.",
+       Size(&Config::storage, &StorageConfig::wal_segment)},
       {"wal-cache", "SIZE", "64MiB",
        "Memory for the most recent WAL entries. The default is capped at 1/32 of memory.",
-       Size(&Config::wal_cache)},
+       Size(&Config::storage, &StorageConfig::wal_cache)},
       {"wal-max", "SIZE", "1GiB",
        "Soft limit on the size of the WAL. Above it, the groups with the oldest entries truncate "
        "their Raft logs.",
-       Size(&Config::wal_max)},
+       Size(&Config::storage, &StorageConfig::wal_max)},
       {"compact-after", "SIZE", "128MiB",
-       "Truncate a group's Raft log when it grows beyond this size.", Size(&Config::compact_after)},
+       "Truncate a group's Raft log when it grows beyond this size.",
+       Size(&Config::storage, &StorageConfig::compact_after)},
       {"compaction-rate", "SIZE", "256MiB",
        "Maximum total rate of flushes and compactions, in bytes per second. At least 1MiB, or 0 "
        "for no limit.",
-       Size(&Config::compaction_rate)},
+       Size(&Config::storage, &StorageConfig::compaction_rate)},
       {"snapshot-rate", "SIZE", "32MiB",
        "Maximum total rate of outgoing snapshots, in bytes per second. At least 1MiB.",
-       Size(&Config::snapshot_rate)},
+       Size(&Config::storage, &StorageConfig::snapshot_rate)},
   };
 }
 
@@ -295,22 +312,22 @@ std::vector<ConfigOption> VacuumTopic() {
       {"vacuum", "BOOL", "true",
        "Remove old MVCC versions automatically. With false, only `kvctl vacuum run` and ordinary "
        "compactions remove them.",
-       Switch(&Config::vacuum)},
+       Switch(&Config::vacuum, &VacuumConfig::automatic)},
       {"vacuum-threshold", "N", "10000",
        "Vacuum a group when its collectable versions reach this number plus --vacuum-percent of "
        "its live versions.",
-       Number(&Config::vacuum_threshold)},
+       Number(&Config::vacuum, &VacuumConfig::threshold)},
       {"vacuum-percent", "N", "20",
        "Percentage of a group's live versions that is added to --vacuum-threshold.",
-       Number(&Config::vacuum_percent)},
+       Number(&Config::vacuum, &VacuumConfig::percent)},
       {"vacuum-age", "DURATION", "1h",
        "Also vacuum a group that has collectable versions and was not vacuumed for this long. At "
        "least 1s.",
-       Time(&Config::vacuum_age)},
+       Time(&Config::vacuum, &VacuumConfig::age)},
       {"vacuum-hold", "DURATION", "5m",
        "How long an open transaction can keep old versions beyond the retention of their keyspace. "
        "After that its reads fail.",
-       Time(&Config::vacuum_hold)},
+       Time(&Config::vacuum, &VacuumConfig::hold)},
   };
 }
 
@@ -319,7 +336,7 @@ std::vector<ConfigOption> LimitsTopic() {
       {"disk-reserve", "SIZE", "256MiB",
        "Disk space to keep free. Below it, the node transfers leadership, or refuses writes with "
        "DISK_FULL. 0 disables the reserve.",
-       Size(&Config::disk_reserve)},
+       Size(&Config::storage, &StorageConfig::disk_reserve)},
       {"threads", "N", "0", "Number of worker threads. 0 uses one for each available CPU.",
        Number(&Config::threads)},
       {"requests-max", "N", "100000",

@@ -55,9 +55,9 @@ TEST_F(ConfigTest, DefaultsHoldWhenNothingIsSaid) {
   EXPECT_TRUE(got.config.promote_joined);
   EXPECT_FALSE(got.config.leases);
   EXPECT_EQ(got.config.election_timeout, std::chrono::milliseconds(150));
-  EXPECT_EQ(got.config.replace_after, std::chrono::minutes(5));
+  EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(5));
   EXPECT_EQ(got.config.quiesce_after, std::chrono::seconds(3));
-  EXPECT_EQ(got.config.block_cache, 0u);
+  EXPECT_EQ(got.config.storage.block_cache, 0u);
   EXPECT_EQ(got.config.requests_max, 100'000u);
   EXPECT_EQ(got.config.log_format, LogFormat::kText);
 }
@@ -69,7 +69,7 @@ TEST_F(ConfigTest, VariablesWinOverTheFileAndFlagsOverBoth) {
   ASSERT_THAT(got.mistakes, IsEmpty());
   EXPECT_EQ(got.config.data_dir, "file");
   EXPECT_EQ(got.config.log_level, "warning");
-  EXPECT_EQ(got.config.replace_after, std::chrono::minutes(3));
+  EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(3));
 }
 
 TEST_F(ConfigTest, TheFlagForTheFileWinsOverTheVariable) {
@@ -86,13 +86,13 @@ TEST_F(ConfigTest, EveryKindOfValueIsReadFromTheFile) {
       "join = [\"a:1\", \"b:2\"]\nelection_timeout = \"1s\"\nblock_cache = 4096\n");
   const ConfigResult got = LoadFile();
   ASSERT_THAT(got.mistakes, IsEmpty());
-  EXPECT_EQ(got.config.wal_segment, 2u << 20);
+  EXPECT_EQ(got.config.storage.wal_segment, 2u << 20);
   EXPECT_TRUE(got.config.leases);
   EXPECT_EQ(got.config.threads, 7u);
   EXPECT_EQ(got.config.log_format, LogFormat::kJson);
   EXPECT_THAT(got.config.join, ElementsAre("a:1", "b:2"));
   EXPECT_EQ(got.config.election_timeout, std::chrono::seconds(1));
-  EXPECT_EQ(got.config.block_cache, 4096u);
+  EXPECT_EQ(got.config.storage.block_cache, 4096u);
 }
 
 // As a script writes it whose variable is not set.
@@ -278,12 +278,12 @@ TEST_F(ConfigTest, ValuesMayBeSpelledAsPeopleSpellThem) {
   ASSERT_THAT(got.mistakes, IsEmpty());
   EXPECT_THAT(got.config.warnings, IsEmpty());
   EXPECT_EQ(got.config.request_timeout, std::chrono::milliseconds(1500));
-  EXPECT_EQ(got.config.replace_after, std::chrono::minutes(90));
-  EXPECT_EQ(got.config.block_cache, 64'000'000u);
+  EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(90));
+  EXPECT_EQ(got.config.storage.block_cache, 64'000'000u);
   EXPECT_EQ(got.config.log_level, "warning");
   EXPECT_EQ(got.config.log_format, LogFormat::kJson);
   EXPECT_TRUE(got.config.leases);
-  EXPECT_FALSE(got.config.balance);
+  EXPECT_FALSE(got.config.placement.balance);
   EXPECT_EQ(got.config.labels, (Variables{{"zone", "a"}}));
   EXPECT_EQ(got.config.threads, 10u);
   EXPECT_THAT(Load({"--bootstrap-expect=4294967297"}).mistakes,
@@ -294,7 +294,7 @@ TEST_F(ConfigTest, ASizeThatProbablyLacksItsUnitGetsAWarning) {
   WriteFile("wal_cache = 32\n");
   const ConfigResult got = LoadFile();
   EXPECT_THAT(got.mistakes, IsEmpty());
-  EXPECT_EQ(got.config.wal_cache, 32u);
+  EXPECT_EQ(got.config.storage.wal_cache, 32u);
   EXPECT_THAT(got.config.warnings,
               ElementsAre(AllOf(StartsWith(path_ + ":1:1: wal-cache: "), HasSubstr("32MiB"))));
 }
@@ -445,7 +445,7 @@ TEST_F(ConfigTest, PrintConfigSaysWhatHoldsAndWhereItCameFrom) {
   const ConfigResult again = Load({"--config", path_});
   EXPECT_THAT(again.mistakes, IsEmpty());
   EXPECT_EQ(again.config.data_dir, "a\"b");
-  EXPECT_EQ(again.config.replace_after, std::chrono::hours(1));
+  EXPECT_EQ(again.config.placement.replace_after, std::chrono::hours(1));
 }
 
 TEST_F(ConfigTest, CheckConfigOnlyChecks) {

@@ -84,10 +84,10 @@ TEST_F(CgroupTest, Version1InAContainerThatSeesOnlyItsOwnGroup) {
 NodeOptions DefaultSizes() {
   const Config config = LoadConfig({"--bootstrap-expect", "1"}, {}, "").config;
   NodeOptions options;
-  options.block_cache_bytes = config.block_cache;
-  options.write_buffer_bytes = config.write_buffer;
-  options.store.memtable_bytes = config.memtable;
-  options.log.cache_bytes = config.wal_cache;
+  options.block_cache_bytes = config.storage.block_cache;
+  options.write_buffer_bytes = config.storage.write_buffer;
+  options.store.memtable_bytes = config.storage.memtable;
+  options.log.cache_bytes = config.storage.wal_cache;
   return options;
 }
 
