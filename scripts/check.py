@@ -67,6 +67,8 @@ def check_includes(name, text, report):
             report(f"{where}: the core must not include <{target}>")
         if target.startswith("grpc") and not name.startswith(GRPC_PLACES):
             report(f"{where}: gRPC appears in the transport, cmd/ and client/ only")
+        if target.startswith("flotilla/v1/") and top in ("raft", "kv", "shard"):
+            report(f"{where}: the public API's messages appear in cmd/ and client/ only")
         if target.startswith("rocksdb/db.h") and not name.startswith("kv/"):
             report(f"{where}: RocksDB's DB appears in kv/ only")
 
@@ -251,6 +253,7 @@ def self_test():
             "raft/core/b.cc": "#include <grpcpp/grpcpp.h>\n",
             "kv/c.cc": "std::this_thread::sleep_for(x);\n",
             "kv/d.cc": "\n" * 700,
+            "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/node/node.h"\n',
             "kv/f.cc": "db.NewIterator(options);\n",
             "kv/h.cc": "std::aligned_alloc(8, 8);\n",
             "kv/g.cc": "if (Planted(Plant::kUnknown)) return;\n",
@@ -279,7 +282,8 @@ def self_test():
         PROMISED_REASONS.remove("PROMISED")
         for expected in ("base/ must not include raft/group.h", "the core must not include",
                          "gRPC appears", "clocks, threads", "700 lines", "use posix_memalign",
-                         "has no README",
+                         "has no README", "the public API's messages",
+                         "shard/api must not include shard/node/node.h",
                          "no test provokes C_SORTED", "PROMISED is returned by now",
                          "rows are gone through by", "has no kUnknown", "kUnused is planted nowhere"):
             assert expected in found, expected

@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
-# A file may include only files of its own layer and of the layers before it. A layer is a subfolder,
-# or a pattern for files directly in the folder.
+# A file may include only files of its own layer and of the layers before it. A layer is a
+# subfolder, or a pattern for files directly in the folder.
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
     "shard": "api oracle gossip request wire directory placement locking bootstrap datadir "
