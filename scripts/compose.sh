@@ -32,26 +32,23 @@ base_image() {
 compose_v2() {
   local environment=$PWD/build/compose
   if [[ ! -x $environment/bin/docker-compose ]]; then
-    if ! command -v micromamba >/dev/null; then
-      echo "error: testing Compose 2 needs micromamba, which is not on the PATH" >&2
-      return 1
-    fi
+    require_micromamba 'testing Compose 2' || return
     micromamba create --yes --quiet --prefix "$environment" --channel conda-forge \
-      'docker-compose=2' >&2
+      'docker-compose=2' >&2 || return
   fi
   echo "$environment/bin/docker-compose"
 }
 
 # compose_check [3|5]: both when not said.
 compose_check() {
+  local count program
+  program=$(compose_v2) # first, so that a missing micromamba is reported before the long steps
   docker_ready
   base_image
   echo "the first run builds the image, which takes minutes"
   docker build -q -t flotilla-prometheus deploy/prometheus >/dev/null
   (($#)) || set -- 3 5
-  local count program
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" /usr/bin/docker-compose; done
-  program=$(compose_v2)
   # BuildKit has a cache of its own, and would compile everything a second time.
   export DOCKER_BUILDKIT=${DOCKER_BUILDKIT:-0}
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" "$program"; done

@@ -8,8 +8,7 @@ in_portable_environment() { micromamba run --prefix "$portable_environment" "$@"
 
 # Creates the environment, unless it exists and was made from the present file.
 create_portable_environment() {
-  if ! command -v micromamba >/dev/null; then
-    echo "error: ./dev portable needs micromamba, which is not on the PATH" >&2
+  if ! require_micromamba './dev portable'; then
     echo "hint:  install it, or follow the steps for conda and mamba in docs/install.md" >&2
     return 1
   fi

@@ -46,6 +46,13 @@ install_packages() {
     --no-install-recommends "${missing[@]}" >/dev/null
 }
 
+# require_micromamba WHAT: fails, saying that WHAT needs it, unless micromamba is on the PATH.
+require_micromamba() {
+  command -v micromamba >/dev/null && return 0
+  echo "error: $1 needs micromamba, which is not on the PATH" >&2
+  return 1
+}
+
 setup() {
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
   # Debian's packages conflict with a Node.js from another source.
