@@ -3,6 +3,7 @@
 A test program calls harness.start() first; it takes BIN_DIRECTORY from the arguments.
 """
 
+import json
 import os
 import pathlib
 import re
@@ -23,10 +24,10 @@ GROUP = 2  # the data group
 _programs = None
 
 
-def start():
-    """Takes the directory of the programs from the command line."""
+def start(programs=None):
+    """Sets the directory of the programs. By default, takes it from the command line."""
     global _programs
-    _programs = pathlib.Path(sys.argv.pop(1)).resolve()
+    _programs = pathlib.Path(programs or sys.argv.pop(1)).resolve()
 
 
 def program(name):
@@ -36,6 +37,15 @@ def program(name):
 def library(name):
     """A library that tests preload."""
     return _programs.parent / "tests" / f"lib{name}.so"
+
+
+def run(*command, check=True, stderr=subprocess.PIPE, **options):
+    """Returns the command's standard output. `options` are those of subprocess.run."""
+    done = subprocess.run(command, text=True, stdout=subprocess.PIPE, stderr=stderr, **options)
+    if check and done.returncode != 0:
+        raise AssertionError(f"{' '.join(map(str, command))} ended with {done.returncode}:\n"
+                             f"{done.stdout[-6000:]}{(done.stderr or '')[-6000:]}")
+    return done.stdout
 
 
 def wait_for(what, condition, seconds=60.0, pause=0.05):
@@ -126,15 +136,25 @@ class Node:
     def ready(self):
         return fetch(f"http://{self.http}/readyz")[0] == 200
 
-    def metric(self, name):
+    def metric(self, name, timeout=1):
         """The value of a metric as it stands on the page; None when it is not there."""
         found = re.search(rf"^{re.escape(name)} (\S+)$",
-                          fetch(f"http://{self.http}/metrics")[1], re.M)
+                          fetch(f"http://{self.http}/metrics", timeout)[1], re.M)
         return float(found.group(1)) if found else None
 
     def leads(self):
         """By its own word."""
         return self.running() and self.metric(f'flotilla_raft_leader{{group="{GROUP}"}}') == 1
+
+    def cpu_seconds(self):
+        """The user and system time that the process has used."""
+        stat = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
+        return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
+
+    def process_status(self, field):
+        """A number from /proc/PID/status, such as Threads or VmRSS (in KiB)."""
+        status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(re.search(rf"^{field}:\s+(\d+)", status, re.M)[1])
 
     def send(self, how):
         self.process.send_signal(how)
@@ -156,9 +176,12 @@ class Cluster(unittest.TestCase):
         self.nodes = []
         self.addCleanup(self.remove)
 
-    def remove(self):
+    def kill_nodes(self):
         for node in self.nodes:
             node.end()
+
+    def remove(self):
+        self.kill_nodes()
         # KEEP_CLUSTERS=1 leaves logs and data behind, to look into.
         if os.environ.get("KEEP_CLUSTERS"):
             print(f"kept: {self.directory}", flush=True)
@@ -201,6 +224,10 @@ class Cluster(unittest.TestCase):
             self.assertEqual(result.returncode, 0, f"{arguments}: {result.stderr}")
         return result
 
+    def json(self, *arguments, **options):
+        """The parsed output of a kvctl command that must succeed."""
+        return json.loads(self.kvctl(*arguments, "-o", "json", **options).stdout)
+
     def shell(self, *arguments, nodes=None):
         """The command of a shell that a Writer can write through."""
         return [program("kvctl"), "--endpoints", self.endpoints(nodes), *arguments, "shell"]
@@ -237,6 +264,15 @@ class Measurement(Cluster):
 
     def __exit__(self, *_):
         self.doCleanups()
+
+
+def start_cluster(add_cleanup, count):
+    """Forms a cluster for several tests to share. `add_cleanup` registers its removal."""
+    cluster = Measurement()
+    cluster.setUp()
+    add_cleanup(cluster.doCleanups)
+    cluster.form(count)
+    return cluster
 
 
 class Writer:

@@ -11,7 +11,6 @@ have what is gone.
 """
 
 import argparse
-import json
 import pathlib
 import re
 import signal
@@ -149,11 +148,11 @@ class LagDemo(harness.Measurement):
         self.kvctl("keyspace", "create", "sync")
         self.kvctl("keyspace", "create", "async", "--replication", "async",
                    "--max-lag", f"{max_lag_ms}ms")
-        shards = json.loads(self.kvctl("shard", "list", "-o", "json").stdout)["shards"]
+        shards = self.json("shard", "list")["shards"]
         self.groups = {shard["keyspace"]: shard["group_id"] for shard in shards}
 
     def told(self, group):
-        return json.loads(self.kvctl("group", "show", self.groups[group], "-o", "json").stdout)
+        return self.json("group", "show", self.groups[group])
 
     def lead_all(self, node):
         """Both keyspaces, and the asynchronous one goes by its policy there."""
@@ -170,7 +169,7 @@ class LagDemo(harness.Measurement):
 
     def kept(self):
         """Writes in the files of lost writes."""
-        listed = json.loads(self.kvctl("lost-writes", "list", "-o", "json").stdout)["lost"]
+        listed = self.json("lost-writes", "list")["lost"]
         return sum(int(one["writes"]) for one in listed)
 
     def kill(self, victim, pause_s):

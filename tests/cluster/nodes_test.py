@@ -4,7 +4,6 @@
 usage: nodes_test.py BIN_DIRECTORY [TEST...]
 """
 
-import json
 import shutil
 import signal
 import subprocess
@@ -47,9 +46,6 @@ class NodesTest(harness.Cluster):
         self.assertEqual([error for writer in self.writers for error in writer.errors], [])
         self.check_writers(*self.writers)
         self.assertLess(max(gaps), gap_seconds_max)
-
-    def json(self, *arguments):
-        return json.loads(self.kvctl(*arguments, "-o", "json").stdout)
 
     def id_of(self, node):
         return next(one["node_id"] for one in self.json("node", "list")["nodes"]
@@ -136,7 +132,7 @@ class HotRange(harness.Cluster):
     FLAGS = ("--split-load", "300")
 
     def shards(self):
-        return json.loads(self.kvctl("shard", "list", "-o", "json").stdout)["shards"]
+        return self.json("shard", "list")["shards"]
 
     def test_a_hot_range_is_split_and_its_halves_get_leaders_of_their_own(self):
         self.form(3)

@@ -198,9 +198,6 @@ class Terminal:
 
 
 class KvctlCluster(harness.Cluster):
-    def json(self, *arguments):
-        return json.loads(self.kvctl(*arguments, "-o", "json").stdout)
-
     def hold_lock(self, key):
         """Opens a transaction that locks `key`, and returns its ID."""
         holder = self.enterContext(subprocess.Popen(

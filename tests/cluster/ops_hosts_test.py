@@ -8,35 +8,23 @@ usage: ops_hosts_test.py BIN_DIRECTORY [TEST...]
 """
 
 import ctypes
-import fcntl
 import os
 import pathlib
 import shutil
 import signal
 import socket
 import socketserver
-import struct
 import subprocess
 import threading
 import time
 import unittest
 
 import harness
+import namespaces
 from harness import wait_for
 
 harness.start()
 LIBC = ctypes.CDLL(None, use_errno=True)
-
-
-def enter_namespaces():
-    new_mounts, new_network = 0x00020000, 0x40000000
-    if LIBC.unshare(new_mounts | new_network) != 0:
-        return False
-    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
-    set_interface_flags, up = 0x8914, 1
-    with socket.socket() as handle:
-        fcntl.ioctl(handle, set_interface_flags, struct.pack("16sh22x", b"lo", up))
-    return True
 
 
 def has_ipv6():
@@ -48,7 +36,8 @@ def has_ipv6():
     return True
 
 
-needs_namespaces = unittest.skipUnless(enter_namespaces(), "needs mount and network namespaces")
+needs_namespaces = unittest.skipUnless(namespaces.enter(mounts=True),
+                                       "needs mount and network namespaces")
 needs_ipv6 = unittest.skipUnless(has_ipv6(), "the host has no IPv6")
 
 

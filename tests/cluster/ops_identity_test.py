@@ -101,7 +101,7 @@ class Identity(harness.Cluster):
     def test_a_restored_node_is_refused_and_its_advice_works(self):
         self.form(3)
         node = self.nodes[2]
-        listed = json.loads(self.kvctl("upgrade", "status", "-o", "json").stdout)["nodes"]
+        listed = self.json("upgrade", "status")["nodes"]
         number = next(one["id"] for one in listed if one["address"] == node.address)
         # A snapshot of the disk of a running node: no restart lies between copy and restore.
         node.send(signal.SIGSTOP)

@@ -4,7 +4,6 @@
 usage: ops_input_test.py BIN_DIRECTORY [TEST...]
 """
 
-import json
 import os
 import pty
 import select
@@ -128,7 +127,7 @@ class Input(harness.Cluster):
 
         txn = self.terminal("txn", "C")
         txn.enter(b"BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ;")
-        listed = json.loads(self.kvctl("txn", "list", "-o", "json").stdout)["transactions"]
+        listed = self.json("txn", "list")["transactions"]
         self.assertEqual([one["isolation"] for one in listed], ["repeatable read"])
         self.assertIn("committed", txn.enter(f"put txn {text}; commit".encode()))
         self.assertEqual(self.rows(), dict.fromkeys(("C", "C.UTF-8", "xx_XX.missing", "txn"), text))
@@ -136,7 +135,7 @@ class Input(harness.Cluster):
     def test_what_kvctl_prints_can_be_given_back(self):
         self.form(1)
         self.kvctl("put", "k", "old")
-        version = json.loads(self.kvctl("history", "k", "-o", "json").stdout)["versions"][0]
+        version = self.json("history", "k")["versions"][0]
         wait_for("the next millisecond",
                  lambda: int(self.kvctl("timestamp").stdout) >> 18 > int(version["version"]) >> 18)
         self.kvctl("put", "k", "new")

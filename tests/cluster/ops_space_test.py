@@ -7,16 +7,14 @@ usage: ops_space_test.py BIN_DIRECTORY [TEST...]
 import importlib
 import os
 import queue
-import shutil
-import subprocess
-import sys
 import tempfile
 import unittest
 
 import grpc
 
+import grpc_stubs
 import harness
-from harness import REPOSITORY, wait_for
+from harness import wait_for
 
 harness.start()
 
@@ -29,13 +27,7 @@ def load_stubs():
     """Generates the Python modules of the protocol and imports them."""
     services = ["kv", "transactions", "directory"]
     with tempfile.TemporaryDirectory(prefix="flotilla-stubs-") as output:
-        subprocess.run(
-            ["protoc", f"-I{REPOSITORY / 'proto'}", f"--python_out={output}",
-             f"--grpc_python_out={output}",
-             f"--plugin=protoc-gen-grpc_python={shutil.which('grpc_python_plugin')}",
-             "google/rpc/status.proto", *(f"flotilla/v1/{name}.proto" for name in services)],
-            check=True)
-        sys.path.insert(0, output)
+        grpc_stubs.generate(output, *(f"flotilla/v1/{name}.proto" for name in services))
         return [importlib.import_module(f"flotilla.v1.{name}_pb2{suffix}")
                 for name in services for suffix in ("", "_grpc")]
 

@@ -8,18 +8,17 @@ usage: ops_start_test.py BIN_DIRECTORY [TEST...]
 """
 
 import ctypes
-import fcntl
 import json
 import os
 import re
 import shutil
 import signal
 import socket
-import struct
 import subprocess
 import unittest
 
 import harness
+import namespaces
 from harness import wait_for
 
 harness.start()
@@ -27,18 +26,7 @@ PACKAGED_CONFIG = harness.REPOSITORY / "deploy/flotilla.toml"
 PACKAGED_UNIT = harness.REPOSITORY / "deploy/flotilla.service"
 ENVIRONMENT = {name: value for name, value in os.environ.items()
                if not name.startswith(("FLOTILLA_", "KVCTL_", "NOTIFY_SOCKET"))}
-
-
-def enter_network_namespace():
-    new_network, set_interface_flags, up = 0x40000000, 0x8914, 1
-    if ctypes.CDLL(None).unshare(new_network) != 0:
-        return False
-    with socket.socket() as handle:
-        fcntl.ioctl(handle, set_interface_flags, struct.pack("16sh22x", b"lo", up))
-    return True
-
-
-needs_default_ports = unittest.skipUnless(enter_network_namespace(), "needs a network namespace")
+needs_default_ports = unittest.skipUnless(namespaces.enter(), "needs a network namespace")
 
 
 def free_addresses():

@@ -6,7 +6,6 @@ usage: ops_status_test.py BIN_DIRECTORY [TEST...]
 The link is cut with nftables in a network namespace of the test's own, which needs root.
 """
 
-import json
 import os
 import re
 import shutil
@@ -63,7 +62,7 @@ class Status(Reporting):
         self.wait_healthy()
         node = self.nodes[0]
         self.assertRegex(self.kvctl("status").stdout, r"cluster version 2; flotilla \S+ on n1")
-        status = json.loads(self.kvctl("status", "-o", "json").stdout)
+        status = self.json("status")
         self.assertEqual(status["cluster_version"], 2)
         self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 2")
         self.assertEqual(node.metric("flotilla_cluster_version"), 2)
@@ -111,7 +110,7 @@ class BrokenLink(Reporting):
 
     def test_the_shard_serves_and_the_link_is_shown(self):
         self.form(3)
-        listed = json.loads(self.kvctl("upgrade", "status", "-o", "json").stdout)["nodes"]
+        listed = self.json("upgrade", "status")["nodes"]
         ids = {one["address"]: one["id"] for one in listed}
         directory, shard, _ = self.nodes
         for node, group in (directory, "1"), (shard, "2"):

@@ -127,7 +127,7 @@ class Clocks(TimeCluster):
 
         def collected():
             self.kvctl(*brief, "vacuum", "run", check=False)
-            history = json.loads(self.kvctl(*brief, "history", "key", "-o", "json").stdout)
+            history = self.json(*brief, "history", "key")
             return len(history["versions"]) == 1
 
         wait_for("the vacuum to collect", collected, 45, 1)

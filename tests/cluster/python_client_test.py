@@ -11,16 +11,14 @@ import os
 import pathlib
 import queue
 import re
-import shutil
 import signal
-import subprocess
-import sys
 import tempfile
 import time
 import unittest
 
 import grpc
 
+import grpc_stubs
 import harness
 from harness import REPOSITORY, wait_for
 
@@ -63,14 +61,10 @@ def make_stubs(directory):
     """Generates Python from the protocol, as any user of it would."""
     (directory / "health.proto").write_text(HEALTH)
     (directory / "reflection.proto").write_text(REFLECTION)
-    plugin = shutil.which("grpc_python_plugin")
-    subprocess.run(
-        ["protoc", f"-I{REPOSITORY / 'proto'}", f"-I{directory}", f"--python_out={directory}",
-         f"--grpc_python_out={directory}", f"--plugin=protoc-gen-grpc_python={plugin}",
-         "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto", "flotilla/v1/cluster.proto",
-         "flotilla/v1/directory.proto", "google/rpc/status.proto", "google/rpc/error_details.proto",
-         "health.proto", "reflection.proto"], check=True)
-    sys.path.insert(0, str(directory))
+    grpc_stubs.generate(
+        directory, "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto",
+        "flotilla/v1/cluster.proto", "flotilla/v1/directory.proto",
+        "google/rpc/error_details.proto", "health.proto", "reflection.proto")
 
 
 STUBS = tempfile.TemporaryDirectory(prefix="flotilla-stubs-")
@@ -123,10 +117,7 @@ class Base(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.harness = harness.Cluster("form")
-        cls.harness.setUp()
-        cls.addClassCleanup(cls.harness.doCleanups)
-        cls.harness.form(cls.NODES)
+        cls.harness = harness.start_cluster(cls.addClassCleanup, cls.NODES)
         cls.peers = [Peer(node) for node in cls.harness.nodes]
         for peer in cls.peers:
             cls.addClassCleanup(peer.channel.close)

@@ -4,7 +4,6 @@
 usage: replication_test.py BIN_DIRECTORY [TEST...]
 """
 
-import json
 import signal
 import unittest
 
@@ -15,9 +14,6 @@ harness.start()
 
 
 class ReplicationTest(harness.Cluster):
-    def json(self, *arguments):
-        return json.loads(self.kvctl(*arguments, "-o", "json").stdout)
-
     def group_of(self, keyspace):
         return next(shard["group_id"] for shard in self.json("shard", "list")["shards"]
                     if shard["keyspace"] == keyspace)

@@ -11,8 +11,6 @@ which is counted as its own cost.
 import argparse
 import json
 import os
-import pathlib
-import re
 import signal
 import statistics
 import subprocess
@@ -74,14 +72,6 @@ class SlowCheck(harness.Measurement):
     def commands(self, node):
         return node.metric(f'flotilla_kv_applied_commands_total{{group="{GROUP}"}}') or 0
 
-    def cpu_seconds(self, node):
-        fields = pathlib.Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    def memory_mib(self, node):
-        status = pathlib.Path(f"/proc/{node.process.pid}/status").read_text()
-        return int(re.search(r"VmRSS:\s+(\d+)", status).group(1)) >> 10
-
     def share(self, bound, before, during, when):
         self.expect(during >= bound * before,
                     f"{during:.0f} puts/s {when}: {before:.0f}; {during / before:.0%}")
@@ -90,16 +80,16 @@ class SlowCheck(harness.Measurement):
         self.rate(OUTSTANDING)  # warms up, and finds the leader
         leader = self.wait_for_leader()
         follower = self.others(leader)[0]
-        used = self.cpu_seconds(follower)
+        used = follower.cpu_seconds()
         before = self.rate(OUTSTANDING)
-        usual = (self.cpu_seconds(follower) - used) / self.seconds
+        usual = (follower.cpu_seconds() - used) / self.seconds
         had = self.commands(leader)
         follower.send(signal.SIGSTOP)
         self.share(SLOWED_LEAST, before, self.rate(OUTSTANDING), "while a follower was stopped, before")
         load = self.load(OUTSTANDING, 100)
         wait_for("the load to begin", lambda: self.commands(leader) > had)
         begin, start = self.commands(leader), time.monotonic()
-        used = self.cpu_seconds(follower)
+        used = follower.cpu_seconds()
         follower.send(signal.SIGCONT)
         wait_for("the follower to answer", lambda: self.applied(follower), pause=0.02)
         missing = self.applied(leader) - self.applied(follower)
@@ -109,7 +99,7 @@ class SlowCheck(harness.Measurement):
         end, took = self.commands(leader), time.monotonic() - start
         load.send_signal(signal.SIGINT)
         load.communicate(timeout=120)
-        busy = (self.cpu_seconds(follower) - used) / took
+        busy = (follower.cpu_seconds() - used) / took
         left = (os.cpu_count() - busy) / (os.cpu_count() - usual)
         # What has grown meanwhile, and is compacted, takes its share before and after.
         around = (before + self.rate(OUTSTANDING)) / 2
@@ -183,7 +173,7 @@ class SlowCheck(harness.Measurement):
                     f"{took[int(0.99 * len(took))] if took else 0:.1f} ms (p99)")
 
     def memory(self):
-        most = max(self.memory_mib(node) for node in self.nodes)
+        most = max(node.process_status("VmRSS") >> 10 for node in self.nodes)
         self.expect(most <= MEMORY_MIB_MOST, f"{most} MiB of memory in a node at most")
 
 

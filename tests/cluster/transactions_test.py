@@ -56,7 +56,7 @@ class Transactions(harness.Cluster):
         return script.wait(timeout=30)
 
     def listed(self):
-        return json.loads(self.kvctl("txn", "list", "-o", "json").stdout)["transactions"]
+        return self.json("txn", "list")["transactions"]
 
     def test_money_is_neither_made_nor_lost_while_nodes_are_killed(self):
         bank = Load("bank", self.endpoints(), "money")
@@ -131,7 +131,7 @@ class Transactions(harness.Cluster):
         waiter = self.open_script()
         self.say(waiter, "get a for update")
         locks = wait_for("the next in line", lambda: [
-            lock for lock in json.loads(self.kvctl("lock", "list", "-o", "json").stdout)["locks"]
+            lock for lock in self.json("lock", "list")["locks"]
             if lock["waiting"] == "1"])
         self.assertEqual(
             [(lock["key_text"], lock["kind"], lock["transaction_id"], lock["keyspace"])
@@ -157,7 +157,7 @@ class Transactions(harness.Cluster):
         for script in reversed(scripts[:3]):
             self.assertEqual(json.loads(script.stdout.readline())["value_text"], "1")
             self.assertEqual(self.finish(script, "commit"), 0)
-        found = json.loads(self.kvctl("lock", "deadlocks", "-o", "json").stdout)["deadlocks"]
+        found = self.json("lock", "deadlocks")["deadlocks"]
         self.assertEqual(len(found), 1, found)
         self.assertEqual(sorted(step["key_text"] for step in found[0]["steps"]), list(keys))
         self.assertEqual(self.kvctl("lock", "deadlocks").stdout.count("yes"), 1)

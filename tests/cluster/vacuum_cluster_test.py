@@ -4,7 +4,6 @@
 usage: vacuum_cluster_test.py BIN_DIRECTORY [TEST...]
 """
 
-import json
 import pathlib
 import subprocess
 import time
@@ -41,7 +40,7 @@ class Vacuum(harness.Cluster):
             self.assertEqual(done.returncode, 0, done.stderr)
 
     def group(self):
-        shards = json.loads(self.kvctl("shard", "list", "-o", "json").stdout)["shards"]
+        shards = self.json("shard", "list")["shards"]
         return next(shard["group_id"] for shard in shards if shard["keyspace"] == "brief")
 
     def table_bytes(self, node, group):
@@ -49,11 +48,10 @@ class Vacuum(harness.Cluster):
         return sum(table.stat().st_size for table in tables)
 
     def status(self):
-        return json.loads(self.kvctl("vacuum", "status", "-o", "json", "--keyspace", "brief").stdout)
+        return self.json("vacuum", "status", "--keyspace", "brief")
 
     def run_vacuum(self):
-        done = self.kvctl("vacuum", "run", "-o", "json", "--keyspace", "brief", timeout=120)
-        return json.loads(done.stdout)["runs"]
+        return self.json("vacuum", "run", "--keyspace", "brief", timeout=120)["runs"]
 
     def test_space_comes_back_and_the_oldest_reader_is_named(self):
         self.overwrite(1)
@@ -65,7 +63,7 @@ class Vacuum(harness.Cluster):
         self.addCleanup(script.kill)
         script.stdin.write("begin\nget key0000\n")
         script.stdin.flush()
-        listed = lambda: json.loads(self.kvctl("txn", "list", "-o", "json").stdout)["transactions"]
+        listed = lambda: self.json("txn", "list")["transactions"]
         wait_for("the transaction to be open", listed)
         reader = listed()[0]
         self.overwrite(30)
@@ -102,7 +100,7 @@ class Vacuum(harness.Cluster):
         first = self.kvctl("timestamp").stdout.strip()
         self.kvctl(*brief, "txn", "-c", "put key by-transaction; commit")
         self.kvctl(*brief, "delete", "key")
-        history = json.loads(self.kvctl(*brief, "history", "key", "-o", "json").stdout)
+        history = self.json(*brief, "history", "key")
         deleted, second, plain = history["versions"]
         self.assertEqual(deleted["kind"], "deleted")
         self.assertNotIn("superseded_by", deleted)
@@ -115,13 +113,13 @@ class Vacuum(harness.Cluster):
                           "transaction_id": second["transaction_id"]})  # fmt: skip
         table = self.kvctl(*brief, "history", "key", "-o", "table").stdout
         self.assertIn(f"superseded at {second['version']} by transaction", table)
-        one = json.loads(self.kvctl(*brief, "history", "key", "--limit", "1", "-o", "json").stdout)
+        one = self.json(*brief, "history", "key", "--limit", "1")
         self.assertEqual(one["versions"], [deleted])
         self.assertEqual(one["next_before"], deleted["version"])
         self.assertEqual(self.kvctl(*brief, "--at", first, "get", "key").stdout, "plain")
         time.sleep(12)
         self.run_vacuum()
-        history = json.loads(self.kvctl(*brief, "history", "key", "-o", "json").stdout)
+        history = self.json(*brief, "history", "key")
         self.assertEqual([one["kind"] for one in history["versions"]], ["deleted"])
         late = self.kvctl(*brief, "--at", first, "get", "key", check=False)
         self.assertEqual(late.returncode, 1, late.stderr)

@@ -10,21 +10,12 @@ Containers, network and volumes are named flotilla-check-*, and are removed at t
 import json
 import os
 import pathlib
-import subprocess
 import sys
 import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 import harness  # noqa: E402
-from harness import REPOSITORY, Writer, free_ports, wait_for  # noqa: E402
-
-
-def run(*command, check=True, env=None):
-    done = subprocess.run(command, text=True, capture_output=True, env=env)
-    if check and done.returncode != 0:
-        raise AssertionError(f"{' '.join(command)} ended with {done.returncode}:\n"
-                             f"{done.stdout}{done.stderr}")
-    return done.stdout
+from harness import REPOSITORY, Writer, free_ports, run, wait_for  # noqa: E402
 
 
 class Cluster:

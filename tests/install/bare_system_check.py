@@ -6,6 +6,7 @@ Needs root. Only apt sees the network; the nodes run in a network namespace of t
 """
 
 import contextlib
+import functools
 import pathlib
 import shutil
 import signal
@@ -13,17 +14,11 @@ import subprocess
 import sys
 import tempfile
 
+import harness
 import manual
 from harness import wait_for
 
-
-def run(*command):
-    done = subprocess.run(command, text=True, stdin=subprocess.DEVNULL, capture_output=True,
-                          timeout=1800)
-    if done.returncode != 0:
-        raise AssertionError(f"{command} ended with {done.returncode}:\n"
-                             f"{done.stdout[-3000:]}{done.stderr[-3000:]}")
-    return done.stdout
+run = functools.partial(harness.run, stdin=subprocess.DEVNULL, timeout=1800)
 
 
 def expect(what, found, wanted):

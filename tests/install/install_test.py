@@ -3,6 +3,7 @@
 usage: install_test.py BIN_DIRECTORY
 """
 
+import functools
 import json
 import os
 import shutil
@@ -19,13 +20,7 @@ SERVER_PACKAGES = ("RocksDB", "GTest", "benchmark", "spdlog", "CLI11", "tomlplus
                    "prometheus-cpp")
 PUBLIC_HEADERS = ("admin", "client", "errors", "one_shot", "options", "scanner", "transaction")
 
-
-def run(*command, **options):
-    done = subprocess.run(command, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          **options)
-    if done.returncode != 0:
-        raise AssertionError(f"{command} ended with {done.returncode}:\n{done.stdout[-6000:]}")
-    return done.stdout
+run = functools.partial(harness.run, stderr=subprocess.STDOUT)
 
 
 def build_directory():

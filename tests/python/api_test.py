@@ -18,8 +18,7 @@ from datetime import datetime, timedelta, timezone
 
 import grpc
 
-from support import (REPOSITORY, SOURCE, ClientTest, async_client, flotilla, harness, run,
-                     start_cluster)
+from support import REPOSITORY, SOURCE, ClientTest, async_client, flotilla, harness, run
 
 from flotilla import (Compare, Condition, Consistency, Delete, DeleteRange, Entry, Get, Isolation,
                       Lock, Put)
@@ -29,7 +28,7 @@ MIB = 1 << 20
 
 
 def setUpModule():
-    ClientTest.cluster = start_cluster(unittest.addModuleCleanup, 1)
+    ClientTest.cluster = harness.start_cluster(unittest.addModuleCleanup, 1)
 
 
 def python(program, **env):

@@ -14,14 +14,14 @@ import time
 import unittest
 import unittest.mock
 
-from support import ClientTest, async_client, flotilla, harness, run, start_cluster
+from support import ClientTest, async_client, flotilla, harness, run
 
 from flotilla import Condition, Put
 from proxy import Proxy, error_status
 
 
 def setUpModule():
-    ClientTest.cluster = start_cluster(unittest.addModuleCleanup, 1)
+    ClientTest.cluster = harness.start_cluster(unittest.addModuleCleanup, 1)
 
 
 def add_one(txn, key="n"):
@@ -221,7 +221,7 @@ class Failover(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = start_cluster(cls.addClassCleanup, 3)
+        cls.cluster = harness.start_cluster(cls.addClassCleanup, 3)
 
     def connect(self, **options):
         self.cluster.wait_ready()

@@ -12,7 +12,7 @@ import tempfile
 import unittest
 import zipfile
 
-from support import PROJECT, REPOSITORY, flotilla
+from support import PROJECT, REPOSITORY, flotilla, harness
 
 # Generated from the same protos in the default descriptor pool, as an application's stubs are.
 STUBS = ["flotilla/v1/kv.proto", "google/rpc/status.proto", "google/rpc/error_details.proto"]
@@ -39,12 +39,8 @@ class Package(unittest.TestCase):
     @classmethod
     def command(cls, *words, check=True):
         env = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
-        result = subprocess.run([str(word) for word in words], cwd=cls.directory, env=env,
-                                stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                                timeout=100)
-        if check and result.returncode:
-            raise AssertionError(f"{words} failed:\n{result.stdout}")
-        return result
+        return harness.run(*words, check=check, cwd=cls.directory, env=env,
+                           stderr=subprocess.STDOUT, timeout=100)
 
     @classmethod
     def pip(cls, python, *words):
@@ -83,7 +79,7 @@ class Package(unittest.TestCase):
     def test_installing_from_git(self):
         python = self.install(
             "from-git", f"git+file://{self.directory}/repository#subdirectory=client/python")
-        found = self.command(python, "-c", "import flotilla; print(flotilla.__file__)").stdout
+        found = self.command(python, "-c", "import flotilla; print(flotilla.__file__)")
         self.assertTrue(found.startswith(str(self.directory / "from-git")), found)
 
     def test_generated_stubs_keep_working_in_any_import_order(self):
@@ -113,8 +109,7 @@ for name in ("flotilla.v1.GetRequest", "google.rpc.ErrorInfo"):
 
     def test_users_get_types(self):
         (self.directory / "program.py").write_text(TYPED_PROGRAM)
-        output = self.command(self.python, "-m", "mypy", "--strict", "program.py",
-                              check=False).stdout
+        output = self.command(self.python, "-m", "mypy", "--strict", "program.py", check=False)
         plain = re.sub(r"builtins\.|flotilla\._types\.", "", output)
         plain = re.sub(r"Union\[Entry, None\]", "Entry | None", plain)
         self.assertEqual(re.findall(r'Revealed type is "(.*)"', plain),
@@ -129,7 +124,7 @@ for name in ("flotilla.v1.GetRequest", "google.rpc.ErrorInfo"):
         changed.write_text(changed.read_text() + '// More.\noption swift_prefix = "F";\n')
         self.command(*check, "--protos", "proto")
         changed.write_text(changed.read_text() + "message More {}\n")
-        self.assertIn("out of date", self.command(*check, "--protos", "proto", check=False).stdout)
+        self.assertIn("out of date", self.command(*check, "--protos", "proto", check=False))
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ SOURCE = PROJECT / "src"
 sys.path[:0] = [str(SOURCE), str(REPOSITORY / "tests/cluster")]
 
 import flotilla  # noqa: E402
-import harness  # noqa: E402
+import harness  # noqa: E402, F401
 
 _LOOP = asyncio.new_event_loop()
 threading.Thread(target=_LOOP.run_forever, daemon=True).start()
@@ -67,14 +67,6 @@ class Awaited:
 
 def async_client(*args, **options):
     return Awaited(flotilla.AsyncClient(*args, **options))
-
-
-def start_cluster(add_cleanup, nodes):
-    cluster = harness.Cluster("form")
-    cluster.setUp()
-    add_cleanup(cluster.doCleanups)
-    cluster.form(nodes)
-    return cluster
 
 
 class ClientTest(unittest.TestCase):
