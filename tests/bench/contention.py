@@ -10,22 +10,20 @@ keys; hot: pessimistic transactions on keys that are asked for alike, and by Zip
 bound is not kept. Needs kvd, kvctl and flotilla_contention. Data goes below a temporary directory.
 """
 
-import argparse
 import json
-import pathlib
 
-from nodes import BoundedMeasurement, measure
+from nodes import Measurement, argument_parser, harness
 
 SLOWER_MAX = 0.10  # puts beside a scan
 HOT_MIN = 0.5  # of the uncontended rate
 LONGEST_MS = 5_000  # a transaction that waits for longer starves
 
 
-class Contention(BoundedMeasurement):
+class Contention(Measurement):
     def load(self, part, keys):
-        return json.loads(self.nodes.run(
-            "flotilla_contention",
-            "--flotilla", ",".join(self.nodes.endpoints()), "--part", part, "--keys", str(keys),
+        return json.loads(harness.run(
+            harness.program("flotilla_contention"),
+            "--flotilla", self.cluster.endpoints(), "--part", part, "--keys", str(keys),
             "--page-rows", str(self.args.page_rows), *(["--streamed"] if self.args.streamed else []),
             "--seconds", str(self.args.seconds), "--outstanding", str(self.args.outstanding)))  # fmt: skip
 
@@ -50,18 +48,12 @@ class Contention(BoundedMeasurement):
 
 
 def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("programs", type=pathlib.Path)
-    parser.add_argument("--parts", default="scan,hot")
+    parser = argument_parser(parts="scan,hot", seconds=15, outstanding=256)
     parser.add_argument("--keys", type=int, default=1_000_000)
     parser.add_argument("--hot-keys", type=int, default=10_000)
     parser.add_argument("--page-rows", type=int, default=1000)
     parser.add_argument("--streamed", action="store_true")
-    parser.add_argument("--seconds", type=float, default=15)
-    parser.add_argument("--outstanding", type=int, default=256)
-    parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")
-    args = parser.parse_args()
-    measure(args.programs, args.parts, lambda nodes: Contention(nodes, args), flags=args.kvd)
+    Contention.main(parser.parse_args())
 
 
 if __name__ == "__main__":

@@ -11,17 +11,14 @@ bound is not kept. Needs kvd, kvctl and flotilla_bench. Data goes below a tempor
 """
 
 import contextlib
-import pathlib
-import shutil
 import signal
 import statistics
-import subprocess
-import sys
 import time
 
 import grpc
 
-from nodes import Load, measure_load, wait_for
+from nodes import Load, argument_parser, wait_for
+import grpc_stubs  # in tests/cluster, which `nodes` puts on sys.path
 
 LATENCY_MAX = 0.6  # of the synchronous keyspace's median
 ALONE_MIN = 1.0  # puts without followers, by those with them
@@ -29,25 +26,9 @@ LAG_MS = 500
 LATE_MS = 100  # after that much lag a write is refused
 ROUNDS = 5
 
-PROTO = pathlib.Path(__file__).resolve().parents[2] / "proto"
-
-
-def stubs(directory):
-    """The API as any client in Python sees it: none that would send a put again."""
-    plugin = shutil.which("grpc_python_plugin")
-    subprocess.run(
-        ["protoc", f"-I{PROTO}", f"--python_out={directory}", f"--grpc_python_out={directory}",
-         f"--plugin=protoc-gen-grpc_python={plugin}", "flotilla/v1/kv.proto", "google/rpc/status.proto"],
-        check=True)  # fmt: skip
-    sys.path.append(str(directory))
-    from flotilla.v1 import kv_pb2, kv_pb2_grpc
-
-    return kv_pb2, kv_pb2_grpc
-
 
 class Modes(Load):
-    def found(self):
-        super().found()
+    def prepare(self):
         self.create("waits")
         for name, lag in {"ahead": 0, "bounded": LAG_MS}.items():
             self.create(name, "--replication", "async", "--max-lag", f"{lag}ms",
@@ -56,15 +37,15 @@ class Modes(Load):
     @contextlib.contextmanager
     def followers_stopped(self, leader):
         """Then they catch up."""
-        followers = [self.nodes.processes[node] for node in self.nodes.all if node != leader]
+        followers = self.cluster.others(leader)
         for follower in followers:
-            follower.send_signal(signal.SIGSTOP)
+            follower.send(signal.SIGSTOP)
         try:
             yield
         finally:
             for follower in followers:
-                follower.send_signal(signal.SIGCONT)
-        wait_for("followers", lambda: self.nodes.total("groups_follower_lag_bytes_max") == 0)
+                follower.send(signal.SIGCONT)
+        wait_for("followers", lambda: self.cluster.total("groups_follower_lag_bytes_max") == 0)
 
     def latency(self):
         rows = {"waits": [], "ahead": []}
@@ -92,14 +73,17 @@ class Modes(Load):
 
     def bounded(self):
         """Puts one after the other, until the first is refused."""
-        messages, services = stubs(self.nodes.directory)
-        request = messages.PutRequest(key=b"key", value=b"value")
+        # Plain stubs, because a client library would retry a refused put.
+        grpc_stubs.generate(self.cluster.directory, "flotilla/v1/kv.proto")
+        from flotilla.v1 import kv_pb2, kv_pb2_grpc
+
+        request = kv_pb2.PutRequest(key=b"key", value=b"value")
         request.header.keyspace = "bounded"
         late = []
         for _ in range(ROUNDS):
             leader = self.leader("bounded")
-            with grpc.insecure_channel(self.nodes.endpoint(leader)) as channel:
-                store = services.KVStub(channel)
+            with grpc.insecure_channel(leader.address) as channel:
+                store = kv_pb2_grpc.KVStub(channel)
                 wait_for("a put", lambda: self.accepted(store, request))
                 with self.followers_stopped(leader):
                     began = time.monotonic()
@@ -121,4 +105,5 @@ class Modes(Load):
 
 
 if __name__ == "__main__":
-    measure_load(Modes, "latency,alone,bounded", count=3)
+    parser = argument_parser(parts="latency,alone,bounded", seconds=4, outstanding=256)
+    Modes.main(parser.parse_args())

@@ -1,201 +1,137 @@
-"""Nodes on loopback for measurements, what /proc and their metrics say of them, and tables of it."""
+"""What the benchmarks add to the harness of tests/cluster: totals, loads, and tables of results."""
 
 import argparse
 import json
 import pathlib
-import re
-import shutil
 import signal
-import subprocess
 import sys
-import tempfile
-import time
-import urllib.error
-import urllib.request
 
-PORT = 24300
-HTTP_PORT = 24400
-TICKS_PER_SECOND = 100
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+import harness  # noqa: E402
 
 
-class Nodes:
-    def __init__(self, programs, directory, count=3, flags=()):
-        self.programs = programs
-        self.directory = directory
-        self.flags = flags
-        self.all = range(count)
-        self.processes = [None] * count
+def wait_for(what, condition, seconds=120, pause=0.02):
+    """Polls more often than a test does, because some waits are timed."""
+    return harness.wait_for(what, condition, seconds, pause)
 
-    def endpoint(self, node):
-        return f"127.0.0.1:{PORT + 1 + node}"
 
-    def endpoints(self):
-        return [self.endpoint(node) for node in self.all]
+class BenchCluster(harness.Measurement):
+    """Inside `with`, a failure or a signal takes the cluster down and ends the program."""
 
-    def http(self, node):
-        return f"127.0.0.1:{HTTP_PORT + 1 + node}"
+    def __init__(self, programs, flags=()):
+        super().__init__()
+        harness.start(programs)
+        self.FLAGS = flags
 
-    def data(self, node):
-        return self.directory / f"n{node}"
+    def __enter__(self):
+        for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, lambda received, _: sys.exit(128 + received))
+        return super().__enter__()
 
-    def start(self, node):
-        command = [
-            self.programs / "kvd",
-            "--data-dir", self.data(node),
-            "--listen", self.endpoint(node),
-            "--http-listen", self.http(node),
-            "--join", ",".join(self.endpoints()),
-            "--bootstrap-expect", str(len(self.all)),
-            *self.flags,
-        ]  # fmt: skip
-        log = open(self.directory / f"n{node}.log", "ab")
-        self.processes[node] = subprocess.Popen(command, stdout=log, stderr=log)
+    def __exit__(self, kind, error, traceback):
+        super().__exit__()
+        if isinstance(error, AssertionError):
+            sys.exit(f"error: {error}")
+
+    def form_led(self, count):
+        """Forms the cluster, and waits until the directory and `default` have leaders."""
+        self.form(count)
+        wait_for("a cluster", lambda: self.total("groups_led") >= 2)
 
     def start_all(self):
-        for node in self.all:
+        for node in self.nodes:
             self.start(node)
 
     def stop_all(self):
-        for process in self.processes:
-            process.send_signal(signal.SIGCONT)
-            process.terminate()
-        for process in self.processes:
-            process.wait(timeout=120)
+        """Shuts all nodes down gracefully and concurrently."""
+        for node in self.nodes:
+            node.send(signal.SIGCONT)
+            node.send(signal.SIGTERM)
+        for node in self.nodes:
+            node.process.wait(timeout=120)
 
-    def kill_all(self):
-        for process in self.processes:
-            if process and process.poll() is None:
-                process.kill()
-                process.wait()
-
-    def metrics(self, node):
-        """Sums over the node's groups; nothing when it does not answer."""
-        try:
-            text = urllib.request.urlopen(f"http://{self.http(node)}/metrics", timeout=5).read()
-        except (urllib.error.URLError, OSError):
-            return {}
-        found = re.findall(r"^flotilla_(groups\w*) (\S+)$", text.decode(), re.MULTILINE)
-        return {name: float(value) for name, value in found}
+    def pids(self):
+        return ",".join(str(node.process.pid) for node in self.nodes)
 
     def total(self, name, nodes=None):
-        return sum(int(self.metrics(node).get(name, 0)) for node in nodes or self.all)
-
-    def cpu_seconds(self, nodes=None):
-        ticks = 0
-        for node in self.all if nodes is None else nodes:
-            process = self.processes[node]
-            stat = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-            ticks += int(stat[11]) + int(stat[12])
-        return ticks / TICKS_PER_SECOND
-
-    def from_proc(self, what):
-        values = []
-        for process in self.processes:
-            status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
-            values.append(int(re.search(rf"^{what}:\s+(\d+)", status, re.MULTILINE)[1]))
-        return values
-
-    def tables(self, group="*"):
-        """The bytes of each file of rows, by its inode: one that has several names counts once."""
-        found = {}
-        for node in self.all:
-            for path in self.data(node).glob(f"groups/{group}/db/*.sst"):
-                try:
-                    stat = path.stat()
-                except FileNotFoundError:
-                    continue
-                found[stat.st_ino] = stat.st_size
-        return found
+        """The sum of a metric over the nodes that respond."""
+        return sum(int(node.metric(f"flotilla_{name}", timeout=5) or 0)
+                   for node in nodes or self.nodes)
 
     def kvctl(self, *arguments, timeout=120):
-        said = self.run("kvctl", "--endpoints", ",".join(self.endpoints()), "-o", "json", *arguments,
-                        timeout=timeout)  # fmt: skip
-        return [json.loads(line) for line in said.splitlines()]
+        done = super().kvctl(*arguments, check=False, timeout=timeout)
+        if done.returncode:
+            sys.exit(done.stderr)
+        return done
+
+    def lead_all(self, node_id, *options):
+        """Makes one node the leader of each shard that `kvctl shard list OPTIONS` lists."""
+        for shard in self.json("shard", "list", *options)["shards"]:
+            self.kvctl("leader", "transfer", "--group", shard["group_id"], node_id)
 
     def load(self, keyspace, ops, outstanding, seconds, nodes=None):
         """Of flotilla_bench, through these nodes: a row for each of `ops`, one after the other."""
-        endpoints = [self.endpoint(node) for node in nodes or self.all]
         report = self.directory / "rows.json"
-        self.run(
-            "flotilla_bench",
-            "--flotilla", ",".join(endpoints), "--keyspace", keyspace,
-            "--flotilla-pids", ",".join(str(process.pid) for process in self.processes),
+        harness.run(
+            harness.program("flotilla_bench"),
+            "--flotilla", self.endpoints(nodes), "--keyspace", keyspace,
+            "--flotilla-pids", self.pids(),
             "--ops", ",".join(ops), "--outstanding", str(outstanding), "--apis", "batch",
             "--seconds", str(seconds), "--warm-up", "1", "--keys", "20000", "--json", report,
             timeout=300)  # fmt: skip
         return [json.loads(line) for line in report.read_text().splitlines()]
 
-    def run(self, program, *arguments, timeout=None):
-        """What it prints; when it fails, what it says of that is the last word."""
-        done = subprocess.run([self.programs / program, *arguments], check=False, timeout=timeout,
-                              capture_output=True, text=True)  # fmt: skip
-        if done.returncode:
-            sys.exit(done.stderr)
-        return done.stdout
-
-
-def wait_for(what, condition, seconds=120.0, pause=0.02):
-    end = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() >= end:
-            sys.exit(f"error: waited {seconds:.0f} s for {what}")
-        time.sleep(pause)
-
 
 class Measurement:
     """Parts, each a method, that are measured one after the other; and what was found."""
 
-    def __init__(self, nodes):
-        self.nodes = nodes
+    NODES = 3
+    FLAGS = ()
+
+    def __init__(self, cluster, args):
+        self.cluster = cluster
+        self.args = args
         self.rows = []
+        self.kept = True
+
+    @classmethod
+    def main(cls, args):
+        """Measures a new cluster, and fails if a bound is not kept."""
+        with BenchCluster(args.programs, (*cls.FLAGS, *args.kvd)) as cluster:
+            cluster.form_led(cls.NODES)
+            cls(cluster, args).run()
+
+    def prepare(self):
+        """Runs before the first part."""
 
     def note(self, what, value, bound=""):
         self.rows.append((what, value, bound))
         print(f"{what}: {value}", flush=True)
 
-    def start(self):
-        self.nodes.start_all()
-        wait_for("a cluster", lambda: self.nodes.total("groups_led") >= 2)
-
-    def run(self, parts):
-        self.found()
-        for part in parts.split(","):
-            getattr(self, part)()
-        print("\n| | measured | bound |\n| --- | --- | --- |")
-        for what, value, bound in self.rows:
-            print(f"| {what} | {value} | {bound} |")
-
-
-class BoundedMeasurement(Measurement):
-    """Of a new cluster; it fails when a bound is not kept."""
-
-    def __init__(self, nodes, args):
-        super().__init__(nodes)
-        self.args = args
-        self.kept = True
-
-    def found(self):
-        self.start()
-
     def bound(self, what, value, bound, kept):
         self.note(what, value, bound)
         self.kept &= kept
 
-    def run(self, parts):
-        super().run(parts)
+    def run(self):
+        self.prepare()
+        for part in self.args.parts.split(","):
+            getattr(self, part)()
+        print("\n| | measured | bound |\n| --- | --- | --- |")
+        for what, value, bound in self.rows:
+            print(f"| {what} | {value} | {bound} |")
         if not self.kept:
             sys.exit("error: a bound is not kept")
 
 
-class Load(BoundedMeasurement):
+class Load(Measurement):
     """Loads on keyspaces of one shard."""
 
     def shard(self, keyspace):
-        return self.nodes.kvctl("--keyspace", keyspace, "shard", "list")[0]["shards"][0]
+        return self.cluster.json("--keyspace", keyspace, "shard", "list")["shards"][0]
 
     def create(self, keyspace, *options, learners=0):
         """And waits for its replicas."""
-        self.nodes.kvctl("keyspace", "create", keyspace, *options)
+        self.cluster.kvctl("keyspace", "create", keyspace, *options)
 
         def complete():
             shard = self.shard(keyspace)
@@ -204,41 +140,23 @@ class Load(BoundedMeasurement):
         wait_for("replicas", complete, pause=0.5)
 
     def leader(self, keyspace):
-        """Its place among the nodes, as soon as one is known."""
-        nodes = self.nodes.kvctl("node", "list")[0]["nodes"]
-        places = {node["node_id"]: self.nodes.endpoints().index(node["address"]) for node in nodes}
-        found = []
-
-        def known():
-            found.append(self.shard(keyspace)["leader_id"])
-            return found[-1] in places
-
-        wait_for("a leader", known)
-        return places[found[-1]]
+        """The node that leads the keyspace's shard, as soon as one is known."""
+        by_address = {node.address: node for node in self.cluster.nodes}
+        by_id = {listed["node_id"]: by_address[listed["address"]]
+                 for listed in self.cluster.json("node", "list")["nodes"]}
+        return wait_for("a leader", lambda: by_id.get(self.shard(keyspace)["leader_id"]))
 
     def load(self, keyspace, ops, outstanding=None, nodes=None):
-        return self.nodes.load(keyspace, ops, outstanding or self.args.outstanding,
-                               self.args.seconds, nodes)  # fmt: skip
+        return self.cluster.load(keyspace, ops, outstanding or self.args.outstanding,
+                                 self.args.seconds, nodes)  # fmt: skip
 
 
-def measure(programs, parts, measurement_of, **nodes_options):
-    """Of nodes that end, and go with their data, whatever happens."""
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="flotilla-bench-"))
-    nodes = Nodes(programs.resolve(), directory, **nodes_options)
-    try:
-        measurement_of(nodes).run(parts)
-    finally:
-        nodes.kill_all()
-        shutil.rmtree(directory, ignore_errors=True)
-
-
-def measure_load(load, parts, count):
-    """What a program's arguments ask for."""
-    parser = argparse.ArgumentParser()
+def argument_parser(description=None, **defaults):
+    """BIN_DIRECTORY, --kvd, and those of --parts, --seconds and --outstanding that get a default."""
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("programs", type=pathlib.Path)
-    parser.add_argument("--parts", default=parts)
-    parser.add_argument("--seconds", type=float, default=4)
-    parser.add_argument("--outstanding", type=int, default=256)
+    for name, kind in (("parts", str), ("seconds", float), ("outstanding", int)):
+        if name in defaults:
+            parser.add_argument(f"--{name}", type=kind, default=defaults[name])
     parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")
-    args = parser.parse_args()
-    measure(args.programs, args.parts, lambda nodes: load(nodes, args), count=count, flags=args.kvd)
+    return parser

@@ -12,7 +12,7 @@ kvd, kvctl and flotilla_bench. Data goes below a temporary directory.
 
 import time
 
-from nodes import Load, measure_load
+from nodes import Load, argument_parser
 
 LEADERS_MAX = 0.1  # of what the leader works for a read that it answers
 UNEVEN_MAX = 1.5  # the one that does the most, by the one that does the least
@@ -22,15 +22,16 @@ IDLE_S = 10
 
 
 class Replicas(Load):
+    NODES = 5
+
     def create(self, keyspace, learners):
         super().create(keyspace, "--learners", str(learners), learners=learners)
 
     def idle(self):
         """What each node works while nobody asks for anything: microseconds a second."""
-        before = [self.nodes.cpu_seconds([node]) for node in self.nodes.all]
+        before = {node: node.cpu_seconds() for node in self.cluster.nodes}
         time.sleep(IDLE_S)
-        return [(self.nodes.cpu_seconds([node]) - before[node]) / IDLE_S * 1e6
-                for node in self.nodes.all]  # fmt: skip
+        return [(node.cpu_seconds() - used) / IDLE_S * 1e6 for node, used in before.items()]
 
     @staticmethod
     def beyond(idle, row):
@@ -41,7 +42,7 @@ class Replicas(Load):
         self.create("spread", 2)
         names = {"get": "linearizable", "stale_get": "eventual", "session_get": "of a session"}
         rows = self.load("spread", names)
-        leader = self.leader("spread")
+        leader = self.cluster.nodes.index(self.leader("spread"))
         idle = self.idle()
         alone = self.beyond(idle, rows[0])[leader]
         for row in rows:
@@ -71,4 +72,4 @@ class Replicas(Load):
 
 
 if __name__ == "__main__":
-    measure_load(Replicas, "spread,newest", count=5)
+    Replicas.main(argument_parser(parts="spread,newest", seconds=4, outstanding=256).parse_args())

@@ -8,13 +8,12 @@ Four nodes, three of which have the shard; the balancer is off. Needs kvd, kvctl
 flotilla_timeline. Data goes below a temporary directory.
 """
 
-import argparse
 import csv
 import pathlib
 import subprocess
 import time
 
-from nodes import Measurement, measure, wait_for
+from nodes import Measurement, argument_parser, harness, wait_for
 
 VALUE_BYTES = 1024  # of what is there
 PUT_BYTES = 256  # of what is put there meanwhile
@@ -135,24 +134,37 @@ class Picture:
 
 
 class Shards(Measurement):
-    def __init__(self, nodes, flags):
-        super().__init__(nodes)
-        self.flags = flags
-        self.keys = int(flags.gib * 2**30 / (VALUE_BYTES + 16))
+    NODES = 4
+    FLAGS = ("--balance", "false")
+
+    def __init__(self, cluster, args):
+        super().__init__(cluster, args)
+        self.keys = int(args.gib * 2**30 / (VALUE_BYTES + 16))
 
     def timeline(self, *arguments):
-        return [self.nodes.programs / "flotilla_timeline",
-                "--flotilla", ",".join(self.nodes.endpoints()), "--keyspace", "big",
+        return [harness.program("flotilla_timeline"),
+                "--flotilla", self.cluster.endpoints(), "--keyspace", "big",
                 "--keys", str(self.keys), "--middle", str(self.keys // 2),
                 *arguments]  # fmt: skip
 
     def shards(self):
-        return self.nodes.kvctl("shard", "list", "--keyspace", "big")[0]["shards"]
+        return self.cluster.json("shard", "list", "--keyspace", "big")["shards"]
 
-    def found(self):
-        self.start()
-        self.nodes.kvctl("keyspace", "create", "big", "--partitioning", "range")
-        wait_for("a leader", lambda: self.nodes.total("groups_led") >= 3)
+    def tables(self, group):
+        """The bytes of each file of rows, by its inode: one that has several names counts once."""
+        found = {}
+        for node in self.cluster.nodes:
+            for path in node.data.glob(f"groups/{group}/db/*.sst"):
+                try:
+                    stat = path.stat()
+                except FileNotFoundError:
+                    continue
+                found[stat.st_ino] = stat.st_size
+        return found
+
+    def prepare(self):
+        self.cluster.kvctl("keyspace", "create", "big", "--partitioning", "range")
+        wait_for("a leader", lambda: self.cluster.total("groups_led") >= 3)
         began = time.monotonic()
         subprocess.run(self.timeline("--load", "--outstanding", "128",
                                      "--value-bytes", str(VALUE_BYTES)), check=True, timeout=600)
@@ -161,9 +173,9 @@ class Shards(Measurement):
     def under_load(self, name, act, expected_s, bound_ms):
         """Lets act() happen while puts go on. What they were, and when it began and ended."""
         seconds = BEFORE_S + expected_s + AFTER_S
-        path = self.flags.pictures / f"{name}.csv"
+        path = self.args.pictures / f"{name}.csv"
         load = subprocess.Popen(
-            self.timeline("--outstanding", str(self.flags.outstanding), "--csv", str(path),
+            self.timeline("--outstanding", str(self.args.outstanding), "--csv", str(path),
                           "--value-bytes", str(PUT_BYTES), "--seconds", str(seconds)))  # fmt: skip
         started = time.monotonic()
         time.sleep(BEFORE_S)
@@ -176,9 +188,9 @@ class Shards(Measurement):
         self.note(f"{name}: it took", f"{ended_s - began_s:.2f} s{outlasted}")
         self.note(f"{name}: puts that failed", "some" if failed else "none", "none")
         self.note(f"{name}: longest wait of a put before", f"{puts.longest_ms(WARM_UP_S, began_s):.0f} ms")
-        picture = Picture(f"{name} of a shard of {self.flags.gib:g} GiB under load",
+        picture = Picture(f"{name} of a shard of {self.args.gib:g} GiB under load",
                           puts, began_s, ended_s, bound_ms)  # fmt: skip
-        picture.write(self.flags.pictures / f"{name}.svg")
+        picture.write(self.args.pictures / f"{name}.svg")
         return puts, began_s, ended_s
 
     def split(self):
@@ -186,10 +198,10 @@ class Shards(Measurement):
         before, child = {}, {}
 
         def act():
-            before.update(self.nodes.tables(shard["group_id"]))
-            self.nodes.kvctl("--keyspace", "big", "shard", "split", str(shard["group_id"]),
-                             "--at", f"bench/{self.keys // 2:010}")  # fmt: skip
-            child.update(self.nodes.tables(self.shards()[-1]["group_id"]))
+            before.update(self.tables(shard["group_id"]))
+            self.cluster.kvctl("--keyspace", "big", "shard", "split", str(shard["group_id"]),
+                               "--at", f"bench/{self.keys // 2:010}")  # fmt: skip
+            child.update(self.tables(self.shards()[-1]["group_id"]))
 
         puts, began, ended = self.under_load("split", act, 1, 200)
         self.note("split: longest wait of a put", f"{puts.longest_ms(began - 0.5, ended + 5):.0f} ms",
@@ -202,29 +214,24 @@ class Shards(Measurement):
     def move(self):
         shard = self.shards()[-1]
         voters = shard["voters"]
-        all_nodes = [node["node_id"] for node in self.nodes.kvctl("node", "list")[0]["nodes"]]
+        all_nodes = [node["node_id"] for node in self.cluster.json("node", "list")["nodes"]]
         to = next(node for node in all_nodes if node not in voters)
         leaving = next(node for node in voters if node != shard["leader_id"])
-        act = lambda: self.nodes.kvctl("shard", "move", str(shard["group_id"]), "--from",
-                                       f"n{leaving}", "--to", f"n{to}", timeout=PATIENCE_S)
-        puts, began, ended = self.under_load("move", act, self.flags.move_seconds, None)
+        act = lambda: self.cluster.kvctl("shard", "move", str(shard["group_id"]), "--from",
+                                         f"n{leaving}", "--to", f"n{to}", timeout=PATIENCE_S)
+        puts, began, ended = self.under_load("move", act, self.args.move_seconds, None)
         self.note("move: puts a second before, during, after", dip(puts, began, ended), "30 % less")
         self.note("move: longest wait of a put", f"{puts.longest_ms(began, ended + 2):.0f} ms")
 
 
 def main():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("programs", type=pathlib.Path)
-    parser.add_argument("--parts", default="move,split")
+    parser = argument_parser(parts="move,split", outstanding=64)
     parser.add_argument("--gib", type=float, default=1)
-    parser.add_argument("--kvd", action="append", default=[], help="a flag for every kvd")
-    parser.add_argument("--outstanding", type=int, default=64)
     parser.add_argument("--move-seconds", type=int, default=25, help="that it may take")
     parser.add_argument("--pictures", type=pathlib.Path, default=pathlib.Path("."))
-    flags = parser.parse_args()
-    flags.pictures.mkdir(parents=True, exist_ok=True)
-    measure(flags.programs, flags.parts, lambda nodes: Shards(nodes, flags), count=4,
-            flags=("--balance", "false", *flags.kvd))  # fmt: skip
+    args = parser.parse_args()
+    args.pictures.mkdir(parents=True, exist_ok=True)
+    Shards.main(args)
 
 
 if __name__ == "__main__":

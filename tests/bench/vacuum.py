@@ -12,15 +12,11 @@ beside the live data (--kvd=--wal-segment=16MiB). Needs kvd and kvctl. Data goes
 directory.
 """
 
-import argparse
-import pathlib
 import random
-import shutil
 import sys
-import tempfile
 import time
 
-from nodes import Nodes, wait_for
+from nodes import Measurement, argument_parser
 
 TIMES_MAX = 3
 FILES = 4  # of puts, in turn
@@ -44,9 +40,9 @@ def size_of(directory):
     return total
 
 
-class Overwrites:
-    def __init__(self, nodes, args):
-        self.nodes, self.args = nodes, args
+class Overwrites(Measurement):
+    def __init__(self, cluster, args):
+        super().__init__(cluster, args)
         self.live = args.keys * (args.value_bytes + len(self.key(0)))
 
     @staticmethod
@@ -58,7 +54,7 @@ class Overwrites:
         files = []
         for number in range(FILES):
             source = random.Random(number)
-            path = self.nodes.directory / f"puts{number}"
+            path = self.cluster.directory / f"puts{number}"
             with path.open("w") as out:
                 for key in range(self.args.keys):
                     value = source.randbytes((self.args.value_bytes + 1) // 2).hex()
@@ -71,66 +67,51 @@ class Overwrites:
         began = time.monotonic()
         rounds = max(1, self.args.overwrites // self.args.keys)
         for one in range(rounds):
-            self.nodes.kvctl("--keyspace", "overwritten", "--timeout", "60s",
-                             "batch", "-f", str(files[one % FILES]))  # fmt: skip
+            self.cluster.kvctl("--keyspace", "overwritten", "--timeout", "60s", "-o", "json",
+                               "batch", "-f", str(files[one % FILES]))  # fmt: skip
         seconds = time.monotonic() - began
         print(f"{rounds * self.args.keys:,} puts of {self.args.keys:,} keys in {seconds:.0f} s",
               flush=True)
 
-    def state(self, node):
-        return size_of(self.nodes.data(node) / "groups")
-
     def report(self, when):
-        for node in self.nodes.all:
-            state, whole = self.state(node), size_of(self.nodes.data(node))
-            print(f"{when}: n{node}: state machines {megabytes(state)}, "
+        for number, node in enumerate(self.cluster.nodes):
+            state, whole = size_of(node.data / "groups"), size_of(node.data)
+            print(f"{when}: n{number}: state machines {megabytes(state)}, "
                   f"{state / self.live:.1f} times the live {megabytes(self.live)}; "
                   f"with the log {megabytes(whole)}", flush=True)
 
     def settle(self):
         least, since = None, time.monotonic()
         while time.monotonic() - since < QUIET_S:
-            now = sum(size_of(self.nodes.data(node)) for node in self.nodes.all)
+            now = sum(size_of(node.data) for node in self.cluster.nodes)
             if least is None or now < least:
                 least, since = now, time.monotonic()
             time.sleep(1)
 
     def run(self):
-        self.nodes.start_all()
-        wait_for("a cluster", lambda: self.nodes.total("groups_led") >= 2)
-        self.nodes.kvctl("keyspace", "create", "overwritten", "--retention", self.args.retention)
+        self.cluster.kvctl("keyspace", "create", "overwritten", "--retention", self.args.retention)
         self.load()
         self.report("written")
         time.sleep(int(self.args.retention.rstrip("s")) + 15)
         self.settle()
         self.report("vacuumed by itself")
         began = time.monotonic()
-        runs = self.nodes.kvctl("vacuum", "run", "--keyspace", "overwritten", timeout=3600)[0]["runs"]
+        runs = self.cluster.json("vacuum", "run", "--keyspace", "overwritten", timeout=3600)["runs"]
         dropped = sum(int(run["versions_dropped"]) for run in runs)
         print(f"vacuum run: {dropped:,} versions in {time.monotonic() - began:.1f} s", flush=True)
         self.settle()
         self.report("vacuumed")
-        return all(size_of(self.nodes.data(node)) <= TIMES_MAX * self.live for node in self.nodes.all)
+        if any(size_of(node.data) > TIMES_MAX * self.live for node in self.cluster.nodes):
+            sys.exit(f"error: more than {TIMES_MAX} times the live data is left")
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("programs", type=pathlib.Path)
+    parser = argument_parser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--keys", type=int, default=10_000)
     parser.add_argument("--overwrites", type=int, default=10_000_000)
     parser.add_argument("--value-bytes", type=int, default=4096)
     parser.add_argument("--retention", default="30s", help="in seconds, such as 30s")
-    parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")
-    args = parser.parse_args()
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="flotilla-vacuum-"))
-    nodes = Nodes(args.programs.resolve(), directory, flags=args.kvd)
-    try:
-        within = Overwrites(nodes, args).run()
-    finally:
-        nodes.kill_all()
-        shutil.rmtree(directory, ignore_errors=True)
-    if not within:
-        sys.exit(f"error: more than {TIMES_MAX} times the live data is left")
+    Overwrites.main(parser.parse_args())
 
 
 if __name__ == "__main__":

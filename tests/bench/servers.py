@@ -1,0 +1,91 @@
+"""The servers of `./dev bench` and `./dev profile`: three kvd and three etcd, with fsync on.
+
+Their data and logs are in build/bench, and stay there until the next run. README.md lists the
+environment variables.
+"""
+
+import fcntl
+import os
+import shutil
+import subprocess
+import sys
+
+from nodes import BenchCluster, harness
+
+WORK = harness.REPOSITORY / "build/bench"
+
+
+def fail(error, hint):
+    sys.exit(f"error: {error}\nhint:  {hint}")
+
+
+def require_program(name):
+    if not os.access(harness.program(name), os.X_OK):
+        fail(f"{harness.program(name)} is missing", "run `./dev build`")
+
+
+class Servers(BenchCluster):
+    """Each start_* method returns the options that point flotilla_bench at its servers."""
+
+    def __init__(self):
+        os.chdir(harness.REPOSITORY)
+        if os.environ.get("BENCH_PORT_BASE"):
+            os.environ["BASE_PORT"] = os.environ["BENCH_PORT_BASE"]
+        # The balancer would undo the placement of leaders.
+        flags = ("--balance", "false") if os.environ.get("BENCH_LEADER") else ()
+        super().__init__(os.environ.get("BENCH_BIN") or "build/bin", flags)
+
+    def setUp(self):
+        require_program("flotilla_bench")
+        WORK.parent.mkdir(exist_ok=True)
+        lock = self.enterContext(open(WORK.with_suffix(".lock"), "w"))
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            fail(f"another benchmark is using {WORK}", "wait until it has ended")
+        shutil.rmtree(WORK, ignore_errors=True)
+        WORK.mkdir()
+        self.directory, self.nodes = WORK, []
+        self.addCleanup(self.kill_nodes)
+
+    def spawn(self, name, *command, **options):
+        """Starts a process that logs to NAME.log and is killed at the end."""
+        with open(WORK / f"{name}.log", "w") as log:
+            process = subprocess.Popen(command, stdout=log, stderr=log, **options)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+    def start_flotilla(self):
+        require_program("kvd")
+        try:
+            self.form(3)
+        except AssertionError as error:
+            fail(error, f"look at {WORK}/n*/kvd.log")
+        self.kvctl("keyspace", "create", "pairs", "--split-at", "m")
+        return ["--flotilla", self.endpoints(), "--flotilla-pids", self.pids()]
+
+    def start_etcd(self):
+        if not shutil.which("etcd"):
+            fail("etcd is not installed", "apt-get install etcd-server etcd-client")
+        clients = [f"127.0.0.1:{port}" for port in harness.free_ports(3)]
+        peers = [f"http://127.0.0.1:{port}" for port in harness.free_ports(3)]
+        members = ",".join(f"e{i}={peer}" for i, peer in enumerate(peers, 1))
+        processes = [
+            self.spawn(f"etcd-{i}", "etcd", "--name", f"e{i}", "--data-dir", WORK / f"etcd-{i}",
+                       "--log-level", "error", "--listen-client-urls", f"http://{client}",
+                       "--advertise-client-urls", f"http://{client}",
+                       "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                       "--initial-cluster", members, "--initial-cluster-token", "bench",
+                       "--quota-backend-bytes", str(6 << 30),
+                       env={**os.environ, "ETCD_UNSUPPORTED_ARCH": ""})
+            for i, (client, peer) in enumerate(zip(clients, peers), 1)]
+        endpoints = ",".join(clients)
+
+        def healthy():
+            return subprocess.run(["etcdctl", "--endpoints", endpoints, "endpoint", "health"],
+                                  env={**os.environ, "ETCDCTL_API": "3"},
+                                  capture_output=True).returncode == 0
+
+        harness.wait_for(f"etcd, which logs to {WORK}/etcd-*.log", healthy, pause=0.1)
+        return ["--etcd", endpoints, "--etcd-pids", ",".join(str(one.pid) for one in processes)]
