@@ -60,10 +60,8 @@ class Replicas(Load):
     def newest(self):
         self.create("newest", 0)
         rows = self.load("newest", ["get", "any_get"] * ROUNDS)
-        rates = {
-            op: sorted(row["ops_per_s"] for row in rows if row["op"] == op)[ROUNDS // 2]
-            for op in ("get", "any_get")
-        }
+        # flotilla_bench reports one row for each operation: the median of its rounds.
+        rates = {row["op"]: row["ops_per_s"] for row in rows}
         share = rates["any_get"] / rates["get"]
         self.note("linearizable reads a second, of the leader", f"{rates['get']:,.0f}")
         self.bound("linearizable reads a second, of followers",
