@@ -1,4 +1,4 @@
-// The load generator behind `./dev bench`: see README.md. run.sh starts the servers.
+// The load generator behind `./dev bench`: see README.md. run.py starts the servers.
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
