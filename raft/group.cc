@@ -1,40 +1,14 @@
 #include "raft/group.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
-
-#include "base/check.h"
-#include "base/owed.h"
-#include "base/planted.h"
-#include "base/turn.h"
 
 namespace flotilla::raft {
 namespace {
 
-// Ticks between looks at the log's size and at refused writes.
+// Ticks between two checks of the log's size, of snapshots, and of writes that found the disk full.
 constexpr int kHousekeepingTicks = 20;
-// In one run: what came during a look is looked at next, and nobody is woken for it.
-constexpr int kLooksMax = 4;
-
-// The node has more log than it is to have, and the group holds the oldest of it.
-bool Pressed(Log& log, GroupId group) {
-  const std::vector<GroupId> pressed = log.Pressure();
-  return std::ranges::find(pressed, group) != pressed.end();
-}
-
-// While there is a base no log goes beyond it, however much is flushed; and a newer one has to wait
-// for its time, and for a majority.
-bool BaseStays(const Ahead& ahead, const CoreStatus& status) {
-  if (!ahead.base()) return false;
-  const auto heard = std::ranges::count_if(status.followers, [](const FollowerProgress& follower) {
-    return !follower.learner && follower.recently_active;
-  });
-  return !ahead.RenewalDue() || 2 * (heard + 1) <= std::ssize(status.configuration.voters);
-}
-
-bool IsLong(std::uint64_t log_bytes, const GroupOptions& options) {
-  return log_bytes >= 4 * options.compact_after_bytes;
-}
 
 CoreOptions CoreOptionsOf(const GroupOptions& options) {
   CoreOptions core = options.core;
@@ -43,544 +17,291 @@ CoreOptions CoreOptionsOf(const GroupOptions& options) {
   return core;
 }
 
-std::uint64_t PayloadBytes(const std::vector<Entry>& entries) {
-  std::uint64_t bytes = 0;
-  for (const Entry& entry : entries) bytes += entry.payload.size();
-  return bytes;
-}
-
 }  // namespace
 
-template <class Add>
-bool Group::Note(Add add) {
-  std::lock_guard lock(mutex_);
-  if (stopped_) return false;
-  add(inbox_);
-  wanted_ = true;
-  return !std::exchange(scheduled_, true);
-}
-
-template <class Add>
-void Group::Push(Add add) {
-  if (Note(std::move(add))) strand_->Post([this, hold = Hold()] { Run(); });
-}
-
-template <class Add>
-void Group::PushNow(Add add) {
-  if (Note(std::move(add))) strand_->Dispatch([this, hold = Hold()] { Run(); });
-}
-
 Group::Group(const GroupOptions& options, const World& world, const RestoredState& recovered)
-    : options_(options),
+    : id_(options.group),
       world_(world),
-      strand_(world.executor->NewStrand("raft")),
-      own_hold_(std::make_shared<LastCall>(world.executor)),
-      last_call_(own_hold_),
+      mailbox_(world.executor, this),
       committed_(recovered.applied.value()),
-      core_(std::make_unique<Core>(CoreOptionsOf(options), recovered)),
       applied_(recovered.applied),
+      enqueued_(recovered.applied),
+      core_(CoreOptionsOf(options), recovered),
+      ticker_(options.core, options.tick, world.clock, &core_),
+      proposals_(&core_),
+      persister_(id_, world.log,
+                 {.on_completion = std::bind_front(&Mailbox::AddCompletion, &mailbox_),
+                  .on_persisted = [this](const PersistToken& token) { OnPersisted(token); },
+                  .on_release = std::bind_front(&Sender::Add, &sender_),
+                  .hold = [this] { return Hold(); }}),
+      sender_(
+          id_, options.core.self, options.core.append_bytes_max, world.log, world.transport,
+          world.catch_up, [this](Closure closure) { Post(std::move(closure)); },
+          [this](const Status& status) { OnFatal(status); }, [this] { return Hold(); }),
       late_apply_(options.late_apply_ticks),
-      given_(recovered.applied),
+      ahead_({.group = id_,
+              .log = world.log,
+              .machine = world.machine,
+              .pump = &pump_,
+              .post = [this](Closure closure) { Post(std::move(closure)); },
+              .save = [this](const auto& lost) { return world_.listener->SaveLost(lost); },
+              .on_fallen_back = [this] { OnFallenBack(); },
+              .on_fatal = [this](const Status& status) { OnFatal(status); },
+              .logger = world.logger},
+             core_.last_index()),
       held_log_(
           std::min<std::uint64_t>(options.core.inflight_bytes_max, options.compact_after_bytes)),
-      notices_(options.group, world.clock, world.logger) {
-  persister_ = std::make_unique<Persister>(
-      options_.group, world_.log,
-      Persister::Callbacks{
-          .on_completion =
-              [this](std::uint64_t number, Status status) {
-                PushNow([&](Inbox& inbox) {
-                  inbox.completions.emplace_back(number, std::move(status));
-                });
-              },
-          .on_persisted = [this](const PersistToken& token) { OnPersisted(token); },
-          .on_release =
-              [this](std::vector<OutgoingMessage> held) { sender_->Add(std::move(held)); },
-          .hold = [this] { return Hold(); },
-      });
-  // The state machine waits for its disk now and then, which must not hold up what does not.
-  pump_ = std::make_unique<ApplyPump>(
-      options_.group, world_.log, world_.machine, world_.executor->NewBlockingStrand("apply"),
-      ApplyPump::Callbacks{
-          .on_applied =
-              [this](Index index) {
-                const auto add = [&](Inbox& inbox) {
-                  inbox.applied = std::max(inbox.applied, index);
-                };
-                if (strand_->IsCurrent()) {
-                  OnApplied(index);
-                } else if (BriefTurn::Active()) {
-                  PushNow(add);  // it applies nothing more for now
-                } else {
-                  Push(add);
-                }
-              },
-          .on_fatal =
-              [this](Status status) { Post([this, status] { world_.listener->OnFatal(status); }); },
-          .hold = [this] { return Hold(); },
-      });
-  sender_ = std::make_unique<Sender>(
-      options_.group, options_.core.self, options_.core.append_bytes_max, world_.log,
-      world_.transport, world_.catch_up, [this](Closure closure) { Post(std::move(closure)); },
-      [this](const Status& status) { world_.listener->OnFatal(status); },
-      [this] { return Hold(); });
-  ahead_ = std::make_unique<Ahead>(
-      Ahead::World{
-          .group = options_.group,
-          .log = world_.log,
-          .machine = world_.machine,
-          .pump = pump_.get(),
-          .post = [this](Closure closure) { Post(std::move(closure)); },
-          .save = [this](const auto& lost) { return world_.listener->SaveLost(lost); },
-          .on_fallen_back = [this] { OnFallenBack(); },
-          .on_fatal = [this](const Status& status) { world_.listener->OnFatal(status); },
-          .logger = world_.logger,
-      },
-      core_->last_index());
-  for (const LoggedEntry& entry : recovered.log) log_bytes_ += entry.bytes;
-  if (log_bytes_ > 0) log_sizes_.emplace_back(core_->last_index(), log_bytes_);
-  CHECK(!options_.core.leases || (world_.clock != nullptr && options_.tick > Duration(0)));
-}
+      compactor_({.group = id_,
+                  .core = &core_,
+                  .log = world.log,
+                  .machine = world.machine,
+                  .held_log = &held_log_,
+                  .ahead = &ahead_,
+                  .pump = &pump_,
+                  .mailbox = &mailbox_,
+                  .applied = [this] { return applied_; },
+                  .committed = [this] { return committed(); },
+                  .on_fatal = [this](const Status& status) { OnFatal(status); }},
+                 options.compact_after_bytes, recovered.log),
+      snapshots_({.group = id_,
+                  .self = options.core.self,
+                  .core = &core_,
+                  .machine = world.machine,
+                  .transfer = world.snapshots,
+                  .transport = world.transport,
+                  .held_log = &held_log_,
+                  .ahead = &ahead_,
+                  .pump = &pump_,
+                  .mailbox = &mailbox_,
+                  .applied = [this] { return applied_; },
+                  .before_install = [this](const SnapshotMark& mark) { BeforeInstall(mark); },
+                  .on_installed = [this](const SnapshotMark& mark) { ResetLogTo(mark); },
+                  .on_fatal = [this](const Status& status) { OnFatal(status); },
+                  .logger = world.logger}),
+      notices_(id_, world.clock, world.logger),
+      // The state machine sometimes waits for its disk, which must not block other strands.
+      pump_(id_, world.log, world.machine, world.executor->NewBlockingStrand("apply"),
+            {.on_applied =
+                 [this](Index index) {
+                   if (mailbox_.OnStrand()) {
+                     OnApplied(index);
+                   } else {
+                     mailbox_.AddApplied(index);
+                   }
+                 },
+             .on_fatal = [this](Status status) { Post([this, status] { OnFatal(status); }); },
+             .hold = [this] { return Hold(); }}) {}
 
 Group::~Group() = default;
 
-void Group::Receive(std::vector<Message> messages) {
-  PushNow([&](Inbox& inbox) {
-    if (inbox.messages.empty()) {
-      inbox.messages = std::move(messages);
-      return;
-    }
-    for (Message& message : messages) inbox.messages.push_back(std::move(message));
-  });
-}
-
-void Group::Tick() {
-  Push([](Inbox& inbox) { ++inbox.ticks; });
-}
-
-void Group::Returned() {
-  Push([](Inbox& inbox) { inbox.returned = true; });
-}
-
-void Group::Schedule() {
-  PushNow([](Inbox&) {});
-}
-
-void Group::Post(Closure closure) {
-  Push([&](Inbox& inbox) { inbox.closures.push_back(std::move(closure)); });
-}
-
-void Group::PostToApply(Closure closure) { pump_->Post(std::move(closure)); }
-
-void Group::Run() {
-  const BriefTurn brief;
-  for (int i = 0; i < kLooksMax; ++i) {
-    Inbox inbox;
-    {
-      std::lock_guard lock(mutex_);
-      std::swap(inbox, inbox_);
-      wanted_ = false;
-      if (stopped_) return;
-    }
-    Look(std::move(inbox));
-    Inbox left;
-    std::lock_guard lock(mutex_);
-    if (stopped_) std::swap(left, inbox_);  // nobody looks again, and it may hold the group
-    if (wanted_ && !stopped_) continue;
-    scheduled_ = false;
-    return;
-  }
-  strand_->Post([this, hold = Hold()] { Run(); });
-}
-
-void Group::Look(Inbox inbox) {
-  for (const auto& [number, status] : inbox.completions) persister_->OnCompletion(number, status);
-  OnApplied(inbox.applied);
-  if (inbox.returned) core_->Returned();
-  for (Message& message : inbox.messages) StepMessage(std::move(message));
-  // With leases: ticks that waited beside a message are older than it, and must not count against
-  // the leader who sent it (CoreOptions::leases allows for one).
-  const bool heard = options_.core.leases && !inbox.messages.empty();
-  const int ticks = heard ? std::min(inbox.ticks, 1) : inbox.ticks;
+void Group::HandleBatch(Mailbox::Batch batch) {
+  for (const auto& [number, status] : batch.completions) persister_.OnCompletion(number, status);
+  OnApplied(batch.applied);
+  if (batch.returned) core_.Returned();
+  for (Message& message : batch.messages) StepMessage(std::move(message));
+  const int ticks = ticker_.CountedTicks(batch.ticks, !batch.messages.empty());
   for (int i = 0; i < ticks; ++i) OnTick();
-  for (Closure& closure : inbox.closures) {
-    if (ended_) break;  // dropped, as what comes later
+  for (Closure& closure : batch.closures) {
+    if (stopped_) break;  // The rest is dropped, like all later input.
     closure();
   }
   Index seen = applied_;
   world_.listener->OnRun();
-  CatchUpTicks();
-  term_.store(core_->term().value());
+  ticker_.CatchUp();
+  term_.store(core_.term().value());
   DrainReady();
-  // What waits for an entry to be applied looks again, should that have happened just now.
+  // Entries may have been applied inline. Requests that wait for them get another turn.
   while (applied_ > seen) {
     seen = applied_;
     world_.listener->OnRun();
     DrainReady();
   }
-  GiveLate();
-  ahead_->Look(*core_);
-  // It may answer again, for what was persisted while it did not.
-  Give(ahead_->Reach(*core_, given_));
-  if (std::exchange(hurries_, false) || !ahead_->answers()) sender_->Add(lazy_appends_.Take());
-  sender_->Flush();
-  NoteSleep();
-  LetGo();
+  ApplyCommittedUnlessDeferred();
+  ahead_.Look(core_);
+  // Running ahead may have resumed, and then covers entries that were persisted in the meantime.
+  ApplyThrough(ahead_.Reach(core_, enqueued_));
+  if (std::exchange(flush_appends_, false) || !ahead_.answers()) sender_.Add(lazy_appends_.Take());
+  sender_.Flush();
+  const bool asleep = stopped_ || core_.quiescent();
+  if (asleep_.exchange(asleep, std::memory_order_relaxed) && !asleep) world_.listener->OnAwake();
+}
+
+void Group::StepMessage(Message message) {
+  // A message that the core will drop must not roll the state back or claim a snapshot.
+  if (core_.Implausible(message)) return core_.Step(std::move(message));
+  if (std::optional<Message> later = ahead_.Trim(core_, message)) deferred_ = std::move(later);
+  const auto* request = std::get_if<SnapshotRequest>(&message.body);
+  if (request != nullptr && !snapshots_.Claim(request->mark)) return;
+  core_.Step(std::move(message));
+}
+
+void Group::OnTick() {
+  ticker_.Tick();
+  ahead_.Tick();
+  late_apply_.Tick();
+  flush_appends_ = true;
+  if (--ticks_until_housekeeping_ > 0) return;
+  ticks_until_housekeeping_ = kHousekeepingTicks;
+  persister_.RetryIfFull();
+  snapshots_.Poll();
+  compactor_.CompactIfLarge();
+}
+
+void Group::OnPersisted(const PersistToken& token) {
+  core_.Persisted(token);
+  ahead_.OnPersisted(token, core_);
+  ApplyThrough(ahead_.Reach(core_, enqueued_));
 }
 
 void Group::OnApplied(Index index) {
   if (index <= applied_) return;
   applied_ = index;
-  core_->Applied(std::min(applied_, committed()));
-  if (applied_ > committed()) core_->AppliedAhead(applied_);
+  core_.Applied(std::min(applied_, committed()));
+  if (applied_ > committed()) core_.AppliedAhead(applied_);
   world_.listener->OnApplied(applied_);
 }
 
-void Group::OnPersisted(const PersistToken& token) {
-  core_->Persisted(token);
-  ahead_->OnPersisted(token, *core_);
-  Give(ahead_->Reach(*core_, given_));
-}
-
-void Group::ReplicateAsynchronously(bool wanted) {
-  ahead_->Want(wanted);
-  core_->LeadAlone(wanted);
-}
-
-// The state is that of the base, and follows the log again.
+// The state machine has returned to its base, and follows the log again.
 void Group::OnFallenBack() {
-  applied_ = given_ = world_.machine->applied();
-  Give(committed());
+  applied_ = enqueued_ = world_.machine->applied();
+  ApplyThrough(committed());
   if (deferred_) StepMessage(*std::exchange(deferred_, std::nullopt));
 }
 
-void Group::LetGo() {
-  std::shared_ptr<LastCall> hold;
-  const std::lock_guard lock(mutex_);
-  if (stopped_) hold.swap(own_hold_);
-}
-
-void Group::NoteSleep() {
-  const bool asleep = ended_ || core_->quiescent();
-  if (asleep_.exchange(asleep, std::memory_order_relaxed) && !asleep) world_.listener->OnAwake();
-}
-
-void Group::StepMessage(Message message) {
-  // What the core is going to drop must not roll the state back or claim a snapshot.
-  if (core_->Implausible(message)) return core_->Step(std::move(message));
-  if (std::optional<Message> later = ahead_->Trim(*core_, message)) deferred_ = std::move(later);
-  if (const auto* request = std::get_if<SnapshotRequest>(&message.body)) {
-    // Only a snapshot that is here in full, and stays, may be announced to the core.
-    if (installing_ || !world_.snapshots->Claim(options_.group, request->mark)) return;
-    claimed_ = true;
-  }
-  core_->Step(std::move(message));
-}
-
-bool Group::TicksByClock() const {
-  return options_.core.leases && core_->role() == Role::kLeader &&
-         !Planted(Plant::kLeaseAcrossPause);
-}
-
-// A lease is counted in ticks, and timers of a process that was paused or starved have missed some:
-// a leader goes by the clock, read after the reads that wait have come in. Not so a follower: it
-// may have heard its leader after the ticks that it missed.
-void Group::CatchUpTicks() {
-  if (!options_.core.leases) return;
-  const MonoTime now = world_.clock->Now();
-  if (!TicksByClock() || core_->term() != ticked_term_) {
-    ticked_term_ = core_->term();
-    ticked_to_ = now;
-    return;
-  }
-  // More than ends any lease, and any leadership without a quorum, is too much.
-  const Duration enough = 4 * options_.core.election_timeout_ticks * options_.tick;
-  ticked_to_ = std::max(ticked_to_, now - enough);
-  for (; TicksByClock() && ticked_to_ + options_.tick <= now; ticked_to_ += options_.tick) {
-    core_->Tick();
-  }
-}
-
-void Group::OnTick() {
-  if (!TicksByClock()) core_->Tick();
-  ahead_->Tick();
-  late_apply_.Tick();
-  hurries_ = true;
-  if (--ticks_until_housekeeping_ > 0) return;
-  ticks_until_housekeeping_ = kHousekeepingTicks;
-  persister_->RetryIfFull();
-  EndNeedlessSnapshots();
-  SendDelayedSnapshots();
-  if (install_again_) InstallSnapshot(*std::exchange(install_again_, std::nullopt));
-  if (!held_log_.empty()) held_log_.Forget(core_->Status());
-  if (compacting_ || log_bytes_ <= options_.compact_after_bytes / 2) return;
-  const Index durable = world_.machine->durable();
-  // Nothing is flushed for log that would stay all the same. What the state machine has flushed by
-  // itself costs nothing to let go.
-  const bool rests = BaseStays(*ahead_, core_->Status());
-  const Index settled = std::min(applied_, committed());
-  if (log_bytes_ > options_.compact_after_bytes && !rests && MayGo(settled) > durable) {
-    Compact([this](const StatusOr<Index>&) {
-      Post([this] { ahead_->Renew(IsLong(log_bytes_, options_)); });
-    });
-  } else {
-    FlushedUpTo(Planted(Plant::kReleasedBeforeFlush) ? applied_ : durable);
-  }
-}
-
 void Group::DrainReady() {
-  while (core_->HasReady()) CarryOut(core_->TakeReady());
-  if (std::exchange(claimed_, false) && !installing_) {
-    world_.snapshots->Release(options_.group);  // the core had no use for it
-  }
-  NoteConfiguration();
+  while (core_.HasReady()) HandleReady(core_.TakeReady());
+  snapshots_.ReleaseUnusedClaim();
+  world_.listener->OnConfiguration(core_.configuration());
 }
 
-void Group::CarryOut(Ready ready) {
+void Group::HandleReady(Ready ready) {
   if (ready.leadership) {
-    EndSending();
-    lazy_appends_ = LazyAppends();  // in the name of that leadership
+    snapshots_.EndSending();
+    lazy_appends_ = LazyAppends();  // They belong to the previous leadership.
     world_.listener->OnLeadership(*ready.leadership);
   }
-  if (ready.overwritten) FailOverwritten(ready.overwritten->first);
+  if (ready.overwritten) proposals_.FailOverwritten(ready.overwritten->first);
   if (ready.persist) {
-    // First of all: from here on the log can serve the new entries to followers and to apply.
+    // The write comes first: from then on, the log can serve its entries for sending and applying.
     if (!ready.persist->entries.empty()) {
-      const std::uint64_t bytes = PayloadBytes(ready.persist->entries);
-      log_sizes_.emplace_back(ready.persist->entries.back().index, bytes);
-      log_bytes_ += bytes;
-      ahead_->Note(ready.persist->entries);
+      compactor_.OnAppend(ready.persist->entries);
+      ahead_.Note(ready.persist->entries);
       late_apply_.Note(ready.persist->entries);
     }
-    persister_->Write(*std::move(ready.persist), std::move(ready.send_after_persist));
+    persister_.Write(*std::move(ready.persist), std::move(ready.send_after_persist));
   } else {
-    persister_->Hold(std::move(ready.send_after_persist));
+    persister_.Hold(std::move(ready.send_after_persist));
   }
-  if (ahead_->answers()) lazy_appends_.Hold(ready.send_now);
-  sender_->Add(std::move(ready.send_now));
-  if (!ready.committed.empty()) Commit(ready.committed);
+  if (ahead_.answers()) lazy_appends_.Hold(ready.send_now);
+  sender_.Add(std::move(ready.send_now));
+  if (!ready.committed.empty()) OnCommitted(ready.committed);
   for (const ReadConfirmed& read : ready.reads_confirmed) world_.listener->OnReadConfirmed(read);
   for (const ReadRefused& read : ready.reads_refused) world_.listener->OnReadRefused(read);
-  for (const NodeId node : ready.snapshot_wanted_by) WantSnapshot(node);
-  if (ready.install) InstallSnapshot(*ready.install);
+  for (const NodeId node : ready.snapshot_wanted_by) snapshots_.SendTo(node);
+  if (ready.install) snapshots_.Install(*ready.install);
   for (const PeerNotice& notice : ready.notices) notices_.Write(notice);
 }
 
-void Group::Commit(IndexRange range) {
+void Group::OnCommitted(IndexRange range) {
   const Index last = range.end.Previous();
   committed_.store(last.value());
-  ahead_->OnCommitted(last, given_);
-  GiveLate();
-  FailOverwritten(last.Next());
-  if (applied_ >= range.first) core_->Applied(std::min(applied_, last));
+  ahead_.OnCommitted(last, enqueued_);
+  ApplyCommittedUnlessDeferred();
+  proposals_.FailOverwritten(last.Next());
+  if (applied_ >= range.first) core_.Applied(std::min(applied_, last));
 }
 
-// What is committed, unless it may wait for more.
-void Group::GiveLate() {
-  const bool follows = core_->role() == Role::kFollower && !core_->quiescent() && !installing_;
-  const bool waits = follows && proposals_.empty() && !ahead_->base() && late_apply_.May(given_);
-  if (!waits) Give(committed());
+// A follower may wait for more entries to apply together (raft/late_apply.h).
+void Group::ApplyCommittedUnlessDeferred() {
+  const bool follows =
+      core_.role() == Role::kFollower && !core_.quiescent() && !snapshots_.installing();
+  const bool defers = follows && proposals_.empty() && !ahead_.base() && late_apply_.May(enqueued_);
+  if (!defers) ApplyThrough(committed());
 }
 
-// To the state machine, what it has not been given yet.
-void Group::Give(Index last) {
-  if (last <= given_ || ahead_->falling_back()) return;
-  const IndexRange range{given_.Next(), last.Next()};
-  given_ = last;
+void Group::ApplyThrough(Index last) {
+  if (last <= enqueued_ || ahead_.falling_back()) return;
+  const IndexRange range{enqueued_.Next(), last.Next()};
+  enqueued_ = last;
   late_apply_.OnGiven();
-  std::vector<PlacedProposal> placed;
-  while (!proposals_.empty() && proposals_.front().placed.index < range.end) {
-    PendingProposal proposal = std::move(proposals_.front());
-    proposals_.pop_front();
-    // Its index was committed with an entry of another term: it lost its place.
-    if (core_->TermAt(proposal.placed.index) != proposal.term) {
-      proposal.placed.proposal->Fail(
-          Error(Reason::kNotLeader, "the leader changed before the write was accepted"));
-      continue;
-    }
-    placed.push_back(std::move(proposal.placed));
-  }
-  pump_->Enqueue(range, std::move(placed));
+  pump_.Enqueue(range, proposals_.TakeThrough(last));
 }
 
-// Only what cannot come back. Of three voters this one and the new leader are a majority that has
-// something else there. Of more another one may have the entry, and commit it yet (figure 8 of the
-// paper), until something of a later term is committed.
-void Group::FailOverwritten(Index first) {
-  const Configuration& members = core_->configuration();
-  const bool majority = members.voters.size() <= 3 && !members.joint();
-  const Term committed = core_->TermAt(core_->commit()).value_or(Term());
-  while (!proposals_.empty() && proposals_.back().placed.index >= first) {
-    // A proposal of the present term can stand there already.
-    if (core_->TermAt(proposals_.back().placed.index) == proposals_.back().term) return;
-    if (!majority && committed <= proposals_.back().term) return;
-    PendingProposal proposal = std::move(proposals_.back());
-    proposals_.pop_back();
-    proposal.placed.proposal->Fail(
-        Error(Reason::kNotLeader, "the leader changed before the write was accepted"));
-  }
+void Group::BeforeInstall(const SnapshotMark& mark) {
+  ApplyThrough(committed());  // Deferred entries precede the snapshot that replaces them.
+  proposals_.FailCoveredBySnapshot(mark.index);
+}
+
+void Group::ResetLogTo(const SnapshotMark& mark) {
+  persister_.Reset(mark.index, mark.term, [this, index = mark.index] {
+    compactor_.OnLogReset();
+    applied_ = std::max(applied_, index);
+    enqueued_ = index;
+    committed_.store(index.value());
+    core_.SnapshotInstalled(index);
+    world_.listener->OnApplied(applied_);
+  });
 }
 
 ProposeResult Group::Propose(Bytes payload, std::unique_ptr<Proposal>& proposal, EntryKind kind) {
   std::vector<Bytes> payloads;
   payloads.push_back(std::move(payload));
-  hurries_ |= kind != EntryKind::kCommand;
-  const ProposeResult result = core_->Propose(std::move(payloads), kind);
-  if (result.first) {
-    CHECK(proposals_.empty() || proposals_.back().placed.index < *result.first);
-    proposals_.push_back(
-        {.term = result.term, .placed = {.index = *result.first, .proposal = std::move(proposal)}});
-  }
+  flush_appends_ |= kind != EntryKind::kCommand;
+  const ProposeResult result = core_.Propose(std::move(payloads), kind);
+  if (result.first) proposals_.Add(result.term, *result.first, std::move(proposal));
   return result;
 }
 
-void Group::ReadIndex(std::uint64_t context) { core_->ReadIndex(context); }
-
 MembershipRefusal Group::ProposeMembership(MembershipChange change) {
-  // The core accepts none before all is applied that could have a say in it.
-  if (core_->role() == Role::kLeader && world_.machine->members_fixed()) {
+  // The core accepts no change until all entries that could affect members_fixed() are applied.
+  if (core_.role() == Role::kLeader && world_.machine->members_fixed()) {
     return MembershipRefusal::kChangeUnderWay;
   }
-  hurries_ = true;
-  return core_->ProposeMembership(std::move(change));
+  flush_appends_ = true;
+  return core_.ProposeMembership(std::move(change));
+}
+
+void Group::ReplicateAsynchronously(bool wanted) {
+  ahead_.Want(wanted);
+  core_.LeadAlone(wanted);
 }
 
 bool Group::TransferLeadership(NodeId target) {
-  hurries_ = true;
-  return core_->TransferLeadership(target);
+  flush_appends_ = true;
+  return core_.TransferLeadership(target);
 }
-
-void Group::StepDown() { core_->StepDown(); }
 
 void Group::AbandonProposals() {
-  for (PendingProposal& proposal : proposals_) {
-    proposal.placed.proposal->Fail(
-        Error(Reason::kOutcomeUnknown,
-              "the leader's disk stalled and another node became leader: retry the write with the "
-              "same client id and sequence number"));
-  }
-  proposals_.clear();
-}
-
-void Group::Wake() { core_->Wake(); }
-
-void Group::Campaign() { core_->Campaign(); }
-
-void Group::ReportUnreachable(NodeId node) { core_->ReportUnreachable(node); }
-
-void Group::NoteConfiguration() {
-  const Configuration& configuration = core_->configuration();
-  world_.listener->OnConfiguration(configuration);
-}
-
-void Group::Compact(UniqueFunction<void(StatusOr<Index>)> done) {
-  compacting_ = true;
-  // On the apply strand: the request waits there while writes are stalled.
-  pump_->Post([this, owed = Owed<StatusOr<Index>>(std::move(done))]() mutable {
-    world_.machine->Flush(
-        [this, hold = Hold(), owed = std::move(owed)](StatusOr<Index> durable) mutable {
-          Post([this, durable] {
-            compacting_ = false;
-            if (durable.ok()) {
-              FlushedUpTo(std::min(*durable, world_.machine->durable()));
-            } else if (!MayPass(durable.status())) {
-              world_.listener->OnFatal(Annotate(durable.status(), "flushing"));
-            }
-          });
-          owed(std::move(durable));
-        });
-  });
-}
-
-void Group::GiveLog() {
-  if (compacting_ || MayGo(std::min(applied_, committed())) <= core_->Status().snapshot.index)
-    return;
-  if (BaseStays(*ahead_, core_->Status())) {
-    FlushedUpTo(world_.machine->durable());
-  } else {
-    Compact([this](const StatusOr<Index>&) {
-      Post([this] { ahead_->Renew(IsLong(log_bytes_, options_)); });
-    });
-  }
-}
-
-// Followers that are alive and a little behind catch up from the log rather than by a snapshot. A
-// snapshot that is on its way is worth more log, but not more than the node is to have.
-HeldLog::For Group::HoldsLogFor() const {
-  if (!IsLong(log_bytes_, options_)) return HeldLog::For::kEveryone;
-  return Pressed(*world_.log, options_.group) ? HeldLog::For::kNobody : HeldLog::For::kReceivers;
-}
-
-Index Group::MayGo(Index durable) {
-  const CoreStatus status = core_->Status();
-  const Index target = held_log_.MayGo(durable, HoldsLogFor(), status);
-  const bool stuck = target <= status.snapshot.index && target < durable;
-  if (!stuck || !Pressed(*world_.log, options_.group)) return target;
-  // Somebody answers and takes nothing in, perhaps because his disk is full: this one is not to
-  // fill up for him.
-  return held_log_.MayGo(durable, HeldLog::For::kReceivers, status);
-}
-
-void Group::FlushedUpTo(Index durable) {
-  const Index target = MayGo(durable);
-  if (target <= core_->Status().snapshot.index) return;
-  // A snapshot may be in place in the state machine before the log has been reset to it.
-  const std::optional<Term> term = core_->TermAt(target);
-  if (!term || target > std::min(applied_, committed())) return;
-  core_->Compacted(target);
-  world_.log->Release(options_.group, target, *term);
-  // Sizes are per batch: what is left is an upper bound.
-  while (!log_sizes_.empty() && log_sizes_.front().first <= target) {
-    log_bytes_ -= std::min(log_bytes_, log_sizes_.front().second);
-    log_sizes_.pop_front();
-  }
-  if (log_sizes_.empty()) log_bytes_ = 0;
-}
-
-void Group::Abandon() {
-  Inbox inbox;
-  {
-    std::lock_guard lock(mutex_);
-    stopped_ = true;
-    std::swap(inbox, inbox_);
-  }
-  pump_->Abandon();
-}
-
-void Group::Retire(Closure done) {
-  if (const std::shared_ptr<LastCall> hold = last_call_.lock()) {
-    hold->done = std::move(done);
-    Stop();
-  } else {
-    world_.executor->Post(std::move(done));
-  }
+  proposals_.FailAll(
+      Error(Reason::kOutcomeUnknown,
+            "the leader's disk stalled and another node became leader: retry the write with the "
+            "same client id and sequence number"));
 }
 
 void Group::Stop() {
-  {
-    std::lock_guard lock(mutex_);
-    if (stopped_) return;
-  }
-  // The last run: what waits is failed on the strand that owns it.
-  Post([this] {
-    {
-      std::lock_guard lock(mutex_);
-      stopped_ = true;
-    }
-    for (PendingProposal& proposal : proposals_) {
-      proposal.placed.proposal->Fail(Error(Reason::kOutcomeUnknown,
-                                           "the node stopped while the write was in flight: retry "
-                                           "it with the same client id and sequence number"));
-    }
-    proposals_.clear();
-    unsettled_ = ahead_->Unsettled(*core_);
-    pump_->Stop();
-    ended_ = true;
+  // Waiting proposals are failed on the strand that owns them.
+  mailbox_.Stop([this] {
+    proposals_.FailAll(Error(Reason::kOutcomeUnknown,
+                             "the node stopped while the write was in flight: retry it with the "
+                             "same client id and sequence number"));
+    unsettled_ = ahead_.Unsettled(core_);
+    pump_.Stop();
+    stopped_ = true;
   });
 }
 
+void Group::Abandon() {
+  const Mailbox::Batch dropped = mailbox_.Abandon();  // It may own this group, so it goes last.
+  pump_.Abandon();
+}
+
+void Group::Retire(Closure done) {
+  // The hold keeps `done` from destroying the group before Stop() has returned.
+  if (const std::shared_ptr<void> hold = mailbox_.NotifyWhenReleased(std::move(done))) Stop();
+}
+
 StatusOr<std::vector<Entry>> Group::ReadUnsettled(Index from) const {
-  return ReadPage(world_.log, options_.group, {std::max(from, unsettled_.first), unsettled_.end});
+  return ReadPage(world_.log, id_, {std::max(from, unsettled_.first), unsettled_.end});
 }
 
 }  // namespace flotilla::raft

@@ -1,29 +1,26 @@
-// Group: drives one member of one Raft group: core, log, transport, state machine.
+// Group: drives one member of one Raft group. It feeds the pure core, performs the I/O that the
+// core asks for in an order that keeps Raft correct, and returns the results to the core as input.
 //
-// Purpose: carries out what the core asks for, in the order that keeps it correct, and brings the
-// results back as inputs. Whatever arrives while the group is busy is handled in one go the next
-// time: messages, completions, proposals and reads form batches by themselves.
+//      messages, ticks, completions ──▶ Mailbox ──▶ HandleBatch() ──▶ core
+//                                                        │ Ready
+//              ┌───────────┬───────────┬─────────────────┼───────────────────┐
+//              ▼           ▼           ▼                 ▼                   ▼
+//          Persister     Sender    ApplyPump    SnapshotCoordinator    LogCompactor
 //
-//      messages, ticks, completions ──▶ inbox ──▶ Run() on the raft strand ──▶ core
-//                                                      │ Ready
-//                      ┌───────────────┬───────────────┼──────────────┐
-//                      ▼               ▼               ▼              ▼
-//                  Persister       transport       ApplyPump     snapshots
+// Input that arrives while the group is busy is handled together, so messages, completions,
+// proposals and reads form batches by themselves. shard/replica/replica.h proposes and reads
+// through the group.
 //
-// Place in the picture: below shard/replica/replica.h, which proposes and reads through it.
-// Threads: methods marked "any thread" may be called from anywhere, all others on the raft strand.
+// Methods marked "any thread" may be called from anywhere, all others on the raft strand.
 #pragma once
 
 #include <spdlog/logger.h>
 
 #include <atomic>
 #include <cstdint>
-#include <deque>
-#include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
-#include <string>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
@@ -32,13 +29,18 @@
 #include "raft/ahead.h"
 #include "raft/apply_pump.h"
 #include "raft/core/core.h"
+#include "raft/core_ticker.h"
 #include "raft/group_notices.h"
 #include "raft/held_log.h"
 #include "raft/late_apply.h"
 #include "raft/lazy_appends.h"
 #include "raft/log/log.h"
+#include "raft/log_compactor.h"
+#include "raft/mailbox.h"
+#include "raft/pending_proposals.h"
 #include "raft/persister.h"
 #include "raft/sender.h"
+#include "raft/snapshot_coordinator.h"
 #include "raft/snapshot_transfer.h"
 #include "raft/state_machine.h"
 #include "raft/transport/transport.h"
@@ -81,7 +83,7 @@ class GroupListener {
   }
 };
 
-class Group {
+class Group final : private Mailbox::Handler {
  public:
   // Outlive the group.
   struct World {
@@ -99,16 +101,16 @@ class Group {
 
   // `recovered`: the group's part of the log, already reconciled with the state machine.
   Group(const GroupOptions& options, const World& world, const RestoredState& recovered);
-  ~Group();
+  ~Group() override;
 
   // ---- any thread ----------------------------------------------------------------------------
 
   // Handles messages of peers.
-  void Receive(std::vector<Message> messages);
+  void Receive(std::vector<Message> messages) { mailbox_.AddMessages(std::move(messages)); }
   // One tick of time has passed. Not needed while it is asleep, which it is not at first.
-  void Tick();
+  void Tick() { mailbox_.AddTick(); }
   // The process was away: see Core::Returned().
-  void Returned();
+  void Returned() { mailbox_.AddReturned(); }
   bool asleep() const { return asleep_.load(std::memory_order_relaxed); }
   // The newest term that it has been in; known here before any message of that term leaves.
   Term term() const { return Term(term_.load()); }
@@ -120,10 +122,10 @@ class Group {
     if (late_apply_.OnRead()) Schedule();
   }
   // Calls the listener's OnRun() soon; cheap when a run is on its way already.
-  void Schedule();
+  void Schedule() { mailbox_.Schedule(); }
   // Runs `closure` on the raft strand, followed by a look at the core.
-  void Post(Closure closure);
-  void PostToApply(Closure closure);
+  void Post(Closure closure) { mailbox_.Post(std::move(closure)); }
+  void PostToApply(Closure closure) { pump_.Post(std::move(closure)); }
   // Lets nothing more happen: fails what waits. The strand may still run empty closures.
   void Stop();
   // Drops what waits, which may hold this group itself. Once its strands run nothing any more.
@@ -137,160 +139,95 @@ class Group {
   // empty: there are no more. May block on I/O.
   StatusOr<std::vector<Entry>> ReadUnsettled(Index from) const;
   // Who holds this may call the group after it has stopped. Null when it has been let go.
-  std::shared_ptr<void> Hold() const { return last_call_.lock(); }
+  std::shared_ptr<void> Hold() const { return mailbox_.Hold(); }
 
   // ---- raft strand ---------------------------------------------------------------------------
 
-  const Core& core() const { return *core_; }
+  const Core& core() const { return core_; }
   // The log or the state machine waits for space.
-  bool disk_full() const { return persister_->disk_full() || pump_->out_of_space(); }
+  bool disk_full() const { return persister_.disk_full() || pump_.out_of_space(); }
   Index applied() const { return applied_; }
 
   // Appends one entry, a kCommand or a kControl; on success the proposal is answered by the state
   // machine, or failed when it is known or presumed lost. On refusal it is left with the caller.
   ProposeResult Propose(Bytes payload, std::unique_ptr<Proposal>& proposal,
                         EntryKind kind = EntryKind::kCommand);
-  void ReadIndex(std::uint64_t context);
+  void ReadIndex(std::uint64_t context) { core_.ReadIndex(context); }
   MembershipRefusal ProposeMembership(MembershipChange change);
   // A leader applies, and so answers, what is on its own disk, whether or not it is committed; and
   // leads on without a quorum (raft/ahead.h). Soon; until it says otherwise or leads no more.
   void ReplicateAsynchronously(bool wanted);
   // Somebody waits for the quorum: followers get what there is in this run, not at the next tick.
-  void Hurry() { hurries_ = true; }
+  void Hurry() { flush_appends_ = true; }
   bool TransferLeadership(NodeId target);
-  void StepDown();
+  void StepDown() { core_.StepDown(); }
   // Fails the proposals that were not applied with OUTCOME_UNKNOWN: others may finish them.
   void AbandonProposals();
-  void Wake();
-  void KeepAwake() { core_->KeepAwake(); }
-  void Campaign();
-  void ReportUnreachable(NodeId node);
+  void Wake() { core_.Wake(); }
+  void KeepAwake() { core_.KeepAwake(); }
+  void Campaign() { core_.Campaign(); }
+  void ReportUnreachable(NodeId node) { core_.ReportUnreachable(node); }
 
   // Flushes the state machine and releases the log that it covers. `done` gets the index up to
   // which the log could go; on any thread.
-  void Compact(UniqueFunction<void(StatusOr<Index>)> done);
+  void Compact(UniqueFunction<void(StatusOr<Index>)> done) { compactor_.Compact(std::move(done)); }
   // The same, if any log may go then.
-  void GiveLog();
+  void GiveLog() { compactor_.CompactIfUseful(); }
   // Bytes of log after its start, as far as this process has seen them.
-  std::uint64_t log_bytes() const { return log_bytes_; }
+  std::uint64_t log_bytes() const { return compactor_.log_bytes(); }
 
  private:
-  struct Inbox {
-    std::vector<Message> messages;
-    std::vector<std::pair<std::uint64_t, Status>> completions;
-    std::vector<Closure> closures;
-    Index applied;
-    int ticks = 0;
-    bool returned = false;
-  };
-
-  // Adds to the inbox and makes sure that a run follows: on the strand, or, if it is idle, here and
-  // now. Any thread.
-  // Gone when nothing outside has a hold on the group; then `done` runs, if there is one.
-  struct LastCall {
-    explicit LastCall(Executor* where) : executor(where) {}
-    LastCall(const LastCall&) = delete;
-    LastCall& operator=(const LastCall&) = delete;
-    ~LastCall() {
-      if (done) executor->Post(std::move(done));
-    }
-    Executor* const executor;
-    Closure done;
-  };
-
-  template <class Add>
-  void Push(Add add);
-  template <class Add>
-  void PushNow(Add add);
-  // True: the caller has to see to the run.
-  template <class Add>
-  bool Note(Add add);
-  void Run();
-  void Look(Inbox inbox);
-  void OnApplied(Index index);
-  void OnPersisted(const PersistToken& token);
-  void OnFallenBack();
-  void LetGo();
-  void DrainReady();
-  void CarryOut(Ready ready);
-  void Commit(IndexRange range);
-  void Give(Index last);
-  void GiveLate();
-  void FailOverwritten(Index first);
-  void OnTick();
-  bool TicksByClock() const;
-  void CatchUpTicks();
+  // Input for the core.
+  void HandleBatch(Mailbox::Batch batch) override;
   void StepMessage(Message message);
+  void OnTick();
+  void OnPersisted(const PersistToken& token);
+  void OnApplied(Index index);
+  void OnFallenBack();
+  void OnFatal(const Status& status) { world_.listener->OnFatal(status); }
 
-  // group_snapshots.cc
-  void WantSnapshot(NodeId to);
-  void EndNeedlessSnapshots();
-  void SendDelayedSnapshots();
-  void SendSnapshot(NodeId to);
-  void EndSnapshot(NodeId to, const std::shared_ptr<std::atomic<bool>>& wanted, bool delivered,
-                   const SnapshotMark& mark);
-  void EndSending();
-  void InstallSnapshot(const SnapshotMark& mark);
-  void FinishInstall(const SnapshotMark& mark);
-  void FlushedUpTo(Index durable);
-  // As HeldLog::MayGo().
-  Index MayGo(Index durable);
-  HeldLog::For HoldsLogFor() const;
-  void NoteConfiguration();
-  void NoteSleep();
+  // Output of the core.
+  void DrainReady();
+  void HandleReady(Ready ready);
+  void OnCommitted(IndexRange range);
+  void ApplyCommittedUnlessDeferred();
+  // Passes the entries up to `last` to the pump, unless it has them already.
+  void ApplyThrough(Index last);
+  void BeforeInstall(const SnapshotMark& mark);
+  void ResetLogTo(const SnapshotMark& mark);
 
-  const GroupOptions options_;
+  const GroupId id_;
   const World world_;
-  const std::unique_ptr<Strand> strand_;
+  Mailbox mailbox_;
 
-  std::mutex mutex_;
-  Inbox inbox_;
-  bool scheduled_ = false;  // a run is under way, or on its way
-  bool wanted_ = false;     // something has come since its last look
-  bool stopped_ = false;
-  std::shared_ptr<LastCall> own_hold_;  // until the last run has ended
-  const std::weak_ptr<LastCall> last_call_;
+  // Written on the raft strand, read by any thread.
   std::atomic<bool> asleep_{false};
   std::atomic<std::uint64_t> term_{0};
-  std::atomic<std::uint64_t> committed_{0};
+  std::atomic<std::uint64_t> committed_;
 
-  // Raft strand.
-  bool ended_ = false;
-  IndexRange unsettled_;  // when it ended
-  std::unique_ptr<Core> core_;
-  std::unique_ptr<Persister> persister_;
-  std::unique_ptr<ApplyPump> pump_;
-  std::unique_ptr<Ahead> ahead_;
-  std::unique_ptr<Sender> sender_;
-  struct PendingProposal {
-    Term term;
-    PlacedProposal placed;
-  };
-  std::deque<PendingProposal> proposals_;  // ascending by index
+  // The rest belongs to the raft strand, except where a part says otherwise.
   Index applied_;
-  LazyAppends lazy_appends_;
-  bool hurries_ = false;
-  LateApply late_apply_;
-  Index given_;                      // to the state machine, which is to apply it
-  std::optional<Message> deferred_;  // until the state has fallen back
-  Index configuration_index_;
-  std::uint64_t log_bytes_ = 0;
-  std::deque<std::pair<Index, std::uint64_t>> log_sizes_;  // per persisted batch: last index, bytes
-  HeldLog held_log_;
-  NoticeLog notices_;
-  // Snapshots under way, by receiver, in the name of this leadership; false: no more, or another
-  // is.
-  std::map<NodeId, std::shared_ptr<std::atomic<bool>>> sending_;
-  std::map<NodeId, int> delayed_snapshots_;  // for so many looks at most
-  std::map<NodeId, int> failed_snapshots_;   // so often in a row
-  bool compacting_ = false;
-  bool claimed_ = false;                       // a received snapshot, for this run
-  bool installing_ = false;                    // it, until it is in place
-  std::optional<SnapshotMark> install_again_;  // the disk was full
+  Index enqueued_;              // the last entry that was passed to the pump
+  bool flush_appends_ = false;  // `lazy_appends_` are sent at the end of this batch
   int ticks_until_housekeeping_ = 0;
-  // With leases, of a leader: its term, and until when its ticks count.
-  Term ticked_term_;
-  MonoTime ticked_to_{};
+  std::optional<Message> deferred_;  // stepped once the state machine has fallen back
+  bool stopped_ = false;
+  IndexRange unsettled_;  // set when the group stops; see ReadUnsettled()
+
+  Core core_;
+  CoreTicker ticker_;
+  PendingProposals proposals_;
+  Persister persister_;
+  Sender sender_;
+  LazyAppends lazy_appends_;
+  LateApply late_apply_;
+  Ahead ahead_;
+  HeldLog held_log_;
+  LogCompactor compactor_;
+  SnapshotCoordinator snapshots_;
+  NoticeLog notices_;
+  // Declared last: its strand runs closures of the other parts, so it must end before them.
+  ApplyPump pump_;
 };
 
 // Brings what the log holds of a group together with what its state machine has: after a snapshot

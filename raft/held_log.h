@@ -1,6 +1,6 @@
 // HeldLog: how much of its log a leader keeps for followers that would need a snapshot without it.
 //
-// Place in the picture: part of raft/group.h, which releases the log. Decides only; raft strand.
+// Place in the picture: raft/log_compactor.h releases the log. Decides only; raft strand.
 //
 //        log's start            a snapshot was asked for          durable         last
 //   ---------+---------------------------+---------------------------+--------------+

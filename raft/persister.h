@@ -50,8 +50,6 @@ class Persister {
 
   // True from a refusal for want of space until a retry succeeded.
   bool disk_full() const { return disk_full_; }
-  // Nothing is being written: everything handed in is durable.
-  bool idle() const { return pending_.empty(); }
   // Writes what was refused again. Called now and then while disk_full().
   void RetryIfFull();
 

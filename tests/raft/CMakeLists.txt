@@ -32,3 +32,9 @@ flotilla_test(group_log_test
   SOURCES group_log_test.cc late_apply_test.cc overwritten_test.cc
   DEPS flotilla_raft flotilla_sim_executor flotilla_sim_fs
   LABELS unit)
+
+flotilla_test(group_parts_test
+  SOURCES core_ticker_test.cc log_compactor_test.cc mailbox_test.cc pending_proposals_test.cc
+          snapshot_coordinator_test.cc
+  DEPS flotilla_raft flotilla_sim_executor flotilla_sim_fs
+  LABELS unit)
