@@ -1,6 +1,6 @@
 file(GLOB internal_tests CONFIGURE_DEPENDS internal/*.cc)
 flotilla_test(client_parts_test
-  SOURCES errors_test.cc ${internal_tests}
+  SOURCES errors_test.cc fake_world.cc ${internal_tests}
   DEPS flotilla_client flotilla_base flotilla_proto)
 flotilla_test(client_test
   SOURCES client_test.cc client_failure_test.cc no_quorum_test.cc client_routing_test.cc scanner_test.cc transact_test.cc

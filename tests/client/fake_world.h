@@ -67,6 +67,7 @@ class FakeConnection final : public Connection {
   void Abandon() { observer_.reset(); }
 
   void Respond(v1::PipelineResponse responses) { observer_->OnResponses(responses); }
+  const std::shared_ptr<ConnectionObserver>& observer() const { return observer_; }
 
   const std::string address;
   std::vector<v1::PipelineRequest> batches;

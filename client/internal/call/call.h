@@ -29,7 +29,7 @@ using AnyCallback =
                  Callback<DeleteResult>, Callback<DeleteRangeResult>, Callback<CompareAndSetResult>,
                  Callback<BatchResult>, Callback<ScanPage>>;
 
-class Lane;
+class PooledConnection;
 
 struct Call {
   v1::Request request;
@@ -49,9 +49,9 @@ struct Call {
   std::uint32_t redirects = 0;
   // Some attempt left this process and its fate is not known: the write may have happened.
   bool perhaps = false;
-  Lane* lane = nullptr;  // where it awaits its answer; null: waiting to be sent
-  MonoTime sent;         // there
-  Status last_error;     // of the last failed attempt
+  PooledConnection* connection = nullptr;  // where it is in flight; null: waiting to be sent
+  MonoTime sent;                           // there
+  Status last_error;                       // of the last failed attempt
 
   // ---- links of the deadline list (deadlines.h) ------------------------------------------------
   Call* previous = nullptr;

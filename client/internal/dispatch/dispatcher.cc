@@ -13,18 +13,13 @@
 namespace flotilla::client {
 namespace {
 
-// Between two questions for the members.
-constexpr Duration kMembersInterval = std::chrono::milliseconds(500);
-// A call whose connection broke this often waits before it tries again.
-constexpr std::uint32_t kBreaksAtOnceMax = 2;
+// After a broken connection, a call with more failed attempts than this backs off.
+constexpr std::uint32_t kImmediateRetriesMax = 2;
 
-// So often a call may go on under a new session.
-constexpr std::uint32_t kRenumberingsMax = 3;
-
-// Servers take messages of 96 MiB, and end the connection at a larger one.
+// Servers accept messages of 96 MiB, and close the connection at a larger one.
 constexpr std::size_t kCallBytesMax = 95 << 20;
 
-// Zero: there is none.
+// Returns zero if the error has no such metadata.
 Timestamp TimestampIn(const Status& error, std::string_view key) {
   const ErrorMetadata metadata = MetadataOf(error);
   const auto found = metadata.find(std::string(key));
@@ -42,50 +37,43 @@ std::uint64_t DrawClientId(Random& random) {
   return id;
 }
 
+void RefuseCall(Call& call, Reason reason, const std::string& message) {
+  call.outcome = Error(reason, message);
+  RunCallback(call);
+}
+
+Status CallExpiryError(const Call& call, const Routes& routes) {
+  if (call.connection != nullptr && ReasonOf(call.last_error) != Reason::kNoQuorum) {
+    return Error(Reason::kDeadlineExceeded,
+                 fmt::format("{} did not respond before the deadline", call.connection->address));
+  }
+  if (!call.last_error.ok()) {
+    // The cause of the failed attempts says more than the deadline does.
+    return Error(ReasonOf(call.last_error),
+                 fmt::format("{} (gave up at the deadline, after {} attempts)",
+                             MessageOf(call.last_error), call.attempts),
+                 MetadataOf(call.last_error));
+  }
+  return Error(Reason::kDeadlineExceeded,
+               fmt::format("the deadline passed before the request was sent ({})",
+                           MessageOf(routes.Unreachable())));
+}
+
 }  // namespace
-
-// ---- Lane --------------------------------------------------------------------------------------
-
-void Lane::OnConnected(Timestamp newest) {
-  if (const auto dispatcher = dispatcher_.lock()) dispatcher->Connected(*this, newest);
-}
-
-void Lane::OnSent() {
-  {
-    std::lock_guard wait(send_mutex);
-  }
-  if (const auto dispatcher = dispatcher_.lock()) dispatcher->Sent(*this);
-}
-
-void Lane::OnResponses(v1::PipelineResponse& responses) {
-  {
-    std::lock_guard wait(send_mutex);
-  }
-  if (const auto dispatcher = dispatcher_.lock()) dispatcher->Answered(*this, responses);
-}
-
-void Lane::OnClosed(const Status& status) {
-  {
-    std::lock_guard wait(send_mutex);
-  }
-  if (const auto dispatcher = dispatcher_.lock()) dispatcher->Closed(*this, status);
-}
-
-// ---- Dispatcher
-// ----------------------------------------------------------------------------------
 
 Dispatcher::Dispatcher(const ClientOptions& options, const ClientWorld& world)
     : options_(options),
       clock_(world.clock),
-      connector_(world.connector),
-      strand_(world.executor->NewStrand("client")),
+      alarm_(world.executor->NewStrand("client"), [this] { return weak_from_this(); }),
       random_(world.seed),
-      sessions_(options.write_window_max, [this] { return DrawClientId(random_); }),
       routes_(options.endpoints, random_.Fork()),
       replica_choice_(random_.Fork()),
-      patience_(options.stall_timeout),
+      topology_(world.connector, options.connection_timeout, &routes_,
+                [this] { return weak_from_this(); }),
+      calls_(
+          options.write_window_max, [random = &random_] { return DrawClientId(*random); }, &queue_),
+      pool_(&options_, world.connector, &alarm_, [this] { return weak_from_this(); }),
       window_(options.outstanding_max) {
-  CHECK_GT(options_.max_pool_size, 0u);
   CHECK_GT(options_.outstanding_max, 0u);
   CHECK_GT(options_.batch_requests_max, 0u);
 }
@@ -93,319 +81,306 @@ Dispatcher::Dispatcher(const ClientOptions& options, const ClientWorld& world)
 void Dispatcher::Submit(std::unique_ptr<Call> call, Duration timeout, Admission admission) {
   if (call->bytes > kCallBytesMax) {
     const bool one = call->request.has_put() || call->request.has_compare_and_set();
-    call->outcome =
-        Error(one ? Reason::kValueTooLarge : Reason::kBatchTooLarge,
-              fmt::format("the request has {} bytes; the limit is {}", call->bytes, kCallBytesMax));
-    RunCallback(*call);
+    RefuseCall(
+        *call, one ? Reason::kValueTooLarge : Reason::kBatchTooLarge,
+        fmt::format("the request has {} bytes; the limit is {}", call->bytes, kCallBytesMax));
     return;
   }
   const MonoTime now = clock_->Now();
   call->deadline = now + (timeout > Duration::zero() ? timeout : options_.timeout);
-  Lock lock(mutex_);
-  if (stopping_) {
-    lock.unlock();
-    call->outcome = Error(Reason::kCancelled, "the client is shutting down");
-    RunCallback(*call);
-    return;
+  bool stopping = false;
+  {
+    const MutexLock lock(mutex_);
+    stopping = stopping_;
+    const bool admitted =
+        admission == Admission::kAlways || calls_.size() < options_.outstanding_max;
+    if (admitted && !stopping) {
+      calls_.Add(std::move(call));
+      alarm_.RingBy(calls_.NextDeadline(), now);
+      Drive();
+      return;
+    }
   }
-  if (admission == Admission::kBounded && calls_.size() >= options_.outstanding_max) {
-    lock.unlock();
-    call->outcome = Error(Reason::kOverloaded,
-                          fmt::format("{} calls are outstanding, which is this client's limit: "
-                                      "wait for responses, or raise outstanding_max",
-                                      options_.outstanding_max));
-    RunCallback(*call);
-    return;
+  if (stopping) {
+    RefuseCall(*call, Reason::kCancelled, "the client is shutting down");
+  } else {
+    RefuseCall(*call, Reason::kOverloaded,
+               fmt::format("{} calls are outstanding, which is this client's limit: "
+                           "wait for responses, or raise outstanding_max",
+                           options_.outstanding_max));
   }
-  Call* accepted = calls_.Insert(std::move(call));
-  deadlines_.Add(accepted);
-  Arm(deadlines_.Next(), now);
-  pending_.push_back(accepted->id);
-  Drive(lock);
 }
 
 void Dispatcher::Shutdown() {
-  Lock lock(mutex_);
-  if (stopping_) {  // by another thread, or done before
-    idle_.wait(lock, [this] { return shut_down_; });
+  const MutexLock lock(mutex_);
+  if (stopping_) {  // Another thread is shutting down, or has done so.
+    while (!shut_down_) idle_.Wait(mutex_);
     return;
   }
   stopping_ = true;
-  idle_.wait(lock, [this] { return busy_ == 0; });
+  while (busy_ > 0) idle_.Wait(mutex_);
   const Status cancelled = Error(Reason::kCancelled, "the client was shut down");
   for (Call* call : calls_.All()) {
-    if (call->lane != nullptr) call->perhaps = call->is_write;
-    FinishWith(call, cancelled);
+    if (call->connection != nullptr) call->perhaps = call->is_write;
+    FailCall(call, cancelled);
   }
-  // A connection and its lane hold each other until it has closed, which it may never do when the
-  // executor stops next.
-  std::vector<std::shared_ptr<Connection>> closing;
-  for (const auto& [address, lanes] : pool_) {
-    for (const auto& lane : lanes) {
-      lane->state = Lane::State::kDown;
-      // One that closed by itself meanwhile is here still, without a connection.
-      if (lane->connection) closing.push_back(std::move(lane->connection));
-    }
-  }
-  for (const auto& connection : closing) connection->Close();
-  if (watch_) std::exchange(watch_, nullptr)->Close();
-  pool_.clear();
-  const Finished finished = std::move(finished_);
-  lock.unlock();
-  for (const auto& call : finished) RunCallback(*call);
-  lock.lock();
+  pool_.CloseAll();
+  topology_.Stop();
+  const Calls failed = std::exchange(failed_, {});
+  mutex_.Unlock();
+  for (const auto& call : failed) RunCallback(*call);
+  mutex_.Lock();
   shut_down_ = true;
-  idle_.notify_all();
+  idle_.NotifyAll();
 }
 
-void Dispatcher::Connected(Lane& lane, Timestamp newest) {
-  Lock lock(mutex_);
-  newest_ = std::max(newest_, newest);
-  if (stopping_ || lane.state != Lane::State::kConnecting) return;
+std::string Dispatcher::LeaderOf(std::string_view keyspace, std::string_view key) {
+  const MutexLock lock(mutex_);
+  const GroupId group = topology_.shard_map().Locate(keyspace, key);
+  return group ? routes_.AddressOfLeader(group) : std::string();
+}
+
+void Dispatcher::HeardOfLeader(const std::string& address, GroupId group, NodeId leader) {
+  const MutexLock lock(mutex_);
+  if (!stopping_) topology_.OnLeaderHint(address, group, leader, clock_->Now());
+}
+
+void Dispatcher::OnAlarm(MonoTime set_for) {
+  const MutexLock lock(mutex_);
+  if (stopping_ || !alarm_.Acknowledge(set_for)) return;
   const MonoTime now = clock_->Now();
-  lane.state = Lane::State::kUp;
-  patience_.Connected(lane.address, now - lane.heard);
-  lane.heard = now;
-  routes_.Worked(lane.address);
-  if (pool_[lane.address].size() > options_.min_idle) Arm(now + options_.idle_timeout, now);
-  // Somebody was asked for a sign of life because there was nobody else: now there is.
-  const auto probed = [](const auto& lanes) {
-    return std::ranges::any_of(lanes.second, [](const auto& one) { return one->probing; });
-  };
-  if (std::ranges::any_of(pool_, probed)) Arm(now, now);
-  Drive(lock);
+  ExpireCalls(now);
+  ExpireConnections(now);
+  alarm_.RingBy(calls_.RetryDue(now), now);
+  Drive();
 }
 
-void Dispatcher::Sent(Lane& lane) {
-  Lock lock(mutex_);
-  lane.sending = false;
-  Drive(lock);
+void Dispatcher::OnConnected(PooledConnection& connection, Timestamp newest) {
+  const MutexLock lock(mutex_);
+  calls_.ObserveTimestamp(newest);
+  if (stopping_ || connection.state != PooledConnection::State::kConnecting) return;
+  pool_.OnConnected(connection, clock_->Now());
+  routes_.Worked(connection.address);
+  Drive();
 }
 
-void Dispatcher::Answered(Lane& lane, v1::PipelineResponse& responses) {
-  Finished answered;
-  answered.reserve(static_cast<std::size_t>(responses.responses_size()));
-  Lock lock(mutex_);
+void Dispatcher::OnSent(PooledConnection& connection) {
+  const MutexLock lock(mutex_);
+  connection.sending = false;
+  Drive();
+}
+
+void Dispatcher::OnResponses(PooledConnection& connection, v1::PipelineResponse& responses) {
+  Calls succeeded;
+  succeeded.reserve(static_cast<std::size_t>(responses.responses_size()));
+  const MutexLock lock(mutex_);
   if (stopping_) return;
   const MonoTime now = clock_->Now();
-  lane.heard = now;
-  lane.left_waiting = false;
-  // While it was asked for life, it was to be looked at later than is right for one that lives.
-  if (std::exchange(lane.probing, false)) Arm(now + patience_.With(lane.owed_bytes, now), now);
-  if (responses.responses().empty()) return;  // to a probe
-  const std::size_t in_flight = in_flight_;
-  const std::size_t owed_bytes = lane.owed_bytes;
-  std::size_t refused = 0;
+  pool_.OnHeard(connection, now);
+  if (responses.responses().empty()) return;  // It responds to a probe.
+  MatchResponses(connection, responses, now, succeeded);
+  ++corked_;
+  ++busy_;
+  mutex_.Unlock();
+  for (const auto& call : succeeded) RunCallback(*call);
+  succeeded.clear();
+  mutex_.Lock();
+  --corked_;
+  Drive();
+  if (--busy_ == 0) idle_.NotifyAll();
+}
+
+void Dispatcher::OnClosed(PooledConnection& connection, const Status& status) {
+  const MutexLock lock(mutex_);
+  // Another thread may be about to use the stream, or be reading the calls' requests.
+  while (connection.senders > 0) send_done_.Wait(mutex_);
+  connection.stream.reset();
+  if (stopping_ || connection.state == PooledConnection::State::kDown) return;
+  FailConnection(connection, status);
+  Drive();
+}
+
+void Dispatcher::OnDirectory(const v1::WatchDirectoryResponse& change) {
+  const MutexLock lock(mutex_);
+  if (stopping_) return;
+  topology_.OnDirectory(change);
+  queue_.Unroute();
+  Drive();
+}
+
+void Dispatcher::OnDirectoryClosed(const Status& status) {
+  const MutexLock lock(mutex_);
+  topology_.OnDirectoryClosed(status);
+}
+
+void Dispatcher::OnMembers(const StatusOr<std::vector<MemberAddress>>& members) {
+  const MutexLock lock(mutex_);
+  if (!stopping_) topology_.OnMembers(members);
+}
+
+void Dispatcher::MatchResponses(PooledConnection& connection, v1::PipelineResponse& responses,
+                                MonoTime now, Calls& succeeded) {
+  const std::size_t in_flight_before = pool_.in_flight();
+  const std::size_t bytes_before = connection.in_flight_bytes;
+  std::size_t overloaded = 0;
   Duration slowest{0};
-  std::uint64_t seen = 0;
-  NodeId learned_node;  // one answer of a group tells as much about its leader as all
-  GroupId learned_group;
+  std::uint64_t newest = 0;
+  // Consecutive responses of one group say the same about its leader.
+  NodeId last_leader;
+  GroupId last_group;
   for (v1::Response& response : *responses.mutable_responses()) {
     Call* call = calls_.Find(response.id());
-    if (call == nullptr || call->lane != &lane) continue;  // ended, or sent elsewhere meanwhile
+    // The call may have ended, or have been sent elsewhere.
+    if (call == nullptr || call->connection != &connection) continue;
     slowest = std::max(slowest, now - call->sent);
-    lane.pace.Answered(call->sent);
+    connection.pace.Answered(call->sent);
     if (response.has_error()) {
       const Status error = FromWire(response.error());
-      if (ReasonOf(error) == Reason::kOverloaded) ++refused;
-      AttemptFailed(call, error, now);
+      if (ReasonOf(error) == Reason::kOverloaded) ++overloaded;
+      FailAttempt(call, error, now);
       continue;
     }
     if (!Fits(*call, response)) {
-      AttemptFailed(
-          call,
-          Error(Reason::kInternal,
-                fmt::format("{} sent a response that does not match the request", lane.address)),
-          now);
+      const std::string message =
+          fmt::format("{} sent a response that does not match the request", connection.address);
+      FailAttempt(call, Error(Reason::kInternal, message), now);
       continue;
     }
-    const v1::ResponseHeader* const header = HeaderOf(response);
-    seen = std::max(seen, header->timestamp());
-    const NodeId leader(header->leader_id() != 0 ? header->leader_id() : header->node_id());
+    const v1::ResponseHeader& header = *HeaderOf(response);
+    newest = std::max(newest, header.timestamp());
+    const GroupId group(header.group_id());
+    const NodeId leader(header.leader_id() != 0 ? header.leader_id() : header.node_id());
     if (call->any_replica) {
-      NoteReplica(lane, *header, now - call->sent, now);
-    } else if (leader != learned_node || GroupId(header->group_id()) != learned_group) {
-      learned_node = leader;
-      learned_group = GroupId(header->group_id());
-      LearnLeader(lane, leader, learned_group, now);
+      replica_choice_.Answered(connection.address, now - call->sent,
+                               std::chrono::seconds(header.staleness().seconds()));
+      topology_.OnLeaderHint(connection.address, group, NodeId(header.leader_id()), now);
+    } else if (leader != last_leader || group != last_group) {
+      last_leader = leader;
+      last_group = group;
+      topology_.OnServedByLeader(connection.address, group, leader, now);
     }
     call->response = &response;
-    answered.push_back(Take(call));
+    Detach(call);
+    succeeded.push_back(calls_.Remove(call));
   }
-  session_->Saw(Timestamp(seen));
-  patience_.Answered(slowest, owed_bytes - lane.owed_bytes);
-  lane.pace.Learn(slowest);
-  window_.Answered(in_flight, refused, answered.size());
-  ++corked_;
-  ++busy_;
-  lock.unlock();
-  for (const auto& call : answered) RunCallback(*call);
-  answered.clear();
-  lock.lock();
-  --corked_;
-  Drive(lock);
-  if (--busy_ == 0) idle_.notify_all();
+  session_->Saw(Timestamp(newest));
+  pool_.RecordLatency(connection, slowest, bytes_before - connection.in_flight_bytes);
+  window_.Answered(in_flight_before, overloaded, succeeded.size());
 }
 
-void Dispatcher::Closed(Lane& lane, const Status& status) {
-  Lock lock(mutex_);
-  // Another thread may be about to use the connection, or be reading the calls' requests.
-  send_over_.wait(lock, [&lane] { return lane.senders == 0; });
-  lane.connection.reset();
-  if (stopping_ || lane.state == Lane::State::kDown) return;
-  Lose(lane, status);
-  Drive(lock);
+void Dispatcher::ExpireCalls(MonoTime now) {
+  bool check_again = false;
+  for (Call* call : calls_.Expired(now)) {
+    if (PooledConnection* const connection = call->connection) {
+      if (connection->senders > 0) {
+        check_again = true;  // Another thread may be reading the call's request.
+        continue;
+      }
+      if (call->is_write) call->perhaps = true;
+      if (connection->last_heard <= call->sent) connection->calls_timed_out = true;
+    }
+    FailCall(call, CallExpiryError(*call, routes_));
+  }
+  if (check_again) alarm_.RingBy(now + Deadlines::kBucket, now);
+  const MonoTime next = calls_.NextDeadline();
+  if (next > now) alarm_.RingBy(next, now);
 }
 
-void Dispatcher::Lose(Lane& lane, const Status& status) {
+void Dispatcher::ExpireConnections(MonoTime now) {
+  const ConnectionPool::Timeouts timeouts =
+      pool_.CheckTimeouts(now, [&](const std::string& address) {
+        mutex_.AssertHeld();
+        return routes_.AnyBut(address, now);
+      });
+  for (const auto& [connection, error] : timeouts.expired) {
+    connection->stream->Close();
+    if (error.ok()) {
+      pool_.Remove(*connection);
+      continue;
+    }
+    const bool was_up = connection->state == PooledConnection::State::kUp;
+    FailConnection(*connection, error);
+    if (was_up) routes_.WasOnlySilent(connection->address);
+  }
+  if (timeouts.needs_alternative) Redial(now, /*untried=*/true);
+}
+
+void Dispatcher::FailConnection(PooledConnection& connection, const Status& status) {
   const MonoTime now = clock_->Now();
-  if (lane.state == Lane::State::kConnecting) patience_.Unreachable(lane.address);
-  lane.state = Lane::State::kDown;
-  routes_.Failed(lane.address, status, now);
-  if (lane.in_flight > 0) {
+  routes_.Failed(connection.address, status, now);
+  if (connection.in_flight > 0) {
     for (Call* call : calls_.All()) {
-      if (call->lane != &lane) continue;
-      call->lane = nullptr;
-      --in_flight_;
+      if (call->connection != &connection) continue;
+      Detach(call);
       call->perhaps = call->perhaps || call->is_write;
       // A lost quorum is the cause of a dead or silent connection, and says more.
       if (ReasonOf(call->last_error) != Reason::kNoQuorum) call->last_error = status;
       ++call->attempts;
-      Requeue(call, call->attempts <= kBreaksAtOnceMax, now);
+      Retry(call, /*immediately=*/call->attempts <= kImmediateRetriesMax, now);
     }
-    lane.in_flight = 0;
-    lane.owed_bytes = 0;
   }
-  const auto entry = pool_.find(lane.address);
-  CHECK(entry != pool_.end());
-  // The pool may hold the last reference besides the caller's.
-  std::erase_if(entry->second, [&](const auto& other) { return other.get() == &lane; });
-  if (entry->second.empty()) pool_.erase(entry);
+  pool_.Remove(connection);
 }
 
-void Dispatcher::AttemptFailed(Call* call, const Status& error, MonoTime now) {
-  const std::string asked = call->lane->address;
-  --call->lane->in_flight;
-  call->lane->owed_bytes -= call->bytes;
-  --in_flight_;
-  call->lane = nullptr;
-  if (ReasonOf(error) == Reason::kSessionExpired) LearnTimestamp(error);
-  if (ReasonOf(error) == Reason::kSessionExpired && Renumber(call)) {
-    Requeue(call, /*at_once=*/true, now);
-    return;
+void Dispatcher::FailAttempt(Call* call, const Status& error, MonoTime now) {
+  const std::string& address = call->connection->address;
+  Detach(call);
+  const Reason reason = ReasonOf(error);
+  if (reason == Reason::kSessionExpired) {
+    // The next session must begin after what the server has forgotten.
+    calls_.ObserveTimestamp(TimestampIn(error, kTimestampMetadata));
+    if (calls_.Renumber(call)) {
+      calls_.RetryNow(call);
+      return;
+    }
   }
   const Judgement judgement = JudgeFailure(error, call->is_write, call->redirects);
   call->perhaps = call->perhaps || judgement.perhaps;
   ++call->attempts;
-  const Reason reason = ReasonOf(error);
   if (reason == Reason::kNotLeader) {
     const ErrorMetadata metadata = MetadataOf(error);
     const auto leader = metadata.find(std::string(kLeaderAddressMetadata));
-    routes_.ForgetLeader(shard_map_.Locate(options_.keyspace, RoutingKey(call->request)));
+    routes_.ForgetLeader(
+        topology_.shard_map().Locate(options_.keyspace, RoutingKey(call->request)));
     routes_.LeaderIs(leader == metadata.end() ? std::string() : leader->second);
     ++call->redirects;
   } else if (reason == Reason::kNodeStopping || reason == Reason::kNotReady) {
-    routes_.Declined(asked, error, now);  // others are asked first
+    routes_.Declined(address, error, now);
   }
   if (reason == Reason::kConditionFailed) session_->Saw(TimestampIn(error, kActualVersionMetadata));
-  // Of a refusal like this one an earlier attempt's outcome can still be learned.
-  const bool learns = reason == Reason::kLagBoundReached && call->perhaps;
-  // The last attempt may have too little time left to be told of the lost quorum again.
+  // After this refusal, a retry can still learn the outcome of an earlier attempt.
+  const bool can_learn_outcome = reason == Reason::kLagBoundReached && call->perhaps;
+  // The last attempt may have had too little time to be told of the lost quorum again.
   const bool keeps_cause =
       reason == Reason::kDeadlineExceeded && ReasonOf(call->last_error) == Reason::kNoQuorum;
-  if (judgement.next == NextStep::kFinish && !learns) {
-    FinishWith(call, keeps_cause ? call->last_error : error);
+  if (judgement.next == NextStep::kFinish && !can_learn_outcome) {
+    FailCall(call, keeps_cause ? call->last_error : error);
     return;
   }
   if (!keeps_cause) call->last_error = error;
-  Requeue(call, judgement.next == NextStep::kRetryAtOnce, now);
+  Retry(call, /*immediately=*/judgement.next == NextStep::kRetryAtOnce, now);
 }
 
-bool Dispatcher::Renumber(Call* call) {
-  if (call->perhaps || call->session == nullptr || call->redirects > kRenumberingsMax) return false;
-  WriteSession& expired = *std::exchange(call->session, nullptr);
-  expired.sequences.Done(std::exchange(call->sequence, 0));
-  ++call->redirects;
-  const GroupId group = expired.group;
-  sessions_.Replace(expired);
-  ReleaseWindow(sessions_.For(group));
-  return true;
-}
-
-void Dispatcher::LearnTimestamp(const Status& expired) {
-  newest_ = std::max(newest_, TimestampIn(expired, kTimestampMetadata));
-}
-
-void Dispatcher::Requeue(Call* call, bool at_once, MonoTime now) {
-  calls_.Renew(call);
-  if (at_once) {
-    pending_.push_front(call->id);
+void Dispatcher::Retry(Call* call, bool immediately, MonoTime now) {
+  if (immediately) {
+    calls_.RetryNow(call);
     return;
   }
   const MonoTime at =
       now + Backoff(call->attempts, options_.backoff_min, options_.backoff_max, random_);
-  delayed_.emplace(at, call->id);
-  Arm(at, now);
+  calls_.RetryAt(call, at);
+  alarm_.RingBy(at, now);
 }
 
-void Dispatcher::ReleaseWindow(WriteSession& session) {
-  if (session.waiting.empty() || !session.sequences.Open()) return;
-  // In their order, before everything that came later.
-  pending_.insert(pending_.begin(), session.waiting.begin(), session.waiting.end());
-  session.waiting.clear();
+void Dispatcher::Detach(Call* call) {
+  if (call->connection == nullptr) return;
+  pool_.EndRequest(*std::exchange(call->connection, nullptr), call->bytes);
 }
 
-std::unique_ptr<Call> Dispatcher::Take(Call* call) {
-  if (call->lane != nullptr) {
-    --call->lane->in_flight;
-    call->lane->owed_bytes -= call->bytes;
-    --in_flight_;
-    call->lane = nullptr;
-  }
-  deadlines_.Remove(call);
-  if (call->sequence != 0) {
-    call->session->sequences.Done(call->sequence);
-    ReleaseWindow(*call->session);
-  }
-  return calls_.Remove(call);
-}
-
-void Dispatcher::FinishWith(Call* call, const Status& error) {
+void Dispatcher::FailCall(Call* call, const Status& error) {
   call->outcome = FinalError(error, call->perhaps);
-  finished_.push_back(Take(call));
-}
-
-void Dispatcher::NoteReplica(const Lane& lane, const v1::ResponseHeader& header, Duration took,
-                             MonoTime now) {
-  const Duration staleness = std::chrono::seconds(header.staleness().seconds());
-  replica_choice_.Answered(lane.address, took, staleness);
-  Follow(lane.address, now);  // which knows where replicas are
-  const GroupId group(header.group_id());
-  if (header.leader_id() == 0 || !shard_map_.Holds(group)) return;
-  if (routes_.Leads(group, NodeId(header.leader_id()))) AskForMembers(lane.address, now);
-}
-
-void Dispatcher::LearnLeader(const Lane& lane, NodeId node, GroupId group, MonoTime now) {
-  const bool unknown =
-      shard_map_.Holds(group) ? routes_.Leads(group, node) : routes_.Answered(node, lane.address);
-  if (unknown) AskForMembers(lane.address, now);
-  ConsiderFollowing(node, lane.address, now);
-}
-
-void Dispatcher::AskForMembers(const std::string& address, MonoTime now) {
-  if (asking_for_members_) return;
-  if (members_asked_at_ != MonoTime::min() && now - members_asked_at_ < kMembersInterval) return;
-  asking_for_members_ = true;
-  members_asked_at_ = now;
-  connector_->ListMembers(address, options_.connection_timeout,
-                          [weak = weak_from_this()](StatusOr<std::vector<MemberAddress>> members) {
-                            const auto self = weak.lock();
-                            if (!self) return;
-                            Lock lock(self->mutex_);
-                            self->asking_for_members_ = false;
-                            if (members.ok() && !self->stopping_)
-                              self->routes_.SetMembers(*members);
-                          });
+  Detach(call);
+  failed_.push_back(calls_.Remove(call));
 }
 
 }  // namespace flotilla::client

@@ -32,7 +32,6 @@ class ReplicaChoice {
 
   // It has answered a read, which took so long and was so old.
   void Answered(const std::string& address, Duration took, Duration staleness);
-  void Forget(const std::string& address) { known_.erase(address); }
 
  private:
   struct Known {
