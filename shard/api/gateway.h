@@ -92,8 +92,14 @@ struct UnlockCall {
 
 // Reads as of a timestamp, which the oracle must have given out before, are linearizable at the
 // moment that it stands for: they see exactly what was committed at it or before, in all groups.
+//
+// Each alternative has a description in shard/request/request_kinds.h.
 using GatewayCall = std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall,
                                  TxnRecordCall, UnlockCall, HistoryCall>;
+
+using GatewayResult =
+    std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
+                 kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage>;
 
 // Who may answer a read.
 enum class ReadBy : std::uint8_t {
@@ -146,9 +152,7 @@ struct GatewayAnswer {
   // follows from that may have been undone or overwritten since.
   bool tried_before = false;
   Status status;  // OK: `result` holds the alternative that fits the request
-  std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
-               kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage>
-      result;
+  GatewayResult result;
   AnswerOrigin origin;
   // BATCH_TOO_LARGE only for what the request has room for: this is it, to be asked with more.
   std::shared_ptr<GatewayRequest> again = {};

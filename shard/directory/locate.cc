@@ -12,6 +12,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/format/slots.h"
 #include "kv/format/txn_command.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -40,64 +41,57 @@ bool HasAll(const ShardDescriptor& shard, kv::KeyspaceId keyspace, const kv::Wri
          kv::RangeEnd(keyspace, op.end) <= shard.end;
 }
 
+// Has one overload for each type of target in shard/request/request_traits.h.
 class Locator {
  public:
   explicit Locator(const DirectoryImage& image) : image_(image) {}
 
-  Location operator()(const WriteCall& call) const {
+  Location operator()(const CommandTarget& target) const {
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
     std::string_view key;
     // The coordinator has parted it; where that is out of date the group says so.
-    if (kv::PeekTxnCommand(call.command.view(), key)) return At(key);
-    kv::PeekCommand(call.command.view(), keyspace, key);
+    if (kv::PeekTxnCommand(target.command, key)) return At(key);
+    kv::PeekCommand(target.command, keyspace, key);
     if (keyspace == kDirectoryKeyspace) return In(kDirectoryGroup);
     const ShardDescriptor* shard = Find(keyspace, key);
     if (shard == nullptr) return Unknown(keyspace);
     if (HasAll(*shard, keyspace)) return In(*shard);
     thread_local kv::CommandView command;
-    if (!kv::DecodeCommand(call.command.view(), command).ok()) return In(*shard);
+    if (!kv::DecodeCommand(target.command, command).ok()) return In(*shard);
     const bool whole =
         std::all_of(command.ops.begin(), command.ops.end(),
                     [&](const kv::WriteOp& op) { return HasAll(*shard, keyspace, op); });
     return whole ? In(*shard) : Scattered();
   }
 
-  Location operator()(const GetCall& call) const {
-    if (call.keyspace == kDirectoryKeyspace) return In(kDirectoryGroup);
-    const ShardDescriptor* shard = Find(call.keyspace, call.key);
-    return shard == nullptr ? Unknown(call.keyspace) : In(*shard);
+  Location operator()(const KeyTarget& target) const {
+    if (target.keyspace == kDirectoryKeyspace) return In(kDirectoryGroup);
+    const ShardDescriptor* shard = Find(target.keyspace, target.key);
+    return shard == nullptr ? Unknown(target.keyspace) : In(*shard);
   }
 
-  Location operator()(const BatchGetCall& call) const {
-    const std::string_view first = call.keys.empty() ? std::string_view() : call.keys.front();
-    const ShardDescriptor* shard = Find(call.keyspace, first);
-    if (shard == nullptr) return Unknown(call.keyspace);
-    const bool whole = HasAll(*shard, call.keyspace) ||
-                       std::all_of(call.keys.begin(), call.keys.end(), [&](const auto& key) {
-                         return shard->Contains(kv::EncodeKey(call.keyspace, key));
+  template <class Key>
+  Location operator()(const EncodedKeyTarget<Key>& target) const {
+    return At(target.key);
+  }
+
+  Location operator()(const KeyListTarget& target) const {
+    const std::string_view first = target.keys.empty() ? std::string_view() : target.keys.front();
+    const ShardDescriptor* shard = Find(target.keyspace, first);
+    if (shard == nullptr) return Unknown(target.keyspace);
+    const bool whole = HasAll(*shard, target.keyspace) ||
+                       std::all_of(target.keys.begin(), target.keys.end(), [&](const auto& key) {
+                         return shard->Contains(kv::EncodeKey(target.keyspace, key));
                        });
     return whole ? In(*shard) : Scattered();
   }
 
-  Location operator()(const ScanCall& call) const {
-    const kv::ScanRequest& scan = call.request;
+  Location operator()(const RangeTarget& scan) const {
     if (kv::IsHashed(scan.keyspace)) return Spread(scan);
     // Page by page: from the shard that has the beginning.
     const ShardDescriptor* shard =
         scan.reverse ? FindBelow(scan.keyspace, scan.end) : Find(scan.keyspace, scan.start);
     return shard == nullptr ? Unknown(scan.keyspace) : In(*shard);
-  }
-
-  // Page by page as well: what a page begins with is an encoded key.
-  Location operator()(const AggregateCall& call) const { return At(kv::FirstKey(call.request)); }
-
-  Location operator()(const TxnRecordCall& call) const { return At(call.anchor); }
-
-  Location operator()(const UnlockCall& call) const { return At(call.key); }
-
-  Location operator()(const HistoryCall& call) const {
-    const ShardDescriptor* shard = Find(call.request.keyspace, call.request.key);
-    return shard == nullptr ? Unknown(call.request.keyspace) : In(*shard);
   }
 
  private:
@@ -120,7 +114,7 @@ class Locator {
   }
 
   // A scan of slots.
-  Location Spread(const kv::ScanRequest& scan) const {
+  Location Spread(const RangeTarget& scan) const {
     const ShardDescriptor* first = image_.Locate(kv::SlotBound(scan.keyspace, scan.first_slot));
     if (first == nullptr) return Unknown(scan.keyspace);
     const bool whole = first->end >= kv::SlotBound(scan.keyspace, scan.past_last_slot);
@@ -139,7 +133,10 @@ class Locator {
 }  // namespace
 
 Location Locate(const DirectoryImage& image, const GatewayRequest& request) {
-  return std::visit(Locator(image), request.call);
+  const Locator locate(image);
+  return std::visit(
+      [&]<class Call>(const Call& call) { return locate(RequestTraits<Call>::Target(call)); },
+      request.call);
 }
 
 }  // namespace flotilla

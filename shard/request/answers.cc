@@ -83,6 +83,26 @@ namespace {
 // Answers with more than this do not wait for others.
 constexpr std::size_t kGatheredBytesMax = 1 << 20;
 
+GatewayAnswer EvaluateRead(const GatewayRequest& request, kv::Store& store,
+                           const EvaluationContext& context) {
+  GatewayAnswer answer;
+  std::visit(
+      [&]<class Call>(const Call& call) {
+        if constexpr (StoreReadCall<Call>) {
+          auto result = RequestTraits<Call>::Evaluate(call, store, context);
+          if (result.ok()) {
+            answer.result = *std::move(result);
+          } else {
+            answer.status = result.status();
+          }
+        } else {
+          answer.status = Error(Reason::kInternal, "a write request reached the read path");
+        }
+      },
+      request.call);
+  return answer;
+}
+
 // Answers reads of one store, and keeps those that have to wait.
 class ReadServer {
  public:
@@ -135,44 +155,11 @@ class ReadServer {
   void Answer(const Ticket& ticket) {
     const GatewayRequest& request = ticket.request();
     std::optional<kv::Obstacle> found;
-    const kv::Store::InTheWay obstacle = Eventual(request) ? nullptr : &found;
     const Timestamp as_of = MomentOf(request);
-    GatewayAnswer answer;
-    const auto take = [&](auto result) {
-      if (result.ok()) {
-        answer.result = *std::move(result);
-      } else {
-        answer.status = result.status();
-      }
-    };
-    const bool provisional = ConsistencyOf(request) == kv::Consistency::kProvisional;
-    if (const auto* get = std::get_if<GetCall>(&request.call); get != nullptr && provisional) {
-      auto results = store_.ProvisionalGet(get->keyspace, {get->key}, obstacle);
-      if (results.ok()) answer.result = std::move(results->front());
-      answer.status = results.status();
-    } else if (get != nullptr) {
-      auto results = store_.BatchGet(
-          get->keyspace, {get->key},
-          {.as_of = as_of, .obstacle = obstacle, .bytes_max = request.answer_bytes_max});
-      if (results.ok()) answer.result = std::move(results->front());
-      answer.status = results.status();
-    } else if (const auto* batch = std::get_if<BatchGetCall>(&request.call)) {
-      const std::vector<std::string_view> keys(batch->keys.begin(), batch->keys.end());
-      take(provisional ? store_.ProvisionalGet(batch->keyspace, keys, obstacle)
-                       : store_.BatchGet(batch->keyspace, keys,
-                                         {.as_of = as_of,
-                                          .obstacle = obstacle,
-                                          .bytes_max = request.answer_bytes_max}));
-    } else if (const auto* scan = std::get_if<ScanCall>(&request.call)) {
-      take(provisional ? store_.ProvisionalScan(scan->request, obstacle)
-                       : store_.Scan(Then(scan->request), obstacle));
-    } else if (const auto* aggregate = std::get_if<AggregateCall>(&request.call)) {
-      take(store_.Aggregate(Then(aggregate->request), obstacle));
-    } else if (const auto* history = std::get_if<HistoryCall>(&request.call)) {
-      take(store_.History(history->request, obstacle));
-    } else {
-      answer.status = Error(Reason::kInternal, "a write request reached the read path");
-    }
+    GatewayAnswer answer = EvaluateRead(request, store_,
+                                        {.as_of = as_of,
+                                         .conflict = Eventual(request) ? nullptr : &found,
+                                         .bytes_max = request.answer_bytes_max});
     if (found) {
       blocked_.push_back({.ticket = ticket, .obstacle = *std::move(found)});
     } else if (TooOld(answer.status)) {
@@ -205,13 +192,6 @@ class ReadServer {
     return rules_.too_old_is_blocked && ReasonOf(status) == Reason::kTimestampTooOld;
   }
 
-  // The request, as of the moment that is read.
-  template <class Request>
-  Request Then(Request request) const {
-    if (!request.as_of) request.as_of = rules_.at;
-    return request;
-  }
-
   kv::Store& store_;
   const AnswerOrigin& origin_;
   AnswerCollector& answers_;
@@ -229,9 +209,10 @@ std::vector<Blocked> ReadAnswers(kv::Store& store, const std::vector<Ticket>& ti
   std::vector<ReadServer::Gets> looks;  // hardly ever more than one
   for (const Ticket& ticket : tickets) {
     if (ticket.batch->Answered(ticket.slot) || LockOf(ticket.request()) != nullptr ||
-        std::holds_alternative<TxnRecordCall>(ticket.request().call)) {
+        ExecutionPathOf(ticket.request()) == ExecutionPath::kReplicaRead) {
       continue;
     }
+    // An optimization for one kind: linearizable gets share a lookup.
     const auto* get = std::get_if<GetCall>(&ticket.request().call);
     if (get == nullptr || ConsistencyOf(ticket.request()) != kv::Consistency::kLinearizable) {
       server.Answer(ticket);
@@ -251,84 +232,6 @@ std::vector<Blocked> ReadAnswers(kv::Store& store, const std::vector<Ticket>& ti
   }
   for (const ReadServer::Gets& gets : looks) server.Answer(gets);
   return server.TakeBlocked();
-}
-
-std::size_t WeightOf(const GatewayAnswer& answer) {
-  std::size_t bytes = 64;
-  if (const auto* one = std::get_if<kv::GetResult>(&answer.result)) {
-    bytes += one->value.size();
-  } else if (const auto* many = std::get_if<std::vector<kv::GetResult>>(&answer.result)) {
-    for (const kv::GetResult& result : *many) bytes += 32 + result.value.size();
-  } else if (const auto* page = std::get_if<kv::ScanPage>(&answer.result)) {
-    for (const kv::ScanRow& row : page->rows) bytes += 32 + row.key.size() + row.value.size();
-  }
-  return bytes;
-}
-
-kv::Consistency ConsistencyOf(const GatewayRequest& request) {
-  return std::visit(
-      [](const auto& call) {
-        if constexpr (requires { call.consistency; }) {
-          return call.consistency;
-        } else {
-          return kv::Consistency::kLinearizable;
-        }
-      },
-      request.call);
-}
-
-const LockRequest* LockOf(const GatewayRequest& request) {
-  if (const auto* gets = std::get_if<BatchGetCall>(&request.call)) {
-    return gets->lock ? &*gets->lock : nullptr;
-  }
-  const auto* scan = std::get_if<ScanCall>(&request.call);
-  return scan != nullptr && scan->lock ? &*scan->lock : nullptr;
-}
-
-bool MayFollowerRead(const GatewayRequest& request) {
-  return request.read_by != ReadBy::kLeader && !AsOf(request);
-}
-
-bool Eventual(const GatewayRequest& request) {
-  return ConsistencyOf(request) == kv::Consistency::kEventual;
-}
-
-Timestamp AsOf(const GatewayRequest& request) {
-  return std::visit(
-      [](const auto& call) {
-        if constexpr (requires { call.as_of; }) {
-          return call.as_of;
-        } else if constexpr (requires { call.request.as_of; }) {
-          return call.request.as_of;
-        } else {
-          return Timestamp();
-        }
-      },
-      request.call);
-}
-
-bool Fits(const GatewayRequest& request, const GatewayAnswer& answer) {
-  if (std::holds_alternative<WriteCall>(request.call)) {
-    return std::holds_alternative<kv::WriteResult>(answer.result);
-  }
-  if (std::holds_alternative<GetCall>(request.call)) {
-    return std::holds_alternative<kv::GetResult>(answer.result);
-  }
-  if (const auto* call = std::get_if<BatchGetCall>(&request.call)) {
-    const auto* results = std::get_if<std::vector<kv::GetResult>>(&answer.result);
-    return results != nullptr && results->size() == call->keys.size();
-  }
-  if (std::holds_alternative<AggregateCall>(request.call)) {
-    return std::holds_alternative<kv::AggregatePage>(answer.result);
-  }
-  if (std::holds_alternative<TxnRecordCall>(request.call)) {
-    return std::holds_alternative<TxnRecordResult>(answer.result);
-  }
-  if (std::holds_alternative<UnlockCall>(request.call)) return true;
-  if (std::holds_alternative<HistoryCall>(request.call)) {
-    return std::holds_alternative<kv::HistoryPage>(answer.result);
-  }
-  return std::holds_alternative<kv::ScanPage>(answer.result);
 }
 
 Status StoppingError() {

@@ -7,6 +7,7 @@
 #include "kv/store.h"
 #include "shard/api/gateway.h"
 #include "shard/request/pending_batch.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 
@@ -32,23 +33,6 @@ struct ReadRules {
 std::vector<Blocked> ReadAnswers(kv::Store& store, const std::vector<Ticket>& tickets,
                                  const AnswerOrigin& origin, AnswerCollector& answers,
                                  const ReadRules& rules = {});
-
-// About how many bytes an answer takes.
-std::size_t WeightOf(const GatewayAnswer& answer);
-
-// Its consistency; linearizable where it has none.
-kv::Consistency ConsistencyOf(const GatewayRequest& request);
-// Any replica may answer it.
-bool Eventual(const GatewayRequest& request);
-// Another replica than the leader's may answer it, if the leader says what is the newest.
-bool MayFollowerRead(const GatewayRequest& request);
-// What it wants to lock first; null: nothing.
-const LockRequest* LockOf(const GatewayRequest& request);
-// Of a read as of a timestamp; zero: of the newest.
-Timestamp AsOf(const GatewayRequest& request);
-
-// Whether an answer that came from elsewhere, and is OK, has what the request asked for.
-bool Fits(const GatewayRequest& request, const GatewayAnswer& answer);
 
 // `leader` may be zero.
 Status NotLeaderError(GroupId group, NodeId leader);

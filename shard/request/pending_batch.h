@@ -14,6 +14,7 @@
 
 #include "base/planted.h"
 #include "shard/api/gateway.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 
@@ -80,7 +81,7 @@ class PendingBatch {
   State Finish(std::uint32_t slot) { return slots_[slot].state.exchange(State::kAnswered); }
   bool Answered(std::uint32_t slot) const { return slots_[slot].state.load() == State::kAnswered; }
   bool IsWrite(std::uint32_t slot) const {
-    return std::holds_alternative<WriteCall>(requests_[slot].call);
+    return ExecutionPathOf(requests_[slot]) == ExecutionPath::kWrite;
   }
   // An earlier attempt of this write may have happened.
   bool LostWrite(std::uint32_t slot) const { return slots_[slot].lost.load() && IsWrite(slot); }

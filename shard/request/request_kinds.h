@@ -1,13 +1,271 @@
-// What differs between the kinds of requests.
+// One description for each kind of request, and the properties of a request that follow from it.
+//
+// request_traits.h explains the members of a description. The functions at the end of this file
+// visit the descriptions and name no kind. Everything here is stateless and usable on any thread.
 #pragma once
 
 #include <cstddef>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
 
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/txn_command.h"
+#include "kv/mvcc/page_builder.h"
+#include "kv/store.h"
 #include "shard/api/gateway.h"
+#include "shard/request/request_traits.h"
 
 namespace flotilla {
 
-// The approximate size of a request in bytes.
+// What a row of a result weighs besides its key and value.
+inline constexpr std::size_t kResultRowWeight = 32;
+
+template <>
+struct RequestTraits<WriteCall> {
+  using Result = kv::WriteResult;
+  static constexpr ExecutionPath kPath = ExecutionPath::kWrite;
+
+  static CommandTarget Target(const WriteCall& call) { return {call.command.view()}; }
+  static std::size_t Weight(const WriteCall& call) { return call.command.size(); }
+  static std::size_t BulkWeight(const WriteCall& call) { return call.command.size(); }
+  // The state machine recognizes a repeated transaction step, and a repeated write of a session.
+  static bool IsIdempotent(const WriteCall& call) {
+    if (kv::IsTxnCommand(call.command.view())) return true;
+    kv::CommandView command;
+    return kv::DecodeCommand(call.command.view(), command).ok() &&
+           static_cast<bool>(command.session.client);
+  }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const WriteCall&, const Result&) { return true; }
+};
+
+template <>
+struct RequestTraits<GetCall> {
+  using Result = kv::GetResult;
+  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+
+  static KeyTarget Target(const GetCall& call) { return {call.keyspace, call.key}; }
+  static std::size_t Weight(const GetCall& call) { return call.key.size(); }
+  static std::size_t BulkWeight(const GetCall&) { return 0; }
+  static bool IsIdempotent(const GetCall&) { return true; }
+  static std::size_t ResultWeight(const Result& result) { return result.value.size(); }
+  static bool Matches(const GetCall&, const Result&) { return true; }
+
+  static ReadView View(const GetCall& call) { return {call.consistency, call.as_of, nullptr}; }
+  static ReadLength Length(const GetCall&) { return ReadLength::kShort; }
+  static StatusOr<Result> Evaluate(const GetCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    auto results = call.consistency == kv::Consistency::kProvisional
+                       ? store.ProvisionalGet(call.keyspace, {call.key}, context.conflict)
+                       : store.BatchGet(call.keyspace, {call.key},
+                                        {.as_of = context.as_of,
+                                         .obstacle = context.conflict,
+                                         .bytes_max = context.bytes_max});
+    if (!results.ok()) return results.status();
+    return std::move(results->front());
+  }
+};
+
+template <>
+struct RequestTraits<BatchGetCall> {
+  using Result = std::vector<kv::GetResult>;
+  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+
+  static KeyListTarget Target(const BatchGetCall& call) { return {call.keyspace, call.keys}; }
+  static std::size_t Weight(const BatchGetCall& call) {
+    std::size_t bytes = 0;
+    for (const std::string& key : call.keys) bytes += key.size() + sizeof key;
+    return bytes;
+  }
+  static std::size_t BulkWeight(const BatchGetCall& call) { return 64 * call.keys.size(); }
+  static bool IsIdempotent(const BatchGetCall&) { return true; }
+  static std::size_t ResultWeight(const Result& results) {
+    std::size_t bytes = 0;
+    for (const kv::GetResult& result : results) bytes += kResultRowWeight + result.value.size();
+    return bytes;
+  }
+  static bool Matches(const BatchGetCall& call, const Result& results) {
+    return results.size() == call.keys.size();
+  }
+
+  static ReadView View(const BatchGetCall& call) {
+    return {call.consistency, call.as_of, call.lock ? &*call.lock : nullptr};
+  }
+  static ReadLength Length(const BatchGetCall&) { return ReadLength::kShort; }
+  static StatusOr<Result> Evaluate(const BatchGetCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    const std::vector<std::string_view> keys(call.keys.begin(), call.keys.end());
+    if (call.consistency == kv::Consistency::kProvisional) {
+      return store.ProvisionalGet(call.keyspace, keys, context.conflict);
+    }
+    return store.BatchGet(
+        call.keyspace, keys,
+        {.as_of = context.as_of, .obstacle = context.conflict, .bytes_max = context.bytes_max});
+  }
+};
+
+template <>
+struct RequestTraits<ScanCall> {
+  using Result = kv::ScanPage;
+  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+
+  static RangeTarget Target(const ScanCall& call) {
+    const kv::ScanRequest& scan = call.request;
+    return {scan.keyspace, scan.start,      scan.end,
+            scan.reverse,  scan.first_slot, scan.past_last_slot};
+  }
+  static std::size_t Weight(const ScanCall& call) {
+    return call.request.start.size() + call.request.end.size();
+  }
+  static std::size_t BulkWeight(const ScanCall&) { return 0; }
+  static bool IsIdempotent(const ScanCall&) { return true; }
+  static std::size_t ResultWeight(const Result& page) {
+    std::size_t bytes = 0;
+    for (const kv::ScanRow& row : page.rows) {
+      bytes += kResultRowWeight + row.key.size() + row.value.size();
+    }
+    return bytes;
+  }
+  static bool Matches(const ScanCall&, const Result&) { return true; }
+
+  static ReadView View(const ScanCall& call) {
+    return {call.consistency, call.request.as_of, call.lock ? &*call.lock : nullptr};
+  }
+  static ReadLength Length(const ScanCall& call) {
+    // A locking scan keeps other transactions waiting, so it is never throttled.
+    if (call.request.paced && !call.lock) return ReadLength::kThrottled;
+    constexpr std::size_t kShortRowsMax = 1'000;
+    return kv::LimitOf(call.request) > kShortRowsMax ? ReadLength::kLong : ReadLength::kShort;
+  }
+  static StatusOr<Result> Evaluate(const ScanCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    if (call.consistency == kv::Consistency::kProvisional) {
+      return store.ProvisionalScan(call.request, context.conflict);
+    }
+    kv::ScanRequest request = call.request;
+    request.as_of = context.as_of;
+    return store.Scan(request, context.conflict);
+  }
+};
+
+template <>
+struct RequestTraits<AggregateCall> {
+  using Result = kv::AggregatePage;
+  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+
+  // The shard that holds the start of the page serves it, also in a hash keyspace.
+  static EncodedKeyTarget<std::string> Target(const AggregateCall& call) {
+    return {kv::FirstKey(call.request)};
+  }
+  static std::size_t Weight(const AggregateCall& call) {
+    const kv::AggregateRequest& request = call.request;
+    return request.start.size() + request.end.size() + request.filter_value.size() +
+           request.resume.size();
+  }
+  static std::size_t BulkWeight(const AggregateCall&) { return 0; }
+  static bool IsIdempotent(const AggregateCall&) { return true; }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const AggregateCall&, const Result&) { return true; }
+
+  static ReadView View(const AggregateCall& call) {
+    return {call.consistency, call.request.as_of, nullptr};
+  }
+  static ReadLength Length(const AggregateCall&) { return ReadLength::kLong; }
+  static StatusOr<Result> Evaluate(const AggregateCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    kv::AggregateRequest request = call.request;
+    request.as_of = context.as_of;
+    return store.Aggregate(request, context.conflict);
+  }
+};
+
+template <>
+struct RequestTraits<HistoryCall> {
+  using Result = kv::HistoryPage;
+  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+
+  static KeyTarget Target(const HistoryCall& call) {
+    return {call.request.keyspace, call.request.key};
+  }
+  static std::size_t Weight(const HistoryCall& call) { return call.request.key.size(); }
+  static std::size_t BulkWeight(const HistoryCall&) { return 0; }
+  static bool IsIdempotent(const HistoryCall&) { return true; }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const HistoryCall&, const Result&) { return true; }
+
+  static ReadView View(const HistoryCall& call) { return {call.consistency, Timestamp(), nullptr}; }
+  static ReadLength Length(const HistoryCall&) { return ReadLength::kShort; }
+  static StatusOr<Result> Evaluate(const HistoryCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    return store.History(call.request, context.conflict);
+  }
+};
+
+template <>
+struct RequestTraits<TxnRecordCall> {
+  using Result = TxnRecordResult;
+  // The replica holds the response back until the record that it read is committed.
+  static constexpr ExecutionPath kPath = ExecutionPath::kReplicaRead;
+
+  static EncodedKeyTarget<std::string_view> Target(const TxnRecordCall& call) {
+    return {call.anchor};
+  }
+  static std::size_t Weight(const TxnRecordCall& call) { return call.anchor.size(); }
+  static std::size_t BulkWeight(const TxnRecordCall&) { return 0; }
+  static bool IsIdempotent(const TxnRecordCall&) { return true; }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const TxnRecordCall&, const Result&) { return true; }
+};
+
+template <>
+struct RequestTraits<UnlockCall> {
+  using Result = std::monostate;
+  static constexpr ExecutionPath kPath = ExecutionPath::kLockRelease;
+
+  static EncodedKeyTarget<std::string_view> Target(const UnlockCall& call) { return {call.key}; }
+  static std::size_t Weight(const UnlockCall& call) { return call.key.size(); }
+  static std::size_t BulkWeight(const UnlockCall&) { return 0; }
+  static bool IsIdempotent(const UnlockCall&) { return true; }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const UnlockCall&, const Result&) { return true; }
+};
+
+inline ExecutionPath ExecutionPathOf(const GatewayRequest& request) {
+  return std::visit([]<class Call>(const Call&) { return RequestTraits<Call>::kPath; },
+                    request.call);
+}
+
+// The encoded command of a write; null for other requests. All writes are WriteCalls.
+inline const Bytes* WriteCommandOf(const GatewayRequest& request) {
+  const auto* const write = std::get_if<WriteCall>(&request.call);
+  return write == nullptr ? nullptr : &write->command;
+}
+
+// The approximate size of a request or a response in bytes.
 std::size_t WeightOf(const GatewayRequest& request);
+std::size_t WeightOf(const GatewayAnswer& answer);
+// See BulkWeight and IsIdempotent in request_traits.h.
+std::size_t BulkWeightOf(const GatewayRequest& request);
+bool IsIdempotent(const GatewayRequest& request);
+
+// Whether a successful response from another node has the result that the request asked for.
+bool Fits(const GatewayRequest& request, const GatewayAnswer& answer);
+
+// A request that is not a store read is linearizable, short, takes no lock and has no timestamp.
+kv::Consistency ConsistencyOf(const GatewayRequest& request);
+ReadLength ReadLengthOf(const GatewayRequest& request);
+// The lock to acquire before reading, or null.
+const LockRequest* LockOf(const GatewayRequest& request);
+// The read timestamp. Zero reads the latest state.
+Timestamp AsOf(const GatewayRequest& request);
+
+// Whether any replica may serve the request from whatever state it has.
+bool Eventual(const GatewayRequest& request);
+// Whether a follower may serve the request after a ReadIndex.
+bool MayFollowerRead(const GatewayRequest& request);
 
 }  // namespace flotilla

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/turn.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -13,11 +14,7 @@ constexpr std::size_t kSubmitBytesMax = 16 << 10;
 
 bool IsLarge(const std::vector<GatewayRequest>& requests) {
   std::size_t bytes = 0;
-  for (const GatewayRequest& request : requests) {
-    if (const auto* write = std::get_if<WriteCall>(&request.call)) bytes += write->command.size();
-    if (const auto* gets = std::get_if<BatchGetCall>(&request.call))
-      bytes += 64 * gets->keys.size();
-  }
+  for (const GatewayRequest& request : requests) bytes += BulkWeightOf(request);
   return bytes > kSubmitBytesMax;
 }
 

@@ -3,13 +3,16 @@
 #include <algorithm>
 #include <map>
 #include <numeric>
+#include <type_traits>
 #include <utility>
 
+#include "base/check.h"
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/slots.h"
 #include "kv/mvcc/page_builder.h"
 #include "kv/mvcc/page_overlay.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -17,11 +20,20 @@ namespace {
 // Before a part that was turned away is parted again: the directory needs a moment.
 constexpr Duration kScatterPause = std::chrono::milliseconds(10);
 
-class ScatteredGets final : public Scatter {
+// Splits and merges one kind of read. Every kind whose target may span shards needs a
+// specialization, with a constructor and a ReadTimestamp() like those below.
+template <class Call>
+class ScatteredRead;
+
+template <>
+class ScatteredRead<BatchGetCall> final : public Scatter {
  public:
-  ScatteredGets(const World& world, const GatewayRequest& request, Done done)
+  static Timestamp& ReadTimestamp(BatchGetCall& call) { return call.as_of; }
+
+  ScatteredRead(const World& world, const GatewayRequest& request, const BatchGetCall& call,
+                Done done)
       : Scatter(world, request, std::move(done)),
-        call_(std::get<BatchGetCall>(request.call)),
+        call_(call),
         bytes_max_(request.answer_bytes_max),
         parts_(1),
         results_(call_.keys.size()) {
@@ -72,11 +84,14 @@ class ScatteredGets final : public Scatter {
 
 // Each part is asked for a little more than its share of the page, since keys are spread evenly by
 // their hashes; the page ends where the first of them does.
-class ScatteredScan final : public Scatter {
+template <>
+class ScatteredRead<ScanCall> final : public Scatter {
  public:
-  ScatteredScan(const World& world, const GatewayRequest& request, Done done)
+  static Timestamp& ReadTimestamp(ScanCall& call) { return call.request.as_of; }
+
+  ScatteredRead(const World& world, const GatewayRequest& request, const ScanCall& call, Done done)
       : Scatter(world, request, std::move(done)),
-        call_(std::get<ScanCall>(request.call)),
+        call_(call),
         limit_(static_cast<std::uint32_t>(kv::LimitOf(call_.request))),
         parts_(1, {call_.request.first_slot, call_.request.past_last_slot}) {}
 
@@ -160,30 +175,59 @@ class ScatteredScan final : public Scatter {
   std::size_t bytes_ = 0;  // of rows that have come since it was shortened
 };
 
+// Calls `visitor` with the call, which must be a read whose target may span shards.
+template <class Variant, class Visitor>
+void VisitScatteredRead(Variant& variant, Visitor visitor) {
+  std::visit(
+      [&]<class Call>(Call& call) {
+        using Traits = RequestTraits<std::remove_const_t<Call>>;
+        using Target = decltype(Traits::Target(call));
+        constexpr bool kMayScatter =
+            Target::kMaySpanShards && Traits::kPath != ExecutionPath::kWrite;
+        CHECK(kMayScatter);
+        if constexpr (kMayScatter) visitor(call);
+      },
+      variant);
+}
+
+bool IsAsynchronousShard(const ShardDescriptor* shard, const DirectoryImage& image) {
+  return shard != nullptr && image.ReplicationOf(shard->group).asynchronous();
+}
+
+bool HasAsynchronousShard(const KeyListTarget& target, const DirectoryImage& image) {
+  return std::ranges::any_of(target.keys, [&](const std::string& key) {
+    return IsAsynchronousShard(image.Locate(kv::EncodeKey(target.keyspace, key)), image);
+  });
+}
+
+bool HasAsynchronousShard(const RangeTarget& target, const DirectoryImage& image) {
+  return std::ranges::any_of(
+      image.Overlapping(kv::SlotBound(target.keyspace, target.first_slot),
+                        kv::SlotBound(target.keyspace, target.past_last_slot)),
+      [&](const ShardDescriptor* shard) { return IsAsynchronousShard(shard, image); });
+}
+
 }  // namespace
 
 bool MeetsAsynchronous(const GatewayRequest& request, const DirectoryImage& image) {
-  const auto asynchronous = [&](const ShardDescriptor* shard) {
-    return shard != nullptr && image.ReplicationOf(shard->group).asynchronous();
-  };
-  if (const auto* const gets = std::get_if<BatchGetCall>(&request.call)) {
-    return std::ranges::any_of(gets->keys, [&](const auto& key) {
-      return asynchronous(image.Locate(kv::EncodeKey(gets->keyspace, key)));
-    });
-  }
-  const kv::ScanRequest& scan = std::get<ScanCall>(request.call).request;
-  return std::ranges::any_of(image.Overlapping(kv::SlotBound(scan.keyspace, scan.first_slot),
-                                               kv::SlotBound(scan.keyspace, scan.past_last_slot)),
-                             asynchronous);
+  bool found = false;
+  VisitScatteredRead(request.call, [&]<class Call>(const Call& call) {
+    found = HasAsynchronousShard(RequestTraits<Call>::Target(call), image);
+  });
+  return found;
+}
+
+void SetScatterTimestamp(GatewayRequest& request, Timestamp as_of) {
+  VisitScatteredRead(request.call, [&]<class Call>(Call& call) {
+    ScatteredRead<Call>::ReadTimestamp(call) = as_of;
+  });
 }
 
 void Scatter::Start(const World& world, const GatewayRequest& request, Done done) {
   std::shared_ptr<Scatter> scatter;
-  if (std::holds_alternative<BatchGetCall>(request.call)) {
-    scatter = std::make_shared<ScatteredGets>(world, request, std::move(done));
-  } else {
-    scatter = std::make_shared<ScatteredScan>(world, request, std::move(done));
-  }
+  VisitScatteredRead(request.call, [&]<class Call>(const Call& call) {
+    scatter = std::make_shared<ScatteredRead<Call>>(world, request, call, std::move(done));
+  });
   scatter->Ask({0});
 }
 

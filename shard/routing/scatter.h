@@ -30,7 +30,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
   };
   using Done = UniqueFunction<void(GatewayAnswer)>;
 
-  // `request` is a BatchGetCall, or a ScanCall of a hash keyspace; `done` runs once, on any thread.
+  // `request` reads a list of keys, or a range of a hash keyspace. `done` runs once, on any thread.
   static void Start(const World& world, const GatewayRequest& request, Done done);
 
   void OnAnswers(std::vector<GatewayAnswer> answers) final;
@@ -90,5 +90,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
 
 // Whether one of the shards that such a request is parted among replicates asynchronously.
 bool MeetsAsynchronous(const GatewayRequest& request, const DirectoryImage& image);
+// Makes all parts of such a request read at `as_of`.
+void SetScatterTimestamp(GatewayRequest& request, Timestamp as_of);
 
 }  // namespace flotilla

@@ -2,6 +2,7 @@
 #include <string>
 #include <tuple>
 #include <utility>
+#include <variant>
 
 #include "base/check.h"
 #include "base/session_token.h"
@@ -94,11 +95,25 @@ const kv::WriteResult& Write(const GatewayAnswer& answer) {
   return std::get<kv::WriteResult>(answer.result);
 }
 
+// Checks that a result fits one gRPC message. Only the values of a batch can exceed that: the other
+// results are single values or bounded pages.
+struct ResultSizeCheck {
+  Status operator()(const std::vector<kv::GetResult>& results) const {
+    return CheckResults(results);
+  }
+  Status operator()(std::monostate) const { return absl::OkStatus(); }
+  Status operator()(const kv::WriteResult&) const { return absl::OkStatus(); }
+  Status operator()(const kv::GetResult&) const { return absl::OkStatus(); }
+  Status operator()(const kv::ScanPage&) const { return absl::OkStatus(); }
+  Status operator()(const kv::AggregatePage&) const { return absl::OkStatus(); }
+  Status operator()(const kv::HistoryPage&) const { return absl::OkStatus(); }
+  Status operator()(const TxnRecordResult&) const { return absl::OkStatus(); }
+};
+
 }  // namespace
 
 Status CheckAnswer(const GatewayAnswer& answer) {
-  const auto* results = std::get_if<std::vector<kv::GetResult>>(&answer.result);
-  return results == nullptr ? absl::OkStatus() : CheckResults(*results);
+  return std::visit(ResultSizeCheck(), answer.result);
 }
 
 Status CheckResults(const std::vector<kv::GetResult>& results) {
