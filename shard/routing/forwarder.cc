@@ -1,0 +1,132 @@
+#include "shard/routing/forwarder.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "shard/request/answers.h"
+#include "shard/request/request_kinds.h"
+#include "shard/routing/forward_chunks.h"
+#include "shard/wire/forward_codec.h"
+
+namespace flotilla {
+
+Forwarder::Forwarder(std::uint64_t first_id, const Clock* clock, raft::PeerCalls* calls,
+                     LeaderCache* leaders, RetryQueue* retries)
+    : clock_(clock), calls_(calls), leaders_(leaders), retries_(retries), next_id_(first_id) {
+  calls_->Handle(raft::PeerMethod::kForwardAnswers,
+                 [this](NodeId, std::uint64_t id, const Bytes& body,
+                        const raft::PeerCalls::Reply&) { OnResponses(id, body); });
+}
+
+void Forwarder::Forward(GroupId group, NodeId to, std::vector<Ticket> tickets) {
+  std::erase_if(tickets, [](const Ticket& ticket) { return !ticket.batch->Begin(ticket.slot); });
+  const auto weigh = [](const Ticket& ticket) { return WeightOf(ticket.request()); };
+  SendInChunks(std::move(tickets), weigh, [&](std::vector<Ticket> chunk) {
+    Bytes body(EncodeForwardedRequests(group, chunk, clock_->Now()));
+    std::uint64_t id = 0;
+    {
+      const MutexLock lock(mutex_);
+      id = next_id_++;
+      const std::size_t open = chunk.size();
+      in_flight_[id] = {.group = group, .to = to, .tickets = std::move(chunk), .open = open};
+    }
+    calls_->Notify(to, raft::PeerMethod::kForwardRequests, id, std::move(body));
+  });
+}
+
+void Forwarder::OnResponses(std::uint64_t id, const Bytes& body) {
+  StatusOr<std::vector<GatewayAnswer>> decoded = DecodeForwardedAnswers(body.view());
+  if (!decoded.ok()) return;
+  std::vector<std::pair<Ticket, GatewayAnswer>> answered;
+  {
+    const MutexLock lock(mutex_);
+    const auto found = in_flight_.find(id);
+    if (found == in_flight_.end()) return;
+    Message& message = found->second;
+    for (GatewayAnswer& answer : *decoded) {
+      if (answer.id >= message.tickets.size()) continue;
+      Ticket& ticket = message.tickets[answer.id];
+      if (!ticket.batch) continue;  // A duplicate response, or the request was recalled.
+      answered.emplace_back(std::exchange(ticket, Ticket()), std::move(answer));
+      --message.open;
+    }
+    if (message.open == 0) in_flight_.erase(found);
+  }
+  std::vector<Ticket> retry;
+  AnswerCollector answers;
+  for (auto& [ticket, answer] : answered) {
+    const Reason reason = ReasonOf(answer.status);
+    if (reason == Reason::kNotLeader || reason == Reason::kNodeStopping) {
+      leaders_->Update(ticket.group, LeaderNamedBy(answer.status));
+      if (ticket.batch->Return(ticket.slot)) retry.push_back(std::move(ticket));
+      continue;
+    }
+    if (answer.status.ok() && !Fits(ticket.request(), answer)) {
+      answer.status = Error(ticket.is_write() ? Reason::kOutcomeUnknown : Reason::kInternal,
+                            "the leader sent a response that does not match the request");
+    }
+    answers.Add(ticket, std::move(answer));
+  }
+  answers.Flush();
+  retries_->Park(std::move(retry));
+}
+
+template <class Select>
+void Forwarder::Recall(Select select, bool idempotent_only) {
+  std::vector<Ticket> recalled;
+  {
+    const MutexLock lock(mutex_);
+    for (auto entry = in_flight_.begin(); entry != in_flight_.end();) {
+      Message& message = entry->second;
+      if (!select(message)) {
+        ++entry;
+        continue;
+      }
+      for (Ticket& ticket : message.tickets) {
+        if (!ticket.batch || (idempotent_only && !IsIdempotent(ticket.request()))) continue;
+        recalled.push_back(std::exchange(ticket, Ticket()));
+        --message.open;
+      }
+      entry = message.open == 0 ? in_flight_.erase(entry) : std::next(entry);
+    }
+  }
+  std::vector<Ticket> retry;
+  AnswerCollector answers;
+  for (Ticket& ticket : recalled) {
+    if (!IsIdempotent(ticket.request())) {
+      answers.Fail(ticket, GivenUp(true, "the connection to the leader broke"));
+    } else if (ticket.batch->Lost(ticket.slot)) {
+      retry.push_back(std::move(ticket));
+    }
+  }
+  answers.Flush();
+  retries_->Park(std::move(retry));
+}
+
+void Forwarder::OnUnreachable(NodeId node) {
+  Recall([&](const Message& message) { return message.to == node; }, /*idempotent_only=*/false);
+}
+
+void Forwarder::OnNewLeader(GroupId group, NodeId leader) {
+  Recall([&](const Message& message) { return message.group == group && message.to != leader; },
+         /*idempotent_only=*/true);
+}
+
+void Forwarder::DropAnswered() {
+  const MutexLock lock(mutex_);
+  std::erase_if(in_flight_, [](const auto& entry) {
+    return std::ranges::all_of(entry.second.tickets, [](const Ticket& ticket) {
+      return !ticket.batch || ticket.batch->Answered(ticket.slot);
+    });
+  });
+}
+
+void Forwarder::Clear() {
+  // Releasing the last ticket of a batch runs its sink's code, so it happens after the unlock.
+  std::map<std::uint64_t, Message> dropped;
+  const MutexLock lock(mutex_);
+  dropped.swap(in_flight_);
+}
+
+}  // namespace flotilla
