@@ -194,7 +194,13 @@ struct RequestTraits<HistoryCall> {
   static std::size_t Weight(const HistoryCall& call) { return call.request.key.size(); }
   static std::size_t BulkWeight(const HistoryCall&) { return 0; }
   static bool IsIdempotent(const HistoryCall&) { return true; }
-  static std::size_t ResultWeight(const Result&) { return 0; }
+  static std::size_t ResultWeight(const Result& page) {
+    std::size_t bytes = 0;
+    for (const kv::HistoryVersion& version : page.versions) {
+      bytes += kResultRowWeight + version.value.size();
+    }
+    return bytes;
+  }
   static bool Matches(const HistoryCall&, const Result&) { return true; }
 
   static ReadView View(const HistoryCall& call) { return {call.consistency, Timestamp(), nullptr}; }

@@ -83,6 +83,13 @@ TEST(RequestKinds, ResultsWeighTheirKeysAndValues) {
             101 + kResultRowWeight);
 }
 
+// Forwarding relies on the weight to keep a message of responses within the transport's limit.
+TEST(RequestKinds, AHistoryPageWeighsItsValues) {
+  const kv::HistoryVersion version{.value = std::string(100, 'v')};
+  EXPECT_EQ(WeightOfResult(kv::HistoryPage{.versions = {version, version}}),
+            2 * (100 + kResultRowWeight));
+}
+
 TEST(RequestKinds, EachKindIsLocatedByItsTarget) {
   constexpr kv::KeyspaceId kRanged{7};
   constexpr GroupId kLeft{10};
