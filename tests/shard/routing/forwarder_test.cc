@@ -122,6 +122,7 @@ class ForwardReceiverTest : public Fixture {
   }
 
   void Deliver(std::vector<GatewayCall> one_each) {
+    responses = std::make_shared<Responses>();  // Each message numbers its requests from 0.
     Receive(raft::PeerMethod::kForwardRequests, 9,
             EncodeForwardedRequests(kGroup, TicketsFor(std::move(one_each)), loop.Now()));
   }
