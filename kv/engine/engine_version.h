@@ -27,30 +27,26 @@ inline constexpr bool kKeepsOrphanedBlobs = kOldRocksDb;
 // Assertions fail on two I/O errors: the sync of an empty table, and the lookup of the WAL archive.
 inline constexpr bool kAssertsOnIoErrors = kOldRocksDb;
 
-// Whether a database opens although its OPTIONS file cannot be written.
+// Whether a database can open although its OPTIONS file cannot be written. RocksDB 11 cannot.
 template <class Options>
 concept HasOptionalOptionsFile = requires(Options options) { options.fail_if_options_file_error; };
 inline constexpr bool kOptionsFileIsOptional = HasOptionalOptionsFile<rocksdb::DBOptions>;
+
+template <class Options>
+void TolerateMissingOptionsFile(Options& options) {
+  if constexpr (HasOptionalOptionsFile<Options>) options.fail_if_options_file_error = false;
+}
 
 inline rocksdb::Status OpenRocksDb(rocksdb::DBOptions options, const std::string& path,
                                    const std::vector<rocksdb::ColumnFamilyDescriptor>& families,
                                    std::vector<rocksdb::ColumnFamilyHandle*>* handles,
                                    std::unique_ptr<rocksdb::DB>* db) {
-  [](auto& changed) {
-    if constexpr (HasOptionalOptionsFile<decltype(changed)>) {
-      changed.fail_if_options_file_error = false;
-    }
-  }(options);
+  TolerateMissingOptionsFile(options);
   // A snapshot or a split copies the manifest, and each copy is a database of its own.
   options.write_dbid_to_manifest = false;
+  // Only the type of the last parameter differs.
 #if ROCKSDB_MAJOR >= 10
-  const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, db);
-  // If the OPTIONS file does not fit, only the text of the error says why.
-  if (status.IsIOError() &&
-      status.ToString().find("No space left on device") != std::string::npos) {
-    return rocksdb::Status::NoSpace(status.ToString());
-  }
-  return status;
+  return rocksdb::DB::Open(options, path, families, handles, db);
 #else
   rocksdb::DB* opened = nullptr;
   const rocksdb::Status status = rocksdb::DB::Open(options, path, families, handles, &opened);

@@ -1,5 +1,6 @@
 #include "kv/engine/full_disk.h"
 
+#include <absl/strings/ascii.h>
 #include <rocksdb/file_system.h>
 
 #include <memory>
@@ -149,8 +150,10 @@ std::uint64_t FreeBytes(rocksdb::FileSystem& files, const std::string& path) {
 }
 
 bool SaysDiskFull(const rocksdb::Status& status) {
-  return status.IsNoSpace() ||
-         (status.IsIOError() && status.ToString().find(kNoRoom) != std::string::npos);
+  if (status.IsNoSpace()) return true;
+  // Only the text tells after Soften(), and when RocksDB 11 cannot write its OPTIONS file.
+  return status.IsIOError() &&
+         absl::AsciiStrToLower(status.ToString()).find(kNoRoom) != std::string::npos;
 }
 
 }  // namespace flotilla::kv

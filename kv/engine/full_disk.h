@@ -2,7 +2,7 @@
 //
 // RocksDB watches a disk without space in a thread of its own. The simulator has only one: there
 // the same error reaches RocksDB as one that may be retried, and DB::Resume() goes on when the
-// owner says so. Nor does it write files of options (lean_env.h).
+// owner says so. Like LeanEnv, it suppresses OPTIONS files where RocksDB allows that.
 //
 // That goes for all but a compaction whose result finds no room in the manifest: after that RocksDB
 // has to flush, and waits for the thread that does. So tables leave room for a manifest, and

@@ -1,5 +1,6 @@
-// LeanEnv: RocksDB's environment without its files of options, which nobody reads here: writing
-// and checking one takes RocksDB longer than all else that it does when it opens a database.
+// LeanEnv: RocksDB's environment in production. It suppresses OPTIONS files where the release
+// allows that (kOptionsFileIsOptional): 7.8 does, 11 does not. Flotilla never reads them, and
+// writing and checking one takes RocksDB longer than the rest of opening a database.
 #pragma once
 
 #include <rocksdb/env.h>

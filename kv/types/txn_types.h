@@ -13,7 +13,7 @@
 
 namespace flotilla::kv {
 
-// What a transaction's reads see, and what its commit checks (DESIGN section 7).
+// What a transaction's reads see, and what its commit checks (docs/transactions.md).
 enum class Isolation : std::uint8_t {
   kReadUncommitted = 1,
   kReadCommitted = 2,

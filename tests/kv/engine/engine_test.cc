@@ -156,6 +156,7 @@ TEST(Engine, OnlyCorruptionAndFailedIoAreFinal) {
         Rocks::CompactionTooLarge(), Rocks::IOError("f", "Disk quota exceeded"),
         Rocks::IOError("f", "Too many open files in system"),
         Rocks::IOError("f", "Cannot allocate memory"),
+        Rocks::IOError("Unable to persist Options file", Rocks::NoSpace().ToString()),
         Rocks::Corruption("Can't list files", "Too many open files")}) {
     EXPECT_TRUE(raft::MayPass(FromRocks(status, "here"))) << status.ToString();
   }
