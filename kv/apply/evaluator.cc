@@ -10,6 +10,7 @@
 #include "kv/apply/txn_steps.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
+#include "kv/mvcc/expiry_index.h"
 #include "kv/mvcc/visible_rows.h"
 #include "kv/types/limits.h"
 
@@ -55,13 +56,6 @@ WriteResult Refused(Timestamp timestamp) {
 
 bool ExpiryIsDue(const CommandBatchReader& batch, std::uint64_t next_expiry_ms) {
   return next_expiry_ms != 0 && next_expiry_ms <= MillisecondsOf(batch.first());
-}
-
-std::string ExpiryKey(std::uint64_t expires_at_ms, std::string_view encoded_key) {
-  std::string key(1, kExpiryPrefix);
-  AppendOrdered64(key, expires_at_ms);
-  key.append(encoded_key);
-  return key;
 }
 
 Evaluator::Evaluator(const Database& database, const Caches& caches, const ShardRange& range,

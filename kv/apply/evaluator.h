@@ -225,9 +225,4 @@ class Evaluator {
 // Keys may have expired by the time of the batch. `next_expiry_ms`: as the store has it.
 bool ExpiryIsDue(const CommandBatchReader& batch, std::uint64_t next_expiry_ms);
 
-// The key of a row of the expiry index: 'x' ‖ milliseconds, 8 bytes big-endian ‖ encoded key.
-// Its value is the timestamp of the version that expires.
-std::string ExpiryKey(std::uint64_t expires_at_ms, std::string_view encoded_key);
-inline constexpr char kExpiryPrefix = 'x';
-
 }  // namespace flotilla::kv

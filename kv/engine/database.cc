@@ -1,15 +1,12 @@
 #include "kv/engine/database.h"
 
 #include <fmt/format.h>
-#include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/file_system.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/rate_limiter.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/snapshot.h>
 #include <rocksdb/table.h>
-#include <rocksdb/write_buffer_manager.h>
 
 #include <algorithm>
 #include <map>
@@ -69,7 +66,7 @@ constexpr std::size_t kArenaBlockBytes = 32 << 10;
 
 // The size of a memtable at which RocksDB flushes by itself. What a memtable takes depends on the
 // allocator and on random heights in its skip list: a simulated store flushes by its own count of
-// bytes instead (StoreImpl::Commit), which repeats.
+// bytes instead (Engine::NoteWritten), which repeats.
 std::size_t MemtableBytes(const StoreOptions& options) {
   return options.inline_background_work ? 64 * options.memtable_bytes : options.memtable_bytes;
 }
@@ -308,6 +305,15 @@ std::unique_ptr<rocksdb::Iterator> Database::Iterate(rocksdb::ReadOptions option
   // the stale rows that it sees, and its files may go to a replica that runs 7.8.
   options.ignore_range_deletions = true;
   return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options, family));
+}
+
+StatusOr<std::optional<std::string>> Database::ReadMeta(const char* key,
+                                                        const std::string& path) const {
+  std::string row;
+  const rocksdb::Status read = db_->Get(rocksdb::ReadOptions(), meta_, key, &row);
+  if (read.IsNotFound()) return std::optional<std::string>();
+  RETURN_IF_ERROR(FromRocks(read, path));
+  return std::optional(std::move(row));
 }
 
 bool Database::IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const {
@@ -565,33 +571,6 @@ void Database::PrepareForLoad(bool reads) {
                   {{"memtable_prefix_bloom_size_ratio", "0.01"},
                    {"block_based_table_factory", "{prepopulate_block_cache=" + keep + ";}"}})
       .PermitUncheckedError();
-}
-
-StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& options) {
-  StoreResources resources;
-  resources.env = env;
-  // Flushes and compactions yield to requests.
-  env->LowerThreadPoolCPUPriority(rocksdb::Env::LOW, rocksdb::CpuPriority::kLow);
-  env->LowerThreadPoolCPUPriority(rocksdb::Env::HIGH, rocksdb::CpuPriority::kLow);
-  rocksdb::LRUCacheOptions cache;
-  cache.capacity = options.cache_bytes;
-  // Blocks are named by random numbers, and which of them share a part of the cache, hence what has
-  // to go, is up to those names: undivided, the cache of a simulated store does the same every
-  // time.
-  if (options.inline_background_work) cache.num_shard_bits = 0;
-  resources.block_cache = rocksdb::NewLRUCache(cache);
-  resources.write_buffer = std::make_shared<rocksdb::WriteBufferManager>(options.write_buffer_bytes,
-                                                                         resources.block_cache);
-  resources.unflushed_bytes = std::make_shared<UnflushedBytes::Total>(0);
-  resources.readers = std::make_shared<ReaderHorizon>();
-  resources.log = std::make_shared<EngineLog>(options.logger, env->GetSystemClock());
-  if (options.background_bytes_per_second_max > 0) {
-    // Not tuned by itself: RocksDB's tuning takes minutes to find out that more is needed, while
-    // writers wait.
-    resources.rate_limiter.reset(rocksdb::NewGenericRateLimiter(
-        static_cast<std::int64_t>(options.background_bytes_per_second_max)));
-  }
-  return resources;
 }
 
 }  // namespace flotilla::kv

@@ -8,10 +8,9 @@
 
 #include <atomic>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
-#include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -67,6 +66,8 @@ class Database {
   rocksdb::ColumnFamilyHandle* locks() const { return locks_; }
   rocksdb::ColumnFamilyHandle* meta() const { return meta_; }
 
+  // The row of `meta` with this key, or nothing if there is none. An error names `path`.
+  StatusOr<std::optional<std::string>> ReadMeta(const char* key, const std::string& path) const;
   // Whether it can be told without a look at the disk what this row is, or that there is none.
   bool IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const;
 

@@ -44,9 +44,6 @@ inline std::string VersionHeader(std::uint8_t kind, std::uint64_t expires_at_ms,
   if (transaction != 0) AppendFixed64(out, transaction);
   return out;
 }
-inline std::string PutHeader(std::uint64_t expires_at_ms) {
-  return VersionHeader(kPutVersion, expires_at_ms, 0);
-}
 
 inline bool DecodeVersion(std::string_view bytes, VersionView& version) {
   Reader reader(bytes);

@@ -18,7 +18,7 @@ namespace {
 
 using Map = std::map<std::string, std::string>;
 
-const std::string kPut = PutHeader(0);
+const std::string kPut = VersionHeader(kPutVersion, 0, 0);
 const std::string kTombstone(1, static_cast<char>(kTombstoneVersion));
 
 std::string ValueOf(const RangeCache::Row& row) {

@@ -7,7 +7,7 @@
 
 #include <set>
 
-#include "kv/apply/evaluator.h"
+#include "kv/mvcc/expiry_index.h"
 #include "tests/kv/store_bench.h"
 
 namespace flotilla::kv {

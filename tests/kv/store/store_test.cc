@@ -10,7 +10,7 @@
 #include <optional>
 
 #include "base/random.h"
-#include "kv/apply/evaluator.h"
+#include "kv/mvcc/expiry_index.h"
 #include "kv/types/limits.h"
 #include "tests/kv/machine.h"
 #include "tests/kv/store_bench.h"

@@ -1,4 +1,4 @@
-// Pages of rows in the order of their keys; any thread.
+// MvccReader's reads of key ranges: scans and aggregates.
 
 #include <optional>
 #include <utility>
@@ -6,10 +6,12 @@
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
+#include "kv/mvcc/aggregate.h"
 #include "kv/mvcc/page_builder.h"
+#include "kv/mvcc/page_overlay.h"
 #include "kv/mvcc/slot_scan.h"
 #include "kv/mvcc/visible_rows.h"
-#include "kv/store/store_impl.h"
+#include "kv/store/mvcc_reader.h"
 
 namespace flotilla::kv {
 namespace {
@@ -160,27 +162,27 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
 
 }  // namespace
 
-StatusOr<ScanPage> StoreImpl::Scan(const ScanRequest& request, InTheWay obstacle) {
-  std::shared_lock lock(database_mutex_);
-  RETURN_IF_ERROR(CheckOpen());
-  if (range_.frozen) return WrongShard(options_.group, range_);
+StatusOr<ScanPage> MvccReader::Scan(const ScanRequest& request, Store::InTheWay obstacle) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().frozen) return NotOwned();
   ScanRequest scan = request;
   for (int round = 0;; ++round) {
     const std::uint64_t added = locks_.added();
-    if (obstacle == nullptr) scan.as_of = Settled(scan.as_of);
+    if (obstacle == nullptr) scan.as_of = BelowIntents(scan.as_of);
     const bool obstructed =
         obstacle != nullptr && !locks_.empty() && !Planted(Plant::kIntentsOverlooked);
-    StatusOr<ScanPage> page = obstructed ? ScanAround(scan, obstacle) : ScanAny(scan);
-    // A transaction may have come and gone meanwhile, and a part of it have been seen.
+    StatusOr<ScanPage> page = obstructed ? ScanUpToIntent(scan, obstacle) : ScanVersions(scan);
+    // A transaction may have prepared and committed during the scan, which then saw a part of it.
     const bool torn = !scan.as_of && locks_.added() != added;
     const bool collected = !request.as_of && ReasonOf(page.status()) == Reason::kTimestampTooOld;
-    if ((!torn && !collected) || round == kMomentsMax) return page;
-    scan.as_of = Timestamp(visible_timestamp_.load());
+    if ((!torn && !collected) || round == kRetriesMax) return page;
+    scan.as_of = applied_.visible_timestamp();
   }
 }
 
-// The part of the page that lies before the first intent.
-StatusOr<ScanPage> StoreImpl::ScanAround(const ScanRequest& request, InTheWay obstacle) {
+StatusOr<ScanPage> MvccReader::ScanUpToIntent(const ScanRequest& request,
+                                              Store::InTheWay obstacle) {
   const UserRange range(request.keyspace, request.start, request.end, request.first_slot,
                         request.past_last_slot);
   std::optional<Obstacle> first;
@@ -193,7 +195,7 @@ StatusOr<ScanPage> StoreImpl::ScanAround(const ScanRequest& request, InTheWay ob
       if (!first || (request.reverse ? order > 0 : order < 0)) first = std::move(one);
     }
   }
-  if (!first) return ScanAny(request);
+  if (!first) return ScanVersions(request);
   ScanRequest before = request;
   KeyspaceId keyspace;
   std::string key;
@@ -205,9 +207,9 @@ StatusOr<ScanPage> StoreImpl::ScanAround(const ScanRequest& request, InTheWay ob
   const bool nothing_before =
       request.reverse ? !request.end.empty() && before.start >= request.end : key <= request.start;
   if (!nothing_before) {
-    ASSIGN_OR_RETURN(ScanPage page, ScanAny(before));
-    if (page.more || !page.rows.empty()) {
-      if (page.more) return page;
+    ASSIGN_OR_RETURN(ScanPage page, ScanVersions(before));
+    if (page.more) return page;
+    if (!page.rows.empty()) {
       page.more = true;
       page.resume_key = before.reverse ? before.start : before.end;
       return page;
@@ -217,14 +219,14 @@ StatusOr<ScanPage> StoreImpl::ScanAround(const ScanRequest& request, InTheWay ob
   return Locked(**obstacle);
 }
 
-StatusOr<ScanPage> StoreImpl::ScanAny(const ScanRequest& request) {
+StatusOr<ScanPage> MvccReader::ScanVersions(const ScanRequest& request) {
   return IsHashed(request.keyspace) ? ScanSlots(request) : ScanRange(request);
 }
 
-StatusOr<ScanPage> StoreImpl::ScanRange(const ScanRequest& request) {
+StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   const std::uint64_t now_ms = MillisecondsAt(request.as_of);
-  const std::optional<Part> part = PartOf(range_, request);
-  if (!part) return WrongShard(options_.group, range_);
+  const std::optional<Part> part = PartOf(engine_.range(), request);
+  if (!part) return NotOwned();
   const std::string& start = part->start;
   const std::string& end = part->end;
   const auto go_on_elsewhere = [&](ScanPage& page) {
@@ -232,10 +234,10 @@ StatusOr<ScanPage> StoreImpl::ScanRange(const ScanRequest& request) {
     page.more = true;
     page.resume_key = *part->resume_key;
   };
-  // One more than fit: it says whether there are more. The cache has the newest rows.
+  // One extra row tells whether there are more. The cache holds only the newest versions.
   const std::size_t wanted = LimitOf(request) + 1;
   const auto found =
-      request.as_of ? std::nullopt : range_cache_.Find(start, end, request.reverse, wanted);
+      request.as_of ? std::nullopt : caches_.ranges.Find(start, end, request.reverse, wanted);
   if (found) {
     ScanPage page;
     PageBuilder builder(request, page);
@@ -245,17 +247,16 @@ StatusOr<ScanPage> StoreImpl::ScanRange(const ScanRequest& request) {
       return page;
     }
   }
-  Filling fill = request.as_of ? Filling() : Filling(range_cache_, start, end, request.reverse);
+  Filling fill = request.as_of ? Filling() : Filling(caches_.ranges, start, end, request.reverse);
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
-  // Nor may it step through what lies next to the range and was removed.
+  // The bounds keep the iterator from stepping through removed rows next to the range.
   const rocksdb::Slice lower(start);
   const rocksdb::Slice upper(end);
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> rows =
-      database_->Iterate(options, database_->versions());
-  RETURN_IF_ERROR(CheckKept(request.as_of));
+  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   ScanPage page;
   PageBuilder builder(request, page);
   const auto scan = request.reverse ? ScanReverse : ScanForward;
@@ -265,12 +266,12 @@ StatusOr<ScanPage> StoreImpl::ScanRange(const ScanRequest& request) {
                   .as_of = request.as_of,
                   .now_ms = now_ms,
                   .fill = fill};
-  RETURN_IF_ERROR(Located(scan(walk, builder, page)));
+  RETURN_IF_ERROR(engine_.LocateCorruption(scan(walk, builder, page)));
   go_on_elsewhere(page);
   return page;
 }
 
-StatusOr<ScanPage> StoreImpl::ScanSlots(const ScanRequest& request) {
+StatusOr<ScanPage> MvccReader::ScanSlots(const ScanRequest& request) {
   if (request.first_slot >= request.past_last_slot || request.past_last_slot > kSlots) {
     return Error(Reason::kBadRequest,
                  "invalid slot range for a scan of a hash keyspace: it must be non-empty and "
@@ -278,8 +279,8 @@ StatusOr<ScanPage> StoreImpl::ScanSlots(const ScanRequest& request) {
   }
   const UserRange range(request.keyspace, request.start, request.end, request.first_slot,
                         request.past_last_slot);
-  if (!range_.ContainsAll(range.first(), range.past_last())) {
-    return WrongShard(options_.group, range_);
+  if (!engine_.range().ContainsAll(range.first(), range.past_last())) {
+    return NotOwned();
   }
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
@@ -287,11 +288,89 @@ StatusOr<ScanPage> StoreImpl::ScanSlots(const ScanRequest& request) {
   const rocksdb::Slice upper(range.past_last());
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> rows =
-      database_->Iterate(options, database_->versions());
-  RETURN_IF_ERROR(CheckKept(request.as_of));
+  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   StatusOr<ScanPage> page = ScanEachSlot(*rows, range, request, MillisecondsAt(request.as_of));
-  RETURN_IF_ERROR(Located(page.status()));
+  RETURN_IF_ERROR(engine_.LocateCorruption(page.status()));
+  return page;
+}
+
+StatusOr<ScanPage> MvccReader::ProvisionalScan(const ScanRequest& request,
+                                               Store::InTheWay obstacle) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().frozen) return NotOwned();
+  const UserRange all(request.keyspace, request.start, request.end, request.first_slot,
+                      request.past_last_slot);
+  const std::vector<Obstacle> intents = locks_.IntentsIn(all.first(), all.past_last(), {});
+  ASSIGN_OR_RETURN(ScanPage page, ScanVersions(request));
+  const PageSpan span = SpanOf(request, page);
+  const UserRange range(request.keyspace, span.start, span.end, request.first_slot,
+                        request.past_last_slot);
+  std::vector<RowChange> changes;
+  for (const Obstacle& intent : intents) {
+    if (range.PlaceOf(intent.key) != UserRange::Place::kInside) continue;
+    ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(intent, obstacle));
+    if (!change) {
+      // The intent may have become a version after the page was read.
+      ASSIGN_OR_RETURN(change, ReadNewest(intent.key));
+    }
+    changes.push_back(*std::move(change));
+  }
+  Overlay(request, std::move(changes), page);
+  return page;
+}
+
+StatusOr<AggregatePage> MvccReader::Aggregate(const AggregateRequest& asked,
+                                              Store::InTheWay obstacle) {
+  AggregateRequest request = asked;
+  if (request.first_slot >= request.past_last_slot || request.past_last_slot > kSlots) {
+    return Error(Reason::kBadRequest,
+                 "invalid slot range for an aggregate: it must be non-empty and within 0 to 65536");
+  }
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  const UserRange range(request.keyspace, request.start, request.end, request.first_slot,
+                        request.past_last_slot);
+  AggregatePage page;
+  const std::string begin = FirstKey(request);
+  if (begin >= range.past_last()) return page;
+  if (engine_.range().frozen || !engine_.range().Contains(begin)) return NotOwned();
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  std::string end;
+  const rocksdb::Slice lower(begin);
+  rocksdb::Slice upper;
+  options.iterate_lower_bound = &lower;
+  options.iterate_upper_bound = &upper;
+  std::unique_ptr<rocksdb::Iterator> rows;
+  for (int round = 0; rows == nullptr; ++round) {
+    // While there are transactions, a fixed timestamp keeps the count consistent.
+    request.as_of = asked.as_of;
+    if (!request.as_of && !locks_.empty()) request.as_of = applied_.visible_timestamp();
+    if (obstacle == nullptr) request.as_of = BelowIntents(request.as_of);
+    end = range.past_last();
+    if (!engine_.range().end.empty() && engine_.range().end < end) end = engine_.range().end;
+    auto first = obstacle == nullptr ? std::nullopt : locks_.IntentIn(begin, end, request.as_of);
+    if (first && first->key == begin) {
+      *obstacle = std::move(first);
+      return Locked(**obstacle);
+    }
+    if (first) end = first->key;
+    upper = end;
+    rows = IterateVersions(options);
+    const Status kept = safe_point_.CheckReadable(request.as_of);
+    if (kept.ok()) continue;
+    if (asked.as_of || round == kRetriesMax) return kept;
+    rows.reset();
+  }
+  rows->Seek(lower);
+  RETURN_IF_ERROR(engine_.LocateCorruption(
+      CountRows(*rows, range, request, MillisecondsAt(request.as_of), page)));
+  if (!page.more && end != range.past_last()) {
+    page.more = true;
+    page.resume = end;
+  }
   return page;
 }
 

@@ -1,16 +1,14 @@
-// Where a group could be split so that about half of its bytes lie on either side.
-//
 // A small group is read; of a large one RocksDB says about how much lies below a key, and a search
 // in the space of keys finds one. RocksDB's estimate ignores blob files: where they matter, the
 // profiles of the tables (kv/engine/table_profile.h) are used.
 
+#include "kv/engine/middle_key.h"
+
 #include <algorithm>
 #include <map>
-#include <shared_mutex>
 
 #include "kv/format/key_codec.h"
 #include "kv/format/slots.h"
-#include "kv/store/store_impl.h"
 
 namespace flotilla::kv {
 namespace {
@@ -59,17 +57,16 @@ std::string BoundaryAt(std::string_view key, const ShardRange& range) {
   return inside(bound) ? bound : std::string();
 }
 
-}  // namespace
-
-StatusOr<std::string> StoreImpl::MiddleOfBlobs() const {
-  ASSIGN_OR_RETURN(const VersionFiles files, database_->Files());
-  const RangeShare share = ShareOf(files, range_, database_->TableShare(range_));
+// Empty unless large values dominate the size.
+StatusOr<std::string> MiddleOfBlobs(const Database& database, const ShardRange& range) {
+  ASSIGN_OR_RETURN(const VersionFiles files, database.Files());
+  const RangeShare share = ShareOf(files, range, database.TableShare(range));
   constexpr std::uint64_t kNegligibleBelowOneIn = 5;
   if (share.blob_bytes * kNegligibleBelowOneIn <= share.bytes) return std::string();
   std::map<std::string_view, std::uint64_t> blob_bytes;  // by the first keys of buckets
   for (const VersionTable& table : files.tables) {
     for (const TableBucket& bucket : table.profile.buckets) {
-      if (range_.Contains(bucket.first)) blob_bytes[bucket.first] += bucket.blob_bytes;
+      if (range.Contains(bucket.first)) blob_bytes[bucket.first] += bucket.blob_bytes;
     }
   }
   // Possible split keys, each with the bytes of blobs before it.
@@ -82,43 +79,44 @@ StatusOr<std::string> StoreImpl::MiddleOfBlobs() const {
   }
   if (candidates.empty()) return std::string();
   const auto below = [&](const Candidate& candidate) {
-    ShardRange part = range_;
+    ShardRange part = range;
     part.end = candidate.first;
-    const double tables = database_->TableShare(part) * static_cast<double>(files.table_bytes());
+    const double tables = database.TableShare(part) * static_cast<double>(files.table_bytes());
     return static_cast<double>(candidate.second) + tables;
   };
   const double half = static_cast<double>(share.bytes) / 2;
   auto middle = std::partition_point(candidates.begin(), candidates.end() - 1,
                                      [&](const Candidate& one) { return below(one) < half; });
   if (middle != candidates.begin() && half - below(*(middle - 1)) < below(*middle) - half) --middle;
-  return BoundaryAt(middle->first, range_);
+  return BoundaryAt(middle->first, range);
 }
 
-StatusOr<std::string> StoreImpl::MiddleKey() {
-  std::shared_lock lock(database_mutex_);
-  RETURN_IF_ERROR(CheckOpen());
-  if (StatusOr<std::string> middle = MiddleOfBlobs(); middle.ok() && !middle->empty()) {
+}  // namespace
+
+StatusOr<std::string> FindMiddleKey(const Database& database, const ShardRange& range,
+                                    const std::string& path) {
+  if (StatusOr<std::string> middle = MiddleOfBlobs(database, range);
+      middle.ok() && !middle->empty()) {
     return middle;
   }
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
   options.fill_cache = false;
-  const rocksdb::Slice end(range_.end);
-  if (!range_.end.empty()) options.iterate_upper_bound = &end;
-  const std::unique_ptr<rocksdb::Iterator> rows =
-      database_->Iterate(options, database_->versions());
+  const rocksdb::Slice end(range.end);
+  if (!range.end.empty()) options.iterate_upper_bound = &end;
+  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.versions());
   std::vector<std::string> keys;
   std::size_t read = 0;
-  for (rows->Seek(range_.start); rows->Valid() && read < kRowsRead; rows->Next(), ++read) {
+  for (rows->Seek(range.start); rows->Valid() && read < kRowsRead; rows->Next(), ++read) {
     if (const std::string_view key = KeyOf(*rows); keys.empty() || keys.back() != key) {
       keys.emplace_back(key);
     }
   }
-  RETURN_IF_ERROR(FromRocks(rows->status(), DbPath()));
-  if (!rows->Valid()) return keys.empty() ? "" : BoundaryAt(keys[keys.size() / 2], range_);
+  RETURN_IF_ERROR(FromRocks(rows->status(), path));
+  if (!rows->Valid()) return keys.empty() ? "" : BoundaryAt(keys[keys.size() / 2], range);
 
   rows->SeekToLast();
-  RETURN_IF_ERROR(FromRocks(rows->status(), DbPath()));
+  RETURN_IF_ERROR(FromRocks(rows->status(), path));
   if (!rows->Valid()) return std::string();
   std::string low = keys.front();
   std::string high(KeyOf(*rows));
@@ -128,8 +126,8 @@ StatusOr<std::string> StoreImpl::MiddleKey() {
   const auto below = [&](const std::string& key) {
     const rocksdb::Range part(first, key);
     std::uint64_t bytes = 0;
-    database_->db()
-        .GetApproximateSizes(sizes, database_->versions(), &part, 1, &bytes)
+    database.db()
+        .GetApproximateSizes(sizes, database.versions(), &part, 1, &bytes)
         .PermitUncheckedError();
     return bytes;
   };
@@ -140,8 +138,8 @@ StatusOr<std::string> StoreImpl::MiddleKey() {
     (below(middle) < half ? low : high) = middle;
   }
   rows->Seek(high);
-  RETURN_IF_ERROR(FromRocks(rows->status(), DbPath()));
-  return rows->Valid() ? BoundaryAt(KeyOf(*rows), range_) : std::string();
+  RETURN_IF_ERROR(FromRocks(rows->status(), path));
+  return rows->Valid() ? BoundaryAt(KeyOf(*rows), range) : std::string();
 }
 
 }  // namespace flotilla::kv

@@ -1,14 +1,11 @@
-// Counts and sums of rows, evaluated where they are; any thread.
+#include "kv/mvcc/aggregate.h"
 
-#include <algorithm>
 #include <charconv>
-#include <utility>
 
+#include "kv/engine/engine_errors.h"
 #include "kv/format/key_codec.h"
-#include "kv/format/user_range.h"
 #include "kv/mvcc/page_builder.h"
 #include "kv/mvcc/visible_rows.h"
-#include "kv/store/store_impl.h"
 
 namespace flotilla::kv {
 namespace {
@@ -65,7 +62,8 @@ class Allowance {
   std::size_t bytes_ = 0;
 };
 
-// Stops where the allowance is used up.
+}  // namespace
+
 Status CountRows(rocksdb::Iterator& rows, const UserRange& range, const AggregateRequest& request,
                  std::uint64_t now_ms, AggregatePage& page) {
   VisibleRows visible(rows, request.as_of);
@@ -101,8 +99,6 @@ Status CountRows(rocksdb::Iterator& rows, const UserRange& range, const Aggregat
   return FromRocks(rows.status(), "counting");
 }
 
-}  // namespace
-
 Status AddPage(const AggregatePage& page, AggregatePage& total) {
   total.keys += page.keys;
   total.bytes += page.bytes;
@@ -110,57 +106,6 @@ Status AddPage(const AggregatePage& page, AggregatePage& total) {
   total.more = page.more;
   total.resume = page.resume;
   return AddTo(page.sum, total.sum);
-}
-
-StatusOr<AggregatePage> StoreImpl::Aggregate(const AggregateRequest& asked, InTheWay obstacle) {
-  AggregateRequest request = asked;
-  if (request.first_slot >= request.past_last_slot || request.past_last_slot > kSlots) {
-    return Error(Reason::kBadRequest,
-                 "invalid slot range for an aggregate: it must be non-empty and within 0 to 65536");
-  }
-  std::shared_lock lock(database_mutex_);
-  RETURN_IF_ERROR(CheckOpen());
-  const UserRange range(request.keyspace, request.start, request.end, request.first_slot,
-                        request.past_last_slot);
-  AggregatePage page;
-  const std::string begin = FirstKey(request);
-  if (begin >= range.past_last()) return page;
-  if (range_.frozen || !range_.Contains(begin)) return WrongShard(options_.group, range_);
-  rocksdb::ReadOptions options;
-  options.total_order_seek = true;
-  std::string end;
-  const rocksdb::Slice lower(begin);
-  rocksdb::Slice upper;
-  options.iterate_lower_bound = &lower;
-  options.iterate_upper_bound = &upper;
-  std::unique_ptr<rocksdb::Iterator> rows;
-  for (int round = 0; rows == nullptr; ++round) {
-    // Of one moment, where transactions come and go.
-    request.as_of = asked.as_of;
-    if (!request.as_of && !locks_.empty()) request.as_of = Timestamp(visible_timestamp_.load());
-    if (obstacle == nullptr) request.as_of = Settled(request.as_of);
-    end = range.past_last();
-    if (!range_.end.empty() && range_.end < end) end = range_.end;
-    auto first = obstacle == nullptr ? std::nullopt : locks_.IntentIn(begin, end, request.as_of);
-    if (first && first->key == begin) {
-      *obstacle = std::move(first);
-      return Locked(**obstacle);
-    }
-    if (first) end = first->key;
-    upper = end;
-    rows = database_->Iterate(options, database_->versions());
-    const Status kept = CheckKept(request.as_of);
-    if (kept.ok()) continue;
-    if (asked.as_of || round == kMomentsMax) return kept;
-    rows.reset();
-  }
-  rows->Seek(lower);
-  RETURN_IF_ERROR(Located(CountRows(*rows, range, request, MillisecondsAt(request.as_of), page)));
-  if (!page.more && end != range.past_last()) {
-    page.more = true;
-    page.resume = end;
-  }
-  return page;
 }
 
 }  // namespace flotilla::kv

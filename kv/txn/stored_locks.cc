@@ -1,14 +1,12 @@
-// What a store holds of transactions: loaded, parted by splits and put together by merges.
+#include "kv/txn/stored_locks.h"
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "base/crc32c.h"
 #include "kv/format/txn_rows.h"
-#include "kv/store/store_impl.h"
 
 namespace flotilla::kv {
 namespace {
@@ -82,36 +80,36 @@ bool LoadRow(const Row& row, Locks& locks) {
 
 }  // namespace
 
-Status StoreImpl::LoadLocks() {
-  Locks locks;
-  RETURN_IF_ERROR(ForEachRow(*database_, DbPath(), [&](const Row& row) {
-    if (LoadRow(row, locks)) return absl::OkStatus();
-    return Error(Reason::kDataDamaged, fmt::format("{}: a lock is malformed", DbPath()));
+Status LoadLocks(const Database& database, const std::string& path, Locks& locks) {
+  Locks loaded;
+  RETURN_IF_ERROR(ForEachRow(database, path, [&](const Row& row) {
+    if (LoadRow(row, loaded)) return absl::OkStatus();
+    return Error(Reason::kDataDamaged, fmt::format("{}: a lock is malformed", path));
   }));
-  locks_.Become(std::move(locks));
-  intents_.Clear();
+  locks.Become(std::move(loaded));
   return absl::OkStatus();
 }
 
-Status StoreImpl::RemoveLocksOutside(const ShardRange& range, rocksdb::WriteBatch& batch) {
-  return ForEachRow(*database_, DbPath(), [&](const Row& row) {
+Status RemoveLocksOutside(const Database& database, const std::string& path,
+                          const ShardRange& range, rocksdb::WriteBatch& batch) {
+  return ForEachRow(database, path, [&](const Row& row) {
     if (row.tag == LockTag::kCommits || range.Contains(row.key)) return absl::OkStatus();
-    rocksdb::Status done = batch.Delete(database_->locks(), LockRowKey(row.tag, row.key, row.txn));
+    rocksdb::Status done = batch.Delete(database.locks(), LockRowKey(row.tag, row.key, row.txn));
     LockHolder holder;
     std::string_view end;
     // A range that reaches in from before keeps its part.
     if (done.ok() && row.tag == LockTag::kRange && row.key < range.start &&
         DecodeRangeLock(row.value, holder, end) && end > range.start) {
-      done = batch.Put(database_->locks(), LockRowKey(row.tag, range.start, row.txn),
+      done = batch.Put(database.locks(), LockRowKey(row.tag, range.start, row.txn),
                        EncodeRangeLock(holder, end));
     }
     return FromRocks(done, "removing a range");
   });
 }
 
-StatusOr<std::uint32_t> StoreImpl::HashLocks() const {
+StatusOr<std::uint32_t> HashLocks(const Database& database, const std::string& path) {
   std::uint32_t crc = 0;
-  RETURN_IF_ERROR(ForEachRow(*database_, DbPath(), [&](const Row& row) {
+  RETURN_IF_ERROR(ForEachRow(database, path, [&](const Row& row) {
     crc = ExtendCrc32c(crc, LockRowKey(row.tag, row.key, row.txn));
     crc = ExtendCrc32c(crc, row.value);
     return absl::OkStatus();
@@ -119,9 +117,10 @@ StatusOr<std::uint32_t> StoreImpl::HashLocks() const {
   return crc;
 }
 
-Status StoreImpl::CopyLocks(const StoreImpl& from, rocksdb::WriteBatch& batch) const {
-  return ForEachRow(*from.database_, from.DbPath(), [&](const Row& row) {
-    return FromRocks(batch.Put(database_->locks(), LockRowKey(row.tag, row.key, row.txn),
+Status CopyLocks(const Database& from, const std::string& path, const Database& to,
+                 rocksdb::WriteBatch& batch) {
+  return ForEachRow(from, path, [&](const Row& row) {
+    return FromRocks(batch.Put(to.locks(), LockRowKey(row.tag, row.key, row.txn),
                                rocksdb::Slice(row.value.data(), row.value.size())),
                      "merging a group");
   });

@@ -1,0 +1,249 @@
+#include "kv/store/mvcc_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/planted.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/txn_rows.h"
+#include "kv/format/version_codec.h"
+#include "kv/mvcc/history.h"
+#include "kv/mvcc/page_builder.h"
+
+namespace flotilla::kv {
+namespace {
+
+// Makes results of stored versions, as long as there is room for their values.
+class Taker {
+ public:
+  Taker(std::uint64_t now_ms, const Store::GetRules& rules)
+      : now_ms_(now_ms), keys_only_(rules.keys_only), room_(rules.bytes_max) {}
+
+  // A stored version, if it is visible. False: it is malformed.
+  bool Take(Timestamp timestamp, std::string_view stored, GetResult& result) {
+    VersionView version;
+    if (!DecodeVersion(stored, version)) return false;
+    if (!version.Exists(now_ms_)) return true;
+    result.found = true;
+    result.version = timestamp;
+    result.expires_at_ms = version.expires_at_ms;
+    if (keys_only_) return true;
+    full_ = full_ || version.value.size() > room_;
+    if (full_) return true;
+    room_ -= version.value.size();
+    result.value = version.value;
+    return true;
+  }
+  // A value has found no room.
+  bool full() const { return full_; }
+
+ private:
+  const std::uint64_t now_ms_;
+  const bool keys_only_;
+  std::size_t room_;
+  bool full_ = false;
+};
+
+// A key that is to be looked for in the database.
+struct Missed {
+  const std::string* encoded;
+  RowCache::Token token;
+  std::size_t at;
+};
+
+}  // namespace
+
+Status ValuesTooLarge(std::size_t keys) {
+  return Error(Reason::kBatchTooLarge,
+               fmt::format("the values of these {} keys exceed the response limit of {} bytes: "
+                           "request fewer keys at a time",
+                           keys, kBatchBytesMax));
+}
+
+Timestamp MvccReader::BelowIntents(Timestamp as_of) const {
+  if (locks_.empty()) return as_of;
+  const Timestamp visible = applied_.visible_timestamp();
+  return std::min(as_of ? as_of : visible, locks_.CompleteUpTo());
+}
+
+StatusOr<std::vector<GetResult>> MvccReader::BatchGet(KeyspaceId keyspace,
+                                                      const std::vector<std::string_view>& keys,
+                                                      const Store::GetRules& rules) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().frozen && !Planted(Plant::kFrozenServes)) return NotOwned();
+  std::vector<std::string> encoded(keys.size());
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    AppendEncodedKey(encoded[i], keyspace, keys[i]);
+    if (!engine_.range().Contains(encoded[i]) && !Planted(Plant::kReadsUnowned)) {
+      return NotOwned();
+    }
+  }
+  const bool one_moment = rules.one_moment && keys.size() > 1;
+  Store::GetRules now = rules;
+  for (int round = 0;; ++round) {
+    const Timestamp visible = applied_.visible_timestamp();
+    // Intents are checked first: a read that finds none finds the version that it became.
+    if (rules.obstacle != nullptr && !locks_.empty() && !Planted(Plant::kIntentsOverlooked)) {
+      for (const std::string& key : encoded) {
+        if ((*rules.obstacle = locks_.IntentOn(key, now.as_of))) return Locked(**rules.obstacle);
+      }
+    } else if (rules.obstacle == nullptr && one_moment) {
+      now.as_of = BelowIntents(now.as_of);
+    }
+    Timestamp newest;
+    StatusOr<std::vector<GetResult>> results = ReadKeys(encoded, now, newest);
+    // After a concurrent write, the results may belong to different timestamps.
+    const bool torn = one_moment && !now.as_of && newest > visible;
+    const bool collected = !rules.as_of && ReasonOf(results.status()) == Reason::kTimestampTooOld;
+    if ((!torn && !collected) || round == kRetriesMax) return results;
+    now.as_of = applied_.visible_timestamp();
+  }
+}
+
+StatusOr<std::vector<GetResult>> MvccReader::ReadKeys(const std::vector<std::string>& encoded,
+                                                      const Store::GetRules& rules,
+                                                      Timestamp& newest) {
+  const Timestamp as_of = rules.as_of;
+  RETURN_IF_ERROR(safe_point_.CheckReadable(as_of));
+  Taker taker(MillisecondsAt(as_of), rules);
+  std::vector<GetResult> results(encoded.size());
+  std::vector<Missed> missed;
+  for (std::size_t i = 0; i < encoded.size(); ++i) {
+    bool intact = true;
+    bool found = false;
+    caches_.rows.Find(encoded[i], [&](Timestamp timestamp, std::string_view value) {
+      if (as_of && timestamp > as_of) return;  // there may be an older one
+      found = true;
+      newest = std::max(newest, timestamp);
+      intact = taker.Take(timestamp, value, results[i]);
+    });
+    if (!intact) return Malformed();
+    if (taker.full()) return ValuesTooLarge(encoded.size());
+    if (!found)
+      missed.push_back({.encoded = &encoded[i], .token = caches_.rows.Begin(encoded[i]), .at = i});
+  }
+  if (missed.empty()) return results;
+  // Neighbouring keys share blocks, so they are read in key order.
+  std::sort(missed.begin(), missed.end(),
+            [](const Missed& a, const Missed& b) { return *a.encoded < *b.encoded; });
+  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(PointReads());
+  RETURN_IF_ERROR(safe_point_.CheckReadable(as_of));
+  for (const Missed& one : missed) {
+    std::string_view key;
+    Timestamp timestamp;
+    const auto seek = [&](Timestamp limit) -> StatusOr<bool> {
+      if (!SeekVersion(*rows, *one.encoded, limit)) return false;
+      if (SplitVersionKey({rows->key().data(), rows->key().size()}, key, timestamp)) return true;
+      return Malformed();
+    };
+    // The newest version is nearly always the visible one, and only it can be cached.
+    ASSIGN_OR_RETURN(bool found, seek(Timestamp()));
+    const bool is_newest = !as_of || timestamp <= as_of;
+    if (found && !is_newest) {
+      ASSIGN_OR_RETURN(found, seek(as_of));
+    }
+    if (found) {
+      const std::string_view value(rows->value().data(), rows->value().size());
+      if (!taker.Take(timestamp, value, results[one.at])) return Malformed();
+      if (taker.full()) return ValuesTooLarge(encoded.size());
+      newest = std::max(newest, timestamp);
+      if (is_newest) caches_.rows.Keep(*one.encoded, one.token, timestamp, value);
+    }
+    RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key")));
+  }
+  return results;
+}
+
+StatusOr<std::optional<TxnRecord>> MvccReader::Record(std::string_view anchor, TxnId txn) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().frozen || !engine_.range().Contains(anchor)) return NotOwned();
+  return locks_.Record(anchor, txn);
+}
+
+StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::InTheWay obstacle) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  const std::string encoded = EncodeKey(request.keyspace, request.key);
+  if (engine_.range().frozen || !engine_.range().Contains(encoded)) return NotOwned();
+  if (obstacle != nullptr && !locks_.empty()) {
+    if ((*obstacle = locks_.IntentOn(encoded, {}))) return Locked(**obstacle);
+  }
+  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(PointReads());
+  HistoryPage page;
+  // The iterator already exists, so it still sees what is collected from now on.
+  page.complete_since = safe_point_.value();
+  RETURN_IF_ERROR(ReadHistory(*rows, encoded, request, page));
+  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key's history")));
+  return page;
+}
+
+StatusOr<std::optional<RowChange>> MvccReader::ReadIntent(const Obstacle& intent,
+                                                          Store::InTheWay obstacle) {
+  // The version is read first, so that it cannot be the one that this intent becomes.
+  Timestamp newest;
+  RETURN_IF_ERROR(ReadKeys({intent.key}, {}, newest).status());
+  rocksdb::PinnableSlice row;
+  const rocksdb::Status read =
+      engine_.database().db().Get(rocksdb::ReadOptions(), engine_.database().locks(),
+                                  LockRowKey(LockTag::kLock, intent.key, intent.holder.txn), &row);
+  // The intent is not written yet, or has become a version.
+  if (read.IsNotFound()) return std::optional<RowChange>();
+  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, "reading an intent")));
+  // A prepare that is repeated after its commit leaves an intent that is older than the key's
+  // versions. Only the transaction record distinguishes it from one that may still commit.
+  if (newest > Timestamp(intent.holder.txn.value())) {
+    if (obstacle != nullptr) *obstacle = intent;
+    return Locked(intent);
+  }
+  LockValue lock;
+  RowChange change;
+  KeyspaceId keyspace;
+  if (!DecodeLock({row.data(), row.size()}, lock) || !DecodeKey(intent.key, keyspace, change.key)) {
+    return Malformed();
+  }
+  if (lock.kind != LockKind::kDelete) change.value = lock.value;
+  return std::optional(std::move(change));
+}
+
+// Intents are read first: a read that finds none finds the version that it became.
+StatusOr<std::vector<GetResult>> MvccReader::ProvisionalGet(
+    KeyspaceId keyspace, const std::vector<std::string_view>& keys, Store::InTheWay obstacle) {
+  std::vector<std::pair<std::size_t, RowChange>> changes;
+  std::size_t bytes = 0;  // of their values
+  if (!locks_.empty()) {
+    const ReaderMutexLock lock(engine_.mutex());
+    RETURN_IF_ERROR(engine_.CheckOpen());
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+      const auto intent = locks_.IntentOn(EncodeKey(keyspace, keys[i]), {});
+      if (!intent) continue;
+      ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(*intent, obstacle));
+      if (!change) continue;
+      if (change->value) bytes += change->value->size();
+      if (bytes > kBatchBytesMax) return ValuesTooLarge(keys.size());
+      changes.emplace_back(i, *std::move(change));
+    }
+  }
+  ASSIGN_OR_RETURN(std::vector<GetResult> results, BatchGet(keyspace, keys, {.one_moment = false}));
+  for (auto& [at, change] : changes) {
+    results[at] = GetResult();
+    results[at].found = change.value.has_value();
+    if (results[at].found) results[at].value = *std::move(change.value);
+  }
+  return results;
+}
+
+StatusOr<std::optional<RowChange>> MvccReader::ReadNewest(const std::string& encoded_key) {
+  RowChange change;
+  KeyspaceId keyspace;
+  if (!DecodeKey(encoded_key, keyspace, change.key)) return Malformed();
+  Timestamp newest;
+  ASSIGN_OR_RETURN(std::vector<GetResult> results, ReadKeys({encoded_key}, {}, newest));
+  if (results.front().found) change.value = std::move(results.front().value);
+  return std::optional(std::move(change));
+}
+
+}  // namespace flotilla::kv
