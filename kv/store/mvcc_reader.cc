@@ -88,7 +88,8 @@ StatusOr<std::vector<GetResult>> MvccReader::BatchGet(KeyspaceId keyspace,
     // Intents are checked first: a read that finds none finds the version that it became.
     if (rules.obstacle != nullptr && !locks_.empty() && !Planted(Plant::kIntentsOverlooked)) {
       for (const std::string& key : encoded) {
-        if ((*rules.obstacle = locks_.IntentOn(key, now.as_of))) return Locked(**rules.obstacle);
+        *rules.obstacle = locks_.IntentOn(key, now.as_of);
+        if (*rules.obstacle) return Locked(**rules.obstacle);
       }
     } else if (rules.obstacle == nullptr && one_moment) {
       now.as_of = BelowIntents(now.as_of);
@@ -170,7 +171,8 @@ StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::
   const std::string encoded = EncodeKey(request.keyspace, request.key);
   if (engine_.range().frozen || !engine_.range().Contains(encoded)) return NotOwned();
   if (obstacle != nullptr && !locks_.empty()) {
-    if ((*obstacle = locks_.IntentOn(encoded, {}))) return Locked(**obstacle);
+    *obstacle = locks_.IntentOn(encoded, {});
+    if (*obstacle) return Locked(**obstacle);
   }
   const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(PointReads());
   HistoryPage page;

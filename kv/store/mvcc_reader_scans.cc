@@ -359,7 +359,7 @@ StatusOr<AggregatePage> MvccReader::Aggregate(const AggregateRequest& asked,
     if (first) end = first->key;
     upper = end;
     rows = IterateVersions(options);
-    const Status kept = safe_point_.CheckReadable(request.as_of);
+    Status kept = safe_point_.CheckReadable(request.as_of);
     if (kept.ok()) continue;
     if (asked.as_of || round == kRetriesMax) return kept;
     rows.reset();
