@@ -2,60 +2,12 @@
 
 #include <algorithm>
 #include <optional>
-#include <string>
 #include <utility>
 
-#include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
-#include "shard/request/answers.h"
+#include "shard/locking/call_kinds.h"
 
 namespace flotilla {
-
-namespace {
-
-std::string StartOf(const kv::ScanRequest& scan) {
-  return kv::IsHashed(scan.keyspace) ? kv::KeyspaceStart(scan.keyspace)
-                                     : kv::RangeStart(scan.keyspace, scan.start);
-}
-
-std::optional<LockOwner> Reading(const LockOwner& reader, std::string from, std::string& key) {
-  if (!reader.txn) return std::nullopt;
-  key = std::move(from);
-  return reader;
-}
-
-// Who waits with this request, and with which key; nobody: it is no transaction's.
-std::optional<LockOwner> WaiterOf(const GatewayRequest& request, std::string& key) {
-  if (const LockRequest* const lock = LockOf(request)) {
-    if (const auto* gets = std::get_if<BatchGetCall>(&request.call)) {
-      key = kv::EncodeKey(gets->keyspace, gets->keys.front());
-    } else {
-      key = StartOf(std::get<ScanCall>(request.call).request);
-    }
-    return lock->owner;
-  }
-  if (const auto* get = std::get_if<GetCall>(&request.call)) {
-    return Reading(get->reader, kv::EncodeKey(get->keyspace, get->key), key);
-  }
-  if (const auto* gets = std::get_if<BatchGetCall>(&request.call)) {
-    return Reading(gets->reader, kv::EncodeKey(gets->keyspace, gets->keys.front()), key);
-  }
-  if (const auto* scan = std::get_if<ScanCall>(&request.call)) {
-    return Reading(scan->reader, StartOf(scan->request), key);
-  }
-  const auto* write = std::get_if<WriteCall>(&request.call);
-  LockOwner owner;
-  std::string_view routing;
-  if (write == nullptr || !kv::PeekTxnId(write->command.view(), owner.txn) ||
-      !kv::PeekTxnCommand(write->command.view(), routing)) {
-    return std::nullopt;
-  }
-  key = routing;
-  owner.since = owner.txn;
-  return owner;
-}
-
-}  // namespace
 
 std::vector<ReportedWait> LockWaits::Waits(std::size_t count) const {
   std::vector<ReportedWait> waits;
@@ -64,11 +16,10 @@ std::vector<ReportedWait> LockWaits::Waits(std::size_t count) const {
     for (const Ticket& ticket : waiting) {
       if (waits.size() >= count) return waits;
       if (ticket.batch->Answered(ticket.slot)) continue;
-      std::string key;
-      const std::optional<LockOwner> waiter = WaiterOf(ticket.request(), key);
-      if (!waiter || waiter->txn == txn) continue;
-      waits.push_back({.waiter = *waiter,
-                       .key = std::move(key),
+      std::optional<BlockedTxn> waiter = BlockedTxnOf(ticket.request());
+      if (!waiter || waiter->owner.txn == txn) continue;
+      waits.push_back({.waiter = waiter->owner,
+                       .key = std::move(waiter->key),
                        .for_whom = {{.txn = txn, .coordinator = {}, .since = txn}}});
     }
   }
@@ -80,9 +31,8 @@ std::vector<Ticket> LockWaits::TakeOf(kv::TxnId waiter) {
   std::lock_guard lock(mutex_);
   for (auto& [txn, waiting] : waiting_) {
     std::erase_if(waiting, [&](Ticket& ticket) {
-      std::string key;
-      const std::optional<LockOwner> owner = WaiterOf(ticket.request(), key);
-      if (!owner || owner->txn != waiter) return false;
+      const std::optional<BlockedTxn> blocked = BlockedTxnOf(ticket.request());
+      if (!blocked || blocked->owner.txn != waiter) return false;
       taken.push_back(std::move(ticket));
       return true;
     });
@@ -120,9 +70,9 @@ std::vector<Ticket> LockWaits::TakeYounger(kv::TxnId txn) {
   const auto found = waiting_.find(txn);
   if (found == waiting_.end()) return younger;
   std::erase_if(found->second, [&](Ticket& ticket) {
-    const auto* write = std::get_if<WriteCall>(&ticket.request().call);
     kv::TxnId own;
-    if (write == nullptr || !kv::PeekTxnId(write->command.view(), own) || own < txn) return false;
+    if (!ticket.is_write() || !kv::PeekTxnId(WriteCommandOf(ticket), own) || own < txn)
+      return false;
     younger.push_back(std::move(ticket));
     return true;
   });

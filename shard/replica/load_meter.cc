@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "kv/format/command.h"
-#include "kv/format/key_codec.h"
-#include "kv/format/txn_command.h"
+#include "shard/locking/call_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -17,21 +15,6 @@ constexpr std::uint64_t kEvery = 64;
 constexpr double kNewest = 0.3;  // its weight in what is smoothed
 constexpr double kNothing = 0.01;
 
-std::string KeyOf(const GatewayRequest& request) {
-  if (const auto* get = std::get_if<GetCall>(&request.call)) {
-    return kv::EncodeKey(get->keyspace, get->key);
-  }
-  if (const auto* write = std::get_if<WriteCall>(&request.call)) {
-    kv::KeyspaceId keyspace;
-    std::string_view key;
-    if (kv::PeekTxnCommand(write->command.view(), key)) return std::string(key);
-    if (kv::PeekCommand(write->command.view(), keyspace, key)) {
-      return kv::EncodeKey(keyspace, key);
-    }
-  }
-  return {};
-}
-
 }  // namespace
 
 void LoadMeter::Count(const std::vector<Ticket>& tickets) {
@@ -40,7 +23,7 @@ void LoadMeter::Count(const std::vector<Ticket>& tickets) {
   const std::uint64_t before =
       writes_.fetch_add(writes) + reads_.fetch_add(tickets.size() - writes);
   if (before / kEvery == (before + tickets.size()) / kEvery) return;
-  std::string key = KeyOf(tickets[before % tickets.size()].request());
+  std::string key = LoadSampleKeyOf(tickets[before % tickets.size()].request());
   if (key.empty()) return;
   std::lock_guard lock(mutex_);
   if (sample_.size() < kSampleMax) {
