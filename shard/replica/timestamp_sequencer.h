@@ -4,8 +4,9 @@
 //   A group never writes at or below a timestamp that it has served a read at or closed.
 //
 // Precisely: admitting a snapshot read at t, or closing t, names a log index, and no entry after
-// that index has a timestamp at or below t. The reader waits until the index is applied. The oracle
-// must have issued t before the read or the close arrived.
+// that index has a timestamp at or below t. The reader waits until the index is applied; a serving
+// leader has already applied all earlier terms. The oracle must have issued t before the read or
+// the close arrived.
 //
 // Threads: TryClose() and closed() may be called from any thread, the rest on the raft strand.
 //
