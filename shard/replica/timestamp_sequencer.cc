@@ -149,6 +149,8 @@ void TimestampSequencer::UseSpares(bool wanted, raft::Index log_end,
 bool TimestampSequencer::ClaimBrought(Timestamp brought, raft::Index log_end) {
   if (!brought || !last_entry_was_single_ || request_open()) return false;
   if (!timestamps_are_unique() || log_end != last_proposed_) return false;
+  // Only a write after the control entry lifts `last_timestamp_` above what a merge has brought in.
+  if (last_proposed_ == last_control_) return false;
   const Timestamp floor = WithdrawAndReadFloor();
   return brought > last_timestamp_ && (brought > floor || Planted(Plant::kBroughtUnderReads));
 }

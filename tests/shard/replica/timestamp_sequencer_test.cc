@@ -66,6 +66,7 @@ class SequencedLeader {
 
   void Append(Timestamp first, std::uint64_t commands) {
     ASSERT_TRUE(sequencer.BeginEntry(first, commands).ok());
+    if (refuses) return;
     newest = first + (commands - 1);
     log.push_back({.first = first, .last = newest});
     sequencer.OnEntryProposed(end(), first, commands);
@@ -127,6 +128,7 @@ class SequencedLeader {
   raft::Index term_start;
   std::vector<Entry> log;
   Timestamp newest;
+  bool refuses = false;  // The group refuses proposals.
   // A read and a close that wait for admission, or zero.
   Timestamp read;
   Timestamp close;
@@ -260,6 +262,18 @@ TEST_F(TimestampSequencerTest, ABroughtTimestampNeedsAQuietGroupThatHasHeardTheO
   EXPECT_TRUE(Claim(1000));
   Request(500);
   EXPECT_FALSE(Claim(1000));
+}
+
+// The merged group may have served reads above everything that this sequencer knows of.
+TEST_F(TimestampSequencerTest, ARefusedEntryDoesNotAllowBroughtTimestampsAfterAMerge) {
+  Write(100);
+  AppendControl();
+  refuses = true;
+  Write(300);
+  EXPECT_FALSE(Claim(200));
+  refuses = false;
+  Write(400);
+  EXPECT_TRUE(Claim(401));
 }
 
 TEST_F(TimestampSequencerTest, TryCloseNamesTheTermAndTheEndOfTheLog) {
@@ -396,6 +410,7 @@ class SequencerModel {
 
   void Step() {
     leader_.clock.RunFor(std::chrono::milliseconds(random_.Below(8)));
+    leader_.refuses = random_.Chance(0.1);
     if (random_.Chance(0.02)) {
       ReadElsewhere();
       leader_.Elect();
