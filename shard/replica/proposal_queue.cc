@@ -74,7 +74,7 @@ class EntryProposal final : public kv::WriteProposal {
 }  // namespace
 
 ProposalQueue::ProposalQueue(GroupId id, raft::Group& group, TimestampSequencer& sequencer,
-                             ConcurrencyManager& concurrency, EarlyReads& early_reads,
+                             ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
                              AsyncReplication& async, WriteResponder& responder)
     : id_(id),
       group_(group),

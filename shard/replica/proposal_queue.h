@@ -16,7 +16,7 @@
 #include "raft/group.h"
 #include "shard/replica/async_replication.h"
 #include "shard/replica/concurrency_manager.h"
-#include "shard/replica/early_reads.h"
+#include "shard/replica/early_read_tracker.h"
 #include "shard/replica/timestamp_sequencer.h"
 #include "shard/replica/write_responder.h"
 
@@ -25,8 +25,8 @@ namespace flotilla {
 class ProposalQueue {
  public:
   ProposalQueue(GroupId id, raft::Group& group, TimestampSequencer& sequencer,
-                ConcurrencyManager& concurrency, EarlyReads& early_reads, AsyncReplication& async,
-                WriteResponder& responder);
+                ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
+                AsyncReplication& async, WriteResponder& responder);
 
   void Add(Ticket write) { writes_.push_back(std::move(write)); }
   bool empty() const { return writes_.empty(); }
@@ -67,7 +67,7 @@ class ProposalQueue {
   raft::Group& group_;
   TimestampSequencer& sequencer_;
   ConcurrencyManager& concurrency_;
-  EarlyReads& early_reads_;
+  EarlyReadTracker& early_reads_;
   AsyncReplication& async_;
   WriteResponder& responder_;
 

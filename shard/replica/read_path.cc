@@ -49,7 +49,7 @@ void CompleteAll(std::vector<Request>& requests, const Result& result) {
 }  // namespace
 
 ReadPath::ReadPath(raft::Group& group, const Leadership& leadership,
-                   ConcurrencyManager& concurrency, EarlyReads& early_reads,
+                   ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
                    ReadEvaluator& evaluator, Executor& executor, const Clock& clock)
     : group_(group),
       leadership_(leadership),

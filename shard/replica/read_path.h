@@ -20,7 +20,7 @@
 #include "base/executor.h"
 #include "raft/group.h"
 #include "shard/replica/concurrency_manager.h"
-#include "shard/replica/early_reads.h"
+#include "shard/replica/early_read_tracker.h"
 #include "shard/replica/leadership.h"
 #include "shard/replica/read_evaluator.h"
 #include "shard/replica/replica_inbox.h"
@@ -33,7 +33,7 @@ class ReadPath {
   using Close = ReplicaInbox::Close;
 
   ReadPath(raft::Group& group, const Leadership& leadership, ConcurrencyManager& concurrency,
-           EarlyReads& early_reads, ReadEvaluator& evaluator, Executor& executor,
+           EarlyReadTracker& early_reads, ReadEvaluator& evaluator, Executor& executor,
            const Clock& clock);
 
   void AddRead(Ticket read);
@@ -89,7 +89,7 @@ class ReadPath {
   raft::Group& group_;
   const Leadership& leadership_;
   ConcurrencyManager& concurrency_;
-  EarlyReads& early_reads_;
+  EarlyReadTracker& early_reads_;
   ReadEvaluator& evaluator_;
   Executor& executor_;
   const Clock& clock_;

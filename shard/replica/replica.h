@@ -29,7 +29,7 @@
 #include "shard/oracle/timestamp_source.h"
 #include "shard/replica/async_replication.h"
 #include "shard/replica/concurrency_manager.h"
-#include "shard/replica/early_reads.h"
+#include "shard/replica/early_read_tracker.h"
 #include "shard/replica/leadership.h"
 #include "shard/replica/membership.h"
 #include "shard/replica/proposal_queue.h"
@@ -200,7 +200,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   ReplicaInbox inbox_;
   AsyncReplication async_;
   ConcurrencyManager concurrency_;
-  EarlyReads early_reads_;
+  EarlyReadTracker early_reads_;
   ReadEvaluator evaluator_;
   StaleReads stale_reads_;
   ReadPath read_path_;

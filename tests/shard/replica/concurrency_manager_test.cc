@@ -1,4 +1,4 @@
-// ConcurrencyManager and EarlyReads.
+// ConcurrencyManager and EarlyReadTracker.
 
 #include "tests/shard/replica/replica_parts.h"
 
@@ -65,9 +65,9 @@ TEST_F(ConcurrencyManagerTest, NoRequestWaitsForAResolvedIntentOrOnAFollower) {
   EXPECT_EQ(redirected_.size(), 1u);
 }
 
-class EarlyReadsTest : public ReplicaPartsTest {
+class EarlyReadTrackerTest : public ReplicaPartsTest {
  protected:
-  EarlyReadsTest() { EXPECT_TRUE(Lock(LockingGet(holder_, "a"))); }
+  EarlyReadTrackerTest() { EXPECT_TRUE(Lock(LockingGet(holder_, "a"))); }
   bool SeesProposedValue() {
     AnswerCollector answers;
     return early_reads_.TryAnswer(LockingGet(Begin(), "a", {.owner = {}, .early = true}).ticket,
@@ -77,7 +77,7 @@ class EarlyReadsTest : public ReplicaPartsTest {
   const kv::TxnId holder_ = Begin();
 };
 
-TEST_F(EarlyReadsTest, AnEarlyReaderSeesTheCommitAsSoonAsItIsProposed) {
+TEST_F(EarlyReadTrackerTest, AnEarlyReaderSeesTheCommitAsSoonAsItIsProposed) {
   const Sent next = LockingGet(Begin(), "a", {.owner = {}, .early = true});
   EXPECT_FALSE(Lock(next));
   Propose(Commit(holder_, "a", "1"));
@@ -89,20 +89,20 @@ TEST_F(EarlyReadsTest, AnEarlyReaderSeesTheCommitAsSoonAsItIsProposed) {
   EXPECT_FALSE(SeesProposedValue());
 }
 
-TEST_F(EarlyReadsTest, ALaterWriteOfTheKeyHidesTheValue) {
+TEST_F(EarlyReadTrackerTest, ALaterWriteOfTheKeyHidesTheValue) {
   Propose(Commit(holder_, "a", "1"));
   EXPECT_TRUE(SeesProposedValue());
   early_reads_.OnProposed(group_.core().last_index().Next(), Issue(), {Put("a", "2").ticket});
   EXPECT_FALSE(SeesProposedValue());
 }
 
-TEST_F(EarlyReadsTest, ARefusedCommitHidesAllValues) {
+TEST_F(EarlyReadTrackerTest, ARefusedCommitHidesAllValues) {
   Propose(Commit(holder_, "a", "1"));
   early_reads_.OnRefused({Timestamp(1)});
   EXPECT_FALSE(SeesProposedValue());
 }
 
-TEST_F(EarlyReadsTest, AnAsynchronousLeaderExposesNothing) {
+TEST_F(EarlyReadTrackerTest, AnAsynchronousLeaderExposesNothing) {
   sequencer_.SetAsynchronous(true);
   Propose(Commit(holder_, "a", "1"));
   EXPECT_FALSE(SeesProposedValue());

@@ -152,7 +152,7 @@ class ReplicaPartsTest : public testing::Test,
   ReplicaInbox inbox_{kv::kParent, group_, store_};
   AsyncReplication async_{group_, leadership_, sequencer_, process_, NullLogger()};
   ConcurrencyManager concurrency_{store_, group_, leadership_, inbox_, *this, process_};
-  EarlyReads early_reads_{store_, group_, leadership_, concurrency_};
+  EarlyReadTracker early_reads_{store_, group_, leadership_, concurrency_};
   ReadEvaluator evaluator_{store_, leadership_, inbox_, concurrency_, async_};
   StaleReads stale_reads_{store_,   group_,  sequencer_.closed(), leadership_, inbox_,
                           process_, process_};

@@ -1,6 +1,6 @@
-// EarlyReads: passes a contended key to the next transaction as soon as the previous commit is in
-// the leader's log, together with the value that the commit will write. The technique is known as
-// controlled lock violation; shard/locking/README.md explains why it is safe.
+// EarlyReadTracker: passes a contended key to the next transaction as soon as the previous commit
+// is in the leader's log, together with the value that the commit will write. The technique is
+// known as controlled lock violation; shard/locking/README.md explains why it is safe.
 //
 // A value is exposed only if its commit is the last proposed write of the key, and only if nothing
 // but a lost lock can still refuse that commit.
@@ -20,10 +20,10 @@
 
 namespace flotilla {
 
-class EarlyReads {
+class EarlyReadTracker {
  public:
-  EarlyReads(const kv::Store& store, const raft::Group& group, const Leadership& leadership,
-             ConcurrencyManager& concurrency)
+  EarlyReadTracker(const kv::Store& store, const raft::Group& group, const Leadership& leadership,
+                   ConcurrencyManager& concurrency)
       : store_(store), group_(group), leadership_(leadership), concurrency_(concurrency) {}
 
   // Records the values of an entry that was just proposed, and serves the early readers that waited

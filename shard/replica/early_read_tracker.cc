@@ -1,4 +1,4 @@
-#include "shard/replica/early_reads.h"
+#include "shard/replica/early_read_tracker.h"
 
 #include <algorithm>
 #include <string>
@@ -16,7 +16,8 @@ constexpr std::size_t kEarlyBytesMax = 64 * 1024;
 
 }  // namespace
 
-void EarlyReads::OnProposed(raft::Index index, Timestamp first, const std::vector<Ticket>& writes) {
+void EarlyReadTracker::OnProposed(raft::Index index, Timestamp first,
+                                  const std::vector<Ticket>& writes) {
   if (concurrency_.locks().empty()) return Clear();
   proposed_.Drop(group_.applied());
   GroupLocks::Freed freed;
@@ -47,7 +48,7 @@ void EarlyReads::OnProposed(raft::Index index, Timestamp first, const std::vecto
   concurrency_.Resume(std::move(freed));
 }
 
-bool EarlyReads::IsCertain(std::string_view command, kv::TxnCommand& commit) const {
+bool EarlyReadTracker::IsCertain(std::string_view command, kv::TxnCommand& commit) const {
   kv::TxnId txn;
   if (command.size() > kEarlyBytesMax || !kv::PeekOnePhase(command, txn)) return false;
   if (!kv::DecodeTxnCommand(command, commit).ok()) return false;
@@ -66,7 +67,7 @@ bool EarlyReads::IsCertain(std::string_view command, kv::TxnCommand& commit) con
          std::ranges::all_of(prepare.writes, is_locked);
 }
 
-void EarlyReads::ForgetKeysOf(std::string_view command) {
+void EarlyReadTracker::ForgetKeysOf(std::string_view command) {
   if (proposed_.empty()) return;
   if (command.size() > kEarlyBytesMax) return Clear();
   for (const LockSpan& span : SpansOf(command).spans) {
@@ -76,7 +77,7 @@ void EarlyReads::ForgetKeysOf(std::string_view command) {
   }
 }
 
-bool EarlyReads::TryAnswer(const Ticket& read, AnswerCollector& answers) {
+bool EarlyReadTracker::TryAnswer(const Ticket& read, AnswerCollector& answers) {
   const auto& call = std::get<BatchGetCall>(read.request().call);
   if (call.keys.size() != 1 || !call.lock->early) return false;
   const ProposedValues::Value* const found =
