@@ -120,7 +120,7 @@ struct Server::Parts {
   std::unique_ptr<Node> node;
   RequestMetrics metrics;
   LastingCounts lasting;
-  std::unique_ptr<KvService> kv;
+  std::unique_ptr<v1::KV::CallbackService> kv;
   std::unique_ptr<TransactionsService> transactions;
   std::unique_ptr<ClusterService> cluster;
   std::unique_ptr<DirectoryService> directory;
@@ -191,7 +191,7 @@ Status Server::Parts::Listen(const std::string& version) {
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
-  kv = std::make_unique<KvService>(options, &node->gateway(), &clock, &metrics);
+  kv = MakeKvService(options, &node->gateway(), &clock, &metrics);
   transactions = std::make_unique<TransactionsService>(
       TransactSession::Options{.default_timeout = config.request_timeout,
                                .requests_max = config.requests_max},

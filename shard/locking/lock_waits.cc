@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "kv/format/txn_command.h"
-#include "shard/locking/call_kinds.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 
@@ -71,8 +71,7 @@ std::vector<Ticket> LockWaits::TakeYounger(kv::TxnId txn) {
   if (found == waiting_.end()) return younger;
   std::erase_if(found->second, [&](Ticket& ticket) {
     kv::TxnId own;
-    if (!ticket.is_write() || !kv::PeekTxnId(WriteCommandOf(ticket), own) || own < txn)
-      return false;
+    if (!ticket.is_write() || !kv::PeekTxnId(ticket.command(), own) || own < txn) return false;
     younger.push_back(std::move(ticket));
     return true;
   });

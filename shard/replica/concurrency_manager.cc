@@ -8,8 +8,8 @@
 
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/request/answers.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -102,7 +102,7 @@ std::vector<Ticket> ConcurrencyManager::OnWriteApplied(const Ticket& write) {
   GroupLocks::Freed freed = locks_.Done(write);
   // A one-phase commit leaves no intents, so nothing else reports the end of its transaction.
   kv::TxnId txn;
-  if (kv::PeekOnePhase(WriteCommandOf(write), txn)) freed.Add(locks_.Release(txn));
+  if (kv::PeekOnePhase(write.command(), txn)) freed.Add(locks_.Release(txn));
   std::vector<Ticket> reads;
   std::erase_if(freed.reads, [&](GroupLocks::Waited& read) {
     if (!LedSince(read.came) || !read.ticket.batch->Begin(read.ticket.slot)) return false;

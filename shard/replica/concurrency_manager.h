@@ -46,7 +46,7 @@ class ConcurrencyManager {
   // `arrival`, the log's end when the read arrived, lets OnWriteApplied() hand the read back.
   bool Acquire(const Ticket& read, std::vector<LockSpan> spans, AnswerCollector& answers,
                const raft::LogEnd& arrival = {});
-  // Acquire() for the keys of a CallHandling::kLockingGet.
+  // Acquire() for the keys of a ExecutionPath::kLockingGet.
   bool AcquireKeys(const Ticket& read, AnswerCollector& answers, const raft::LogEnd& arrival);
   // Whether no lock conflicts with the write. Returns false if it was parked or has failed.
   bool AdmitWrite(const Ticket& write);

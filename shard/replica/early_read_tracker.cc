@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "kv/format/key_codec.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/locking/write_spans.h"
 
 namespace flotilla {
@@ -22,7 +21,7 @@ void EarlyReadTracker::OnProposed(raft::Index index, Timestamp first,
   proposed_.Drop(group_.applied());
   GroupLocks::Freed freed;
   for (std::size_t i = 0; i < writes.size(); ++i) {
-    const std::string_view command = WriteCommandOf(writes[i]);
+    const std::string_view command = writes[i].command();
     kv::TxnCommand commit;
     if (!IsCertain(command, commit)) {
       ForgetKeysOf(command);

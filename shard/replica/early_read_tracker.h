@@ -34,7 +34,7 @@ class EarlyReadTracker {
   void OnRefused(const std::vector<Timestamp>& commits) { proposed_.Refuse(commits); }
   void Clear() { proposed_.Clear(); }
 
-  // Responds to a CallHandling::kLockingGet that holds its lock. Returns false if it has to read
+  // Responds to a ExecutionPath::kLockingGet that holds its lock. Returns false if it has to read
   // the applied state instead.
   bool TryAnswer(const Ticket& read, AnswerCollector& answers);
 

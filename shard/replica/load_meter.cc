@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
-#include "shard/locking/call_kinds.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {

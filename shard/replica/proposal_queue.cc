@@ -9,7 +9,6 @@
 #include "base/planted.h"
 #include "kv/format/command.h"
 #include "kv/format/txn_command.h"
-#include "shard/locking/call_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -24,7 +23,7 @@ constexpr std::size_t kRangesBytes = kEntryBytesMax / 8;
 // into the next entry.
 constexpr std::uint64_t kEntriesInFlight = 2;
 
-bool IsTxnStep(const Ticket& write) { return kv::IsTxnCommand(WriteCommandOf(write)); }
+bool IsTxnStep(const Ticket& write) { return kv::IsTxnCommand(write.command()); }
 
 // A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
 void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Duration behind) {
@@ -48,10 +47,10 @@ void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Durati
 
 Bytes EncodeWriteEntry(Timestamp first, const std::vector<Ticket>& writes, Duration behind) {
   std::size_t command_bytes = 0;
-  for (const Ticket& write : writes) command_bytes += WriteCommandOf(write).size();
+  for (const Ticket& write : writes) command_bytes += write.command().size();
   kv::CommandBatchWriter writer(first);
   writer.Reserve(writes.size(), command_bytes);
-  for (const Ticket& write : writes) AddCommand(writer, WriteCommandOf(write), behind);
+  for (const Ticket& write : writes) AddCommand(writer, write.command(), behind);
   return std::move(writer).Finish();
 }
 
@@ -108,7 +107,7 @@ std::uint64_t ProposalQueue::MoveUpCommits(std::size_t begin, Timestamp at, std:
   const auto first = writes_.begin() + static_cast<std::ptrdiff_t>(begin);
   std::vector<Ticket> others;
   const auto next = std::remove_if(first, writes_.end(), [&](Ticket& write) {
-    if (kv::MayCommitAt(WriteCommandOf(write), at) || Planted(Plant::kSpareForLater)) return false;
+    if (kv::MayCommitAt(write.command(), at) || Planted(Plant::kSpareForLater)) return false;
     others.push_back(std::move(write));
     return true;
   });
@@ -123,7 +122,7 @@ void ProposalQueue::Propose(Timestamp first, std::uint64_t count, Duration behin
     for (; !writes_.empty() && count > 0 && batch.size() < kEntryCommandsMax; --count) {
       Ticket& write = writes_.front();
       if (concurrency_.AdmitWrite(write)) {
-        const std::string_view command = WriteCommandOf(write);
+        const std::string_view command = write.command();
         const std::size_t size =
             std::max(command.size(), kv::DeletesRanges(command) ? kRangesBytes : 0);
         if (!batch.empty() && bytes + size > kEntryBytesMax) break;

@@ -9,8 +9,8 @@
 #include "kv/mvcc/page_builder.h"
 #include "kv/mvcc/page_overlay.h"
 #include "kv/types/limits.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/request/answers.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -45,19 +45,19 @@ void ReadEvaluator::Evaluate(const std::vector<Ticket>& reads) {
     concurrency_.WaitForIntent(blocked.obstacle, blocked.ticket);
   }
   for (const Ticket& read : reads) {
-    switch (HandlingOf(read.request())) {
-      case CallHandling::kLockingGet:
+    switch (ExecutionPathOf(read.request())) {
+      case ExecutionPath::kLockingGet:
         LockingGet(read, answers);
         break;
-      case CallHandling::kLockingScan:
+      case ExecutionPath::kLockingScan:
         LockingScan(read, answers);
         break;
-      case CallHandling::kTxnRecord:
+      case ExecutionPath::kTxnRecord:
         TxnRecord(read, answers);
         break;
-      case CallHandling::kRead:   // ReadAnswers() has evaluated it.
-      case CallHandling::kWrite:  // These two are not reads.
-      case CallHandling::kUnlock:
+      case ExecutionPath::kRead:   // ReadAnswers() has evaluated it.
+      case ExecutionPath::kWrite:  // These two are not reads.
+      case ExecutionPath::kUnlock:
         break;
     }
   }

@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/request/answers.h"
 #include "shard/request/long_reads.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -73,7 +73,7 @@ void ReadPath::TakeLocks(raft::Index last_proposed) {
   AnswerCollector answers;
   for (Ticket& read : std::exchange(locking_, {})) {
     if (read.batch->Answered(read.slot)) continue;
-    if (HandlingOf(read.request()) == CallHandling::kLockingGet) {
+    if (ExecutionPathOf(read.request()) == ExecutionPath::kLockingGet) {
       const raft::LogEnd arrival{.term = group_.core().term(), .index = group_.core().last_index()};
       if (!concurrency_.AcquireKeys(read, answers, arrival)) continue;
       if (early_reads_.TryAnswer(read, answers)) continue;
@@ -157,13 +157,13 @@ void ReadPath::ServeWithoutQuorum() {
   AnswerCollector answers;
   std::erase_if(ready_.reads, [&](Ticket& read) {
     const GatewayRequest& request = read.request();
-    const CallHandling handling = HandlingOf(request);
-    if (handling == CallHandling::kTxnRecord) return false;
+    const ExecutionPath path = ExecutionPathOf(request);
+    if (path == ExecutionPath::kTxnRecord) return false;
     if (request.read_by == ReadBy::kConfirmed) {
       answers.Fail(read, NothingConfirmed(leadership_.id()));
       return true;
     }
-    if (handling != CallHandling::kRead || AsOf(request)) return false;
+    if (path != ExecutionPath::kRead || AsOf(request)) return false;
     if (read.batch->Begin(read.slot)) local.push_back(std::move(read));
     return true;
   });

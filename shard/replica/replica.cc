@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "shard/locking/call_kinds.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -94,16 +94,16 @@ void Replica::OnRun() {
 }
 
 void Replica::Dispatch(Ticket&& ticket) {
-  switch (HandlingOf(ticket.request())) {
-    case CallHandling::kWrite:
+  switch (ExecutionPathOf(ticket.request())) {
+    case ExecutionPath::kWrite:
       return queue_.Add(std::move(ticket));
-    case CallHandling::kRead:
-    case CallHandling::kTxnRecord:
+    case ExecutionPath::kRead:
+    case ExecutionPath::kTxnRecord:
       return read_path_.AddRead(std::move(ticket));
-    case CallHandling::kLockingGet:
-    case CallHandling::kLockingScan:
+    case ExecutionPath::kLockingGet:
+    case ExecutionPath::kLockingScan:
       return read_path_.AddLockingRead(std::move(ticket));
-    case CallHandling::kUnlock: {
+    case ExecutionPath::kUnlock: {
       Unlock(std::get<UnlockCall>(ticket.request().call).txn);
       GatewayAnswer answer;
       answer.origin = leadership_.Origin(store_->last_timestamp());

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "kv/format/txn_command.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/oracle/timestamp_oracle.h"
 
 namespace flotilla {
@@ -101,7 +100,7 @@ void WritePath::ProposeWithSpares() {
 
 void WritePath::ProposeWithBrought() {
   if (queue_.size() != 1 || queue_.EntriesInFlight() > 0) return;
-  const Timestamp brought = kv::BroughtTimestamp(WriteCommandOf(queue_.front()));
+  const Timestamp brought = kv::BroughtTimestamp(queue_.front().command());
   if (sequencer_.ClaimBrought(brought, log_end())) queue_.Propose(brought, 1);
 }
 

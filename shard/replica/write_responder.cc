@@ -4,7 +4,6 @@
 
 #include "base/planted.h"
 #include "kv/format/txn_command.h"
-#include "shard/locking/call_kinds.h"
 #include "shard/request/answers.h"
 
 namespace flotilla {
@@ -38,7 +37,7 @@ void WriteResponder::Complete(Entry& entry, const std::vector<kv::WriteResult>& 
       concurrency_.OnWriteEnded(write);
       kv::TxnId txn;
       if (result.outcome != kv::WriteOutcome::kRepeated && !concurrency_.locks().empty() &&
-          kv::PeekOnePhase(WriteCommandOf(write), txn)) {
+          kv::PeekOnePhase(write.command(), txn)) {
         inbox_.AddRefusedCommit(entry.first + i);  // Early readers may have seen its values.
       }
     }
@@ -48,7 +47,7 @@ void WriteResponder::Complete(Entry& entry, const std::vector<kv::WriteResult>& 
     }
     GatewayAnswer answer = WriteAnswer(result, store_, leadership_.id(), leadership_.self());
     // What a transaction is told must survive the loss of this leader.
-    if (!async_.IsCommitted(entry.index) && kv::IsTxnCommand(WriteCommandOf(write)) &&
+    if (!async_.IsCommitted(entry.index) && kv::IsTxnCommand(write.command()) &&
         !Planted(Plant::kTxnAnsweredAhead)) {
       async_.AnswerOnceCommitted(entry.index, write, std::move(answer), answers);
     } else {

@@ -209,7 +209,7 @@ std::vector<Blocked> ReadAnswers(kv::Store& store, const std::vector<Ticket>& ti
   std::vector<ReadServer::Gets> looks;  // hardly ever more than one
   for (const Ticket& ticket : tickets) {
     if (ticket.batch->Answered(ticket.slot) || LockOf(ticket.request()) != nullptr ||
-        ExecutionPathOf(ticket.request()) == ExecutionPath::kReplicaRead) {
+        ExecutionPathOf(ticket.request()) == ExecutionPath::kTxnRecord) {
       continue;
     }
     // An optimization for one kind: linearizable gets share a lookup.

@@ -80,9 +80,7 @@ class PendingBatch {
   // Whoever gets something other than kAnswered delivers the answer.
   State Finish(std::uint32_t slot) { return slots_[slot].state.exchange(State::kAnswered); }
   bool Answered(std::uint32_t slot) const { return slots_[slot].state.load() == State::kAnswered; }
-  bool IsWrite(std::uint32_t slot) const {
-    return ExecutionPathOf(requests_[slot]) == ExecutionPath::kWrite;
-  }
+  bool IsWrite(std::uint32_t slot) const { return WriteCommandOf(requests_[slot]) != nullptr; }
   // An earlier attempt of this write may have happened.
   bool LostWrite(std::uint32_t slot) const { return slots_[slot].lost.load() && IsWrite(slot); }
 
@@ -114,6 +112,8 @@ struct Ticket {
 
   const GatewayRequest& request() const { return batch->request(slot); }
   bool is_write() const { return batch->IsWrite(slot); }
+  // The encoded command. Requires is_write().
+  std::string_view command() const { return std::get<WriteCall>(request().call).command.view(); }
 };
 
 // What a write gets for an error of its last attempt when an earlier one was lost.

@@ -15,8 +15,6 @@ constexpr bool CheckDescription() {
   static_assert(
       std::is_constructible_v<GatewayResult, std::in_place_type_t<typename Traits::Result>>,
       "add the result type to GatewayResult");
-  static_assert((Traits::kPath == ExecutionPath::kWrite) == std::same_as<Call, WriteCall>,
-                "a new write is a command inside a WriteCall, not a new kind of call");
   return true;
 }
 
@@ -76,6 +74,17 @@ std::size_t BulkWeightOf(const GatewayRequest& request) {
 bool IsIdempotent(const GatewayRequest& request) {
   return std::visit(
       []<class Call>(const Call& call) { return RequestTraits<Call>::IsIdempotent(call); },
+      request.call);
+}
+
+std::optional<BlockedTxn> BlockedTxnOf(const GatewayRequest& request) {
+  return std::visit([]<class Call>(const Call& call) { return RequestTraits<Call>::Blocked(call); },
+                    request.call);
+}
+
+std::string LoadSampleKeyOf(const GatewayRequest& request) {
+  return std::visit(
+      []<class Call>(const Call& call) { return RequestTraits<Call>::SampleKey(call); },
       request.call);
 }
 

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -27,8 +28,9 @@ inline constexpr std::size_t kResultRowWeight = 32;
 template <>
 struct RequestTraits<WriteCall> {
   using Result = kv::WriteResult;
-  static constexpr ExecutionPath kPath = ExecutionPath::kWrite;
+  static constexpr bool kReadsStore = false;
 
+  static ExecutionPath Path(const WriteCall&) { return ExecutionPath::kWrite; }
   static CommandTarget Target(const WriteCall& call) { return {call.command.view()}; }
   static std::size_t Weight(const WriteCall& call) { return call.command.size(); }
   static std::size_t BulkWeight(const WriteCall& call) { return call.command.size(); }
@@ -39,6 +41,21 @@ struct RequestTraits<WriteCall> {
     return kv::DecodeCommand(call.command.view(), command).ok() &&
            static_cast<bool>(command.session.client);
   }
+  static std::optional<BlockedTxn> Blocked(const WriteCall& call) {
+    kv::TxnId txn;
+    std::string_view key;
+    if (!kv::PeekTxnId(call.command.view(), txn) || !kv::PeekTxnCommand(call.command.view(), key)) {
+      return std::nullopt;
+    }
+    return BlockedTxn{.owner = {.txn = txn, .since = txn}, .key = std::string(key)};
+  }
+  static std::string SampleKey(const WriteCall& call) {
+    kv::KeyspaceId keyspace;
+    std::string_view key;
+    if (kv::PeekTxnCommand(call.command.view(), key)) return std::string(key);
+    if (kv::PeekCommand(call.command.view(), keyspace, key)) return kv::EncodeKey(keyspace, key);
+    return {};
+  }
   static std::size_t ResultWeight(const Result&) { return 0; }
   static bool Matches(const WriteCall&, const Result&) { return true; }
 };
@@ -46,12 +63,20 @@ struct RequestTraits<WriteCall> {
 template <>
 struct RequestTraits<GetCall> {
   using Result = kv::GetResult;
-  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+  static constexpr bool kReadsStore = true;
 
+  static ExecutionPath Path(const GetCall&) { return ExecutionPath::kRead; }
   static KeyTarget Target(const GetCall& call) { return {call.keyspace, call.key}; }
   static std::size_t Weight(const GetCall& call) { return call.key.size(); }
   static std::size_t BulkWeight(const GetCall&) { return 0; }
   static bool IsIdempotent(const GetCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const GetCall& call) {
+    if (!call.reader.txn) return std::nullopt;
+    return BlockedTxn{.owner = call.reader, .key = kv::EncodeKey(call.keyspace, call.key)};
+  }
+  static std::string SampleKey(const GetCall& call) {
+    return kv::EncodeKey(call.keyspace, call.key);
+  }
   static std::size_t ResultWeight(const Result& result) { return result.value.size(); }
   static bool Matches(const GetCall&, const Result&) { return true; }
 
@@ -73,8 +98,11 @@ struct RequestTraits<GetCall> {
 template <>
 struct RequestTraits<BatchGetCall> {
   using Result = std::vector<kv::GetResult>;
-  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+  static constexpr bool kReadsStore = true;
 
+  static ExecutionPath Path(const BatchGetCall& call) {
+    return call.lock ? ExecutionPath::kLockingGet : ExecutionPath::kRead;
+  }
   static KeyListTarget Target(const BatchGetCall& call) { return {call.keyspace, call.keys}; }
   static std::size_t Weight(const BatchGetCall& call) {
     std::size_t bytes = 0;
@@ -83,6 +111,12 @@ struct RequestTraits<BatchGetCall> {
   }
   static std::size_t BulkWeight(const BatchGetCall& call) { return 64 * call.keys.size(); }
   static bool IsIdempotent(const BatchGetCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const BatchGetCall& call) {
+    if (!call.lock && !call.reader.txn) return std::nullopt;
+    return BlockedTxn{.owner = call.lock ? call.lock->owner : call.reader,
+                      .key = kv::EncodeKey(call.keyspace, call.keys.front())};
+  }
+  static std::string SampleKey(const BatchGetCall&) { return {}; }
   static std::size_t ResultWeight(const Result& results) {
     std::size_t bytes = 0;
     for (const kv::GetResult& result : results) bytes += kResultRowWeight + result.value.size();
@@ -111,8 +145,11 @@ struct RequestTraits<BatchGetCall> {
 template <>
 struct RequestTraits<ScanCall> {
   using Result = kv::ScanPage;
-  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+  static constexpr bool kReadsStore = true;
 
+  static ExecutionPath Path(const ScanCall& call) {
+    return call.lock ? ExecutionPath::kLockingScan : ExecutionPath::kRead;
+  }
   static RangeTarget Target(const ScanCall& call) {
     const kv::ScanRequest& scan = call.request;
     return {scan.keyspace, scan.start,      scan.end,
@@ -123,6 +160,15 @@ struct RequestTraits<ScanCall> {
   }
   static std::size_t BulkWeight(const ScanCall&) { return 0; }
   static bool IsIdempotent(const ScanCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const ScanCall& call) {
+    if (!call.lock && !call.reader.txn) return std::nullopt;
+    const kv::ScanRequest& scan = call.request;
+    return BlockedTxn{.owner = call.lock ? call.lock->owner : call.reader,
+                      .key = kv::IsHashed(scan.keyspace)
+                                 ? kv::KeyspaceStart(scan.keyspace)
+                                 : kv::RangeStart(scan.keyspace, scan.start)};
+  }
+  static std::string SampleKey(const ScanCall&) { return {}; }
   static std::size_t ResultWeight(const Result& page) {
     std::size_t bytes = 0;
     for (const kv::ScanRow& row : page.rows) {
@@ -155,8 +201,9 @@ struct RequestTraits<ScanCall> {
 template <>
 struct RequestTraits<AggregateCall> {
   using Result = kv::AggregatePage;
-  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+  static constexpr bool kReadsStore = true;
 
+  static ExecutionPath Path(const AggregateCall&) { return ExecutionPath::kRead; }
   // The shard that holds the start of the page serves it, also in a hash keyspace.
   static EncodedKeyTarget<std::string> Target(const AggregateCall& call) {
     return {kv::FirstKey(call.request)};
@@ -168,6 +215,8 @@ struct RequestTraits<AggregateCall> {
   }
   static std::size_t BulkWeight(const AggregateCall&) { return 0; }
   static bool IsIdempotent(const AggregateCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const AggregateCall&) { return std::nullopt; }
+  static std::string SampleKey(const AggregateCall&) { return {}; }
   static std::size_t ResultWeight(const Result&) { return 0; }
   static bool Matches(const AggregateCall&, const Result&) { return true; }
 
@@ -186,14 +235,17 @@ struct RequestTraits<AggregateCall> {
 template <>
 struct RequestTraits<HistoryCall> {
   using Result = kv::HistoryPage;
-  static constexpr ExecutionPath kPath = ExecutionPath::kStoreRead;
+  static constexpr bool kReadsStore = true;
 
+  static ExecutionPath Path(const HistoryCall&) { return ExecutionPath::kRead; }
   static KeyTarget Target(const HistoryCall& call) {
     return {call.request.keyspace, call.request.key};
   }
   static std::size_t Weight(const HistoryCall& call) { return call.request.key.size(); }
   static std::size_t BulkWeight(const HistoryCall&) { return 0; }
   static bool IsIdempotent(const HistoryCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const HistoryCall&) { return std::nullopt; }
+  static std::string SampleKey(const HistoryCall&) { return {}; }
   static std::size_t ResultWeight(const Result& page) {
     std::size_t bytes = 0;
     for (const kv::HistoryVersion& version : page.versions) {
@@ -214,15 +266,18 @@ struct RequestTraits<HistoryCall> {
 template <>
 struct RequestTraits<TxnRecordCall> {
   using Result = TxnRecordResult;
-  // The replica holds the response back until the record that it read is committed.
-  static constexpr ExecutionPath kPath = ExecutionPath::kReplicaRead;
+  static constexpr bool kReadsStore = false;
 
+  // The replica holds the response back until the record that it read is committed.
+  static ExecutionPath Path(const TxnRecordCall&) { return ExecutionPath::kTxnRecord; }
   static EncodedKeyTarget<std::string_view> Target(const TxnRecordCall& call) {
     return {call.anchor};
   }
   static std::size_t Weight(const TxnRecordCall& call) { return call.anchor.size(); }
   static std::size_t BulkWeight(const TxnRecordCall&) { return 0; }
   static bool IsIdempotent(const TxnRecordCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const TxnRecordCall&) { return std::nullopt; }
+  static std::string SampleKey(const TxnRecordCall&) { return {}; }
   static std::size_t ResultWeight(const Result&) { return 0; }
   static bool Matches(const TxnRecordCall&, const Result&) { return true; }
 };
@@ -230,18 +285,21 @@ struct RequestTraits<TxnRecordCall> {
 template <>
 struct RequestTraits<UnlockCall> {
   using Result = std::monostate;
-  static constexpr ExecutionPath kPath = ExecutionPath::kLockRelease;
+  static constexpr bool kReadsStore = false;
 
+  static ExecutionPath Path(const UnlockCall&) { return ExecutionPath::kUnlock; }
   static EncodedKeyTarget<std::string_view> Target(const UnlockCall& call) { return {call.key}; }
   static std::size_t Weight(const UnlockCall& call) { return call.key.size(); }
   static std::size_t BulkWeight(const UnlockCall&) { return 0; }
   static bool IsIdempotent(const UnlockCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const UnlockCall&) { return std::nullopt; }
+  static std::string SampleKey(const UnlockCall&) { return {}; }
   static std::size_t ResultWeight(const Result&) { return 0; }
   static bool Matches(const UnlockCall&, const Result&) { return true; }
 };
 
 inline ExecutionPath ExecutionPathOf(const GatewayRequest& request) {
-  return std::visit([]<class Call>(const Call&) { return RequestTraits<Call>::kPath; },
+  return std::visit([]<class Call>(const Call& call) { return RequestTraits<Call>::Path(call); },
                     request.call);
 }
 
@@ -254,9 +312,11 @@ inline const Bytes* WriteCommandOf(const GatewayRequest& request) {
 // The approximate size of a request or a response in bytes.
 std::size_t WeightOf(const GatewayRequest& request);
 std::size_t WeightOf(const GatewayAnswer& answer);
-// See BulkWeight and IsIdempotent in request_traits.h.
+// See BulkWeight, IsIdempotent, Blocked and SampleKey in request_traits.h.
 std::size_t BulkWeightOf(const GatewayRequest& request);
 bool IsIdempotent(const GatewayRequest& request);
+std::optional<BlockedTxn> BlockedTxnOf(const GatewayRequest& request);
+std::string LoadSampleKeyOf(const GatewayRequest& request);
 
 // Whether a successful response from another node has the result that the request asked for.
 bool Fits(const GatewayRequest& request, const GatewayAnswer& answer);

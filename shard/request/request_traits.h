@@ -7,6 +7,7 @@
 #include <concepts>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,12 +18,20 @@
 
 namespace flotilla {
 
-// How a replica executes a request.
+// How a replica executes a request. Switch over it without a default.
 enum class ExecutionPath : std::uint8_t {
   kWrite,        // Proposed to the Raft log.
-  kStoreRead,    // Evaluated against the store, by the description's Evaluate().
-  kReplicaRead,  // A read that the replica evaluates itself, because it needs Raft state.
-  kLockRelease,  // Changes only the leader's in-memory lock table.
+  kRead,         // Evaluated against the store, by the description's Evaluate().
+  kLockingGet,   // A BatchGetCall that acquires locks first.
+  kLockingScan,  // A ScanCall that acquires locks first.
+  kTxnRecord,    // Evaluated by the replica itself, because it needs Raft state.
+  kUnlock,       // Changes only the leader's in-memory lock table.
+};
+
+// The transaction that waits while a request is blocked, and the first encoded key of the request.
+struct BlockedTxn {
+  LockOwner owner;
+  std::string key;
 };
 
 // Targets: the keys that a request addresses. shard/directory/locate.h maps them to groups.
@@ -96,7 +105,9 @@ struct RequestTraits;
 // What every description defines.
 template <class Call, class Traits = RequestTraits<Call>>
 concept DescribesRequest = requires(const Call& call, const typename Traits::Result& result) {
-  { Traits::kPath } -> std::same_as<const ExecutionPath&>;
+  // Whether the description also has the members of DescribesStoreRead.
+  { Traits::kReadsStore } -> std::same_as<const bool&>;
+  { Traits::Path(call) } -> std::same_as<ExecutionPath>;
   // One of the targets above.
   Traits::Target(call);
   // The bytes of the call that vary between requests. Admission and forwarding count them.
@@ -106,13 +117,18 @@ concept DescribesRequest = requires(const Call& call, const typename Traits::Res
   { Traits::BulkWeight(call) } -> std::same_as<std::size_t>;
   // Whether the request may be sent again when an earlier attempt may have taken effect.
   { Traits::IsIdempotent(call) } -> std::same_as<bool>;
+  // For deadlock detection. Nothing if the request belongs to no transaction.
+  { Traits::Blocked(call) } -> std::same_as<std::optional<BlockedTxn>>;
+  // The encoded key that stands for the request in the sample for load-based splitting. Empty if
+  // requests of this kind are not sampled.
+  { Traits::SampleKey(call) } -> std::same_as<std::string>;
   // The bytes of the result that vary. Kinds that share a result type must agree on this.
   { Traits::ResultWeight(result) } -> std::same_as<std::size_t>;
   // Whether a result from another node has the shape that the call asked for.
   { Traits::Matches(call, result) } -> std::same_as<bool>;
 };
 
-// What a description with ExecutionPath::kStoreRead defines in addition.
+// What a description with kReadsStore defines in addition.
 template <class Call, class Traits = RequestTraits<Call>>
 concept DescribesStoreRead =
     requires(const Call& call, kv::Store& store, const EvaluationContext& context) {
@@ -122,6 +138,6 @@ concept DescribesStoreRead =
     };
 
 template <class Call>
-concept StoreReadCall = RequestTraits<Call>::kPath == ExecutionPath::kStoreRead;
+concept StoreReadCall = RequestTraits<Call>::kReadsStore;
 
 }  // namespace flotilla

@@ -182,8 +182,7 @@ void VisitScatteredRead(Variant& variant, Visitor visitor) {
       [&]<class Call>(Call& call) {
         using Traits = RequestTraits<std::remove_const_t<Call>>;
         using Target = decltype(Traits::Target(call));
-        constexpr bool kMayScatter =
-            Target::kMaySpanShards && Traits::kPath != ExecutionPath::kWrite;
+        constexpr bool kMayScatter = Target::kMaySpanShards && Traits::kReadsStore;
         CHECK(kMayScatter);
         if constexpr (kMayScatter) visitor(call);
       },

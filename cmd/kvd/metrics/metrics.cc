@@ -25,10 +25,6 @@ using prometheus::MetricFamily;
 using prometheus::MetricType;
 using MetricLabels = std::vector<ClientMetric::Label>;
 
-constexpr std::array<const char*, kMethods> kMethodNames{
-    "Get",   "BatchGet", "Put",       "Delete",  "DeleteRange", "CompareAndSet",
-    "Batch", "Scan",     "Aggregate", "Execute", "History",     "Commit"};
-
 class Families {
  public:
   void Gauge(const std::string& name, const std::string& help, double value,

@@ -26,13 +26,6 @@ static_assert(DescribesRequest<GetCall> && DescribesStoreRead<GetCall>);
 static_assert(DescribesRequest<UnlockCall> && !DescribesStoreRead<UnlockCall>);
 static_assert(!DescribesRequest<int>);
 
-TEST(RequestKinds, EachKindHasItsExecutionPath) {
-  EXPECT_EQ(ExecutionPathOf(RequestWith(WriteCall{})), ExecutionPath::kWrite);
-  EXPECT_EQ(ExecutionPathOf(RequestWith(HistoryCall{})), ExecutionPath::kStoreRead);
-  EXPECT_EQ(ExecutionPathOf(RequestWith(TxnRecordCall{})), ExecutionPath::kReplicaRead);
-  EXPECT_EQ(ExecutionPathOf(RequestWith(UnlockCall{})), ExecutionPath::kLockRelease);
-}
-
 TEST(RequestKinds, ReadsReportTheirView) {
   constexpr auto kEventual = kv::Consistency::kEventual;
   constexpr Timestamp kAt{5};

@@ -101,120 +101,135 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
   std::optional<MonoTime> all_until_;
 };
 
+class KvService final : public v1::KV::CallbackService {
+ public:
+  KvService(const PipelineSession::Options& options, Gateway* gateway, const Clock* clock,
+            RequestMetrics* metrics)
+      : options_(options), gateway_(gateway), clock_(clock), metrics_(metrics) {}
+
+  grpc::ServerUnaryReactor* Get(grpc::CallbackServerContext* context, const v1::GetRequest* request,
+                                v1::GetResponse* response) override {
+    return Unary(Method::kGet, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* BatchGet(grpc::CallbackServerContext* context,
+                                     const v1::BatchGetRequest* request,
+                                     v1::BatchGetResponse* response) override {
+    return Unary(Method::kBatchGet, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Put(grpc::CallbackServerContext* context, const v1::PutRequest* request,
+                                v1::PutResponse* response) override {
+    return Unary(Method::kPut, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Delete(grpc::CallbackServerContext* context,
+                                   const v1::DeleteRequest* request,
+                                   v1::DeleteResponse* response) override {
+    return Unary(Method::kDelete, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* DeleteRange(grpc::CallbackServerContext* context,
+                                        const v1::DeleteRangeRequest* request,
+                                        v1::DeleteRangeResponse* response) override {
+    return Unary(Method::kDeleteRange, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* CompareAndSet(grpc::CallbackServerContext* context,
+                                          const v1::CompareAndSetRequest* request,
+                                          v1::CompareAndSetResponse* response) override {
+    return Unary(Method::kCompareAndSet, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Batch(grpc::CallbackServerContext* context,
+                                  const v1::BatchRequest* request,
+                                  v1::BatchResponse* response) override {
+    return Unary(Method::kBatch, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* History(grpc::CallbackServerContext* context,
+                                    const v1::HistoryRequest* request,
+                                    v1::HistoryResponse* response) override {
+    return Unary(Method::kHistory, context, request, response);
+  }
+
+  grpc::ServerUnaryReactor* Aggregate(grpc::CallbackServerContext* context,
+                                      const v1::AggregateRequest* request,
+                                      v1::AggregateResponse* response) override {
+    grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    const RequestTimer timer(metrics_, Method::kAggregate, clock_);
+    auto call = std::make_shared<GatewayRequest>();
+    call->deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
+    const auto decode = [this, request, call] {
+      KeyspaceNames names(gateway_);
+      return DecodeRequest(*const_cast<v1::AggregateRequest*>(request), names, *call);
+    };
+    DecodeOrRefresh(*gateway_, call->deadline, decode,
+                    [this, call, reactor, response, timer](const Status& status) {
+                      if (status.ok()) {
+                        std::make_shared<Aggregation>(gateway_, clock_, reactor, response, timer)
+                            ->Ask(std::move(*call));
+                      } else {
+                        timer.Done(status);
+                        reactor->Finish(ToGrpc(status));
+                      }
+                    });
+    return reactor;
+  }
+
+  grpc::ServerWriteReactor<v1::ScanResponse>* Scan(grpc::CallbackServerContext* context,
+                                                   const v1::ScanRequest* request) override {
+    return ScanReactor::Start(gateway_, clock_, *request,
+                              DeadlineOf(*context, *clock_, options_.default_timeout),
+                              RequestTimer(metrics_, Method::kScan, clock_));
+  }
+
+  grpc::ServerBidiReactor<v1::PipelineRequest, v1::PipelineResponse>* Pipeline(
+      grpc::CallbackServerContext*) override {
+    return BatchReactor<PipelineSession>::Start(metrics_, [this](PipelineSession::Send send) {
+      return std::make_shared<PipelineSession>(options_, gateway_, clock_, std::move(send));
+    });
+  }
+
+ private:
+  template <class Request, class Response>
+  grpc::ServerUnaryReactor* Unary(Method method, grpc::CallbackServerContext* context,
+                                  const Request* request, Response* response) {
+    grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    const RequestTimer timer(metrics_, method, clock_);
+    const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
+    auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
+    calls->front().deadline = deadline;
+    const auto decode = [this, request, calls] {
+      KeyspaceNames names(gateway_);
+      // The message is this call's own and nobody reads it again: its strings are moved out.
+      return DecodeRequest(*const_cast<Request*>(request), names, calls->front());
+    };
+    DecodeOrRefresh(
+        *gateway_, deadline, decode, [this, calls, reactor, response, timer](const Status& status) {
+          if (status.ok()) {
+            gateway_->Submit(std::move(*calls),
+                             std::make_shared<UnarySink<Response>>(reactor, response, timer));
+          } else {
+            timer.Done(status);
+            reactor->Finish(ToGrpc(status));
+          }
+        });
+    return reactor;
+  }
+
+  const PipelineSession::Options options_;
+  Gateway* const gateway_;
+  const Clock* const clock_;
+  RequestMetrics* const metrics_;
+};
+
 }  // namespace
 
-KvService::KvService(const PipelineSession::Options& options, Gateway* gateway, const Clock* clock,
-                     RequestMetrics* metrics)
-    : options_(options), gateway_(gateway), clock_(clock), metrics_(metrics) {}
-
-template <class Request, class Response>
-grpc::ServerUnaryReactor* KvService::Unary(Method method, grpc::CallbackServerContext* context,
-                                           const Request* request, Response* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-  const RequestTimer timer(metrics_, method, clock_);
-  const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
-  auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
-  calls->front().deadline = deadline;
-  const auto decode = [this, request, calls] {
-    KeyspaceNames names(gateway_);
-    // The message is this call's own and nobody reads it again: its strings are moved out.
-    return DecodeRequest(*const_cast<Request*>(request), names, calls->front());
-  };
-  DecodeOrRefresh(
-      *gateway_, deadline, decode, [this, calls, reactor, response, timer](const Status& status) {
-        if (status.ok()) {
-          gateway_->Submit(std::move(*calls),
-                           std::make_shared<UnarySink<Response>>(reactor, response, timer));
-        } else {
-          timer.Done(status);
-          reactor->Finish(ToGrpc(status));
-        }
-      });
-  return reactor;
-}
-
-grpc::ServerUnaryReactor* KvService::Get(grpc::CallbackServerContext* context,
-                                         const v1::GetRequest* request, v1::GetResponse* response) {
-  return Unary(Method::kGet, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::BatchGet(grpc::CallbackServerContext* context,
-                                              const v1::BatchGetRequest* request,
-                                              v1::BatchGetResponse* response) {
-  return Unary(Method::kBatchGet, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::Put(grpc::CallbackServerContext* context,
-                                         const v1::PutRequest* request, v1::PutResponse* response) {
-  return Unary(Method::kPut, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::Delete(grpc::CallbackServerContext* context,
-                                            const v1::DeleteRequest* request,
-                                            v1::DeleteResponse* response) {
-  return Unary(Method::kDelete, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::DeleteRange(grpc::CallbackServerContext* context,
-                                                 const v1::DeleteRangeRequest* request,
-                                                 v1::DeleteRangeResponse* response) {
-  return Unary(Method::kDeleteRange, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::CompareAndSet(grpc::CallbackServerContext* context,
-                                                   const v1::CompareAndSetRequest* request,
-                                                   v1::CompareAndSetResponse* response) {
-  return Unary(Method::kCompareAndSet, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::Batch(grpc::CallbackServerContext* context,
-                                           const v1::BatchRequest* request,
-                                           v1::BatchResponse* response) {
-  return Unary(Method::kBatch, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::History(grpc::CallbackServerContext* context,
-                                             const v1::HistoryRequest* request,
-                                             v1::HistoryResponse* response) {
-  return Unary(Method::kHistory, context, request, response);
-}
-
-grpc::ServerUnaryReactor* KvService::Aggregate(grpc::CallbackServerContext* context,
-                                               const v1::AggregateRequest* request,
-                                               v1::AggregateResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-  const RequestTimer timer(metrics_, Method::kAggregate, clock_);
-  auto call = std::make_shared<GatewayRequest>();
-  call->deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
-  const auto decode = [this, request, call] {
-    KeyspaceNames names(gateway_);
-    return DecodeRequest(*const_cast<v1::AggregateRequest*>(request), names, *call);
-  };
-  DecodeOrRefresh(*gateway_, call->deadline, decode,
-                  [this, call, reactor, response, timer](const Status& status) {
-                    if (status.ok()) {
-                      std::make_shared<Aggregation>(gateway_, clock_, reactor, response, timer)
-                          ->Ask(std::move(*call));
-                    } else {
-                      timer.Done(status);
-                      reactor->Finish(ToGrpc(status));
-                    }
-                  });
-  return reactor;
-}
-
-grpc::ServerWriteReactor<v1::ScanResponse>* KvService::Scan(grpc::CallbackServerContext* context,
-                                                            const v1::ScanRequest* request) {
-  return ScanReactor::Start(gateway_, clock_, *request,
-                            DeadlineOf(*context, *clock_, options_.default_timeout),
-                            RequestTimer(metrics_, Method::kScan, clock_));
-}
-
-grpc::ServerBidiReactor<v1::PipelineRequest, v1::PipelineResponse>* KvService::Pipeline(
-    grpc::CallbackServerContext*) {
-  return BatchReactor<PipelineSession>::Start(metrics_, [this](PipelineSession::Send send) {
-    return std::make_shared<PipelineSession>(options_, gateway_, clock_, std::move(send));
-  });
+std::unique_ptr<v1::KV::CallbackService> MakeKvService(const PipelineSession::Options& options,
+                                                       Gateway* gateway, const Clock* clock,
+                                                       RequestMetrics* metrics) {
+  return std::make_unique<KvService>(options, gateway, clock, metrics);
 }
 
 }  // namespace flotilla

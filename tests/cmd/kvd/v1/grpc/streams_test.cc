@@ -24,12 +24,12 @@ using ::testing::SizeIs;
 
 // The service on a port of its own, and a stub for it.
 struct Served {
-  explicit Served(Gateway* gateway) : service({}, gateway, &clock, &metrics) {
+  explicit Served(Gateway* gateway) : service(MakeKvService({}, gateway, &clock, &metrics)) {
     grpc::ServerBuilder builder;
     int port = 0;
     builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
     builder.SetMaxSendMessageSize(96 << 20);
-    builder.RegisterService(&service);
+    builder.RegisterService(service.get());
     server = builder.BuildAndStart();
     grpc::ChannelArguments arguments;
     arguments.SetMaxReceiveMessageSize(9 << 20);  // one value, and no two
@@ -40,7 +40,7 @@ struct Served {
 
   RealClock clock;
   RequestMetrics metrics;
-  KvService service;
+  std::unique_ptr<v1::KV::CallbackService> service;
   std::unique_ptr<grpc::Server> server;
   std::unique_ptr<v1::KV::Stub> stub;
 };

@@ -1,10 +1,9 @@
-#include "shard/locking/call_kinds.h"
-
 #include <gtest/gtest.h>
 
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -13,18 +12,21 @@ GatewayRequest RequestWithCall(GatewayCall call) {
   return {.deadline = MonoTime::max(), .call = std::move(call)};
 }
 
-TEST(CallKinds, ALockChangesHowAReadIsHandled) {
-  const auto of = [](GatewayCall call) { return HandlingOf(RequestWithCall(std::move(call))); };
-  EXPECT_EQ(of(BatchGetCall()), CallHandling::kRead);
-  EXPECT_EQ(of(BatchGetCall{.keys = {}, .lock = LockRequest()}), CallHandling::kLockingGet);
-  EXPECT_EQ(of(ScanCall()), CallHandling::kRead);
-  EXPECT_EQ(of(ScanCall{.request = {}, .lock = LockRequest()}), CallHandling::kLockingScan);
-  EXPECT_EQ(of(WriteCall()), CallHandling::kWrite);
-  EXPECT_EQ(of(TxnRecordCall()), CallHandling::kTxnRecord);
-  EXPECT_EQ(of(UnlockCall()), CallHandling::kUnlock);
+TEST(RequestKinds, ALockChangesHowAReadIsHandled) {
+  const auto of = [](GatewayCall call) {
+    return ExecutionPathOf(RequestWithCall(std::move(call)));
+  };
+  EXPECT_EQ(of(BatchGetCall()), ExecutionPath::kRead);
+  EXPECT_EQ(of(BatchGetCall{.keys = {}, .lock = LockRequest()}), ExecutionPath::kLockingGet);
+  EXPECT_EQ(of(ScanCall()), ExecutionPath::kRead);
+  EXPECT_EQ(of(ScanCall{.request = {}, .lock = LockRequest()}), ExecutionPath::kLockingScan);
+  EXPECT_EQ(of(HistoryCall()), ExecutionPath::kRead);
+  EXPECT_EQ(of(WriteCall()), ExecutionPath::kWrite);
+  EXPECT_EQ(of(TxnRecordCall()), ExecutionPath::kTxnRecord);
+  EXPECT_EQ(of(UnlockCall()), ExecutionPath::kUnlock);
 }
 
-TEST(CallKinds, OnlyRequestsOfTransactionsBlockOne) {
+TEST(RequestKinds, OnlyRequestsOfTransactionsBlockOne) {
   const auto of = [](GatewayCall call) { return BlockedTxnOf(RequestWithCall(std::move(call))); };
   const LockOwner owner{.txn = kv::TxnId(7)};
   const std::string key = kv::EncodeKey(kv::kDefaultKeyspace, "a");
@@ -43,7 +45,7 @@ TEST(CallKinds, OnlyRequestsOfTransactionsBlockOne) {
   }
 }
 
-TEST(CallKinds, GetsAndWritesAreSampledForLoad) {
+TEST(RequestKinds, GetsAndWritesAreSampledForLoad) {
   const auto of = [](GatewayCall call) {
     return LoadSampleKeyOf(RequestWithCall(std::move(call)));
   };
