@@ -235,6 +235,8 @@ FLOTILLA_PLANT(kMoveUnawaited, "move-unawaited",
 FLOTILLA_PLANT(kNoRelay, "no-relay", "messages are not relayed around a broken link")
 FLOTILLA_PLANT(kDataUnmarked, "data-unmarked",
                "an upgrade is finalized although a node may still go back to the old binary")
+FLOTILLA_PLANT(kProtobufTooEarly, "protobuf-too-early",
+               "peer calls are sent as Protocol Buffers before cluster version 3 is active")
 
 // Reads on any replica.
 FLOTILLA_PLANT(kCloseUnconfirmed, "close-unconfirmed",

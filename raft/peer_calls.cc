@@ -26,6 +26,7 @@ void PeerCalls::Handle(PeerMethod method, Handler handler) {
 void PeerCalls::Call(NodeId to, PeerMethod method, Bytes body, Duration timeout, Options options,
                      UniqueFunction<void(StatusOr<Bytes>)> done) {
   raft::Call call;
+  const LegacyForm* const legacy = SetRequest(call, method, std::move(body));
   {
     std::unique_lock lock(mutex_);
     if (stopped_) {
@@ -36,14 +37,13 @@ void PeerCalls::Call(NodeId to, PeerMethod method, Bytes body, Duration timeout,
     call.id = next_id_++;
     Waiting& waiting = waiting_[call.id];
     waiting.to = to;
-    waiting.method = method;
+    waiting.method = call.method;
+    waiting.legacy = legacy;
     waiting.deadline = clock_->Now() + timeout;
     waiting.done = std::move(done);
     WatchUntil(waiting.deadline);
   }
-  call.method = static_cast<std::uint32_t>(method);
   call.bulk = options.bulk;
-  call.body = std::move(body);
   Send(to, std::move(call));
 }
 
@@ -80,9 +80,17 @@ void PeerCalls::ExpireDue(MonoTime watched_until) {
 void PeerCalls::Notify(NodeId to, PeerMethod method, std::uint64_t id, Bytes body) {
   raft::Call call;
   call.id = id;
-  call.method = static_cast<std::uint32_t>(method);
-  call.body = std::move(body);
+  SetRequest(call, method, std::move(body));
   Send(to, std::move(call));
+}
+
+const LegacyForm* PeerCalls::SetRequest(raft::Call& call, PeerMethod method, Bytes body) const {
+  const auto number = static_cast<std::uint32_t>(method);
+  const LegacyForm* const legacy =
+      translator_ && translator_->sends_legacy() ? translator_->FindByMethod(number) : nullptr;
+  call.method = legacy ? legacy->legacy_method : number;
+  call.body = legacy ? legacy->request.to_legacy(body) : std::move(body);
+  return legacy;
 }
 
 void PeerCalls::Send(NodeId to, raft::Call call) {
@@ -100,22 +108,25 @@ void PeerCalls::OnCall(NodeId from, raft::Call call) {
     Finish(call.id, std::move(call.body));
     return;
   }
-  const auto found = handlers_.find(call.method);
+  const LegacyForm* const legacy =
+      translator_ ? translator_->FindByLegacyMethod(call.method) : nullptr;
+  const auto found = handlers_.find(legacy ? legacy->method : call.method);
   if (found == handlers_.end()) {
     Send(from,
          {.id = call.id, .answer = true, .method = call.method, .body = {}, .unimplemented = true});
     return;
   }
   Reply reply = [this, alive = std::weak_ptr<bool>(alive_), from, id = call.id,
-                 method = call.method](Bytes body) {
+                 method = call.method, legacy](Bytes body) {
     if (alive.expired()) return;
     raft::Call answer;
     answer.id = id;
     answer.answer = true;
     answer.method = method;
-    answer.body = std::move(body);
+    answer.body = legacy ? legacy->response.to_legacy(body) : std::move(body);
     Send(from, std::move(answer));
   };
+  if (legacy) call.body = legacy->request.from_legacy(call.body);
   found->second(from, call.id, std::move(call.body), std::move(reply));
 }
 
@@ -125,7 +136,7 @@ void PeerCalls::OnUnimplemented(NodeId from, const raft::Call& call) {
     std::lock_guard lock(mutex_);
     const auto found = waiting_.find(call.id);
     if (found == waiting_.end() || found->second.to != from ||
-        found->second.method != static_cast<PeerMethod>(call.method)) {
+        found->second.method != call.method) {
       return;
     }
   }
@@ -159,6 +170,7 @@ void PeerCalls::Finish(std::uint64_t id, StatusOr<Bytes> answer) {
     waiting = std::move(found->second);
     waiting_.erase(found);
   }
+  if (waiting.legacy && answer.ok()) answer = waiting.legacy->response.from_legacy(*answer);
   waiting.done(std::move(answer));
 }
 

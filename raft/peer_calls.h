@@ -18,37 +18,40 @@
 #include "base/executor.h"
 #include "base/function.h"
 #include "base/status.h"
+#include "raft/transport/call_translator.h"
 #include "raft/transport/transport.h"
 
 namespace flotilla::raft {
 
-// Every method that nodes know; numbers are on the wire and stay.
+// Every method that nodes know; numbers are on the wire and stay. Those above 100 are sent from
+// cluster version 3 on, and have Protocol Buffers bodies. Each of them replaces the method whose
+// number is 100 less, which stays reserved (shard/wire_v1/).
 enum class PeerMethod : std::uint32_t {
-  kForwardRequests = 1,  // one way: requests of clients for the leader
-  kForwardAnswers = 2,   // one way: some of their answers
+  kForwardRequests = 101,  // one way: requests of clients for the leader
+  kForwardAnswers = 102,   // one way: some of their answers
   kSnapshotOpen = 3,
   kSnapshotPart = 4,
-  kAdmin = 5,       // membership, transfer, snapshot: see shard/admin_codec.h
-  kTimestamps = 6,  // of the oracle
-  kNodeStats = 8,   // one way: shard/control/node_stats.h
-  kWhoLeads = 7,    // a group, for a node that has no replica of it
-  kGossip = 9,      // one way: shard/gossip/codec.h
-  kWaits = 10,      // who waits for whom: shard/wire/wait_report.h
-  kOpenTxns = 11,   // which of these go on: as above
-  kReaders = 12,    // one way: shard/vacuum/readers.h
-  kHurry = 13,      // one way: somebody waits for what this transaction has left (fixed64)
-  kClose = 14,      // one way: a time, for some groups: shard/routing/close_codec.h
-  kClosed = 15,     // one way: likewise
+  kAdmin = 105,      // membership, transfer, snapshot: see shard/admin/admin.h
+  kTimestamps = 6,   // of the oracle
+  kNodeStats = 108,  // one way: shard/control/node_stats.h
+  kWhoLeads = 7,     // a group, for a node that has no replica of it
+  kGossip = 9,       // one way: shard/gossip/codec.h
+  kWaits = 110,      // who waits for whom: shard/wire/wait_report.h
+  kOpenTxns = 111,   // which of these go on: as above
+  kReaders = 112,    // one way: shard/vacuum/readers.h
+  kHurry = 13,       // one way: somebody waits for what this transaction has left (fixed64)
+  kClose = 14,       // one way: a time, for some groups: shard/routing/close_codec.h
+  kClosed = 15,      // one way: likewise
   // Of CallAddress(), from nodes that are no members:
-  kHello = 16,    // forming: who is there
-  kPropose = 17,  // forming: promise to join this cluster
-  kFound = 18,    // forming: become a member of it
-  kJoin = 19,     // an existing cluster: let me in
+  kHello = 116,    // forming: who is there
+  kPropose = 117,  // forming: promise to join this cluster
+  kFound = 118,    // forming: become a member of it
+  kJoin = 119,     // an existing cluster: let me in
   // Of members again:
-  kReplication = 20,  // a policy has changed: shard/control/replication_watch.h
-  kLostWrites = 21,   // what is kept of them: shard/lost_writes/lost_writes_calls.h
-  kSurvey = 22,  // the load of all shards, of the directory's leader: shard/control/node_stats.h
-  kPlan = 23,    // the balancer's as text, of the same, if this node were drained (fixed64)
+  kReplication = 120,  // a policy has changed: shard/control/replication_watch.h
+  kLostWrites = 121,   // what is kept of them: shard/lost_writes/lost_writes_calls.h
+  kSurvey = 122,  // the load of all shards, of the directory's leader: shard/control/node_stats.h
+  kPlan = 23,     // the balancer's as text, of the same, if this node were drained (fixed64)
   // Unknown to release 0.1.0; the bodies are in flotilla/internal/node.proto. Of CallAddress():
   kIntroduce = 24,
   kVersions = 25,
@@ -67,6 +70,9 @@ class PeerCalls {
 
   // The identity that messages carry. Before the first Send.
   void SetSelf(NodeId self);
+  // Lets this node exchange calls with older releases; callers and handlers see only the current
+  // forms. Call it before the first message is sent or received. `translator` outlives this object.
+  void SetTranslator(const CallTranslator* translator) { translator_ = translator; }
 
   using Reply = UniqueFunction<void(Bytes body)>;
   // Runs on the transport's thread: it must hand over and return. One handler per method, set
@@ -95,7 +101,8 @@ class PeerCalls {
  private:
   struct Waiting {
     NodeId to;
-    PeerMethod method{};
+    std::uint32_t method = 0;            // as it was sent
+    const LegacyForm* legacy = nullptr;  // null if it was sent in its current form
     MonoTime deadline;
     UniqueFunction<void(StatusOr<Bytes>)> done;
   };
@@ -105,12 +112,15 @@ class PeerCalls {
   void ExpireDue(MonoTime watched_until);
   void Finish(std::uint64_t id, StatusOr<Bytes> answer);
   void OnUnimplemented(NodeId from, const raft::Call& call);
+  // Makes `call` a request in the form that is to be sent now, and returns that if it is legacy.
+  const LegacyForm* SetRequest(raft::Call& call, PeerMethod method, Bytes body) const;
   void Send(NodeId to, raft::Call call);
 
   Transport* const transport_;
   const Clock* const clock_;
   Strand* const strand_;
   NodeId self_;
+  const CallTranslator* translator_ = nullptr;
   std::map<std::uint32_t, Handler> handlers_;  // fixed once messages arrive
 
   std::mutex mutex_;

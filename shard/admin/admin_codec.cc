@@ -1,11 +1,13 @@
-// Bodies of administrative calls between nodes: integers are varints, texts are prefixed.
+// The bodies of administrative calls: messages of flotilla/internal/member_calls.proto.
 
-#include "base/coding.h"
+#include "flotilla/internal/member_calls.pb.h"
 #include "shard/admin/admin.h"
-#include "shard/wire/forward_codec.h"
+#include "shard/wire/codec_parts.h"
 
 namespace flotilla {
 namespace {
+
+constexpr int kListedMembersMax = 10'000;
 
 Status MalformedAdmin() {
   return Error(Reason::kBadRequest, "a peer sent a malformed administrative request");
@@ -14,112 +16,83 @@ Status MalformedAdmin() {
 }  // namespace
 
 std::string EncodeAdminRequest(const AdminRequest& request, Duration left) {
-  std::string out;
-  out.push_back(static_cast<char>(request.verb));
-  AppendVarint(out, request.group.value());
-  AppendVarint(out, request.node.value());
-  AppendFixed64(out, request.uuid.value());
-  AppendPrefixed(out, request.address);
-  out.push_back(request.promote ? 1 : 0);
-  AppendPrefixed(out, request.control);
-  AppendVarint(out, static_cast<std::uint64_t>(std::max<std::int64_t>(
-                        std::chrono::duration_cast<std::chrono::milliseconds>(left).count(), 1)));
-  if (request.verb == AdminVerb::kReplaceVoter) AppendVarint(out, request.replaced.value());
-  return out;
+  internal::AdminRequest out;
+  out.set_verb(static_cast<internal::AdminRequest::Verb>(request.verb));
+  out.set_group_id(request.group.value());
+  out.set_node_id(request.node.value());
+  out.set_uuid(request.uuid.value());
+  out.set_address(request.address);
+  out.set_promote(request.promote);
+  out.set_control(request.control);
+  out.set_replaced_node_id(request.replaced.value());
+  out.set_timeout_ms(TimeoutMs(left));
+  return out.SerializeAsString();
 }
 
 StatusOr<AdminRequest> DecodeAdminRequest(std::string_view body, Duration& left) {
-  Reader reader(body);
-  AdminRequest request;
-  std::uint8_t verb = 0;
-  std::uint8_t promote = 0;
-  std::uint64_t group = 0;
-  std::uint64_t node = 0;
-  std::uint64_t uuid = 0;
-  std::uint64_t left_ms = 0;
-  std::string_view address;
-  std::string_view control;
-  if (!reader.Byte(verb) || !reader.Varint(group) || !reader.Varint(node) ||
-      !reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Byte(promote) ||
-      !reader.Prefixed(control) || !reader.Varint(left_ms) || verb < 1 ||
-      verb > static_cast<std::uint8_t>(AdminVerb::kReplaceVoter) || left_ms > 86'400'000) {
+  internal::AdminRequest in;
+  AdminVerb verb{};
+  if (!ParseMessage(body, in) || in.timeout_ms() > kPeerTimeoutMsMax ||
+      !ReadEnum(in.verb(), AdminVerb::kAddAddress, AdminVerb::kReplaceVoter, verb)) {
     return MalformedAdmin();
   }
-  request.verb = static_cast<AdminVerb>(verb);
-  std::uint64_t replaced = 0;
-  if (request.verb == AdminVerb::kReplaceVoter && !reader.Varint(replaced)) return MalformedAdmin();
-  request.replaced = NodeId(replaced);
-  request.group = GroupId(group);
-  request.node = NodeId(node);
-  request.uuid = NodeUuid(uuid);
-  request.address = address;
-  request.promote = promote != 0;
-  request.control = control;
-  left = std::chrono::milliseconds(left_ms);
-  return request;
+  left = std::chrono::milliseconds(in.timeout_ms());
+  return AdminRequest{.verb = verb,
+                      .group = GroupId(in.group_id()),
+                      .node = NodeId(in.node_id()),
+                      .uuid = NodeUuid(in.uuid()),
+                      .address = in.address(),
+                      .promote = in.promote(),
+                      .control = in.control(),
+                      .replaced = NodeId(in.replaced_node_id())};
 }
 
 std::string EncodeAdminResult(const AdminResult& result) {
-  std::string out;
-  AppendStatus(out, result.status);
-  AppendVarint(out, result.node.value());
-  AppendVarint(out, result.index.value());
-  AppendVarint(out, result.bytes);
-  AppendPrefixed(out, result.key);
-  out.push_back(static_cast<char>(result.outcome));
-  AppendPrefixed(out, kv::EncodeShardRange(result.range));
-  AppendVarint(out, result.durable.value());
-  AppendPrefixed(out, kv::EncodeShardRange(result.durable_range));
-  AppendVarint(out, result.members.size());
+  internal::AdminResponse out;
+  ToMessage(result.status, *out.mutable_status());
+  out.set_node_id(result.node.value());
+  out.set_index(result.index.value());
+  out.set_snapshot_bytes(result.bytes);
+  out.set_split_key(result.key);
+  out.set_outcome(static_cast<internal::AdminResponse::ControlOutcome>(result.outcome));
+  out.set_range(kv::EncodeShardRange(result.range));
+  out.set_durable_index(result.durable.value());
+  out.set_durable_range(kv::EncodeShardRange(result.durable_range));
   for (const MemberInfo& member : result.members) {
-    AppendVarint(out, member.node.value());
-    AppendPrefixed(out, member.address);
-    AppendVarint(out, member.match.value());
-    out.push_back(static_cast<char>((member.voter ? 1 : 0) | (member.active ? 2 : 0) |
-                                    (member.in_snapshot ? 4 : 0)));
+    internal::AdminResponse::Member& added = *out.add_members();
+    added.set_node_id(member.node.value());
+    added.set_address(member.address);
+    added.set_voter(member.voter);
+    added.set_match_index(member.match.value());
+    added.set_active(member.active);
+    added.set_in_snapshot(member.in_snapshot);
   }
-  return out;
+  return out.SerializeAsString();
 }
 
 StatusOr<AdminResult> DecodeAdminResult(std::string_view body) {
-  Reader reader(body);
+  internal::AdminResponse in;
   AdminResult result;
-  std::uint64_t node = 0;
-  std::uint64_t index = 0;
-  std::uint64_t count = 0;
-  std::string_view key;
-  std::uint8_t outcome = 0;
-  std::string_view range;
-  std::uint64_t durable = 0;
-  std::string_view durable_range;
-  if (!ReadStatus(reader, result.status) || !reader.Varint(node) || !reader.Varint(index) ||
-      !reader.Varint(result.bytes) || !reader.Prefixed(key) || !reader.Byte(outcome) ||
-      !reader.Prefixed(range) || !kv::DecodeShardRange(range, result.range) ||
-      !reader.Varint(durable) || !reader.Prefixed(durable_range) ||
-      !kv::DecodeShardRange(durable_range, result.durable_range) || !reader.Varint(count) ||
-      count > 10'000) {
+  if (!ParseMessage(body, in) || !FromMessage(in.status(), result.status) ||
+      !ReadEnum(in.outcome(), kv::ControlOutcome::kApplied, kv::ControlOutcome::kIdle,
+                result.outcome) ||
+      !kv::DecodeShardRange(in.range(), result.range) ||
+      !kv::DecodeShardRange(in.durable_range(), result.durable_range) ||
+      in.members_size() > kListedMembersMax) {
     return MalformedAdmin();
   }
-  result.node = NodeId(node);
-  result.key = key;
-  result.outcome = static_cast<kv::ControlOutcome>(outcome);
-  result.index = raft::Index(index);
-  result.durable = raft::Index(durable);
-  for (std::uint64_t i = 0; i < count; ++i) {
-    std::uint64_t id = 0;
-    std::uint64_t match = 0;
-    std::uint8_t flags = 0;
-    std::string_view address;
-    if (!reader.Varint(id) || !reader.Prefixed(address) || !reader.Varint(match) ||
-        !reader.Byte(flags) || flags > 7) {
-      return MalformedAdmin();
-    }
-    result.members.push_back({.node = NodeId(id),
-                              .address = std::string(address),
-                              .voter = (flags & 1) != 0,
-                              .match = raft::Index(match),
-                              .active = (flags & 2) != 0,
-                              .in_snapshot = (flags & 4) != 0});
+  result.node = NodeId(in.node_id());
+  result.index = raft::Index(in.index());
+  result.bytes = in.snapshot_bytes();
+  result.key = in.split_key();
+  result.durable = raft::Index(in.durable_index());
+  for (const internal::AdminResponse::Member& member : in.members()) {
+    result.members.push_back({.node = NodeId(member.node_id()),
+                              .address = member.address(),
+                              .voter = member.voter(),
+                              .match = raft::Index(member.match_index()),
+                              .active = member.active(),
+                              .in_snapshot = member.in_snapshot()});
   }
   return result;
 }

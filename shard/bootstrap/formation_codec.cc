@@ -1,131 +1,107 @@
 #include "shard/bootstrap/formation_codec.h"
 
-#include "base/coding.h"
-#include "shard/wire/forward_codec.h"
+#include <algorithm>
+#include <utility>
+
+#include "flotilla/internal/bootstrap_calls.pb.h"
+#include "shard/wire/codec_parts.h"
 
 namespace flotilla {
 namespace {
 
-constexpr std::uint64_t kHeardOfMax = 1000;
+constexpr int kHeardOfMax = 1000;
 
 Status MalformedFormation() {
   return Error(Reason::kBadRequest, "a non-member node sent a malformed request");
 }
 
+ClusterVersion VersionOrFirst(std::uint32_t number) {
+  return std::max(ClusterVersion(number), kFirstClusterVersion);
+}
+
 }  // namespace
 
 std::string EncodeHello(const Hello& hello) {
-  std::string out;
-  AppendFixed64(out, hello.uuid.value());
-  AppendPrefixed(out, hello.address);
-  AppendVarint(out, hello.expect);
-  AppendFixed64(out, hello.cluster.value());
-  AppendPrefixed(out, hello.founding);
-  AppendVarint(out, hello.heard_of.size());
-  for (const std::string& address : hello.heard_of) AppendPrefixed(out, address);
-  AppendPrefixed(out, EncodeMembers(hello.members));
-  AppendTrailingVersion(out, hello.newest_version);
-  return out;
+  internal::NodeHello out;
+  out.set_uuid(hello.uuid.value());
+  out.set_address(hello.address);
+  out.set_expected_nodes(hello.expect);
+  out.set_cluster_id(hello.cluster.value());
+  out.set_founding(hello.founding);
+  for (const std::string& address : hello.heard_of) out.add_discovered(address);
+  out.set_members(EncodeMembers(hello.members));
+  out.set_max_cluster_version(hello.newest_version.value());
+  return out.SerializeAsString();
 }
 
 StatusOr<Hello> DecodeHello(std::string_view body) {
-  Reader reader(body);
-  Hello hello;
-  std::uint64_t uuid = 0;
-  std::uint64_t expect = 0;
-  std::uint64_t cluster = 0;
-  std::string_view address;
-  std::string_view founding;
-  std::uint64_t heard_of = 0;
-  if (!reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Varint(expect) ||
-      expect > UINT32_MAX || !reader.Fixed64(cluster) || !reader.Prefixed(founding) ||
-      !reader.Varint(heard_of) || heard_of > kHeardOfMax) {
-    return MalformedFormation();
-  }
-  for (std::uint64_t i = 0; i < heard_of; ++i) {
-    std::string_view one;
-    if (!reader.Prefixed(one)) return MalformedFormation();
-    hello.heard_of.emplace_back(one);
-  }
-  std::string_view members;
-  if (!reader.Prefixed(members) || !ReadTrailingVersion(reader, hello.newest_version)) {
-    return MalformedFormation();
-  }
-  ASSIGN_OR_RETURN(hello.members, DecodeMembers(members));
-  hello.uuid = NodeUuid(uuid);
-  hello.address = address;
-  hello.expect = static_cast<std::uint32_t>(expect);
-  hello.cluster = ClusterId(cluster);
-  hello.founding = founding;
-  return hello;
+  internal::NodeHello in;
+  if (!ParseMessage(body, in) || in.discovered_size() > kHeardOfMax) return MalformedFormation();
+  ASSIGN_OR_RETURN(Members members, DecodeMembers(in.members()));
+  return Hello{.uuid = NodeUuid(in.uuid()),
+               .address = in.address(),
+               .expect = in.expected_nodes(),
+               .cluster = ClusterId(in.cluster_id()),
+               .founding = in.founding(),
+               .heard_of = {in.discovered().begin(), in.discovered().end()},
+               .members = std::move(members),
+               .newest_version = VersionOrFirst(in.max_cluster_version())};
 }
 
 std::string EncodeFoundingCall(const FoundingCall& call) {
-  std::string out;
-  AppendFixed64(out, call.coordinator.value());
-  out.append(EncodeFounding(call.founding));
-  return out;
+  internal::BootstrapRequest out;
+  out.set_coordinator(call.coordinator.value());
+  out.set_founding(EncodeFounding(call.founding));
+  return out.SerializeAsString();
 }
 
 StatusOr<FoundingCall> DecodeFoundingCall(std::string_view body) {
-  Reader reader(body);
-  std::uint64_t coordinator = 0;
-  if (!reader.Fixed64(coordinator)) return MalformedFormation();
-  ASSIGN_OR_RETURN(Founding founding, DecodeFounding(reader.rest()));
-  return FoundingCall{.coordinator = NodeUuid(coordinator), .founding = std::move(founding)};
+  internal::BootstrapRequest in;
+  if (!ParseMessage(body, in)) return MalformedFormation();
+  ASSIGN_OR_RETURN(Founding founding, DecodeFounding(in.founding()));
+  return FoundingCall{.coordinator = NodeUuid(in.coordinator()), .founding = std::move(founding)};
 }
 
 std::string EncodeJoinCall(const JoinCall& call) {
-  std::string out;
-  AppendFixed64(out, call.uuid.value());
-  AppendPrefixed(out, call.address);
-  out.push_back(call.promote ? 1 : 0);
-  AppendFixed64(out, call.member.value());
-  AppendTrailingVersion(out, call.newest_version);
-  return out;
+  internal::JoinRequest out;
+  out.set_uuid(call.uuid.value());
+  out.set_address(call.address);
+  out.set_promote(call.promote);
+  out.set_node_id(call.member.value());
+  out.set_max_cluster_version(call.newest_version.value());
+  return out.SerializeAsString();
 }
 
 StatusOr<JoinCall> DecodeJoinCall(std::string_view body) {
-  Reader reader(body);
-  std::uint64_t uuid = 0;
-  std::string_view address;
-  std::uint8_t promote = 0;
-  std::uint64_t member = 0;
-  ClusterVersion newest_version;
-  if (!reader.Fixed64(uuid) || !reader.Prefixed(address) || !reader.Byte(promote) ||
-      !reader.Fixed64(member) || !ReadTrailingVersion(reader, newest_version) || uuid == 0) {
-    return MalformedFormation();
-  }
-  return JoinCall{.uuid = NodeUuid(uuid),
-                  .address = std::string(address),
-                  .promote = promote != 0,
-                  .member = NodeId(member),
-                  .newest_version = newest_version};
+  internal::JoinRequest in;
+  if (!ParseMessage(body, in) || in.uuid() == 0) return MalformedFormation();
+  return JoinCall{.uuid = NodeUuid(in.uuid()),
+                  .address = in.address(),
+                  .promote = in.promote(),
+                  .member = NodeId(in.node_id()),
+                  .newest_version = VersionOrFirst(in.max_cluster_version())};
 }
 
 std::string EncodeAdmission(const Admission& admission) {
-  std::string out;
-  AppendStatus(out, admission.status);
-  AppendFixed64(out, admission.cluster.value());
-  AppendVarint(out, admission.node.value());
-  AppendPrefixed(out, EncodeMembers(admission.members));
-  AppendTrailingVersion(out, admission.cluster_version);
-  return out;
+  internal::JoinResponse out;
+  ToMessage(admission.status, *out.mutable_status());
+  out.set_cluster_id(admission.cluster.value());
+  out.set_node_id(admission.node.value());
+  out.set_members(EncodeMembers(admission.members));
+  out.set_cluster_version(admission.cluster_version.value());
+  return out.SerializeAsString();
 }
 
 StatusOr<Admission> DecodeAdmission(std::string_view body) {
-  Reader reader(body);
+  internal::JoinResponse in;
   Admission admission;
-  std::uint64_t cluster = 0;
-  std::uint64_t node = 0;
-  std::string_view members;
-  if (!ReadStatus(reader, admission.status) || !reader.Fixed64(cluster) || !reader.Varint(node) ||
-      !reader.Prefixed(members) || !ReadTrailingVersion(reader, admission.cluster_version)) {
+  if (!ParseMessage(body, in) || !FromMessage(in.status(), admission.status)) {
     return MalformedFormation();
   }
-  admission.cluster = ClusterId(cluster);
-  admission.node = NodeId(node);
-  ASSIGN_OR_RETURN(admission.members, DecodeMembers(members));
+  admission.cluster = ClusterId(in.cluster_id());
+  admission.node = NodeId(in.node_id());
+  admission.cluster_version = VersionOrFirst(in.cluster_version());
+  ASSIGN_OR_RETURN(admission.members, DecodeMembers(in.members()));
   return admission;
 }
 

@@ -4,6 +4,8 @@
 //   kPropose -> one byte: 1 when it promises to wait for this founding
 //   kFound   -> one byte: 1 when it is now a member by this founding
 //   kJoin    -> Admission
+//
+// The encoded structs are messages of flotilla/internal/bootstrap_calls.proto.
 #pragma once
 
 #include <cstdint>

@@ -25,7 +25,8 @@ struct Founding {
   bool operator==(const Founding&) const = default;
 };
 
-// Bootstrap messages end with a cluster version, unless it is the first: release 0.1.0 writes none.
+// A stored founding ends with a cluster version, unless it is the first: release 0.1.0 writes none.
+// So do the bootstrap messages in shard/wire_v1/.
 // ReadTrailingVersion() returns false if there are bytes that are no such version.
 void AppendTrailingVersion(std::string& out, ClusterVersion version);
 bool ReadTrailingVersion(Reader& reader, ClusterVersion& version);

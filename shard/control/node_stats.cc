@@ -2,112 +2,86 @@
 
 #include <cmath>
 
-#include "base/coding.h"
+#include "flotilla/internal/member_calls.pb.h"
+#include "shard/wire/codec_parts.h"
 
 namespace flotilla {
 namespace {
 
-constexpr std::uint64_t kGroupsMax = 100'000;
-constexpr std::uint64_t kMembersMax = 100;
+constexpr std::size_t kReportedShardsMax = 100'000;
+constexpr int kLaggingNodesMax = 100;
 
-// A thousandth of a request a second is exact enough.
-std::uint64_t Milli(double rate) { return static_cast<std::uint64_t>(std::llround(rate * 1000)); }
-
-bool ReadRate(Reader& reader, double& rate) {
-  std::uint64_t milli = 0;
-  if (!reader.Varint(milli)) return false;
-  rate = static_cast<double>(milli) / 1000;
-  return true;
-}
-
-// What ShardStats and ShardSurvey have in common.
+// `Shard` is ShardStats or ShardSurvey.
 template <class Shard>
-void AppendLoad(std::string& out, const Shard& shard) {
-  AppendVarint(out, shard.group.value());
-  AppendVarint(out, shard.bytes);
-  AppendVarint(out, shard.keys);
-  AppendVarint(out, Milli(shard.reads_per_s));
-  AppendVarint(out, Milli(shard.writes_per_s));
+void WriteShardLoad(const Shard& shard, internal::ShardLoad& out) {
+  out.set_group_id(shard.group.value());
+  out.set_bytes(shard.bytes);
+  out.set_keys(shard.keys);
+  out.set_reads_per_second(shard.reads_per_s);
+  out.set_writes_per_second(shard.writes_per_s);
 }
 
 template <class Shard>
-bool ReadLoad(Reader& reader, Shard& shard) {
-  std::uint64_t group = 0;
-  if (!reader.Varint(group)) return false;
-  shard.group = GroupId(group);
-  return reader.Varint(shard.bytes) && reader.Varint(shard.keys) &&
-         ReadRate(reader, shard.reads_per_s) && ReadRate(reader, shard.writes_per_s);
-}
-
-bool ReadShard(Reader& reader, ShardStats& shard) {
-  std::uint64_t behind = 0;
-  if (!ReadLoad(reader, shard) || !reader.Varint(behind) || behind > kMembersMax) return false;
-  for (std::uint64_t i = 0; i < behind; ++i) {
-    std::uint64_t node = 0;
-    if (!reader.Varint(node)) return false;
-    shard.behind.insert(NodeId(node));
-  }
-  std::string_view median;
-  if (!reader.Prefixed(median)) return false;
-  shard.load_median = median;
-  return true;
+bool ReadShardLoad(const internal::ShardLoad& in, Shard& shard) {
+  shard.group = GroupId(in.group_id());
+  shard.bytes = in.bytes();
+  shard.keys = in.keys();
+  shard.reads_per_s = in.reads_per_second();
+  shard.writes_per_s = in.writes_per_second();
+  const auto is_rate = [](double rate) { return std::isfinite(rate) && rate >= 0; };
+  return is_rate(shard.reads_per_s) && is_rate(shard.writes_per_s);
 }
 
 }  // namespace
 
 std::string EncodeNodeStats(const NodeStats& stats) {
-  std::string out;
-  out.push_back(stats.same ? '\1' : '\0');
-  if (stats.same) return out;
-  AppendVarint(out, stats.leads.size());
+  internal::NodeStatsReport out;
+  out.set_unchanged(stats.same);
+  if (stats.same) return out.SerializeAsString();
   for (const ShardStats& shard : stats.leads) {
-    AppendLoad(out, shard);
-    AppendVarint(out, shard.behind.size());
-    for (const NodeId node : shard.behind) AppendVarint(out, node.value());
-    AppendPrefixed(out, shard.load_median);
+    internal::NodeStatsReport::Shard& one = *out.add_shards();
+    WriteShardLoad(shard, *one.mutable_load());
+    for (const NodeId node : shard.behind) one.add_lagging_nodes(node.value());
+    one.set_load_median(shard.load_median);
   }
-  return out;
+  return out.SerializeAsString();
 }
 
 StatusOr<NodeStats> DecodeNodeStats(std::string_view body) {
-  Reader reader(body);
+  const auto read = [](const internal::NodeStatsReport::Shard& one, ShardStats& shard) {
+    if (one.lagging_nodes_size() > kLaggingNodesMax) return false;
+    for (const std::uint64_t node : one.lagging_nodes()) shard.behind.emplace(node);
+    shard.load_median = one.load_median();
+    return ReadShardLoad(one.load(), shard);
+  };
+  internal::NodeStatsReport in;
   NodeStats stats;
-  std::uint64_t count = 0;
-  std::uint8_t same = 0;
-  bool good = reader.Byte(same) && same <= 1;
-  stats.same = same == 1;
-  good = good && (stats.same || (reader.Varint(count) && count <= kGroupsMax));
-  for (std::uint64_t i = 0; good && i < count; ++i) {
-    good = ReadShard(reader, stats.leads.emplace_back());
-  }
-  if (!good || !reader.empty()) {
+  if (!ParseMessage(body, in) ||
+      !ReadRepeated(in.shards(), in.unchanged() ? 0 : kReportedShardsMax, stats.leads, read)) {
     return Error(Reason::kBadRequest, "a node sent a malformed report of its shards");
   }
+  stats.same = in.unchanged();
   return stats;
 }
 
 std::string EncodeSurvey(const std::vector<ShardSurvey>& shards) {
-  std::string out;
-  AppendVarint(out, shards.size());
+  internal::SurveyResponse out;
   for (const ShardSurvey& shard : shards) {
-    AppendLoad(out, shard);
-    AppendVarint(out, shard.leader.value());
+    internal::SurveyResponse::Shard& one = *out.add_shards();
+    WriteShardLoad(shard, *one.mutable_load());
+    one.set_leader(shard.leader.value());
   }
-  return out;
+  return out.SerializeAsString();
 }
 
 StatusOr<std::vector<ShardSurvey>> DecodeSurvey(std::string_view body) {
-  Reader reader(body);
+  const auto read = [](const internal::SurveyResponse::Shard& one, ShardSurvey& shard) {
+    shard.leader = NodeId(one.leader());
+    return ReadShardLoad(one.load(), shard);
+  };
+  internal::SurveyResponse in;
   std::vector<ShardSurvey> shards;
-  std::uint64_t count = 0;
-  bool good = reader.Varint(count) && count <= kGroupsMax;
-  for (std::uint64_t i = 0; good && i < count; ++i) {
-    ShardSurvey& shard = shards.emplace_back();
-    std::uint64_t leader = 0;
-    good = ReadLoad(reader, shard) && reader.Varint(leader);
-    shard.leader = NodeId(leader);
-  }
-  if (!good || !reader.empty()) {
+  if (!ParseMessage(body, in) || !ReadRepeated(in.shards(), kReportedShardsMax, shards, read)) {
     return Error(Reason::kBadRequest, "a node sent a malformed survey of all shards");
   }
   return shards;

@@ -7,10 +7,9 @@
 #include <mutex>
 #include <utility>
 
-#include "base/coding.h"
 #include "base/planted.h"
+#include "flotilla/internal/member_calls.pb.h"
 #include "shard/wire/codec_parts.h"
-#include "shard/wire/forward_codec.h"
 
 namespace flotilla {
 namespace {
@@ -59,30 +58,32 @@ class Answers {
 }  // namespace
 
 std::string EncodeReplicationNews(const ReplicationNews& news) {
-  std::string out;
-  AppendVarint(out, news.about.keyspace.value());
-  AppendVarint(out, news.about.group.value());
-  AppendFixed64(out, news.version.value());
-  const auto ms = std::chrono::duration_cast<std::chrono::milliseconds>(news.patience).count();
-  AppendVarint(out, static_cast<std::uint64_t>(std::max<std::int64_t>(ms, 1)));
-  return out;
+  internal::ReplicationNoticeRequest out;
+  out.set_keyspace_id(news.about.keyspace.value());
+  out.set_group_id(news.about.group.value());
+  out.set_directory_version(news.version.value());
+  out.set_timeout_ms(TimeoutMs(news.patience));
+  return out.SerializeAsString();
 }
 
 StatusOr<ReplicationNews> DecodeReplicationNews(std::string_view bytes) {
-  Reader reader(bytes);
-  ReplicationNews news;
-  std::uint64_t keyspace = 0;
-  std::uint64_t version = 0;
-  std::uint64_t patience_ms = 0;
-  if (!reader.Varint(keyspace) || keyspace > UINT32_MAX || !reader.Varint(news.about.group) ||
-      !reader.Fixed64(version) || !reader.Varint(patience_ms) || patience_ms > kPatienceMsMax ||
-      !reader.empty()) {
-    return Malformed();
-  }
-  news.about.keyspace = kv::KeyspaceId(static_cast<std::uint32_t>(keyspace));
-  news.version = Timestamp(version);
-  news.patience = std::chrono::milliseconds(patience_ms);
-  return news;
+  internal::ReplicationNoticeRequest in;
+  if (!ParseMessage(bytes, in) || in.timeout_ms() > kPatienceMsMax) return Malformed();
+  return ReplicationNews{
+      .about = {.keyspace = kv::KeyspaceId(in.keyspace_id()), .group = GroupId(in.group_id())},
+      .version = Timestamp(in.directory_version()),
+      .patience = std::chrono::milliseconds(in.timeout_ms())};
+}
+
+std::string EncodeReplicationResponse(const Status& status) {
+  internal::ReplicationNoticeResponse out;
+  ToMessage(status, *out.mutable_status());
+  return out.SerializeAsString();
+}
+
+bool DecodeReplicationResponse(std::string_view bytes, Status& status) {
+  internal::ReplicationNoticeResponse in;
+  return ParseMessage(bytes, in) && FromMessage(in.status(), status);
 }
 
 ReplicationWatch::ReplicationWatch(World world) : world_(std::move(world)) {
@@ -90,9 +91,7 @@ ReplicationWatch::ReplicationWatch(World world) : world_(std::move(world)) {
       raft::PeerMethod::kReplication,
       [this](NodeId, std::uint64_t, const Bytes& body, raft::PeerCalls::Reply reply) {
         auto answer = [reply = std::move(reply)](const Status& status) mutable {
-          std::string out;
-          AppendStatus(out, status);
-          reply(Bytes(std::move(out)));
+          reply(Bytes(EncodeReplicationResponse(status)));
         };
         const StatusOr<ReplicationNews> news = DecodeReplicationNews(body.view());
         if (!news.ok()) {
@@ -216,9 +215,8 @@ void ReplicationWatch::Tell(NodeId node, const ReplicationNews& news,
                      news.patience * 3 / 2, {},
                      [done = std::move(done)](const StatusOr<Bytes>& answer) mutable {
                        Status status = answer.status();
-                       if (answer.ok()) {
-                         Reader reader(answer->view());
-                         if (!ReadStatus(reader, status)) status = Malformed();
+                       if (answer.ok() && !DecodeReplicationResponse(answer->view(), status)) {
+                         status = Malformed();
                        }
                        done(status);
                      });

@@ -51,6 +51,9 @@ struct ReplicationNews {
 std::string EncodeReplicationNews(const ReplicationNews& news);
 // BAD_REQUEST when it is none.
 StatusOr<ReplicationNews> DecodeReplicationNews(std::string_view bytes);
+std::string EncodeReplicationResponse(const Status& status);
+// Returns false if the bytes are malformed.
+bool DecodeReplicationResponse(std::string_view bytes, Status& status);
 
 class ReplicationWatch {
  public:

@@ -55,6 +55,22 @@ void AddToRuns(NodeId relay, raft::PeerMessage message, std::vector<RelayRun>& r
   run.messages.push_back(std::move(message));
 }
 
+using AddressCallDone = UniqueFunction<void(StatusOr<Bytes>)>;
+
+AddressCallDone ConvertingResponse(raft::LegacyForm::Convert convert, AddressCallDone done) {
+  return [convert, done = std::move(done)](StatusOr<Bytes> response) mutable {
+    if (response.ok()) response = convert(*response);
+    done(std::move(response));
+  };
+}
+
+void CallInLegacyForm(raft::Transport* transport, const std::string& address,
+                      const raft::LegacyForm& form, const Bytes& body, Duration timeout,
+                      AddressCallDone done) {
+  transport->CallAddress(address, form.legacy_method, form.request.to_legacy(body), timeout,
+                         ConvertingResponse(form.response.from_legacy, std::move(done)));
+}
+
 }  // namespace
 
 void PeerTransport::Enable(raft::Incarnation incarnation, Hooks hooks) {
@@ -140,6 +156,43 @@ void PeerTransport::Send(std::vector<raft::PeerMessage> messages) {
         NotificationOf(raft::PeerMethod::kRelay, Bytes(batch.SerializeAsString()), run.bulk)));
   }
   inner_->Send(std::move(messages));
+}
+
+void PeerTransport::CallAddress(const std::string& address, std::uint32_t method, Bytes body,
+                                Duration timeout, AddressCallDone done) {
+  const raft::LegacyForm* const form = translator_ ? translator_->FindByMethod(method) : nullptr;
+  if (form == nullptr) {
+    inner_->CallAddress(address, method, std::move(body), timeout, std::move(done));
+  } else if (translator_->sends_legacy()) {
+    CallInLegacyForm(inner_, address, *form, body, timeout, std::move(done));
+  } else {
+    // The cluster version binds only members: an older release may listen at this address.
+    inner_->CallAddress(address, method, body, timeout,
+                        [inner = inner_, address, form, body, timeout,
+                         done = std::move(done)](StatusOr<Bytes> response) mutable {
+                          if (ReasonOf(response.status()) == Reason::kUnimplemented) {
+                            CallInLegacyForm(inner, address, *form, body, timeout, std::move(done));
+                          } else {
+                            done(std::move(response));
+                          }
+                        });
+  }
+}
+
+void PeerTransport::SetAddressCallHandler(AddressCallHandler handler) {
+  if (translator_ == nullptr || !handler) {
+    inner_->SetAddressCallHandler(std::move(handler));
+    return;
+  }
+  inner_->SetAddressCallHandler([translator = translator_, handler = std::move(handler)](
+                                    std::uint32_t method, Bytes body, AddressCallDone reply) {
+    if (const raft::LegacyForm* const form = translator->FindByLegacyMethod(method)) {
+      handler(form->method, form->request.from_legacy(body),
+              ConvertingResponse(form->response.to_legacy, std::move(reply)));
+    } else {
+      handler(method, std::move(body), std::move(reply));
+    }
+  });
 }
 
 void PeerTransport::OnMessages(std::vector<raft::PeerMessage> messages) {

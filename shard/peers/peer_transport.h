@@ -5,7 +5,7 @@
 //   receiving:  passes on only the messages of accepted incarnations (incarnation_gate.h), and
 //               handles probes and relayed messages itself
 //
-// Until Enable() it passes everything through unchanged. Any thread, unless a method says
+// Until Enable() it passes all messages through unchanged. Any thread, unless a method says
 // otherwise.
 #pragma once
 
@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
+#include "raft/transport/call_translator.h"
 #include "raft/transport/transport.h"
 #include "shard/peers/incarnation_gate.h"
 #include "shard/peers/link_table.h"
@@ -43,18 +44,17 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   void Enable(raft::Incarnation incarnation, Hooks hooks);
   // From cluster version 2 on, the gate is strict and messages are relayed.
   void SetStrict(bool strict);
+  // Translates the calls to and from addresses, as PeerCalls does for those between members. Call
+  // it before the first call and before SetAddressCallHandler(). `translator` outlives this object.
+  void SetTranslator(const raft::CallTranslator* translator) { translator_ = translator; }
 
   // raft::Transport
   void Start(ClusterId cluster, NodeId self, raft::TransportHandler* handler) override;
   void SetPeers(const std::vector<raft::PeerAddress>& peers) override;
   void Send(std::vector<raft::PeerMessage> messages) override;
   void CallAddress(const std::string& address, std::uint32_t method, Bytes body, Duration timeout,
-                   UniqueFunction<void(StatusOr<Bytes>)> done) override {
-    inner_->CallAddress(address, method, std::move(body), timeout, std::move(done));
-  }
-  void SetAddressCallHandler(AddressCallHandler handler) override {
-    inner_->SetAddressCallHandler(std::move(handler));
-  }
+                   UniqueFunction<void(StatusOr<Bytes>)> done) override;
+  void SetAddressCallHandler(AddressCallHandler handler) override;
   void Stop() override;
 
   // These three may call the handler, and so run on the strand that calls Stop().
@@ -94,6 +94,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   // These are set before the first message is sent or received.
   raft::Incarnation incarnation_;
   Hooks hooks_;
+  const raft::CallTranslator* translator_ = nullptr;
   raft::TransportHandler* handler_ = nullptr;
 
   mutable Mutex mutex_;

@@ -2,7 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "base/coding.h"
+#include "flotilla/internal/member_calls.pb.h"
+#include "shard/wire/codec_parts.h"
 
 namespace flotilla {
 namespace {
@@ -17,24 +18,24 @@ constexpr std::size_t kNodesMax = 4096;
 }  // namespace
 
 std::string EncodeReader(const std::optional<OldestReader>& reader) {
-  std::string out;
-  AppendVarint(out, reader ? reader->reads_at.value() : 0);
-  AppendVarint(out, reader ? reader->txn.value() : 0);
-  return out;
+  internal::OldestReaderReport out;
+  if (reader) {
+    out.set_read_timestamp(reader->reads_at.value());
+    out.set_txn_id(reader->txn.value());
+  }
+  return out.SerializeAsString();
 }
 
 StatusOr<std::optional<OldestReader>> DecodeReader(std::string_view bytes, NodeId node) {
-  Reader in(bytes);
-  std::uint64_t reads_at = 0;
-  std::uint64_t txn = 0;
-  if (!in.Varint(reads_at) || !in.Varint(txn) || !in.empty() || (reads_at == 0) != (txn == 0)) {
+  internal::OldestReaderReport in;
+  if (!ParseMessage(bytes, in) || (in.read_timestamp() == 0) != (in.txn_id() == 0)) {
     return Error(
         Reason::kBadRequest,
         fmt::format("node {} sent a malformed report of its oldest read timestamp", node.value()));
   }
-  if (txn == 0) return std::optional<OldestReader>();
-  return std::optional(
-      OldestReader{.reads_at = Timestamp(reads_at), .txn = kv::TxnId(txn), .node = node});
+  if (in.txn_id() == 0) return std::optional<OldestReader>();
+  return std::optional(OldestReader{
+      .reads_at = Timestamp(in.read_timestamp()), .txn = kv::TxnId(in.txn_id()), .node = node});
 }
 
 void ReaderWatch::Note(NodeId node, const std::optional<OldestReader>& reader, MonoTime now) {

@@ -29,7 +29,7 @@ struct OldestReader {
   bool operator==(const OldestReader&) const = default;
 };
 
-//   varint read timestamp | varint transaction     both 0: the node has none
+// The body is an OldestReaderReport of flotilla/internal/member_calls.proto.
 std::string EncodeReader(const std::optional<OldestReader>& reader);
 StatusOr<std::optional<OldestReader>> DecodeReader(std::string_view bytes, NodeId node);
 

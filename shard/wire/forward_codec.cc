@@ -3,332 +3,273 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/coding.h"
-#include "kv/format/txn_rows.h"
-#include "kv/txn/locks.h"
+#include "flotilla/internal/forwarding.pb.h"
 #include "kv/types/limits.h"
 #include "shard/wire/codec_parts.h"
-#include "shard/wire/wait_report.h"
+#include "shard/wire/framed_message.h"
 
 namespace flotilla {
 namespace {
 
-// 1 had no answer_bytes_max.
-constexpr std::uint8_t kRequestFormat = 3;
+using RequestMessage = internal::ForwardedRequest;
 
-constexpr std::uint64_t kLockMsMax = 24ull * 3600 * 1000;
+constexpr std::uint8_t kForwardFormat = 4;
 
-enum class RequestKind : std::uint8_t {
-  kWrite = 1,
-  kGet = 2,
-  kBatchGet = 3,
-  kScan = 4,
-  kAggregate = 5,
-  kTxnRecord = 6,
-  kUnlock = 7,
-  kHistory = 8,
-};
-
-// Beside the consistency, in one byte: whether it must be confirmed that the read is the newest.
-constexpr std::uint8_t kConfirmedBit = 0x80;
-// Flags of a lock.
-constexpr std::uint8_t kKeysOnly = 1;
-constexpr std::uint8_t kEarly = 2;
-
-struct RequestEncoder {
-  std::string& out;
-  ReadBy read_by = ReadBy::kLeader;
+struct CallWriter {
+  RequestMessage& out;
+  FrameWriter& frame;
+  ReadBy read_by;
 
   void operator()(const WriteCall& call) const {
-    AppendByte(out, static_cast<std::uint8_t>(RequestKind::kWrite));
-    AppendPrefixed(out, call.command.view());
+    out.set_command_bytes(frame.AddPayload(call.command.view()));
   }
   void operator()(const GetCall& call) const {
-    Head(RequestKind::kGet, call.keyspace, call.consistency, call.as_of);
-    AppendPrefixed(out, call.key);
-    ReadBy(call.reader);
+    RequestMessage::Get& get = *out.mutable_get();
+    WriteRead(call.keyspace, call.consistency, call.as_of, *get.mutable_read());
+    get.set_key(call.key);
+    if (call.reader.txn) ToMessage(call.reader, *get.mutable_reader());
   }
   void operator()(const BatchGetCall& call) const {
-    Head(RequestKind::kBatchGet, call.keyspace, call.consistency, call.as_of);
-    AppendVarint(out, call.keys.size());
-    for (const std::string& key : call.keys) AppendPrefixed(out, key);
-    Lock(call.lock);
-    ReadBy(call.reader);
+    RequestMessage::BatchGet& get = *out.mutable_batch_get();
+    WriteRead(call.keyspace, call.consistency, call.as_of, *get.mutable_read());
+    for (const std::string& key : call.keys) get.add_keys(key);
+    if (call.lock) WriteLock(*call.lock, *get.mutable_lock());
+    if (call.reader.txn) ToMessage(call.reader, *get.mutable_reader());
   }
   void operator()(const ScanCall& call) const {
-    Head(RequestKind::kScan, call.request.keyspace, call.consistency, call.request.as_of);
-    AppendPrefixed(out, call.request.start);
-    AppendPrefixed(out, call.request.end);
-    AppendVarint(out, call.request.limit);
-    AppendByte(out, static_cast<std::uint8_t>((call.request.reverse ? 1 : 0) |
-                                              (call.request.keys_only ? 2 : 0) |
-                                              (call.request.paced ? 4 : 0)));
-    AppendVarint(out, call.request.first_slot);
-    AppendVarint(out, call.request.past_last_slot);
-    Lock(call.lock);
-    ReadBy(call.reader);
+    const kv::ScanRequest& request = call.request;
+    RequestMessage::Scan& scan = *out.mutable_scan();
+    WriteRead(request.keyspace, call.consistency, request.as_of, *scan.mutable_read());
+    WriteRange(request, *scan.mutable_range());
+    scan.set_limit(request.limit);
+    scan.set_reverse(request.reverse);
+    scan.set_keys_only(request.keys_only);
+    scan.set_throttled(request.paced);
+    if (call.lock) WriteLock(*call.lock, *scan.mutable_lock());
+    if (call.reader.txn) ToMessage(call.reader, *scan.mutable_reader());
   }
   void operator()(const AggregateCall& call) const {
     const kv::AggregateRequest& request = call.request;
-    Head(RequestKind::kAggregate, request.keyspace, call.consistency, request.as_of);
-    AppendPrefixed(out, request.start);
-    AppendPrefixed(out, request.end);
-    AppendVarint(out, request.first_slot);
-    AppendVarint(out, request.past_last_slot);
-    AppendByte(out, static_cast<std::uint8_t>(request.filter));
-    AppendPrefixed(out, request.filter_value);
-    AppendByte(out, request.sum ? 1 : 0);
-    AppendPrefixed(out, request.resume);
+    RequestMessage::Aggregate& aggregate = *out.mutable_aggregate();
+    WriteRead(request.keyspace, call.consistency, request.as_of, *aggregate.mutable_read());
+    WriteRange(request, *aggregate.mutable_range());
+    aggregate.set_filter(static_cast<RequestMessage::Aggregate::Filter>(request.filter));
+    aggregate.set_filter_value(request.filter_value);
+    aggregate.set_sum(request.sum);
+    aggregate.set_resume(request.resume);
   }
   void operator()(const TxnRecordCall& call) const {
-    AppendByte(out, static_cast<std::uint8_t>(RequestKind::kTxnRecord));
-    AppendPrefixed(out, call.anchor);
-    AppendFixed64(out, call.txn.value());
+    out.mutable_txn_record()->set_key(call.anchor);
+    out.mutable_txn_record()->set_txn_id(call.txn.value());
   }
   void operator()(const UnlockCall& call) const {
-    AppendByte(out, static_cast<std::uint8_t>(RequestKind::kUnlock));
-    AppendPrefixed(out, call.key);
-    AppendFixed64(out, call.txn.value());
+    out.mutable_unlock()->set_key(call.key);
+    out.mutable_unlock()->set_txn_id(call.txn.value());
   }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
-    Head(RequestKind::kHistory, request.keyspace, call.consistency, request.before);
-    AppendPrefixed(out, request.key);
-    AppendVarint(out, request.limit);
+    RequestMessage::History& history = *out.mutable_history();
+    WriteRead(request.keyspace, call.consistency, request.before, *history.mutable_read());
+    history.set_key(request.key);
+    history.set_limit(request.limit);
   }
 
  private:
-  void ReadBy(const LockOwner& reader) const {
-    AppendByte(out, reader.txn ? 1 : 0);
-    if (reader.txn) AppendLockOwner(out, reader);
+  void WriteRead(kv::KeyspaceId keyspace, kv::Consistency consistency, Timestamp timestamp,
+                 RequestMessage::Read& read) const {
+    read.set_keyspace_id(keyspace.value());
+    read.set_consistency(static_cast<RequestMessage::Consistency>(consistency));
+    read.set_timestamp(timestamp.value());
+    read.set_confirmed(read_by == ReadBy::kConfirmed);
   }
-  void Lock(const std::optional<LockRequest>& lock) const {
-    AppendByte(out, lock ? static_cast<std::uint8_t>(lock->strength) : 0);
-    if (!lock) return;
-    AppendByte(out, static_cast<std::uint8_t>(lock->patience));
-    AppendByte(out, static_cast<std::uint8_t>((lock->keys_only ? kKeysOnly : 0) |
-                                              (lock->early ? kEarly : 0)));
-    AppendLockOwner(out, lock->owner);
-    AppendVarint(out, static_cast<std::uint64_t>(
-                          std::chrono::ceil<std::chrono::milliseconds>(lock->within).count()));
+  template <class Request>
+  static void WriteRange(const Request& request, RequestMessage::Range& range) {
+    range.set_start(request.start);
+    range.set_end(request.end);
+    range.set_first_slot(request.first_slot);
+    range.set_past_last_slot(request.past_last_slot);
   }
-  void Head(RequestKind kind, kv::KeyspaceId keyspace, kv::Consistency consistency,
-            Timestamp as_of) const {
-    AppendByte(out, static_cast<std::uint8_t>(kind));
-    AppendVarint(out, keyspace.value());
-    const bool confirmed = read_by == ReadBy::kConfirmed;
-    AppendByte(out, static_cast<std::uint8_t>(static_cast<std::uint8_t>(consistency) |
-                                              (confirmed ? kConfirmedBit : 0)));
-    AppendVarint(out, as_of.value());
+  static void WriteLock(const LockRequest& request, RequestMessage::Lock& lock) {
+    ToMessage(request.owner, *lock.mutable_owner());
+    lock.set_strength(static_cast<RequestMessage::Lock::Strength>(request.strength));
+    lock.set_wait_policy(static_cast<RequestMessage::Lock::WaitPolicy>(request.patience));
+    lock.set_timeout_ms(static_cast<std::uint64_t>(
+        std::chrono::ceil<std::chrono::milliseconds>(request.within).count()));
+    lock.set_keys_only(request.keys_only);
+    lock.set_early(request.early);
   }
 };
 
-bool ReadHead(Reader& reader, kv::KeyspaceId& keyspace, kv::Consistency& consistency,
-              Timestamp& as_of, ReadBy& read_by) {
-  std::uint64_t id = 0;
-  std::uint8_t byte = 0;
-  if (!reader.Varint(id) || id > UINT32_MAX || !reader.Byte(byte) || !reader.Varint(as_of)) {
+// Its methods return false for malformed input.
+struct CallReader {
+  const Bytes& body;
+  FrameReader& frame;
+  GatewayRequest& out;
+
+  bool Read(const RequestMessage& in) const {
+    switch (in.call_case()) {
+      case RequestMessage::kCommandBytes: {
+        std::string_view command;
+        if (!frame.TakePayload(in.command_bytes(), command)) return false;
+        out.call = WriteCall{.command = Bytes(body.owner(), command)};
+        return true;
+      }
+      case RequestMessage::kGet:
+        return Read(in.get(), out.call.emplace<GetCall>());
+      case RequestMessage::kBatchGet:
+        return Read(in.batch_get(), out.call.emplace<BatchGetCall>());
+      case RequestMessage::kScan:
+        return Read(in.scan(), out.call.emplace<ScanCall>());
+      case RequestMessage::kAggregate:
+        return Read(in.aggregate(), out.call.emplace<AggregateCall>());
+      case RequestMessage::kTxnRecord:
+        out.call = TxnRecordCall{.anchor = in.txn_record().key(),
+                                 .txn = kv::TxnId(in.txn_record().txn_id())};
+        return true;
+      case RequestMessage::kUnlock:
+        out.call = UnlockCall{.key = in.unlock().key(), .txn = kv::TxnId(in.unlock().txn_id())};
+        return true;
+      case RequestMessage::kHistory:
+        return Read(in.history(), out.call.emplace<HistoryCall>());
+      case RequestMessage::CALL_NOT_SET:
+        break;
+    }
     return false;
   }
-  if ((byte & kConfirmedBit) != 0) read_by = ReadBy::kConfirmed;
-  byte &= ~kConfirmedBit;
-  keyspace = kv::KeyspaceId(static_cast<std::uint32_t>(id));
-  consistency = static_cast<kv::Consistency>(byte);
-  return byte >= static_cast<std::uint8_t>(kv::Consistency::kLinearizable) &&
-         byte <= static_cast<std::uint8_t>(kv::Consistency::kProvisional);
-}
 
-bool ReadLock(Reader& reader, std::optional<LockRequest>& lock) {
-  std::uint8_t strength = 0;
-  if (!reader.Byte(strength)) return false;
-  if (strength == 0) return true;
-  std::uint8_t patience = 0;
-  std::uint8_t flags = 0;
-  std::uint64_t within_ms = 0;
-  LockRequest& read = lock.emplace();
-  if (strength > static_cast<std::uint8_t>(LockStrength::kUpdate) || !reader.Byte(patience) ||
-      patience < static_cast<std::uint8_t>(LockPatience::kWait) ||
-      patience > static_cast<std::uint8_t>(LockPatience::kSkipLocked) || !reader.Byte(flags) ||
-      flags > (kKeysOnly | kEarly) || !ReadLockOwner(reader, read.owner) ||
-      !reader.Varint(within_ms) || within_ms > kLockMsMax) {
-    return false;
+ private:
+  bool Read(const RequestMessage::Get& in, GetCall& call) const {
+    call.key = in.key();
+    if (in.has_reader()) call.reader = FromMessage(in.reader());
+    return ReadRead(in.read(), call.keyspace, call.consistency, call.as_of);
   }
-  read.strength = static_cast<LockStrength>(strength);
-  read.patience = static_cast<LockPatience>(patience);
-  read.keys_only = (flags & kKeysOnly) != 0;
-  read.early = (flags & kEarly) != 0;
-  read.within = std::chrono::milliseconds(within_ms);
-  return true;
-}
-
-bool ReadReader(Reader& reader, LockOwner& owner) {
-  std::uint8_t there = 0;
-  if (!reader.Byte(there) || there > 1) return false;
-  return there == 0 || ReadLockOwner(reader, owner);
-}
-
-bool ReadSlots(Reader& reader, std::uint32_t& first, std::uint32_t& past_last) {
-  std::uint64_t numbers[2] = {};
-  for (std::uint64_t& number : numbers) {
-    if (!reader.Varint(number) || number > kv::kSlots) return false;
+  bool Read(const RequestMessage::BatchGet& in, BatchGetCall& call) const {
+    if (std::cmp_greater(in.keys_size(), kv::kBatchOpsMax)) return false;
+    call.keys.assign(in.keys().begin(), in.keys().end());
+    call.reader = FromMessage(in.reader());
+    return ReadRead(in.read(), call.keyspace, call.consistency, call.as_of) &&
+           (!in.has_lock() || ReadLock(in.lock(), call.lock.emplace()));
   }
-  first = static_cast<std::uint32_t>(numbers[0]);
-  past_last = static_cast<std::uint32_t>(numbers[1]);
-  return true;
-}
-
-bool ReadAggregate(Reader& reader, AggregateCall& call, ReadBy& read_by) {
-  kv::AggregateRequest& request = call.request;
-  std::uint8_t filter = 0;
-  std::uint8_t sum = 0;
-  if (!ReadHead(reader, request.keyspace, call.consistency, request.as_of, read_by) ||
-      !ReadText(reader, request.start) || !ReadText(reader, request.end) ||
-      !ReadSlots(reader, request.first_slot, request.past_last_slot) || !reader.Byte(filter) ||
-      filter > static_cast<std::uint8_t>(kv::ValueFilter::kBeginsWith) ||
-      !ReadText(reader, request.filter_value) || !reader.Byte(sum) ||
-      !ReadText(reader, request.resume)) {
-    return false;
+  bool Read(const RequestMessage::Scan& in, ScanCall& call) const {
+    kv::ScanRequest& request = call.request;
+    request.limit = in.limit();
+    request.reverse = in.reverse();
+    request.keys_only = in.keys_only();
+    request.paced = in.throttled();
+    call.reader = FromMessage(in.reader());
+    return request.limit <= kv::kScanRowsMax && ReadRange(in.range(), request) &&
+           ReadRead(in.read(), request.keyspace, call.consistency, request.as_of) &&
+           (!in.has_lock() || ReadLock(in.lock(), call.lock.emplace()));
   }
-  request.filter = static_cast<kv::ValueFilter>(filter);
-  request.sum = sum != 0;
-  return true;
-}
-
-bool ReadRequest(Reader& reader, const Bytes& body, GatewayRequest& request) {
-  std::uint8_t kind = 0;
-  if (!reader.Byte(kind)) return false;
-  switch (static_cast<RequestKind>(kind)) {
-    case RequestKind::kWrite: {
-      std::string_view command;
-      if (!reader.Prefixed(command)) return false;
-      request.call = WriteCall{.command = Bytes(body.owner(), command)};
-      return true;
-    }
-    case RequestKind::kGet: {
-      GetCall call;
-      if (!ReadHead(reader, call.keyspace, call.consistency, call.as_of, request.read_by) ||
-          !ReadText(reader, call.key) || !ReadReader(reader, call.reader)) {
-        return false;
-      }
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kBatchGet: {
-      BatchGetCall call;
-      std::uint64_t count = 0;
-      if (!ReadHead(reader, call.keyspace, call.consistency, call.as_of, request.read_by) ||
-          !reader.Varint(count) || count > kv::kBatchOpsMax) {
-        return false;
-      }
-      call.keys.resize(count);
-      for (std::string& key : call.keys) {
-        if (!ReadText(reader, key)) return false;
-      }
-      if (!ReadLock(reader, call.lock) || !ReadReader(reader, call.reader)) return false;
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kScan: {
-      ScanCall call;
-      std::uint64_t limit = 0;
-      std::uint8_t flags = 0;
-      if (!ReadHead(reader, call.request.keyspace, call.consistency, call.request.as_of,
-                    request.read_by) ||
-          !ReadText(reader, call.request.start) || !ReadText(reader, call.request.end) ||
-          !reader.Varint(limit) || limit > kv::kScanRowsMax || !reader.Byte(flags) || flags > 7 ||
-          !ReadSlots(reader, call.request.first_slot, call.request.past_last_slot) ||
-          !ReadLock(reader, call.lock) || !ReadReader(reader, call.reader)) {
-        return false;
-      }
-      call.request.limit = static_cast<std::uint32_t>(limit);
-      call.request.reverse = (flags & 1) != 0;
-      call.request.keys_only = (flags & 2) != 0;
-      call.request.paced = (flags & 4) != 0;
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kAggregate: {
-      AggregateCall call;
-      if (!ReadAggregate(reader, call, request.read_by)) return false;
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kHistory: {
-      HistoryCall call;
-      std::uint64_t limit = 0;
-      if (!ReadHead(reader, call.request.keyspace, call.consistency, call.request.before,
-                    request.read_by) ||
-          !ReadText(reader, call.request.key) || !reader.Varint(limit) ||
-          limit > kv::kHistoryVersionsMax) {
-        return false;
-      }
-      call.request.limit = static_cast<std::uint32_t>(limit);
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kTxnRecord: {
-      TxnRecordCall call;
-      std::uint64_t txn = 0;
-      if (!ReadText(reader, call.anchor) || !reader.Fixed64(txn)) return false;
-      call.txn = kv::TxnId(txn);
-      request.call = std::move(call);
-      return true;
-    }
-    case RequestKind::kUnlock: {
-      UnlockCall call;
-      std::uint64_t txn = 0;
-      if (!ReadText(reader, call.key) || !reader.Fixed64(txn)) return false;
-      call.txn = kv::TxnId(txn);
-      request.call = std::move(call);
-      return true;
-    }
+  bool Read(const RequestMessage::Aggregate& in, AggregateCall& call) const {
+    kv::AggregateRequest& request = call.request;
+    request.filter_value = in.filter_value();
+    request.sum = in.sum();
+    request.resume = in.resume();
+    return ReadEnum(in.filter(), kv::ValueFilter::kAll, kv::ValueFilter::kBeginsWith,
+                    request.filter) &&
+           ReadRange(in.range(), request) &&
+           ReadRead(in.read(), request.keyspace, call.consistency, request.as_of);
   }
-  return false;
+  bool Read(const RequestMessage::History& in, HistoryCall& call) const {
+    kv::HistoryRequest& request = call.request;
+    request.key = in.key();
+    request.limit = in.limit();
+    return request.limit <= kv::kHistoryVersionsMax &&
+           ReadRead(in.read(), request.keyspace, call.consistency, request.before);
+  }
+  bool ReadRead(const RequestMessage::Read& in, kv::KeyspaceId& keyspace,
+                kv::Consistency& consistency, Timestamp& timestamp) const {
+    keyspace = kv::KeyspaceId(in.keyspace_id());
+    timestamp = Timestamp(in.timestamp());
+    if (in.confirmed()) out.read_by = ReadBy::kConfirmed;
+    return ReadEnum(in.consistency(), kv::Consistency::kLinearizable, kv::Consistency::kProvisional,
+                    consistency);
+  }
+  template <class Request>
+  static bool ReadRange(const RequestMessage::Range& in, Request& request) {
+    request.start = in.start();
+    request.end = in.end();
+    request.first_slot = in.first_slot();
+    request.past_last_slot = in.past_last_slot();
+    return request.first_slot <= kv::kSlots && request.past_last_slot <= kv::kSlots;
+  }
+  static bool ReadLock(const RequestMessage::Lock& in, LockRequest& lock) {
+    if (in.timeout_ms() > kPeerTimeoutMsMax) return false;
+    lock.owner = FromMessage(in.owner());
+    lock.within = std::chrono::milliseconds(in.timeout_ms());
+    lock.keys_only = in.keys_only();
+    lock.early = in.early();
+    return ReadEnum(in.strength(), LockStrength::kShare, LockStrength::kUpdate, lock.strength) &&
+           ReadEnum(in.wait_policy(), LockPatience::kWait, LockPatience::kSkipLocked,
+                    lock.patience);
+  }
+};
+
+class RequestBatchWriter {
+ public:
+  // The request must stay valid until Finish().
+  void Add(std::uint64_t id, const GatewayRequest& request, MonoTime now) {
+    RequestMessage& out = *batch_.get().add_requests();
+    out.set_id(id);
+    out.set_timeout_ms(TimeoutMs(request.deadline - now));
+    out.set_response_bytes_max(request.answer_bytes_max);
+    std::visit(CallWriter{out, frame_, request.read_by}, request.call);
+  }
+
+  std::string Finish(GroupId group) {
+    std::string body(1, static_cast<char>(kForwardFormat));
+    AppendVarint(body, group.value());
+    AppendVarint(body, static_cast<std::uint64_t>(batch_.get().requests_size()));
+    frame_.AppendTo(body, batch_.get());
+    return body;
+  }
+
+ private:
+  ArenaMessage<internal::ForwardedRequestBatch> batch_;
+  FrameWriter frame_;
+};
+
+// Reads the fields that all formats start with.
+bool ReadForwardHeader(Reader& reader, std::uint8_t& format, GroupId& group, std::uint64_t& count) {
+  return reader.Byte(format) && reader.Varint(group) && reader.Varint(count) &&
+         count <= kForwardedMax && count <= reader.rest().size();
 }
 
 }  // namespace
 
 std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
                                     MonoTime now) {
-  std::string out;
-  AppendByte(out, kRequestFormat);
-  AppendVarint(out, group.value());
-  AppendVarint(out, tickets.size());
-  for (std::size_t i = 0; i < tickets.size(); ++i) {
-    const GatewayRequest& request = tickets[i].request();
-    const auto left =
-        std::chrono::duration_cast<std::chrono::milliseconds>(request.deadline - now).count();
-    AppendVarint(out, i);
-    AppendVarint(out, static_cast<std::uint64_t>(std::max<std::int64_t>(left, 1)));
-    AppendVarint(out, request.answer_bytes_max);
-    std::visit(RequestEncoder{out, request.read_by}, request.call);
-  }
-  return out;
+  RequestBatchWriter writer;
+  for (std::size_t i = 0; i < tickets.size(); ++i) writer.Add(i, tickets[i].request(), now);
+  return writer.Finish(group);
+}
+
+std::string EncodeForwardedRequests(const ForwardedRequests& forwarded, MonoTime now) {
+  RequestBatchWriter writer;
+  for (const GatewayRequest& request : forwarded.requests) writer.Add(request.id, request, now);
+  return writer.Finish(forwarded.group);
 }
 
 StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime now) {
+  FrameReader frame;
+  const auto read = [&](const RequestMessage& in, GatewayRequest& request) {
+    request.id = in.id();
+    request.deadline =
+        now + std::chrono::milliseconds(std::min(in.timeout_ms(), kPeerTimeoutMsMax));
+    request.answer_bytes_max = std::min<std::uint64_t>(in.response_bytes_max(), kv::kBatchBytesMax);
+    return CallReader{body, frame, request}.Read(in);
+  };
   Reader reader(body.view());
   std::uint8_t format = 0;
-  std::uint64_t group = 0;
   std::uint64_t count = 0;
-  if (!reader.Byte(format) || format != kRequestFormat || !reader.Varint(group) ||
-      !reader.Varint(count) || count > kForwardedMax) {
-    return Malformed();
-  }
+  ArenaMessage<internal::ForwardedRequestBatch> batch;
   ForwardedRequests forwarded;
-  forwarded.group = GroupId(group);
-  for (std::uint64_t i = 0; i < count; ++i) {
-    GatewayRequest request;
-    std::uint64_t left_ms = 0;
-    std::uint64_t bytes_max = 0;
-    if (!reader.Varint(request.id) || !reader.Varint(left_ms) || !reader.Varint(bytes_max) ||
-        !ReadRequest(reader, body, request)) {
-      return Malformed();
-    }
-    constexpr std::uint64_t kLeftMsMax = 24ull * 60 * 60 * 1000;
-    request.deadline = now + std::chrono::milliseconds(std::min(left_ms, kLeftMsMax));
-    request.answer_bytes_max = std::min<std::uint64_t>(bytes_max, kv::kBatchBytesMax);
-    forwarded.requests.push_back(std::move(request));
+  if (!ReadForwardHeader(reader, format, forwarded.group, count) || format != kForwardFormat ||
+      !frame.Parse(reader.rest(), batch.get()) ||
+      !ReadRepeated(batch.get().requests(), count, forwarded.requests, read) ||
+      forwarded.requests.size() != count || !frame.done()) {
+    return Malformed();
   }
   return forwarded;
 }
@@ -336,11 +277,10 @@ StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime 
 std::size_t CountOfOtherFormat(std::string_view body) {
   Reader reader(body);
   std::uint8_t format = 0;
-  std::uint64_t group = 0;
+  GroupId group;
   std::uint64_t count = 0;
-  const bool other = reader.Byte(format) && format != 0 && format != kRequestFormat &&
-                     reader.Varint(group) && reader.Varint(count) && count <= kForwardedMax &&
-                     count <= reader.rest().size();
+  const bool other =
+      ReadForwardHeader(reader, format, group, count) && format != 0 && format != kForwardFormat;
   return other ? count : 0;
 }
 

@@ -1,14 +1,15 @@
-// How requests travel from the node that a client asked to the leader, and answers back.
+// How requests travel from the node that a client called to the leader, and responses back.
 //
-// All integers are varints unless said otherwise.
-//   requests = u8 format, 2 | group | count | request*
-//   request  = id | milliseconds left | answer_bytes_max | u8 kind | fields of the kind
-//   answers  = u8 format, 1 | count | (id | u8 kind | status or result | group | node | timestamp)*
+//   requests  = u8 format, 4 | varint group | varint count | frame of a ForwardedRequestBatch
+//   responses = frame of a ForwardedResponseBatch
 //
-// Any change to a request makes a new format. Nodes that do not know it refuse as many as there
-// are: what stands before them stays as it is, and so do answers that are errors.
+// The messages are in flotilla/internal/forwarding.proto, and frames in framed_message.h. Every
+// format starts with the same three fields, so that a node can refuse each request of a format that
+// it does not know. New fields and kinds need no new format, but a new cluster version unless older
+// nodes may ignore them.
 #pragma once
 
+#include <cstddef>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,13 +23,16 @@
 
 namespace flotilla {
 
-// Tickets of one group. Ticket i has the id i in the answers.
-std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
-                                    MonoTime now);
 struct ForwardedRequests {
   GroupId group;
   std::vector<GatewayRequest> requests;
 };
+
+// Tickets of one group. Ticket i has the id i in the answers.
+std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
+                                    MonoTime now);
+// The same for requests that have their ids already.
+std::string EncodeForwardedRequests(const ForwardedRequests& forwarded, MonoTime now);
 // Requests whose id is their number in the forwarded batch; deadlines on this node's clock. The
 // commands view into `body`, which they keep alive. BAD_REQUEST when malformed.
 StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime now);
@@ -38,9 +42,5 @@ std::size_t CountOfOtherFormat(std::string_view body);
 
 std::string EncodeForwardedAnswers(const std::vector<GatewayAnswer>& answers);
 StatusOr<std::vector<GatewayAnswer>> DecodeForwardedAnswers(std::string_view body);
-
-// A status with its reason and metadata, for every body that carries one.
-void AppendStatus(std::string& out, const Status& status);
-bool ReadStatus(Reader& reader, Status& status);
 
 }  // namespace flotilla

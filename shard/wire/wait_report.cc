@@ -3,17 +3,15 @@
 #include <absl/strings/escaping.h>
 #include <fmt/format.h>
 
-#include <utility>
-
+#include "flotilla/internal/member_calls.pb.h"
 #include "kv/format/key_codec.h"
 #include "shard/wire/codec_parts.h"
 
 namespace flotilla {
 namespace {
 
-// One format, by which nodes of one version know each other.
-constexpr std::uint8_t kReportFormat = 1;
-constexpr std::uint64_t kCountMax = 100'000;
+// Of every list in a report.
+constexpr int kReportEntriesMax = 100'000;
 
 std::string Readable(std::string_view encoded) {
   kv::KeyspaceId keyspace;
@@ -22,103 +20,80 @@ std::string Readable(std::string_view encoded) {
   return absl::CHexEscape(key);
 }
 
-template <class One, class Append>
-std::string Encode(const std::vector<One>& all, Append append) {
-  std::string out(1, static_cast<char>(kReportFormat));
-  AppendVarint(out, all.size());
-  for (const One& one : all) append(out, one);
-  return out;
-}
-
-template <class One, class Read>
-bool ReadAll(Reader& reader, std::vector<One>& all, Read read) {
-  std::uint64_t count = 0;
-  if (!reader.Varint(count) || count > kCountMax) return false;
-  for (std::uint64_t i = 0; i < count; ++i) {
-    if (!read(reader, all.emplace_back())) return false;
-  }
-  return true;
-}
-
-template <class One, class Read>
-StatusOr<std::vector<One>> Decode(std::string_view bytes, Read read) {
-  Reader reader(bytes);
-  std::uint8_t format = 0;
-  std::vector<One> all;
-  if (reader.Byte(format) && format == kReportFormat && ReadAll(reader, all, read) &&
-      reader.empty()) {
-    return all;
-  }
+Status MalformedLockReport() {
   return Error(Reason::kBadRequest, "a peer sent a malformed lock report");
-}
-
-bool ReadFixedTxn(Reader& reader, kv::TxnId& txn) {
-  std::uint64_t id = 0;
-  if (!reader.Fixed64(id)) return false;
-  txn = kv::TxnId(id);
-  return true;
 }
 
 }  // namespace
 
-void AppendLockOwner(std::string& out, const LockOwner& owner) {
-  AppendFixed64(out, owner.txn.value());
-  AppendVarint(out, owner.coordinator.value());
-  AppendFixed64(out, owner.since.value());
-}
-
-bool ReadLockOwner(Reader& reader, LockOwner& owner) {
-  std::uint64_t node = 0;
-  if (!ReadFixedTxn(reader, owner.txn) || !reader.Varint(node) ||
-      !ReadFixedTxn(reader, owner.since)) {
-    return false;
-  }
-  owner.coordinator = NodeId(node);
-  return true;
-}
-
 std::string EncodeWaits(const std::vector<ReportedWait>& waits) {
-  return Encode(waits, [](std::string& out, const ReportedWait& wait) {
-    AppendLockOwner(out, wait.waiter);
-    AppendPrefixed(out, wait.key);
-    AppendVarint(out, wait.for_whom.size());
-    for (const LockOwner& owner : wait.for_whom) AppendLockOwner(out, owner);
-  });
+  internal::WaitsRequest out;
+  for (const ReportedWait& wait : waits) {
+    internal::WaitsRequest::Wait& one = *out.add_waits();
+    ToMessage(wait.waiter, *one.mutable_waiter());
+    one.set_key(wait.key);
+    for (const LockOwner& owner : wait.for_whom) ToMessage(owner, *one.add_blockers());
+  }
+  return out.SerializeAsString();
 }
 
 StatusOr<std::vector<ReportedWait>> DecodeWaits(std::string_view bytes) {
-  return Decode<ReportedWait>(bytes, [](Reader& reader, ReportedWait& wait) {
-    return ReadLockOwner(reader, wait.waiter) && ReadText(reader, wait.key) &&
-           ReadAll(reader, wait.for_whom, ReadLockOwner);
-  });
+  internal::WaitsRequest in;
+  if (!ParseMessage(bytes, in) || in.waits_size() > kReportEntriesMax) return MalformedLockReport();
+  std::vector<ReportedWait> waits;
+  for (const internal::WaitsRequest::Wait& one : in.waits()) {
+    if (one.blockers_size() > kReportEntriesMax) return MalformedLockReport();
+    ReportedWait& wait = waits.emplace_back();
+    wait.waiter = FromMessage(one.waiter());
+    wait.key = one.key();
+    for (const auto& owner : one.blockers()) wait.for_whom.push_back(FromMessage(owner));
+  }
+  return waits;
 }
 
 std::string EncodeDeadlocks(const std::vector<Deadlock>& deadlocks) {
-  return Encode(deadlocks, [](std::string& out, const Deadlock& deadlock) {
-    AppendFixed64(out, deadlock.victim.value());
-    AppendVarint(out, deadlock.cycle.size());
+  internal::WaitsResponse out;
+  for (const Deadlock& deadlock : deadlocks) {
+    internal::WaitsResponse::Deadlock& one = *out.add_deadlocks();
+    one.set_victim_txn_id(deadlock.victim.value());
     for (const Deadlock::Step& step : deadlock.cycle) {
-      AppendLockOwner(out, step.waiter);
-      AppendPrefixed(out, step.key);
+      internal::WaitsResponse::Step& added = *one.add_cycle();
+      ToMessage(step.waiter, *added.mutable_waiter());
+      added.set_key(step.key);
     }
-  });
+  }
+  return out.SerializeAsString();
 }
 
 StatusOr<std::vector<Deadlock>> DecodeDeadlocks(std::string_view bytes) {
-  return Decode<Deadlock>(bytes, [](Reader& reader, Deadlock& deadlock) {
-    return ReadFixedTxn(reader, deadlock.victim) &&
-           ReadAll(reader, deadlock.cycle, [](Reader& steps, Deadlock::Step& step) {
-             return ReadLockOwner(steps, step.waiter) && ReadText(steps, step.key);
-           });
-  });
+  internal::WaitsResponse in;
+  if (!ParseMessage(bytes, in) || in.deadlocks_size() > kReportEntriesMax) {
+    return MalformedLockReport();
+  }
+  std::vector<Deadlock> deadlocks;
+  for (const internal::WaitsResponse::Deadlock& one : in.deadlocks()) {
+    if (one.cycle_size() > kReportEntriesMax) return MalformedLockReport();
+    Deadlock& deadlock = deadlocks.emplace_back();
+    deadlock.victim = kv::TxnId(one.victim_txn_id());
+    for (const internal::WaitsResponse::Step& step : one.cycle()) {
+      deadlock.cycle.push_back({.waiter = FromMessage(step.waiter()), .key = step.key()});
+    }
+  }
+  return deadlocks;
 }
 
 std::string EncodeTxnIds(const std::vector<kv::TxnId>& txns) {
-  return Encode(txns, [](std::string& out, kv::TxnId txn) { AppendFixed64(out, txn.value()); });
+  internal::TxnIdList out;
+  for (const kv::TxnId txn : txns) out.add_txn_ids(txn.value());
+  return out.SerializeAsString();
 }
 
 StatusOr<std::vector<kv::TxnId>> DecodeTxnIds(std::string_view bytes) {
-  return Decode<kv::TxnId>(bytes, ReadFixedTxn);
+  internal::TxnIdList in;
+  if (!ParseMessage(bytes, in) || in.txn_ids_size() > kReportEntriesMax) {
+    return MalformedLockReport();
+  }
+  return std::vector<kv::TxnId>(in.txn_ids().begin(), in.txn_ids().end());
 }
 
 Status DeadlockError(const Deadlock& deadlock) {

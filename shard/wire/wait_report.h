@@ -6,7 +6,6 @@
 #include <string_view>
 #include <vector>
 
-#include "base/coding.h"
 #include "base/status.h"
 #include "shard/api/lock_request.h"
 
@@ -35,9 +34,7 @@ struct Deadlock {
 // Of one report; what is more is told with the next.
 inline constexpr std::size_t kReportedWaitsMax = 10'000;
 
-void AppendLockOwner(std::string& out, const LockOwner& owner);
-bool ReadLockOwner(Reader& reader, LockOwner& owner);
-
+// The bodies are messages of flotilla/internal/member_calls.proto. BAD_REQUEST when malformed.
 std::string EncodeWaits(const std::vector<ReportedWait>& waits);
 StatusOr<std::vector<ReportedWait>> DecodeWaits(std::string_view bytes);
 std::string EncodeDeadlocks(const std::vector<Deadlock>& deadlocks);

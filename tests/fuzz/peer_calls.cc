@@ -6,14 +6,18 @@
 //   10..19:  call from a member: method what - 10
 //   20:      the same as an answer
 //   30:      a batch of a stream from a member that is none
+//   101..:   the method of this number, as a call to the address and as a call from a member
+// The methods up to 19 are in their version 1 forms, and those from 101 on in Protocol Buffers.
 
 #include "base/coding.h"
 #include "raft/transport/codec.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
 #include "shard/wire/forward_codec.h"
+#include "shard/wire_v1/codecs.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
+#include "tests/shard/wire/peer_samples.h"
 
 namespace flotilla::fuzz {
 namespace {
@@ -27,11 +31,15 @@ void Send(LoneNode& node, std::uint8_t what, std::string_view bytes) {
     node.transport().address_calls()(16u + what, body, [](const StatusOr<Bytes>&) {});
     return;
   }
+  if (what > 100) node.transport().address_calls()(what, body, [](const StatusOr<Bytes>&) {});
   if (node.transport().handler() == nullptr) return;
   raft::PeerMessage message{.from = kOther, .to = kSelf, .payload = {}};
   if (what <= 20) {
     message.payload = raft::Call{
         .id = 1, .answer = what == 20, .method = what == 20 ? 0u : what - 10u, .body = body};
+    node.transport().handler()->OnMessages({message});
+  } else if (what > 100) {
+    message.payload = raft::Call{.id = 1, .method = what, .body = body};
     node.transport().handler()->OnMessages({message});
   } else if (what == 30) {
     auto messages = raft::DecodeMessages(bytes, kOther, kSelf);
@@ -83,18 +91,19 @@ std::vector<std::string> Seeds() {
   from_two.address = "n2:1";
   from_two.expect = 3;
   from_two.heard_of = {"n3:1", "n4:1"};
-  const std::string hello = EncodeHello(from_two);
-  const std::string found = EncodeFoundingCall({.coordinator = NodeUuid(22), .founding = founding});
-  const std::string join = EncodeJoinCall({.uuid = NodeUuid(44), .address = "n4:1"});
+  const std::string hello = wire_v1::EncodeHello(from_two);
+  const std::string found =
+      wire_v1::EncodeFoundingCall({.coordinator = NodeUuid(22), .founding = founding});
+  const std::string join = wire_v1::EncodeJoinCall({.uuid = NodeUuid(44), .address = "n4:1"});
   AdminRequest request;
-  const std::string list = EncodeAdminRequest(request, std::chrono::seconds(1));
+  const std::string list = wire_v1::EncodeAdminRequest(request, std::chrono::seconds(1));
   request.node = NodeId(1);
   request.verb = AdminVerb::kRemove;
-  const std::string remove = EncodeAdminRequest(request, std::chrono::seconds(1));
+  const std::string remove = wire_v1::EncodeAdminRequest(request, std::chrono::seconds(1));
   request.verb = AdminVerb::kAddMember;
   request.uuid = NodeUuid(44);
   request.address = "n4:1";
-  const std::string add = EncodeAdminRequest(request, std::chrono::seconds(1));
+  const std::string add = wire_v1::EncodeAdminRequest(request, std::chrono::seconds(1));
   const auto message = [](raft::MessageBody body) {
     return raft::EncodeMessages(
         {{.from = kOther,
@@ -106,6 +115,10 @@ std::vector<std::string> Seeds() {
   };
   const std::string forming(1, '\0');
   const std::string serving(1, '\1');
+  std::string protobuf_calls;
+  for (const peer_samples::Sample& sample : peer_samples::All()) {
+    if (!sample.response) protobuf_calls += call(static_cast<char>(sample.method), sample.body);
+  }
   return {
       forming + call(0, hello) + call(1, found) + call(2, found),
       forming + call(3, join) + call(0, hello),
@@ -116,6 +129,8 @@ std::vector<std::string> Seeds() {
           call(30, message(raft::VoteRequest{raft::Index(1), raft::Term(1), true, false})) +
           call(30, message(raft::ReadIndexRequest{.context = 3})) +
           call(30, message(raft::TimeoutNow{})),
+      forming + protobuf_calls,
+      serving + protobuf_calls,
   };
 }
 

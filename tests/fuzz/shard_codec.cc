@@ -1,6 +1,11 @@
 // What nodes say to each other beside consensus, and what they keep in small files and fields.
 //
 // input: u8 which codec | bytes
+//   0..15:    one of the codecs in FuzzCodec()
+//   above:    the number of a PeerMethod that has two forms
+// The body of a peer call is read in both forms.
+
+#include <map>
 
 #include "base/coding.h"
 #include "kv/format/command.h"
@@ -10,7 +15,9 @@
 #include "shard/datadir/identity.h"
 #include "shard/lost_writes/lost_writes_calls.h"
 #include "shard/wire/forward_codec.h"
+#include "shard/wire_v1/translator.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/shard/wire/peer_samples.h"
 
 namespace flotilla::fuzz {
 namespace {
@@ -152,6 +159,34 @@ void FuzzCodec(std::uint8_t which, std::string_view bytes) {
   }
 }
 
+// Once a body has been translated, translating it back and forth no longer changes it.
+void FuzzTranslation(std::uint32_t method, std::string_view bytes) {
+  const raft::LegacyForm* const form = wire_v1::Translator().FindByMethod(method);
+  if (form == nullptr) return;
+  // Version 1 rounds rates, and cannot hold very large ones.
+  const bool exact = method != static_cast<std::uint32_t>(raft::PeerMethod::kNodeStats) &&
+                     method != static_cast<std::uint32_t>(raft::PeerMethod::kSurvey);
+  const Bytes input{std::string(bytes)};
+  for (const raft::LegacyForm::Body& body : {form->request, form->response}) {
+    for (const Bytes& current : {input, body.from_legacy(input)}) {
+      const Bytes legacy = body.to_legacy(current);
+      const Bytes again = body.to_legacy(body.from_legacy(legacy));
+      CHECK(!exact || again == legacy) << method;
+    }
+  }
+}
+
+// The method whose body the codec `which` of FuzzCodec() handles; otherwise `which` itself.
+std::uint32_t MethodOf(std::uint8_t which) {
+  using enum raft::PeerMethod;
+  static const std::map<std::uint8_t, raft::PeerMethod> methods{
+      {0, kForwardRequests}, {1, kForwardAnswers}, {2, kAdmin},       {3, kAdmin},
+      {4, kHello},           {5, kFound},          {6, kJoin},        {7, kJoin},
+      {12, kLostWrites},     {13, kLostWrites},    {14, kReplication}};
+  const auto found = methods.find(which);
+  return found == methods.end() ? which : static_cast<std::uint32_t>(found->second);
+}
+
 Members TwoMembers() {
   return {
       .next_node = NodeId(3),
@@ -207,6 +242,7 @@ std::string SeedAnswers() {
 void Fuzz(std::string_view input) {
   if (input.empty()) return;
   FuzzCodec(static_cast<std::uint8_t>(input[0]), input.substr(1));
+  FuzzTranslation(MethodOf(static_cast<std::uint8_t>(input[0])), input.substr(1));
 }
 
 std::vector<std::string> Seeds() {
@@ -256,6 +292,14 @@ std::vector<std::string> Seeds() {
     seeds.push_back(std::string(1, static_cast<char>(i)) + bodies[i]);
   }
   seeds.push_back("\x02" + EncodeAdminRequest(replace, std::chrono::seconds(3)));
+  for (const peer_samples::Sample& sample : peer_samples::All()) {
+    const raft::LegacyForm& form =
+        *wire_v1::Translator().FindByMethod(static_cast<std::uint32_t>(sample.method));
+    const Bytes legacy =
+        (sample.response ? form.response : form.request).to_legacy(Bytes(sample.body));
+    seeds.push_back(static_cast<char>(sample.method) + sample.body);
+    seeds.push_back(static_cast<char>(sample.method) + std::string(legacy.view()));
+  }
   return seeds;
 }
 

@@ -130,6 +130,7 @@ bool SimCluster::Start(int node) {
     return false;
   }
   member.node = *std::move(opened);
+  if (member.binary < kProtobufVersion) member.transport->RejectProtobufMethods();
   if (options_.before_gateway) {
     member.before_gateway = options_.before_gateway(&member.node->gateway());
   }

@@ -6,6 +6,7 @@
 #include "base/crc32c.h"
 #include "raft/transport/codec.h"
 #include "shard/peers/peer_transport.h"
+#include "shard/wire_v1/translator.h"
 
 namespace flotilla::sim {
 namespace {
@@ -140,6 +141,9 @@ void SimTransport::Send(std::vector<raft::PeerMessage> messages) {
   std::map<NodeId, std::vector<raft::PeerMessage>> per_node;
   for (raft::PeerMessage& message : messages) {
     Observe(message);
+    if (const auto* call = std::get_if<raft::Call>(&message.payload)) {
+      network_->methods_sent_.insert(call->method);
+    }
     per_node[message.to].push_back(std::move(message));
   }
   for (const auto& [to, batch] : per_node) {
@@ -176,7 +180,16 @@ void SimTransport::Deliver(ClusterId cluster, NodeId from, NodeId to, const std:
   // What the hello of a stream says, in production.
   if (handler_ == nullptr || cluster != cluster_ || to != self_) return;
   auto messages = raft::DecodeMessages(bytes, from, to);
-  if (messages.ok()) handler_->OnMessages(*std::move(messages));
+  if (!messages.ok()) return;
+  std::erase_if(*messages, [this](const raft::PeerMessage& message) {
+    const auto* call = std::get_if<raft::Call>(&message.payload);
+    return call != nullptr && Rejects(call->method);
+  });
+  handler_->OnMessages(*std::move(messages));
+}
+
+bool SimTransport::Rejects(std::uint32_t method) const {
+  return rejects_protobuf_ && wire_v1::Translator().FindByMethod(method) != nullptr;
 }
 
 void SimTransport::NoteUnreachable(NodeId node) {
@@ -189,6 +202,7 @@ void SimTransport::NoteUnreachable(NodeId node) {
 
 void SimTransport::CallAddress(const std::string& address, std::uint32_t method, Bytes body,
                                Duration timeout, UniqueFunction<void(StatusOr<Bytes>)> done) {
+  network_->methods_sent_.insert(method);
   // Whoever comes first, the answer or the timeout.
   auto shared = std::make_shared<UniqueFunction<void(StatusOr<Bytes>)>>(std::move(done));
   const auto finish = [shared, life = std::weak_ptr<std::uint64_t>(life_)](StatusOr<Bytes> answer) {
@@ -214,13 +228,17 @@ void SimTransport::CallAddress(const std::string& address, std::uint32_t method,
   loop.At(process_->VirtualNow() + delay, callee, kCall,
           [network = network_, target, caller, callee, method, body = std::move(body), finish] {
             if (!target->address_calls_) return;
-            target->address_calls_(
-                method, body, [network, caller, callee, finish](StatusOr<Bytes> answer) {
-                  Duration back{0};
-                  if (!network->Passes(callee, caller, back)) return;
-                  network->loop().At(network->loop().now() + back, caller, kReply,
-                                     [finish, answer = std::move(answer)] { finish(answer); });
-                });
+            const auto reply = [network, caller, callee, finish](StatusOr<Bytes> answer) {
+              Duration back{0};
+              if (!network->Passes(callee, caller, back)) return;
+              network->loop().At(network->loop().now() + back, caller, kReply,
+                                 [finish, answer = std::move(answer)] { finish(answer); });
+            };
+            if (target->Rejects(method)) {
+              reply(Error(Reason::kUnimplemented, "this release does not know the method"));
+            } else {
+              target->address_calls_(method, body, reply);
+            }
           });
 }
 

@@ -50,12 +50,16 @@ class SimTransport final : public raft::Transport {
 
   // Takes the place of the network's observer for this transport.
   void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
+  // Acts like a release before cluster version 3, which does not know the Protocol Buffers methods:
+  // drops them, or responds UNIMPLEMENTED if they are calls to its address.
+  void RejectProtobufMethods() { rejects_protobuf_ = true; }
 
  private:
   friend class SimNetwork;
 
   void Deliver(ClusterId cluster, NodeId from, NodeId to, const std::string& bytes);
   void Observe(const raft::PeerMessage& message) const;
+  bool Rejects(std::uint32_t method) const;
   void NoteUnreachable(NodeId node);
   void KeepAlive();
   void Ping(NodeId node, SimTransport& target);
@@ -73,6 +77,7 @@ class SimTransport final : public raft::Transport {
   std::set<NodeId> unanswered_;  // pings
   std::set<NodeId> silent_;      // nodes that were reported for it
   bool keeping_alive_ = false;
+  bool rejects_protobuf_ = false;
   // Answers to an earlier life of the process find this gone.
   const std::shared_ptr<std::uint64_t> life_;
 };
@@ -101,6 +106,8 @@ class SimNetwork {
   SimTransport* FindTransport(const std::string& address) const;
 
   void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
+  // The methods of all requests and responses that were sent since the previous call.
+  std::set<std::uint32_t> TakeMethodsSent() { return std::exchange(methods_sent_, {}); }
 
  private:
   friend class SimTransport;
@@ -111,6 +118,7 @@ class SimNetwork {
   Duration keep_alive_{0};
   std::set<std::pair<ProcessId, ProcessId>> cuts_;
   MessageObserver observer_;
+  std::set<std::uint32_t> methods_sent_;
   std::uint64_t next_life_ = 1;
   std::map<std::string, SimTransport*> transports_;  // of running processes
 };

@@ -129,9 +129,12 @@ TEST(WaitReport, TravelsAsItIs) {
   const StatusOr<std::vector<Deadlock>> judged = DecodeDeadlocks(EncodeDeadlocks(deadlocks));
   ASSERT_TRUE(judged.ok());
   EXPECT_EQ(*judged, deadlocks);
+  // A Protocol Buffers message that ends between two fields is a shorter message.
   const std::string bytes = EncodeWaits(waits);
-  for (std::size_t cut = 0; cut < bytes.size(); ++cut) {
-    EXPECT_FALSE(DecodeWaits(std::string_view(bytes).substr(0, cut)).ok()) << cut;
+  const std::size_t first_wait_bytes = EncodeWaits({waits[0]}).size();
+  for (std::size_t cut = 1; cut < bytes.size(); ++cut) {
+    EXPECT_EQ(DecodeWaits(std::string_view(bytes).substr(0, cut)).ok(), cut == first_wait_bytes)
+        << cut;
   }
 }
 

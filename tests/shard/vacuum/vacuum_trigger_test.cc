@@ -176,7 +176,8 @@ TEST(Readers, AreEncoded) {
     EXPECT_EQ(*decoded, reader);
   }
   const std::string bytes = EncodeReader(ReaderAt(1ull << 60, 3));
-  for (std::size_t length = 0; length < bytes.size(); ++length) {
+  // The empty message says that there is no reader.
+  for (std::size_t length = 1; length < bytes.size(); ++length) {
     EXPECT_FALSE(DecodeReader(bytes.substr(0, length), NodeId(3)).ok());
   }
   EXPECT_FALSE(DecodeReader(bytes + "x", NodeId(3)).ok());

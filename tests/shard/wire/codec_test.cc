@@ -7,87 +7,25 @@
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
 #include "shard/wire/forward_codec.h"
+#include "shard/wire_v1/codecs.h"
+#include "tests/shard/wire/peer_samples.h"
 
 namespace flotilla {
 namespace {
 
-constexpr MonoTime kNow{std::chrono::seconds(100)};
-
-class NullSink final : public AnswerSink {
- public:
-  void OnAnswers(std::vector<GatewayAnswer>) override {}
-};
-
-const LockRequest kLock{
-    .owner = {.txn = kv::TxnId(5), .coordinator = NodeId(3), .since = kv::TxnId(4)},
-    .strength = LockStrength::kShare,
-    .patience = LockPatience::kNoWait,
-    .within = std::chrono::milliseconds(250),
-    .keys_only = true,
-    .early = true};
-
-std::vector<GatewayRequest> AllKinds() {
-  std::vector<GatewayRequest> requests(8);
-  requests[0].call = WriteCall{.command = Bytes("command")};
-  requests[1].call = GetCall{.keyspace = kv::KeyspaceId(3),
-                             .consistency = kv::Consistency::kLinearizable,
-                             .key = std::string("k\0ey", 4),
-                             .as_of = Timestamp(71)};
-  requests[1].answer_bytes_max = 5'000;
-  requests[2].call = BatchGetCall{.keyspace = kv::KeyspaceId(1),
-                                  .consistency = kv::Consistency::kEventual,
-                                  .keys = {"a", "", "c"},
-                                  .as_of = Timestamp(72),
-                                  .lock = kLock};
-  ScanCall scan;
-  scan.request = {.keyspace = kv::KeyspaceId(1),
-                  .start = "a",
-                  .end = "z",
-                  .reverse = true,
-                  .as_of = Timestamp(73),
-                  .limit = 17,
-                  .keys_only = true,
-                  .first_slot = 5,
-                  .past_last_slot = 700,
-                  .paced = true};
-  requests[3].call = scan;
-  AggregateCall aggregate;
-  aggregate.request = {.keyspace = kv::KeyspaceId(9 | kv::kHashedBit),
-                       .start = "a",
-                       .end = "z",
-                       .as_of = Timestamp(74),
-                       .first_slot = 5,
-                       .past_last_slot = 700,
-                       .filter = kv::ValueFilter::kContains,
-                       .filter_value = "7",
-                       .sum = true,
-                       .resume = "r"};
-  requests[4].call = aggregate;
-  HistoryCall history;
-  history.request = {
-      .keyspace = kv::KeyspaceId(1), .key = "k", .before = Timestamp(76), .limit = 9};
-  requests[6].call = history;
-  requests[5].call = TxnRecordCall{.anchor = "anchor", .txn = kv::TxnId(75)};
-  requests[7].call = UnlockCall{.key = "locked", .txn = kv::TxnId(77)};
-  for (GatewayRequest& request : requests) request.deadline = kNow + std::chrono::seconds(2);
-  return requests;
-}
-
-std::string EncodeAllKinds(std::vector<GatewayRequest> requests = AllKinds()) {
-  auto batch = std::make_shared<PendingBatch>(std::move(requests), std::make_shared<NullSink>());
-  std::vector<Ticket> tickets;
-  for (std::uint32_t slot = 0; slot < batch->size(); ++slot) tickets.push_back({batch, slot});
-  return EncodeForwardedRequests(kFirstDataGroup, tickets, kNow);
-}
+using peer_samples::AllAnswers;
+using peer_samples::AllKinds;
+using peer_samples::EncodeAllKinds;
+using peer_samples::Staged;
 
 TEST(ForwardCodec, RequestsComeBack) {
-  const auto forwarded = DecodeForwardedRequests(Bytes(EncodeAllKinds()), kNow);
+  const auto forwarded = DecodeForwardedRequests(Bytes(EncodeAllKinds()), peer_samples::kNow);
   ASSERT_TRUE(forwarded.ok());
   EXPECT_EQ(forwarded->group, kFirstDataGroup);
   const auto* const decoded = &forwarded->requests;
   ASSERT_EQ(decoded->size(), AllKinds().size());
   EXPECT_EQ((*decoded)[2].id, 2u);
-  EXPECT_EQ((*decoded)[0].deadline, kNow + std::chrono::seconds(2));
+  EXPECT_EQ((*decoded)[0].deadline, peer_samples::kNow + std::chrono::seconds(2));
   EXPECT_EQ(std::get<WriteCall>((*decoded)[0].call).command.view(), "command");
   EXPECT_EQ(std::get<GetCall>((*decoded)[1].call).key, std::string("k\0ey", 4));
   EXPECT_EQ(std::get<GetCall>((*decoded)[1].call).as_of, Timestamp(71));
@@ -95,7 +33,7 @@ TEST(ForwardCodec, RequestsComeBack) {
   EXPECT_EQ((*decoded)[2].answer_bytes_max, kv::kBatchBytesMax);
   EXPECT_EQ(std::get<BatchGetCall>((*decoded)[2].call).keys.size(), 3u);
   EXPECT_EQ(std::get<BatchGetCall>((*decoded)[2].call).as_of, Timestamp(72));
-  EXPECT_EQ(std::get<BatchGetCall>((*decoded)[2].call).lock, kLock);
+  EXPECT_EQ(std::get<BatchGetCall>((*decoded)[2].call).lock, peer_samples::kLock);
   EXPECT_EQ(std::get<ScanCall>((*decoded)[3].call).lock, std::nullopt);
   EXPECT_EQ(std::get<UnlockCall>((*decoded)[7].call).key, "locked");
   EXPECT_EQ(std::get<UnlockCall>((*decoded)[7].call).txn, kv::TxnId(77));
@@ -112,51 +50,6 @@ TEST(ForwardCodec, RequestsComeBack) {
   EXPECT_EQ(record.txn, kv::TxnId(75));
   EXPECT_EQ(std::get<HistoryCall>((*decoded)[6].call).request,
             std::get<HistoryCall>(AllKinds()[6].call).request);
-}
-
-kv::TxnRecord Staged() {
-  return {.timestamp = Timestamp(5),
-          .valid_until_ms = 6,
-          .parts = {{.first = "a", .last = "b"}, {.first = "c", .last = "d"}}};
-}
-
-std::vector<GatewayAnswer> AllAnswers() {
-  std::vector<GatewayAnswer> answers(9);
-  for (std::size_t i = 0; i < answers.size(); ++i) {
-    answers[i].id = 10 + i;
-    answers[i].origin = {.group = GroupId(2), .node = NodeId(3), .timestamp = Timestamp(4)};
-  }
-  answers[0].status = Error(Reason::kConditionFailed, "no", {{"actual_version", "7"}});
-  kv::WriteResult write;
-  write.timestamp = Timestamp(55);
-  write.affected = 6;
-  write.outcome = kv::WriteOutcome::kRepeated;
-  write.obstacle = std::make_shared<const kv::Obstacle>(kv::Obstacle{.key = "from here on"});
-  answers[1].result = write;
-  answers[1].tried_before = true;
-  answers[2].result =
-      kv::GetResult{.found = true, .value = "v", .version = Timestamp(8), .expires_at_ms = 9};
-  answers[3].result = std::vector<kv::GetResult>{{}, {.found = true, .value = "w", .version = {}}};
-  kv::ScanPage page;
-  page.rows.push_back({.key = "k", .value = "v", .version = Timestamp(1), .expires_at_ms = 0});
-  page.more = true;
-  page.resume_key = "k2";
-  answers[4].result = page;
-  answers[5].result = kv::AggregatePage{
-      .keys = 3, .bytes = 300, .sum = -7, .not_integers = 1, .more = true, .resume = "r"};
-  answers[6].result = TxnRecordResult{.record = Staged()};
-  answers[7].result = TxnRecordResult();
-  kv::HistoryPage history{.more = true, .complete_since = Timestamp(3)};
-  history.versions.push_back({.timestamp = Timestamp(9), .kind = kv::VersionKind::kDeleted});
-  history.versions.push_back({.timestamp = Timestamp(8),
-                              .transaction = kv::TxnId(7),
-                              .expires_at_ms = 11,
-                              .value = "v",
-                              .superseded = kv::Successor{.timestamp = Timestamp(9),
-                                                          .kind = kv::VersionKind::kDeleted,
-                                                          .transaction = kv::TxnId(6)}});
-  answers[8].result = history;
-  return answers;
 }
 
 TEST(ForwardCodec, AnswersComeBack) {
@@ -225,7 +118,8 @@ TEST(AdminCodec, ComesBack) {
   EXPECT_TRUE(again->members[0].voter);
 }
 
-// Two encodings that differ in one flag show where its byte is. This sets the byte's highest bit.
+// Two version 1 encodings that differ in one flag show where its byte is. This sets the byte's
+// highest bit.
 std::string WithUnknownFlag(std::string bytes, const std::string& other) {
   const auto flags = std::ranges::mismatch(bytes, other).in1;
   CHECK(flags != bytes.end());
@@ -237,8 +131,10 @@ TEST(PeerBodies, UnknownFlagsAreRefused) {
   const auto request_is_refused = [](const auto& flip) {
     std::vector<GatewayRequest> other = AllKinds();
     flip(other);
-    const Bytes body(WithUnknownFlag(EncodeAllKinds(), EncodeAllKinds(other)));
-    return !DecodeForwardedRequests(body, kNow).ok();
+    const Bytes body(WithUnknownFlag(
+        wire_v1::EncodeForwardedRequests({kFirstDataGroup, AllKinds()}, peer_samples::kNow),
+        wire_v1::EncodeForwardedRequests({kFirstDataGroup, other}, peer_samples::kNow)));
+    return !wire_v1::DecodeForwardedRequests(body, peer_samples::kNow).ok();
   };
   EXPECT_TRUE(request_is_refused(
       [](auto& all) { std::get<BatchGetCall>(all[2].call).lock->early = false; }));
@@ -248,8 +144,9 @@ TEST(PeerBodies, UnknownFlagsAreRefused) {
   const auto answer_is_refused = [](const auto& flip) {
     std::vector<GatewayAnswer> other = AllAnswers();
     flip(other);
-    return !DecodeForwardedAnswers(WithUnknownFlag(EncodeForwardedAnswers(AllAnswers()),
-                                                   EncodeForwardedAnswers(other)))
+    return !wire_v1::DecodeForwardedAnswers(
+                WithUnknownFlag(wire_v1::EncodeForwardedAnswers(AllAnswers()),
+                                wire_v1::EncodeForwardedAnswers(other)))
                 .ok();
   };
   EXPECT_TRUE(answer_is_refused([](auto& all) { all[1].tried_before = false; }));
@@ -258,9 +155,11 @@ TEST(PeerBodies, UnknownFlagsAreRefused) {
 
   AdminResult result;
   result.members.emplace_back();
-  const std::string learner = EncodeAdminResult(result);
+  const std::string learner = wire_v1::EncodeAdminResult(result);
   result.members[0].voter = true;
-  EXPECT_FALSE(DecodeAdminResult(WithUnknownFlag(learner, EncodeAdminResult(result))).ok());
+  EXPECT_FALSE(
+      wire_v1::DecodeAdminResult(WithUnknownFlag(learner, wire_v1::EncodeAdminResult(result)))
+          .ok());
 }
 
 // Whatever the bytes: an error or a value, never a crash, never an endless loop.
@@ -282,7 +181,7 @@ TEST(PeerBodies, StrangersBytesAreHarmless) {
       bytes[random.Below(bytes.size())] = static_cast<char>(random.Next());
     }
     Duration left{0};
-    (void)DecodeForwardedRequests(Bytes(bytes), kNow);
+    (void)DecodeForwardedRequests(Bytes(bytes), peer_samples::kNow);
     (void)DecodeForwardedAnswers(bytes);
     (void)DecodeAdminRequest(bytes, left);
     (void)DecodeAdminResult(bytes);
