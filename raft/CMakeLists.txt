@@ -7,4 +7,4 @@ endforeach()
 flotilla_sources(sources)
 flotilla_library(flotilla_raft
   SOURCES ${sources}
-  DEPS flotilla_raft_core flotilla_raft_log flotilla_rocksdb)
+  DEPS flotilla_raft_core flotilla_raft_log flotilla_proto flotilla_rocksdb)

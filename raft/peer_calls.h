@@ -29,7 +29,7 @@ namespace flotilla::raft {
 enum class PeerMethod : std::uint32_t {
   kForwardRequests = 101,  // one way: requests of clients for the leader
   kForwardAnswers = 102,   // one way: some of their answers
-  kSnapshotOpen = 3,
+  kSnapshotOpen = 103,
   kSnapshotPart = 4,
   kAdmin = 105,      // membership, transfer, snapshot: see shard/admin/admin.h
   kTimestamps = 6,   // of the oracle

@@ -2,6 +2,7 @@
 
 #include "base/coding.h"
 #include "base/crc32c.h"
+#include "flotilla/internal/snapshot_calls.pb.h"
 
 namespace flotilla::raft {
 namespace {
@@ -37,33 +38,33 @@ bool ReadMark(Reader& reader, GroupId& group, Index& index, Term& term) {
 }  // namespace
 
 std::string EncodeSnapshotOpen(const SnapshotOpen& open) {
-  std::string out;
-  AppendFixed64(out, open.id);
-  AppendMark(out, open.group, open.index, open.term);
-  AppendVarint(out, open.files.size());
+  internal::SnapshotOpenRequest out;
+  out.set_id(open.id);
+  out.set_group_id(open.group.value());
+  out.set_index(open.index.value());
+  out.set_term(open.term.value());
   for (const SnapshotFile& file : open.files) {
-    AppendPrefixed(out, file.name);
-    AppendVarint(out, file.bytes);
+    internal::SnapshotOpenRequest::File& added = *out.add_files();
+    added.set_name(file.name);
+    added.set_bytes(file.bytes);
   }
-  return out;
+  return out.SerializeAsString();
 }
 
 StatusOr<SnapshotOpen> DecodeSnapshotOpen(std::string_view body) {
-  Reader reader(body);
-  SnapshotOpen open;
-  std::uint64_t count = 0;
-  if (!reader.Fixed64(open.id) || !ReadMark(reader, open.group, open.index, open.term) ||
-      !reader.Varint(count) || count > kSnapshotFilesMax) {
+  internal::SnapshotOpenRequest in;
+  if (!in.ParseFromArray(body.data(), static_cast<int>(body.size())) || in.group_id() == 0 ||
+      static_cast<std::size_t>(in.files_size()) > kSnapshotFilesMax) {
     return Malformed("announcement");
   }
-  for (std::uint64_t i = 0; i < count; ++i) {
-    std::string_view name;
-    SnapshotFile file;
-    if (!reader.Prefixed(name) || !reader.Varint(file.bytes) || !SafeName(name)) {
-      return Malformed("file list");
-    }
-    file.name = name;
-    open.files.push_back(std::move(file));
+  SnapshotOpen open{.id = in.id(),
+                    .group = GroupId(in.group_id()),
+                    .index = Index(in.index()),
+                    .term = Term(in.term()),
+                    .files = {}};
+  for (const internal::SnapshotOpenRequest::File& file : in.files()) {
+    if (!SafeName(file.name())) return Malformed("file list");
+    open.files.push_back({.name = file.name(), .bytes = file.bytes()});
   }
   return open;
 }
@@ -108,18 +109,19 @@ StatusOr<std::string> DecodeSnapshotAnswer(std::string_view body) {
 }
 
 std::string EncodeOffsets(const std::vector<std::uint64_t>& offsets) {
-  std::string out;
-  for (const std::uint64_t offset : offsets) AppendVarint(out, offset);
-  return out;
+  internal::SnapshotOpenResponse out;
+  out.mutable_offsets()->Add(offsets.begin(), offsets.end());
+  return out.SerializeAsString();
 }
 
-StatusOr<std::vector<std::uint64_t>> DecodeOffsets(std::string_view body, std::size_t count) {
-  Reader reader(body);
-  std::vector<std::uint64_t> offsets(count);
-  for (std::uint64_t& offset : offsets) {
-    if (!reader.Varint(offset)) return Malformed("answer");
+StatusOr<std::vector<std::uint64_t>> DecodeOffsets(std::string_view body,
+                                                   std::optional<std::size_t> count) {
+  internal::SnapshotOpenResponse in;
+  if (!in.ParseFromArray(body.data(), static_cast<int>(body.size())) ||
+      (count && static_cast<std::size_t>(in.offsets_size()) != *count)) {
+    return Malformed("answer");
   }
-  return offsets;
+  return std::vector<std::uint64_t>(in.offsets().begin(), in.offsets().end());
 }
 
 }  // namespace flotilla::raft

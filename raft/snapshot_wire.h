@@ -1,7 +1,7 @@
 // The bodies of snapshot calls. All integers are varints unless said otherwise.
 //
-//   open   = id fixed64 | group | index | term | file count | (prefixed name | bytes)*
-//   opened = offset per file, in the order of the request: what the receiver has already
+//   open   = SnapshotOpenRequest of flotilla/internal/snapshot_calls.proto
+//   opened = SnapshotOpenResponse of the same
 //   part   = id fixed64 | group | index | term | file number | offset | crc32c fixed32 | prefixed
 //   data
 //            a file number equal to the file count, with no data: all parts are sent, make it
@@ -13,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -55,6 +56,8 @@ std::string EncodeSnapshotAnswer(const StatusOr<std::string>& result);
 StatusOr<std::string> DecodeSnapshotAnswer(std::string_view body);
 
 std::string EncodeOffsets(const std::vector<std::uint64_t>& offsets);
-StatusOr<std::vector<std::uint64_t>> DecodeOffsets(std::string_view body, std::size_t count);
+// BAD_REQUEST unless there are `count` offsets, if that is given.
+StatusOr<std::vector<std::uint64_t>> DecodeOffsets(std::string_view body,
+                                                   std::optional<std::size_t> count);
 
 }  // namespace flotilla::raft

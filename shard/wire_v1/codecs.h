@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "raft/snapshot_wire.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
 #include "shard/control/node_stats.h"
@@ -62,5 +63,10 @@ std::string EncodeLostRequest(const LostRequest& request);
 StatusOr<LostRequest> DecodeLostRequest(std::string_view bytes);
 std::string EncodeLostAnswer(const LostAnswer& answer);
 StatusOr<LostAnswer> DecodeLostAnswer(std::string_view bytes);
+
+std::string EncodeSnapshotOpen(const raft::SnapshotOpen& open);
+StatusOr<raft::SnapshotOpen> DecodeSnapshotOpen(std::string_view body);
+std::string EncodeOffsets(const std::vector<std::uint64_t>& offsets);
+StatusOr<std::vector<std::uint64_t>> DecodeOffsets(std::string_view body);
 
 }  // namespace flotilla::wire_v1

@@ -73,6 +73,17 @@ Converted RecodeStatus(const Bytes& body) {
   return decode(body.view(), status) ? Converted(encode(status)) : std::nullopt;
 }
 
+auto DecodeAnyOffsets(std::string_view body) { return raft::DecodeOffsets(body, std::nullopt); }
+
+// Only the offsets differ between the forms. The status byte and an error's text do not.
+template <auto decode, auto encode>
+Converted RecodeSnapshotOpened(const Bytes& body) {
+  const StatusOr<std::string> encoded = raft::DecodeSnapshotAnswer(body.view());
+  if (!encoded.ok()) return std::string(body.view());
+  const auto offsets = decode(*encoded);
+  return raft::EncodeSnapshotAnswer(offsets.ok() ? encode(*offsets) : "\xff");
+}
+
 // The body that Encode##name and Decode##name handle in both namespaces, converted by `recode`.
 #define FLOTILLA_BODY(recode, name)                                 \
   kConverted<recode<flotilla::Decode##name, wire_v1::Encode##name>, \
@@ -86,6 +97,11 @@ constexpr LegacyForm Form(PeerMethod method, std::uint32_t legacy_method, Legacy
 constexpr LegacyForm kForms[] = {
     Form(PeerMethod::kForwardRequests, 1, {RequestsToLegacy, RequestsFromLegacy}),
     Form(PeerMethod::kForwardAnswers, 2, FLOTILLA_BODY(Recode, ForwardedAnswers)),
+    Form(PeerMethod::kSnapshotOpen, 3,
+         kConverted<Recode<raft::DecodeSnapshotOpen, wire_v1::EncodeSnapshotOpen>,
+                    Recode<wire_v1::DecodeSnapshotOpen, raft::EncodeSnapshotOpen>>,
+         kConverted<RecodeSnapshotOpened<DecodeAnyOffsets, wire_v1::EncodeOffsets>,
+                    RecodeSnapshotOpened<wire_v1::DecodeOffsets, raft::EncodeOffsets>>),
     Form(PeerMethod::kAdmin, 5, FLOTILLA_BODY(RecodeAdminRequest, AdminRequest),
          FLOTILLA_BODY(Recode, AdminResult)),
     Form(PeerMethod::kNodeStats, 8, FLOTILLA_BODY(Recode, NodeStats)),
