@@ -8,10 +8,10 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <string_view>
 
 #include "base/status.h"
 #include "base/types.h"
+#include "shard/datadir/disk_work.h"
 
 namespace flotilla {
 
@@ -40,12 +40,5 @@ std::uint32_t PublishedReplicasMax(const gossip::Member* member);
 // planned limit. `replicas_max` returns 0 for a node without a limit.
 Status CheckReplicaCapacity(const DirectoryImage& image, const DirectoryEdit& edit,
                             const std::function<std::uint32_t(NodeId)>& replicas_max);
-
-// The file system reports a lack of descriptors as a full disk, with this text in the message.
-inline constexpr std::string_view kOutOfDescriptors = "no file descriptor is free";
-
-inline bool IsOutOfDescriptors(const Status& status) {
-  return MessageOf(status).find(kOutOfDescriptors) != std::string_view::npos;
-}
 
 }  // namespace flotilla

@@ -25,6 +25,7 @@
 #include "shard/api/cluster_version.h"
 #include "shard/api/gateway.h"
 #include "shard/api/member_info.h"
+#include "shard/api/node_lifecycle.h"
 #include "shard/api/replica_lag.h"
 #include "shard/api/transactions.h"
 #include "shard/api/vacuum_report.h"
@@ -113,9 +114,6 @@ struct NodeOptions {
   // Of all snapshots that this node sends.
   std::uint64_t snapshot_bytes_per_second_max = 256 << 20;
 };
-
-// kLeft: it was removed from the cluster, and refers everybody to the others.
-enum class NodeState : std::uint8_t { kForming, kJoining, kServing, kStopping, kSlowDisk, kLeft };
 
 struct GroupInfo {
   GroupId group;

@@ -3,407 +3,313 @@
 #include <rocksdb/rate_limiter.h>
 #include <spdlog/fmt/fmt.h>
 
-#include <algorithm>
+#include <atomic>
+#include <functional>
+#include <set>
 #include <utility>
 
-#include "base/check.h"
-#include "base/owed.h"
-#include "base/turn.h"
+#include "shard/datadir/disk_work.h"
+#include "shard/node/group_info.h"
+#include "shard/replica/replica_upkeep.h"
+#include "shard/request/answers.h"
 
 namespace flotilla {
 namespace {
 
-// An election timeout is this many ticks, so that timeouts differ between nodes.
-constexpr int kTicksPerElectionTimeout = 15;
-constexpr Duration kDepartedFor = std::chrono::seconds(5);
-constexpr int kLooksWithoutLeaderMax = 4;
-// What sizes are waited for by whoever asks how the node is.
-constexpr Duration kMeasuringMax = std::chrono::milliseconds(300);
-// What follows from messages to so many groups leaves together, and waits for no more of them.
-constexpr int kGroupsTogether = 32;
-constexpr std::int64_t kNoRate = std::int64_t{1} << 40;
+// How long Info() waits for the sizes of the stores.
+constexpr Duration kInfoSizesTimeout = std::chrono::milliseconds(300);
+constexpr std::int64_t kUnlimitedBytesPerSecond = std::int64_t{1} << 40;
 
-World WithTransport(World world, raft::Transport* transport) {
-  world.transport = transport;
-  return world;
+gossip::Profile GossipProfileOf(const NodeOptions& options) {
+  gossip::Profile profile{.address = options.advertise_address, .labels = options.labels};
+  if (const std::uint32_t limit = options.capacity.replicas_max; limit != 0) {
+    profile.labels[kReplicasMaxLabel] = std::to_string(limit);
+  }
+  return profile;
+}
+
+AdminRequest AdminRequestFor(AdminVerb verb, GroupId group, NodeId node = {}) {
+  AdminRequest request;
+  request.verb = verb;
+  request.group = group;
+  request.node = node;
+  return request;
+}
+
+Admin::Done WithStatusOnly(UniqueFunction<void(Status)> done) {
+  return [done = std::move(done)](const AdminResult& result) mutable { done(result.status); };
+}
+
+// Passes on the error of a result, or what `extract` takes from it.
+template <class T, class Extract>
+Admin::Done WithValue(UniqueFunction<void(StatusOr<T>)> done, Extract extract) {
+  return [done = std::move(done), extract](AdminResult result) mutable {
+    done(result.status.ok() ? StatusOr<T>(std::invoke(extract, std::move(result))) : result.status);
+  };
+}
+
+Task<> RespondWithStatusOf(Task<Status> task, UniqueFunction<void(Status)> done) {
+  Status status = co_await std::move(task);
+  done(std::move(status));
 }
 
 }  // namespace
 
-NodeImpl::NodeImpl(const NodeOptions& options, const World& world)
-    : options_(options),
-      peer_transport_(world.transport, world.clock),
-      world_(WithTransport(world, &peer_transport_)),
-      health_(options.election_timeout, world.logger),
-      random_(world.seed),
-      control_(world.executor->NewStrand("control")),
-      disk_(world.executor->NewThreadStrand("disk")),
-      catch_up_(world.executor->NewThreadStrand("catch-up")),
-      map_({.on_change = [this] { OnDirectoryChange(); },
-            .on_damage =
-                [this](const Status& status) { Fatal(Annotate(status, "the directory")); }}),
-      readers_(world.clock->Now()),
-      tick_(std::max<Duration>(options.election_timeout / kTicksPerElectionTimeout,
-                               std::chrono::milliseconds(1))),
-      measuring_(world.executor->NewBlockingStrand("measuring")),
-      slices_(world.executor->NewBlockingStrand("vacuum")) {
-  CHECK(world_.logger != nullptr);
+StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const World& world) {
+  auto node = std::make_unique<NodeImpl>(options, world);
+  const Status opened = node->OpenData();
+  if (ReasonOf(opened) == Reason::kDiskFull && !IsOutOfDescriptors(opened)) {
+    return Annotate(opened,
+                    fmt::format("the disk of {} is full: free disk space and restart the node",
+                                options.data_directory));
+  }
+  RETURN_IF_ERROR(opened);
+  return std::unique_ptr<Node>(std::move(node));
 }
 
-NodeImpl::~NodeImpl() {
-  // What is open is answered while the parts that it goes through are still there.
-  if (calls_) calls_->Stop();
-  if (router_) router_->Stop();
-  if (timestamps_) timestamps_->Stop();
-  // A simulated node dies with work in its queues, some of which holds its replica.
-  for (const std::shared_ptr<Replica>& replica : Replicas()) replica->group().Abandon();
-  for (const auto& [group, replica] : retired_) replica->group().Abandon();
-}
+// ---- start and stop --------------------------------------------------------------------------
 
 void NodeImpl::Start(UniqueFunction<void(Status)> on_fatal) {
-  started_ = true;
-  Status before;  // what it met while it was opened
-  {
-    std::lock_guard lock(fatal_mutex_);
-    on_fatal_ = std::move(on_fatal);
-    before = fatal_;
-  }
-  if (!before.ok()) on_fatal_(before);
+  lifecycle_.Start(std::move(on_fatal));
   world_.transport->SetAddressCallHandler(
-      [this](std::uint32_t method, Bytes body, UniqueFunction<void(StatusOr<Bytes>)> reply) {
-        AnswerAddressCall(static_cast<raft::PeerMethod>(method), std::move(body), std::move(reply));
-      });
+      std::bind_front(&JoinService::OnCall, membership_.joins.get()));
   control_->Post([this] {
-    if (identity_.member()) {
-      state_ = NodeState::kServing;
-      BecomeMember(identity_, identity_.founding ? identity_.founding->members.records
-                                                 : std::vector<MemberRecord>());
+    if (const Identity identity = storage_.identity()->Get(); identity.member()) {
+      lifecycle_.set_state(NodeState::kServing);
+      OnMember(identity.founding ? identity.founding->members.records
+                                 : std::vector<MemberRecord>());
     } else {
-      world_.transport->Start(ClusterId(), NodeId(), this);
-      StartFormation();
+      StartBootstrap();
     }
-    Tick();
-    TellRegularly();
+    hosting_.ticker->Start();
+    management_.load->Start();
   });
 }
 
-bool NodeImpl::Ready() const {
-  if (state_.load() != NodeState::kServing) return false;
-  const std::shared_ptr<Replica> directory = FindReplica(kDirectoryGroup);
-  return directory && directory->leader() && !map_.image()->shards().empty();
+void NodeImpl::StartBootstrap() {
+  world_.transport->Start(ClusterId(), NodeId(), hosting_.dispatcher.get());
+  membership_.bootstrapper->Start({.uuid = storage_.identity()->Get().uuid,
+                                   .address = options_.advertise_address,
+                                   .join = options_.join,
+                                   .expect = options_.bootstrap_expect,
+                                   .promote = options_.promote_joined,
+                                   .seed = random_.Next(),
+                                   .newest_version = options_.newest_cluster_version});
 }
 
-bool NodeImpl::Leads(GroupId group) const {
-  const std::shared_ptr<Replica> replica = FindReplica(GroupOr(group));
-  return replica && replica->leads();
+void NodeImpl::AnnounceNodeId() {
+  calls_->SetSelf(self());
+  router_->SetSelf(self());
+  admin_->SetSelf(self());
 }
 
-void NodeImpl::Fatal(const Status& status) {
-  bool told = false;
-  {
-    std::lock_guard lock(fatal_mutex_);
-    if (!fatal_.ok()) return;
-    fatal_ = status;
-    told = static_cast<bool>(on_fatal_);
+void NodeImpl::Stop(Duration grace, Closure done) {
+  if (!lifecycle_.BeginStop()) {
+    done();
+    return;
   }
-  world_.logger->critical("the node is stopping after a fatal error: {}", MessageOf(status));
-  if (told) on_fatal_(status);  // else by Start()
+  txns_->registry().Drain();
+  membership_.gossip->Stop([this, grace, done = std::move(done)]() mutable {
+    control_->Post(
+        [this, grace, done = std::move(done)]() mutable { Drain(grace, std::move(done)); });
+  });
 }
 
-// ---- what arrives ---------------------------------------------------------------------------
-
-void NodeImpl::OnMessages(std::vector<raft::PeerMessage> messages) {
-  std::optional<GatheringTurn> gathering(std::in_place);
-  int gathered = 0;
-  // Neighbours of one group, which is nearly all, travel together.
-  GroupId group;
-  std::vector<raft::Message> batch;
-  const auto deliver = [&] {
-    if (batch.empty()) return;
-    if (const std::shared_ptr<Replica> replica = FindReplica(group)) {
-      replica->Receive(std::move(batch));
-    } else {
-      MakeReplicaOnDemand(group);
-    }
-    batch.clear();
-    if (++gathered % kGroupsTogether != 0) return;
-    gathering.reset();
-    gathering.emplace();
+void NodeImpl::Drain(Duration grace, Closure done) {
+  const MonoTime deadline = world_.clock->Now() + grace;
+  Closure stop = [this, done = std::move(done)]() mutable { StopParts(std::move(done)); };
+  Closure await_commits = [this, grace, deadline, stop = std::move(stop)]() mutable {
+    txns_->AwaitCommits(hosting_.ticker->tick(), deadline - grace / 3, deadline, std::move(stop));
   };
-  for (raft::PeerMessage& message : messages) {
-    if (auto* call = std::get_if<raft::Call>(&message.payload)) {
-      calls_->OnCall(message.from, std::move(*call));
-      continue;
-    }
-    auto& one = std::get<raft::GroupMessage>(message.payload);
-    if (one.group != group) {
-      deliver();
-      group = one.group;
-    }
-    batch.push_back(std::move(one.message));
+  TransferAllLeaderships(replicas_.All(), deadline, control_.get(), std::move(await_commits));
+}
+
+void NodeImpl::StopParts(Closure done) {
+  membership_.bootstrapper->Stop();
+  membership_.discovery->Stop();
+  router_->Stop();
+  oracle_->client().Stop();
+  const std::vector<std::shared_ptr<Replica>> replicas = replicas_.RetireAll();
+  hosting_.ticker->ForgetAll();
+  // A vacuum's last compaction need not be throttled.
+  if (const auto& limiter = storage_.resources()->rate_limiter) {
+    limiter->SetBytesPerSecond(kUnlimitedBytesPerSecond);
   }
-  deliver();
+  for (const std::shared_ptr<Replica>& replica : replicas) replica->Stop();
+  calls_->Stop();
+  world_.transport->Stop();
+  editor_->Stop();
+  // The tasks of transactions end when their requests have responses, which they now have.
+  txns_->registry().Stop([this, done = std::move(done)]() mutable {
+    control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+  });
 }
 
-void NodeImpl::OnUnreachable(NodeId node) {
-  calls_->OnUnreachable(node);
-  router_->OnUnreachable(node);
-  WakeFor(node, /*lost=*/true);
-}
-
-// Who followed is told by nobody who leads now.
-void NodeImpl::OnReachable(NodeId node) { WakeFor(node, /*lost=*/false); }
-
-void NodeImpl::WakeFor(NodeId node, bool lost) {
-  for (const std::shared_ptr<Replica>& replica : Replicas()) {
-    const bool follows = replica->leader() == node;
-    if (replica->asleep() && (lost ? !follows : !replica->leads())) continue;
-    replica->group().Post([replica, node, lost] {
-      raft::Group& group = replica->group();
-      if (lost) group.ReportUnreachable(node);
-      const bool wake =
-          lost ? replica->leader() == node : group.core().configuration().Contains(node);
-      if (wake) group.Wake();
+void NodeImpl::JoinTasks(Closure done) {
+  tasks_->Stop([this, done = std::move(done)]() mutable {
+    snapshots_->Stop([this, done = std::move(done)]() mutable {
+      storage_.log()->Stop([this, done = std::move(done)]() mutable {
+        control_->Post([this, done = std::move(done)]() mutable {
+          membership_.verifier->Stop(std::move(done));
+        });
+      });
     });
-  }
+  });
 }
 
-void NodeImpl::OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket> tickets) {
-  router_->OnMisrouted(group, leader, std::move(tickets));
+// ---- events ----------------------------------------------------------------------------------
+
+void NodeImpl::OnMember(const std::vector<MemberRecord>& contacts) {
+  const Identity identity = storage_.identity()->Get();
+  AnnounceNodeId();
+  if (!lifecycle_.stopping()) lifecycle_.set_state(NodeState::kServing);
+  world_.logger->info("release {}, which supports cluster versions {} to {}; cluster version {}",
+                      options_.binary_version, kFirstClusterVersion.value(),
+                      options_.newest_cluster_version.value(),
+                      membership_.versions->active().value());
+  membership_.versions->Follow();
+  world_.transport->Start(identity.cluster, identity.node, hosting_.dispatcher.get());
+  membership_.gossip->Start(identity.node, GossipProfileOf(options_), random_.Next());
+  membership_.discovery->AddContacts(contacts);
+  if (lifecycle_.stopping()) return;
+  membership_.verifier->Start(
+      identity.cluster,
+      {.node = identity.node, .address = options_.advertise_address, .join = options_.join});
+  membership_.discovery->StartGreeting({.uuid = identity.uuid,
+                                        .node = identity.node,
+                                        .cluster = identity.cluster,
+                                        .address = options_.advertise_address,
+                                        .join = options_.join,
+                                        .data_directory = storage_.data()->path(),
+                                        .seed = random_.Next(),
+                                        .newest_version = options_.newest_cluster_version});
+  membership_.prober->Start();
+}
+
+void NodeImpl::OnPeers(const std::vector<raft::PeerAddress>& peers) {
+  std::set<NodeId> nodes;
+  for (const raft::PeerAddress& peer : peers) nodes.insert(peer.node);
+  membership_.gossip->SetContacts({nodes.begin(), nodes.end()});
+  router_->SetPeers(std::move(nodes));
+  if (IdentityGuard* const guard = membership_.verifier->guard()) guard->MeetPeers();
+}
+
+void NodeImpl::OnDirectoryChange() {
+  membership_.versions->Follow();
+  editor_->OnChange();
+  router_->OnDirectoryChange();
+  hosting_.provisioner->FoundNewShards();
+  hosting_.remover->RemoveStale(/*force=*/false);
+  management_.reporter->ReportNode(management_.sampler->node_load().capacity_bytes);
+  management_.control_plane->RunJobs();
+  management_.replication->LookAtAll();
+  if (replicas_.Leads(kDirectoryGroup)) management_.load->ReportSoon();
+}
+
+void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {
+  router_->SetReplica(replica->id(), replica);
+  hosting_.resources->ApplySpaceLimit(*replica);
+  replicas_.Add(replica);
+  hosting_.remover->OnReplicaAdded();
+  hosting_.ticker->OnAwake(replica->id());
+}
+
+void NodeImpl::OnReplicaRetired(GroupId group) {
+  hosting_.ticker->Forget(group);
+  management_.sampler->Forget(group);
+  router_->SetReplica(group, nullptr);
 }
 
 void NodeImpl::OnLeader(GroupId group, NodeId leader, bool self) {
   router_->OnLeader(group, leader);
-  if (self && started_.load()) {
+  if (self && lifecycle_.started()) {
     control_->Post([this, group] {
-      TellSoon();
-      if (const std::shared_ptr<Replica> replica = FindReplica(group)) replication_->Look(replica);
+      management_.load->ReportSoon();
+      if (const auto replica = replicas_.Find(group)) management_.replication->Look(replica);
     });
   }
-  if (group != kDirectoryGroup) return;
-  if (!self) oracle_->OnDeposed();
-  timestamps_->OnLeader();
+  if (group == kDirectoryGroup) oracle_->OnDirectoryLeader(self);
 }
 
-// Who comes is needed at once; who goes has gone only when that cannot be lost any more.
-void NodeImpl::OnMembers(GroupId group, const raft::Configuration& configuration, bool settled) {
-  if (group != kDirectoryGroup) return;
-  const StatusOr<Members> members = DecodeMembers(configuration.context);
-  if (!members.ok() || members->records.empty()) return;
-  {
-    std::lock_guard lock(mutex_);
-    if (settled) {
-      const MonoTime until = world_.clock->Now() + kDepartedFor;
-      for (const auto& [node, address] : addresses_) {
-        departed_.try_emplace(node, Departed{.address = address, .until = until});
-      }
-      const bool among = members->Find(identity_.node) != nullptr;
-      if (among || addresses_.contains(identity_.node)) has_left_.store(!among);
-      addresses_.clear();
-      recorded_.clear();
-      uuids_.clear();
-    }
-    next_node_ = members->next_node;
-    for (const MemberRecord& record : members->records) {
-      departed_.erase(record.node);
-      met_.erase(record.node);
-      const auto learned = learned_.find(record.node);
-      const bool moved = learned != learned_.end() && learned->second.instead_of == record.address;
-      addresses_[record.node] = moved ? learned->second.address : record.address;
-      recorded_[record.node] = record.address;
-      uuids_[record.uuid] = record.node;
-    }
+void NodeImpl::Housekeep(bool full) {
+  membership_.discovery->ExpireDeparted();
+  membership_.departure->Poll();
+  membership_.discovery->GreetIfLeaderless();
+  if (const Status intact = storage_.monitor()->Check(); !intact.ok()) lifecycle_.Fatal(intact);
+  hosting_.provisioner->RetryPending();
+  hosting_.remover->RemoveStale(full);
+  management_.reporter->ReportShards(full);
+  management_.reporter->ReportNode(management_.sampler->node_load().capacity_bytes);
+  management_.control_plane->RunJobs();
+  const std::shared_ptr<const DirectoryImage> image = directory_.image();
+  for (const auto& [group, replica] : hosting_.ticker->active()) {
+    ApplyRetention(*image, *replica);
+    management_.replication->Look(replica);
+    ReviewFollowers(replica);
   }
-  control_->Post([this] {
-    std::vector<raft::PeerAddress> peers;
-    {
-      // Read here, so that an address learned meanwhile is not replaced by an older one.
-      std::lock_guard lock(mutex_);
-      peers = Peers();
-    }
-    if (!formation_ && !stopping_.load()) Reach(peers);
-  });
+  txns_->Sweep();
+  hosting_.resources->RelieveLog();
 }
 
-void NodeImpl::OnReplicaFatal(GroupId group, const Status& status) {
-  Fatal(Annotate(status, fmt::format("group {}", group.value())));
+// ---- status ----------------------------------------------------------------------------------
+
+bool NodeImpl::Ready() const {
+  return state() == NodeState::kServing && replicas_.LeaderOf(kDirectoryGroup) &&
+         !directory_.image()->shards().empty();
 }
 
-// ---- looking in -----------------------------------------------------------------------------
-
-void NodeImpl::AddReplicaObject(GroupId group, std::shared_ptr<Replica> replica) {
-  router_->SetReplica(group, replica);
-  NoteSpace(*replica);
-  {
-    std::lock_guard lock(mutex_);
-    replicas_[group] = std::move(replica);
-    new_replicas_.store(true);
-  }
-  OnAwake(group);
-}
-
-std::shared_ptr<Replica> NodeImpl::FindReplica(GroupId group) const {
-  std::lock_guard lock(mutex_);
-  const auto found = replicas_.find(group);
-  return found == replicas_.end() ? nullptr : found->second;
-}
-
-std::vector<std::shared_ptr<Replica>> NodeImpl::Replicas() const {
-  std::lock_guard lock(mutex_);
-  std::vector<std::shared_ptr<Replica>> replicas;
-  replicas.reserve(replicas_.size());
-  for (const auto& [group, replica] : replicas_) replicas.push_back(replica);
-  return replicas;
-}
-
-std::vector<raft::PeerAddress> NodeImpl::Peers() const {
-  std::vector<raft::PeerAddress> peers;
-  for (const auto& [node, address] : addresses_) {
-    if (node != identity_.node) peers.push_back({.node = node, .address = address});
-  }
-  for (const auto& [node, departed] : departed_) {
-    if (node != identity_.node) peers.push_back({.node = node, .address = departed.address});
-  }
-  for (const auto& [node, address] : met_) {
-    const bool known = addresses_.contains(node) || departed_.contains(node);
-    if (!known && node != identity_.node) peers.push_back({.node = node, .address = address});
-  }
-  // Of the registry no more, but needed: a node that was restarted has this from the directory.
-  const std::shared_ptr<const DirectoryImage> image = map_.image();
-  for (const auto& [node, record] : image->nodes()) {
-    const bool known = addresses_.contains(node) || departed_.contains(node) || met_.contains(node);
-    if (known || node == identity_.node || !Needed(node)) continue;
-    peers.push_back({.node = node, .address = record.address});
-  }
-  return peers;
-}
-
-bool NodeImpl::Needed(NodeId node) const {
-  return std::any_of(replicas_.begin(), replicas_.end(),
-                     [&](const auto& one) { return one.second->HasMember(node); });
-}
-
-// On the control strand.
-void NodeImpl::ForgetDeparted() {
-  std::vector<raft::PeerAddress> peers;
-  {
-    std::lock_guard lock(mutex_);
-    const MonoTime now = world_.clock->Now();
-    const std::size_t gone = std::erase_if(
-        departed_, [&](const auto& one) { return one.second.until <= now && !Needed(one.first); });
-    if (gone == 0) return;
-    peers = Peers();
-  }
-  if (!formation_ && !stopping_.load()) Reach(peers);
-}
-
-void NodeImpl::LookAround() {
-  bool lost = false;
-  for (const auto& [group, replica] : awake_) {
-    const NodeId leader = replica->leader();
-    lost |= !leader || AddressOf(leader).empty();
-  }
-  if (!lost) looks_without_leader_ = 0;
-  if (!lost || ++looks_without_leader_ < kLooksWithoutLeaderMax) return;
-  looks_without_leader_ = 0;
-  if (greeter_ && !stopping_.load()) greeter_->Again();
-}
-
-std::set<NodeId> NodeImpl::Registered() const {
-  std::lock_guard lock(mutex_);
-  std::set<NodeId> nodes;
-  for (const auto& [node, address] : addresses_) nodes.insert(node);
-  return nodes;
-}
-
-std::string NodeImpl::AddressOf(NodeId node) const {
-  std::lock_guard lock(mutex_);
-  if (const auto found = addresses_.find(node); found != addresses_.end()) return found->second;
-  const auto met = met_.find(node);
-  return met == met_.end() ? std::string() : met->second;
+std::string NodeImpl::AddressForClients(NodeId node, const std::string& recorded) const {
+  if (options_.fork_cluster.empty()) return recorded;
+  if (node == self()) return options_.advertise_address;
+  // The guard makes a peer's address known before it accepts the peer.
+  return peer_transport_.Accepted(node).incarnation ? addresses_.AddressOf(node) : std::string();
 }
 
 void NodeImpl::Info(UniqueFunction<void(NodeInfo)> done) {
   auto shared_done = std::make_shared<UniqueFunction<void(NodeInfo)>>(std::move(done));
-  auto answered = std::make_shared<std::atomic<bool>>(false);
-  const auto gather = [this, shared_done, answered] {
-    if (!answered->exchange(true)) GatherInfo(std::move(*shared_done));
+  auto started = std::make_shared<std::atomic<bool>>(false);
+  const auto collect = [this, shared_done, started] {
+    if (!started->exchange(true)) CollectInfo(std::move(*shared_done));
   };
-  // Whoever asks because the disk hangs shall be told so.
-  control_->After(kMeasuringMax, gather);
-  Measure(Replicas(), gather);
+  // An operator who asks because the disk hangs must get a response.
+  control_->After(kInfoSizesTimeout, collect);
+  management_.sampler->MeasureSizes(replicas_.All(), collect);
 }
 
-void NodeImpl::GatherInfo(UniqueFunction<void(NodeInfo)> done) {
-  struct Gathering {
-    std::mutex mutex;
-    NodeInfo info;
-    std::size_t missing = 0;
-    UniqueFunction<void(NodeInfo)> done;
+void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
+  const Identity identity = storage_.identity()->Get();
+  NodeInfo info;
+  info.node = identity.node;
+  info.cluster = identity.cluster;
+  info.state = state();
+  info.address = options_.advertise_address;
+  info.log = storage_.log()->Stats();
+  info.oldest_reader = gc_->oldest_reader();
+  info.lost_writes = storage_.lost_writes()->Totals();
+  info.incarnation = membership_.verifier->incarnation();
+  info.binary_version = options_.binary_version;
+  if (identity.member()) info.cluster_version = membership_.versions->active();
+  info.health = Health();
+  const auto complete = [this](GroupInfo& group) {
+    const NodeId leader = group.core.leader;
+    group.leader_address = AddressForClients(leader, addresses_.AddressOf(leader));
+    for (MemberInfo& member : group.members) {
+      if (member.address.empty()) member.address = addresses_.AddressOf(member.node);
+      member.address = AddressForClients(member.node, member.address);
+    }
+    group.vacuum = gc_->Report(group.group);
   };
-  auto gathering = std::make_shared<Gathering>();
-  {
-    std::lock_guard lock(mutex_);
-    gathering->info.node = identity_.node;
-    gathering->info.cluster = identity_.cluster;
-    gathering->info.oldest_reader = oldest_reader_;
-  }
-  gathering->info.incarnation = incarnations_.lineage.current();
-  gathering->info.binary_version = options_.binary_version;
-  if (gathering->info.node) gathering->info.cluster_version = cluster_version();
-  gathering->info.health = Health();
-  gathering->info.state = state_.load();
-  gathering->info.address = options_.advertise_address;
-  gathering->info.log = log_->Stats();
-  gathering->info.lost_writes = lost_writes_->Totals();
-  const std::vector<std::shared_ptr<Replica>> replicas = Replicas();
-  if (replicas.empty()) {
-    done(std::move(gathering->info));
-    return;
-  }
-  gathering->missing = replicas.size();
-  gathering->done = std::move(done);
-  const auto take = [gathering](std::optional<GroupInfo> group) {
-    std::unique_lock lock(gathering->mutex);
-    if (group) gathering->info.groups.push_back(*std::move(group));
-    if (--gathering->missing > 0) return;
-    lock.unlock();
-    gathering->done(std::move(gathering->info));
-  };
-  for (const std::shared_ptr<Replica>& replica : replicas) {
-    // Nothing of one that stops meanwhile.
-    Owed<std::optional<GroupInfo>> owed(take, std::nullopt);
-    replica->group().Post([this, replica, owed = std::move(owed)]() mutable {
-      const raft::Core& core = replica->group().core();
-      GroupInfo group;
-      group.group = replica->id();
-      group.core = core.Status();
-      group.applied = replica->group().applied();
-      group.leader_address = AddressForClients(core.leader(), AddressOf(core.leader()));
-      group.members = DescribeMembers(core);
-      const std::map<NodeId, ReplicaLag> lags = replica->Lags();
-      for (MemberInfo& member : group.members) {
-        if (member.address.empty()) member.address = AddressOf(member.node);
-        member.address = AddressForClients(member.node, member.address);
-        if (const auto lag = lags.find(member.node); lag != lags.end()) member.lag = lag->second;
-      }
-      if (core.role() == raft::Role::kLeader) group.replication = replica->replication();
-      group.range = replica->store().range();
-      group.sizes = replica->store().Sizes();
-      group.counts = replica->store().Counts();
-      group.versions = replica->store().Versions();
-      group.safe_point = replica->store().safe_point();
-      group.last_timestamp = replica->store().last_timestamp();
-      group.retention_ms = replica->store().retention_ms();
-      group.vacuum = vacuum_->Report(group.group);
-      owed(std::move(group));
-    });
-  }
+  CollectGroupInfo(
+      replicas_.All(), complete,
+      [info = std::move(info), done = std::move(done)](std::vector<GroupInfo> groups) mutable {
+        info.groups = std::move(groups);
+        done(std::move(info));
+      });
 }
 
 void NodeImpl::StateHash(
     GroupId group, UniqueFunction<void(StatusOr<std::pair<raft::Index, std::uint64_t>>)> done) {
-  const std::shared_ptr<Replica> replica = FindReplica(GroupOr(group));
+  const std::shared_ptr<Replica> replica = replicas_.Find(OrFirstDataGroup(group));
   if (!replica) {
     done(Error(Reason::kGroupNotFound, "this node has no replica of the group"));
     return;
@@ -418,100 +324,118 @@ void NodeImpl::StateHash(
   });
 }
 
-// ---- the end --------------------------------------------------------------------------------
+// ---- requests to the directory ---------------------------------------------------------------
 
-void NodeImpl::Stop(Duration grace, Closure done) {
-  if (stopping_.exchange(true)) {
-    done();
+void NodeImpl::WithAdmission(UniqueFunction<void(const Status&)> start) {
+  control_->Post([this, start = std::move(start)]() mutable {
+    if (tasks_->stopping()) {
+      start(StoppingError());
+    } else {
+      start(state() == NodeState::kLeft ? LeftError() : absl::OkStatus());
+    }
+  });
+}
+
+void NodeImpl::RefreshDirectory(MonoTime deadline, UniqueFunction<void(Status)> done) {
+  WithAdmission([this, deadline, done = std::move(done)](const Status& admitted) mutable {
+    if (!admitted.ok()) return done(admitted);
+    tasks_->Spawn(RespondWithStatusOf(editor_->Refresh(deadline), std::move(done)));
+  });
+}
+
+void NodeImpl::ChangeDirectory(DirectoryCall call, MonoTime deadline,
+                               UniqueFunction<void(DirectoryAnswer)> done) {
+  WithAdmission([this, call = std::move(call), deadline,
+                 done = std::move(done)](const Status& admitted) mutable {
+    if (admitted.ok()) {
+      tasks_->Spawn(management_.service->Execute(std::move(call), deadline, std::move(done)));
+      return;
+    }
+    DirectoryAnswer answer;
+    answer.status = admitted;
+    done(std::move(answer));
+  });
+}
+
+void NodeImpl::Upgrade(bool finalize, MonoTime deadline,
+                       UniqueFunction<void(StatusOr<UpgradeStatus>)> done) {
+  WithAdmission([this, finalize, deadline, done = std::move(done)](const Status& admitted) mutable {
+    if (!admitted.ok()) {
+      done(admitted);
+    } else if (!addresses_.MemberIds().contains(self())) {
+      done(Error(Reason::kNotReady, "this node is not a member of a cluster yet"));
+    } else if (finalize) {
+      tasks_->Spawn(membership_.upgrader->Finalize(deadline, std::move(done)));
+    } else {
+      tasks_->Spawn(membership_.upgrader->Report(deadline, std::move(done)));
+    }
+  });
+}
+
+// ---- administration of groups ----------------------------------------------------------------
+
+void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promote,
+                          MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done) {
+  AdminRequest request = AdminRequestFor(AdminVerb::kAddAddress, group ? group : kDirectoryGroup);
+  request.address = address;
+  request.promote = promote;
+  if (request.group != kDirectoryGroup) {
+    // Shards know their members by id alone.
+    request.verb = AdminVerb::kAddMember;
+    const std::shared_ptr<const DirectoryImage> image = directory_.image();
+    for (const auto& [id, node] : image->nodes()) {
+      if (node.address == address && node.role != NodeRole::kDecommissioned) request.node = id;
+    }
+    if (!request.node) {
+      done(
+          Error(Reason::kBadRequest, fmt::format("the cluster has no node at {}: see `kvctl member "
+                                                 "list`; a new node must join the cluster first",
+                                                 address)));
+      return;
+    }
+  }
+  admin_->Execute(std::move(request), deadline, WithValue(std::move(done), &AdminResult::node));
+}
+
+void NodeImpl::RemoveReplica(GroupId group, NodeId node, MonoTime deadline,
+                             UniqueFunction<void(Status)> done) {
+  if (group) {
+    admin_->Execute(AdminRequestFor(AdminVerb::kRemove, group, node), deadline,
+                    WithStatusOnly(std::move(done)));
     return;
   }
-  state_ = NodeState::kStopping;
-  transactions_->Drain();
-  StopGossip([this, grace, done = std::move(done)]() mutable {
-    control_->Post(
-        [this, grace, done = std::move(done)]() mutable { GiveAway(grace, std::move(done)); });
+  WithAdmission([this, node, deadline, done = std::move(done)](const Status& admitted) mutable {
+    if (!admitted.ok()) return done(admitted);
+    tasks_->Spawn(
+        RespondWithStatusOf(management_.service->Decommission(node, deadline), std::move(done)));
   });
 }
 
-void NodeImpl::GiveAway(Duration grace, Closure done) {
-  std::vector<std::shared_ptr<Replica>> leading;
-  for (const std::shared_ptr<Replica>& replica : Replicas()) {
-    if (replica->leads()) leading.push_back(replica);
-  }
-  HandOver(std::move(leading), grace,
-           [this, grace, deadline = world_.clock->Now() + grace, done = std::move(done)]() mutable {
-             AwaitCommits(deadline - grace / 3, deadline, std::move(done));
-           });
+void NodeImpl::PromoteReplica(GroupId group, NodeId node, MonoTime deadline,
+                              UniqueFunction<void(Status)> done) {
+  admin_->Execute(AdminRequestFor(AdminVerb::kPromote, group ? group : kDirectoryGroup, node),
+                  deadline, WithStatusOnly(std::move(done)));
 }
 
-void NodeImpl::AwaitCommits(MonoTime abort_at, MonoTime deadline, Closure done) {
-  if (!transactions_->HasCommitsInFlight() || world_.clock->Now() >= deadline) {
-    StopParts(std::move(done));
-    return;
-  }
-  // A commit may be blocked for longer than the node has left, for example by a stale intent.
-  if (world_.clock->Now() >= abort_at) transactions_->AbandonPrepares();
-  control_->After(tick_, [this, abort_at, deadline, done = std::move(done)]() mutable {
-    AwaitCommits(abort_at, deadline, std::move(done));
-  });
+void NodeImpl::TransferLeadership(GroupId group, NodeId target, MonoTime deadline,
+                                  UniqueFunction<void(StatusOr<NodeId>)> done) {
+  admin_->Execute(AdminRequestFor(AdminVerb::kTransfer, OrFirstDataGroup(group), target), deadline,
+                  WithValue(std::move(done), &AdminResult::node));
 }
 
-void NodeImpl::HandOver(std::vector<std::shared_ptr<Replica>> leading, Duration grace,
-                        Closure then) {
-  if (leading.empty()) {
-    control_->Post(std::move(then));
-    return;
-  }
-  auto missing = std::make_shared<std::atomic<std::size_t>>(leading.size());
-  auto shared_then = std::make_shared<Closure>(std::move(then));
-  const MonoTime deadline = world_.clock->Now() + grace;
-  for (const std::shared_ptr<Replica>& replica : leading) {
-    replica->group().Post([this, replica, deadline, missing, shared_then] {
-      replica->TransferLeadership(NodeId(), deadline,
-                                  [this, missing, shared_then](const StatusOr<NodeId>&) {
-                                    if (--*missing > 0) return;
-                                    control_->Post([shared_then] { (*shared_then)(); });
-                                  });
-    });
-  }
+void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
+                               UniqueFunction<void(StatusOr<SnapshotTaken>)> done) {
+  const auto taken = [](const AdminResult& result) {
+    return SnapshotTaken{.index = result.index, .bytes = result.bytes};
+  };
+  admin_->Execute(AdminRequestFor(AdminVerb::kSnapshot, OrFirstDataGroup(group), node), deadline,
+                  WithValue(std::move(done), taken));
 }
 
-void NodeImpl::StopParts(Closure done) {
-  if (formation_) formation_->End();
-  formation_ = nullptr;
-  if (greeter_) greeter_->End();
-  greeter_ = nullptr;
-  router_->Stop();
-  timestamps_->Stop();
-  const std::vector<std::shared_ptr<Replica>> replicas = Replicas();
-  {
-    std::lock_guard lock(mutex_);
-    retired_.merge(replicas_);
-    replicas_.clear();
-  }
-  awake_.clear();
-  // A vacuum's last slice need not be gentle.
-  if (resources_.rate_limiter) resources_.rate_limiter->SetBytesPerSecond(kNoRate);
-  for (const std::shared_ptr<Replica>& replica : replicas) replica->Stop();
-  calls_->Stop();
-  world_.transport->Stop();
-  editor_->Stop();
-  // Flows of transactions end when what they have asked for is answered, which it is.
-  transactions_->Stop([this, done = std::move(done)]() mutable {
-    control_->Post([this, done = std::move(done)]() mutable { StopFlows(std::move(done)); });
-  });
-}
-
-void NodeImpl::StopFlows(Closure done) {
-  flows_->Stop([this, done = std::move(done)]() mutable {
-    snapshots_->Stop([this, done = std::move(done)]() mutable {
-      log_->Stop([this, done = std::move(done)]() mutable {
-        control_->Post([this, done = std::move(done)]() mutable {
-          guard_ ? guard_->Stop(std::move(done)) : done();
-        });
-      });
-    });
-  });
+void NodeImpl::ListMembers(MonoTime deadline,
+                           UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) {
+  admin_->Execute(AdminRequestFor(AdminVerb::kListMembers, kDirectoryGroup), deadline,
+                  WithValue(std::move(done), &AdminResult::members));
 }
 
 }  // namespace flotilla

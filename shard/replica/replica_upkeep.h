@@ -1,0 +1,29 @@
+// Stateless maintenance steps that a node applies to its replicas. Any thread may call them.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "shard/directory/image.h"
+
+namespace flotilla {
+
+class Replica;
+
+// Sets the store's retention to that of its keyspace, if the directory knows the shard.
+void ApplyRetention(const DirectoryImage& image, Replica& replica);
+
+// Starts to flush the store and truncate the log.
+void FlushSoon(const std::shared_ptr<Replica>& replica);
+
+// Promotes the learners that have caught up, and updates Replica::behind().
+void ReviewFollowers(const std::shared_ptr<Replica>& replica);
+
+// Transfers the leadership of those `replicas` that lead. `done` runs on `strand` once every
+// transfer has succeeded or failed.
+void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, MonoTime deadline,
+                            Strand* strand, Closure done);
+
+}  // namespace flotilla

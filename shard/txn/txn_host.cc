@@ -1,0 +1,142 @@
+#include "shard/txn/txn_host.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/timestamp.h"
+#include "shard/replica/replica.h"
+
+namespace flotilla {
+namespace {
+
+// Per group and sweep.
+constexpr std::size_t kSweptLocksMax = 100;
+// How long after a transaction record's time it is left to its coordinator.
+constexpr std::uint64_t kRecordLingersMs = 2'000;
+
+}  // namespace
+
+TxnHost::TxnHost(std::size_t open_max, const World& world)
+    : world_(world), registry_(RegistryWorld(open_max)), lock_watch_(LockWatchWorld()) {
+  world_.calls->Handle(raft::PeerMethod::kHurry, [this](NodeId, std::uint64_t, const Bytes& body,
+                                                        const raft::PeerCalls::Reply&) {
+    std::uint64_t txn = 0;
+    if (Reader(body.view()).Fixed64(txn)) registry_.Hurry(kv::TxnId(txn));
+  });
+  world_.router->SetSpanningWrites(std::bind_front(&TxnRegistry::Write, &registry_));
+}
+
+TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
+  RequestRouter* const router = world_.router;
+  TxnRegistry::World world;
+  world.executor = world_.executor;
+  world.clock = world_.clock;
+  world.self = [router] { return router->self(); };
+  world.calls.gateway = router;
+  world.calls.submit_once = [router](std::vector<GatewayRequest> requests,
+                                     std::shared_ptr<AnswerSink> sink) {
+    router->SubmitOnce(std::move(requests), std::move(sink));
+  };
+  world.calls.directory = world_.directory;
+  world.calls.clock = world_.clock;
+  world.calls.self = world.self;
+  world.timestamp = [router](MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
+    router->FreshTimestamp(deadline, std::move(done));
+  };
+  world.held = [this](GroupId group, kv::TxnId txn) -> std::optional<kv::ShardRange> {
+    const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
+    if (!replica || !replica->leads() || !replica->store().locks().Holds(txn)) return std::nullopt;
+    return replica->store().range();
+  };
+  world.lingers = [this](GroupId group, const kv::Obstacle& obstacle) {
+    if (const auto replica = world_.replicas->Find(group)) replica->RefuseYounger(obstacle);
+  };
+  world.hurry = [this](const kv::LockHolder& holder) { Hurry(holder); };
+  world.open_max = open_max;
+  return world;
+}
+
+LockWatch::World TxnHost::LockWatchWorld() {
+  return {.clock = world_.clock,
+          .strand = world_.control,
+          .calls = world_.calls,
+          .self = [this] { return world_.router->self(); },
+          .directory_leader = [this] { return world_.replicas->LeaderOf(kDirectoryGroup); },
+          .replicas = [this] { return world_.replicas->All(); },
+          .open = [this](const std::vector<kv::TxnId>& txns) { return registry_.OpenOf(txns); }};
+}
+
+void TxnHost::Hurry(const kv::LockHolder& holder) {
+  if (holder.coordinator == world_.router->self()) {
+    registry_.Hurry(holder.txn);
+  } else if (holder.coordinator) {
+    std::string body;
+    AppendFixed64(body, holder.txn.value());
+    world_.calls->Notify(holder.coordinator, raft::PeerMethod::kHurry, 0, Bytes(body));
+  }
+}
+
+std::vector<LockInfo> TxnHost::Locks(std::size_t count) const {
+  std::vector<LockInfo> infos;
+  const MonoTime now = world_.clock->Now();
+  const std::uint64_t now_ms = MillisecondsOf(world_.store_clock->WallNow());
+  for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
+    if (!replica->leads()) continue;
+    for (LockTable::Listed& one : replica->locks().List(now, count - infos.size())) {
+      const bool updates = one.span.strength == LockStrength::kUpdate;
+      infos.push_back({.group = replica->id(),
+                       .kind = updates ? LockInfo::Kind::kUpdate : LockInfo::Kind::kShare,
+                       .span = std::move(one.span),
+                       .owner = one.owner,
+                       .held = one.held,
+                       .waiting = one.waiting});
+    }
+    for (kv::Obstacle& one : replica->store().locks().Holders(count - infos.size())) {
+      const bool checks = one.kind == kv::LockKind::kShared;
+      const std::uint64_t since_ms = std::min(now_ms, MillisecondsOf(one.holder.prepared));
+      const kv::TxnId txn = one.holder.txn;
+      infos.push_back({.group = replica->id(),
+                       .kind = checks ? LockInfo::Kind::kChecked : LockInfo::Kind::kIntent,
+                       .span = {.start = std::move(one.key)},
+                       .owner = {.txn = txn, .coordinator = {}, .since = txn},
+                       .held = std::chrono::milliseconds(now_ms - since_ms)});
+    }
+  }
+  return infos;
+}
+
+void TxnHost::Sweep() {
+  registry_.Expire();
+  lock_watch_.Look();
+  const std::uint64_t now_ms = MillisecondsOf(world_.store_clock->WallNow());
+  for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
+    if (!replica->leads()) continue;
+    const kv::Locks& locks = replica->store().locks();
+    for (const kv::Obstacle& one : locks.Holders(kSweptLocksMax)) {
+      registry_.settler().Meet(replica->id(), one);
+    }
+    for (kv::Locks::Unresolved& one :
+         locks.UnresolvedBefore(now_ms - std::min(now_ms, kRecordLingersMs), kSweptLocksMax)) {
+      registry_.settler().Leave(std::move(one.anchor), one.txn);
+    }
+  }
+}
+
+void TxnHost::AwaitCommits(Duration poll_period, MonoTime abort_at, MonoTime deadline,
+                           Closure done) {
+  if (!registry_.HasCommitsInFlight() || world_.clock->Now() >= deadline) {
+    done();
+    return;
+  }
+  // A commit may be blocked for longer than the node has left, for example by a stale intent.
+  if (world_.clock->Now() >= abort_at) registry_.AbandonPrepares();
+  world_.control->After(poll_period, [=, this, done = std::move(done)]() mutable {
+    AwaitCommits(poll_period, abort_at, deadline, std::move(done));
+  });
+}
+
+}  // namespace flotilla

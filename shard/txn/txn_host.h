@@ -1,0 +1,62 @@
+// TxnHost: runs the transaction coordinator (TxnRegistry) and deadlock detection (LockWatch) on a
+// node, and connects them to its router and its replicas.
+//
+// Any thread may call the methods, unless they say otherwise.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/executor.h"
+#include "raft/peer_calls.h"
+#include "shard/directory/directory.h"
+#include "shard/locking/lock_info.h"
+#include "shard/replica/replica_registry.h"
+#include "shard/routing/request_router.h"
+#include "shard/txn/lock_watch.h"
+#include "shard/txn/registry.h"
+
+namespace flotilla {
+
+class TxnHost {
+ public:
+  // The pointers outlive the host's last call.
+  struct World {
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    const Clock* store_clock = nullptr;
+    Strand* control = nullptr;
+    raft::PeerCalls* calls = nullptr;
+    RequestRouter* router = nullptr;
+    const Directory* directory = nullptr;
+    const ReplicaRegistry* replicas = nullptr;
+  };
+  // Handles PeerMethod::kHurry, and the router's writes that span shards.
+  TxnHost(std::size_t open_max, const World& world);
+
+  TxnRegistry& registry() { return registry_; }
+  LockWatch& lock_watch() { return lock_watch_; }
+
+  // At most `count` locks and intents of the groups that this node leads.
+  std::vector<LockInfo> Locks(std::size_t count) const;
+  // Expires transactions, and has the intents and records resolved that have been there for longer
+  // than a commit takes. Call it periodically, on the control strand.
+  void Sweep();
+  // For a stopping node: calls `done` once no commit is in flight, or at `deadline`. From
+  // `abort_at` on it aborts the commits that are blocked. On the control strand, as is `done`.
+  void AwaitCommits(Duration poll_period, MonoTime abort_at, MonoTime deadline, Closure done);
+
+ private:
+  TxnRegistry::World RegistryWorld(std::size_t open_max);
+  LockWatch::World LockWatchWorld();
+  // Asks the transaction's coordinator to resolve its intents without delay.
+  void Hurry(const kv::LockHolder& holder);
+
+  const World world_;
+  TxnRegistry registry_;
+  LockWatch lock_watch_;
+};
+
+}  // namespace flotilla
