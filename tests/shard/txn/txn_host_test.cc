@@ -1,0 +1,44 @@
+#include "shard/txn/txn_host.h"
+
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <vector>
+
+#include "tests/shard/part_bench.h"
+
+namespace flotilla {
+namespace {
+
+class TxnHostTest : public ReplicaBench {
+ protected:
+  TxnHost host_{/*open_max=*/1,
+                {.executor = &process_,
+                 .clock = &process_,
+                 .store_clock = &process_,
+                 .control = control_.get(),
+                 .calls = &calls_,
+                 .router = &router_,
+                 .directory = &directory_,
+                 .replicas = &replicas_}};
+};
+
+TEST_F(TxnHostTest, AnOpenTransactionCountsAgainstTheLimitButDoesNotDelayAStop) {
+  FoundCluster();
+  std::vector<StatusOr<std::shared_ptr<Transaction>>> begun;
+  for (std::size_t count = 1; count <= 2; ++count) {
+    host_.registry().Begin(
+        {}, process_.Now() + std::chrono::seconds(5),
+        [&](StatusOr<std::shared_ptr<Transaction>> txn) { begun.push_back(std::move(txn)); });
+    ASSERT_TRUE(TickUntil([&] { return begun.size() == count; }));
+  }
+  EXPECT_EQ(begun[0].status(), absl::OkStatus());
+  EXPECT_EQ(ReasonOf(begun[1].status()), Reason::kOverloaded);
+  bool drained = false;
+  host_.AwaitCommits(kBenchTick, MonoTime::max(), MonoTime::max(), [&] { drained = true; });
+  EXPECT_TRUE(drained);
+}
+
+}  // namespace
+
+}  // namespace flotilla
