@@ -208,6 +208,33 @@ TEST_F(ControlPartsTest, AGreetingListsTheMembersAndAnUnknownMethodIsUnimplement
             Reason::kUnimplemented);
 }
 
+TEST_F(ControlPartsTest, TheProberReportsDeferredReplicasAtItsNextProbe) {
+  addresses_.ApplyRegistry(MembersUpTo(1), /*committed=*/true);
+  HealthMonitor health(15 * kBenchTick, NullLogger());
+  DeferredGroups deferred;
+  HealthProber prober(15 * kBenchTick, {.clock = &process_,
+                                        .control = control_.get(),
+                                        .transport = &peer_transport_,
+                                        .health = &health,
+                                        .identity = storage_.identity(),
+                                        .lifecycle = &lifecycle_,
+                                        .addresses = &addresses_,
+                                        .gossip = &gossip_,
+                                        .verifier = &verifier_,
+                                        .versions = &versions_,
+                                        .directory = &directory_,
+                                        .replicas = &replicas_,
+                                        .ticker = &ticker_,
+                                        .deferred = &deferred});
+  prober.Start();
+  deferred.Add(GroupId(3), {});
+  prober.OnTick();
+  EXPECT_TRUE(health.Report().problems.empty());
+  RunFor(LinkTable::kProbePeriod);
+  prober.OnTick();
+  EXPECT_EQ(health.Report().problems.size(), 1u);
+}
+
 TEST(MemberLinks, GossipVouchesForASilentPeerOnlyAtTheFirstVersion) {
   const std::vector<LinkStatus> links = {{.node = NodeId(2), .broken_for = std::chrono::seconds(9)},
                                          {.node = NodeId(3)}};

@@ -1,0 +1,75 @@
+#include "shard/replica/resource_monitor.h"
+
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "kv/format/command.h"
+#include "shard/api/one_answer.h"
+#include "tests/shard/part_bench.h"
+
+namespace flotilla {
+namespace {
+
+class ResourceMonitorTest : public ReplicaBench {
+ protected:
+  static constexpr std::uint64_t kReserveBytes = 1 << 30;
+
+  Status Write() {
+    std::vector<GatewayRequest> requests(1);
+    requests[0].deadline = process_.Now() + std::chrono::seconds(2);
+    requests[0].call =
+        WriteCall{.command = Bytes(kv::EncodeCommand({.ops = {{.key = "k", .value = "v"}}}))};
+    std::optional<Status> status;
+    router_.Submit(
+        std::move(requests),
+        std::make_shared<OneAnswer>([&](const GatewayAnswer& answer) { status = answer.status; }));
+    EXPECT_TRUE(TickUntil([&] { return status.has_value(); }));
+    return status.value_or(absl::OkStatus());
+  }
+  void Check() {
+    OnControl([this] { monitor_.Check(); });
+  }
+
+  ResourceMonitor monitor_{{.data_directory = "/data",
+                            .slow_disk_after = std::chrono::seconds(1),
+                            .disk_reserve_bytes = kReserveBytes,
+                            .write_buffer_bytes = 0},
+                           {.clock = &process_,
+                            .control = control_.get(),
+                            .log = storage_.log(),
+                            .data = storage_.data(),
+                            .resources = storage_.resources(),
+                            .identity = storage_.identity(),
+                            .lifecycle = &lifecycle_,
+                            .replicas = &replicas_,
+                            .logger = NullLogger(),
+                            .gossip = [this] { return gossip_.View(); }}};
+};
+
+TEST_F(ResourceMonitorTest, ALeaderWithoutASuccessorRefusesWritesWhileSpaceIsLow) {
+  FoundCluster();
+  disk_->SetCapacity(kReserveBytes);
+  Check();
+  EXPECT_EQ(ReasonOf(Write()), Reason::kDiskFull);
+  disk_->SetCapacity(2 * kReserveBytes);
+  Check();
+  EXPECT_EQ(Write(), absl::OkStatus());
+}
+
+TEST_F(ResourceMonitorTest, MemtablesAboveTheLimitAreFlushed) {
+  FoundCluster();
+  ASSERT_EQ(Write(), absl::OkStatus());
+  const kv::Store& store = replicas_.Find(kFirstDataGroup)->store();
+  ASSERT_LT(store.durable(), store.applied());
+  EXPECT_TRUE(TickUntil([&] {
+    Check();
+    return store.durable() == store.applied();
+  }));
+}
+
+}  // namespace
+
+}  // namespace flotilla
