@@ -93,7 +93,8 @@ bool ControlPlane::busy() const { return leading_ && quiet_steps_ <= kEagerSteps
 bool ControlPlane::BalancerIsDue() {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   if (cluster_.TakeNews() || std::exchange(last_image_, image) != image) quiet_steps_ = 0;
-  return ++quiet_steps_ <= kEagerSteps || quiet_steps_ % kQuietStepsPerRun == 0;
+  ++quiet_steps_;
+  return quiet_steps_ <= kEagerSteps || quiet_steps_ % kQuietStepsPerRun == 0;
 }
 
 void ControlPlane::Survey(MonoTime deadline, Done done) {
