@@ -194,6 +194,11 @@ void NodeImpl::OnPeers(const std::vector<raft::PeerAddress>& peers) {
   if (IdentityGuard* const guard = membership_.verifier->guard()) guard->MeetPeers();
 }
 
+void NodeImpl::OnClusterVersion(ClusterVersion active) {
+  translator_.SetClusterVersion(active);
+  peer_transport_.SetStrict(active >= kVerifiedPeersVersion);
+}
+
 void NodeImpl::OnDirectoryChange() {
   membership_.versions->Follow();
   editor_->OnChange();
@@ -207,7 +212,6 @@ void NodeImpl::OnDirectoryChange() {
 }
 
 void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {
-  router_->SetReplica(replica->id(), replica);
   hosting_.resources->ApplySpaceLimit(*replica);
   replicas_.Add(replica);
   hosting_.remover->OnReplicaAdded();
@@ -217,7 +221,6 @@ void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {
 void NodeImpl::OnReplicaRetired(GroupId group) {
   hosting_.ticker->Forget(group);
   management_.sampler->Forget(group);
-  router_->SetReplica(group, nullptr);
 }
 
 void NodeImpl::OnLeader(GroupId group, NodeId leader, bool self) {

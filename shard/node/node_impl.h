@@ -61,6 +61,7 @@
 #include "shard/upgrade/upgrader.h"
 #include "shard/upgrade/version_tracker.h"
 #include "shard/vacuum/gc_coordinator.h"
+#include "shard/wire_v1/translator.h"
 
 namespace flotilla {
 
@@ -176,6 +177,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
   void OnPeers(const std::vector<raft::PeerAddress>& peers);
+  void OnClusterVersion(ClusterVersion active);
   void OnDirectoryChange();
   void OnReplicaOpened(const std::shared_ptr<Replica>& replica);
   void OnReplicaRetired(GroupId group);
@@ -219,6 +221,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   static GroupId OrFirstDataGroup(GroupId group) { return group ? group : kFirstDataGroup; }
 
   const NodeOptions options_;
+  wire_v1::Translator translator_;
   PeerTransport peer_transport_;
   const World world_;  // Its transport is peer_transport_.
   Random random_;      // control strand

@@ -99,6 +99,8 @@ void NodeImpl::MakeRequestPath() {
   const std::uint64_t first_call = random_.Next();
   calls_ = std::make_unique<raft::PeerCalls>(world_.transport, world_.clock, control_.get(),
                                              Planted(Plant::kNumberedAnew) ? 1 : first_call);
+  calls_->SetTranslator(&translator_);
+  peer_transport_.SetTranslator(&translator_);
   MakePart(lost_writes_calls_, {.clock = world_.clock,
                                 .disk = storage_.disk(),
                                 .calls = calls_.get(),
@@ -132,7 +134,7 @@ void NodeImpl::MakeRequestPath() {
           .admitted_requests_max = options_.admitted_requests_max,
           .admitted_bytes_max = options_.admitted_bytes_max,
           .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
-      world_.clock, control_.get(), calls_.get(), directory_.copy(),
+      world_.clock, control_.get(), calls_.get(), directory_.copy(), &replicas_,
       std::bind_front(&NodeImpl::RefreshDirectory, this), &oracle_->client());
   MakePart(txns_, options_.admitted_requests_max,
            {.executor = world_.executor,
@@ -288,8 +290,8 @@ void NodeImpl::MakeMembership(IncarnationState incarnations) {
             .identity = storage_.identity(),
             .lifecycle = &lifecycle_,
             .directory = directory_.copy(),
-            .transport = &peer_transport_,
-            .logger = world_.logger});
+            .logger = world_.logger,
+            .on_active = [this](ClusterVersion active) { OnClusterVersion(active); }});
   const auto require = [this](ClusterVersion version, UniqueFunction<void(Status)> done) {
     membership_.versions->Raise(version, ClusterVersion(), std::move(done));
   };

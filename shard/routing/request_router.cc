@@ -34,11 +34,13 @@ Status FutureError() {
 }  // namespace
 
 RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand* strand,
-                             raft::PeerCalls* calls, const Directory* directory, Refresh refresh,
+                             raft::PeerCalls* calls, const Directory* directory,
+                             const ReplicaRegistry* replicas, Refresh refresh,
                              TimestampSource* oracle)
     : clock_(clock),
       strand_(strand),
       directory_(directory),
+      replicas_(replicas),
       refresh_(std::move(refresh)),
       admission_(options.admitted_requests_max, options.admitted_bytes_max),
       as_of_gate_(oracle),
@@ -46,7 +48,7 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                .strand = strand,
                .calls = calls,
                .oracle = oracle,
-               .find = [this](GroupId group) { return replicas_.Find(group); }}),
+               .find = [this](GroupId group) { return replicas_->Find(group); }}),
       cross_shard_(directory, strand, &as_of_gate_,
                    [this](std::vector<GatewayRequest> parts, std::shared_ptr<AnswerSink> sink) {
                      SubmitOnce(std::move(parts), std::move(sink));
@@ -61,31 +63,13 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                clock, strand, &admission_, this),
       forwarder_(options.first_forward, clock, calls, &leaders_, &retries_) {
   ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this));
-  LeaderCache::ServeLookups(*calls, [this](GroupId group) {
-    const std::shared_ptr<Replica> replica = replicas_.Find(group);
-    return replica ? replica->leader() : NodeId();
-  });
+  LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
 }
 
 RequestRouter::~RequestRouter() = default;
 
-void RequestRouter::ReplicaMap::Set(GroupId group, std::shared_ptr<Replica> replica) {
-  const MutexLock lock(mutex_);
-  if (replica) {
-    by_group_[group] = std::move(replica);
-  } else {
-    by_group_.erase(group);
-  }
-}
-
-std::shared_ptr<Replica> RequestRouter::ReplicaMap::Find(GroupId group) const {
-  const MutexLock lock(mutex_);
-  const auto found = by_group_.find(group);
-  return found == by_group_.end() ? nullptr : found->second;
-}
-
 std::shared_ptr<Replica> RequestRouter::FindMember(GroupId group) const {
-  std::shared_ptr<Replica> replica = replicas_.Find(group);
+  std::shared_ptr<Replica> replica = replicas_->Find(group);
   if (!replica || replica->leader()) return replica;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
   const ShardDescriptor* shard = image->Find(group);
@@ -113,7 +97,7 @@ void RequestRouter::AcceptOnce(std::vector<GatewayRequest> requests,
 void RequestRouter::AcceptForwarded(GroupId group, std::vector<GatewayRequest> requests,
                                     std::shared_ptr<AnswerSink> sink) {
   // The sender decides where to try next.
-  const std::shared_ptr<Replica> replica = replicas_.Find(group);
+  const std::shared_ptr<Replica> replica = replicas_->Find(group);
   if (!replica || !replica->leads()) {
     RefuseRequests(requests, NotLeaderError(group, replica ? replica->leader() : NodeId()), *sink);
     return;
@@ -208,8 +192,9 @@ void RequestRouter::OnWrongShard(std::vector<Ticket> tickets) {
 
 Timestamp RequestRouter::Newest() const {
   Timestamp newest;
-  replicas_.ForEach(
-      [&](Replica& replica) { newest = std::max(newest, replica.store().last_timestamp()); });
+  for (const std::shared_ptr<Replica>& replica : replicas_->All()) {
+    newest = std::max(newest, replica->store().last_timestamp());
+  }
   return newest;
 }
 

@@ -9,7 +9,6 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -20,11 +19,11 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "base/mutex.h"
 #include "raft/peer_calls.h"
 #include "shard/api/gateway.h"
 #include "shard/directory/directory.h"
 #include "shard/replica/replica.h"
+#include "shard/replica/replica_registry.h"
 #include "shard/request/pending_batch.h"
 #include "shard/routing/admission_control.h"
 #include "shard/routing/as_of_gate.h"
@@ -60,13 +59,10 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   using Refresh = std::function<void(MonoTime deadline, UniqueFunction<void(Status)> done)>;
   // `strand` runs timers and retries. All pointers outlive the router.
   RequestRouter(const Options& options, const Clock* clock, Strand* strand, raft::PeerCalls* calls,
-                const Directory* directory, Refresh refresh, TimestampSource* oracle);
+                const Directory* directory, const ReplicaRegistry* replicas, Refresh refresh,
+                TimestampSource* oracle);
   ~RequestRouter() override;
 
-  // Adds or replaces this node's replica of a group. Null removes it.
-  void SetReplica(GroupId group, std::shared_ptr<Replica> replica) {
-    replicas_.Set(group, std::move(replica));
-  }
   // Must be called before the first request.
   void SetSpanningWrites(CrossShardRequests::SpanningWrites writes) {
     cross_shard_.SetSpanningWrites(std::move(writes));
@@ -118,23 +114,6 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   std::uint64_t open_requests() const { return admission_.requests_in_flight(); }
 
  private:
-  // This node's replicas, by group.
-  class ReplicaMap {
-   public:
-    void Set(GroupId group, std::shared_ptr<Replica> replica) ABSL_LOCKS_EXCLUDED(mutex_);
-    std::shared_ptr<Replica> Find(GroupId group) const ABSL_LOCKS_EXCLUDED(mutex_);
-    // Holds the mutex while it calls `visit`.
-    template <class Visit>
-    void ForEach(Visit visit) const ABSL_LOCKS_EXCLUDED(mutex_) {
-      const MutexLock lock(mutex_);
-      for (const auto& [group, replica] : by_group_) visit(*replica);
-    }
-
-   private:
-    mutable Mutex mutex_;
-    std::map<GroupId, std::shared_ptr<Replica>> by_group_ ABSL_GUARDED_BY(mutex_);
-  };
-
   // Rerouter
   void OnWrongShard(std::vector<Ticket> tickets) override;
   // RetryQueue::Delegate
@@ -165,6 +144,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   const Clock* const clock_;
   Strand* const strand_;
   const Directory* const directory_;
+  const ReplicaRegistry* const replicas_;
   const Refresh refresh_;
   std::atomic<std::uint64_t> self_{0};
 
@@ -176,7 +156,6 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   GatheredSubmits submits_;
   GatheredSubmits submits_once_;
   // The parts that hold tickets come last: releasing a ticket may call into the parts above.
-  ReplicaMap replicas_;
   LeaderCache leaders_;
   RetryQueue retries_;
   Forwarder forwarder_;

@@ -23,7 +23,7 @@ void VersionTracker::Follow() {
                           version.value(), newest_.value())));
     return;
   }
-  world_.transport->SetStrict(version >= kVerifiedPeersVersion);
+  world_.on_active(version);
   if (version <= world_.identity->cluster_version() || std::exchange(raising_, true)) return;
   Raise(version, version, [this, version](const Status& status) {
     raising_ = false;

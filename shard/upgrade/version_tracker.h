@@ -6,6 +6,7 @@
 
 #include <spdlog/logger.h>
 
+#include <functional>
 #include <memory>
 #include <utility>
 
@@ -15,7 +16,6 @@
 #include "shard/datadir/data_directory.h"
 #include "shard/datadir/local_identity.h"
 #include "shard/directory/directory.h"
-#include "shard/peers/peer_transport.h"
 
 namespace flotilla {
 
@@ -29,8 +29,9 @@ class VersionTracker {
     LocalIdentity* identity = nullptr;
     NodeLifecycle* lifecycle = nullptr;
     const Directory* directory = nullptr;
-    PeerTransport* transport = nullptr;
     std::shared_ptr<spdlog::logger> logger;
+    // Gets the active version at each Follow(), whether or not it has changed.
+    std::function<void(ClusterVersion)> on_active;
   };
   // `newest` is the newest version that this binary supports.
   VersionTracker(ClusterVersion newest, World world) : newest_(newest), world_(std::move(world)) {}

@@ -223,6 +223,7 @@ class ReplicaBench : public StorageBench, private ReplicaHost {
                         control_.get(),
                         &calls_,
                         &directory_,
+                        &replicas_,
                         [](MonoTime, UniqueFunction<void(Status)> done) { done(Status()); },
                         &oracle_.client()};
   Admin admin_{&process_,
@@ -274,10 +275,7 @@ class ReplicaBench : public StorageBench, private ReplicaHost {
     world.lifecycle = &lifecycle_;
     world.replicas = &replicas_;
     world.directory = &directory_;
-    world.on_open = [this](const std::shared_ptr<Replica>& replica) {
-      router_.SetReplica(replica->id(), replica);
-      replicas_.Add(replica);
-    };
+    world.on_open = [this](const std::shared_ptr<Replica>& replica) { replicas_.Add(replica); };
     return world;
   }
 

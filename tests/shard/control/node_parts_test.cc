@@ -77,8 +77,8 @@ class ControlPartsTest : public ReplicaBench {
                             .identity = storage_.identity(),
                             .lifecycle = &lifecycle_,
                             .directory = &directory_,
-                            .transport = &peer_transport_,
-                            .logger = NullLogger()}};
+                            .logger = NullLogger(),
+                            .on_active = [](ClusterVersion) {}}};
   Bootstrapper bootstrapper_{BootstrapperWorld()};
   PeerVerifier verifier_{{}, {}};
   JoinService joins_{{.address = "node-1", .newest_version = kNewestClusterVersion},

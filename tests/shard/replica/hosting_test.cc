@@ -60,7 +60,7 @@ class HostingTest : public ReplicaBench {
                            .claims = &claims_,
                            .deferred = &provisioner_.deferred(),
                            .logger = NullLogger(),
-                           .on_retired = [this](GroupId id) { router_.SetReplica(id, nullptr); }}};
+                           .on_retired = [](GroupId) {}}};
 };
 
 TEST_F(HostingTest, TheRegistryHidesARetiredReplicaAndKeepsItWhileItIsInUse) {

@@ -44,7 +44,7 @@ class Reasons final : public AnswerSink {
 struct LoneRouter {
   explicit LoneRouter(const RequestRouter::Options& options = {})
       : router(
-            options, &loop, &strand, &calls, &directory,
+            options, &loop, &strand, &calls, &directory, &replicas,
             [](MonoTime, const UniqueFunction<void(Status)>&) {}, &oracle) {}
   ~LoneRouter() { router.Stop(); }
 
@@ -66,6 +66,7 @@ struct LoneRouter {
   raft::PeerCalls calls{&wire, &loop, &strand};
   Directory directory{{.on_change = [] {}, .on_damage = [](const Status&) {}}};
   NoOracle oracle;
+  ReplicaRegistry replicas;
   RequestRouter router;
 };
 
