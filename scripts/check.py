@@ -210,6 +210,7 @@ def check(root):
             if UNDONE.search(line):
                 report(f"{name}:{number}: left undone in words")
     violations += structure.layer_violations(product)
+    violations += structure.class_violations(product)
     for folder in ALLOWED:
         if (root / folder).is_dir():
             check_readme(root, folder, report)
@@ -253,6 +254,7 @@ def self_test():
             "raft/core/b.cc": "#include <grpcpp/grpcpp.h>\n",
             "kv/c.cc": "std::this_thread::sleep_for(x);\n",
             "kv/d.cc": "\n" * 700,
+            "kv/store/j.h": "class Large {" + "int field;" * 31 + "};",
             "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/node/node.h"\n',
             "kv/f.cc": "db.NewIterator(options);\n",
             "kv/h.cc": "std::aligned_alloc(8, 8);\n",
@@ -283,7 +285,7 @@ def self_test():
         for expected in ("base/ must not include raft/group.h", "the core must not include",
                          "gRPC appears", "clocks, threads", "700 lines", "use posix_memalign",
                          "has no README", "the public API's messages",
-                         "shard/api must not include shard/node/node.h",
+                         "shard/api must not include shard/node/node.h", "Large has 31 fields",
                          "no test provokes C_SORTED", "PROMISED is returned by now",
                          "rows are gone through by", "has no kUnknown", "kUnused is planted nowhere"):
             assert expected in found, expected
