@@ -1,20 +1,21 @@
 # shellcheck shell=bash
-# ./dev upgrade-check: builds the previous release and runs a rolling upgrade. Sourced by ./dev.
+# ./dev upgrade-check: builds the earlier releases and upgrades from each. Sourced by ./dev.
 
-previous_release=68d4c9f
+# The commits of releases 0.1.0 and 0.2.0.
+earlier_releases=(68d4c9f 2b3641a)
 
-# build_previous_release DIRECTORY: leaves kvd and kvctl in DIRECTORY/bin, unless they are there.
-build_previous_release() {
-  local directory=$1
+# build_release COMMIT DIRECTORY: leaves kvd and kvctl in DIRECTORY/bin, unless they are there.
+build_release() {
+  local commit=$1 directory=$2
   [[ ! -d $directory/bin ]] || return 0
-  if ! git rev-parse --verify --quiet "$previous_release^{commit}" >/dev/null; then
-    echo "error: this checkout lacks the previous release, commit $previous_release" >&2
+  if ! git rev-parse --verify --quiet "$commit^{commit}" >/dev/null; then
+    echo "error: this checkout lacks an earlier release, commit $commit" >&2
     echo "hint:  run \`git fetch --unshallow\`, or pass --old-bin DIR with its kvd and kvctl" >&2
     return 1
   fi
-  echo "building $previous_release in $directory"
+  echo "building $commit in $directory"
   mkdir -p "$directory/source"
-  git archive "$previous_release" | tar -x -C "$directory/source"
+  git archive "$commit" | tar -x -C "$directory/source"
   cmake -S "$directory/source" --preset release -DFLOTILLA_TESTS=OFF >/dev/null
   compile "$directory/source/build" --target kvd kvctl
   mv "$directory/source/build/bin" "$directory/bin"
@@ -23,13 +24,15 @@ build_previous_release() {
 
 # upgrade_check [--old-bin DIR] [--new-bin DIR]
 upgrade_check() {
-  local old=build/releases/$previous_release
-  local check=(env PYTHONPATH=tests/cluster python3 tests/upgrade/upgrade_check.py build/bin
-    --old-bin "$old/bin" "$@")
+  local commit
+  local check=(env PYTHONPATH=tests/cluster python3 tests/upgrade/upgrade_check.py build/bin "$@")
   # Mistakes in the options are reported before the builds, which take minutes.
   "${check[@]}" --check-options
   [[ " $* " != *' --help '* && " $* " != *' -h '* ]] || return 0
   build_quietly kvd kvctl bank lists diary
-  [[ $* == *--old-bin* ]] || build_previous_release "$old"
-  exec "${check[@]}"
+  [[ $* != *--old-bin* ]] || exec "${check[@]}"
+  for commit in "${earlier_releases[@]}"; do
+    build_release "$commit" "build/releases/$commit"
+    "${check[@]}" --old-bin "build/releases/$commit/bin"
+  done
 }

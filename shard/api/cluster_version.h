@@ -20,11 +20,12 @@ inline constexpr ClusterVersion kFirstClusterVersion{1};
 inline constexpr ClusterVersion kVerifiedPeersVersion{2};
 // Directory rows and the bodies of most peer calls are Protocol Buffers messages.
 inline constexpr ClusterVersion kProtobufVersion{3};
-inline constexpr ClusterVersion kNewestClusterVersion = kVerifiedPeersVersion;
+inline constexpr ClusterVersion kNewestClusterVersion = kProtobufVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
-  return version == kFirstClusterVersion ? "0.1.0" : "0.2.0";
+  if (version >= kProtobufVersion) return "0.3.0";
+  return version == kVerifiedPeersVersion ? "0.2.0" : "0.1.0";
 }
 
 // The versions of one node.

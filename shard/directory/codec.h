@@ -1,11 +1,22 @@
-// The directory's rows: their keys, and descriptors as bytes.
+// The directory's rows: their keys and the encoding of their values. The functions are pure.
 //
 //   keyspace/<id>  KeyspaceDescriptor      node/<id>  NodeRecord      next       Counters
 //   shard/<group>  ShardDescriptor         job/<id>   JobRecord       timestamp  end of the window
 //   version        ActiveVersion; absent at cluster version 1
 //
-// Ids are big-endian, so that rows come in their order. Every value begins with a format number;
-// one that is newer than this build is refused, never misread.
+// Ids are big-endian, so rows sort by id. The first byte of a value names its format:
+//
+//   1  untagged fields (legacy_row_reader.h), written at cluster versions 1 and 2
+//   2  a Protocol Buffers message (proto_rows.h), written from kProtobufVersion on
+//
+// A row keeps its format until it is next edited, so a directory can hold both. Two rows, each a
+// single number, have format 1 at every version: `version`, so that a binary that is too old can
+// read it and say so, and `timestamp`, which the oracle compares and swaps knowing only the number.
+// For any other row, encoding it again need not yield the bytes that are stored.
+//
+// An unknown format, row kind, field or enum value is an error and is never skipped: a node would
+// act without it, and drop it when it edits the row. Each addition therefore belongs to a cluster
+// version, and must not be written before that version is active.
 #pragma once
 
 #include <cstdint>
@@ -34,7 +45,7 @@ struct Counters {
   bool operator==(const Counters&) const = default;
 };
 
-// Timestamps below `end` may have been given out (DESIGN, section 6).
+// Timestamps below `end` may have been given out (shard/oracle/timestamp_oracle.h).
 struct TimestampWindow {
   Timestamp end;
 
@@ -72,8 +83,9 @@ std::string RowKey(NodeId node);
 std::string RowKey(JobId job);
 std::string RowKey(const DirectoryRow& row);
 
-std::string EncodeRow(const DirectoryRow& row);
-// DATA_DAMAGED when the key or the value is not one of the above.
+// The value to store while `version` is active. Equal arguments give equal bytes on every node.
+std::string EncodeRow(const DirectoryRow& row, ClusterVersion version = kNewestClusterVersion);
+// Reads both formats. DATA_DAMAGED when the key or the value is not one of the above.
 StatusOr<DirectoryRow> DecodeRow(std::string_view key, std::string_view value);
 
 }  // namespace flotilla

@@ -66,10 +66,12 @@ Status NoSuchKeyspace(std::string_view name) {
   return Error(Reason::kKeyspaceNotFound, fmt::format("there is no keyspace {}", name));
 }
 
-std::vector<kv::RowChange> ToChanges(const DirectoryEdit& edit) {
+std::vector<kv::RowChange> ToChanges(const DirectoryEdit& edit, ClusterVersion version) {
   std::vector<kv::RowChange> changes;
   for (const std::string& key : edit.erase) changes.push_back({key, std::nullopt});
-  for (const DirectoryRow& row : edit.put) changes.push_back({RowKey(row), EncodeRow(row)});
+  for (const DirectoryRow& row : edit.put) {
+    changes.push_back({RowKey(row), EncodeRow(row, version)});
+  }
   return changes;
 }
 
@@ -115,7 +117,11 @@ void DirectoryEdit::Add(DirectoryEdit other) {
 }
 
 std::string EncodeFirstEdit(const DirectoryEdit& edit) {
-  return EncodeChanges(ToChanges(edit), nullptr, {});
+  ClusterVersion version = kFirstClusterVersion;
+  for (const DirectoryRow& row : edit.put) {
+    if (const auto* active = std::get_if<ActiveVersion>(&row)) version = active->version;
+  }
+  return EncodeChanges(ToChanges(edit, version), nullptr, {});
 }
 
 std::string EncodeEdit(const DirectoryEdit& edit, const DirectoryImage& image,
@@ -128,8 +134,8 @@ std::string EncodeEdit(const DirectoryEdit& edit, const DirectoryImage& image,
   });
   counters.edition = image.counters().edition + 1;
   whole.put.emplace_back(counters);
-  const std::string before = EncodeRow(image.counters());
-  return EncodeChanges(ToChanges(whole), Planted(Plant::kEditBlind) ? nullptr : &before, session);
+  return EncodeChanges(ToChanges(whole, image.cluster_version()),
+                       Planted(Plant::kEditBlind) ? nullptr : &image.stored_counters(), session);
 }
 
 // No edit: it touches nothing that edits are computed from, and makes none of them anew.
@@ -149,7 +155,7 @@ std::string EncodeWindowMove(TimestampWindow before, TimestampWindow after) {
 
 StatusOr<DirectoryImage> WithEdit(const DirectoryImage& image, const DirectoryEdit& edit) {
   DirectoryImage after = image;
-  RETURN_IF_ERROR(after.Apply(ToChanges(edit), image.version()));
+  RETURN_IF_ERROR(after.Apply(ToChanges(edit, image.cluster_version()), image.version()));
   return after;
 }
 

@@ -72,9 +72,14 @@ StatusOr<DirectoryEdit> SetNodeRole(const DirectoryImage& image, NodeId node, No
 StatusOr<DirectoryEdit> TakeReports(const DirectoryImage& image,
                                     const std::vector<ShardDescriptor>& reports);
 
-// As the first command of group 1.
+// As the first command of group 1, in the format of the cluster version that the edit sets. Every
+// founder computes this command by itself, and all get the same bytes.
 std::string EncodeFirstEdit(const DirectoryEdit& edit);
 // As a command for group 1, which takes effect only if the directory is as the image has it.
+//
+// The rows have the format of the image's cluster version. Raising the version is an edit too, so
+// a command never takes effect at another version than it was encoded for. The edit that raises
+// the version still has the old format, so that a binary that is too old can read it.
 std::string EncodeEdit(const DirectoryEdit& edit, const DirectoryImage& image,
                        const kv::Session& session);
 

@@ -20,15 +20,38 @@ Status NotTiled(const KeyspaceDescriptor& keyspace, std::string_view what) {
   return Error(Reason::kInternal, fmt::format("the shards of keyspace {} {}", keyspace.name, what));
 }
 
+// A snapshot brings the rows of a newer cluster version together with the version row. They are not
+// corrupt, and the operator must not be told to replace the data.
+Status ExplainUnreadableRow(Status error, const std::vector<kv::RowChange>& batch) {
+  const std::string version_key = RowKey(DirectoryRow(ActiveVersion()));
+  for (const kv::RowChange& change : batch) {
+    if (change.key != version_key || !change.value) continue;
+    const StatusOr<DirectoryRow> row = DecodeRow(change.key, *change.value);
+    if (!row.ok()) break;
+    const ClusterVersion active = std::get<ActiveVersion>(*row).version;
+    if (active <= kNewestClusterVersion) break;
+    return Error(
+        Reason::kVersionMismatch,
+        fmt::format("the cluster is at version {}, and this binary supports only up to {}: "
+                    "install the release that the other nodes run",
+                    active.value(), kNewestClusterVersion.value()));
+  }
+  return error;
+}
+
 }  // namespace
 
 Status DirectoryImage::Apply(const std::vector<kv::RowChange>& batch, Timestamp at) {
   std::vector<DirectoryRow> rows;
+  const std::string* counters = nullptr;
   for (const kv::RowChange& change : batch) {
     if (!change.value) continue;
-    ASSIGN_OR_RETURN(DirectoryRow row, DecodeRow(change.key, *change.value));
-    rows.push_back(std::move(row));
+    StatusOr<DirectoryRow> row = DecodeRow(change.key, *change.value);
+    if (!row.ok()) return ExplainUnreadableRow(row.status(), batch);
+    if (std::holds_alternative<Counters>(*row)) counters = &*change.value;
+    rows.push_back(*std::move(row));
   }
+  if (counters != nullptr) stored_counters_ = *counters;
   for (const kv::RowChange& change : batch) {
     if (!change.value) Erase(change.key);
   }

@@ -20,7 +20,9 @@ namespace flotilla {
 
 class DirectoryImage {
  public:
-  // One atomic batch. DATA_DAMAGED names a row that cannot be read; nothing has changed then.
+  // One atomic batch. DATA_DAMAGED names a row that cannot be read; the error is VERSION_MISMATCH
+  // instead if the batch also sets a cluster version that this binary does not support. Nothing has
+  // changed after an error.
   Status Apply(const std::vector<kv::RowChange>& batch, Timestamp at);
 
   // Of the newest batch.
@@ -45,6 +47,8 @@ class DirectoryImage {
   const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }
   const std::map<JobId, JobRecord>& jobs() const { return jobs_; }
   const Counters& counters() const { return counters_; }
+  // The row of counters() exactly as it is stored, in either format. Edits are conditional on it.
+  const std::string& stored_counters() const { return stored_counters_; }
   TimestampWindow window() const { return window_; }
   ClusterVersion cluster_version() const { return active_.version; }
 
@@ -74,6 +78,7 @@ class DirectoryImage {
   std::map<NodeId, NodeRecord> nodes_;
   std::map<JobId, JobRecord> jobs_;
   Counters counters_;
+  std::string stored_counters_;
   TimestampWindow window_;
   ActiveVersion active_;
 };

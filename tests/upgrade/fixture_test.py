@@ -56,7 +56,18 @@ class OldDataDirectory(fixture.SingleNode):
         self.kvctl("vacuum", "run")
         self.restart()
         self.check_contents()
+        self.assertEqual(self.json("upgrade", "status")["cluster_version"], int(FIXTURE.name[1:]))
         self.kvctl("--timeout", "50s", "upgrade", "finalize")
+        self.restart()
+        self.assertEqual(self.json("upgrade", "status")["cluster_version"],
+                         fixture.NEWEST_CLUSTER_VERSION)
+        self.check_contents()
+        # The directory now gets rows in the newest format, beside those of the fixture.
+        self.kvctl("--timeout", "50s", "keyspace", "create", "later", "--replicas", "1")
+        self.kvctl("--keyspace", "later", "put", "key", "value")
+        self.expected["keyspaces"]["later"] = {}
+        self.expected["rows"]["later"] = self.scan("later")
+        self.expected["absent"]["later"] = ["absent"]
         self.restart()
         self.check_contents()
 

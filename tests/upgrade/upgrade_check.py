@@ -4,7 +4,7 @@
 Fails if a client's request fails, a history shows an anomaly, an acknowledged write is missing, or
 the cluster version is raised too early. KEEP_CLUSTERS=1 keeps the nodes' logs and data.
 
-There is one exception. A node of the old release stops without waiting for the commits that it
+There is one exception. A node of release 0.1.0 stops without waiting for the commits that it
 coordinates, so their outcome is unknown to the client. These are counted and printed.
 """
 
@@ -21,9 +21,14 @@ import sys
 import harness
 from harness import Load, Writer, wait_for
 
-OLD_VERSION = 1
-NEW_VERSION = 2
+# The newest cluster version that each release supports.
+CLUSTER_VERSIONS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3}
 ACCOUNTS_TOTAL = 60_000
+
+
+def cluster_version_of(release):
+    name = subprocess.check_output([release / "kvd", "--version"], text=True).split()[-1]
+    return CLUSTER_VERSIONS[name]
 
 
 def file_hashes(directory):
@@ -36,6 +41,8 @@ class UpgradeCheck(harness.Measurement):
         super().__init__()
         self.old = old
         self.new = new
+        self.old_version = cluster_version_of(old)
+        self.new_version = cluster_version_of(new)
         self.created = []
         # For each load, its commits that were cut off by the stop of an old node.
         self.cut_off = collections.Counter()
@@ -110,7 +117,7 @@ class UpgradeCheck(harness.Measurement):
         node.end(signal.SIGTERM)
         self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
         self.wait_for_progress()
-        if node.release is self.old:
+        if node.release is self.old and self.old_version == 1:
             for load in self.loads:
                 self.cut_off[load.name] = load.counts().get("unknown", 0)
         self.check_no_failures()
@@ -131,9 +138,12 @@ class UpgradeCheck(harness.Measurement):
                   *(self.ids[other.address] for other in self.others(node)),
                   nodes=self.others(node))
         self.resume(node, release)
+        self.create_keyspace(node)
+
+    def create_keyspace(self, node):
         keyspace = f"step{len(self.created)}"
-        self.json(release, "keyspace", "create", keyspace, nodes=[node])
-        self.json(release, "--keyspace", keyspace, "put", "key", keyspace, nodes=[node])
+        self.json(node.release, "keyspace", "create", keyspace, nodes=[node])
+        self.json(node.release, "--keyspace", keyspace, "put", "key", keyspace, nodes=[node])
         self.created.append(keyspace)
         self.check_progress()
 
@@ -151,12 +161,12 @@ class UpgradeCheck(harness.Measurement):
             for node in old_nodes:
                 name = rf"{re.escape(node.address)}|\b(n|node ){self.ids[node.address]}\b"
                 self.assertRegex(refused.stdout + refused.stderr, name)
-        expected = {node.address: OLD_VERSION if node in old_nodes else NEW_VERSION
+        expected = {node.address: self.old_version if node in old_nodes else self.new_version
                     for node in self.nodes}
 
         def is_current():
             status = self.upgrade_status()
-            self.assertEqual(status["cluster_version"], OLD_VERSION)
+            self.assertEqual(status["cluster_version"], self.old_version)
             versions = {node["address"]: node["max_cluster_version"] for node in status["nodes"]}
             return versions == expected and status["can_finalize"] == (not old_nodes)
 
@@ -171,12 +181,13 @@ class UpgradeCheck(harness.Measurement):
     def finalize(self):
         result = self.run_kvctl(self.new, "upgrade", "finalize")
         self.assertEqual(result.returncode, 0, result.stderr)
-        self.assertEqual(self.upgrade_status()["cluster_version"], NEW_VERSION)
+        self.assertEqual(self.upgrade_status()["cluster_version"], self.new_version)
         for node in self.nodes:
-            wait_for(f"node {node.number} to report cluster version {NEW_VERSION}",
-                     lambda: node.metric("flotilla_cluster_version") == NEW_VERSION)
-        self.check_progress()
-        print(f"finalized: cluster version {NEW_VERSION}", flush=True)
+            wait_for(f"node {node.number} to report cluster version {self.new_version}",
+                     lambda: node.metric("flotilla_cluster_version") == self.new_version)
+        # These rows have the new format, and each node has to read them when it restarts.
+        self.create_keyspace(self.nodes[0])
+        print(f"finalized: cluster version {self.new_version}", flush=True)
 
     def check_old_binary_refuses(self, node):
         self.stop(node)
@@ -228,7 +239,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./dev upgrade-check", description=__doc__,
                                      allow_abbrev=False)
     parser.add_argument("--old-bin", type=pathlib.Path, metavar="DIR",
-                        help="kvd and kvctl of the previous release (default: built from git)")
+                        help="kvd and kvctl of one earlier release (default: each, from git)")
     parser.add_argument("--new-bin", type=pathlib.Path, default=harness.program(""), metavar="DIR",
                         help="kvd and kvctl to upgrade to (default: build/bin)")
     parser.add_argument("--check-options", action="store_true", help=argparse.SUPPRESS)

@@ -72,7 +72,8 @@ TEST(DirectoryCodec, EveryRowComesBack) {
   for (const DirectoryRow& row :
        {DirectoryRow(Space()), DirectoryRow(Shard(5, "a", "")), DirectoryRow(node),
         DirectoryRow(job), DirectoryRow(counters), DirectoryRow(TimestampWindow{Timestamp(5)})}) {
-    const StatusOr<DirectoryRow> back = DecodeRow(RowKey(row), EncodeRow(row));
+    const StatusOr<DirectoryRow> back =
+        DecodeRow(RowKey(row), EncodeRow(row, kFirstClusterVersion));
     ASSERT_TRUE(back.ok()) << RowKey(row);
     EXPECT_TRUE(*back == row) << RowKey(row);
   }
@@ -93,7 +94,8 @@ TEST(DirectoryCodec, WhatWasAddedLaterComesBackToo) {
   job.learner = true;
   for (const DirectoryRow& row :
        {DirectoryRow(keyspace), DirectoryRow(placed), DirectoryRow(own), DirectoryRow(job)}) {
-    const StatusOr<DirectoryRow> back = DecodeRow(RowKey(row), EncodeRow(row));
+    const StatusOr<DirectoryRow> back =
+        DecodeRow(RowKey(row), EncodeRow(row, kFirstClusterVersion));
     ASSERT_TRUE(back.ok()) << RowKey(row);
     EXPECT_TRUE(*back == row) << RowKey(row);
   }
@@ -103,7 +105,7 @@ TEST(DirectoryCodec, WhatWasAddedLaterComesBackToo) {
 TEST(DirectoryCodec, RowsOfTheFirstReleaseAreStillTheSame) {
   const auto hex = [](const DirectoryRow& row) {
     std::string text;
-    for (const char byte : EncodeRow(row)) {
+    for (const char byte : EncodeRow(row, kFirstClusterVersion)) {
       text += fmt::format("{:02x}", static_cast<unsigned char>(byte));
     }
     return text;
@@ -115,7 +117,7 @@ TEST(DirectoryCodec, RowsOfTheFirstReleaseAreStillTheSame) {
 
 TEST(DirectoryCodec, RefusesWhatItDoesNotKnow) {
   const DirectoryRow row = Space();
-  std::string value = EncodeRow(row);
+  std::string value = EncodeRow(row, kFirstClusterVersion);
   EXPECT_FALSE(DecodeRow("something", value).ok());
   EXPECT_FALSE(DecodeRow(RowKey(kv::KeyspaceId(8)), value).ok()) << "another's key";
   for (std::size_t size = 0; size < value.size(); ++size) {
@@ -123,6 +125,8 @@ TEST(DirectoryCodec, RefusesWhatItDoesNotKnow) {
   }
   EXPECT_FALSE(DecodeRow(RowKey(row), value + "x").ok());
   value[0] = 2;
+  EXPECT_FALSE(DecodeRow(RowKey(row), value).ok()) << "another format";
+  value[0] = 3;
   EXPECT_FALSE(DecodeRow(RowKey(row), value).ok()) << "a newer format";
 }
 

@@ -29,7 +29,7 @@ from .errors import (AbortedError, BadRangeError, BadRequestError, BadTokenError
                      UnreachableError, ValueTooLargeError, VersionMismatchError, WrongClusterError,
                      WrongShardError)
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncTransaction", "BadRangeError",
