@@ -5,7 +5,7 @@
 //   'r' range:  holder | prefixed end of the range, whose start the row's key has
 //   't' record, at the anchor: u8 state | u8 1 when resolved | timestamp fixed64 | valid until
 //   varint
-//       | parts [| session, see parts.h]
+//       | parts [| session, see txn_parts.h]
 //   'f' fence, at a part's first key: valid until varint
 //   'c' commits of one phase, those of one log entry, at no key; the entry's first timestamp in the
 //   place of the transaction: valid until varint | count | of each: transaction, timestamp (fixed64

@@ -1,4 +1,4 @@
-// Transactions: what service adapters see of transactions (DESIGN section 7).
+// Transactions: what service adapters see of transactions.
 //
 // Place in the picture: a transaction lives on the node that its client asked, which coordinates it
 // (shard/txn): it keeps what is written until the commit, and remembers what was read.

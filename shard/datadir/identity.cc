@@ -140,12 +140,19 @@ Status StoreIdentity(rocksdb::FileSystem& files, const std::string& directory,
                      const Identity& identity) {
   if (identity.data_version > kFirstClusterVersion) {
     const std::string parent = directory + "/lost-writes";
-    const std::string marker = fmt::format("{}/{}{}-OR-NEWER.new", parent, kNewerReleaseMarker,
-                                           FirstReleaseWith(kFirstClusterVersion.Next()));
-    for (const std::string& path : {parent, marker}) {
+    const auto marker = [&](ClusterVersion version) {
+      return fmt::format("{}/{}{}-OR-NEWER.new", parent, kNewerReleaseMarker,
+                         FirstReleaseWith(version));
+    };
+    for (const std::string& path : {parent, marker(identity.data_version)}) {
       RETURN_IF_ERROR(FromIo(files.CreateDirIfMissing(path, rocksdb::IOOptions(), nullptr), path));
     }
     RETURN_IF_ERROR(SyncNames(files, parent));
+    // An earlier marker that survives only makes release 0.1.0 name too old a release.
+    for (ClusterVersion old = kFirstClusterVersion.Next(); old < identity.data_version;
+         old = old.Next()) {
+      files.DeleteDir(marker(old), rocksdb::IOOptions(), nullptr).PermitUncheckedError();
+    }
   }
   return ReplaceSmallFile(files, directory, "IDENTITY", EncodeIdentity(identity));
 }

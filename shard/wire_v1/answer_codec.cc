@@ -61,6 +61,8 @@ struct AnswerEncoder {
   std::string& out;
   bool tried_before = false;
 
+  // This format is frozen. A kind that is newer gets a number that every receiver refuses.
+  void operator()(const auto&) const { AppendByte(out, 0); }
   void operator()(std::monostate) const { Kind(AnswerKind::kDone); }
   void operator()(const kv::WriteResult& result) const {
     Kind(AnswerKind::kWrite);

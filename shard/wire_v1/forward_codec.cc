@@ -37,6 +37,8 @@ struct RequestEncoder {
   std::string& out;
   ReadBy read_by = ReadBy::kLeader;
 
+  // This format is frozen. A kind that is newer gets a number that every receiver refuses.
+  void operator()(const auto&) const { AppendByte(out, 0); }
   void operator()(const WriteCall& call) const {
     AppendByte(out, static_cast<std::uint8_t>(RequestKind::kWrite));
     AppendPrefixed(out, call.command.view());

@@ -1,4 +1,4 @@
-// What a read as of a timestamp has seen stays true, whoever commits beside it (DESIGN section 7).
+// What a read as of a timestamp has seen stays true, whoever commits beside it.
 
 #include <gtest/gtest.h>
 
