@@ -104,12 +104,14 @@ std::string EncodeDirectoryRow(const DirectoryRow& row) {
   return bytes + EncodeRow(row);
 }
 
-std::string SeedRow() {
+std::string SeedRow(ClusterVersion version) {
   KeyspaceDescriptor keyspace;
   keyspace.id = kv::KeyspaceId(7);
   keyspace.name = "orders";
   keyspace.replication.mode = ReplicationMode::kAsync;
-  return EncodeDirectoryRow(keyspace);
+  std::string bytes;
+  AppendPrefixed(bytes, RowKey(keyspace));
+  return bytes + EncodeRow(keyspace, version);
 }
 
 void FuzzCodec(std::uint8_t which, std::string_view bytes) {
@@ -286,11 +288,12 @@ std::vector<std::string> Seeds() {
       EncodeReplicationNews({.about = {.keyspace = kv::kDefaultKeyspace, .group = {}},
                              .version = Timestamp(9),
                              .patience = std::chrono::seconds(2)}),
-      SeedRow()};
+      SeedRow(kNewestClusterVersion)};
   std::vector<std::string> seeds;
   for (std::size_t i = 0; i < bodies.size(); ++i) {
     seeds.push_back(std::string(1, static_cast<char>(i)) + bodies[i]);
   }
+  seeds.push_back(seeds.back().front() + SeedRow(kFirstClusterVersion));
   seeds.push_back("\x02" + EncodeAdminRequest(replace, std::chrono::seconds(3)));
   for (const peer_samples::Sample& sample : peer_samples::All()) {
     const raft::LegacyForm& form =

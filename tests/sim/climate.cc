@@ -126,6 +126,8 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   }
   climate.link_drill = apart.Chance(0.5);
   climate.copy_drill = apart.Chance(0.5);
+  climate.old_binary = ClusterVersion(static_cast<std::uint32_t>(
+      apart.Between(kFirstClusterVersion.value(), kNewestClusterVersion.value() - 1)));
   return climate;
 }
 

@@ -56,8 +56,9 @@ struct Climate {
   // How often what is to be applied has to wait, as it does for a memtable that is full.
   double apply_stalls = 0;
 
-  // The cluster begins at version 1, and is upgraded amid the other faults.
+  // The cluster begins at the version of `old_binary`, and is upgraded amid the other faults.
   bool upgrades = false;
+  ClusterVersion old_binary = kFirstClusterVersion;
   // After healing: see drills.h.
   bool link_drill = false;
   bool copy_drill = false;

@@ -421,7 +421,7 @@ void Nemesis::ChangeBinary() {
   if (cluster_->binary(node) < kNewestClusterVersion) {
     Install(node, kNewestClusterVersion);
   } else if (random_.Chance(0.25)) {
-    Install(node, kFirstClusterVersion);
+    Install(node, options_.climate.old_binary);
   }
 }
 
@@ -441,7 +441,8 @@ void Nemesis::Finalize() {
                                 [](const StatusOr<UpgradeStatus>&) {});
   // Another operator rolls a node back at that very moment.
   if (random_.Chance(0.5)) {
-    Later(std::chrono::milliseconds(10), [this] { Install(AnyNode(), kFirstClusterVersion); });
+    Later(std::chrono::milliseconds(10),
+          [this] { Install(AnyNode(), options_.climate.old_binary); });
   }
 }
 

@@ -40,7 +40,7 @@ SimCluster::SimCluster(const Options& options, EventLoop* loop, SimNetwork* netw
     GiveDisk(member);
   }
   for (int node = 0; options_.old_founders && node < options_.founders; ++node) {
-    SetBinary(node, kFirstClusterVersion);
+    SetBinary(node, options_.old_binary);
   }
 }
 

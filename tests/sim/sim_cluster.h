@@ -31,8 +31,9 @@ class SimCluster {
     std::uint64_t seed = 1;
     double apply_stalls = 0;             // as SimProcess::StallApply
     bool syncs_take_their_time = false;  // as SimProcess::SyncsTakeTheirTime
-    // The founders begin with the binary of cluster version 1; all others have the newest.
+    // The founders begin with `old_binary`; all others have the newest.
     bool old_founders = false;
+    ClusterVersion old_binary = kFirstClusterVersion;
     NodeOptions node;  // addresses, directories and joining are filled in
     std::shared_ptr<spdlog::logger> logger;
     // What stands between clients and a node; null: nothing.

@@ -136,6 +136,7 @@ class Simulation {
     options.spares = kSpares;
     options.seed = random_.Next();
     options.old_founders = climate_.upgrades;
+    options.old_binary = climate_.old_binary;
     options.apply_stalls = climate_.apply_stalls;
     options.syncs_take_their_time = climate_.syncs_take_their_time;
     options.logger =
