@@ -15,7 +15,7 @@ import harness
 from harness import Writer, fetch, wait_for
 
 harness.start()
-REFUSED = 6  # kvctl's exit code
+REFUSED, OUTCOME_UNKNOWN = 6, 7  # kvctl's exit codes
 
 
 def hanging(variable):
@@ -99,12 +99,17 @@ class FullDisk(harness.Cluster):
         self.addCleanup(subprocess.run, ["umount", "-l", node.data], check=True)
 
     def fill(self, prefix, count=2000):
-        """Writes until it is refused; how many got through, and the refusal."""
+        """Writes until it is refused. Returns the acknowledged keys, and the refusal."""
+        acknowledged = []
         for number in range(count):
             done = self.kvctl("put", f"{prefix}{number}", "x" * 100_000, "--timeout", "2s",
                               check=False)
             if done.returncode == REFUSED:
-                return number, done
+                return acknowledged, done
+            # A leader that runs out of space steps down, which can leave a write in doubt.
+            self.assertIn(done.returncode, (0, OUTCOME_UNKNOWN), done.stderr)
+            if done.returncode == 0:
+                acknowledged.append(f"{prefix}{number}")
         self.fail("the disk never filled up")
 
     def test_reads_go_on_and_space_given_back_is_used_again(self):
@@ -117,7 +122,7 @@ class FullDisk(harness.Cluster):
         self.assertIn("is full", refusal.stderr)
         for _ in range(2):
             self.assertEqual(self.kvctl("get", "k").stdout, "v")
-            self.assertEqual(len(self.kvctl("get", f"a{filled - 1}").stdout), 100_000)
+            self.assertEqual(len(self.kvctl("get", filled[-1]).stdout), 100_000)
         for node in self.nodes:
             self.assertTrue(node.running(), node.log())
         for ballast in ballasts:
@@ -125,9 +130,11 @@ class FullDisk(harness.Cluster):
         wait_for("writes to go on",
                  lambda: self.kvctl("put", "k", "w", check=False).returncode == 0)
         again, _ = self.fill("b")
-        self.assertGreater(again, 50)
+        self.assertGreater(len(again), 50)
         self.assertEqual(self.kvctl("get", "k").stdout, "w")
-        self.assertEqual(len(self.kvctl("get", f"a{filled - 1}").stdout), 100_000)
+        stored = self.kvctl("scan", "--keys-only").stdout.split()
+        self.assertLessEqual({*filled, *again}, set(stored))
+        self.assertEqual(len(self.kvctl("get", filled[-1]).stdout), 100_000)
 
     @unittest.skipUnless(os.environ.get("ALL_FAULTS"), "takes long: ./dev cluster-test runs it")
     def test_a_node_that_had_no_reserve_waits_for_space_too(self):
@@ -144,7 +151,7 @@ class FullDisk(harness.Cluster):
         ballast.unlink()
         wait_for("writes to go on",
                  lambda: self.kvctl("put", "k", "w", "--timeout", "2s", check=False).returncode == 0)
-        self.assertEqual(len(self.kvctl("get", f"a{filled - 1}").stdout), 100_000)
+        self.assertEqual(len(self.kvctl("get", filled[-1]).stdout), 100_000)
 
 
 class Descriptors(harness.Cluster):

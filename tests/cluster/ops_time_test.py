@@ -194,6 +194,9 @@ class Leases(TimeCluster):
         self.lead(slow, harness.GROUP)
         self.kvctl("put", "key", "old")
         self.assertEqual(self.kvctl("get", "key", nodes=[slow]).stdout, "old")
+        # The warning follows a heartbeat of the directory, so it must come before the cut.
+        wait_for("the warning",
+                 lambda: any("lease settings differ" in node.log() for node in self.nodes))
 
         forwarder.cut()
         slow.send(signal.SIGSTOP)
@@ -202,7 +205,6 @@ class Leases(TimeCluster):
         slow.send(signal.SIGCONT)
         read = self.kvctl("--timeout", "1s", "get", "key", nodes=[slow], check=False)
         self.assertNotEqual(read.stdout, "old")
-        self.assertTrue(any("lease settings differ" in node.log() for node in self.nodes))
 
 
 if __name__ == "__main__":
