@@ -20,7 +20,7 @@ class WriteBufferManager;
 }  // namespace rocksdb
 
 namespace spdlog {
-class logger;
+class logger;  // NOLINT(readability-identifier-naming): the name is spdlog's.
 }  // namespace spdlog
 
 namespace flotilla::kv {

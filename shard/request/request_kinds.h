@@ -106,7 +106,7 @@ struct RequestTraits<BatchGetCall> {
   static KeyListTarget Target(const BatchGetCall& call) { return {call.keyspace, call.keys}; }
   static std::size_t Weight(const BatchGetCall& call) {
     std::size_t bytes = 0;
-    for (const std::string& key : call.keys) bytes += key.size() + sizeof key;
+    for (const std::string& key : call.keys) bytes += key.size() + sizeof(std::string);
     return bytes;
   }
   static std::size_t BulkWeight(const BatchGetCall& call) { return 64 * call.keys.size(); }

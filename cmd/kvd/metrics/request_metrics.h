@@ -27,13 +27,14 @@ enum class Method : std::uint8_t {
   kExecute,
   kHistory,
   kCommit,
+  kCount,  // Not a method. It stays last.
 };
 // The label of each Method, in the same order.
 inline constexpr auto kMethodNames =
     std::to_array<const char*>({"Get", "BatchGet", "Put", "Delete", "DeleteRange", "CompareAndSet",
                                 "Batch", "Scan", "Aggregate", "Execute", "History", "Commit"});
 inline constexpr std::size_t kMethods = kMethodNames.size();
-static_assert(kMethods == static_cast<std::size_t>(Method::kCommit) + 1);
+static_assert(kMethods == static_cast<std::size_t>(Method::kCount));
 
 // All there are, in the table's order.
 inline constexpr Reason kAllReasons[] = {

@@ -1,4 +1,4 @@
-"""Decides what follows a failed attempt. Mirrors client/internal/policy/retry.cc and does no I/O."""
+"""Decides what follows a failed attempt. Mirrors the C++ client's retry.cc and does no I/O."""
 
 from __future__ import annotations
 
