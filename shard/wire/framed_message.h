@@ -28,7 +28,8 @@ class ArenaMessage {
  private:
   alignas(std::max_align_t) char first_block_[4096];
   google::protobuf::Arena arena_{first_block_, sizeof first_block_};
-  Message* const message_ = google::protobuf::Arena::CreateMessage<Message>(&arena_);
+  // Arena::Create() and Arena::CreateMessage() differ between protobuf releases.
+  Message* const message_ = Message::default_instance().New(&arena_);
 };
 
 class FrameWriter {
