@@ -18,6 +18,9 @@ std::string ToLowerAscii(std::string_view text);
 // Splits at commas, trims each item and drops the empty ones.
 std::vector<std::string> SplitCommaList(std::string_view text);
 
+// The Levenshtein distance in bytes, for suggesting the word that a user meant.
+std::size_t EditDistance(std::string_view a, std::string_view b);
+
 // Reads the lines of a stream and converts them to UTF-8. Not thread-safe.
 //
 // UTF-16 and UTF-32 are recognized by their byte order mark, and UTF-16 also by a first character

@@ -62,6 +62,13 @@ Status ValuesTooLarge(std::size_t keys) {
                            keys, kBatchBytesMax));
 }
 
+StatusOr<std::size_t> CheckedValueBytes(const std::vector<GetResult>& results) {
+  std::size_t bytes = 0;
+  for (const GetResult& result : results) bytes += result.value.size();
+  if (bytes > kBatchBytesMax) return ValuesTooLarge(results.size());
+  return bytes;
+}
+
 Timestamp MvccReader::BelowIntents(Timestamp as_of) const {
   if (locks_.empty()) return as_of;
   const Timestamp visible = applied_.visible_timestamp();

@@ -115,6 +115,8 @@ struct GetResult {
 
 // What a read gets whose values are more than one answer carries (BATCH_TOO_LARGE).
 Status ValuesTooLarge(std::size_t keys);
+// The total size of the values, or ValuesTooLarge().
+StatusOr<std::size_t> CheckedValueBytes(const std::vector<GetResult>& results);
 
 // Reads with a timestamp see the state as of it: what was committed at it or before. Without one
 // (zero) they see the newest.

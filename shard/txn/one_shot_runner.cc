@@ -129,9 +129,7 @@ void OneShotRunner::Run(std::size_t next) {
 }
 
 Status OneShotRunner::CheckResultSize() const {
-  std::size_t bytes = 0;
-  for (const kv::GetResult& one : result_.results) bytes += one.value.size();
-  if (bytes > kv::kBatchBytesMax) return kv::ValuesTooLarge(result_.results.size());
+  ASSIGN_OR_RETURN(const std::size_t bytes, kv::CheckedValueBytes(result_.results));
   if (!world_.has_room || world_.has_room(bytes)) return absl::OkStatus();
   return Error(Reason::kOverloaded,
                "too many responses are waiting on this stream: read them, then retry");

@@ -29,6 +29,13 @@ std::string BytesOfUnits(std::basic_string_view<Char> units, bool big_endian) {
   return bytes;
 }
 
+TEST(EditDistance, CountsInsertionsDeletionsAndReplacements) {
+  EXPECT_EQ(EditDistance("listen", "listen"), 0u);
+  EXPECT_EQ(EditDistance("lisen", "listen"), 1u);
+  EXPECT_EQ(EditDistance("listens", "liston"), 2u);
+  EXPECT_EQ(EditDistance("", "get"), 3u);
+}
+
 TEST(LineReader, TakesAnyLineEnd) {
   EXPECT_THAT(LinesOf("a\nb\r\nc\rd\r\r\ne"), testing::ElementsAre("a", "b", "c", "d", "", "e"));
   EXPECT_THAT(LinesOf("a"), testing::ElementsAre("a"));

@@ -40,7 +40,6 @@ ScanToken TokenOf(const v1::ScanRequest& request, kv::KeyspaceId keyspace);
 // Whether an answer that is OK fits one message: BATCH_TOO_LARGE when the values of a BatchGet do
 // not (its keys fit, but how large their values are nobody could know).
 Status CheckAnswer(const GatewayAnswer& answer);
-Status CheckResults(const std::vector<kv::GetResult>& results);
 
 // The answer must be OK and of the request's kind.
 void EncodeAnswer(GatewayAnswer& answer, v1::GetResponse& response);

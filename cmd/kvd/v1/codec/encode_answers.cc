@@ -99,7 +99,7 @@ const kv::WriteResult& Write(const GatewayAnswer& answer) {
 // results are single values or bounded pages.
 struct ResultSizeCheck {
   Status operator()(const std::vector<kv::GetResult>& results) const {
-    return CheckResults(results);
+    return kv::CheckedValueBytes(results).status();
   }
   Status operator()(std::monostate) const { return absl::OkStatus(); }
   Status operator()(const kv::WriteResult&) const { return absl::OkStatus(); }
@@ -114,13 +114,6 @@ struct ResultSizeCheck {
 
 Status CheckAnswer(const GatewayAnswer& answer) {
   return std::visit(ResultSizeCheck(), answer.result);
-}
-
-Status CheckResults(const std::vector<kv::GetResult>& results) {
-  std::size_t bytes = 0;
-  for (const kv::GetResult& result : results) bytes += result.value.size();
-  if (bytes <= kv::kBatchBytesMax) return absl::OkStatus();
-  return kv::ValuesTooLarge(results.size());
 }
 
 void EncodeAnswer(GatewayAnswer& answer, v1::GetResponse& response) {

@@ -156,25 +156,12 @@ class KvService final : public v1::KV::CallbackService {
   grpc::ServerUnaryReactor* Aggregate(grpc::CallbackServerContext* context,
                                       const v1::AggregateRequest* request,
                                       v1::AggregateResponse* response) override {
-    grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-    const RequestTimer timer(metrics_, Method::kAggregate, clock_);
-    auto call = std::make_shared<GatewayRequest>();
-    call->deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
-    const auto decode = [this, request, call] {
-      KeyspaceNames names(gateway_);
-      return DecodeRequest(*const_cast<v1::AggregateRequest*>(request), names, *call);
-    };
-    DecodeOrRefresh(*gateway_, call->deadline, decode,
-                    [this, call, reactor, response, timer](const Status& status) {
-                      if (status.ok()) {
-                        std::make_shared<Aggregation>(gateway_, clock_, reactor, response, timer)
-                            ->Ask(std::move(*call));
-                      } else {
-                        timer.Done(status);
-                        reactor->Finish(ToGrpc(status));
-                      }
-                    });
-    return reactor;
+    return Serve(Method::kAggregate, context, request,
+                 [this, response](std::vector<GatewayRequest> calls,
+                                  grpc::ServerUnaryReactor* reactor, RequestTimer timer) {
+                   std::make_shared<Aggregation>(gateway_, clock_, reactor, response, timer)
+                       ->Ask(std::move(calls.front()));
+                 });
   }
 
   grpc::ServerWriteReactor<v1::ScanResponse>* Scan(grpc::CallbackServerContext* context,
@@ -195,6 +182,18 @@ class KvService final : public v1::KV::CallbackService {
   template <class Request, class Response>
   grpc::ServerUnaryReactor* Unary(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Response* response) {
+    return Serve(method, context, request,
+                 [this, response](std::vector<GatewayRequest> calls,
+                                  grpc::ServerUnaryReactor* reactor, RequestTimer timer) {
+                   gateway_->Submit(std::move(calls), std::make_shared<UnarySink<Response>>(
+                                                          reactor, response, timer));
+                 });
+  }
+
+  // Decodes a unary request and passes it to `submit`, which must finish the reactor.
+  template <class Request, class Submit>
+  grpc::ServerUnaryReactor* Serve(Method method, grpc::CallbackServerContext* context,
+                                  const Request* request, Submit submit) {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
     const RequestTimer timer(metrics_, method, clock_);
     const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
@@ -205,16 +204,15 @@ class KvService final : public v1::KV::CallbackService {
       // The message is this call's own and nobody reads it again: its strings are moved out.
       return DecodeRequest(*const_cast<Request*>(request), names, calls->front());
     };
-    DecodeOrRefresh(
-        *gateway_, deadline, decode, [this, calls, reactor, response, timer](const Status& status) {
-          if (status.ok()) {
-            gateway_->Submit(std::move(*calls),
-                             std::make_shared<UnarySink<Response>>(reactor, response, timer));
-          } else {
-            timer.Done(status);
-            reactor->Finish(ToGrpc(status));
-          }
-        });
+    DecodeOrRefresh(*gateway_, deadline, decode,
+                    [calls, reactor, timer, submit](const Status& status) {
+                      if (status.ok()) {
+                        submit(std::move(*calls), reactor, timer);
+                      } else {
+                        timer.Done(status);
+                        reactor->Finish(ToGrpc(status));
+                      }
+                    });
     return reactor;
   }
 

@@ -143,7 +143,8 @@ void TransactSession::Get(const LanePtr& lane, const std::shared_ptr<Step>& step
         if (!decoded.ok()) return self->Finish(lane, *step, decoded.status());
         step->txn->Get(decoded->keyspace, std::move(decoded->keys), decoded->lock, step->deadline,
                        [self, lane, step](StatusOr<std::vector<kv::GetResult>> got) {
-                         Status status = got.ok() ? CheckResults(*got) : got.status();
+                         Status status =
+                             got.ok() ? kv::CheckedValueBytes(*got).status() : got.status();
                          if (!status.ok()) return self->Finish(lane, *step, status);
                          v1::TxnResponse response;
                          if (step->request.has_get()) {
