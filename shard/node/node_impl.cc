@@ -213,7 +213,7 @@ void NodeImpl::OnDirectoryChange() {
 
 void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {
   hosting_.resources->ApplySpaceLimit(*replica);
-  replicas_.Add(replica);
+  if (!replicas_.Add(replica)) return;
   hosting_.remover->OnReplicaAdded();
   hosting_.ticker->OnAwake(replica->id());
 }

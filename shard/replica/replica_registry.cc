@@ -24,10 +24,14 @@ std::vector<std::shared_ptr<Replica>> ListReplicasIn(const ReplicasByGroup& repl
 
 }  // namespace
 
-void ReplicaRegistry::Add(std::shared_ptr<Replica> replica) {
-  const GroupId group = replica->id();
-  const MutexLock lock(mutex_);
-  open_[group] = std::move(replica);
+bool ReplicaRegistry::Add(const std::shared_ptr<Replica>& replica) {
+  {
+    const MutexLock lock(mutex_);
+    (closed_ ? retired_ : open_)[replica->id()] = replica;
+    if (!closed_) return true;
+  }
+  replica->Stop();
+  return false;
 }
 
 std::shared_ptr<Replica> ReplicaRegistry::Find(GroupId group) const {
@@ -73,6 +77,7 @@ void ReplicaRegistry::Retire(GroupId group) {
 std::vector<std::shared_ptr<Replica>> ReplicaRegistry::RetireAll() {
   const MutexLock lock(mutex_);
   std::vector<std::shared_ptr<Replica>> replicas = ListReplicasIn(open_);
+  closed_ = true;
   retired_.merge(open_);
   open_.clear();
   return replicas;

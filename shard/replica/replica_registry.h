@@ -21,7 +21,8 @@ class Replica;
 
 class ReplicaRegistry {
  public:
-  void Add(std::shared_ptr<Replica> replica);
+  // After RetireAll(), retires and stops the replica instead, and returns false.
+  bool Add(const std::shared_ptr<Replica>& replica);
 
   // Null if the group has no open replica.
   std::shared_ptr<Replica> Find(GroupId group) const;
@@ -39,7 +40,7 @@ class ReplicaRegistry {
 
   // Does nothing if the group has no open replica.
   void Retire(GroupId group);
-  // Returns the replicas that were open.
+  // For a stopping node. Returns the replicas that were open.
   std::vector<std::shared_ptr<Replica>> RetireAll();
   std::shared_ptr<Replica> FindRetired(GroupId group) const;
   std::vector<std::shared_ptr<Replica>> AllRetired() const;
@@ -56,6 +57,7 @@ class ReplicaRegistry {
   mutable Mutex mutex_;
   Map open_ ABSL_GUARDED_BY(mutex_);
   Map retired_ ABSL_GUARDED_BY(mutex_);
+  bool closed_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace flotilla

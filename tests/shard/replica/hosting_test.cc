@@ -80,6 +80,19 @@ TEST_F(HostingTest, TheRegistryHidesARetiredReplicaAndKeepsItWhileItIsInUse) {
   EXPECT_EQ(replicas_.CountWithRetired(), 2u);
 }
 
+TEST_F(HostingTest, AReplicaThatOpensWhileTheNodeStopsIsStopped) {
+  PutRow(ShardOf(kNew, kFoundedEpoch));
+  OnControl([this] {
+    provisioner_.FoundNewShards();
+    EXPECT_TRUE(replicas_.RetireAll().empty());
+  });
+  RunFor(kSettle);
+  EXPECT_TRUE(replicas_.empty());
+  const std::shared_ptr<Replica> late = replicas_.FindRetired(kNew);
+  ASSERT_NE(late, nullptr);
+  EXPECT_FALSE(late->leads());
+}
+
 TEST_F(HostingTest, AGroupHasOneClaimAndIsFoundedOnce) {
   ASSERT_TRUE(claims_.BeginSearch(directory_.image()));
   EXPECT_FALSE(claims_.BeginSearch(directory_.image()));
