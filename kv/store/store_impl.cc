@@ -237,10 +237,15 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   }
   engine_.Warn(fmt::format("applying log entries is paused: {}", MessageOf(status)));
   engine_.NoteShortage();
-  // Memory holds the effects of commands that did not reach the database.
-  RETURN_IF_ERROR(applier_.Reload());
-  CHECK_EQ(applied_.mark().index.value(), applied_.index().value());
-  return status;
+  // Memory holds the effects of commands that did not reach the database. A retry is safe only if
+  // those can be undone, and if the first remaining entry has not been written.
+  const Status reloaded = applier_.Reload();
+  if (reloaded.ok() && applied_.mark().index < entries.front().entry.index) return status;
+  if (!reloaded.ok() && !raft::MayPass(reloaded)) return reloaded;
+  return Error(Reason::kInternal,
+               fmt::format("cannot resume applying log entries, because reads fail: {}; the data "
+                           "is intact, restart the node",
+                           MessageOf(reloaded.ok() ? status : reloaded)));
 }
 
 void StoreImpl::CloseState() {
