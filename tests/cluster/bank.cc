@@ -53,6 +53,7 @@ class Bank final : public ClientLoad {
  private:
   void Transfer(Random random) {
     while (!stopped()) {
+      const InFlight in_flight(*this);
       const auto from = static_cast<int>(random.Below(accounts_));
       const auto to = static_cast<int>((from + 1 + random.Below(accounts_ - 1)) % accounts_);
       const auto amount = static_cast<std::int64_t>(random.Between(1, 50));

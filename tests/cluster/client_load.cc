@@ -17,6 +17,23 @@ std::string ClientLoad::wrong() const {
   return wrong_;
 }
 
+std::string ClientLoad::Progress() const {
+  std::lock_guard lock(mutex_);
+  return fmt::format("begun {} ended {}", begun_,
+                     in_flight_.empty() ? begun_ : *in_flight_.begin());
+}
+
+ClientLoad::InFlight::InFlight(ClientLoad& load) : load_(load) {
+  std::lock_guard lock(load_.mutex_);
+  number_ = load_.begun_++;
+  load_.in_flight_.insert(number_);
+}
+
+ClientLoad::InFlight::~InFlight() {
+  std::lock_guard lock(load_.mutex_);
+  load_.in_flight_.erase(number_);
+}
+
 void ClientLoad::Wrong(const std::string& what) {
   std::lock_guard lock(mutex_);
   if (wrong_.empty()) wrong_ = what;
@@ -46,7 +63,7 @@ int RunLoad(int argc, char** argv,
   }
   std::thread input([&load] {
     for (std::string line; std::getline(std::cin, line);) {
-      fmt::print("{}\n", load->Counts());
+      fmt::print("{} {}\n", load->Counts(), load->Progress());
       std::fflush(stdout);
     }
     load->Stop();

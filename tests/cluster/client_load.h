@@ -8,9 +8,11 @@
 #pragma once
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 
 #include "base/random.h"
@@ -38,7 +40,23 @@ class ClientLoad {
   // Empty: nothing was.
   std::string wrong() const;
 
+  // "begun 9 ended 7": nine transactions have begun, and the first seven have all been counted.
+  std::string Progress() const;
+
  protected:
+  // Keeps a transaction out of Progress()'s ended ones until the end of the scope.
+  class InFlight {
+   public:
+    explicit InFlight(ClientLoad& load);
+    ~InFlight();
+    InFlight(const InFlight&) = delete;
+    InFlight& operator=(const InFlight&) = delete;
+
+   private:
+    ClientLoad& load_;
+    std::uint64_t number_;
+  };
+
   // The first is told, and everything ends.
   void Wrong(const std::string& what);
   // For the curious.
@@ -48,6 +66,8 @@ class ClientLoad {
   std::atomic<bool> stopped_{false};
   mutable std::mutex mutex_;
   std::string wrong_;
+  std::uint64_t begun_ = 0;
+  std::set<std::uint64_t> in_flight_;
 };
 
 // The program, whole.

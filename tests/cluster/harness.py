@@ -376,6 +376,11 @@ class Load:
 
         wait_for("more transactions and checks", more)
 
+    def wait_for_begun(self):
+        """Waits until every transaction that is in flight now has been counted."""
+        begun = self.counts()["begun"]
+        wait_for("the transactions in flight", lambda: self.counts()["ended"] >= begun)
+
     def close(self):
         """The last word, if something was wrong."""
         self.process.stdin.close()

@@ -121,6 +121,7 @@ class Lists final : public ClientLoad {
   void Work(int, Random random) override {
     while (!stopped()) {
       const std::shared_ptr<Era> era = Current();
+      const InFlight in_flight(*this);
       ListTxn run;
       run.begun = clock_.Now();
       run.fate = Run(*era, random, run);

@@ -116,10 +116,12 @@ class UpgradeCheck(harness.Measurement):
     def stop(self, node):
         node.end(signal.SIGTERM)
         self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
-        self.wait_for_progress()
         if node.release is self.old and self.old_version == 1:
             for load in self.loads:
+                # A client tries to learn the outcome first, while the other threads go on.
+                load.wait_for_begun()
                 self.cut_off[load.name] = load.counts().get("unknown", 0)
+        self.wait_for_progress()
         self.check_no_failures()
 
     def resume(self, node, release):
