@@ -30,6 +30,13 @@ flotilla_binary(flotilla_contention SOURCES contention.cc
 
 flotilla_test(bench_test SOURCES bench_test.cc DEPS flotilla_bench_lib)
 
+add_test(NAME compare_bench_test
+         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/compare.py
+                 ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --rounds 1
+                 --apis batch --ops put --outstanding 16 --seconds 0.5 --warm-up 0 --keys 2000)
+set_tests_properties(compare_bench_test PROPERTIES LABELS cluster TIMEOUT 120 RUN_SERIAL ON
+                     PASS_REGULAR_EXPRESSION "put \\| batch \\| 16 \\| [0-9]")
+
 add_test(NAME shards_bench_test
          COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/shards_test.py)
 set_tests_properties(shards_bench_test PROPERTIES LABELS unit TIMEOUT 60)
