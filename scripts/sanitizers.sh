@@ -9,6 +9,10 @@ sanitizer_options() {
 # Tests of what has threads. The rest has none, and would only be slow.
 threaded='base_test|executor_test|task_test|raft_log_threads_test|raft_log_test|raft_transport_test'
 threaded+='|client_stress_test|client_grpc_test|kvd_parts_test|kv_test|apply_pump_test'
+threaded+='|shard_test|client_parts_test|group_parts_test'
+# Only in real processes do a node's parts run on several threads. cluster_test is left out: it
+# has latency bounds that instrumented programs miss.
+threaded_clusters='nodes_test|transactions_test|replication_cluster_test'
 
 # The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
 # stored corpora.
@@ -46,6 +50,18 @@ asan() {
 tsan() {
   configure_preset tsan
   run_sanitized tsan "$threaded"
+  compile build/tsan --target kvd kvctl bank lists diary flotilla_transactions_example
+  # Nodes are killed, so their exit status does not tell of a report.
+  local reports=$PWD/build/tsan/reports status=0
+  rm -rf "$reports" && mkdir "$reports"
+  TSAN_OPTIONS+=" log_path=$reports/report" \
+    ctest --test-dir build/tsan -R "^($threaded_clusters)\$" --output-on-failure || status=1
+  if compgen -G "$reports/*" >/dev/null; then
+    grep -h SUMMARY "$reports"/* | sort | uniq -c
+    echo "error: ThreadSanitizer wrote reports to $reports" >&2
+    status=1
+  fi
+  return "$status"
 }
 
 # Whether a program with this sanitizer starts here: some kernels and containers do not let it.
