@@ -121,7 +121,8 @@ void NodeImpl::Drain(Duration grace, Closure done) {
   Closure await_commits = [this, grace, deadline, stop = std::move(stop)]() mutable {
     txns_->AwaitCommits(hosting_.ticker->tick(), deadline - grace / 3, deadline, std::move(stop));
   };
-  TransferAllLeaderships(replicas_.All(), deadline, control_.get(), std::move(await_commits));
+  TransferAllLeaderships(replicas_.All(), world_.clock, deadline, control_.get(),
+                         std::move(await_commits));
 }
 
 void NodeImpl::StopParts(Closure done) {

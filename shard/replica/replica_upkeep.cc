@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <set>
 #include <utility>
 
@@ -12,6 +13,23 @@ namespace {
 
 // A follower that lags by at most this many entries counts as caught up.
 constexpr std::uint64_t kCaughtUpWithinEntries = 1024;
+
+constexpr Duration kAppliedPollPeriod = std::chrono::milliseconds(2);
+
+// Calls `done` once the replica has applied `index`, or at the deadline. Call it on the raft
+// strand.
+void AwaitAppliedIndex(const std::shared_ptr<Replica>& replica, raft::Index index,
+                       const Clock* clock, MonoTime deadline, Strand* timers,
+                       const std::function<void()>& done) {
+  if (replica->group().applied() >= index || clock->Now() >= deadline) {
+    done();
+    return;
+  }
+  timers->After(kAppliedPollPeriod, [=] {
+    replica->group().Post(
+        [=] { AwaitAppliedIndex(replica, index, clock, deadline, timers, done); });
+  });
+}
 
 }  // namespace
 
@@ -43,8 +61,8 @@ void ReviewFollowers(const std::shared_ptr<Replica>& replica) {
   });
 }
 
-void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, MonoTime deadline,
-                            Strand* strand, Closure done) {
+void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, const Clock* clock,
+                            MonoTime deadline, Strand* strand, Closure done) {
   std::erase_if(replicas, [](const auto& replica) { return !replica->leads(); });
   if (replicas.empty()) {
     strand->Post(std::move(done));
@@ -52,12 +70,17 @@ void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, Mono
   }
   auto remaining = std::make_shared<std::atomic<std::size_t>>(replicas.size());
   auto shared_done = std::make_shared<Closure>(std::move(done));
-  const auto on_transfer = [strand, remaining, shared_done](const StatusOr<NodeId>&) {
+  const auto finish_one = [strand, remaining, shared_done] {
     if (--*remaining == 0) strand->Post([shared_done] { (*shared_done)(); });
   };
   for (const std::shared_ptr<Replica>& replica : replicas) {
-    replica->group().Post([replica, deadline, on_transfer] {
-      replica->TransferLeadership(NodeId(), deadline, on_transfer);
+    replica->group().Post([=] {
+      // A leader proposes nothing during a transfer.
+      const raft::Index last = replica->group().core().last_index();
+      replica->TransferLeadership(NodeId(), deadline, [=](const StatusOr<NodeId>& successor) {
+        if (!successor.ok()) return finish_one();
+        AwaitAppliedIndex(replica, last, clock, deadline, strand, finish_one);
+      });
     });
   }
 }

@@ -22,8 +22,9 @@ void FlushSoon(const std::shared_ptr<Replica>& replica);
 void ReviewFollowers(const std::shared_ptr<Replica>& replica);
 
 // Transfers the leadership of those `replicas` that lead. `done` runs on `strand` once every
-// transfer has succeeded or failed.
-void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, MonoTime deadline,
-                            Strand* strand, Closure done);
+// transfer has failed, or has succeeded and the former leader has applied its own proposals. If it
+// stopped earlier, their outcome would be unknown to their senders.
+void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, const Clock* clock,
+                            MonoTime deadline, Strand* strand, Closure done);
 
 }  // namespace flotilla

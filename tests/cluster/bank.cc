@@ -76,6 +76,7 @@ class Bank final : public ClientLoad {
         ++committed_;
       } else if (ReasonOf(end.status()) == Reason::kOutcomeUnknown) {
         ++unknown_;
+        Note(end.status());
       } else if (MessageOf(end.status()) != "too poor") {
         ++failed_;
         Note(end.status());

@@ -280,6 +280,26 @@ TEST_F(RollingRestart, ANodeFinishesItsCommitsBeforeItStops) {
   }
 }
 
+TEST_F(RollingRestart, ALeaderLearnsTheOutcomeOfItsProposalsBeforeItStops) {
+  for (int round = 0; round < 6; ++round) {
+    const int leader = world_.AwaitLeader();
+    // The fast follower can take over before a majority has the write.
+    const int fast = (leader + 1 + round % 2) % 3;
+    for (int i = 0; i < 3; ++i) {
+      world_.cluster().SetSyncTime(i, std::chrono::milliseconds(i == fast ? 1 : 40));
+    }
+    ASSERT_TRUE(world_.Put(leader, "key", "before").status.ok());
+    const auto written = world_.Begin(leader, world_.PutCall("key", "value"));
+    world_.RunFor(std::chrono::milliseconds(10));
+    const auto stopped = std::make_shared<std::optional<bool>>();
+    world_.node(leader).Stop(seconds(3), [stopped] { *stopped = true; });
+    EXPECT_EQ(world_.Wait(written).status, absl::OkStatus());
+    Wait(stopped);
+    Install(world_, leader, kNewestClusterVersion);
+    world_.RunFor(seconds(2));
+  }
+}
+
 TEST_F(RollingRestart, ACommitThatIsBlockedBeyondTheGracePeriodIsAborted) {
   MakeTwoShards();
   int node = 0;
