@@ -1,4 +1,7 @@
 # Flotilla as others get it: installed, packaged, and as a library in another project.
+if(FLOTILLA_SANITIZE)
+  return()  # Other projects cannot link instrumented libraries.
+endif()
 add_test(NAME install_test
          COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/install_test.py
                  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
