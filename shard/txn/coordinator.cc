@@ -1,5 +1,7 @@
 #include "shard/txn/coordinator.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -138,7 +140,8 @@ Task<StatusOr<Timestamp>> Coordinator::LookUp(Finisher::Ending ending, MonoTime 
   if (Planted(Plant::kTxnPerhapsMeansNo)) {
     co_return Error(Reason::kTxnAborted, "the transaction's groups did not respond in time");
   }
-  co_return GivenUp(true, "the transaction's groups did not respond in time");
+  co_return GivenUp(true,
+                    fmt::format("the commit could not be confirmed ({})", MessageOf(end.status())));
 }
 
 }  // namespace flotilla
