@@ -41,6 +41,23 @@ TEST(TxnResolve, ManyLocksAreResolvedInSteps) {
   EXPECT_TRUE(machine.store().locks().empty());
 }
 
+// Its coordinator may have reported the commit, so only a look at all parts can decide it.
+TEST(TxnResolve, AStagedRecordIsNotAbortedAsAnAbsentOne) {
+  Machine machine;
+  const TxnId txn = machine.Begin();
+  const std::string anchor = Encoded("a");
+  const auto step = [&](decltype(TxnCommand::step) one) {
+    return machine.Step(kParent, {{.key = anchor, .txn = txn, .step = std::move(one)}}).front();
+  };
+  TxnPrepare prepare{.anchor = anchor, .valid_until_ms = 1'000'000'000'000};
+  prepare.writes.push_back({.key = anchor, .value = "1"});
+  prepare.parts = {{.first = anchor, .last = anchor}};
+  const Timestamp commit = step(std::move(prepare)).timestamp;
+  EXPECT_EQ(step(TxnDecide{.valid_until_ms = 1, .if_absent = true}).outcome,
+            WriteOutcome::kConditionFailed);
+  EXPECT_EQ(step(TxnDecide{.commit = commit, .valid_until_ms = 1}).outcome, WriteOutcome::kApplied);
+}
+
 // Which begins before all that was written, and of that there is more than one step resolves.
 TEST(TxnResolve, ARangeThatWasReadIsLetGo) {
   Machine machine;

@@ -300,6 +300,30 @@ TEST_F(RollingRestart, ALeaderLearnsTheOutcomeOfItsProposalsBeforeItStops) {
   }
 }
 
+TEST_F(RollingRestart, AResponseToTheFormerProcessIsNotTakenForANewOne) {
+  const int leader = world_.AwaitLeader();
+  const int node = (leader + 1) % 3;
+  // Writes wait at the leader behind an intent. There are many, to cover many request numbers.
+  const auto write_behind = [&](const Txn& holder, const std::string& key) {
+    EXPECT_TRUE(Prepare(holder, {At(keyspace_, key)}, 0, 60'000).status.ok());
+    std::vector<NodeWorld::Answer> writes;
+    for (int i = 0; i < 30; ++i) {
+      writes.push_back(world_.Begin(node, NodeWorld::PutCall(key, "2")));
+      world_.RunFor(std::chrono::milliseconds(1));
+    }
+    return writes;
+  };
+  const Txn first = Begin(leader);
+  const Txn second = Begin(leader);
+  write_behind(first, "a");
+  Install(world_, node, kNewestClusterVersion);
+  const std::vector<NodeWorld::Answer> blocked = write_behind(second, "b");
+  Settle(leader, first->id(), {At(keyspace_, "a")}, /*commits=*/false);
+  world_.RunFor(std::chrono::milliseconds(200));
+  ASSERT_EQ(Read("a", leader), "2");
+  for (const NodeWorld::Answer& write : blocked) ASSERT_FALSE(write->has_value());
+}
+
 TEST_F(RollingRestart, ACommitThatIsBlockedBeyondTheGracePeriodIsAborted) {
   MakeTwoShards();
   int node = 0;

@@ -333,6 +333,20 @@ TEST_F(Asynchronous, ATransactionIsToldNothingThatMayBeLost) {
   EXPECT_EQ(Read("a"), Read("z"));
 }
 
+TEST_F(Asynchronous, ACommitWaitsForAMajorityAndAPlainWriteDoesNot) {
+  MakeLoose({.time = {}, .bytes = 0});
+  const Txn txn = Begin(leader_);
+  Put(txn, "a", "1");
+  for (int node = 0; node < 3; ++node) {
+    if (node != leader_) world_.cluster().SetSyncTime(node, milliseconds(100));
+  }
+  const auto end = BeginCommit(txn);
+  EXPECT_EQ(Put(leader_, "b", "1"), "OK");
+  world_.RunFor(milliseconds(50));
+  EXPECT_FALSE(end->has_value());
+  EXPECT_TRUE(Wait(end).ok());
+}
+
 class AsynchronousAmongFive : public Asynchronous {
  protected:
   AsynchronousAmongFive() : Asynchronous(ByHand(), 5) {}
