@@ -325,7 +325,8 @@ TEST(Engine, AStalledWriteFailsWhenTheDiskIsFullAndSucceedsLater) {
     EXPECT_TRUE(Eventually([&] { return !stuck; }));
     return full ? rocksdb::IOStatus::NoSpace() : rocksdb::IOStatus::OK();
   });
-  const WriteOp put = Put("a", std::string(8 << 10, 'v'));
+  const std::string value(8 << 10, 'v');
+  const WriteOp put = Put("a", value);
   std::future<Status> refused = std::async(std::launch::async, [&] {
     Status status;
     for (int i = 0; i < 1000 && status.ok(); ++i) status = one.Write(put);
