@@ -5,11 +5,7 @@ function(cluster_script_test name python script)
   add_test(NAME ${name}
            COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/${script}
                    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${ARGN})
-  set(timeout 300)
-  if(FLOTILLA_SANITIZE)
-    set(timeout 900)
-  endif()
-  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT ${timeout} RUN_SERIAL ON)
+  set_tests_properties(${name} PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
 endfunction()
 
 cluster_script_test(cluster_test Python3::Interpreter cluster_test.py)
