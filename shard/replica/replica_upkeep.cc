@@ -77,9 +77,12 @@ void TransferAllLeaderships(std::vector<std::shared_ptr<Replica>> replicas, cons
     replica->group().Post([=] {
       // A leader proposes nothing during a transfer.
       const raft::Index last = replica->group().core().last_index();
+      // The replica stores the callback, which therefore must not own it.
+      const std::weak_ptr<Replica> weak = replica;
       replica->TransferLeadership(NodeId(), deadline, [=](const StatusOr<NodeId>& successor) {
-        if (!successor.ok()) return finish_one();
-        AwaitAppliedIndex(replica, last, clock, deadline, strand, finish_one);
+        const std::shared_ptr<Replica> former = weak.lock();
+        if (!successor.ok() || !former) return finish_one();
+        AwaitAppliedIndex(former, last, clock, deadline, strand, finish_one);
       });
     });
   }
