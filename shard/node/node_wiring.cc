@@ -144,7 +144,8 @@ void NodeImpl::MakeRequestPath() {
             .calls = calls_.get(),
             .router = router_.get(),
             .directory = directory_.copy(),
-            .replicas = &replicas_});
+            .replicas = &replicas_,
+            .gossip = [this] { return GossipView(); }});
   admin_ = std::make_unique<Admin>(
       world_.clock, control_.get(), calls_.get(), world_.transport,
       [this](GroupId group) { return replicas_.Find(group); },

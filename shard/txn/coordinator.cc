@@ -13,6 +13,10 @@
 namespace flotilla {
 namespace {
 
+// The coordinator stops waiting for its prepares this long before the commit expires. Afterwards
+// the transaction record may be gone, and an abort could no longer be confirmed.
+constexpr Duration kAbortMargin = std::chrono::milliseconds(500);
+
 // Whether an error leaves open what happened. A part whose keyspace has gone, or that was fenced,
 // may have been prepared by an earlier try, and been settled since.
 bool LeavesOpen(const GatewayAnswer& answer) {
@@ -98,8 +102,14 @@ Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, 
   for (const CommitPlan::Part& part : plan->parts) ending.spans.push_back(part.span);
   const bool one_phase = plan->one_phase();
   std::vector<CommitPlan::Part> parts = std::move(plan->parts);
-  const std::vector<GatewayAnswer> answers = co_await calls_->Prepare(std::move(parts), deadline);
-  const Outcome outcome = OutcomeOf(answers);
+  const MonoTime prepare_by = std::min(deadline, request.expires - kAbortMargin);
+  const std::vector<GatewayAnswer> answers = co_await calls_->Prepare(std::move(parts), prepare_by);
+  Outcome outcome = OutcomeOf(answers);
+  if (prepare_by < deadline && ReasonOf(outcome.refused) == Reason::kDeadlineExceeded) {
+    outcome.refused = Error(Reason::kTxnAborted,
+                            "the commit expired while it waited for a lock or for a shard's "
+                            "leader: retry the transaction");
+  }
   if (origin != nullptr && answers.front().status.ok()) *origin = answers.front().origin;
   const bool ended = outcome.first || !outcome.refused.ok();  // it will not be committed
   const bool prepared = !ended && outcome.open.ok();

@@ -54,6 +54,7 @@ void LockWatch::OnWait() {
 
 void LockWatch::Tick() {
   armed_.store(false);
+  ReleaseLocksOfStoppedNodes();
   const MonoTime now = world_.clock->Now();
   std::vector<ReportedWait> waits;
   bool some_wait = false;
@@ -116,6 +117,7 @@ std::vector<FoundDeadlock> LockWatch::Deadlocks() const {
 }
 
 void LockWatch::Look() {
+  ReleaseLocksOfStoppedNodes();
   if (++looks_ % kLooksBetweenQuestions == 0) AskForHolders(kHeldVeryLong, /*wanted=*/false);
 }
 
@@ -172,6 +174,17 @@ void LockWatch::OnOpen(NodeId coordinator, std::vector<kv::TxnId> asked,
   const std::set<kv::TxnId> goes_on(open->begin(), open->end());
   std::erase_if(asked, [&](kv::TxnId txn) { return goes_on.contains(txn); });
   LetGo(asked);
+}
+
+void LockWatch::ReleaseLocksOfStoppedNodes() {
+  const std::set<NodeId> stopped = world_.stopped_nodes();
+  if (stopped.empty()) return;
+  for (const std::shared_ptr<Replica>& replica : world_.replicas()) {
+    if (replica->locks().empty()) continue;
+    for (const LockTable::Holder& holder : replica->locks().Holders()) {
+      if (stopped.contains(holder.owner.coordinator)) replica->Unlock(holder.owner.txn);
+    }
+  }
 }
 
 void LockWatch::LetGo(const std::vector<kv::TxnId>& txns) {

@@ -43,6 +43,8 @@ class LockWatch {
     std::function<std::vector<std::shared_ptr<Replica>>()> replicas;
     // Those of them that this node coordinates, and that go on.
     std::function<std::vector<kv::TxnId>(const std::vector<kv::TxnId>&)> open;
+    // The nodes that have announced their shutdown.
+    std::function<std::set<NodeId>()> stopped_nodes;
   };
   // Answers the questions of other nodes, too.
   explicit LockWatch(World world);
@@ -63,6 +65,8 @@ class LockWatch {
   void AskForHolders(Duration held, bool wanted);
   void OnOpen(NodeId coordinator, std::vector<kv::TxnId> asked,
               const StatusOr<std::vector<kv::TxnId>>& open);
+  // A stopping node begins no more commits, so its locks only delay other transactions.
+  void ReleaseLocksOfStoppedNodes();
   void LetGo(const std::vector<kv::TxnId>& txns);
 
   const World world_;

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/status.h"
 #include "kv/format/txn_command.h"
 #include "shard/directory/image.h"
@@ -43,6 +44,8 @@ struct CommitRequest {
   // Encoded, and one of those that are written; empty: the first of them.
   std::string anchor = {};
   kv::TxnSession session = {};
+  // When `valid_until_ms` is reached, by the coordinator's clock.
+  MonoTime expires = MonoTime::max();
 };
 
 // From its beginning on a commit has so long until others may end it, and more when there is much

@@ -307,6 +307,8 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       keys_committing_ = writes_.writes().size();
       keys_checked_ = reads_.size();
       request.valid_until_ms = ValidUntil(writes_.bytes());
+      request.expires =
+          world_->clock->Now() + std::chrono::milliseconds(CommitWithinMs(writes_.bytes()));
       request.reads_at = reads_at_;
       request.holds_locks = found_locked_;
       request.writes = writes_.TakeWrites();

@@ -67,7 +67,17 @@ LockWatch::World TxnHost::LockWatchWorld() {
           .self = [this] { return world_.router->self(); },
           .directory_leader = [this] { return world_.replicas->LeaderOf(kDirectoryGroup); },
           .replicas = [this] { return world_.replicas->All(); },
-          .open = [this](const std::vector<kv::TxnId>& txns) { return registry_.OpenOf(txns); }};
+          .open = [this](const std::vector<kv::TxnId>& txns) { return registry_.OpenOf(txns); },
+          .stopped_nodes = [this] { return StoppedNodes(); }};
+}
+
+std::set<NodeId> TxnHost::StoppedNodes() const {
+  std::set<NodeId> stopped;
+  const std::shared_ptr<const gossip::GossipView> view = world_.gossip();
+  for (const gossip::Member& member : view->members) {
+    if (member.standing.state == gossip::MemberState::kLeft) stopped.insert(member.node);
+  }
+  return stopped;
 }
 
 void TxnHost::Hurry(const kv::LockHolder& holder) {

@@ -5,13 +5,17 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
+#include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/executor.h"
 #include "raft/peer_calls.h"
 #include "shard/directory/directory.h"
+#include "shard/gossip/gossip.h"
 #include "shard/locking/lock_info.h"
 #include "shard/replica/replica_registry.h"
 #include "shard/routing/request_router.h"
@@ -32,6 +36,7 @@ class TxnHost {
     RequestRouter* router = nullptr;
     const Directory* directory = nullptr;
     const ReplicaRegistry* replicas = nullptr;
+    std::function<std::shared_ptr<const gossip::GossipView>()> gossip;
   };
   // Handles PeerMethod::kHurry, and the router's writes that span shards.
   TxnHost(std::size_t open_max, const World& world);
@@ -51,6 +56,7 @@ class TxnHost {
  private:
   TxnRegistry::World RegistryWorld(std::size_t open_max);
   LockWatch::World LockWatchWorld();
+  std::set<NodeId> StoppedNodes() const;
   // Asks the transaction's coordinator to resolve its intents without delay.
   void Hurry(const kv::LockHolder& holder);
 

@@ -20,7 +20,8 @@ class TxnHostTest : public ReplicaBench {
                  .calls = &calls_,
                  .router = &router_,
                  .directory = &directory_,
-                 .replicas = &replicas_}};
+                 .replicas = &replicas_,
+                 .gossip = [] { return std::make_shared<const gossip::GossipView>(); }}};
 };
 
 TEST_F(TxnHostTest, AnOpenTransactionCountsAgainstTheLimitButDoesNotDelayAStop) {
