@@ -24,6 +24,7 @@ flotilla_test(async_test SOURCES async_test.cc DEPS flotilla_sim_lib LABELS unit
 
 flotilla_test(txn_coordination_test
   SOURCES
+    blocked_commits_test.cc
     isolation_test.cc
     early_reads_test.cc
     snapshot_rules_test.cc
