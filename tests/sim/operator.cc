@@ -236,7 +236,12 @@ void Operator::PlanHastily(std::vector<int> members) {
     const int node = Pick(members);
     Depart(node, false, true);
     const auto departure = departing_.find(node);
-    if (departure != departing_.end()) AskToRemove(node, departure->second, asked);
+    if (departure == departing_.end()) continue;
+    // A leader that is cut off cannot edit the directory, but it can try to change its own group.
+    cluster_->node(asked)->RemoveReplica(
+        kFirstDataGroup, departure->second.node,
+        cluster_->process(asked)->Now() + std::chrono::milliseconds(100), [](const Status&) {});
+    AskToRemove(node, departure->second, asked);
   }
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 #include <variant>
 
 #include "base/crc32c.h"
@@ -130,6 +131,15 @@ void GroupWatch::NoteAppend(NodeId from, raft::Term term, const raft::AppendRequ
     last_term = entry.term;
     if (entry.term == term && (!leadership.first_own || entry.index < leadership.first_own)) {
       leadership.first_own = entry.index;
+    }
+    if (entry.term == term && entry.kind == raft::EntryKind::kConfiguration) {
+      const auto place = leadership.configurations.insert(entry.index).first;
+      if (place != leadership.configurations.begin() && *std::prev(place) > append.commit) {
+        Fail(
+            fmt::format("the leader of term {} changes the members at index {}, before the change "
+                        "at index {} is committed",
+                        term.value(), entry.index.value(), std::prev(place)->value()));
+      }
     }
     if (entry.index <= append.commit) NoteCommitted(entry.index, entry.term, term);
     const std::uint32_t content = Crc32c(entry.payload.view());

@@ -63,9 +63,10 @@ class GroupWatch {
   // The last entry of each append: its term, by the term of the leader and the index.
   std::map<Place, raft::Term> in_log_of_;
   struct Leadership {
-    raft::Index first_own;     // entry of its term; zero: none was sent yet
-    raft::Index commit_taken;  // over from earlier terms; zero: not seen
-    raft::Index commit;        // up to which the log's entries are noted
+    std::set<raft::Index> configurations;  // the entries of this term that change the members
+    raft::Index first_own;                 // entry of its term; zero: none was sent yet
+    raft::Index commit_taken;              // over from earlier terms; zero: not seen
+    raft::Index commit;                    // up to which the log's entries are noted
   };
   std::map<raft::Term, Leadership> leaderships_;
   struct Committed {
