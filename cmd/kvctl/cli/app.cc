@@ -104,6 +104,8 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddScanCommand(*app, session);
   AddCountCommands(*app, session);
   AddBatchCommand(*app, session);
+  AddExportCommand(*app, session);
+  AddImportCommand(*app, session);
   AddTxnCommands(*app, session);
   AddLockCommands(*app, session);
   AddHistoryCommand(*app, session);

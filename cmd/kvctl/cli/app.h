@@ -23,6 +23,8 @@ void AddDataCommands(CLI::App& app, Session& session);        // put, get, delet
 void AddScanCommand(CLI::App& app, Session& session);         // scan
 void AddCountCommands(CLI::App& app, Session& session);       // count, sum
 void AddBatchCommand(CLI::App& app, Session& session);        // batch
+void AddExportCommand(CLI::App& app, Session& session);       // export
+void AddImportCommand(CLI::App& app, Session& session);       // import
 void AddTxnCommands(CLI::App& app, Session& session);         // txn
 void AddLockCommands(CLI::App& app, Session& session);        // lock
 void AddHistoryCommand(CLI::App& app, Session& session);      // history

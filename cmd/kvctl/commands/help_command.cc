@@ -21,7 +21,8 @@ struct HelpTopic {
 std::vector<HelpTopic> HelpTopics() {
   return {
       {"Data commands",
-       {"put", "get", "delete", "cas", "scan", "count", "sum", "batch", "history", "timestamp"}},
+       {"put", "get", "delete", "cas", "scan", "count", "sum", "batch", "export", "import",
+        "history", "timestamp"}},
       {"Transaction commands", {"txn", "lock"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
       {"Cluster commands", {"status", "member", "leader", "node", "job"}},
