@@ -112,7 +112,7 @@ class Importer {
     ASSIGN_OR_RETURN(const Timestamp now, FetchClusterTimestamp(session_));
     BatchLoader loader(*client, std::chrono::milliseconds(MillisecondsOf(now)));
     std::uint64_t last_line = 0;
-    const Status read = ForEachRecord("importing", [&](Record record) {
+    Status read = ForEachRecord("importing", [&](Record record) {
       last_line = record.line;
       return loader.Add(std::move(record));
     });
