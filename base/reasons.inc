@@ -84,3 +84,13 @@ FLOTILLA_REASON(kUnimplemented, "UNIMPLEMENTED", kUnimplemented, kNever, 1,
                 "this server release does not support the request")
 FLOTILLA_REASON(kInternal, "INTERNAL", kInternal, kNever, 1,
                 "an internal server error; see the server's log")
+FLOTILLA_REASON(kBackupNotFound, "BACKUP_NOT_FOUND", kNotFound, kNever, 1,
+                "the location holds no backup, or none for that time or keyspace")
+FLOTILLA_REASON(kBackupDamaged, "BACKUP_DAMAGED", kDataLoss, kNever, 1,
+                "a file of the backup is missing, truncated or corrupt")
+FLOTILLA_REASON(kBackupBusy, "BACKUP_BUSY", kFailedPrecondition, kNever, 5,
+                "another job is using the backup location or restoring the keyspace")
+FLOTILLA_REASON(kDestinationFull, "DESTINATION_FULL", kResourceExhausted, kNever, 6,
+                "the backup location has no free space")
+FLOTILLA_REASON(kDestinationUnavailable, "DESTINATION_UNAVAILABLE", kFailedPrecondition, kNever, 5,
+                "the backup location cannot be reached, or refuses access")

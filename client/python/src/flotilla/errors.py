@@ -325,6 +325,36 @@ class DataDamagedError(FlotillaError):
     reason = "DATA_DAMAGED"
 
 
+class BackupNotFoundError(NotFoundError):
+    """The location holds no backup, or none for that time or keyspace."""
+
+    reason = "BACKUP_NOT_FOUND"
+
+
+class BackupDamagedError(FlotillaError):
+    """A file of the backup is missing, truncated or corrupt."""
+
+    reason = "BACKUP_DAMAGED"
+
+
+class BackupBusyError(FailedPreconditionError):
+    """Another job is using the backup location or restoring the keyspace."""
+
+    reason = "BACKUP_BUSY"
+
+
+class DestinationFullError(ResourceExhaustedError):
+    """The backup location has no free space."""
+
+    reason = "DESTINATION_FULL"
+
+
+class DestinationUnavailableError(FailedPreconditionError):
+    """The backup location cannot be reached, or refuses access."""
+
+    reason = "DESTINATION_UNAVAILABLE"
+
+
 class RequestCancelledError(FlotillaError):
     """The request was cancelled, for example because the client was closed."""
 
