@@ -22,12 +22,17 @@ dependencies:
   - cli11
   - isa-l
   - jemalloc
+  - libcurl
   - libedit
   - libmicrohttpd
+  - nlohmann_json
+  - openssl
   - prometheus-cpp
+  - pugixml
   - rocksdb >=11
   - spdlog >=1.15
   - tomlplusplus
+  - zstd
   # Tests
   - benchmark
   - gmock

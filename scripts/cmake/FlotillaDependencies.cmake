@@ -12,6 +12,11 @@ if(FLOTILLA_PROGRAMS)
   find_package(CLI11 CONFIG REQUIRED)
   find_package(tomlplusplus CONFIG REQUIRED)
   find_package(prometheus-cpp CONFIG REQUIRED)
+  find_package(nlohmann_json CONFIG REQUIRED)
+  find_package(pugixml CONFIG REQUIRED)
+  find_package(CURL 7.88 REQUIRED)
+  find_package(OpenSSL REQUIRED COMPONENTS Crypto)
+  pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
   pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
   pkg_check_modules(EDIT REQUIRED IMPORTED_TARGET libedit)
 endif()
@@ -55,6 +60,9 @@ if(FLOTILLA_PROGRAMS)
   flotilla_dependency(flotilla_rocksdb
     SHARED RocksDB::rocksdb-shared
     ARCHIVES -l:librocksdb.a snappy z bz2 lz4 zstd)
+
+  add_library(flotilla_zstd INTERFACE)
+  target_link_libraries(flotilla_zstd INTERFACE PkgConfig::ZSTD)
 
   # The allocator of programs that need a fast one; a sanitizer brings its own.
   add_library(flotilla_allocator INTERFACE)
