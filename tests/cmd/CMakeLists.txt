@@ -1,4 +1,4 @@
-foreach(folder kvd kvctl)
+foreach(folder storage kvd kvctl)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()
