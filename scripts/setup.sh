@@ -1,4 +1,4 @@
-# Installing what the project needs, from Debian 12. Sourced by ./dev.
+# Installing what the project needs, from Debian 12 and conda-forge. Sourced by ./dev.
 
 # What it takes to build kvd and kvctl, and to start them with `./dev up`.
 program_packages=(
@@ -54,8 +54,22 @@ require_micromamba() {
   return 1
 }
 
+# Installs SeaweedFS, the S3 server of the tests, which Debian 12 does not have.
+install_s3_server() {
+  local environment=$PWD/build/tools/seaweedfs
+  [[ ! -f $environment/installed ]] || return 0
+  require_micromamba 'installing SeaweedFS for the S3 tests' || return
+  echo "installing seaweedfs"
+  rm -rf "$environment"
+  micromamba create --yes --quiet --prefix "$environment" --override-channels \
+    --channel conda-forge 'seaweedfs>=4.18,<5' >/dev/null || return
+  touch "$environment/installed"
+}
+
 setup() {
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
   # Debian's packages conflict with a Node.js from another source.
   command -v npm >/dev/null || install_packages nodejs npm
+  # The build and the other tests work without it.
+  install_s3_server || echo "warning: the S3 tests will fail unless \`weed\` is on the PATH" >&2
 }

@@ -35,6 +35,7 @@ dependencies:
   - zstd
   # Tests
   - benchmark
+  - curl
   - gmock
   - googleapis-common-protos
   - grpcio
@@ -42,3 +43,4 @@ dependencies:
   - mypy
   - protobuf
   - rapidcheck
+  - seaweedfs >=4.18,<5
