@@ -56,14 +56,15 @@ require_micromamba() {
 
 # Installs SeaweedFS, the S3 server of the tests, which Debian 12 does not have.
 install_s3_server() {
-  local environment=$PWD/build/tools/seaweedfs
-  [[ ! -f $environment/installed ]] || return 0
+  # 4.18 holds back writes for 15 s after each start.
+  local version=4.09 environment=$PWD/build/tools/seaweedfs
+  [[ ! -f $environment/installed-$version ]] || return 0
   require_micromamba 'installing SeaweedFS for the S3 tests' || return
   echo "installing seaweedfs"
   rm -rf "$environment"
   micromamba create --yes --quiet --prefix "$environment" --override-channels \
-    --channel conda-forge 'seaweedfs>=4.18,<5' >/dev/null || return
-  touch "$environment/installed"
+    --channel conda-forge "seaweedfs==$version" >/dev/null || return
+  touch "$environment/installed-$version"
 }
 
 setup() {

@@ -18,13 +18,14 @@ namespace flotilla::storage {
 template <class Worker>
 std::shared_ptr<Worker> PerExecutor(Executor* executor) {
   static Mutex mutex;
-  static std::map<Executor*, std::weak_ptr<Worker>> workers;
+  static std::map<const void*, std::weak_ptr<Worker>> workers;
   const MutexLock lock(mutex);
   std::erase_if(workers, [](const auto& entry) { return entry.second.expired(); });
-  std::shared_ptr<Worker> worker = workers[executor].lock();
+  std::weak_ptr<Worker>& shared = workers.try_emplace(executor).first->second;
+  std::shared_ptr<Worker> worker = shared.lock();
   if (worker == nullptr) {
     worker = std::make_shared<Worker>(executor);
-    workers[executor] = worker;
+    shared = worker;
     // The executor destroys this timer after it has joined its threads.
     worker->strand().After(std::chrono::years(100), [worker] {});
   }

@@ -81,6 +81,8 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     std::vector<archive::ObjectInfo> objects;
     // The continuation tokens so far. A repeated one would make the listing endless.
     std::set<std::string> tokens;
+    // The last key so far, unless a request has already started after it.
+    std::string last_key;
   };
 
   void CallOnObject(HttpMethod method, std::string_view action, const std::string& name, Bytes body,
@@ -126,7 +128,8 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     Attempt(std::move(call), std::min(std::max(jittered, response.retry_after), remaining));
   }
 
-  void RequestPage(std::unique_ptr<Listing> listing, const std::string& token) {
+  void RequestPage(std::unique_ptr<Listing> listing, const std::string& token,
+                   const std::string& start_after = "") {
     const std::string prefix = url_.prefix + listing->folder;
     // At least two keys, because the first may be a folder marker.
     const std::size_t keys =
@@ -136,6 +139,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     if (!token.empty()) query = fmt::format("continuation-token={}&", PercentEncode(token));
     query += fmt::format("encoding-type=url&list-type=2&max-keys={}", keys);
     if (!prefix.empty()) query += "&prefix=" + PercentEncode(prefix);
+    if (!start_after.empty()) query += "&start-after=" + PercentEncode(start_after);
     std::string where = url_.Describe(listing->folder);
     Attempt({.request = {HttpMethod::kGet, url_.BucketUrl() + "/?" + query, {}},
              .action = "list",
@@ -153,6 +157,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     if (!page.ok()) return listing->done(page.status());
     std::vector<archive::ObjectInfo>& objects = listing->objects;
     for (const archive::ObjectInfo& object : page->objects) {
+      listing->last_key = object.name;
       // Consoles and some servers represent a folder by an empty object.
       if (object.name.ends_with('/') && object.bytes == 0) continue;
       if (!object.name.starts_with(url_.prefix + listing->folder)) {
@@ -166,8 +171,15 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
       }
       return RequestPage(std::move(listing), page->continuation_token);
     }
+    // SeaweedFS 4.09 issues tokens that lead to an empty last page although more keys follow.
+    if (page->objects.empty() && !listing->last_key.empty() && objects.size() < listing->limit) {
+      const std::string start_after = std::exchange(listing->last_key, "");
+      return RequestPage(std::move(listing), "", start_after);
+    }
     // Servers that keep objects in folders do not return them in the order of their keys.
     std::ranges::sort(objects, {}, &archive::ObjectInfo::name);
+    objects.erase(std::ranges::unique(objects, {}, &archive::ObjectInfo::name).begin(),
+                  objects.end());
     objects.resize(std::min(objects.size(), listing->limit));
     listing->done(std::move(objects));
   }

@@ -114,7 +114,7 @@ TEST_P(StoreContract, ListsMoreThanOnePage) {
   std::vector<std::future<Status>> puts(1050);
   std::vector<std::string> expected;
   for (std::future<Status>& put : puts) {
-    const std::string name = fmt::format("log/{:04}", expected.size());
+    const std::string name = fmt::format("log/{}/{:04}", expected.size() / 340, expected.size());
     store_->Put(name, Bytes("x"), Into(put));
     expected.push_back(name + ":1");
   }

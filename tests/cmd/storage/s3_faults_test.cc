@@ -215,6 +215,14 @@ TEST_F(S3FaultsTest, DecodesKeysButNotTokens) {
                                   "list-type=2&max-keys=1000&prefix=p%2F "));
 }
 
+TEST_F(S3FaultsTest, ConfirmsAnEmptyLastPage) {
+  const std::string empty = Reply(200, "<ListBucketResult/>");
+  Serve({PageReply("p/a", "t"), empty, PageReply("p/b", "u"), empty});
+  EXPECT_THAT(Listed(""), testing::ElementsAre("a:1", "b:1"));
+  ASSERT_THAT(server_->requests(), testing::SizeIs(5));
+  EXPECT_THAT(server_->requests().back(), HasSubstr("&prefix=p%2F&start-after=p%2Fb "));
+}
+
 TEST_F(S3FaultsTest, RefusesBrokenListings) {
   for (const std::string& response :
        {Reply(200, "<html/>"), PageReply("p/a", "again"), PageReply("q", ""),
