@@ -247,3 +247,15 @@ FLOTILLA_PLANT(kSessionForgotten, "session-forgotten",
                "a read does not mind what its session has seen")
 FLOTILLA_PLANT(kStalenessFromAnswer, "staleness-from-answer",
                "staleness is counted from the leader's answer instead of the question")
+
+// Backup and restore.
+FLOTILLA_PLANT(kBackupReadsNewest, "backup-reads-newest",
+               "a backup reads the newest versions instead of those at its timestamp")
+FLOTILLA_PLANT(kBackupSkipsIntents, "backup-skips-intents",
+               "a backup does not wait for transactions that are committing")
+FLOTILLA_PLANT(kBackupDeletionsOmitted, "backup-deletions-omitted",
+               "an incremental backup leaves out deletions")
+FLOTILLA_PLANT(kBackupGapIgnored, "backup-gap-ignored",
+               "an incremental backup assumes that no deletion has been garbage-collected")
+FLOTILLA_PLANT(kIngestOverwrites, "ingest-overwrites",
+               "a restore overwrites keys that have changed since it began")

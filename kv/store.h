@@ -21,6 +21,7 @@
 #include "kv/format/command.h"
 #include "kv/format/control.h"
 #include "kv/txn/locks.h"
+#include "kv/types/export.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
 #include "kv/types/shard_range.h"
@@ -132,6 +133,8 @@ class Store : public raft::StateMachine {
   // BAD_REQUEST when the sum overflows.
   virtual StatusOr<AggregatePage> Aggregate(const AggregateRequest& request,
                                             InTheWay obstacle = nullptr) = 0;
+  // A page ends before an intent, if anything lies before that.
+  virtual StatusOr<ExportPage> Export(const ExportRequest& request, InTheWay obstacle) = 0;
   // All versions of a key that are there.
   virtual StatusOr<HistoryPage> History(const HistoryRequest& request,
                                         InTheWay obstacle = nullptr) = 0;
@@ -186,6 +189,8 @@ class Store : public raft::StateMachine {
   virtual StoreCounts Counts() const = 0;
   // How long superseded versions are kept at least, from here on. Any thread.
   virtual void SetRetention(std::chrono::milliseconds retention) = 0;
+  // The safe point does not pass this timestamp, whatever the retention. Zero lifts the hold.
+  virtual void SetHold(Timestamp hold) = 0;
 
   // ---- the collector; any thread unless it says otherwise ---------------------------------------
 

@@ -58,6 +58,8 @@ enum class PeerMethod : std::uint32_t {
   // One way, handled by shard/peers/peer_transport.h:
   kProbe = 26,
   kRelay = 27,
+  // From cluster version 4 on; flotilla/internal/backup_calls.proto.
+  kUploadChunk = 28,
 };
 
 class PeerCalls {

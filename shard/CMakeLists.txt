@@ -1,5 +1,5 @@
-# These four are libraries of their own, so that their tests and tools link nothing else.
-set(libraries directory gossip oracle placement)
+# These are libraries of their own, so that their tests and tools link nothing else.
+set(libraries archive directory gossip oracle placement)
 foreach(library IN LISTS libraries)
   add_subdirectory(${library})
 endforeach()
@@ -11,4 +11,4 @@ flotilla_library(flotilla_shard
   SOURCES ${sources}
   DEPS
     flotilla_directory flotilla_gossip flotilla_oracle flotilla_placement flotilla_kv flotilla_raft
-    flotilla_raft_transport_codec absl::strings)
+    flotilla_archive flotilla_raft_transport_codec absl::strings)

@@ -11,7 +11,7 @@ flotilla_sources(sources FOLDERS * v1/* EXCEPT ${api_sources} allocator.cc main.
 flotilla_library(flotilla_kvd_lib
   SOURCES ${sources}
   DEPS
-    flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection
+    flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
     CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD})
 
 target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")

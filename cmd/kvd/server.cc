@@ -22,11 +22,13 @@
 #include "cmd/kvd/net/connection_acceptor.h"
 #include "cmd/kvd/net/http_server.h"
 #include "cmd/kvd/net/listener.h"
+#include "cmd/kvd/v1/grpc/backup_service.h"
 #include "cmd/kvd/v1/grpc/cluster_service.h"
 #include "cmd/kvd/v1/grpc/directory_service.h"
 #include "cmd/kvd/v1/grpc/health_reporter.h"
 #include "cmd/kvd/v1/grpc/kv_service.h"
 #include "cmd/kvd/v1/grpc/transactions_service.h"
+#include "cmd/storage/stores.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node/node.h"
 
@@ -124,6 +126,7 @@ struct Server::Parts {
   std::unique_ptr<TransactionsService> transactions;
   std::unique_ptr<ClusterService> cluster;
   std::unique_ptr<DirectoryService> directory;
+  std::unique_ptr<BackupService> backups;
   std::unique_ptr<Listener> listener;
   std::unique_ptr<ConnectionAcceptor> acceptor;
   std::unique_ptr<grpc::Server> grpc;
@@ -175,6 +178,9 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.env = parts->env.get();
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
+  world.open_store = [executor = world.executor](const archive::S3Location& location) {
+    return storage::OpenS3Store(location, executor);
+  };
   // From here on the destructor takes everything down in order.
   std::unique_ptr<Server> server(new Server(std::move(parts)));
   Parts& all = *server->parts_;
@@ -204,6 +210,7 @@ Status Server::Parts::Listen(const std::string& version) {
   directory = std::make_unique<DirectoryService>(
       DirectoryService::Options{.default_timeout = config.request_timeout}, node.get(),
       executor.get(), &clock);
+  backups = std::make_unique<BackupService>(&node->backups(), executor.get());
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
@@ -216,6 +223,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(transactions.get());
   builder.RegisterService(cluster.get());
   builder.RegisterService(directory.get());
+  builder.RegisterService(backups.get());
   builder.RegisterService(transport->service());
   acceptor = std::make_unique<ConnectionAcceptor>(builder);
   ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
@@ -225,8 +233,8 @@ Status Server::Parts::Listen(const std::string& version) {
   health_reporter = std::make_unique<HealthReporter>(
       grpc->GetHealthCheckService(),
       std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
-                               v1::Cluster::service_full_name(),
-                               v1::Directory::service_full_name()});
+                               v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
+                               v1::Backups::service_full_name()});
   listener->Start(*executor, [this](int descriptor) {
     if (const Status accepted = acceptor->Accept(descriptor); !accepted.ok()) {
       logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
@@ -331,6 +339,7 @@ void Server::Stop() {
   parts.transactions = nullptr;
   parts.cluster = nullptr;
   parts.directory = nullptr;
+  parts.backups = nullptr;
   parts.node = nullptr;
   parts.transport = nullptr;
   parts.health = nullptr;

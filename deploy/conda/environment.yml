@@ -43,4 +43,4 @@ dependencies:
   - mypy
   - protobuf
   - rapidcheck
-  - seaweedfs >=4.18,<5
+  - seaweedfs ==4.09

@@ -19,6 +19,11 @@
 
 namespace flotilla::kv {
 
+bool IsAppliedAlone(const raft::Entry& entry) {
+  return entry.kind == raft::EntryKind::kControl ||
+         (entry.kind == raft::EntryKind::kCommand && IsIngestBatch(entry.payload.view()));
+}
+
 Applier::Applier(const StoreOptions& options, Engine& engine, ReadCaches& caches, Locks& locks,
                  AppliedState& applied, SafePoint& safe_point)
     : engine_(engine),
@@ -95,7 +100,7 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
   std::size_t bytes = 0;
   for (const raft::AppliedEntry& applied : entries) bytes += applied.entry.payload.size();
   std::vector<std::vector<WriteResult>> results(entries.size());
-  while (committed < entries.size() && entries[committed].entry.kind != raft::EntryKind::kControl) {
+  while (committed < entries.size() && !IsAppliedAlone(entries[committed].entry)) {
     std::size_t next = committed;
     Timestamp timestamp = applied_.last_timestamp();
     ShardRange range = engine_.strand_range();
@@ -106,7 +111,7 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     for (; next < entries.size(); ++next) {
       const raft::Entry& entry = entries[next].entry;
       CHECK_EQ(entry.index.value(), applied_.index().value() + (next - committed) + 1);
-      if (entry.kind == raft::EntryKind::kControl) break;
+      if (IsAppliedAlone(entry)) break;
       if (entry.kind == raft::EntryKind::kConfiguration && applied_.NoteConfiguration(entry)) {
         ++range.epoch;
       }

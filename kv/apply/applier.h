@@ -29,6 +29,9 @@ namespace flotilla::kv {
 
 class Evaluator;
 
+// Whether the entry is a control entry or an ingestion, which ApplyCommands() leaves to others.
+bool IsAppliedAlone(const raft::Entry& entry);
+
 class Applier {
  public:
   Applier(const StoreOptions& options, Engine& engine, ReadCaches& caches, Locks& locks,
@@ -49,8 +52,8 @@ class Applier {
   // Gives the row listener, if there is one, all rows of its keyspace.
   Status ReportAllRows();
 
-  // Applies the entries from `committed` up to the next control entry, and completes their
-  // proposals. Moves `committed` past those that were applied, also if it then fails.
+  // Applies the entries from `committed` up to the next that IsAppliedAlone(), and completes
+  // their proposals. Moves `committed` past those that were applied, also if it then fails.
   Status ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::size_t& committed);
   // Whether ApplyCommands() would apply all of these without waiting for the disk.
   bool CanApplyInline(const std::vector<raft::Entry>& entries) const;
@@ -63,6 +66,8 @@ class Applier {
   // These two follow a change of the range.
   Status ReloadLocks();
   Status ReloadNextExpiry();
+  // Versions were added to the database without passing through this class.
+  void ForgetRecentChanges() { changes_.Reset(); }
   // Adds a merged group's locks, expiries and sessions to the batch, and adopts its time and safe
   // point where they are later. Its versions must have been ingested.
   Status MergeFrom(const Engine& right, Timestamp last_timestamp, Timestamp safe_point,

@@ -50,7 +50,7 @@ bool AtOnce::Applies(const TxnCommand& command) {
   if (const auto* resolve = std::get_if<TxnResolve>(&command.step)) {
     return Resolves(command.txn, command.key, resolve->last, resolve->commit);
   }
-  return true;
+  return !std::holds_alternative<TxnIngest>(command.step);
 }
 
 bool AtOnce::Applies(const TxnPrepare& prepare, Timestamp as_of) {

@@ -395,6 +395,11 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnDecline& decline) {
   return result;
 }
 
+// Ingester applies the step when it is alone in its entry. Among other commands it has no effect.
+WriteResult TxnSteps::Apply(const Context& context, const TxnIngest&) {
+  return Answer(WriteOutcome::kTxnTooLate, context.at);
+}
+
 void TxnSteps::ForgetNeedless(Timestamp at) {
   for (const Locks::Needless& one : locks_.NeedlessAt(MillisecondsOf(at), kForgottenMax)) {
     if (one.tag == LockTag::kRecord) {

@@ -42,6 +42,7 @@ class TxnSteps {
   WriteResult Apply(const Context& context, const TxnResolve& resolve);
   WriteResult Apply(const Context& context, const TxnForget& forget);
   WriteResult Apply(const Context& context, const TxnDecline& decline);
+  WriteResult Apply(const Context& context, const TxnIngest& ingest);
   // Of what the group holds from the routing key to `last`; `commit` zero: it goes.
   WriteResult Resolve(const Context& context, std::string_view last, Timestamp commit);
   // Of a transaction that is over.

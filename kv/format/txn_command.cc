@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/coding.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
 #include "kv/format/txn_parts.h"
 #include "kv/types/limits.h"
 
@@ -12,7 +14,7 @@ namespace {
 
 constexpr std::uint8_t kTxnVersion = 2;
 
-enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline };
+enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline, kIngest };
 
 constexpr std::uint8_t kDeletes = 1;
 constexpr std::uint8_t kOnePhase = 1;
@@ -90,6 +92,11 @@ struct Encoder {
     AppendFixed64(out, decline.seen_at.value());
     AppendVarint(out, decline.failed_op);
     AppendFixed64(out, decline.actual_version.value());
+  }
+  void operator()(const TxnIngest& ingest) const {
+    AppendPrefixed(out, ingest.last);
+    AppendVarint(out, ingest.valid_until_ms);
+    AppendPrefixed(out, ingest.block);
   }
 };
 
@@ -232,6 +239,11 @@ bool Read(Reader& reader, TxnDecline& decline) {
   return ReadTimestamp(reader, decline.actual_version);
 }
 
+bool Read(Reader& reader, TxnIngest& ingest) {
+  return reader.Prefixed(ingest.last) && reader.Varint(ingest.valid_until_ms) &&
+         reader.Prefixed(ingest.block);
+}
+
 template <class Step>
 bool ReadStep(Reader& reader, TxnCommand& command) {
   return Read(reader, command.step.emplace<Step>());
@@ -262,6 +274,8 @@ bool ReadStepOf(std::uint8_t kind, Reader& reader, TxnCommand& command) {
       return ReadStep<TxnForget>(reader, command);
     case kDecline:
       return ReadStep<TxnDecline>(reader, command);
+    case kIngest:
+      return command.key.size() > kKeyspaceBytes && ReadStep<TxnIngest>(reader, command);
     default:
       return false;
   }
@@ -293,6 +307,18 @@ bool MayHave(Timestamp at, const PrepareHead& head) {
 
 bool IsTxnCommand(std::string_view encoded) {
   return !encoded.empty() && static_cast<std::uint8_t>(encoded.front()) == kTxnVersion;
+}
+
+bool IsIngestCommand(std::string_view encoded) {
+  return IsTxnCommand(encoded) && encoded.size() > 1 && encoded[1] == kIngest;
+}
+
+bool IsIngestBatch(std::string_view payload) {
+  StatusOr<CommandBatchReader> reader = CommandBatchReader::Open(payload);
+  std::string_view encoded;
+  Timestamp timestamp;
+  return reader.ok() && reader->Next(encoded, timestamp) && IsIngestCommand(encoded) &&
+         reader->empty();
 }
 
 std::string EncodeTxnCommand(const TxnCommand& command) {

@@ -131,10 +131,23 @@ struct TxnDecline {
   bool operator==(const TxnDecline&) const = default;
 };
 
+// A restore writes the rows of a block at this command's timestamp, from the routing key to the end
+// of the group's range. The transaction id is the timestamp at which the restore began. A key that
+// exists, or has changed since then, is left as it is, so the first row for a key wins. The
+// response's `obstacle` has the first key that belongs to another group. The step is alone in its
+// log entry, and needs cluster version 4.
+struct TxnIngest {
+  std::string_view last = {};  // the last encoded key of the block
+  std::uint64_t valid_until_ms = 0;
+  std::string_view block = {};  // compressed (row_block.h), with one row for each key
+  bool operator==(const TxnIngest&) const = default;
+};
+
 struct TxnCommand {
   std::string_view key = {};  // decides which group it belongs to
   TxnId txn = {};
-  std::variant<TxnPrepare, TxnFence, TxnDecide, TxnResolve, TxnForget, TxnDecline> step = {};
+  std::variant<TxnPrepare, TxnFence, TxnDecide, TxnResolve, TxnForget, TxnDecline, TxnIngest> step =
+      {};
   bool operator==(const TxnCommand&) const = default;
 };
 
@@ -148,6 +161,9 @@ inline constexpr std::size_t kTxnPartsMax = 4'096;
 
 // Whether a command of a batch is a step of a transaction.
 bool IsTxnCommand(std::string_view encoded);
+bool IsIngestCommand(std::string_view encoded);
+// Whether the payload of a command entry consists of one TxnIngest.
+bool IsIngestBatch(std::string_view payload);
 std::string EncodeTxnCommand(const TxnCommand& command);
 // BAD_REQUEST when the bytes are none.
 Status DecodeTxnCommand(std::string_view encoded, TxnCommand& command);

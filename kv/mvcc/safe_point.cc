@@ -30,7 +30,7 @@ void SafePoint::Advance(Timestamp now, Timestamp resolved) {
       retained_from_ms - std::min(retained_from_ms, readers_.hold_ms_max.load());
   const std::uint64_t by_readers =
       std::max(readers_.oldest.load(), held_from_ms << kTimestampCounterBits);
-  RaiseTo(Timestamp(std::min({by_retention, by_readers, resolved.value()})));
+  RaiseTo(Timestamp(std::min({by_retention, by_readers, resolved.value(), hold_.load()})));
 }
 
 }  // namespace flotilla::kv

@@ -27,6 +27,8 @@ class SafePoint {
 
   std::uint64_t retention_ms() const { return retention_ms_.load(std::memory_order_relaxed); }
   void set_retention_ms(std::uint64_t ms) { retention_ms_.store(ms, std::memory_order_relaxed); }
+  // Advance() does not pass `hold` unless that is zero.
+  void set_hold(Timestamp hold) { hold_.store(hold ? hold.value() : UINT64_MAX); }
 
   // Moves it as far as the group's time `now` allows, and never back. It does not pass `resolved`,
   // the timestamp below all intents, because reads that do not wait for an intent read there.
@@ -41,6 +43,7 @@ class SafePoint {
   const GroupId group_;
   const ReaderHorizon& readers_;
   std::atomic<std::uint64_t> retention_ms_;
+  std::atomic<std::uint64_t> hold_{UINT64_MAX};
   std::atomic<std::uint64_t> value_{0};
 };
 

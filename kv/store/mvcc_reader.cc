@@ -6,9 +6,12 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "kv/engine/table_profile.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/row_block.h"
 #include "kv/format/txn_rows.h"
 #include "kv/format/version_codec.h"
+#include "kv/mvcc/export.h"
 #include "kv/mvcc/history.h"
 #include "kv/mvcc/page_builder.h"
 
@@ -187,6 +190,47 @@ StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::
   page.complete_since = safe_point_.value();
   RETURN_IF_ERROR(ReadHistory(*rows, encoded, request, page));
   RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key's history")));
+  return page;
+}
+
+StatusOr<ExportPage> MvccReader::Export(const ExportRequest& request, Store::InTheWay obstacle) {
+  ASSIGN_OR_RETURN(ExportPage page, ExportRows(request, obstacle));
+  if (page.rows > 0) page.block = CompressBlock(page.block);
+  return page;
+}
+
+StatusOr<ExportPage> MvccReader::ExportRows(const ExportRequest& request,
+                                            Store::InTheWay obstacle) {
+  if (!request.as_of || request.start >= request.end || obstacle == nullptr) {
+    return Error(Reason::kBadRequest, "an export needs a timestamp and a span that is not empty");
+  }
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  const ShardRange& range = engine_.range();
+  if (range.frozen || !range.Contains(request.start)) return NotOwned();
+  std::string end = range.end.empty() ? request.end : std::min(request.end, range.end);
+  std::optional<Obstacle> intent = locks_.IntentIn(request.start, end, request.as_of);
+  if (intent && !Planted(Plant::kBackupSkipsIntents)) {
+    if (intent->key <= request.start) {
+      *obstacle = std::move(intent);
+      return Locked(**obstacle);
+    }
+    end = intent->key;
+  }
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  options.fill_cache = false;
+  const rocksdb::Slice upper(end);
+  options.iterate_upper_bound = &upper;
+  // An incremental export skips old tables, unless they delete stale rows of other tables.
+  options.table_filter = [since = request.since](const rocksdb::TableProperties& table) {
+    const TableProfile profile = ProfileOf(table);
+    return !profile.recorded || profile.newest > since || table.num_deletions > 0;
+  };
+  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  ExportPage page{.resume = end, .complete_since = safe_point_.value()};
+  RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
+  RETURN_IF_ERROR(engine_.LocateCorruption(ExportPageOf(*rows, request, page)));
   return page;
 }
 

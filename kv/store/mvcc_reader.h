@@ -52,8 +52,12 @@ class MvccReader {
   StatusOr<ScanPage> Scan(const ScanRequest& request, Store::InTheWay obstacle);
   StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request, Store::InTheWay obstacle);
   StatusOr<AggregatePage> Aggregate(const AggregateRequest& asked, Store::InTheWay obstacle);
+  StatusOr<ExportPage> Export(const ExportRequest& request, Store::InTheWay obstacle);
 
  private:
+  // Export() without the compression, which needs no lock.
+  StatusOr<ExportPage> ExportRows(const ExportRequest& request, Store::InTheWay obstacle);
+
   // How often a read is repeated because of concurrent writes or garbage collection.
   static constexpr int kRetriesMax = 8;
 

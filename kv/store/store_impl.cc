@@ -15,6 +15,7 @@
 #include "kv/store.h"
 #include "kv/store/checkpoints.h"
 #include "kv/store/flusher.h"
+#include "kv/store/ingester.h"
 #include "kv/store/mvcc_reader.h"
 #include "kv/store/range_ops.h"
 #include "kv/store/size_tracker.h"
@@ -94,6 +95,9 @@ class StoreImpl final : public Store {
   StatusOr<AggregatePage> Aggregate(const AggregateRequest& request, InTheWay obstacle) override {
     return reader_.Aggregate(request, obstacle);
   }
+  StatusOr<ExportPage> Export(const ExportRequest& request, InTheWay obstacle) override {
+    return reader_.Export(request, obstacle);
+  }
   StatusOr<HistoryPage> History(const HistoryRequest& request, InTheWay obstacle) override {
     return reader_.History(request, obstacle);
   }
@@ -142,6 +146,7 @@ class StoreImpl final : public Store {
   void SetRetention(std::chrono::milliseconds retention) override {
     safe_point_.set_retention_ms(static_cast<std::uint64_t>(retention.count()));
   }
+  void SetHold(Timestamp hold) override { safe_point_.set_hold(hold); }
   StatusOr<bool> CollectSlice(VacuumPass& pass) override { return VacuumNextSlice(engine_, pass); }
 
  private:
@@ -171,6 +176,7 @@ class StoreImpl final : public Store {
   Checkpoints checkpoints_{engine_, applied_, flusher_};
   RangeOps range_ops_{options_, engine_, caches_,  locks_,   applied_,
                       applier_, sizes_,  flusher_, &EngineOf};
+  Ingester ingester_{engine_, caches_, locks_, applied_, applier_, flusher_};
 };
 
 StatusOr<std::unique_ptr<Store>> Store::Open(const StoreOptions& options,
@@ -221,8 +227,9 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   std::size_t committed = 0;
   Status status;
   while (status.ok() && committed < entries.size()) {
-    if (entries[committed].entry.kind == raft::EntryKind::kControl) {
-      status = range_ops_.Apply(entries[committed]);
+    if (raft::AppliedEntry& next = entries[committed]; IsAppliedAlone(next.entry)) {
+      status = next.entry.kind == raft::EntryKind::kControl ? range_ops_.Apply(next)
+                                                            : ingester_.Apply(next);
       if (status.ok()) ++committed;
     } else {
       status = applier_.ApplyCommands(entries, committed);

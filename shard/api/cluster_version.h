@@ -20,10 +20,13 @@ inline constexpr ClusterVersion kFirstClusterVersion{1};
 inline constexpr ClusterVersion kVerifiedPeersVersion{2};
 // Directory rows and the bodies of most peer calls are Protocol Buffers messages.
 inline constexpr ClusterVersion kProtobufVersion{3};
-inline constexpr ClusterVersion kNewestClusterVersion = kProtobufVersion;
+// Backup and restore: their jobs, exports and ingestions.
+inline constexpr ClusterVersion kBackupVersion{4};
+inline constexpr ClusterVersion kNewestClusterVersion = kBackupVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kBackupVersion) return "0.4.0";
   if (version >= kProtobufVersion) return "0.3.0";
   return version == kVerifiedPeersVersion ? "0.2.0" : "0.1.0";
 }

@@ -21,6 +21,7 @@
 #include "base/function.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "kv/types/export.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
 #include "kv/types/txn_types.h"
@@ -75,6 +76,11 @@ struct HistoryCall {
   kv::HistoryRequest request;
 };
 
+// Needs cluster version 4.
+struct ExportCall {
+  kv::ExportRequest request;
+};
+
 // What the anchor, an encoded key, has of a transaction (kv/txn).
 struct TxnRecordCall {
   std::string anchor;
@@ -95,11 +101,11 @@ struct UnlockCall {
 //
 // Each alternative has a description in shard/request/request_kinds.h.
 using GatewayCall = std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall,
-                                 TxnRecordCall, UnlockCall, HistoryCall>;
+                                 TxnRecordCall, UnlockCall, HistoryCall, ExportCall>;
 
 using GatewayResult =
     std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
-                 kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage>;
+                 kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage, kv::ExportPage>;
 
 // Who may answer a read.
 enum class ReadBy : std::uint8_t {

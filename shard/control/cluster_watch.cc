@@ -77,7 +77,9 @@ ClusterView ClusterWatch::View(const DirectoryImage& image, const std::set<NodeI
     NodeView& one = view.nodes.emplace_back(ViewOf(node, gossip.Find(id), now));
     if (!registered.contains(id)) one.record.role = NodeRole::kDecommissioned;
   }
-  for (const auto& [id, job] : image.jobs()) view.jobs.push_back(job);
+  for (const auto& [id, job] : image.jobs()) {
+    if (!job.archive) view.jobs.push_back(job);
+  }
   std::erase_if(led_, [&](const auto& one) { return image.Find(one.first) == nullptr; });
   std::erase_if(watched_, [&](const auto& one) { return image.Find(one.first) == nullptr; });
   for (const auto& [group, descriptor] : image.shards()) {

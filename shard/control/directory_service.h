@@ -48,10 +48,11 @@ class DirectoryService {
   // removal continues.
   Task<Status> Decommission(NodeId node, MonoTime deadline);
 
- private:
+  // The edit that the call asks for, given the nodes' liveness and capacity. Any thread.
   StatusOr<DirectoryEdit> PlanEdit(const DirectoryCall& call, const DirectoryImage& image,
                                    DirectoryAnswer& answer) const;
 
+ private:
   const std::uint32_t replicas_max_;
   const World world_;
 };

@@ -73,7 +73,8 @@ void JobRunner::Look() {
   if (!world_.leads() || world_.scope->stopping()) return;
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   for (const auto& [id, job] : image->jobs()) {
-    if (!Ended(job) && running_.insert(id).second) world_.scope->Spawn(Run(id));
+    // BackupHost drives backups and restores.
+    if (!Ended(job) && !job.archive && running_.insert(id).second) world_.scope->Spawn(Run(id));
   }
 }
 
@@ -124,6 +125,9 @@ Task<JobRunner::Step> JobRunner::Do(JobRecord job) {
       Step step = co_await DoDrain(std::move(job));
       co_return step;
     }
+    case JobKind::kBackup:
+    case JobKind::kRestore:
+      break;
   }
   co_return End(JobState::kFailed, "this release does not support this kind of job");
 }

@@ -51,6 +51,8 @@ struct KeyspaceDescriptor {
   ReplicationPolicy replication = {};
   // Learners per shard that the balancer places, beside those that were placed by hand.
   std::uint32_t learners = 0;
+  // A restore is filling it, and it takes no requests from clients yet.
+  bool restoring = false;
 
   bool operator==(const KeyspaceDescriptor&) const = default;
 };
@@ -119,6 +121,8 @@ enum class JobKind : std::uint8_t {
   kMove = 3,
   kDrain = 4,
   kDropKeyspace = 5,
+  kBackup = 6,
+  kRestore = 7,
 };
 
 enum class JobState : std::uint8_t {
@@ -127,6 +131,32 @@ enum class JobState : std::uint8_t {
   kDone = 3,
   kCancelled = 4,
   kFailed = 5,
+};
+
+// The state of a backup or restore job (shard/backup/README.md).
+struct ArchiveJob {
+  // The random id of the backup location, and its name for people. It holds no credentials.
+  std::uint64_t archive = 0;
+  std::string location = {};
+  // The keyspaces that are backed up or restored into. In a backup, none means all.
+  std::vector<std::string> keyspaces = {};
+  // Their safe points do not pass this timestamp; zero if they are not held.
+  Timestamp hold = {};
+  // A random number of the run that drives the job, and its last sign of life; zero if none does.
+  std::uint64_t owner = 0;
+  Timestamp heartbeat = {};
+  // The newest complete backup, or the point in time that is restored.
+  Timestamp timestamp = {};
+  // The period of a continuous backup, and its throttle in bytes per second.
+  Duration every = {};
+  std::uint64_t rate = 0;
+  // A restore has ingested everything before `key` in pass `pass` of the plan with this checksum.
+  // The checksum is zero until the targets are known to be empty.
+  std::uint32_t plan = 0;
+  std::uint32_t pass = 0;
+  std::string key = {};
+
+  bool operator==(const ArchiveJob&) const = default;
 };
 
 // What a running job is about to do is `step`; each step can be repeated.
@@ -147,6 +177,7 @@ struct JobRecord {
   Timestamp updated;
   bool learner = false;   // kMove: `to` becomes one, and stays one
   bool promotes = false;  // kMove: `to` was a learner before, and stays one if this is cancelled
+  std::optional<ArchiveJob> archive = {};  // kBackup, kRestore
 
   bool operator==(const JobRecord&) const = default;
 };

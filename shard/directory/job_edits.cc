@@ -93,6 +93,21 @@ bool Ended(const JobRecord& job) {
   return job.state != JobState::kRunning && job.state != JobState::kCancelling;
 }
 
+DirectoryEdit BeginJob(const DirectoryImage& image, JobRecord job, Timestamp now) {
+  return Begin(image, std::move(job), image.counters(), now);
+}
+
+Timestamp HoldOn(const DirectoryImage& image, std::string_view keyspace) {
+  Timestamp oldest;
+  for (const auto& [id, job] : image.jobs()) {
+    if (!job.archive || !job.archive->hold || Ended(job)) continue;
+    const std::vector<std::string>& names = job.archive->keyspaces;
+    if (!names.empty() && std::ranges::find(names, keyspace) == names.end()) continue;
+    if (!oldest || job.archive->hold < oldest) oldest = job.archive->hold;
+  }
+  return oldest;
+}
+
 const JobRecord* JobAbout(const DirectoryImage& image, GroupId group) {
   for (const auto& [id, job] : image.jobs()) {
     if (!Ended(job) && (job.group == group || job.other == group)) return &job;
@@ -193,6 +208,12 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
 
 StatusOr<DirectoryEdit> BeginDrop(const DirectoryImage& image, const DropKeyspaceCall& call,
                                   Timestamp now) {
+  if (const auto* found = image.FindKeyspace(call.name); found != nullptr && found->restoring) {
+    return Error(Reason::kBackupBusy,
+                 fmt::format("keyspace {} is being restored: cancel that job (`kvctl job list`), "
+                             "which also removes the keyspace",
+                             call.name));
+  }
   ASSIGN_OR_RETURN(DirectoryEdit drop, BeginDropKeyspace(image, call.name));
   if (drop.empty()) return drop;
   JobRecord job;

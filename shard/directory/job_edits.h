@@ -54,4 +54,9 @@ StatusOr<DirectoryEdit> CancelJob(const DirectoryImage& image, JobId job, Timest
 // The record as it now is; nothing when the directory's has ended already.
 DirectoryEdit UpdateJob(const DirectoryImage& image, JobRecord job, Timestamp now);
 
+// Adds `job` with the id `image.counters().next_job`.
+DirectoryEdit BeginJob(const DirectoryImage& image, JobRecord job, Timestamp now);
+// The oldest timestamp at which a backup or restore holds back the keyspace's vacuum, or zero.
+Timestamp HoldOn(const DirectoryImage& image, std::string_view keyspace);
+
 }  // namespace flotilla

@@ -132,7 +132,19 @@ class Locator {
 
 }  // namespace
 
+Status CheckBackupVersion(const DirectoryImage& image) {
+  if (image.cluster_version() >= kBackupVersion) return absl::OkStatus();
+  return Error(Reason::kVersionMismatch,
+               fmt::format("backup and restore need cluster version {}, and this cluster is at {}: "
+                           "upgrade all nodes, then run `kvctl upgrade finalize`",
+                           kBackupVersion.value(), image.cluster_version().value()));
+}
+
 Location Locate(const DirectoryImage& image, const GatewayRequest& request) {
+  if (std::holds_alternative<ExportCall>(request.call)) {
+    if (Status refused = CheckBackupVersion(image); !refused.ok())
+      return Failed(std::move(refused));
+  }
   const Locator locate(image);
   return std::visit(
       [&]<class Call>(const Call& call) { return locate(RequestTraits<Call>::Target(call)); },

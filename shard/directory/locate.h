@@ -17,4 +17,7 @@ struct Location {
 // data group, which answers or says who knows better.
 Location Locate(const DirectoryImage& image, const GatewayRequest& request);
 
+// VERSION_MISMATCH unless the cluster version allows backup and restore.
+Status CheckBackupVersion(const DirectoryImage& image);
+
 }  // namespace flotilla

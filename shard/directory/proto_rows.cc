@@ -31,6 +31,21 @@ void StoreReplication(const ReplicationPolicy& policy, internal::RowReplication&
   out.set_refuse_at_bound(policy.lag_max.refuse);
 }
 
+void StoreArchiveJob(const ArchiveJob& job, internal::ArchiveJobRow& out) {
+  out.set_archive_id(job.archive);
+  out.set_location(job.location);
+  for (const std::string& name : job.keyspaces) out.add_keyspaces(name);
+  out.set_hold_timestamp(job.hold.value());
+  out.set_owner(job.owner);
+  out.set_heartbeat_timestamp(job.heartbeat.value());
+  out.set_timestamp(job.timestamp.value());
+  out.set_every_ns(static_cast<std::uint64_t>(job.every.count()));
+  out.set_bytes_per_second(job.rate);
+  out.set_plan_checksum(job.plan);
+  out.set_pass(job.pass);
+  out.set_key(job.key);
+}
+
 std::string SerializeStoredRow(const internal::StoredRow& row) {
   return static_cast<char>(kProtoRowFormat) + row.SerializeAsString();
 }
@@ -71,7 +86,8 @@ class ProtoRowReader {
             .retention = ReadDuration(in.retention_ns()),
             .dropping = in.dropping(),
             .replication = Read(in.replication()),
-            .learners = in.learners()};
+            .learners = in.learners(),
+            .restoring = in.restoring()};
   }
 
   ShardDescriptor Read(const internal::ShardRow& in) {
@@ -98,9 +114,25 @@ class ProtoRowReader {
             .role = ReadEnum(in.role(), NodeRole::kDecommissioned)};
   }
 
+  ArchiveJob Read(const internal::ArchiveJobRow& in) {
+    return {.archive = in.archive_id(),
+            .location = in.location(),
+            .keyspaces = {in.keyspaces().begin(), in.keyspaces().end()},
+            .hold = Timestamp(in.hold_timestamp()),
+            .owner = in.owner(),
+            .heartbeat = Timestamp(in.heartbeat_timestamp()),
+            .timestamp = Timestamp(in.timestamp()),
+            .every = ReadDuration(in.every_ns()),
+            .rate = in.bytes_per_second(),
+            .plan = in.plan_checksum(),
+            .pass = in.pass(),
+            .key = in.key()};
+  }
+
   JobRecord Read(const internal::JobRow& in) {
+    valid_ = valid_ && in.has_archive() == (in.kind() >= internal::JobRow::KIND_BACKUP);
     return {.id = JobId(in.id()),
-            .kind = ReadEnum(in.kind(), JobKind::kDropKeyspace),
+            .kind = ReadEnum(in.kind(), JobKind::kRestore),
             .state = ReadEnum(in.state(), JobState::kFailed),
             .step = in.step(),
             .group = GroupId(in.group_id()),
@@ -114,7 +146,8 @@ class ProtoRowReader {
             .created = Timestamp(in.created_timestamp()),
             .updated = Timestamp(in.updated_timestamp()),
             .learner = in.learner(),
-            .promotes = in.promotes()};
+            .promotes = in.promotes(),
+            .archive = in.has_archive() ? std::optional(Read(in.archive())) : std::nullopt};
   }
 
   static Counters Read(const internal::CountersRow& in) {
@@ -180,6 +213,7 @@ std::string EncodeProtoRow(const KeyspaceDescriptor& keyspace) {
   out.set_dropping(keyspace.dropping);
   StoreReplication(keyspace.replication, *out.mutable_replication());
   out.set_learners(keyspace.learners);
+  out.set_restoring(keyspace.restoring);
   return SerializeStoredRow(row);
 }
 
@@ -231,6 +265,7 @@ std::string EncodeProtoRow(const JobRecord& job) {
   out.set_updated_timestamp(job.updated.value());
   out.set_learner(job.learner);
   out.set_promotes(job.promotes);
+  if (job.archive) StoreArchiveJob(*job.archive, *out.mutable_archive());
   return SerializeStoredRow(row);
 }
 

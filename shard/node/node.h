@@ -29,6 +29,7 @@
 #include "shard/api/replica_lag.h"
 #include "shard/api/transactions.h"
 #include "shard/api/vacuum_report.h"
+#include "shard/backup/backups.h"
 #include "shard/control/replica_capacity.h"
 #include "shard/directory/calls.h"
 #include "shard/directory/image.h"
@@ -52,6 +53,12 @@ struct World {
   std::uint64_t seed = 1;
   // See kv::StoreOptions.
   bool inline_background_work = false;
+  // The simulator has smaller chunks and less memory for backups.
+  BackupOptions backup;
+  // Opens the S3 locations of backups. Any thread.
+  archive::StoreOpener open_store = [](const archive::S3Location&) {
+    return Error(Reason::kUnimplemented, "this node cannot access S3");
+  };
 };
 
 struct NodeOptions {
@@ -133,6 +140,14 @@ struct GroupInfo {
   std::optional<ReplicationPolicy> replication;  // that this node goes by as the group's leader
 };
 
+// A continuous backup of the cluster.
+struct BackupLag {
+  JobId job;
+  Duration every{};
+  // The age of its newest complete backup.
+  Duration lag{};
+};
+
 struct NodeInfo {
   NodeId node;
   ClusterId cluster;
@@ -147,6 +162,7 @@ struct NodeInfo {
   std::string binary_version;
   ClusterVersion cluster_version;  // Zero until the node is a member.
   NodeHealth health;
+  std::vector<BackupLag> backups;
 };
 
 class Node {
@@ -163,6 +179,7 @@ class Node {
 
   virtual Gateway& gateway() = 0;
   virtual Transactions& transactions() = 0;
+  virtual Backups& backups() = 0;
   // Of transactions, in the groups that this node leads; any thread.
   virtual std::vector<LockInfo> Locks(std::size_t count) const = 0;
   // The last ones whose victims waited here, oldest first; any thread.

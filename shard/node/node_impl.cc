@@ -3,11 +3,13 @@
 #include <rocksdb/rate_limiter.h>
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <set>
 #include <utility>
 
+#include "base/timestamp.h"
 #include "shard/datadir/disk_work.h"
 #include "shard/node/group_info.h"
 #include "shard/replica/replica_upkeep.h"
@@ -26,6 +28,17 @@ gossip::Profile GossipProfileOf(const NodeOptions& options) {
     profile.labels[kReplicasMaxLabel] = std::to_string(limit);
   }
   return profile;
+}
+
+std::vector<BackupLag> BackupLagsOf(const DirectoryImage& image, std::chrono::microseconds now) {
+  std::vector<BackupLag> lags;
+  for (const auto& [id, job] : image.jobs()) {
+    if (job.state != JobState::kRunning || !job.archive || job.archive->every == Duration(0))
+      continue;
+    const Duration lag = now - std::chrono::milliseconds(MillisecondsOf(job.archive->timestamp));
+    lags.push_back({.job = id, .every = job.archive->every, .lag = std::max(lag, Duration(0))});
+  }
+  return lags;
 }
 
 AdminRequest AdminRequestFor(AdminVerb verb, GroupId group, NodeId node = {}) {
@@ -142,7 +155,9 @@ void NodeImpl::StopParts(Closure done) {
   editor_->Stop();
   // The tasks of transactions end when their requests have responses, which they now have.
   txns_->registry().Stop([this, done = std::move(done)]() mutable {
-    control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+    backups_->Stop([this, done = std::move(done)]() mutable {
+      control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+    });
   });
 }
 
@@ -203,6 +218,7 @@ void NodeImpl::OnClusterVersion(ClusterVersion active) {
 void NodeImpl::OnDirectoryChange() {
   membership_.versions->Follow();
   editor_->OnChange();
+  backups_->OnDirectoryChange();
   router_->OnDirectoryChange();
   hosting_.provisioner->FoundNewShards();
   hosting_.remover->RemoveStale(/*force=*/false);
@@ -252,6 +268,7 @@ void NodeImpl::Housekeep(bool full) {
     ReviewFollowers(replica);
   }
   txns_->Sweep();
+  backups_->Poll();
   hosting_.resources->RelieveLog();
 }
 
@@ -294,6 +311,7 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   info.binary_version = options_.binary_version;
   if (identity.member()) info.cluster_version = membership_.versions->active();
   info.health = Health();
+  info.backups = BackupLagsOf(*directory_.image(), oracle_->store_clock().WallNow());
   const auto complete = [this](GroupInfo& group) {
     const NodeId leader = group.core.leader;
     group.leader_address = AddressForClients(leader, addresses_.AddressOf(leader));

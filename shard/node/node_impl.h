@@ -28,6 +28,7 @@
 #include "shard/admin/departure_monitor.h"
 #include "shard/admin/peer_discovery.h"
 #include "shard/api/node_lifecycle.h"
+#include "shard/backup/backup_host.h"
 #include "shard/control/control_plane.h"
 #include "shard/control/directory_reporter.h"
 #include "shard/control/directory_service.h"
@@ -78,6 +79,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void Stop(Duration grace, Closure done) override;
   Gateway& gateway() override { return *router_; }
   Transactions& transactions() override { return txns_->registry(); }
+  Backups& backups() override { return *backups_; }
   std::vector<LockInfo> Locks(std::size_t count) const override { return txns_->Locks(count); }
   std::vector<FoundDeadlock> Deadlocks() const override { return txns_->lock_watch().Deadlocks(); }
   bool Ready() const override;
@@ -173,6 +175,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void MakeDiscovery();
   void MakeManagement();
   void MakeGc(MonoTime start);
+  void MakeBackups();
 
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
@@ -246,6 +249,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   MembershipParts membership_;
   ManagementParts management_;
   std::unique_ptr<GcCoordinator> gc_;
+  std::unique_ptr<BackupHost> backups_;
 };
 
 }  // namespace flotilla

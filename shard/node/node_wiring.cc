@@ -90,6 +90,7 @@ Status NodeImpl::OpenData() {
   MakeDiscovery();
   MakeManagement();
   MakeGc(start);
+  MakeBackups();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -442,6 +443,26 @@ void NodeImpl::MakeManagement() {
                               .sampler = management_.sampler.get(),
                               .control_plane = management_.control_plane.get(),
                               .on_sample = [this] { gc_->Poll(); }});
+}
+
+void NodeImpl::MakeBackups() {
+  const auto create_keyspace = [this](const DirectoryImage& image, const KeyspaceSpec& spec) {
+    DirectoryAnswer answer;
+    return management_.service->PlanEdit(CreateKeyspaceCall{spec}, image, answer);
+  };
+  MakePart(backups_, world_.backup,
+           {.executor = world_.executor,
+            .clock = world_.clock,
+            .calls = calls_.get(),
+            .gateway = router_.get(),
+            .directory = directory_.copy(),
+            .timestamps = &oracle_->client(),
+            .logger = world_.logger,
+            .seed = ~world_.seed,
+            .open_store = world_.open_store,
+            .create_keyspace = create_keyspace,
+            .cluster_id = [this] { return storage_.identity()->Get().cluster; },
+            .leads_directory = [this] { return replicas_.Leads(kDirectoryGroup); }});
 }
 
 void NodeImpl::MakeGc(MonoTime start) {

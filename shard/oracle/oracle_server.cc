@@ -66,9 +66,11 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
     });
     return;
   }
+  const Timestamp row = world_.row();
+  time_.FollowRaisedRow(row, now);
   const std::chrono::microseconds time = time_.Advance(wall, now);
   if (waiting_.empty() && !oracle_.WantsMore(time)) return;
-  const TimestampOracle::Move move = oracle_.NextMove(world_.row(), time);
+  const TimestampOracle::Move move = oracle_.NextMove(row, time);
   const Duration early = OracleTime::Of(move.from) - time;
   const bool skips = !oracle_.Continues(move.from) && early > Duration(0);
   moving_ = true;

@@ -51,6 +51,14 @@ class OracleTime {
     known_at_ = row && row == row_ ? row_seen_at_ : now;
   }
 
+  // A restore moves the row ahead, past the timestamps of its backup. The time follows such a row,
+  // which is further ahead than any oracle puts it, instead of waiting for it.
+  void FollowRaisedRow(Timestamp row, MonoTime now) {
+    if (Of(row) - Known(now) <= 2 * TimestampOracle::kAhead) return;
+    known_ = Of(row) - TimestampOracle::kAhead;
+    known_at_ = now;
+  }
+
   // A majority of the voters' clocks have reached `wall`.
   void Agreed(Wall wall, MonoTime now) {
     known_ = std::max<Duration>(Known(now), wall);

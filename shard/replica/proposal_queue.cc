@@ -23,6 +23,12 @@ constexpr std::size_t kRangesBytes = kEntryBytesMax / 8;
 // into the next entry.
 constexpr std::uint64_t kEntriesInFlight = 2;
 
+// How much of an entry the command uses up. An ingestion must be alone in its entry.
+std::size_t EntryBytesOf(std::string_view command) {
+  if (kv::IsIngestCommand(command)) return kEntryBytesMax + 1;
+  return std::max(command.size(), kv::DeletesRanges(command) ? kRangesBytes : 0);
+}
+
 bool IsTxnStep(const Ticket& write) { return kv::IsTxnCommand(write.command()); }
 
 // A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
@@ -123,8 +129,7 @@ void ProposalQueue::Propose(Timestamp first, std::uint64_t count, Duration behin
       Ticket& write = writes_.front();
       if (concurrency_.AdmitWrite(write)) {
         const std::string_view command = write.command();
-        const std::size_t size =
-            std::max(command.size(), kv::DeletesRanges(command) ? kRangesBytes : 0);
+        const std::size_t size = EntryBytesOf(command);
         if (!batch.empty() && bytes + size > kEntryBytesMax) break;
         if (write.batch->Begin(write.slot)) {
           bytes += size;

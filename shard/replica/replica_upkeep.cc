@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "shard/directory/job_edits.h"
 #include "shard/replica/replica.h"
 
 namespace flotilla {
@@ -38,6 +39,7 @@ void ApplyRetention(const DirectoryImage& image, Replica& replica) {
   const KeyspaceDescriptor* const keyspace =
       shard != nullptr ? image.Find(shard->keyspace) : nullptr;
   if (keyspace == nullptr) return;
+  replica.store().SetHold(HoldOn(image, keyspace->name));
   replica.store().SetRetention(
       std::chrono::duration_cast<std::chrono::milliseconds>(keyspace->retention));
 }

@@ -264,6 +264,39 @@ struct RequestTraits<HistoryCall> {
 };
 
 template <>
+struct RequestTraits<ExportCall> {
+  using Result = kv::ExportPage;
+  static constexpr bool kReadsStore = true;
+
+  static ExecutionPath Path(const ExportCall&) { return ExecutionPath::kRead; }
+  static EncodedKeyTarget<std::string_view> Target(const ExportCall& call) {
+    return {call.request.start};
+  }
+  static std::size_t Weight(const ExportCall& call) {
+    return call.request.start.size() + call.request.end.size();
+  }
+  static std::size_t BulkWeight(const ExportCall&) { return 0; }
+  static bool IsIdempotent(const ExportCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const ExportCall&) { return std::nullopt; }
+  static std::string SampleKey(const ExportCall&) { return {}; }
+  static std::size_t ResultWeight(const Result& page) { return page.block.size(); }
+  static bool Matches(const ExportCall& call, const Result& page) {
+    return page.resume > call.request.start && page.resume <= call.request.end;
+  }
+
+  static ReadView View(const ExportCall& call) {
+    return {kv::Consistency::kLinearizable, call.request.as_of, nullptr};
+  }
+  static ReadLength Length(const ExportCall& call) {
+    return call.request.throttled ? ReadLength::kThrottled : ReadLength::kLong;
+  }
+  static StatusOr<Result> Evaluate(const ExportCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    return store.Export(call.request, context.conflict);
+  }
+};
+
+template <>
 struct RequestTraits<TxnRecordCall> {
   using Result = TxnRecordResult;
   static constexpr bool kReadsStore = false;

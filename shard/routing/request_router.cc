@@ -199,10 +199,10 @@ Timestamp RequestRouter::Newest() const {
 }
 
 std::optional<kv::KeyspaceId> RequestRouter::FindKeyspace(std::string_view name) const {
-  if (name.empty()) return kv::kDefaultKeyspace;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
-  const KeyspaceDescriptor* found = image->FindKeyspace(name);
-  if (found != nullptr && !found->dropping) return found->id;
+  const KeyspaceDescriptor* found =
+      name.empty() ? image->Find(kv::kDefaultKeyspace) : image->FindKeyspace(name);
+  if (found != nullptr && !found->dropping && !found->restoring) return found->id;
   // Until the directory arrives, only the default keyspace is known to exist.
   if (image->keyspaces().empty()) return Gateway::FindKeyspace(name);
   return std::nullopt;

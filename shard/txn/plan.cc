@@ -37,7 +37,7 @@ Status Dropped(kv::KeyspaceId keyspace) {
 
 bool IsDropping(const std::string& key, const DirectoryImage& image) {
   const KeyspaceDescriptor* keyspace = image.Find(kv::KeyspaceOf(key));
-  return keyspace != nullptr && keyspace->dropping;
+  return keyspace != nullptr && (keyspace->dropping || keyspace->restoring);
 }
 
 // All items; ranges are cut where shards end.

@@ -9,6 +9,7 @@
 #include "kv/txn/locks.h"
 #include "kv/types/limits.h"
 #include "shard/wire/codec_parts.h"
+#include "shard/wire/export_codec.h"
 #include "shard/wire/framed_message.h"
 
 namespace flotilla {
@@ -68,6 +69,9 @@ struct CallWriter {
   void operator()(const UnlockCall& call) const {
     out.mutable_unlock()->set_key(call.key);
     out.mutable_unlock()->set_txn_id(call.txn.value());
+  }
+  void operator()(const ExportCall& call) const {
+    ToMessage(call.request, *out.mutable_export_span());
   }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
@@ -132,6 +136,9 @@ struct CallReader {
       case RequestMessage::kUnlock:
         out.call = UnlockCall{.key = in.unlock().key(), .txn = kv::TxnId(in.unlock().txn_id())};
         return true;
+      case RequestMessage::kExportSpan:
+        out.call = ExportCall{.request = FromMessage(in.export_span())};
+        return in.export_span().as_of() != 0 && in.export_span().start() < in.export_span().end();
       case RequestMessage::kHistory:
         return Read(in.history(), out.call.emplace<HistoryCall>());
       case RequestMessage::CALL_NOT_SET:
@@ -288,6 +295,10 @@ struct ResultWriter {
   void operator()(const TxnRecordResult& result) const {
     out.mutable_txn_record()->set_record(result.record ? kv::EncodeTxnRecord(*result.record) : "");
   }
+  void operator()(const kv::ExportPage& page) const {
+    ToMessage(page, *out.mutable_exported_page());
+    frame.AddPayload(page.block);
+  }
   void operator()(const kv::HistoryPage& page) const {
     ResponseMessage::History& history = *out.mutable_history();
     for (const kv::HistoryVersion& version : page.versions) {
@@ -359,6 +370,10 @@ struct ResultReader {
         const std::string& encoded = in.txn_record().record();
         auto& record = result.emplace<TxnRecordResult>().record;
         return encoded.empty() || kv::DecodeTxnRecord(encoded, record.emplace());
+      }
+      case ResponseMessage::kExportedPage: {
+        kv::ExportPage& page = result.emplace<kv::ExportPage>(FromMessage(in.exported_page()));
+        return frame.TakePayload(in.exported_page().block_bytes(), page.block);
       }
       case ResponseMessage::kHistory: {
         kv::HistoryPage& page = result.emplace<kv::HistoryPage>();

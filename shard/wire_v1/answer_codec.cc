@@ -114,6 +114,9 @@ struct AnswerEncoder {
     AppendPrefixed(out, result.record ? kv::EncodeTxnRecord(*result.record) : std::string());
   }
 
+  // The old form has no such kind, so a receiver would refuse the message.
+  void operator()(const kv::ExportPage&) const { out.push_back('\xff'); }
+
   void operator()(const kv::HistoryPage& page) const {
     Kind(AnswerKind::kHistory);
     AppendVarint(out, page.versions.size());

@@ -23,6 +23,7 @@ from harness import free_ports
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 REGION = "us-east-1"
+PARTS = ("master", "volume", "filer", "s3")
 START_TIMEOUT_SECONDS = 60
 PR_SET_PDEATHSIG = 1
 
@@ -52,8 +53,7 @@ class S3Server:
         self._weed = find_weed()
         self._temporary = tempfile.TemporaryDirectory(prefix="flotilla-s3-")
         self._directory = pathlib.Path(self._temporary.name)
-        names = [f"{part}.port{kind}" for part in ("master", "volume", "filer", "s3")
-                 for kind in ("", ".grpc")]
+        names = [f"{part}.port{kind}" for part in PARTS for kind in ("", ".grpc")]
         self._ports = dict(zip(names, free_ports(len(names))))
         self.endpoint = f"http://127.0.0.1:{self._ports['s3.port']}"
         self._user = self._identity("user", ["Read", "Write", "List"])

@@ -28,6 +28,7 @@ flotilla_test(list_check_test SOURCES list_check_test.cc DEPS flotilla_sim_list_
 flotilla_library(flotilla_sim_lib
   SOURCES
     administrator.cc
+    backup_watch.cc
     climate.cc
     disk_faults.cc
     drills.cc
@@ -43,10 +44,12 @@ flotilla_library(flotilla_sim_lib
     operator.cc
     ownership_watch.cc
     raft_watch.cc
+    rare_events.cc
     read_watch.cc
     register_check.cc
     roamer.cc
     shards_check.cc
+    sim_bucket.cc
     sim_cluster.cc
     sim_connector.cc
     sim_network.cc

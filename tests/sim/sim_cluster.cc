@@ -114,6 +114,8 @@ bool SimCluster::Start(int node) {
   world.logger = options_.logger;
   world.seed = random_.Next();
   world.inline_background_work = true;
+  world.backup = options_.backup;
+  world.open_store = [this](const archive::S3Location&) { return bucket_.Open(); };
   auto opened = Node::Open(OptionsOf(node), world);
   if (ReasonOf(opened.status()) == Reason::kVersionMismatch &&
       member.binary < kNewestClusterVersion) {

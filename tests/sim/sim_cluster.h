@@ -16,6 +16,7 @@
 #include "kv/engine/inline_env.h"
 #include "shard/node/node.h"
 #include "tests/sim/event_loop.h"
+#include "tests/sim/sim_bucket.h"
 #include "tests/sim/sim_connector.h"
 #include "tests/sim/sim_file_system.h"
 #include "tests/sim/sim_network.h"
@@ -35,6 +36,7 @@ class SimCluster {
     bool old_founders = false;
     ClusterVersion old_binary = kFirstClusterVersion;
     NodeOptions node;  // addresses, directories and joining are filled in
+    BackupOptions backup{.chunk_bytes = 512, .merge_memory_bytes = 1};
     std::shared_ptr<spdlog::logger> logger;
     // What stands between clients and a node; null: nothing.
     std::function<std::unique_ptr<Gateway>(Gateway* gateway)> before_gateway;
@@ -48,6 +50,8 @@ class SimCluster {
   ~SimCluster();
 
   int size() const { return static_cast<int>(members_.size()); }
+  // Every S3 location of every node leads here.
+  SimBucket& bucket() { return bucket_; }
   int founders() const { return options_.founders; }
   static ProcessId IdOf(int node) { return static_cast<ProcessId>(node) + 1; }
   static std::string AddressOf(int node) { return "n" + std::to_string(node + 1) + ":1"; }
@@ -151,6 +155,7 @@ class SimCluster {
 
   const Options options_;
   EventLoop* const loop_;
+  SimBucket bucket_{loop_, options_.seed};
   SimNetwork* const network_;
   Random random_;
   std::vector<Member> members_;

@@ -12,6 +12,7 @@
 
 #include "base/logger.h"
 #include "tests/sim/administrator.h"
+#include "tests/sim/backup_watch.h"
 #include "tests/sim/climate.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/list_load.h"
@@ -84,7 +85,8 @@ class Simulation {
         reads_({.keyspaces = Keyspaces(),
                 .drift_ppm_max = climate_.drift_ppm_max,
                 .seed = random_.Next()},
-               &loop_, &cluster_) {
+               &loop_, &cluster_),
+        backups_(&loop_, &cluster_, Keyspaces(), options.seed + 2) {
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
     if (climate_.leases && options.seed % 4 != 0) VaryLeaseSettings();
     // Only with sane clocks can TimestampWatch tell whether keys expire early.
@@ -115,6 +117,7 @@ class Simulation {
     transactions_.Start();
     lists_.Start();
     reads_.Start();
+    if (backs_up()) backups_.Start();
     operator_.Start();
     if (options_.faults) nemesis_.Start();
     if (climate_.sharded) administrator_.Start();
@@ -153,6 +156,8 @@ class Simulation {
       };
     }
     Apply(climate_, options.node);
+    options.backup = {.chunk_bytes = 8 << 10,
+                      .merge_memory_bytes = options_.seed % 8 == 1 ? 1u : 64u << 10};
     return options;
   }
 
@@ -195,6 +200,18 @@ class Simulation {
     return options_.seed % 3 == 0 && climate_.snapshot_bytes_per_second_max >= kAmple;
   }
 
+  bool backs_up() const { return options_.seed % 4 == 1; }
+
+  // A last backup and restore run beside the workloads, and leave no job behind.
+  bool EndBackups() {
+    if (!backs_up()) return true;
+    const std::uint64_t compared = backups_.compared();
+    Await(
+        "a restore after healing", [&] { return backups_.compared() > compared; }, kMembersWithin);
+    backups_.End();
+    return Await("backups to end", [this] { return backups_.idle(); }, kMembersWithin);
+  }
+
   bool MakeLoose() {
     const bool refuse = options_.seed % 2 == 0;
     std::optional<DirectoryAnswer> made;
@@ -234,6 +251,7 @@ class Simulation {
     if (failure_.empty()) failure_ = long_reader_.failure();
     if (failure_.empty()) failure_ = losses_.failure();
     if (failure_.empty()) failure_ = reads_.failure();
+    if (failure_.empty()) failure_ = backups_.failure();
   }
 
   // Nodes hear of a transaction before anything goes that it reads, and it may hold that up.
@@ -247,9 +265,9 @@ class Simulation {
     const MonoTime end = loop_.now() + within;
     while (failure_.empty() && !condition()) {
       if (loop_.now() >= end) {
-        failure_ = fmt::format("no progress: waited {} s for {}{}",
-                               static_cast<double>(within.count()) / 1e9, what,
-                               administrator_.Describe() + disorder_ + operator_.Describe());
+        failure_ = fmt::format(
+            "no progress: waited {} s for {}{}", static_cast<double>(within.count()) / 1e9, what,
+            administrator_.Describe() + disorder_ + operator_.Describe() + backups_.Describe());
       }
       loop_.RunFor(kSlice);
       NoteFailure();
@@ -274,8 +292,10 @@ class Simulation {
     nemesis_.Heal();
     operator_.End();
     administrator_.End();
+    backups_.Heal();
     if (!AwaitMembers() ||
         !Await("all nodes to be ready after healing", [this] { return AllReady(); }) ||
+        (backs_up() && !Finalize()) || !EndBackups() ||
         !Await(
             "jobs to end after healing", [this] { return administrator_.Settled(); },
             kJobsWithin)) {
@@ -511,6 +531,7 @@ class Simulation {
     result.rare.lost_writes = losses_.lost();
     result.rare.loose_leaders = losses_.leaders_lost();
     result.rare.vacuums = counts_->vacuums;
+    result.rare.restores = backups_.compared();
     result.rare.drills = counts_->drills;
     result.rare.collected = counts_->collected;
     result.rare.long_reads = long_reader_.looks();
@@ -538,37 +559,13 @@ class Simulation {
   LongReader long_reader_;
   LossWatch losses_;
   ReadWatch reads_;
+  BackupWatch backups_;
   const std::shared_ptr<RareEvents> counts_ = std::make_shared<RareEvents>();
   std::string disorder_;
   std::string failure_;
 };
 
 }  // namespace
-
-RareEvents& RareEvents::operator+=(const RareEvents& other) {
-  leaders += other.leaders;
-  timestamps += other.timestamps;
-  rejections += other.rejections;
-  snapshots += other.snapshots;
-  member_changes += other.member_changes;
-  stopped_themselves += other.stopped_themselves;
-  refused_for_room += other.refused_for_room;
-  jobs += other.jobs;
-  passes += other.passes;
-  snapshot_reads += other.snapshot_reads;
-  transactions += other.transactions;
-  totals += other.totals;
-  lists += other.lists;
-  loose_writes += other.loose_writes;
-  lost_writes += other.lost_writes;
-  loose_leaders += other.loose_leaders;
-  vacuums += other.vacuums;
-  collected += other.collected;
-  drills += other.drills;
-  long_reads += other.long_reads;
-  follower_reads += other.follower_reads;
-  return *this;
-}
 
 SimulationResult RunSimulation(const SimulationOptions& options) {
   return Simulation(options).Run();

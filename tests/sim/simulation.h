@@ -45,6 +45,7 @@ struct RareEvents {
   std::uint64_t long_reads = 0;          // of a transaction that lasts
   std::uint64_t follower_reads = 0;      // of the newest, of sessions, and bounded
   std::uint64_t drills = 0;              // broken links and copies of nodes
+  std::uint64_t restores = 0;            // that were compared with a snapshot
 
   RareEvents& operator+=(const RareEvents& other);
 };

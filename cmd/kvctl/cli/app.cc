@@ -110,6 +110,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddLockCommands(*app, session);
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
+  AddBackupCommands(*app, session);
   AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);
   AddNodeCommands(*app, session);

@@ -30,6 +30,8 @@ void AddLockCommands(CLI::App& app, Session& session);        // lock
 void AddHistoryCommand(CLI::App& app, Session& session);      // history
 void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
 void AddStatusCommand(CLI::App& app, Session& session);       // status
+void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
+void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune
 void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot
 void AddNodeCommands(CLI::App& app, Session& session);        // node, timestamp

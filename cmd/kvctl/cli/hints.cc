@@ -82,6 +82,11 @@ std::string HintFor(const Status& status) {
       return "a shard is being split, merged or moved: retry shortly";
     case Reason::kMembershipRefused:
       return "check `kvctl status` for lagging nodes and `kvctl job list` for changes in progress";
+    case Reason::kBackupDamaged:
+      return "`kvctl backup verify` names all damaged files; `kvctl backup create --full` makes a "
+             "backup that needs none of them";
+    case Reason::kDestinationFull:
+      return "free space there, then run the command again to resume";
     case Reason::kVersionMismatch:
       return "`kvctl upgrade status` shows the release of every node";
     case Reason::kInternal:

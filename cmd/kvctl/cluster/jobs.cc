@@ -33,6 +33,10 @@ std::string Describe(const v1::Job& job) {
       return fmt::format("drain n{}", job.from_node_id());
     case v1::JOB_KIND_DROP_KEYSPACE:
       return fmt::format("drop keyspace {}", job.keyspace_id());
+    case v1::JOB_KIND_BACKUP:
+      return "back up";
+    case v1::JOB_KIND_RESTORE:
+      return "restore";
     default:
       return "something that this kvctl does not know";
   }

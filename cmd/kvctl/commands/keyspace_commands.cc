@@ -15,6 +15,11 @@
 namespace flotilla::kvctl {
 namespace {
 
+std::string StateOfKeyspace(const v1::Keyspace& keyspace) {
+  if (keyspace.dropping()) return "dropping";
+  return keyspace.restoring() ? "restoring" : "open";
+}
+
 using Stub = v1::Directory::Stub;
 
 struct KeyspaceFlags {
@@ -85,7 +90,8 @@ JsonObject ToJson(const v1::Keyspace& keyspace) {
       .Raw("apart", apart.str())
       .Raw("require", require.str())
       .Number64("retention_seconds", static_cast<std::uint64_t>(keyspace.retention().seconds()))
-      .Bool("dropping", keyspace.dropping());
+      .Bool("dropping", keyspace.dropping())
+      .Bool("restoring", keyspace.restoring());
 }
 
 void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
@@ -99,7 +105,7 @@ void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
   Table table({"name", "partitioning", ">shards", ">replicas", "replication", "apart", "require",
                "retention", "state"});
   for (const v1::Keyspace& keyspace : found.keyspaces()) {
-    const std::string state = keyspace.dropping() ? "dropping" : "open";
+    const std::string state = StateOfKeyspace(keyspace);
     if (format == Format::kPlain) {
       session.PrintLine(fmt::format("{}\t{}\t{}\t{}\t{}", keyspace.name(), PartitioningOf(keyspace),
                                     keyspace.shards(), keyspace.replicas(), state));
@@ -147,7 +153,7 @@ Status ShowKeyspace(Session& session, const std::string& name) {
   table.Add({"require", RequireOf(keyspace)});
   table.Add(
       {"retention", HumanSeconds(static_cast<std::uint64_t>(keyspace.retention().seconds()))});
-  table.Add({"state", keyspace.dropping() ? "dropping" : "open"});
+  table.Add({"state", StateOfKeyspace(keyspace)});
   session.Print(table.Render(session.Color()));
   return absl::OkStatus();
 }

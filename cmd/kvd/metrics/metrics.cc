@@ -391,6 +391,14 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
             "Asynchronously replicated writes that were lost in a failover and are saved on this "
             "node (see `kvctl lost-writes`)",
             static_cast<double>(node.lost_writes.writes));
+  for (const BackupLag& backup : node.backups) {
+    const MetricLabels labels = {{"backup_job", std::to_string(backup.job.value())}};
+    out.Gauge("flotilla_backup_lag_seconds",
+              "Age of the newest complete backup of a continuous backup job", InSeconds(backup.lag),
+              labels);
+    out.Gauge("flotilla_backup_period_seconds", "Period of a continuous backup job",
+              InSeconds(backup.every), labels);
+  }
   AddSyncLatency(out, node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines that were dropped because the output was blocked or failed",

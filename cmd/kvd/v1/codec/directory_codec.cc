@@ -74,6 +74,7 @@ void Encode(const KeyspaceDescriptor& keyspace, v1::Keyspace& out) {
   EncodeDuration(keyspace.retention, *out.mutable_retention());
   out.set_shards_min(keyspace.shards_min);
   out.set_dropping(keyspace.dropping);
+  out.set_restoring(keyspace.restoring);
   Encode(keyspace.replication, *out.mutable_replication());
   out.set_learners(keyspace.learners);
 }
@@ -147,7 +148,9 @@ void Encode(const JobRecord& job, v1::Job& out) {
                 static_cast<int>(JobKind::kMerge) == v1::JOB_KIND_MERGE &&
                 static_cast<int>(JobKind::kMove) == v1::JOB_KIND_MOVE &&
                 static_cast<int>(JobKind::kDrain) == v1::JOB_KIND_DRAIN &&
-                static_cast<int>(JobKind::kDropKeyspace) == v1::JOB_KIND_DROP_KEYSPACE);
+                static_cast<int>(JobKind::kDropKeyspace) == v1::JOB_KIND_DROP_KEYSPACE &&
+                static_cast<int>(JobKind::kBackup) == v1::JOB_KIND_BACKUP &&
+                static_cast<int>(JobKind::kRestore) == v1::JOB_KIND_RESTORE);
   static_assert(static_cast<int>(JobState::kRunning) == v1::JOB_STATE_RUNNING &&
                 static_cast<int>(JobState::kCancelling) == v1::JOB_STATE_CANCELLING &&
                 static_cast<int>(JobState::kDone) == v1::JOB_STATE_DONE &&

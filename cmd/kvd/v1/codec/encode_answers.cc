@@ -108,6 +108,7 @@ struct ResultSizeCheck {
   Status operator()(const kv::AggregatePage&) const { return absl::OkStatus(); }
   Status operator()(const kv::HistoryPage&) const { return absl::OkStatus(); }
   Status operator()(const TxnRecordResult&) const { return absl::OkStatus(); }
+  Status operator()(const kv::ExportPage&) const { return absl::OkStatus(); }
 };
 
 }  // namespace

@@ -7,13 +7,16 @@
 namespace flotilla {
 
 StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
-  if (name.empty()) return kv::kDefaultKeyspace;
-  if (name == name_) return id_;
+  if (id_ && name == name_) return id_;
   const std::optional<kv::KeyspaceId> found = gateway_->FindKeyspace(name);
   if (found) {
     name_ = name;
     id_ = *found;
     return id_;
+  }
+  if (name.empty() || name == "default") {
+    return Error(Reason::kKeyspaceNotFound,
+                 "keyspace default is being restored: wait for its job, see `kvctl job list`");
   }
   constexpr std::size_t kShown = 128;
   return Error(Reason::kKeyspaceNotFound,

@@ -1,7 +1,7 @@
 // KeyspaceNames: the numbers of the keyspaces that requests name.
 //
-// Most requests name `default`, and those that come together mostly name the same one: neither
-// costs a look into the directory. Of one message; not synchronized.
+// Requests that come together mostly name the same one, so only the first costs a look into the
+// directory. Of one message; not synchronized.
 #pragma once
 
 #include <string>
@@ -23,7 +23,7 @@ class KeyspaceNames {
  private:
   const Gateway* const gateway_;
   std::string name_;  // the last one
-  kv::KeyspaceId id_ = kv::kDefaultKeyspace;
+  kv::KeyspaceId id_{0};
 };
 
 inline const Status& StatusOf(const Status& status) { return status; }

@@ -1,0 +1,168 @@
+#include "cmd/kvctl/backup/backup_call.h"
+
+#include <fmt/format.h>
+#include <grpcpp/grpcpp.h>
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/mutex.h"
+#include "client/errors.h"
+#include "client/grpc_connector.h"
+#include "cmd/kvctl/cli/interrupt.h"
+#include "cmd/storage/stores.h"
+#include "flotilla/v1/backup.grpc.pb.h"
+
+namespace flotilla::kvctl {
+namespace {
+
+// A job that has begun is resumed through this many failed connections in a row, a second apart.
+constexpr std::size_t kBackupReconnectsMax = 60;
+constexpr Duration kBackupKeepAlive = std::chrono::seconds(20);
+
+using BackupStream = grpc::ClientReaderWriter<v1::BackupClientMessage, v1::BackupNodeMessage>;
+
+// Writes to the stream from the location's strand. File operations may end after the stream has.
+class FileResponder : public std::enable_shared_from_this<FileResponder> {
+ public:
+  FileResponder(BackupStream* stream, Location* location, bool read_only)
+      : location_(location), read_only_(read_only), stream_(stream) {}
+
+  void Serve(v1::FileRequest& request) {
+    archive::ObjectStore* const store = location_->store();
+    const v1::FileRequest::Operation operation = request.operation();
+    auto respond = [self = shared_from_this(), id = request.id()](const Status& status,
+                                                                  v1::FileResponse response = {}) {
+      response.set_id(id);
+      if (!status.ok()) client::ToWire(status, response.mutable_error());
+      self->location_->strand().Post(
+          [self, response = std::move(response)]() mutable { self->Write(std::move(response)); });
+    };
+    const bool writable = store != nullptr && !read_only_;
+    if (store != nullptr && operation == v1::FileRequest::OPERATION_GET) {
+      store->Get(request.name(), [respond](const StatusOr<Bytes>& data) {
+        v1::FileResponse response;
+        if (data.ok()) response.set_data(std::string(data->view()));
+        respond(data.status(), std::move(response));
+      });
+    } else if (store != nullptr && operation == v1::FileRequest::OPERATION_LIST) {
+      store->List(request.name(), request.limit(),
+                  [respond](const StatusOr<std::vector<archive::ObjectInfo>>& objects) {
+                    v1::FileResponse response;
+                    for (std::size_t i = 0; objects.ok() && i < objects->size(); ++i) {
+                      v1::FileResponse::Entry& entry = *response.add_entries();
+                      entry.set_name((*objects)[i].name);
+                      entry.set_bytes((*objects)[i].bytes);
+                    }
+                    respond(objects.status(), std::move(response));
+                  });
+    } else if (writable && operation == v1::FileRequest::OPERATION_PUT) {
+      store->Put(request.name(), Bytes(std::move(*request.mutable_data())), respond);
+    } else if (writable && operation == v1::FileRequest::OPERATION_DELETE) {
+      store->Delete(request.name(), respond);
+    } else {
+      respond(Error(Reason::kDestinationUnavailable, "kvctl does not allow this file operation"));
+    }
+  }
+
+  // Returns once no write is in progress. Later responses are dropped.
+  void Close() {
+    const MutexLock lock(mutex_);
+    stream_ = nullptr;
+  }
+
+ private:
+  void Write(v1::FileResponse response) {
+    v1::BackupClientMessage message;
+    *message.mutable_file() = std::move(response);
+    const MutexLock lock(mutex_);
+    if (stream_ != nullptr) stream_->Write(message);
+  }
+
+  Location* const location_;
+  const bool read_only_;
+  Mutex mutex_;
+  BackupStream* stream_ ABSL_GUARDED_BY(mutex_);
+};
+
+Status RunBackupStream(const std::string& endpoint, Location& location,
+                       const v1::BackupClientMessage& request,
+                       const std::function<void(const v1::BackupProgress&)>& on_progress) {
+  v1::Backups::Stub stub(client::NewChannel(endpoint, kBackupKeepAlive));
+  grpc::ClientContext context;
+  const std::unique_ptr<BackupStream> stream = stub.Run(&context);
+  const auto responder =
+      std::make_shared<FileResponder>(stream.get(), &location, request.has_restore());
+  stream->Write(request);
+  for (v1::BackupNodeMessage message; stream->Read(&message);) {
+    if (message.has_file()) responder->Serve(*message.mutable_file());
+    if (message.has_progress()) on_progress(message.progress());
+  }
+  responder->Close();
+  const grpc::Status ended = stream->Finish();
+  if (ended.ok()) return absl::OkStatus();
+  // Only a failure of the connection has no details.
+  if (ended.error_details().empty() && ended.error_code() != grpc::StatusCode::UNIMPLEMENTED) {
+    return Error(Reason::kUnreachable, fmt::format("{}: {}", endpoint, ended.error_message()));
+  }
+  return client::FromGrpc(ended.error_code(), ended.error_message(), ended.error_details(),
+                          endpoint);
+}
+
+// OK if the request now has credentials that the node lacked.
+Status AddOwnCredentials(const Status& refusal, bool continuous, v1::BackupLocation& location) {
+  if (!location.access_key_id().empty()) return refusal;
+  if (continuous) {
+    return Error(Reason::kDestinationUnavailable,
+                 "a continuous backup needs S3 credentials on every node: set AWS_ACCESS_KEY_ID "
+                 "and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, for kvd");
+  }
+  ASSIGN_OR_RETURN(const auto credentials, storage::FindS3Credentials());
+  if (!credentials) return refusal;
+  location.set_access_key_id(credentials->access_key_id);
+  location.set_secret_access_key(credentials->secret_access_key);
+  location.set_session_token(credentials->session_token);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessage request,
+                     const std::function<void(const v1::BackupProgress&)>& on_progress) {
+  ASSIGN_OR_RETURN(const client::Admin* const admin, session.Admin());
+  const std::vector<std::string>& endpoints = admin->endpoints();
+  v1::BackupLocation& target = request.has_restore()
+                                   ? *request.mutable_restore()->mutable_location()
+                                   : *request.mutable_create()->mutable_location();
+  target.set_url(location.name());
+  std::uint64_t job = 0;
+  std::size_t failures = 0;
+  for (std::size_t next = 0;;) {
+    const Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, request,
+                                         [&](const v1::BackupProgress& progress) {
+                                           if (progress.job_id() != 0) job = progress.job_id();
+                                           if (progress.bytes() > 0 || progress.complete())
+                                             failures = 0;
+                                           on_progress(progress);
+                                         });
+    if (MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) {
+      RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
+      continue;
+    }
+    const Reason reason = ReasonOf(ended);
+    const bool node_failed = reason == Reason::kUnreachable || reason == Reason::kNodeStopping ||
+                             reason == Reason::kNotReady || reason == Reason::kUnimplemented;
+    if (!node_failed || ++failures >= (job != 0 ? kBackupReconnectsMax : endpoints.size()))
+      return ended;
+    ++next;
+    if (job == 0) continue;
+    if (failures == 1) session.Warn(fmt::format("{}; resuming job {}", MessageOf(ended), job));
+    if (Interrupt().WaitFor(std::chrono::seconds(1))) return ended;
+    request.has_restore() ? request.mutable_restore()->set_resume_job_id(job)
+                          : request.mutable_create()->set_resume_job_id(job);
+  }
+}
+
+}  // namespace flotilla::kvctl

@@ -1,0 +1,34 @@
+#include "cmd/kvctl/backup/location.h"
+
+#include <filesystem>
+#include <system_error>
+
+#include "cmd/storage/stores.h"
+
+namespace flotilla::kvctl {
+
+StatusOr<std::unique_ptr<Location>> Location::Open(const std::string& text, bool for_nodes) {
+  std::unique_ptr<Location> location(new Location());
+  if (storage::IsS3Url(text)) {
+    ASSIGN_OR_RETURN(location->name_, storage::CanonicalS3Url(text));
+    if (for_nodes) return location;
+    ASSIGN_OR_RETURN(
+        location->store_,
+        storage::OpenS3Store({.url = location->name_, .credentials = {}}, &location->executor_));
+    return location;
+  }
+  ASSIGN_OR_RETURN(location->store_, storage::OpenDirectoryStore(text, &location->executor_));
+  std::error_code error;
+  const std::string path = std::filesystem::absolute(text, error).lexically_normal().string();
+  // The name goes into a job's description, which must be printable UTF-8.
+  for (const char byte : error ? text : path)
+    location->name_ += byte >= ' ' && byte <= '~' ? byte : '?';
+  return location;
+}
+
+Location::~Location() {
+  if (store_) store_->Cancel();
+  executor_.Stop();
+}
+
+}  // namespace flotilla::kvctl

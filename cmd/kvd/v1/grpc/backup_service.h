@@ -1,0 +1,28 @@
+// BackupService: flotilla.v1.Backups over gRPC's callback API.
+#pragma once
+
+#include <grpcpp/grpcpp.h>
+
+#include <memory>
+
+#include "base/executor.h"
+#include "flotilla/v1/backup.grpc.pb.h"
+#include "shard/backup/backups.h"
+
+namespace flotilla {
+
+class BackupService final : public v1::Backups::CallbackService {
+ public:
+  // Both outlive the service.
+  BackupService(Backups* backups, Executor* executor)
+      : backups_(backups), timers_(executor->NewStrand("backup streams")) {}
+
+  grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* Run(
+      grpc::CallbackServerContext* context) override;
+
+ private:
+  Backups* const backups_;
+  const std::unique_ptr<Strand> timers_;
+};
+
+}  // namespace flotilla

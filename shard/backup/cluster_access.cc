@@ -1,0 +1,120 @@
+#include "shard/backup/cluster_access.h"
+
+#include <utility>
+#include <vector>
+
+#include "shard/api/one_answer.h"
+#include "shard/archive/pending.h"
+
+namespace flotilla {
+namespace {
+
+// A twentieth of it is how long a busy node may delay a throttled export.
+constexpr Duration kBackupCallTimeout = std::chrono::seconds(10);
+constexpr Duration kBackupControlTimeout = std::chrono::seconds(3);
+constexpr Duration kBackupRetryPause = std::chrono::milliseconds(200);
+constexpr Duration kBackupRetryLimit = std::chrono::minutes(1);
+
+}  // namespace
+
+bool IsFinalForBackup(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  const bool passes = reason == Reason::kShardBusy || reason == Reason::kGroupNotFound ||
+                      reason == Reason::kConditionFailed;
+  return reason == Reason::kTxnAborted || (InfoOf(reason).retry == Retry::kNever && !passes);
+}
+
+ClusterAccess::ClusterAccess(const World& world, std::uint64_t seed)
+    : world_(world),
+      random_(seed),
+      editor_(world.directory, world.gateway, world.clock, world.scope, ClientId(RandomId())) {}
+
+Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
+                                    MonoTime first_attempt) const {
+  if (IsFinalForBackup(failure) || Now() - first_attempt > kBackupRetryLimit) co_return failure;
+  const Status slept = co_await operation->Sleep(kBackupRetryPause);
+  co_return slept;
+}
+
+Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
+  GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
+    std::vector<GatewayRequest> requests(1);
+    requests[0].deadline = Now() + kBackupCallTimeout;
+    requests[0].call = std::move(call);
+    world_.gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
+  });
+  co_return answer;
+}
+
+Task<GatewayAnswer> ClusterAccess::Call(BackupOperation* operation,
+                                        std::function<GatewayCall()> make_call) {
+  const MonoTime begun = Now();
+  GatewayAnswer answer;
+  for (answer.status = operation->status(); answer.status.ok();) {
+    answer = co_await Ask(make_call());
+    if (answer.status.ok()) break;
+    answer.status = co_await BackOff(operation, answer.status, begun);
+  }
+  co_return answer;
+}
+
+Task<StatusOr<kv::ExportPage>> ClusterAccess::Export(BackupOperation* operation,
+                                                     kv::ExportRequest request) {
+  const auto make_call = [&] { return GatewayCall(ExportCall{request}); };
+  GatewayAnswer answer = co_await Call(operation, make_call);
+  if (!answer.status.ok()) co_return answer.status;
+  co_return std::get<kv::ExportPage>(std::move(answer.result));
+}
+
+Task<StatusOr<Timestamp>> ClusterAccess::TakeTimestamp(BackupOperation* operation) {
+  for (const MonoTime begun = Now();;) {
+    const archive::Pending<StatusOr<Timestamp>> taken;
+    world_.timestamps->Take(1, Now() + kBackupControlTimeout, taken.Callback());
+    const StatusOr<Timestamp> timestamp = co_await taken.Get();
+    if (timestamp.ok()) co_return timestamp;
+    const Status again = co_await BackOff(operation, timestamp.status(), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+// The oracle starts its next window at the row's value, as it does after another leader's window.
+Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floor) {
+  for (const MonoTime begun = Now();;) {
+    const StatusOr<Timestamp> now = co_await TakeTimestamp(operation);
+    if (!now.ok() || *now > floor) co_return now.status();
+    if (const TimestampWindow window = image()->window(); window.end <= floor) {
+      GatewayCall move = WriteCall{Bytes(EncodeWindowMove(window, {floor + 1}))};
+      co_await Ask(std::move(move));
+    }
+    Status behind = Error(Reason::kNotReady, "cluster time has not reached the backup's time yet");
+    const Status again = co_await BackOff(operation, std::move(behind), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+Task<Status> ClusterAccess::Refresh(BackupOperation* operation) {
+  for (const MonoTime begun = Now();;) {
+    const Status refreshed = co_await editor_.Refresh(Now() + kBackupControlTimeout);
+    if (refreshed.ok()) co_return refreshed;
+    const Status again = co_await BackOff(operation, refreshed, begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+Task<Status> ClusterAccess::Edit(BackupOperation* operation, DirectoryEditor::Change change) {
+  Status refusal;
+  const auto noting_refusal = [&](const DirectoryImage& image) {
+    StatusOr<DirectoryEdit> edit = change(image);
+    refusal = edit.status();
+    return edit;
+  };
+  for (const MonoTime begun = Now();;) {
+    const StatusOr<Timestamp> edited =
+        co_await editor_.Edit(noting_refusal, Now() + kBackupControlTimeout);
+    if (edited.ok() || edited.status() == refusal) co_return edited.status();
+    const Status again = co_await BackOff(operation, edited.status(), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+}  // namespace flotilla

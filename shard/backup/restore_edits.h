@@ -1,0 +1,37 @@
+// The changes of the directory that begin, complete and undo a restore. The functions are pure.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "shard/archive/catalog.h"
+#include "shard/directory/edits.h"
+
+namespace flotilla {
+
+struct RestoreTarget {
+  // The backed-up keyspace, under the name that it gets.
+  KeyspaceDescriptor policy;
+  archive::KeyspaceSource source;
+};
+
+StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& source,
+                                               const std::string& into, bool ignore_placement);
+
+// The edit that creates a keyspace, with the node's view of placement and capacity.
+using KeyspaceCreator =
+    std::function<StatusOr<DirectoryEdit>(const DirectoryImage&, const KeyspaceSpec&)>;
+
+// Creates the targets as hidden keyspaces. `default` always exists, and is only hidden.
+StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
+                                    const std::vector<RestoreTarget>& targets,
+                                    const KeyspaceCreator& create);
+// Gives all targets their policies and shows them.
+DirectoryEdit PublishTargets(const DirectoryImage& image,
+                             const std::vector<RestoreTarget>& targets);
+// Drops the hidden keyspaces among `names`, and shows `default` again, which must be empty.
+StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
+                                      const std::vector<std::string>& names, Timestamp now);
+
+}  // namespace flotilla
