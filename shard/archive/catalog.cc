@@ -56,6 +56,17 @@ StatusOr<std::vector<const Run*>> Catalog::RunsOf(const ManifestKeyspace& entry)
   }
 }
 
+std::map<std::string, Timestamp> Catalog::NewestOfEachKeyspace() const {
+  std::map<std::string, Timestamp> newest;
+  for (const auto& [timestamp, manifest] : backups) {
+    if (!manifest.ok()) continue;
+    if (!manifest->selective()) newest.clear();
+    for (const ManifestKeyspace& entry : manifest->keyspaces())
+      newest[entry.keyspace().name()] = timestamp;
+  }
+  return newest;
+}
+
 StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) const {
   std::vector<Timestamp> times;
   for (const auto& [timestamp, manifest] : backups) {
@@ -73,6 +84,13 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
   }
   const StatusOr<Manifest>& manifest = backups.at(*time);
   if (!manifest.ok()) return manifest.status();
+  for (const auto& [keyspace, newest] : NewestOfEachKeyspace()) {
+    if (at || !name.empty() || newest == *time) continue;
+    return NoBackup(
+        fmt::format("the newest backup lacks keyspace {}, which is in the one at {}; choose a "
+                    "backup with --at, or restore each keyspace with --keyspace",
+                    keyspace, DescribeTime(newest)));
+  }
   for (const ManifestKeyspace& entry : manifest->keyspaces()) {
     if (!name.empty() && entry.keyspace().name() != name) continue;
     if (const Timestamp from(entry.restorable_from()); source.timestamp < from) {

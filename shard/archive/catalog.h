@@ -30,6 +30,8 @@ struct Catalog {
 
   // The runs of `entry` and of its ancestors, newest first. BACKUP_DAMAGED if one is missing.
   StatusOr<std::vector<const Run*>> RunsOf(const ManifestKeyspace& entry) const;
+  // By name, the newest backup of each keyspace that no later backup shows to be dropped.
+  std::map<std::string, Timestamp> NewestOfEachKeyspace() const;
   // The sources of keyspace `name`, or of all if that is empty, at `at` or else at the newest
   // backup. BACKUP_NOT_FOUND names the nearest times that can be restored.
   StatusOr<RestoreSource> Resolve(const std::string& name, Timestamp at) const;

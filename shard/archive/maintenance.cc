@@ -84,14 +84,22 @@ Task<Status> MakeFull(ObjectStore* store, Catalog* catalog, Timestamp timestamp,
   co_return written;
 }
 
-// The backups to keep: those from the newest at or before `keep_from` on, and their parents.
-// `bases` gets those of them that must become full backups.
+// The backups to keep: those from the newest at or before `keep_from` on, their parents, and the
+// newest of each keyspace. `bases` gets those of them that must become full backups.
 StatusOr<std::set<Timestamp>> BackupsToKeep(const Catalog& catalog, Timestamp keep_from,
                                             std::set<Timestamp>& bases) {
   auto first = catalog.backups.upper_bound(keep_from);
   const bool all = first == catalog.backups.begin();
   if (!all) --first;
   std::set<Timestamp> kept;
+  const auto keep_as_base = [&](Timestamp base) {
+    kept.insert(base);
+    const auto& entries = catalog.backups.at(base)->keyspaces();
+    if (std::ranges::any_of(entries, &ManifestKeyspace::parent)) bases.insert(base);
+  };
+  for (const auto& [keyspace, newest] : catalog.NewestOfEachKeyspace()) {
+    if (newest < first->first) keep_as_base(newest);
+  }
   for (auto backup = first; backup != catalog.backups.end(); ++backup) {
     // Its files are unknown, so any that seems unused might be one of them.
     if (!backup->second.ok()) return backup->second.status();
@@ -100,10 +108,7 @@ StatusOr<std::set<Timestamp>> BackupsToKeep(const Catalog& catalog, Timestamp ke
       const Timestamp parent(entry.parent());
       if (all || !parent || parent >= first->first) continue;
       RETURN_IF_ERROR(catalog.RunsOf(entry).status());
-      const Timestamp base = backup == first ? first->first : parent;
-      kept.insert(base);
-      const auto& entries = catalog.backups.at(base)->keyspaces();
-      if (std::ranges::any_of(entries, &ManifestKeyspace::parent)) bases.insert(base);
+      keep_as_base(backup == first ? first->first : parent);
     }
   }
   return kept;

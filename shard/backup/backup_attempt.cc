@@ -69,6 +69,7 @@ Task<Status> BackupAttempt::Plan(const BackupBasis* basis) {
   }
   manifest_.set_archive_id(world_.archive);
   manifest_.set_timestamp(timestamp_.value());
+  manifest_.set_selective(!world_.request->keyspaces.empty());
   unsaved_ = manifest_;
   const std::uint64_t rate = world_.request->bytes_per_second;
   for (const auto& [id, keyspace] : image->keyspaces()) {

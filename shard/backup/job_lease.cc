@@ -19,10 +19,10 @@ constexpr Duration kJobReleaseTimeout = std::chrono::seconds(3);
 }  // namespace
 
 Status JobIsBusy(const JobRecord& job) {
+  const bool ends_by_itself = job.archive->every == Duration(0) && job.archive->owner != 0;
   return Error(Reason::kBackupBusy,
-               fmt::format("job {0} ({1}) is in the way: wait for it, or end it with `kvctl job "
-                           "cancel {0}`",
-                           job.id.value(), job.reason),
+               fmt::format("job {0} ({1}) is in the way: {2}end it with `kvctl job cancel {0}`",
+                           job.id.value(), job.reason, ends_by_itself ? "wait for it, or " : ""),
                {{"job", std::to_string(job.id.value())}});
 }
 

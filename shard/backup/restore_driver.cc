@@ -140,7 +140,7 @@ Task<Status> RestoreDriver::Run() {
         return RemoveTargets(image, TargetNames(), job.archive->heartbeat);
       };
     } else {
-      job.step = fmt::format("interrupted ({}): run `kvctl restore` again, or cancel the job",
+      job.step = fmt::format("stopped ({}): run `kvctl restore` again, or cancel the job",
                              MessageOf(status));
     }
     const Status released = co_await lease_->Release(std::move(last_edit));
@@ -282,7 +282,9 @@ Task<Status> RestoreDriver::IngestAll() {
     state.key.clear();
   }
   operation_->progress().total = bytes_before.back();
-  operation_->Report(state.pass > 0 || !state.key.empty() ? "resuming an interrupted restore" : "");
+  operation_->Report(state.pass > 0 || !state.key.empty() ? "resuming the interrupted restore to " +
+                                                                archive::DescribeTime(timestamp_)
+                                                          : "");
   status = co_await lease_->Renew();
   while (status.ok() && state.pass < passes.size()) {
     operation_->progress().done = bytes_before[state.pass];

@@ -122,6 +122,20 @@ class Directory(BackupCase):
         self.ctl("restore", self.backups, "--keyspace", "orders")
         self.assertEqual(self.dump("orders"), last)
 
+    def test_a_selective_backup_does_not_displace_other_keyspaces(self):
+        self.form(1)
+        self.ctl("keyspace", "create", "other")
+        for value in "12":
+            self.ctl("put", "key", value)
+            self.ctl("backup", "create", self.backups)
+        for _ in range(2):
+            self.ctl("backup", "create", self.backups, "--keyspace", "other")
+        self.assertEqual(self.ctl("backup", "prune", self.backups, "--keep", "0"),
+                         "removed 2 of 4 backups")
+        self.assertIn("lacks keyspace default", self.ctl("restore", self.backups, code=FAILED))
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "copy")
+        self.assertEqual(self.rows(keyspace="copy"), {"key": "2"})
+
     def test_an_interrupted_backup_is_not_listed_and_resumes(self):
         self.form(1)
         self.fill("default", 20_000)
