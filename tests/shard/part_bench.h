@@ -116,7 +116,8 @@ class StorageBench : public testing::Test {
                      .transport = &transport_,
                      .env = &env_,
                      .logger = NullLogger(),
-                     .inline_background_work = true};
+                     .inline_background_work = true,
+                     .backup = {}};
   Random random_{1};
   Status fatal_;
   NodeLifecycle lifecycle_{NullLogger()};

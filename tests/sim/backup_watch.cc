@@ -175,6 +175,8 @@ Task<> BackupWatch::RestoreAndCompare(Snapshot expected, bool required) {
         if (required) failure_ = "the newest backup cannot be restored: " + last_error_;
         co_return;
       }
+      // The administrator cancels jobs at random, and then the restore starts again.
+      if (ReasonOf(status) == Reason::kCancelled) progress->job = JobId();
       complete = status.ok();
     }
     const StatusOr<Snapshot> restored = co_await Read(name, Timestamp());

@@ -70,7 +70,8 @@ Status NodeCopy::Start() {
                                       .env = env_.get(),
                                       .logger = logger_,
                                       .seed = random_.Next(),
-                                      .inline_background_work = true});
+                                      .inline_background_work = true,
+                                      .backup = {}});
   if (!opened.ok()) {
     Kill();
     return opened.status();

@@ -1,6 +1,7 @@
 // FakeNode: a node that has a directory and nothing else; the test says what becomes of changes.
 #pragma once
 
+#include <cstdlib>
 #include <deque>
 #include <functional>
 #include <map>
@@ -118,6 +119,8 @@ class FakeNode final : public Node {
 
   void Start(UniqueFunction<void(Status)>) override {}
   Gateway& gateway() override { return gateway_; }
+  // No test of a fake node takes a backup.
+  Backups& backups() override { std::abort(); }
   Transactions& transactions() override { return transactions_; }
   std::vector<LockInfo> Locks(std::size_t) const override { return {}; }
   std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }

@@ -84,6 +84,10 @@ class Interrupted final : public Store {
   StatusOr<std::uint64_t> StateHash() override { return Unused(); }
   kv::StoreSizes Sizes() const override { return {}; }
   kv::StoreCounts Counts() const override { return {}; }
+  void SetHold(Timestamp) override {}
+  StatusOr<kv::ExportPage> Export(const kv::ExportRequest&, InTheWay) override {
+    return kv::ExportPage();
+  }
   void SetRetention(std::chrono::milliseconds) override {}
   kv::VersionStats Versions() const override { return {}; }
   Timestamp safe_point() const override { return {}; }
