@@ -40,7 +40,7 @@ class FakeGateway final : public Gateway {
   std::optional<kv::KeyspaceId> FindKeyspace(std::string_view name) const override {
     std::lock_guard lock(mutex_);
     ++looks_;
-    const auto found = keyspaces_.find(name);
+    const auto found = keyspaces_.find(name.empty() ? "default" : name);
     if (found == keyspaces_.end()) return std::nullopt;
     return found->second;
   }

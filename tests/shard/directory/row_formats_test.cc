@@ -265,10 +265,22 @@ TEST(RowFormats, ExactlyTheKnownEnumValuesAreAccepted) {
       internal::NodeRow::Role_MAX);
   check(
       FullJob(), [](auto& row, int n) { row.kind = static_cast<JobKind>(n); },
-      internal::JobRow::Kind_MAX);
+      internal::JobRow::KIND_DROP_KEYSPACE);
   check(
       FullJob(), [](auto& row, int n) { row.state = static_cast<JobState>(n); },
       internal::JobRow::State_MAX);
+}
+
+TEST(RowFormats, BackupsAndRestoresAreExactlyTheJobsWithAnArchive) {
+  JobRecord job = FullJob();
+  job.archive = {1, "s3://b", {"a", "b"}, Timestamp(2), 3, Timestamp(4), Timestamp(5), Duration(6),
+                 7, 8,        9,          "k"};
+  for (int kind = 1; kind <= internal::JobRow::Kind_MAX + 1; ++kind) {
+    job.kind = static_cast<JobKind>(kind);
+    const std::string value = EncodeRow(job, kBackupVersion);
+    const bool valid = job.kind == JobKind::kBackup || job.kind == JobKind::kRestore;
+    EXPECT_TRUE(valid ? DecodesTo(value, job) : IsRefusedAs(value, job)) << kind;
+  }
 }
 
 TEST(RowFormats, ATruncatedOrMisplacedRowIsRefused) {

@@ -347,6 +347,7 @@ class DestinationFullError(ResourceExhaustedError):
     """The backup location has no free space."""
 
     reason = "DESTINATION_FULL"
+    retry = Retry.NEVER
 
 
 class DestinationUnavailableError(FailedPreconditionError):

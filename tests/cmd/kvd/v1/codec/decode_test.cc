@@ -365,9 +365,9 @@ TEST(KeyspaceNames, LooksOnceForTheNameOfMany) {
   gateway.AddKeyspace("other", 7);
   KeyspaceNames names(&gateway);
   for (int i = 0; i < 3; ++i) EXPECT_EQ(*names.Find(""), kv::kDefaultKeyspace);
-  EXPECT_EQ(gateway.looks(), 0u);
+  EXPECT_EQ(gateway.looks(), 1u);  // A restore may have hidden it.
   for (int i = 0; i < 3; ++i) EXPECT_EQ(*names.Find("other"), kv::KeyspaceId(7));
-  EXPECT_EQ(gateway.looks(), 1u);
+  EXPECT_EQ(gateway.looks(), 2u);
   EXPECT_EQ(*names.Find("default"), kv::kDefaultKeyspace);
   EXPECT_EQ(*names.Find("other"), kv::KeyspaceId(7));
   EXPECT_EQ(ReasonOf(names.Find("third").status()), Reason::kKeyspaceNotFound);
