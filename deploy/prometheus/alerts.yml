@@ -56,7 +56,7 @@ groups:
         expr: flotilla_backup_lag_seconds > 2 * flotilla_backup_period_seconds + 60
         for: 5m
         annotations:
-          summary: "backup job {{ $labels.backup_job }} is {{ $value }} seconds behind"
+          summary: "a continuous backup is {{ $value }} seconds behind"
       - alert: FlotillaDuplicateIdentity
         expr: max_over_time(flotilla_identity_conflicts[15m]) > 0
         annotations:

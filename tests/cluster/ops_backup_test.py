@@ -218,8 +218,7 @@ class S3(BackupCase):
         self.ctl("put", "key", "2")
         self.nodes[0].end(15)
         wait_for("a later backup", lambda: int(self.listed(self.url)[-1]["timestamp"]) > int(then))
-        self.assertLess(
-            self.nodes[1].metric(f'flotilla_backup_lag_seconds{{backup_job="{job["job"]}"}}'), 30)
+        self.assertTrue(0 < self.nodes[1].metric("flotilla_backup_lag_seconds") < 30)
         self.ctl("job", "cancel", job["job"])
         self.ctl("restore", self.url, "--keyspace", "default", "--into", "copy", "--at", then)
         self.assertEqual(self.rows(keyspace="copy"), {"key": "1"})

@@ -391,14 +391,17 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
             "Asynchronously replicated writes that were lost in a failover and are saved on this "
             "node (see `kvctl lost-writes`)",
             static_cast<double>(node.lost_writes.writes));
+  BackupLag latest;
   for (const BackupLag& backup : node.backups) {
-    const MetricLabels labels = {{"backup_job", std::to_string(backup.job.value())}};
-    out.Gauge("flotilla_backup_lag_seconds",
-              "Age of the newest complete backup of a continuous backup job", InSeconds(backup.lag),
-              labels);
-    out.Gauge("flotilla_backup_period_seconds", "Period of a continuous backup job",
-              InSeconds(backup.every), labels);
+    if (!latest.job || backup.lag - 2 * backup.every > latest.lag - 2 * latest.every)
+      latest = backup;
   }
+  out.Gauge("flotilla_backup_lag_seconds",
+            "Age of the newest backup of the continuous backup job that is most overdue; 0 if "
+            "there is none",
+            InSeconds(latest.lag));
+  out.Gauge("flotilla_backup_period_seconds", "Period of that continuous backup job",
+            InSeconds(latest.every));
   AddSyncLatency(out, node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines that were dropped because the output was blocked or failed",

@@ -138,9 +138,7 @@ TEST(MetricsPage, TheProcessAndItsDiskAreShown) {
 }
 
 TEST(MetricsPage, HasWhatTheAlertsAskFor) {
-  NodeInfo node = BusyNode();
-  node.backups.push_back({.job = JobId(7), .every = std::chrono::seconds(10)});
-  const Page page(MetricsPage::Render(RequestMetrics(), node, {.directory = "/"}));
+  const Page page(MetricsPage::Render(RequestMetrics(), BusyNode(), {.directory = "/"}));
   std::ifstream file("deploy/prometheus/alerts.yml");
   const std::string rules(std::istreambuf_iterator<char>(file), {});
   static const std::regex metric("flotilla_[a-z_]+");
