@@ -85,9 +85,11 @@ class Transfer(unittest.TestCase):
         self.kvctl("put", "lease", "1", "--ttl", "1h")
         expiry = int(self.rows()[b"lease"]["expires_at_ms"])
         for name in ("csv", "jsonl"):
-            self.cluster.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", "3")
+            self.cluster.kvctl("keyspace", "create", name, "--partitioning", "hash",
+                               "--shards", "3")
             self.assertIn("exported 10 rows", self.kvctl("export", f"all.{name}"))
-            self.assertEqual(self.kvctl("import", f"all.{name}", keyspace=name), "imported 10 rows\n")
+            self.assertEqual(self.kvctl("import", f"all.{name}", keyspace=name),
+                             "imported 10 rows\n")
             self.assertEqual(self.values(name), {**AWKWARD, b"lease": b"1"})
             self.assertAlmostEqual(int(self.rows(name)[b"lease"]["expires_at_ms"]), expiry,
                                    delta=5000)

@@ -140,13 +140,12 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
   std::uint64_t job = 0;
   std::size_t failures = 0;
   for (std::size_t next = 0;;) {
-    const Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, request,
-                                         [&](const v1::BackupProgress& progress) {
-                                           if (progress.job_id() != 0) job = progress.job_id();
-                                           if (progress.bytes() > 0 || progress.complete())
-                                             failures = 0;
-                                           on_progress(progress);
-                                         });
+    Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, request,
+                                   [&](const v1::BackupProgress& progress) {
+                                     if (progress.job_id() != 0) job = progress.job_id();
+                                     if (progress.bytes() > 0 || progress.complete()) failures = 0;
+                                     on_progress(progress);
+                                   });
     if (MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) {
       RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
       continue;
