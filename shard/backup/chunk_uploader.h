@@ -17,7 +17,7 @@ namespace flotilla {
 struct UploadedChunk {
   // Without its block.
   kv::ExportPage page;
-  // Of the object, which exists only if the page has rows.
+  // The size and checksum of the object, which exists only if the page has rows.
   std::uint64_t bytes = 0;
   std::uint32_t crc32c = 0;
   NodeId leader;

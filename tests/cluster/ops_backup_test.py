@@ -33,7 +33,7 @@ class BackupCase(harness.Cluster):
         super().setUp()
         self.backups = self.directory / "backups"
         self.environment = {}
-        # No test may find the credentials or the endpoint of whoever runs it.
+        # The tests must not use the developer's own S3 credentials or endpoint.
         for name in [name for name in os.environ if name.startswith("AWS_")]:
             del os.environ[name]
         os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.devnull

@@ -31,7 +31,7 @@ class BatchLoader {
   // Writes all added records and waits for the result.
   Status Flush();
 
-  // Of the acknowledged batches.
+  // Counts only the acknowledged batches.
   const LoadCounts& counts() const { return counts_; }
   // The line of the first record of the batch that failed.
   std::uint64_t failed_line() const { return sent_line_; }

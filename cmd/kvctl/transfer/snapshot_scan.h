@@ -33,7 +33,7 @@ class SnapshotScan {
   std::unique_ptr<client::Transaction> transaction_;
   MonoTime renew_at_;
   std::string token_;
-  std::string last_key_;  // Of the last row returned; empty before the first.
+  std::string last_key_;  // The key of the last row returned; empty before the first.
   bool done_ = false;
 };
 

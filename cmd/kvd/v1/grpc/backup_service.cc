@@ -12,7 +12,7 @@
 namespace flotilla {
 namespace {
 
-// Of the messages that wait for a client that does not read. The oldest reports give way.
+// Beyond this many messages queued for a slow client, the oldest progress reports are dropped.
 constexpr std::size_t kQueuedReportsMax = 1024;
 
 // One stream. gRPC's reference to it ends with OnDone(), and the operation's with its end.
