@@ -11,6 +11,8 @@ namespace {
 constexpr std::string_view kUtf8Mark = "\xef\xbb\xbf";
 constexpr std::string_view kUtf8NoBreakSpace = "\xc2\xa0";
 
+}  // namespace
+
 void AppendUtf8(std::uint32_t code, std::string& out) {
   const int continuations = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
   constexpr std::uint32_t kLead[] = {0x00, 0xc0, 0xe0, 0xf0};
@@ -19,8 +21,6 @@ void AppendUtf8(std::uint32_t code, std::string& out) {
     out.push_back(static_cast<char>(0x80 | (code >> (6 * i) & 0x3f)));
   }
 }
-
-}  // namespace
 
 std::string_view TrimSpace(std::string_view text) {
   const auto space = [](char c) { return absl::ascii_isspace(static_cast<unsigned char>(c)); };

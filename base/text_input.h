@@ -64,4 +64,7 @@ class LineReader {
   std::string error_;
 };
 
+// Appends the UTF-8 encoding of a code point.
+void AppendUtf8(std::uint32_t code, std::string& out);
+
 }  // namespace flotilla

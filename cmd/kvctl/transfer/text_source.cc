@@ -7,6 +7,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/text_input.h"
 #include "cmd/kvctl/output/text.h"
 
 namespace flotilla::kvctl {
@@ -28,15 +29,6 @@ constexpr std::pair<std::string_view, std::string_view> kBinarySignatures[] = {
     {"\x1f\x8b", kDecompress},
     {"\x28\xb5\x2f\xfd", kDecompress},
     {"\xfd\x37zX", kDecompress}};
-
-void AppendCodePoint(std::uint32_t code, std::string& out) {
-  const int continuations = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  constexpr std::uint32_t kLead[] = {0x00, 0xc0, 0xe0, 0xf0};
-  out.push_back(static_cast<char>(kLead[continuations] | code >> (6 * continuations)));
-  for (int i = continuations - 1; i >= 0; --i) {
-    out.push_back(static_cast<char>(0x80 | (code >> (6 * i) & 0x3f)));
-  }
-}
 
 }  // namespace
 
@@ -134,7 +126,7 @@ void TextSource::Decode() {
   } else if (encoding_ == Encoding::kWindows1252) {
     for (const char c : raw_) {
       const std::uint32_t byte = static_cast<unsigned char>(c);
-      AppendCodePoint(byte >= 0x80 && byte < 0xa0 ? kWindows1252[byte - 0x80] : byte, text_);
+      AppendUtf8(byte >= 0x80 && byte < 0xa0 ? kWindows1252[byte - 0x80] : byte, text_);
     }
     raw_.clear();
   } else {
@@ -163,7 +155,7 @@ void TextSource::DecodeWide() {
     }
     malformed_ = (code >= 0xd800 && code < 0xe000) || code > 0x10ffff;
     if (malformed_) break;
-    AppendCodePoint(code, text_);
+    AppendUtf8(code, text_);
     at += length;
   }
   raw_.erase(0, at);
