@@ -22,10 +22,13 @@ inline constexpr ClusterVersion kVerifiedPeersVersion{2};
 inline constexpr ClusterVersion kProtobufVersion{3};
 // Backup and restore: their jobs, exports and ingestions.
 inline constexpr ClusterVersion kBackupVersion{4};
-inline constexpr ClusterVersion kNewestClusterVersion = kBackupVersion;
+// Comparison of replicas, and recovery from the loss of a majority.
+inline constexpr ClusterVersion kRecoveryVersion{5};
+inline constexpr ClusterVersion kNewestClusterVersion = kRecoveryVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kRecoveryVersion) return "0.5.0";
   if (version >= kBackupVersion) return "0.4.0";
   if (version >= kProtobufVersion) return "0.3.0";
   return version == kVerifiedPeersVersion ? "0.2.0" : "0.1.0";
