@@ -259,3 +259,16 @@ FLOTILLA_PLANT(kBackupGapIgnored, "backup-gap-ignored",
                "an incremental backup assumes that no deletion has been garbage-collected")
 FLOTILLA_PLANT(kIngestOverwrites, "ingest-overwrites",
                "a restore overwrites keys that have changed since it began")
+
+// Disaster recovery.
+FLOTILLA_PLANT(kRecoveryUnfenced, "recovery-unfenced", "nodes that were declared dead may return")
+FLOTILLA_PLANT(kRecoveryHidesLag, "recovery-hides-lag",
+               "the report says that a survivor has all writes of its shard")
+FLOTILLA_PLANT(kRecoveryIgnoresProof, "recovery-ignores-proof",
+               "a transaction is rolled back although one of its parts is committed")
+FLOTILLA_PLANT(kRecoveryHidesTransactions, "recovery-hides-transactions",
+               "transactions that a recovery rolls back are not reported")
+FLOTILLA_PLANT(kRecoveryKeepsTime, "recovery-keeps-time",
+               "timestamps continue from the window of a directory that was set back")
+FLOTILLA_PLANT(kRecoveryKeepsBackupChain, "recovery-keeps-backup-chain",
+               "the first backup after a recovery is incremental")

@@ -166,6 +166,8 @@ class Group final : private Mailbox::Handler {
   void Wake() { core_.Wake(); }
   void KeepAwake() { core_.KeepAwake(); }
   void Campaign() { core_.Campaign(); }
+  bool Yield(Term term) { return core_.Yield(term); }
+  bool ForceLeadership(ForcedLeadership forced) { return core_.ForceLeadership(std::move(forced)); }
   void ReportUnreachable(NodeId node) { core_.ReportUnreachable(node); }
 
   // Flushes the state machine and releases the log that it covers. `done` gets the index up to

@@ -60,6 +60,8 @@ enum class PeerMethod : std::uint32_t {
   kRelay = 27,
   // From cluster version 4 on; flotilla/internal/backup_calls.proto.
   kUploadChunk = 28,
+  // Sent with CallAddress(), at any cluster version; flotilla/internal/recovery.proto.
+  kRecovery = 30,
 };
 
 class PeerCalls {

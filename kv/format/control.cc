@@ -19,6 +19,7 @@ enum class ControlKind : std::uint8_t {
   kUnfreeze = 4,
   kAbsorb = 5,
   kClose = 6,
+  kForceRange = 8,
 };
 
 // Appends kind, epoch and fields.
@@ -39,6 +40,11 @@ class ControlEncoder {
   void operator()(const Freeze&) { Head(ControlKind::kFreeze); }
   void operator()(const Unfreeze&) { Head(ControlKind::kUnfreeze); }
   void operator()(const Close&) { Head(ControlKind::kClose); }
+  void operator()(const ForceRange& change) {
+    Head(ControlKind::kForceRange);
+    AppendPrefixed(out_, change.start);
+    AppendPrefixed(out_, change.end);
+  }
   void operator()(const Absorb& change) {
     Head(ControlKind::kAbsorb);
     AppendVarint(out_, change.right.value());
@@ -63,6 +69,10 @@ bool ReadChange(Reader& reader, std::uint8_t kind, ControlCommand& command) {
     case ControlKind::kSetRange:
       if (!reader.Prefixed(first) || !reader.Prefixed(second)) return false;
       command.change = SetRange{.start = std::string(first), .end = std::string(second)};
+      return true;
+    case ControlKind::kForceRange:
+      if (!reader.Prefixed(first) || !reader.Prefixed(second)) return false;
+      command.change = ForceRange{.start = std::string(first), .end = std::string(second)};
       return true;
     case ControlKind::kSplit: {
       std::uint64_t child = 0;
@@ -141,6 +151,13 @@ class Evaluation {
     range_.closed = true;
     return ControlOutcome::kApplied;
   }
+  ControlOutcome operator()(const ForceRange& change) {
+    if (!IsRange(change.start, change.end)) return ControlOutcome::kUnfit;
+    range_.start = change.start;
+    range_.end = change.end;
+    range_.frozen = range_.closed = false;
+    return ControlOutcome::kApplied;
+  }
   ControlOutcome operator()(const Absorb& change) {
     if (range_.frozen) return ControlOutcome::kFrozen;
     const ShardRange& held = change.held;
@@ -188,9 +205,14 @@ StatusOr<ControlCommand> DecodeControl(std::string_view bytes) {
 ControlResult Evaluate(const ControlCommand& command, GroupId group, const ShardRange& range,
                        const GroupState& state) {
   ControlResult result{.outcome = ControlOutcome::kEpochDiffers, .range = range, .index = {}};
-  if (command.expected_epoch != range.epoch && !Planted(Plant::kEpochUnchecked)) return result;
+  const bool forced = std::holds_alternative<ForceRange>(command.change);
+  if (command.expected_epoch != range.epoch && !forced && !Planted(Plant::kEpochUnchecked)) {
+    return result;
+  }
   result.outcome = std::visit(Evaluation(group, state, result.range), command.change);
-  if (result.outcome == ControlOutcome::kApplied) result.range.epoch = result.range.epoch.Next();
+  if (result.outcome != ControlOutcome::kApplied) return result;
+  if (forced) result.range.epoch = std::max(result.range.epoch, command.expected_epoch);
+  result.range.epoch = result.range.epoch.Next();
   return result;
 }
 

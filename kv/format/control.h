@@ -9,7 +9,7 @@
 //   u8 version=0x81 (no batch of commands begins so) | u8 kind | expected epoch | by kind:
 //     set range: prefixed start, prefixed end / split: child group, prefixed split key /
 //     freeze, unfreeze, close: - / absorb: right group, prefixed range (kv/types/shard_range.h),
-//     index
+//     index / force range: prefixed start, prefixed end
 #pragma once
 
 #include <cstdint>
@@ -64,9 +64,18 @@ struct Absorb {
   bool operator==(const Absorb&) const = default;
 };
 
+// Disaster recovery gives the group this part of its range, and unfreezes and reopens it. The
+// command applies at any epoch, and the new epoch exceeds `expected_epoch`. It needs cluster
+// version 5.
+struct ForceRange {
+  std::string start = {};
+  std::string end = {};
+  bool operator==(const ForceRange&) const = default;
+};
+
 struct ControlCommand {
   Epoch expected_epoch{0};
-  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close> change;
+  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close, ForceRange> change;
   bool operator==(const ControlCommand&) const = default;
 };
 

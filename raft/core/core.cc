@@ -68,6 +68,10 @@ void Core::ReportUnreachable(NodeId node) { impl_->ReportUnreachable(node); }
 void Core::Campaign() { impl_->CampaignUnled(); }
 void Core::LeadAlone(bool alone) { impl_->LeadAlone(alone); }
 void Core::StepDown() { impl_->StepDown(); }
+bool Core::Yield(Term term) { return impl_->Yield(term); }
+bool Core::ForceLeadership(ForcedLeadership forced) {
+  return impl_->ForceLeadership(std::move(forced));
+}
 
 bool Core::HasReady() const { return impl_->HasReady(); }
 Ready Core::TakeReady() { return impl_->TakeReady(); }

@@ -141,6 +141,25 @@ struct CoreStatus {
   std::uint64_t messages_dropped = 0;
   // How often this core, as leader, found that a follower had lost entries it had acknowledged.
   std::uint64_t follower_rollbacks = 0;
+  // It neither votes nor campaigns until it has caught up with a leader.
+  bool abstains = false;
+  // Yield() has taken effect for `term` and is durable.
+  bool yielded = false;
+};
+
+// How a member takes a group over after a majority was lost for good.
+struct ForcedLeadership {
+  // The term for which all surviving members have yielded.
+  Term term;
+  // The highest commit index among them. This member's log must contain that entry.
+  Index commit;
+  // Later entries are discarded.
+  Index last_kept;
+  // The new members beside this one, which becomes the only voter.
+  std::set<NodeId> learners = {};
+  std::string context = {};
+  // Unless it is empty, a kControl entry that follows the new configuration.
+  Bytes control = {};
 };
 
 class Core {
@@ -218,6 +237,15 @@ class Core {
 
   // Abdicate: stop leading without a successor (a slow or failing disk). Followers elect another.
   void StepDown();
+
+  // ---- disaster recovery; committed entries may be lost (README.md) -------------------------
+
+  // Enters `term`, and abstains from elections until the log has an entry of that term or a later
+  // one. Returns false if `term` is not new, or while a snapshot is being installed.
+  bool Yield(Term term);
+  // Leads the term for which it has yielded, without an election, and commits its log alone.
+  // Returns false, without any effect, if `forced` does not fit its state.
+  bool ForceLeadership(ForcedLeadership forced);
 
   // ---- outputs ----------------------------------------------------------------------------
 

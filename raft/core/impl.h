@@ -9,6 +9,7 @@
 //   transfer.cc     handing leadership over
 //   snapshot.cc     compaction, snapshots to and from others
 //   quiescence.cc   sleeping and waking
+//   forcing.cc      taking a group over after a majority is lost
 //   output.cc       Ready, status
 //
 // Two rules keep references sound: a Leading& is not used after anything that may end the
@@ -57,6 +58,8 @@ class Core::Impl {
   void LeadAlone(bool alone);
   void CampaignUnled();
   void StepDown();
+  bool Yield(Term term);
+  bool ForceLeadership(ForcedLeadership forced);
   bool HasReady() const;
   Ready TakeReady();
   CoreStatus Status() const;
@@ -203,6 +206,9 @@ class Core::Impl {
   // A read is about to begin.
   void Doze();
 
+  // forcing.cc
+  bool HasYielded() const;
+
   // output.cc
   void EmitReply(Ready& ready);
   void EmitWaiting(Ready& ready);
@@ -216,7 +222,7 @@ class Core::Impl {
   PersistQueue disk_;
   Term term_;
   NodeId vote_;
-  const LogEnd forgotten_;
+  LogEnd forgotten_;
   NodeId leader_;
   Index commit_;
   Index given_;    // committed entries up to here were given to the driver
@@ -226,9 +232,9 @@ class Core::Impl {
   ElectionTimer timer_;
   std::uint64_t ticks_ = 0;
   bool quiescent_ = false;
-  int dozing_ticks_ = 0;       // that reads have waited while it sleeps
-  bool work_ = false;          // TakeReady has followers to serve or reads to start
-  std::optional<Index> owed_;  // an AppendReply to leader_, up to here; none without one
+  int dozing_ticks_ = 0;           // that reads have waited while it sleeps
+  bool work_ = false;              // TakeReady has followers to serve or reads to start
+  std::optional<Index> owed_;      // an AppendReply to leader_, up to here; none without one
   std::uint64_t heard_round_ = 0;  // the newest heartbeat round of this term's leader
   std::uint64_t messages_dropped_ = 0;
   std::uint64_t follower_rollbacks_ = 0;

@@ -113,6 +113,8 @@ CoreStatus Core::Impl::Status() const {
   status.quiescent = quiescent_;
   status.messages_dropped = messages_dropped_;
   status.follower_rollbacks = follower_rollbacks_;
+  status.abstains = LacksWhatItHad();
+  status.yielded = HasYielded();
   const Leading* lead = leading();
   if (!lead) return status;
   if (lead->transfer) status.transfer_target = lead->transfer->target;

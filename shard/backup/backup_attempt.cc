@@ -40,7 +40,7 @@ Task<Status> BackupAttempt::Run(BackupBasis* basis) {
   co_return status;
 }
 
-Task<Status> BackupAttempt::Plan(const BackupBasis* basis) {
+Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   ClusterAccess& cluster = *world_.cluster;
   // The keyspaces are those at the timestamp if they are the same before and after it.
   std::shared_ptr<const DirectoryImage> image;
@@ -67,6 +67,8 @@ Task<Status> BackupAttempt::Plan(const BackupBasis* basis) {
     co_return Error(Reason::kKeyspaceNotFound,
                     fmt::format("there is no keyspace {}: see `kvctl keyspace list`", name));
   }
+  if (!Planted(Plant::kRecoveryKeepsBackupChain))
+    ForgetBackupsBefore(image->recovery().recovered_at, *basis);
   manifest_.set_archive_id(world_.archive);
   manifest_.set_timestamp(timestamp_.value());
   manifest_.set_selective(!world_.request->keyspaces.empty());
@@ -260,6 +262,11 @@ Task<Status> BackupAttempt::Finish(BackupBasis* basis) {
   if (manifest.size() > archive::kObjectBytesMax) {
     co_return Error(Reason::kBatchTooLarge,
                     "the backup has too many chunks: back up fewer keyspaces to one location");
+  }
+  const Status refreshed = co_await world_.cluster->Refresh(world_.operation);
+  if (!refreshed.ok()) co_return refreshed;
+  if (world_.cluster->image()->recovery().recovered_at > timestamp_) {
+    co_return Error(Reason::kTimestampTooOld, "`kvctl recover` has run during the backup");
   }
   const Status written =
       co_await archive::PutObject(store, archive::ManifestName(timestamp_), std::move(manifest));

@@ -38,7 +38,7 @@ class BackupAttempt {
   };
 
   // Chooses the timestamp, and plans the keyspaces that exist then.
-  Task<Status> Plan(const BackupBasis* basis);
+  Task<Status> Plan(BackupBasis* basis);
   Task<Status> ExportAll();
   Task<Status> Work();
   Task<Status> ExportSpan(Span span);

@@ -81,6 +81,13 @@ BackupBasis BasisOf(const archive::Catalog& catalog, bool full,
   return basis;
 }
 
+void ForgetBackupsBefore(Timestamp recovered_at, BackupBasis& basis) {
+  std::erase_if(basis.parents, [&](const auto& one) { return one.second < recovered_at; });
+  std::erase_if(basis.progress, [&](const archive::Manifest& file) {
+    return Timestamp(file.timestamp()) < recovered_at;
+  });
+}
+
 KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
                                       const KeyspaceDescriptor& keyspace, const BackupBasis& basis,
                                       Timestamp timestamp) {

@@ -26,6 +26,9 @@ struct BackupBasis {
 BackupBasis BasisOf(const archive::Catalog& catalog, bool full,
                     std::map<std::string, StatusOr<archive::Manifest>> progress);
 
+// A backup from before a recovery may hold writes that were lost, so no later one builds on it.
+void ForgetBackupsBefore(Timestamp recovered_at, BackupBasis& basis);
+
 struct KeyspaceBackupPlan {
   // It has the runs of earlier attempts, and lacks the run of this one.
   archive::ManifestKeyspace entry;

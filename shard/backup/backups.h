@@ -40,6 +40,7 @@ struct RestoreRequest {
   std::string into = {};
   Timestamp timestamp = {};
   bool ignore_placement = false;
+  bool lost = false;
   JobId resume_job = {};
 };
 

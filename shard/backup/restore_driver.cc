@@ -84,7 +84,7 @@ Task<Status> RollBackRestore(ClusterAccess* cluster, BackupOperation* operation,
   const JobRecord* const current = refreshed->Find(job.id);
   if (!status.ok() || current == nullptr || Ended(*current)) co_return status;
   job = *current;
-  if (job.archive->plan != 0 && NamesDefault(job.archive->keyspaces)) {
+  if (job.archive->plan != 0 && !job.archive->lost_at && NamesDefault(job.archive->keyspaces)) {
     status = co_await EmptyDefault(cluster, operation, job, *now);
     if (!status.ok()) co_return status;
   }
@@ -132,7 +132,9 @@ Task<Status> RestoreDriver::Run() {
     if (status.ok()) {
       job.state = JobState::kDone;
       job.step.clear();
-      last_edit = [&](const DirectoryImage& image) { return PublishTargets(image, targets_); };
+      last_edit = [&](const DirectoryImage& image) {
+        return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_);
+      };
     } else if (ReasonOf(status) == Reason::kKeyspaceExists) {
       job.state = JobState::kFailed;
       job.error = MessageOf(status);
@@ -165,21 +167,65 @@ Task<Status> RestoreDriver::Plan() {
   for (const auto& [id, job] : image->jobs()) {
     if (at || job.kind != JobKind::kRestore || (Ended(job) && id != request_.resume_job)) continue;
     if (job.archive->archive == catalog_.marker.archive &&
+        static_cast<bool>(job.archive->lost_at) == request_.lost &&
         (target.empty() || job.archive->keyspaces == std::vector{target})) {
       at = job.archive->timestamp;
     }
+  }
+  if (request_.lost) {
+    if (const JobRecord* job = image->Find(request_.resume_job); job != nullptr && Ended(*job)) {
+      operation_->progress().timestamp = at;
+      co_return absl::OkStatus();
+    }
+    const StatusOr<Timestamp> before_loss = PlanFilling(*image);
+    if (!before_loss.ok()) co_return before_loss.status();
+    if (!at) at = *before_loss;
   }
   const StatusOr<archive::RestoreSource> source = catalog_.Resolve(request_.keyspace, at);
   if (!source.ok()) co_return source.status();
   StatusOr<std::vector<RestoreTarget>> targets =
       TargetsOf(*source, request_.into, request_.ignore_placement);
   if (!targets.ok()) co_return targets.status();
-  if (targets->empty()) co_return Error(Reason::kBackupNotFound, "the backup has no keyspaces");
+  if (lost_at_) SelectLostRanges(*image, lost_at_, *targets);
+  if (targets->empty()) {
+    co_return Error(Reason::kBackupNotFound,
+                    lost_at_ ? "the last backup before the recovery has no keyspace with a lost "
+                               "range: choose one with --keyspace"
+                             : "the backup has no keyspaces");
+  }
   targets_ = *std::move(targets);
   timestamp_ = source->timestamp;
   operation_->progress().timestamp = timestamp_;
   for (const std::string& notice : source->notices) operation_->Report(notice);
   co_return absl::OkStatus();
+}
+
+StatusOr<Timestamp> RestoreDriver::PlanFilling(const DirectoryImage& image) {
+  if (!request_.into.empty() || request_.ignore_placement) {
+    return Error(Reason::kBadRequest,
+                 "--lost fills live keyspaces: leave out --into and --ignore-placement");
+  }
+  if (catalog_.marker.cluster != world_.cluster_id.value()) {
+    return Error(Reason::kWrongCluster, "the location has backups of another cluster");
+  }
+  ASSIGN_OR_RETURN(lost_at_, NewestLoss(image, request_.keyspace));
+  if (request_.timestamp >= lost_at_) {
+    return Error(Reason::kBadRequest,
+                 "at that time the ranges were already lost: choose one before " +
+                     archive::DescribeTime(lost_at_));
+  }
+  const auto has_keyspace = [&](const archive::ManifestKeyspace& entry) {
+    return request_.keyspace.empty() || entry.keyspace().name() == request_.keyspace;
+  };
+  Timestamp newest;
+  for (const auto& [timestamp, manifest] : catalog_.backups) {
+    if (timestamp >= lost_at_) break;
+    if (!manifest.ok() || std::ranges::any_of(manifest->keyspaces(), has_keyspace))
+      newest = timestamp;
+  }
+  if (newest) return newest;
+  return Error(Reason::kBackupNotFound, "the location has no backup from before the recovery at " +
+                                            archive::DescribeTime(lost_at_));
 }
 
 StatusOr<const JobRecord*> RestoreDriver::FindJob(const DirectoryImage& image) const {
@@ -189,7 +235,8 @@ StatusOr<const JobRecord*> RestoreDriver::FindJob(const DirectoryImage& image) c
     const ArchiveJob& other = *job.archive;
     if (std::ranges::find_first_of(names, other.keyspaces) == names.end()) continue;
     const bool same = other.archive == catalog_.marker.archive && other.timestamp == timestamp_ &&
-                      other.keyspaces == names && job.keyspace == targets_.front().policy.id;
+                      other.keyspaces == names && other.lost_at == lost_at_ &&
+                      job.keyspace == targets_.front().policy.id;
     if (!same) return JobIsBusy(job);
     return &job;
   }
@@ -201,7 +248,7 @@ Task<Status> RestoreDriver::Acquire() {
   const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
   const StatusOr<const JobRecord*> running = FindJob(*image);
   if (!running.ok()) co_return running.status();
-  if (*running == nullptr) {
+  if (*running == nullptr && !lost_at_) {
     Status status = HideTargets(*image, targets_, world_.create_keyspace).status();
     if (status.ok()) status = co_await CheckDefaultIsEmpty();
     if (!status.ok()) co_return status;
@@ -210,20 +257,22 @@ Task<Status> RestoreDriver::Acquire() {
       co_await world_.cluster->RaiseTime(operation_.get(), catalog_.backups.rbegin()->first);
   if (!raised.ok()) co_return raised;
   JobLease::Claim claim{.find = [this](const DirectoryImage& now) { return FindJob(now); },
-                        .create =
-                            [this](const DirectoryImage& now, Timestamp begun, JobRecord& job) {
-                              job.kind = JobKind::kRestore;
-                              job.keyspace = targets_.front().policy.id;
-                              job.reason = fmt::format("restore of {} from {}",
-                                                       fmt::join(TargetNames(), ", "),
-                                                       request_.location.url);
-                              job.archive = {.archive = catalog_.marker.archive,
-                                             .location = request_.location.url,
-                                             .keyspaces = TargetNames(),
-                                             .hold = begun,
-                                             .timestamp = timestamp_};
-                              return HideTargets(now, targets_, world_.create_keyspace);
-                            },
+                        .create = [this](const DirectoryImage& now, Timestamp begun,
+                                         JobRecord& job) -> StatusOr<DirectoryEdit> {
+                          job.kind = JobKind::kRestore;
+                          job.keyspace = targets_.front().policy.id;
+                          job.reason =
+                              fmt::format("restore of {} from {}", fmt::join(TargetNames(), ", "),
+                                          request_.location.url);
+                          job.archive = {.archive = catalog_.marker.archive,
+                                         .location = request_.location.url,
+                                         .keyspaces = TargetNames(),
+                                         .hold = lost_at_ ? lost_at_ : begun,
+                                         .timestamp = timestamp_,
+                                         .lost_at = lost_at_};
+                          if (lost_at_) return DirectoryEdit();
+                          return HideTargets(now, targets_, world_.create_keyspace);
+                        },
                         .resume_job = request_.resume_job};
   const Status acquired = co_await lease_->Acquire(std::move(claim));
   co_return acquired;
@@ -250,7 +299,7 @@ Task<Status> RestoreDriver::IngestAll() {
   ArchiveJob& state = lease_->state();
   lease_->job().step = "restoring";
   Status status;
-  if (state.plan == 0 && NamesDefault(state.keyspaces)) {
+  if (state.plan == 0 && !lost_at_ && NamesDefault(state.keyspaces)) {
     status = co_await operation_->Sleep(kHidingTime);
     if (status.ok()) status = co_await CheckDefaultIsEmpty();
     // Keys that were written and deleted until now must not count as restored.
@@ -265,14 +314,22 @@ Task<Status> RestoreDriver::IngestAll() {
   for (const RestoreTarget& target : targets_) {
     const auto groups =
         archive::DivideIntoPasses(target.source.runs, world_.options.merge_memory_bytes);
-    for (const std::vector<const archive::Run*>& runs : groups) {
-      passes.push_back({.keyspace = image->FindKeyspace(target.policy.name)->id,
-                        .runs = runs,
-                        .oldest = &runs == &groups.back()});
-      bytes_before.push_back(bytes_before.back());
-      for (const archive::Run* run : runs) {
-        plan = ExtendCrc32c(plan, fmt::format("{} {}", passes.size(), run->chunks(0).name()));
-        for (const archive::Chunk& chunk : run->chunks()) bytes_before.back() += chunk.raw_bytes();
+    const kv::KeyspaceId keyspace = image->FindKeyspace(target.policy.name)->id;
+    const std::vector<LostRange> whole = {
+        {kv::KeyspaceStart(keyspace), kv::KeyspaceEnd(keyspace), {}}};
+    for (const LostRange& range : lost_at_ ? target.lost : whole) {
+      for (const std::vector<const archive::Run*>& runs : groups) {
+        passes.push_back({.keyspace = keyspace,
+                          .runs = runs,
+                          .oldest = &runs == &groups.back(),
+                          .start = range.start,
+                          .end = range.end});
+        bytes_before.push_back(bytes_before.back());
+        for (const archive::Run* run : runs) {
+          plan = ExtendCrc32c(plan, fmt::format("{} {}", passes.size(), run->chunks(0).name()));
+          for (const archive::Chunk& chunk : run->chunks())
+            bytes_before.back() += chunk.raw_bytes();
+        }
       }
     }
   }
@@ -302,7 +359,10 @@ Task<Status> RestoreDriver::IngestPass(Pass pass) {
   const std::string prefix = kv::KeyspaceStart(pass.keyspace);
   const std::size_t block_bytes =
       std::min<std::uint64_t>(world_.options.chunk_bytes, kv::kRowBlockBytes);
-  archive::RunMerger merger(operation_->store(), pass.runs, timestamp_, lease_->state().key);
+  archive::RunMerger merger(operation_->store(), pass.runs, timestamp_,
+                            std::max(lease_->state().key, pass.start.substr(prefix.size())));
+  bool past_end = false;
+  const auto done = [&] { return past_end || merger.done(); };
   // Each with its last key, in key order.
   std::deque<std::pair<archive::Pending<Status>, std::string>> in_flight;
   Block block;
@@ -318,8 +378,8 @@ Task<Status> RestoreDriver::IngestPass(Pass pass) {
   };
   Status status;
   std::string key = prefix;
-  while (!in_flight.empty() || (status.ok() && !merger.done())) {
-    if (!status.ok() || merger.done() || in_flight.size() >= kIngestionsInFlight) {
+  while (!in_flight.empty() || (status.ok() && !done())) {
+    if (!status.ok() || done() || in_flight.size() >= kIngestionsInFlight) {
       const Status ingested = co_await in_flight.front().first.Get();
       status.Update(ingested);
       if (status.ok()) lease_->state().key = std::move(in_flight.front().second);
@@ -330,8 +390,10 @@ Task<Status> RestoreDriver::IngestPass(Pass pass) {
     status = co_await merger.Load();
     for (kv::BlockRow row;
          status.ok() && in_flight.size() < kIngestionsInFlight && merger.Next(row);) {
-      if (pass.oldest && !row.ExistsAt(MillisecondsOf(timestamp_))) continue;
       key.replace(prefix.size(), std::string::npos, row.key);
+      past_end = key >= pass.end;
+      if (past_end) break;
+      if (pass.oldest && !row.ExistsAt(MillisecondsOf(timestamp_))) continue;
       if (block.rows.size() >= block_bytes || key >= shard_end) send();
       if (block.rows.empty()) {
         const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
@@ -343,7 +405,7 @@ Task<Status> RestoreDriver::IngestPass(Pass pass) {
       block.last = key;
       ++progress.rows;
     }
-    if (status.ok() && merger.done()) send();
+    if (status.ok() && done()) send();
   }
   co_return status;
 }

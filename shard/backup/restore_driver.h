@@ -3,7 +3,8 @@
 // It merges the backup's runs and ingests the result into hidden keyspaces, which one edit of the
 // directory then shows. Runs that do not fit into memory together take several passes, newest
 // first: an ingestion never replaces a key that an earlier one has written. That also makes it safe
-// to repeat any part. Backup strand.
+// to repeat any part, and to fill the ranges that a disaster has emptied while clients use them.
+// Backup strand.
 #pragma once
 
 #include <memory>
@@ -22,6 +23,7 @@ class RestoreDriver {
     ClusterAccess* cluster = nullptr;
     KeyspaceCreator create_keyspace;
     BackupOptions options;
+    ClusterId cluster_id;
   };
   RestoreDriver(World world, std::shared_ptr<BackupOperation> operation, RestoreRequest request);
 
@@ -33,6 +35,9 @@ class RestoreDriver {
     std::vector<const archive::Run*> runs;
     // No older pass of the keyspace follows, so deletions have nothing to hide.
     bool oldest = false;
+    // Encoded bounds of the keys to restore.
+    std::string start;
+    std::string end;
   };
   struct Block {
     // Encoded keys.
@@ -43,6 +48,8 @@ class RestoreDriver {
 
   // Reads the catalog, and chooses the time and the targets.
   Task<Status> Plan();
+  // For a request to fill lost ranges: sets `lost_at_`, and returns the time to restore.
+  StatusOr<Timestamp> PlanFilling(const DirectoryImage& image);
   StatusOr<const JobRecord*> FindJob(const DirectoryImage& image) const;
   Task<Status> Acquire();
   // KEYSPACE_EXISTS if `default` is a target and has keys.
@@ -58,6 +65,8 @@ class RestoreDriver {
   const std::shared_ptr<JobLease> lease_;
   archive::Catalog catalog_;
   Timestamp timestamp_;
+  // See ArchiveJob::lost_at.
+  Timestamp lost_at_;
   std::vector<RestoreTarget> targets_;
 };
 

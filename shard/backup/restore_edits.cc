@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "kv/format/key_codec.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/proto_rows.h"
 
@@ -114,6 +115,44 @@ StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
     all.Add(std::move(edit));
   }
   return all;
+}
+
+StatusOr<Timestamp> NewestLoss(const DirectoryImage& image, const std::string& keyspace) {
+  Timestamp newest;
+  for (const LostRange& range : image.recovery().lost) {
+    const KeyspaceDescriptor* const owner = image.Find(kv::KeyspaceOf(range.start));
+    if (owner == nullptr || owner->dropping) continue;
+    if (keyspace.empty() || owner->name == keyspace) newest = std::max(newest, range.lost_at);
+  }
+  if (newest) return newest;
+  return Error(Reason::kBadRequest,
+               fmt::format("{} has no lost range to fill: `kvctl recover` has reported no shard "
+                           "without a survivor, or it was filled already",
+                           keyspace.empty() ? "the cluster" : "keyspace " + keyspace));
+}
+
+void SelectLostRanges(const DirectoryImage& image, Timestamp lost_at,
+                      std::vector<RestoreTarget>& targets) {
+  for (RestoreTarget& target : targets) {
+    const KeyspaceDescriptor* const live = image.FindKeyspace(target.policy.name);
+    // A keyspace with another id was dropped and created again since the backup.
+    if (live == nullptr || live->dropping || live->id != target.policy.id) continue;
+    for (const LostRange& range : image.recovery().lost) {
+      if (range.lost_at == lost_at && kv::KeyspaceOf(range.start) == live->id) {
+        target.lost.push_back(range);
+      }
+    }
+  }
+  std::erase_if(targets, [](const RestoreTarget& target) { return target.lost.empty(); });
+}
+
+DirectoryEdit ForgetLostRanges(const DirectoryImage& image,
+                               const std::vector<RestoreTarget>& targets) {
+  RecoveryRecord record = image.recovery();
+  for (const RestoreTarget& target : targets) {
+    for (const LostRange& range : target.lost) std::erase(record.lost, range);
+  }
+  return {.put = {std::move(record)}, .erase = {}};
 }
 
 }  // namespace flotilla

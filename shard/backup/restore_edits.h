@@ -14,6 +14,8 @@ struct RestoreTarget {
   // The backed-up keyspace, under the name that it gets.
   KeyspaceDescriptor policy;
   archive::KeyspaceSource source;
+  // If it is not empty, the keyspace is live and only these ranges are restored.
+  std::vector<LostRange> lost = {};
 };
 
 StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& source,
@@ -33,5 +35,15 @@ DirectoryEdit PublishTargets(const DirectoryImage& image,
 // Drops the hidden keyspaces among `names`, and shows `default` again, which must be empty.
 StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
                                       const std::vector<std::string>& names, Timestamp now);
+
+// The time of the last recovery that has left lost ranges in the keyspace, or in any keyspace if
+// the name is empty. BAD_REQUEST if there is none.
+StatusOr<Timestamp> NewestLoss(const DirectoryImage& image, const std::string& keyspace);
+// Keeps the targets that have lost ranges at that time, and gives them those ranges.
+void SelectLostRanges(const DirectoryImage& image, Timestamp lost_at,
+                      std::vector<RestoreTarget>& targets);
+// Records that the targets' ranges are no longer lost.
+DirectoryEdit ForgetLostRanges(const DirectoryImage& image,
+                               const std::vector<RestoreTarget>& targets);
 
 }  // namespace flotilla

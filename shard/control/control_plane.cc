@@ -34,7 +34,7 @@ ControlPlane::ControlPlane(const Options& options, const World& world)
              .admin = world.admin,
              .clock = world.clock,
              .scope = world.scope,
-             .leads = [this] { return leads(); }}),
+             .leads = [this] { return leads() && !world_.paused(); }}),
       balancing_(options.balancer,
                  {.directory = world.directory,
                   .editor = world.editor,
@@ -42,7 +42,7 @@ ControlPlane::ControlPlane(const Options& options, const World& world)
                   .watch = &cluster_,
                   .clock = world.clock,
                   .scope = world.scope,
-                  .leads = [this] { return leads(); },
+                  .leads = [this] { return leads() && !world_.paused(); },
                   .registered = [this] { return world_.addresses->MemberIds(); },
                   .members = [this] { return DirectoryMembersOf(*world_.replicas); },
                   .gossip = [this] { return world_.gossip->View(); }}) {
@@ -83,7 +83,7 @@ bool ControlPlane::Step(const NodeStats& stats) {
   const MonoTime now = world_.clock->Now();
   if (!was_leading) cluster_.Begin(now);
   cluster_.Note(world_.identity->node(), stats, now);
-  if (balance_ && BalancerIsDue()) balancing_.Look();
+  if (balance_ && !world_.paused() && BalancerIsDue()) balancing_.Look();
   return true;
 }
 

@@ -5,6 +5,7 @@
 // methods run on the strand of the scope.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "base/clock.h"
@@ -42,6 +43,8 @@ class ControlPlane {
     DirectoryEditor* editor = nullptr;
     Admin* admin = nullptr;
     const ReplicaRegistry* replicas = nullptr;
+    // While it returns true, jobs and the balancer stand still.
+    std::function<bool()> paused = [] { return false; };
   };
   using Done = UniqueFunction<void(DirectoryAnswer)>;
 

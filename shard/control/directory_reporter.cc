@@ -46,7 +46,7 @@ std::uint64_t RoughCapacity(std::uint64_t exact_bytes, std::uint64_t recorded_by
 }
 
 void DirectoryReporter::ReportShards(bool all) {
-  if (world_.scope->stopping() || !world_.identity->member()) return;
+  if (world_.scope->stopping() || !world_.identity->member() || world_.paused()) return;
   if (reporting_shards_) {
     report_shards_again_ = true;
     return;

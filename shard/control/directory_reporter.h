@@ -7,6 +7,7 @@
 #include <spdlog/logger.h>
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -43,6 +44,8 @@ class DirectoryReporter {
     const ReplicaRegistry* replicas = nullptr;
     ReplicaTicker* ticker = nullptr;
     std::shared_ptr<spdlog::logger> logger;
+    // While it returns true, no shard is reported.
+    std::function<bool()> paused = [] { return false; };
   };
   DirectoryReporter(Options options, World world)
       : options_(std::move(options)), world_(std::move(world)) {}

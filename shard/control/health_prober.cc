@@ -53,6 +53,7 @@ HealthMonitor::View HealthProber::CurrentView() const {
   HealthMonitor::View view{.self = world_.identity->node(), .directory = world_.directory->image()};
   if (!world_.addresses->has_left()) view.members = world_.addresses->MemberAddresses();
   view.closed_replicas = world_.deferred->size();
+  view.recovering = world_.recovery->run() != 0;
   view.links = MemberLinks(world_.transport->Links(), view.members, world_.versions->active(),
                            *world_.gossip->View());
   view.reported_stalled = world_.transport->ReportedStalled();

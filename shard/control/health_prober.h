@@ -12,6 +12,7 @@
 #include "base/executor.h"
 #include "shard/api/node_lifecycle.h"
 #include "shard/datadir/local_identity.h"
+#include "shard/datadir/recovery_state.h"
 #include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
 #include "shard/health/health_monitor.h"
@@ -50,6 +51,7 @@ class HealthProber {
     const ReplicaRegistry* replicas = nullptr;
     const ReplicaTicker* ticker = nullptr;
     const DeferredGroups* deferred = nullptr;
+    const RecoveryState* recovery = nullptr;
   };
   HealthProber(Duration election_timeout, const World& world);
 

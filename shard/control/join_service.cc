@@ -51,6 +51,10 @@ void JoinService::Dispatch(raft::PeerMethod method, const Bytes& body, Reply rep
       if (options_.newest_version == kFirstClusterVersion) break;
       world_.upgrader->OnRequest(body, std::move(reply));
       return;
+    case raft::PeerMethod::kRecovery:
+      if (options_.newest_version < kRecoveryVersion) break;
+      world_.recovery(body, std::move(reply));
+      return;
     default:
       break;
   }

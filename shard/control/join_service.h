@@ -1,10 +1,11 @@
 // JoinService: responds to the calls that peers make by address, before they know this node's id or
-// have one themselves: greetings, bootstrap, joining, introductions and version queries.
+// have one themselves: greetings, bootstrap, joining, introductions, version queries and recovery.
 //
 // It has no state of its own. Any thread may call OnCall(); the work runs on the control strand.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -45,6 +46,8 @@ class JoinService {
     Upgrader* upgrader = nullptr;
     PeerDiscovery* discovery = nullptr;
     Admin* admin = nullptr;
+    // Handles PeerMethod::kRecovery.
+    std::function<void(const Bytes&, UniqueFunction<void(StatusOr<Bytes>)>)> recovery = nullptr;
   };
   using Reply = UniqueFunction<void(StatusOr<Bytes>)>;
 

@@ -20,6 +20,7 @@ constexpr std::string_view kJobPrefix = "job/";
 constexpr std::string_view kCountersKey = "next";
 constexpr std::string_view kWindowKey = "timestamp";
 constexpr std::string_view kVersionKey = "version";
+constexpr std::string_view kRecoveryKey = "recovery";
 
 std::string IdKey(std::string_view prefix, std::uint64_t id) {
   std::string key(prefix);
@@ -47,6 +48,7 @@ struct RowEncoder {
   std::string operator()(const ActiveVersion& row) const {
     return EncodeNumberRow(row.version.value());
   }
+  std::string operator()(const RecoveryRecord& row) const { return EncodeProtoRow(row); }
 };
 
 }  // namespace
@@ -65,6 +67,7 @@ std::string RowKey(const DirectoryRow& row) {
     std::string operator()(const Counters&) const { return std::string(kCountersKey); }
     std::string operator()(const TimestampWindow&) const { return std::string(kWindowKey); }
     std::string operator()(const ActiveVersion&) const { return std::string(kVersionKey); }
+    std::string operator()(const RecoveryRecord&) const { return std::string(kRecoveryKey); }
   };
   return std::visit(Namer(), row);
 }
@@ -77,6 +80,7 @@ StatusOr<RowId> ParseRowKey(std::string_view key) {
   if (key == kCountersKey) return RowId{.kind = RowKind::kCounters, .number = 0};
   if (key == kWindowKey) return RowId{.kind = RowKind::kWindow, .number = 0};
   if (key == kVersionKey) return RowId{.kind = RowKind::kVersion, .number = 0};
+  if (key == kRecoveryKey) return RowId{.kind = RowKind::kRecovery, .number = 0};
   const auto numbered = [&](std::string_view prefix, RowKind kind) -> std::optional<RowId> {
     if (!key.starts_with(prefix)) return std::nullopt;
     Reader reader(key.substr(prefix.size()));

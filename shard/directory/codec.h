@@ -3,6 +3,7 @@
 //   keyspace/<id>  KeyspaceDescriptor      node/<id>  NodeRecord      next       Counters
 //   shard/<group>  ShardDescriptor         job/<id>   JobRecord       timestamp  end of the window
 //   version        ActiveVersion; absent at cluster version 1
+//   recovery       RecoveryRecord; absent until the first recovery, from cluster version 5 on
 //
 // Ids are big-endian, so rows sort by id. The first byte of a value names its format:
 //
@@ -60,9 +61,18 @@ struct ActiveVersion {
 };
 
 using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
-                                  Counters, TimestampWindow, ActiveVersion>;
+                                  Counters, TimestampWindow, ActiveVersion, RecoveryRecord>;
 
-enum class RowKind : std::uint8_t { kKeyspace, kShard, kNode, kJob, kCounters, kWindow, kVersion };
+enum class RowKind : std::uint8_t {
+  kKeyspace,
+  kShard,
+  kNode,
+  kJob,
+  kCounters,
+  kWindow,
+  kVersion,
+  kRecovery
+};
 
 struct RowId {
   RowKind kind = RowKind::kCounters;

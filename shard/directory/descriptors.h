@@ -155,6 +155,8 @@ struct ArchiveJob {
   std::uint32_t plan = 0;
   std::uint32_t pass = 0;
   std::string key = {};
+  // The restore fills the live keyspaces' ranges that were lost at this time; zero if it does not.
+  Timestamp lost_at = {};
 
   bool operator==(const ArchiveJob&) const = default;
 };
@@ -180,6 +182,27 @@ struct JobRecord {
   std::optional<ArchiveJob> archive = {};  // kBackup, kRestore
 
   bool operator==(const JobRecord&) const = default;
+};
+
+// ---- disaster recovery ----------------------------------------------------------------------
+
+// Encoded keys of which no replica survived, and which no restore has filled yet.
+struct LostRange {
+  std::string start;
+  std::string end;
+  Timestamp lost_at;
+
+  bool operator==(const LostRange&) const = default;
+};
+
+// What all recoveries so far have left (shard/recovery/README.md).
+struct RecoveryRecord {
+  // When the last one began. A backup from before then may hold writes that were lost.
+  Timestamp recovered_at = {};
+  std::set<NodeId> fenced = {};
+  std::vector<LostRange> lost = {};
+
+  bool operator==(const RecoveryRecord&) const = default;
 };
 
 }  // namespace flotilla

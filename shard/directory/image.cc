@@ -119,6 +119,7 @@ void DirectoryImage::Erase(std::string_view key) {
     case RowKind::kCounters:
     case RowKind::kWindow:
     case RowKind::kVersion:
+    case RowKind::kRecovery:
       return;  // these stay
   }
 }

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/status.h"
@@ -51,6 +52,7 @@ class DirectoryImage {
   const std::string& stored_counters() const { return stored_counters_; }
   TimestampWindow window() const { return window_; }
   ClusterVersion cluster_version() const { return active_.version; }
+  const RecoveryRecord& recovery() const { return recovery_; }
 
   // The group's own, or its keyspace's. kSync: of the directory's group, and of one that is not
   // known, or not yet.
@@ -67,6 +69,7 @@ class DirectoryImage {
   void Put(Counters row) { counters_ = row; }
   void Put(TimestampWindow row) { window_ = row; }
   void Put(ActiveVersion row) { active_ = row; }
+  void Put(RecoveryRecord row) { recovery_ = std::move(row); }
   void Erase(std::string_view key);
   void Unlink(const ShardDescriptor& shard);
 
@@ -81,6 +84,7 @@ class DirectoryImage {
   std::string stored_counters_;
   TimestampWindow window_;
   ActiveVersion active_;
+  RecoveryRecord recovery_;
 };
 
 }  // namespace flotilla

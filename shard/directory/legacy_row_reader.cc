@@ -206,6 +206,8 @@ std::optional<DirectoryRow> DecodeLegacyRow(RowKind kind, std::string_view value
       return ReadLegacyRow<TimestampWindow>(value);
     case RowKind::kVersion:
       return ReadLegacyRow<ActiveVersion>(value);
+    case RowKind::kRecovery:
+      break;
   }
   return std::nullopt;
 }

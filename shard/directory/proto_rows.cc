@@ -44,6 +44,7 @@ void StoreArchiveJob(const ArchiveJob& job, internal::ArchiveJobRow& out) {
   out.set_plan_checksum(job.plan);
   out.set_pass(job.pass);
   out.set_key(job.key);
+  out.set_lost_timestamp(job.lost_at.value());
 }
 
 std::string SerializeStoredRow(const internal::StoredRow& row) {
@@ -67,6 +68,8 @@ class ProtoRowReader {
         return Read(in.job());
       case internal::StoredRow::kCounters:
         return Read(in.counters());
+      case internal::StoredRow::kRecovery:
+        return Read(in.recovery());
       case internal::StoredRow::ROW_NOT_SET:
         break;
     }
@@ -126,7 +129,8 @@ class ProtoRowReader {
             .rate = in.bytes_per_second(),
             .plan = in.plan_checksum(),
             .pass = in.pass(),
-            .key = in.key()};
+            .key = in.key(),
+            .lost_at = Timestamp(in.lost_timestamp())};
   }
 
   JobRecord Read(const internal::JobRow& in) {
@@ -156,6 +160,16 @@ class ProtoRowReader {
             .next_job = JobId(in.next_job_id()),
             .next_node = NodeId(in.next_node_id()),
             .edition = in.edition()};
+  }
+
+  static RecoveryRecord Read(const internal::RecoveryRow& in) {
+    RecoveryRecord record{.recovered_at = Timestamp(in.recovered_timestamp()),
+                          .fenced = ReadNodeIds(in.fenced_nodes())};
+    for (const internal::RecoveryRow::LostRange& range : in.lost()) {
+      record.lost.push_back(
+          {range.start_key(), range.end_key(), Timestamp(range.lost_timestamp())});
+    }
+    return record;
   }
 
   ReplicationPolicy Read(const internal::RowReplication& in) {
@@ -277,6 +291,20 @@ std::string EncodeProtoRow(const Counters& counters) {
   out.set_next_job_id(counters.next_job.value());
   out.set_next_node_id(counters.next_node.value());
   out.set_edition(counters.edition);
+  return SerializeStoredRow(row);
+}
+
+std::string EncodeProtoRow(const RecoveryRecord& recovery) {
+  internal::StoredRow row;
+  internal::RecoveryRow& out = *row.mutable_recovery();
+  out.set_recovered_timestamp(recovery.recovered_at.value());
+  StoreNodeIds(recovery.fenced, *out.mutable_fenced_nodes());
+  for (const LostRange& range : recovery.lost) {
+    internal::RecoveryRow::LostRange& added = *out.add_lost();
+    added.set_start_key(range.start);
+    added.set_end_key(range.end);
+    added.set_lost_timestamp(range.lost_at.value());
+  }
   return SerializeStoredRow(row);
 }
 

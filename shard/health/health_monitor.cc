@@ -101,7 +101,9 @@ std::string HealthMonitor::DescribeMissingQuorum(GroupId group, Duration at_leas
 
 std::string HealthMonitor::MissingQuorum(GroupId group) const {
   const MutexLock lock(mutex_);
-  return DescribeMissingQuorum(group, Duration(0));
+  std::string missing = DescribeMissingQuorum(group, Duration(0));
+  if (!missing.empty()) missing += "; if that is permanent, use `kvctl recover`";
+  return missing;
 }
 
 void HealthMonitor::CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const {
@@ -189,6 +191,13 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
                   fmt::format("node {} lacks the file descriptors or memory to open {} of its "
                               "replicas: raise its limits, or drop a keyspace",
                               view_.self.value(), view_.closed_replicas)});
+    }
+    if (view_.recovering) {
+      AddProblem(health,
+                 {ProblemKind::kShardUnavailable, GroupId(), view_.self,
+                  fmt::format("a recovery is not complete on node {}, so jobs and the "
+                              "balancer are paused: if `kvctl recover` has ended, run it again",
+                              view_.self.value())});
     }
     CheckGroup(kDirectoryGroup, health, stalled);
     // Replicas that the directory no longer lists are about to be removed, and have no leader.

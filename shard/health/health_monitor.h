@@ -41,6 +41,8 @@ class HealthMonitor {
     std::uint64_t identity_refusals = 0;
     // How many replicas the node has no resources to open.
     std::size_t closed_replicas = 0;
+    // A disaster recovery has paused the node.
+    bool recovering = false;
   };
 
   HealthMonitor(Duration election_timeout, std::shared_ptr<spdlog::logger> logger);

@@ -26,6 +26,7 @@
 #include "shard/api/gateway.h"
 #include "shard/api/member_info.h"
 #include "shard/api/node_lifecycle.h"
+#include "shard/api/recover_request.h"
 #include "shard/api/replica_lag.h"
 #include "shard/api/transactions.h"
 #include "shard/api/vacuum_report.h"
@@ -257,6 +258,11 @@ class Node {
   // Upgrader. `done` runs on any strand.
   virtual void Upgrade(bool finalize, MonoTime deadline,
                        UniqueFunction<void(StatusOr<UpgradeStatus>)> done) = 0;
+
+  // Brings the cluster back without the dead nodes, and reports what may be lost. It needs no
+  // quorum. MEMBERSHIP_REFUSED if one of them is alive, or another member does not respond. After
+  // any other error, the same call continues the recovery. `done` runs on any strand.
+  virtual void Recover(RecoverRequest request, MonoTime deadline, RecoverDone done) = 0;
 
   // See LostWritesCalls, which has their names.
   virtual void ListLostWrites(MonoTime deadline, UniqueFunction<void(LostListing)> done) = 0;

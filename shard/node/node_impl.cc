@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "base/timestamp.h"
+#include "flotilla/internal/recovery.pb.h"
 #include "shard/datadir/disk_work.h"
 #include "shard/node/group_info.h"
 #include "shard/replica/replica_upkeep.h"
@@ -217,6 +218,7 @@ void NodeImpl::OnClusterVersion(ClusterVersion active) {
 
 void NodeImpl::OnDirectoryChange() {
   membership_.versions->Follow();
+  peer_transport_.Fence(directory_.image()->recovery().fenced);
   editor_->OnChange();
   backups_->OnDirectoryChange();
   router_->OnDirectoryChange();
@@ -391,6 +393,18 @@ void NodeImpl::Upgrade(bool finalize, MonoTime deadline,
     } else {
       tasks_->Spawn(membership_.upgrader->Report(deadline, std::move(done)));
     }
+  });
+}
+
+void NodeImpl::Recover(RecoverRequest request, MonoTime deadline, RecoverDone done) {
+  WithAdmission([this, request = std::move(request), deadline,
+                 done = std::move(done)](Status admitted) mutable {
+    if (admitted.ok() && !storage_.identity()->member()) {
+      admitted = Error(Reason::kNotReady, "this node is not a member of a cluster yet");
+    }
+    if (!admitted.ok()) return done(admitted, internal::RecoveryReport(), false);
+    tasks_->Spawn(
+        recovery_->Run(std::move(request), random_.Next() | 1, deadline, std::move(done)));
   });
 }
 

@@ -47,6 +47,7 @@
 #include "shard/peers/gossip_service.h"
 #include "shard/peers/peer_transport.h"
 #include "shard/peers/peer_verifier.h"
+#include "shard/recovery/recovery.h"
 #include "shard/replica/group_claims.h"
 #include "shard/replica/oracle_host.h"
 #include "shard/replica/replica.h"
@@ -123,6 +124,7 @@ class NodeImpl final : public Node, private ReplicaHost {
                    UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) override;
   void Upgrade(bool finalize, MonoTime deadline,
                UniqueFunction<void(StatusOr<UpgradeStatus>)> done) override;
+  void Recover(RecoverRequest request, MonoTime deadline, RecoverDone done) override;
   void ListLostWrites(MonoTime deadline, UniqueFunction<void(LostListing)> done) override {
     lost_writes_calls_->List(deadline, std::move(done));
   }
@@ -176,6 +178,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void MakeManagement();
   void MakeGc(MonoTime start);
   void MakeBackups();
+  void MakeRecovery();
 
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
@@ -220,6 +223,8 @@ class NodeImpl final : public Node, private ReplicaHost {
   // otherwise is the error for the caller.
   void WithAdmission(UniqueFunction<void(const Status&)> start);
   void CollectInfo(UniqueFunction<void(NodeInfo)> done);
+  // See RecoveryState::Pauses().
+  bool PausedByRecovery() { return storage_.recovery()->Pauses(*directory_.copy()); }
   NodeId self() const { return storage_.identity()->node(); }
   static GroupId OrFirstDataGroup(GroupId group) { return group ? group : kFirstDataGroup; }
 
@@ -250,6 +255,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   ManagementParts management_;
   std::unique_ptr<GcCoordinator> gc_;
   std::unique_ptr<BackupHost> backups_;
+  std::unique_ptr<Recovery> recovery_;
 };
 
 }  // namespace flotilla

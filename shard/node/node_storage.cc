@@ -29,6 +29,7 @@ StatusOr<NodeStorage::Recovered> NodeStorage::Open(Random& random) {
   identity_.Set(identity);
   ASSIGN_OR_RETURN(const IncarnationState incarnations,
                    LoadIncarnations(*files, data_->path(), identity));
+  RETURN_IF_ERROR(recovery_.Load(*data_));
   ASSIGN_OR_RETURN(lost_writes_, LostWrites::Open(files, data_->lost_writes(), world_.logger));
   resources_ = kv::MakeStoreResources(
       world_.env, {.cache_bytes = options_.block_cache_bytes,

@@ -14,6 +14,7 @@
 #include "shard/datadir/data_directory.h"
 #include "shard/datadir/lease_promise.h"
 #include "shard/datadir/local_identity.h"
+#include "shard/datadir/recovery_state.h"
 #include "shard/datadir/storage_monitor.h"
 #include "shard/lost_writes/lost_writes.h"
 #include "shard/node/node.h"
@@ -45,6 +46,8 @@ class NodeStorage {
   const DataDirectory* data() const { return data_.get(); }
   LocalIdentity* identity() { return &identity_; }
   const LocalIdentity* identity() const { return &identity_; }
+  RecoveryState* recovery() { return &recovery_; }
+  const RecoveryState* recovery() const { return &recovery_; }
   StorageMonitor* monitor() { return &monitor_; }
   LostWrites* lost_writes() const { return lost_writes_.get(); }
   const kv::StoreResources* resources() const { return &resources_; }
@@ -61,6 +64,7 @@ class NodeStorage {
   const std::unique_ptr<Strand> catch_up_;
   std::unique_ptr<DataDirectory> data_;
   LocalIdentity identity_;
+  RecoveryState recovery_;
   StorageMonitor monitor_;
   std::unique_ptr<LostWrites> lost_writes_;
   kv::StoreResources resources_;

@@ -91,6 +91,7 @@ Status NodeImpl::OpenData() {
   MakeManagement();
   MakeGc(start);
   MakeBackups();
+  MakeRecovery();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -114,7 +115,8 @@ void NodeImpl::MakeRequestPath() {
                      .directory = directory_.copy(),
                      .replicas = &replicas_,
                      .logger = world_.logger,
-                     .self = [this] { return router_->self(); }});
+                     .self = [this] { return router_->self(); },
+                     .floor = [this] { return storage_.recovery()->timestamp_floor(); }});
   directory_.AddObserver([this] { oracle_->OnDirectoryChange(); });
   snapshots_ = std::make_unique<raft::SnapshotTransfer>(
       raft::SnapshotTransferOptions{.bytes_per_second_max = options_.snapshot_bytes_per_second_max,
@@ -146,7 +148,8 @@ void NodeImpl::MakeRequestPath() {
             .router = router_.get(),
             .directory = directory_.copy(),
             .replicas = &replicas_,
-            .gossip = [this] { return GossipView(); }});
+            .gossip = [this] { return GossipView(); },
+            .resolver_paused = std::bind_front(&NodeImpl::PausedByRecovery, this)});
   admin_ = std::make_unique<Admin>(
       world_.clock, control_.get(), calls_.get(), world_.transport,
       [this](GroupId group) { return replicas_.Find(group); },
@@ -215,20 +218,22 @@ void NodeImpl::MakeHosting() {
             .opener = hosting_.opener.get(),
             .logger = world_.logger,
             .on_child_opened = on_child_opened});
-  MakePart(hosting_.remover, {.disk = storage_.disk(),
-                              .log = storage_.log(),
-                              .snapshots = snapshots_.get(),
-                              .data = storage_.data(),
-                              .monitor = storage_.monitor(),
-                              .lost_writes = storage_.lost_writes(),
-                              .identity = storage_.identity(),
-                              .lifecycle = &lifecycle_,
-                              .directory = directory_.copy(),
-                              .replicas = &replicas_,
-                              .claims = hosting_.claims.get(),
-                              .deferred = &hosting_.provisioner->deferred(),
-                              .logger = world_.logger,
-                              .on_retired = [this](GroupId group) { OnReplicaRetired(group); }});
+  MakePart(hosting_.remover,
+           {.disk = storage_.disk(),
+            .log = storage_.log(),
+            .snapshots = snapshots_.get(),
+            .data = storage_.data(),
+            .monitor = storage_.monitor(),
+            .lost_writes = storage_.lost_writes(),
+            .identity = storage_.identity(),
+            .lifecycle = &lifecycle_,
+            .directory = directory_.copy(),
+            .replicas = &replicas_,
+            .claims = hosting_.claims.get(),
+            .deferred = &hosting_.provisioner->deferred(),
+            .logger = world_.logger,
+            .on_retired = [this](GroupId group) { OnReplicaRetired(group); },
+            .paused = [this] { return storage_.recovery()->Distrusts(*directory_.copy()); }});
   MakePart(hosting_.ticker,
            {.tick = TickOf(options_), .election_timeout = options_.election_timeout},
            {.clock = world_.clock,
@@ -368,7 +373,10 @@ void NodeImpl::MakeDiscovery() {
             .versions = membership_.versions.get(),
             .upgrader = membership_.upgrader.get(),
             .discovery = membership_.discovery.get(),
-            .admin = admin_.get()});
+            .admin = admin_.get(),
+            .recovery = [this](const Bytes& body, RecoveryAgent::Reply reply) {
+              recovery_->agent().OnRequest(body, std::move(reply));
+            }});
   MakePart(membership_.prober, options_.election_timeout,
            {.clock = world_.clock,
             .control = control_.get(),
@@ -383,7 +391,8 @@ void NodeImpl::MakeDiscovery() {
             .directory = directory_.copy(),
             .replicas = &replicas_,
             .ticker = hosting_.ticker.get(),
-            .deferred = &hosting_.provisioner->deferred()});
+            .deferred = &hosting_.provisioner->deferred(),
+            .recovery = storage_.recovery()});
 }
 
 void NodeImpl::MakeManagement() {
@@ -406,7 +415,8 @@ void NodeImpl::MakeManagement() {
             .directory = directory_.copy(),
             .editor = editor_.get(),
             .admin = admin_.get(),
-            .replicas = &replicas_});
+            .replicas = &replicas_,
+            .paused = std::bind_front(&NodeImpl::PausedByRecovery, this)});
   MakePart(management_.service, options_.capacity.replicas_max,
            {.clock = world_.clock,
             .identity = storage_.identity(),
@@ -427,7 +437,8 @@ void NodeImpl::MakeManagement() {
        .editor = editor_.get(),
        .replicas = &replicas_,
        .ticker = hosting_.ticker.get(),
-       .logger = world_.logger});
+       .logger = world_.logger,
+       .paused = std::bind_front(&NodeImpl::PausedByRecovery, this)});
   MakePart(management_.sampler, {.executor = world_.executor,
                                  .store_clock = &oracle_->store_clock(),
                                  .data = storage_.data(),
@@ -463,6 +474,39 @@ void NodeImpl::MakeBackups() {
             .create_keyspace = create_keyspace,
             .cluster_id = [this] { return storage_.identity()->Get().cluster; },
             .leads_directory = [this] { return replicas_.Leads(kDirectoryGroup); }});
+}
+
+void NodeImpl::MakeRecovery() {
+  peer_transport_.Fence(storage_.recovery()->fenced());
+  const auto opening = [this] {
+    return !hosting_.provisioner->deferred().empty() || !hosting_.claims->PendingChildren().empty();
+  };
+  const auto on_resume = [this] {
+    OnDirectoryChange();
+    management_.reporter->ReportShards(/*all=*/true);
+    management_.control_plane->OnActivity();
+  };
+  recovery_ =
+      std::make_unique<Recovery>(RecoveryAgent::World{.clock = &oracle_->store_clock(),
+                                                      .scope = tasks_.get(),
+                                                      .disk = storage_.disk(),
+                                                      .data = storage_.data(),
+                                                      .log = storage_.log(),
+                                                      .transport = &peer_transport_,
+                                                      .identity = storage_.identity(),
+                                                      .state = storage_.recovery(),
+                                                      .addresses = &addresses_,
+                                                      .directory = directory_.copy(),
+                                                      .replicas = &replicas_,
+                                                      .versions = membership_.versions.get(),
+                                                      .logger = world_.logger,
+                                                      .opening = opening,
+                                                      .on_resume = on_resume},
+                                 RecoveryServices{.gateway = router_.get(),
+                                                  .editor = editor_.get(),
+                                                  .admin = admin_.get(),
+                                                  .upgrader = membership_.upgrader.get(),
+                                                  .timestamps = &oracle_->client()});
 }
 
 void NodeImpl::MakeGc(MonoTime start) {

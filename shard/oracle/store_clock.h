@@ -32,8 +32,10 @@ class StoreClock final : public Clock {
 
   MonoTime Now() const override { return own_->Now(); }
   std::chrono::microseconds WallNow() const override {
-    return std::max(own_->WallNow(), Monotonic() + beyond_monotonic_.load());
+    return std::max(own_->WallNow(), Extrapolated());
   }
+  // The store's time by the newest timestamp alone, which a wrong wall clock cannot affect.
+  std::chrono::microseconds Extrapolated() const { return Monotonic() + beyond_monotonic_.load(); }
 
  private:
   std::chrono::microseconds Monotonic() const {

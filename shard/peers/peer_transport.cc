@@ -208,7 +208,7 @@ void PeerTransport::Receive(std::vector<raft::PeerMessage> messages, bool relaye
   bool unknown = false;
   {
     const MutexLock lock(mutex_);
-    if (stopped_) return;
+    if (stopped_ || fenced_.contains(from)) return;
     verdict = gate_.Check(from, stamp, relayed, now);
     if (verdict == IncarnationGate::Verdict::kDrop) return;
     unknown =
@@ -359,6 +359,17 @@ void PeerTransport::Accept(NodeId node, const raft::SenderStamp& stamp) {
 void PeerTransport::Reject(NodeId node, raft::Incarnation incarnation) {
   const MutexLock lock(mutex_);
   gate_.Reject(node, incarnation);
+}
+
+void PeerTransport::Fence(const std::set<NodeId>& nodes) {
+  if (Planted(Plant::kRecoveryUnfenced)) return;
+  const MutexLock lock(mutex_);
+  fenced_.insert(nodes.begin(), nodes.end());
+}
+
+bool PeerTransport::IsFenced(NodeId node) const {
+  const MutexLock lock(mutex_);
+  return fenced_.contains(node);
 }
 
 void PeerTransport::Forget(NodeId node) {

@@ -66,6 +66,9 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   void Accept(NodeId node, const raft::SenderStamp& stamp);
 
   void Reject(NodeId node, raft::Incarnation incarnation);
+  // Drops all further messages of these nodes, whatever their incarnation and the cluster version.
+  void Fence(const std::set<NodeId>& nodes);
+  bool IsFenced(NodeId node) const;
   void Forget(NodeId node);
   raft::SenderStamp Accepted(NodeId node) const;
   MonoTime HeardAt(NodeId node) const;
@@ -101,6 +104,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   NodeId self_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeId, std::string> addresses_ ABSL_GUARDED_BY(mutex_);
+  std::set<NodeId> fenced_ ABSL_GUARDED_BY(mutex_);
   LinkTable links_ ABSL_GUARDED_BY(mutex_);
   IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
   StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);

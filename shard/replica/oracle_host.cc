@@ -40,7 +40,9 @@ OracleServer::World OracleHost::ServerWorld() {
   server.clock = world_.clock;
   server.confirm = [this](const OracleAsker& asker,
                           UniqueFunction<void(StatusOr<raft::Term>)> done) {
-    if (const std::shared_ptr<Replica> replica = world_.replicas->Find(kDirectoryGroup)) {
+    const std::shared_ptr<Replica> replica = world_.replicas->Find(kDirectoryGroup);
+    const Timestamp floor = world_.floor();
+    if (replica && (!floor || world_.directory->image()->window().end >= floor)) {
       replica->ConfirmLeadership(asker, std::move(done));
     } else {
       done(NotLeaderError(kDirectoryGroup, NodeId()));

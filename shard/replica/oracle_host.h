@@ -33,6 +33,8 @@ class OracleHost {
     const ReplicaRegistry* replicas = nullptr;
     std::shared_ptr<spdlog::logger> logger;
     std::function<NodeId()> self;
+    // No timestamp is issued while the directory's window ends below this one.
+    std::function<Timestamp()> floor = [] { return Timestamp(); };
   };
   explicit OracleHost(World world);
 

@@ -43,7 +43,7 @@ bool JobMayNeed(const DirectoryImage& image, GroupId group, NodeId node) {
 
 void ReplicaRemover::RemoveStale(bool force) {
   const NodeId self = world_.identity->node();
-  if (!self || world_.lifecycle->stopping()) return;
+  if (!self || world_.lifecycle->stopping() || world_.paused()) return;
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   if (image->shards().empty()) return;
   if (!replicas_added_.exchange(false) && !force && image == searched_) return;

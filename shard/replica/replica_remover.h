@@ -49,6 +49,8 @@ class ReplicaRemover {
     std::shared_ptr<spdlog::logger> logger;
     // The group's replica has been retired, and other parts must drop their references to it.
     std::function<void(GroupId)> on_retired;
+    // While it returns true, the directory may be wrong and nothing is removed.
+    std::function<bool()> paused = [] { return false; };
   };
   explicit ReplicaRemover(World world) : world_(std::move(world)) {}
 

@@ -66,7 +66,8 @@ TxnRegistry::TxnRegistry(World world)
                                                       .scope = lanes_.front().scope.get(),
                                                       .held = world_.held,
                                                       .lingers = world_.lingers,
-                                                      .hurry = world_.hurry});
+                                                      .hurry = world_.hurry,
+                                                      .paused = world_.resolver_paused});
 }
 
 bool TxnRegistry::HasCommitsInFlight() const {

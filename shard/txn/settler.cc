@@ -20,6 +20,33 @@ constexpr int kSettleTriesMax = 10;
 
 }  // namespace
 
+Task<StatusOr<Timestamp>> DecideStaged(TxnCalls* calls, kv::TxnId txn, std::string anchor,
+                                       kv::TxnRecord record) {
+  Timestamp commit;
+  FirstExpiry expiry;
+  for (std::uint32_t number = 0; number < record.parts.size(); ++number) {
+    kv::TxnPart part = record.parts[number];
+    const StatusOr<kv::WriteResult> fenced =
+        co_await calls->Fence(txn, std::move(part), number, record.valid_until_ms);
+    // A keyspace waits for what was prepared in it, so that this was not, and never will be.
+    const bool dropped = TxnCalls::IsDropped(fenced.status());
+    if (!dropped && !TxnCalls::IsKnown(fenced)) co_return fenced.status();
+    if (!fenced.ok()) {
+      commit = Timestamp();
+      break;
+    }
+    commit = std::max(commit, fenced->timestamp);
+    expiry.Note(*fenced);
+  }
+  // As its coordinator has it, who may have told the client.
+  if (expiry.Forbids(commit)) commit = Timestamp();
+  const kv::TxnDecide decide{.commit = commit, .valid_until_ms = record.valid_until_ms};
+  const MonoTime within = calls->world().clock->Now() + std::chrono::seconds(2);
+  const StatusOr<Timestamp> end = co_await calls->Decide(txn, std::move(anchor), decide, within);
+  if (!TxnCalls::IsKnown(end)) co_return end;
+  co_return end.value_or(Timestamp());
+}
+
 void Settler::Meet(GroupId group, const kv::Obstacle& obstacle) {
   const Known known(group, obstacle.holder.txn);
   {
@@ -49,7 +76,7 @@ Task<> Settler::Watch(Met met) {
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
     std::optional<kv::ShardRange> held = world_.held(met.group, known.second);
-    if (!held) break;
+    if (!held || world_.paused()) break;
     world_.lingers(met.group, met.obstacle);
     const bool settled = co_await Settle(met, *std::move(held));
     if (settled) break;
@@ -109,39 +136,19 @@ Task<bool> Settler::Settle(Met met, kv::ShardRange held) {
 }
 
 Task<bool> Settler::Recover(kv::TxnId txn, std::string anchor, kv::TxnRecord record) {
-  Timestamp commit;
-  FirstExpiry expiry;
-  for (std::uint32_t number = 0; number < record.parts.size(); ++number) {
-    kv::TxnPart part = record.parts[number];
-    const StatusOr<kv::WriteResult> fenced =
-        co_await world_.calls->Fence(txn, std::move(part), number, record.valid_until_ms);
-    // A keyspace waits for what was prepared in it, so that this was not, and never will be.
-    const bool dropped = TxnCalls::IsDropped(fenced.status());
-    if (!dropped && !TxnCalls::IsKnown(fenced)) co_return false;
-    if (!fenced.ok()) {
-      commit = Timestamp();
-      break;
-    }
-    commit = std::max(commit, fenced->timestamp);
-    expiry.Note(*fenced);
-  }
-  // As its coordinator has it, who may have told the client.
-  if (expiry.Forbids(commit)) commit = Timestamp();
-  const kv::TxnDecide decide{.commit = commit, .valid_until_ms = record.valid_until_ms};
-  const MonoTime within = Now() + std::chrono::seconds(2);
+  std::vector<kv::TxnPart> spans = record.parts;
   std::string at = anchor;
-  const StatusOr<Timestamp> end = co_await world_.calls->Decide(txn, std::move(at), decide, within);
-  if (!TxnCalls::IsKnown(end)) co_return false;
-  std::vector<kv::TxnPart> spans = std::move(record.parts);
-  const Timestamp decided = end.ok() ? *end : Timestamp();
+  const StatusOr<Timestamp> decided =
+      co_await DecideStaged(world_.calls, txn, std::move(at), std::move(record));
+  if (!decided.ok()) co_return false;
   const Status finished =
-      co_await world_.calls->Finish(txn, std::move(anchor), std::move(spans), decided);
+      co_await world_.calls->Finish(txn, std::move(anchor), std::move(spans), *decided);
   co_return finished.ok();
 }
 
 Task<> Settler::Clear(std::string anchor, kv::TxnId txn) {
   Duration pause = kSettlePatience;
-  for (int i = 0; i < kSettleTriesMax; ++i) {
+  for (int i = 0; i < kSettleTriesMax && !world_.paused(); ++i) {
     std::string at = anchor;
     const StatusOr<std::optional<kv::TxnRecord>> known =
         co_await world_.calls->Record(txn, std::move(at));

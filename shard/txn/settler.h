@@ -24,6 +24,12 @@
 
 namespace flotilla {
 
+// Decides a staged transaction: fences every part, and commits if all were prepared. Returns the
+// commit timestamp that the record has from then on, or zero for an abort. An error means that the
+// outcome is not known yet.
+Task<StatusOr<Timestamp>> DecideStaged(TxnCalls* calls, kv::TxnId txn, std::string anchor,
+                                       kv::TxnRecord record);
+
 class Settler {
  public:
   struct World {
@@ -35,6 +41,8 @@ class Settler {
     std::function<void(GroupId group, const kv::Obstacle& obstacle)> lingers;
     // Somebody waits: its coordinator need not gather more before it resolves it.
     std::function<void(const kv::LockHolder& holder)> hurry;
+    // While it returns true, no transaction is decided or resolved.
+    std::function<bool()> paused = [] { return false; };
   };
   explicit Settler(World world) : world_(std::move(world)) {}
 

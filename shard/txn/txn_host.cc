@@ -56,6 +56,7 @@ TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
     if (const auto replica = world_.replicas->Find(group)) replica->RefuseYounger(obstacle);
   };
   world.hurry = [this](const kv::LockHolder& holder) { Hurry(holder); };
+  world.resolver_paused = world_.resolver_paused;
   world.open_max = open_max;
   return world;
 }

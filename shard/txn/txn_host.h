@@ -37,6 +37,8 @@ class TxnHost {
     const Directory* directory = nullptr;
     const ReplicaRegistry* replicas = nullptr;
     std::function<std::shared_ptr<const gossip::GossipView>()> gossip;
+    // See Settler::World::paused.
+    std::function<bool()> resolver_paused = [] { return false; };
   };
   // Handles PeerMethod::kHurry, and the router's writes that span shards.
   TxnHost(std::size_t open_max, const World& world);

@@ -290,7 +290,7 @@ class Examples(KvctlCluster):
 
     # The tests below run these families; test_the_other_commands() runs all the rest.
     MANUAL_PLACEMENT = ("member", "replica", "group", "leader", "shard", "job", "vacuum")
-    SEPARATE = (*MANUAL_PLACEMENT, "", "txn", "keyspace", "node", "lost-writes")
+    SEPARATE = (*MANUAL_PLACEMENT, "", "txn", "keyspace", "node", "lost-writes", "recover")
 
     def run_examples(self, names, real=None):
         for name in names:
@@ -327,6 +327,12 @@ class Examples(KvctlCluster):
     def test_emptying_a_node(self):
         self.form(4)
         self.run_examples([*commands_of("node"), "member remove"])
+
+    def test_recover(self):
+        self.form(3)
+        for node in self.nodes[1:]:
+            node.end()
+        self.run_examples(["recover"], {"2,3": self.endpoints(self.nodes[1:])})
 
     def test_lost_writes(self):
         self.form(3)

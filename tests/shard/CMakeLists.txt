@@ -1,7 +1,7 @@
 # The folders mirror those of shard/. Their tests need no whole node.
 flotilla_sources(sources
-  FOLDERS admin api bootstrap control datadir lost_writes node peers replica request routing txn
-          vacuum wire)
+  FOLDERS admin api bootstrap control datadir lost_writes node peers recovery replica request
+          routing txn vacuum wire)
 flotilla_test(shard_test
   SOURCES ${sources}
   DEPS flotilla_shard flotilla_kv_testing flotilla_sim_executor flotilla_sim_fs

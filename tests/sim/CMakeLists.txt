@@ -30,11 +30,13 @@ flotilla_library(flotilla_sim_lib
     administrator.cc
     backup_watch.cc
     climate.cc
+    disaster.cc
     disk_faults.cc
     drills.cc
     history.cc
     hunt.cc
     kept_writes.cc
+    ledger.cc
     list_load.cc
     long_reader.cc
     loss_watch.cc
@@ -77,6 +79,9 @@ foreach(piece 1..6 7..12 13..18 19..24)
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)
 endforeach()
+add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
+         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT 1800)
 # Seeds that once found something.
 function(flotilla_kept_seeds world)
   foreach(seed IN LISTS ARGN)
@@ -87,6 +92,7 @@ function(flotilla_kept_seeds world)
 endfunction()
 flotilla_kept_seeds(--one-shard 436 1047 1524 1548 3524 3852)
 flotilla_kept_seeds(--sharded 135 541 2647)
+flotilla_kept_seeds(--disaster 13 15 57 68)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 600)

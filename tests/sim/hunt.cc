@@ -73,7 +73,7 @@ class Hunter {
 SimulationOptions Hunter::OptionsFor(std::uint64_t seed) const {
   SimulationOptions one = simulation_;
   one.seed = seed;
-  one.sharded = options_.sharded.value_or(ShardedOf(seed));
+  one.sharded = one.disaster || options_.sharded.value_or(ShardedOf(seed));
   one.nodes = simulation_.nodes != 0 ? simulation_.nodes : NodesOf(seed, one.sharded);
   return one;
 }
@@ -142,11 +142,13 @@ int Hunt(const SimulationOptions& simulation, const HuntOptions& options) {
   };
   int looked_for = 0;
   int found = 0;
-  Hunter hunter(simulation, options);
   fmt::print("| bug | seed | CPU, s | seen as |\n| --- | --- | --- | --- |\n");
   for (const PlantEntry& entry : kPlants) {
     if (!wanted(entry.name)) continue;
     ++looked_for;
+    SimulationOptions scenario = simulation;
+    scenario.disaster |= entry.name.starts_with("recovery-");
+    Hunter hunter(scenario, options);
     Outcome seen;
     double cpu_seconds = 0;
     const std::uint64_t seed = hunter.Find(entry.plant, seen, cpu_seconds);

@@ -71,6 +71,7 @@ int main(int argc, char** argv) {
   app.add_flag_callback(
       "--sharded", [&] { sharded = true; }, "many shards; by default the seed decides");
   app.add_flag_callback("--one-shard", [&] { sharded = false; }, "one shard");
+  app.add_flag("--disaster", options.disaster, "lose nodes for good, and recover");
   app.add_option("--virtual-seconds", seconds, "of faults, before healing");
   app.add_flag("--twice", twice, "run every seed twice and compare the traces");
   app.add_flag("--verbose", options.verbose, "show the nodes' logs");
@@ -103,10 +104,11 @@ int main(int argc, char** argv) {
   flotilla::Duration virtual_time{0};
   for (std::uint64_t seed = first; seed <= last; ++seed) {
     options.seed = seed;
-    options.sharded = sharded.value_or(ShardedOf(seed));
+    options.sharded = options.disaster || sharded.value_or(ShardedOf(seed));
     options.nodes = nodes != 0 ? nodes : NodesOf(seed, options.sharded);
     replay = fmt::format("./dev sim --seed {} --nodes {} {} --virtual-seconds {}", seed,
                          options.nodes, options.sharded ? "--sharded" : "--one-shard", seconds);
+    if (options.disaster) replay += " --disaster";
     SimulationResult result = RunSimulation(options);
     rare += result.rare;
     virtual_time += result.time;
@@ -142,6 +144,10 @@ int main(int argc, char** argv) {
       rare.transactions, rare.totals, rare.lists, rare.loose_writes, rare.lost_writes,
       rare.loose_leaders, rare.vacuums, rare.collected, rare.long_reads, rare.follower_reads,
       rare.drills, rare.restores);
+  if (options.disaster) {
+    fmt::print("{} shards rebuilt, {} transactions cut, {} acknowledged writes lost as reported\n",
+               rare.rebuilt_shards, rare.cut_transactions, rare.reported_losses);
+  }
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

@@ -9,6 +9,8 @@
 #include <set>
 #include <vector>
 
+#include "absl/strings/escaping.h"
+
 namespace flotilla::sim {
 namespace {
 
@@ -56,6 +58,24 @@ std::string FindLeftover(const DirectoryImage& image, NodeId node, SimFileSystem
 }
 
 }  // namespace
+
+std::string DescribeReplicas(EventLoop& loop, SimCluster& cluster) {
+  std::string text;
+  for (const auto& [machine, info] : AskAll(loop, cluster)) {
+    for (const GroupInfo& one : info.groups) {
+      text += fmt::format("\n  node {}, group {}: term {}, leader {}, log {}, commit {}, voters",
+                          info.node.value(), one.group.value(), one.core.term.value(),
+                          one.core.leader.value(), one.core.last.value(), one.core.commit.value());
+      for (const NodeId voter : one.core.configuration.voters) {
+        text += fmt::format(" {}", voter.value());
+      }
+      text += fmt::format(", epoch {}, [{}, {}){}", one.range.epoch.value(),
+                          absl::CHexEscape(one.range.start), absl::CHexEscape(one.range.end),
+                          one.range.frozen ? ", frozen" : "");
+    }
+  }
+  return text;
+}
 
 std::string FindDisorder(const DirectoryImage& image, EventLoop& loop, SimCluster& cluster) {
   if (const Status tiled = image.CheckTiling(); !tiled.ok()) return std::string(MessageOf(tiled));

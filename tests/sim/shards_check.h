@@ -14,4 +14,7 @@ namespace flotilla::sim {
 // What is not so yet; empty: all is well. Runs the loop for a moment.
 std::string FindDisorder(const DirectoryImage& image, EventLoop& loop, SimCluster& cluster);
 
+// One line for each replica of each running node. Runs the loop for a moment.
+std::string DescribeReplicas(EventLoop& loop, SimCluster& cluster);
+
 }  // namespace flotilla::sim

@@ -145,6 +145,7 @@ bool SimCluster::Start(int node) {
 void SimCluster::OnFatal(int node, const Status& status) {
   Member& member = members_[Slot(node)];
   if (!member.disk->powered()) return;
+  if (member.abandoned) return Renew(node, /*power_goes=*/true);
   const bool failed_calls = member.disk->faults_met() > member.faults_before;
   if (!failed_calls) {
     failure_ = AddressOf(node) + " gave up: " + std::string(MessageOf(status));
@@ -226,6 +227,17 @@ void SimCluster::EndProcess(Member& member, ProcessId id) {
 
 void SimCluster::Retire(int node) {
   LoseDisk(node);
+  members_[Slot(node)].in_use = false;
+}
+
+void SimCluster::Abandon(int node) {
+  Crash(node);
+  members_[Slot(node)].in_use = false;
+  members_[Slot(node)].abandoned = true;
+}
+
+void SimCluster::Revive(int node) {
+  Start(node);
   members_[Slot(node)].in_use = false;
 }
 

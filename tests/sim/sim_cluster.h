@@ -78,6 +78,10 @@ class SimCluster {
   void Retire(int node);
   // The same, but whoever cares for the nodes starts it again.
   void LoseDisk(int node);
+  // The machine loses power and is no longer in use, but keeps its disk.
+  void Abandon(int node);
+  // Starts an abandoned machine once. Its node may stop itself.
+  void Revive(int node);
 
   // ---- the machine ---------------------------------------------------------------------------
 
@@ -140,6 +144,7 @@ class SimCluster {
     ClusterVersion binary = kNewestClusterVersion;
     bool in_use = false;
     bool replaced = false;  // it lost the disk it founded with
+    bool abandoned = false;
     bool short_of_room = false;
     std::uint64_t faults_before = 0;
     std::int64_t drift = 0;

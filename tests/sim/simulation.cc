@@ -14,6 +14,7 @@
 #include "tests/sim/administrator.h"
 #include "tests/sim/backup_watch.h"
 #include "tests/sim/climate.h"
+#include "tests/sim/disaster.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/list_load.h"
 #include "tests/sim/long_reader.h"
@@ -568,7 +569,7 @@ class Simulation {
 }  // namespace
 
 SimulationResult RunSimulation(const SimulationOptions& options) {
-  return Simulation(options).Run();
+  return options.disaster ? RunDisaster(options) : Simulation(options).Run();
 }
 
 }  // namespace flotilla::sim

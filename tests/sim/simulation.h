@@ -16,6 +16,8 @@ struct SimulationOptions {
   bool sharded = false;
   Duration time = std::chrono::seconds(60);
   bool faults = true;
+  // The scenario of disaster.h instead of the usual one.
+  bool disaster = false;
   // The nodes' logs go to standard error.
   bool verbose = false;
   // Every event, for finding where two runs part; null: none.
@@ -44,6 +46,9 @@ struct RareEvents {
   std::uint64_t collected = 0;           // versions
   std::uint64_t long_reads = 0;          // of a transaction that lasts
   std::uint64_t follower_reads = 0;      // of the newest, of sessions, and bounded
+  std::uint64_t rebuilt_shards = 0;      // by a recovery
+  std::uint64_t cut_transactions = 0;    // that a recovery has decided
+  std::uint64_t reported_losses = 0;     // acknowledged writes that a disaster has taken
   std::uint64_t drills = 0;              // broken links and copies of nodes
   std::uint64_t restores = 0;            // that were compared with a snapshot
 

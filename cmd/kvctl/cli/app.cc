@@ -111,6 +111,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
   AddBackupCommands(*app, session);
+  AddRecoverCommand(*app, session);
   AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);
   AddNodeCommands(*app, session);

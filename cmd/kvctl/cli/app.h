@@ -32,6 +32,7 @@ void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
 void AddStatusCommand(CLI::App& app, Session& session);       // status
 void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
 void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune
+void AddRecoverCommand(CLI::App& app, Session& session);      // recover
 void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot
 void AddNodeCommands(CLI::App& app, Session& session);        // node, timestamp

@@ -28,7 +28,8 @@ std::string HintFor(const Status& status) {
       return "check that kvd is running there, or pass other nodes with --endpoints; `kvd --dev` "
              "starts a local one-node cluster";
     case Reason::kNoQuorum:
-      return "start the nodes that are down; `kvctl status` lists them";
+      return "start the nodes that are down; `kvctl status` lists them. If they are lost for good, "
+             "see `kvctl recover --help`";
     case Reason::kNotLeader:
       return "a leader election is in progress: retry, or check `kvctl status`";
     case Reason::kNodeStopping:

@@ -23,6 +23,7 @@ struct BackupFlags {
   std::string every;
   std::string into;
   bool ignore_placement = false;
+  bool lost = false;
 };
 
 void PrintBackupResult(Session& session, const v1::BackupProgress& result, bool restore) {
@@ -159,6 +160,9 @@ void AddBackupCommands(CLI::App& app, Session& session) {
             "Restore the keyspace of --keyspace under this name.");
   restore->add_flag("--ignore-placement", flags->ignore_placement,
                     "Drop the node labels that the keyspaces require.");
+  restore->add_flag(
+      "--lost", flags->lost,
+      "Fill only the ranges that `kvctl recover` found without a survivor, in the live keyspaces.");
   restore->callback([flags, &session] {
     v1::BackupClientMessage request;
     v1::RestoreBackup& message = *request.mutable_restore();
@@ -166,6 +170,7 @@ void AddBackupCommands(CLI::App& app, Session& session) {
     message.set_into(flags->into);
     message.set_timestamp(session.flags.at);
     message.set_ignore_placement(flags->ignore_placement);
+    message.set_lost(flags->lost);
     RunBackupJob(session, *flags, request);
   });
 }

@@ -159,6 +159,9 @@ class FakeNode final : public Node {
   void Upgrade(bool, MonoTime, UniqueFunction<void(StatusOr<UpgradeStatus>)> done) override {
     done(Error(Reason::kUnimplemented, "the fake node has no versions"));
   }
+  void Recover(RecoverRequest, MonoTime, RecoverDone done) override {
+    done(Error(Reason::kUnimplemented, "the fake node has no peers"));
+  }
   void Stop(Duration, Closure done) override { done(); }
   void StateHash(
       GroupId,

@@ -7,6 +7,7 @@ flotilla_test(raft_core_test
     bookkeeping_test.cc
     confused_peer_test.cc
     election_test.cc
+    forcing_test.cc
     lease_promise_test.cc
     log_terms_test.cc
     joining_test.cc

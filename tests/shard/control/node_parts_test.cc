@@ -225,7 +225,8 @@ TEST_F(ControlPartsTest, TheProberReportsDeferredReplicasAtItsNextProbe) {
                                         .directory = &directory_,
                                         .replicas = &replicas_,
                                         .ticker = &ticker_,
-                                        .deferred = &deferred});
+                                        .deferred = &deferred,
+                                        .recovery = storage_.recovery()});
   prober.Start();
   deferred.Add(GroupId(3), {});
   prober.OnTick();

@@ -16,6 +16,7 @@
 #include "shard/archive/files.h"
 #include "shard/directory/job_edits.h"
 #include "tests/shard/system/node_world.h"
+#include "tests/shard/system/recovering.h"
 
 namespace flotilla {
 namespace {
@@ -147,6 +148,20 @@ TEST(Backup, RestoresEveryTimestampBetweenTwoBackups) {
     EXPECT_EQ(ReasonOf(world.End(world.StartRestore({.location = {}, .timestamp = outside}))),
               Reason::kBackupNotFound);
   }
+}
+
+TEST(Backup, AfterARecoveryLeavesOutWhatWasLost) {
+  BackupWorld world;
+  const Rows rows = world.Fill(5);
+  world.RunFor(seconds(1));
+  world.CutOff(0);
+  world.RunFor(seconds(3));
+  ASSERT_EQ(world.Put(1, "lost", "1").status, absl::OkStatus());
+  ASSERT_EQ(world.End(world.StartBackup({}, 1)), absl::OkStatus());
+  LoseAndRecover(world, {1, 2});
+  EXPECT_FALSE(world.BackUp().incremental);
+  EXPECT_TRUE(world.BackUp().incremental);
+  EXPECT_EQ(world.Restored(), rows);
 }
 
 TEST(Backup, FindsDeletionsThatWereGarbageCollected) {

@@ -73,6 +73,7 @@ StatusOr<RestoreRequest> Decode(const v1::RestoreBackup& message) {
                         .into = message.into(),
                         .timestamp = Timestamp(message.timestamp()),
                         .ignore_placement = message.ignore_placement(),
+                        .lost = message.lost(),
                         .resume_job = JobId(message.resume_job_id())};
 }
 

@@ -6,6 +6,7 @@
 
 #include "cmd/kvd/metrics/metrics.h"
 #include "cmd/kvd/v1/codec/directory_codec.h"
+#include "cmd/kvd/v1/codec/recovery_codec.h"
 #include "cmd/kvd/v1/codec/replication_codec.h"
 #include "cmd/kvd/v1/codec/vacuum_codec.h"
 #include "cmd/kvd/v1/grpc/client_addresses.h"
@@ -180,6 +181,21 @@ grpc::ServerUnaryReactor* ClusterService::Upgrade(grpc::CallbackServerContext* c
                  [response, reactor](const StatusOr<UpgradeStatus>& status) {
                    if (status.ok()) EncodeUpgrade(*status, *response);
                    reactor->Finish(ToGrpc(status.status()));
+                 });
+  return reactor;
+}
+
+grpc::ServerUnaryReactor* ClusterService::Recover(grpc::CallbackServerContext* context,
+                                                  const v1::RecoverRequest* request,
+                                                  v1::RecoverResponse* response) {
+  constexpr Duration kRecoveryTimeout = std::chrono::minutes(2);
+  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  node_->Recover(DecodeRecover(*request), DeadlineOf(*context, *clock_, kRecoveryTimeout),
+                 [response, reactor](const flotilla::Status& status,
+                                     const internal::RecoveryReport& report, bool repeated) {
+                   if (status.ok()) EncodeRecovery(report, *response);
+                   response->set_already_done(repeated);
+                   reactor->Finish(ToGrpc(status));
                  });
   return reactor;
 }

@@ -73,6 +73,9 @@ class ClusterService final : public v1::Cluster::CallbackService {
   grpc::ServerUnaryReactor* FinalizeUpgrade(grpc::CallbackServerContext* context,
                                             const v1::FinalizeUpgradeRequest* request,
                                             v1::UpgradeStatus* response) override;
+  grpc::ServerUnaryReactor* Recover(grpc::CallbackServerContext* context,
+                                    const v1::RecoverRequest* request,
+                                    v1::RecoverResponse* response) override;
 
  private:
   grpc::ServerUnaryReactor* Upgrade(grpc::CallbackServerContext* context, bool finalize,

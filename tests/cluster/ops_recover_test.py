@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""`kvctl recover` on real clusters: the runbooks of docs/recovery.md, and an operator's mistakes.
+
+usage: ops_recover_test.py BIN_DIRECTORY [TEST...]
+"""
+
+import json
+import signal
+import unittest
+
+import harness
+from harness import Writer, wait_for
+
+harness.start()
+FAILED, USAGE, UNAVAILABLE = 1, 2, 5  # exit codes
+
+
+class Recover(harness.Cluster):
+    def recover(self, dead, *flags, **options):
+        return self.kvctl("recover", "--dead", self.endpoints(dead), *flags, **options)
+
+    def refusal(self, code, *words):
+        result = self.kvctl(*words, check=False)
+        self.assertEqual((result.returncode, result.stdout), (code, ""), result.stderr)
+        return result.stderr
+
+    def wait_until_replicated(self):
+        wait_for("all replicas", lambda: harness.caught_up(self.json("group", "list"), lag_max=0))
+
+    def test_a_lost_majority_is_recovered_and_replaced(self):
+        self.form(3)
+        self.kvctl("keyspace", "create", "orders", "--partitioning", "hash", "--shards", "4")
+        writer = Writer(self.shell("--keyspace", "orders"), keyspace="orders")
+        self.addCleanup(writer.stop)
+        writer.wait_for_more(200)
+        writer.stop()
+        self.wait_until_replicated()
+        survivor, *dead = self.nodes
+        for node in dead:
+            node.end()
+        self.assertIn("kvctl recover", self.refusal(UNAVAILABLE, "--timeout", "3s", "get", "k"))
+
+        preview = json.loads(self.recover(dead, "--dry-run", "-o", "json").stdout)
+        self.assertEqual(len(preview["shards"]), 5)
+        self.assertFalse(any(one["lost"] for one in [preview["directory"], *preview["shards"]]))
+        self.refusal(UNAVAILABLE, "--timeout", "1s", "get", "k")
+        report = json.loads(self.recover(dead, "--yes", "-o", "json").stdout)
+        self.assertEqual(report["shards"], preview["shards"])
+        self.check_writers(writer)
+        self.kvctl("put", "after", "1")
+        self.assertIn("nothing to do", self.recover(dead, "--yes").stderr)
+
+        self.start(dead[0])
+        self.assertNotEqual(dead[0].process.wait(timeout=30), 0)
+        self.assertIn("declared it dead", dead[0].log())
+
+        for node in dead:
+            node.data.rename(node.directory / "old")
+            node.start(self.join, 0)
+        self.wait_ready()
+        wait_for("three voters in every group", lambda: all(
+            sum(replica["role"] != "learner" for replica in group["replicas"]) == 3
+            for group in self.json("group", "list")["groups"]), 90)
+        wait_for("the jobs to end", lambda: not self.json("job", "list")["jobs"])
+        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
+        survivor.end()
+        self.assertEqual(self.kvctl("--timeout", "20s", "get", "after").stdout.strip(), "1")
+        self.check_writers(writer)
+
+    def test_a_shard_without_a_survivor_is_filled_from_a_backup(self):
+        self.form(3)
+        self.kvctl("keyspace", "create", "solo", "--partitioning", "hash", "--shards", "6",
+                   "--replicas", "1")
+        expected = {f"k{i:03}": "old" for i in range(100)}
+        rows = self.directory / "rows.csv"
+        rows.write_text("key,value\n" + "".join(f"{key},old\n" for key in expected))
+        self.kvctl("import", "--keyspace", "solo", rows)
+        backups = self.directory / "backups"
+        self.kvctl("backup", "create", backups)
+        self.assertIn("no lost range", self.refusal(USAGE, "restore", backups, "--lost"))
+        dead = self.nodes[1:]
+        for node in dead:
+            node.end()
+        recovered = self.recover(dead, "--yes")
+        self.assertIn("everything", recovered.stdout)
+        self.assertIn("--lost", recovered.stderr)
+
+        overwritten, deleted, *_ = sorted(expected.keys() - self.rows(keyspace="solo").keys())
+        self.kvctl("--keyspace", "solo", "put", overwritten, "new")
+        self.kvctl("--keyspace", "solo", "put", deleted, "new")
+        self.kvctl("--keyspace", "solo", "delete", deleted)
+        expected[overwritten] = "new"
+        del expected[deleted]
+        self.assertFalse(self.json("backup", "create", backups)["incremental"])
+        self.kvctl("restore", backups, "--lost")
+        self.assertEqual(self.rows(keyspace="solo"), expected)
+        self.assertIn("no lost range", self.refusal(USAGE, "restore", backups, "--lost"))
+
+    def test_mistakes_change_nothing(self):
+        self.form(3)
+        self.kvctl("put", "k", "v")
+        first, second, third = self.nodes
+        third.end()
+        for code, expected, *words in (
+                (USAGE, "--dry-run", "--dead", third.address),
+                (USAGE, "--dry-run", "--dead", third.address, "--yes", "--dry-run"),
+                (USAGE, "neither a node ID nor an address", "--dead", "two", "--yes"),
+                (FAILED, "there is no node 9", "--dead", "9", "--yes"),
+                (FAILED, "is alive", "--dead", self.endpoints([second, third]), "--yes"),
+                (FAILED, "is alive", "--dead", "1,2,3", "--yes")):
+            with self.subTest(words):
+                self.assertIn(expected, self.refusal(code, "recover", *words))
+        second.send(signal.SIGSTOP)
+        self.assertIn(f"at {second.address}", self.recover([third], "--yes", check=False).stderr)
+        second.send(signal.SIGCONT)
+        self.start(third)
+        self.wait_ready()
+        first.end()
+        self.assertEqual(self.kvctl("--timeout", "20s", "get", "k").stdout.strip(), "v")
+
+
+if __name__ == "__main__":
+    unittest.main()
