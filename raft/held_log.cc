@@ -33,6 +33,17 @@ void HeldLog::Forget(const CoreStatus& status) {
   });
 }
 
+bool HeldLog::VoterStartsLate(const CoreStatus& status, bool patient) const {
+  // The state that a split leaves has index 1. The log of any other group starts at 0.
+  const Index birth(1);
+  if (status.snapshot.index != birth) return false;
+  return std::ranges::any_of(status.followers, [&](const FollowerProgress& follower) {
+    if (follower.learner) return false;
+    if (follower.recently_active) return follower.lag_bytes > caught_up_bytes_;
+    return patient && follower.match <= birth;
+  });
+}
+
 Index HeldLog::MayGo(Index durable, For whom, const CoreStatus& status) {
   Forget(status);
   Index target = durable;

@@ -40,6 +40,10 @@ class HeldLog {
   void Forget(const CoreStatus& status);
   bool empty() const { return receivers_.empty(); }
 
+  // Whether the group was created by a split, still has its whole log, and has a voter that needs
+  // it. A node that applies the split late is silent at first; `patient` counts such a voter too.
+  bool VoterStartsLate(const CoreStatus& status, bool patient) const;
+
   // Up to where the log may go that is in the state machine, which is durable up to `durable`.
   Index MayGo(Index durable, For whom, const CoreStatus& status);
 

@@ -9,6 +9,9 @@
 namespace flotilla::raft {
 namespace {
 
+// How long a group that a split has created keeps its log for a silent voter: 30 s by default.
+constexpr int kLateVoterPolls = 150;
+
 // True if the node's WAL is over its limit and this group holds the oldest part of it.
 bool UnderWalPressure(Log& log, GroupId group) {
   const std::vector<GroupId> groups = log.Pressure();
@@ -66,6 +69,7 @@ void LogCompactor::Compact(UniqueFunction<void(StatusOr<Index>)> done) {
 }
 
 void LogCompactor::CompactIfLarge() {
+  polls_ = std::min(polls_ + 1, kLateVoterPolls);
   if (!world_.held_log->empty()) world_.held_log->Forget(world_.core->Status());
   if (flushing_ || log_bytes_ <= compact_after_bytes_ / 2) return;
   const Index durable = world_.machine->durable();
@@ -99,6 +103,13 @@ void LogCompactor::CompactAndRenewBase() {
 }
 
 Index LogCompactor::TruncationLimit(Index durable) {
+  const CoreStatus status = world_.core->Status();
+  // A voter that applies a split late has all of the new group's data but this log. A snapshot
+  // would send that data again, and make the voter late for the next split too.
+  if (world_.held_log->VoterStartsLate(status, /*patient=*/polls_ < kLateVoterPolls) &&
+      !UnderWalPressure(*world_.log, world_.group)) {
+    return std::min(durable, status.snapshot.index);
+  }
   // Live followers that lag a little catch up from the log rather than from a snapshot. A snapshot
   // in flight justifies a longer log, but not one that exceeds the node's limit.
   HeldLog::For held_for = HeldLog::For::kEveryone;
@@ -106,7 +117,6 @@ Index LogCompactor::TruncationLimit(Index durable) {
     held_for = UnderWalPressure(*world_.log, world_.group) ? HeldLog::For::kNobody
                                                            : HeldLog::For::kReceivers;
   }
-  const CoreStatus status = world_.core->Status();
   const Index limit = world_.held_log->MayGo(durable, held_for, status);
   const bool stuck = limit <= status.snapshot.index && limit < durable;
   if (!stuck || !UnderWalPressure(*world_.log, world_.group)) return limit;

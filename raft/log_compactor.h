@@ -78,6 +78,8 @@ class LogCompactor {
   // The last index and the payload bytes of each write that is still in the log.
   std::deque<std::pair<Index, std::uint64_t>> write_sizes_;
   bool flushing_ = false;
+  // Counts the calls of CompactIfLarge(), up to the limit of the wait for a silent voter.
+  int polls_ = 0;
 };
 
 }  // namespace flotilla::raft

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "tests/raft/group_parts.h"
@@ -15,6 +16,11 @@ namespace {
 // The log has ten entries of 100 bytes, all committed and applied.
 class LogCompactorTest : public GroupPartsTest {
  protected:
+  explicit LogCompactorTest(RestoredState restored = StateWithLog(3,
+                                                                  std::vector<std::uint64_t>(10, 1),
+                                                                  10))
+      : state(std::move(restored)) {}
+
   void Start(std::uint64_t compact_after_bytes) {
     machine.flush_result = Index(10);
     compactor.emplace(
@@ -32,7 +38,7 @@ class LogCompactorTest : public GroupPartsTest {
         compact_after_bytes, state.log);
   }
 
-  const RestoredState state = StateWithLog(3, std::vector<std::uint64_t>(10, 1), 10);
+  const RestoredState state;
   Core core{PartsCoreOptions(), state};
   Index committed{10};
   std::optional<LogCompactor> compactor;
@@ -118,6 +124,55 @@ TEST_F(LogCompactorTest, AFailedFlushIsFatalUnlessTheDiskIsFull) {
   ASSERT_EQ(fatal.size(), 1u);
   EXPECT_EQ(ReasonOf(fatal[0]), Reason::kDataDamaged);
   EXPECT_EQ(log.released, Index());
+}
+
+// The leader of a group that a split has created. Node 2 is up to date, and node 3 is silent. The
+// log is more than four times as long as it should be.
+class SplitChildLogTest : public LogCompactorTest {
+ protected:
+  static RestoredState AfterSplit() {
+    RestoredState child = StateWithLog(3, std::vector<std::uint64_t>(9, 1), 10);
+    child.snapshot.index = Index(1);
+    child.snapshot.term = Term(1);
+    return child;
+  }
+  SplitChildLogTest() : LogCompactorTest(AfterSplit()) {}
+
+  void SetUp() override {
+    Start(100);
+    WinElection(core);
+    Acknowledge(kPartsPeer, core.last_index());
+    machine.durable_index = Index(10);
+  }
+  void Acknowledge(NodeId from, Index match) {
+    AppendReply reply;
+    reply.accepted = true;
+    reply.match = match;
+    core.Step({.from = from, .to = kPartsSelf, .term = core.term(), .body = reply});
+  }
+  Index LogStartAfter(int polls) {
+    for (int i = 0; i < polls; ++i) compactor->CompactIfLarge();
+    Settle();
+    return core.Status().snapshot.index;
+  }
+};
+
+TEST_F(SplitChildLogTest, IsKeptUntilALateVoterHasCaughtUp) {
+  compactor->Compact([](const StatusOr<Index>&) {});
+  EXPECT_EQ(LogStartAfter(100), Index(1));
+  Acknowledge(NodeId(3), Index(4));
+  EXPECT_EQ(LogStartAfter(1000), Index(1));
+  Acknowledge(NodeId(3), core.last_index());
+  EXPECT_EQ(LogStartAfter(1), Index(10));
+}
+
+TEST_F(SplitChildLogTest, IsNotKeptForAVoterThatStaysSilent) {
+  EXPECT_EQ(LogStartAfter(150), Index(10));
+}
+
+TEST_F(SplitChildLogTest, IsNotKeptWhenTheWalIsFull) {
+  log.pressure = {kPartsGroup};
+  EXPECT_EQ(LogStartAfter(1), Index(10));
 }
 
 }  // namespace
