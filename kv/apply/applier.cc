@@ -98,9 +98,12 @@ bool Applier::CanApplyInline(const std::vector<raft::Entry>& entries) const {
 Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::size_t& committed) {
   const Database& database = engine_.strand_database();
   std::size_t bytes = 0;
-  for (const raft::AppliedEntry& applied : entries) bytes += applied.entry.payload.size();
-  std::vector<std::vector<WriteResult>> results(entries.size());
-  while (committed < entries.size() && !IsAppliedAlone(entries[committed].entry)) {
+  std::size_t end = committed;
+  for (; end < entries.size() && !IsAppliedAlone(entries[end].entry); ++end) {
+    bytes += entries[end].entry.payload.size();
+  }
+  std::vector<std::vector<WriteResult>> results(end);
+  while (committed < end) {
     std::size_t next = committed;
     Timestamp timestamp = applied_.last_timestamp();
     ShardRange range = engine_.strand_range();
@@ -108,10 +111,9 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
                         engine_.strand_range(), sessions_, locks_,
                         listener_ != nullptr ? &followed_ : nullptr);
     evaluator.Reserve(bytes);
-    for (; next < entries.size(); ++next) {
+    for (; next < end; ++next) {
       const raft::Entry& entry = entries[next].entry;
       CHECK_EQ(entry.index.value(), applied_.index().value() + (next - committed) + 1);
-      if (IsAppliedAlone(entry)) break;
       if (entry.kind == raft::EntryKind::kConfiguration && applied_.NoteConfiguration(entry)) {
         ++range.epoch;
       }

@@ -227,13 +227,12 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   std::size_t committed = 0;
   Status status;
   while (status.ok() && committed < entries.size()) {
-    if (raft::AppliedEntry& next = entries[committed]; IsAppliedAlone(next.entry)) {
-      status = next.entry.kind == raft::EntryKind::kControl ? range_ops_.Apply(next)
-                                                            : ingester_.Apply(next);
-      if (status.ok()) ++committed;
-    } else {
-      status = applier_.ApplyCommands(entries, committed);
-    }
+    status = applier_.ApplyCommands(entries, committed);
+    if (!status.ok() || committed == entries.size()) break;
+    raft::AppliedEntry& next = entries[committed];
+    status = next.entry.kind == raft::EntryKind::kControl ? range_ops_.Apply(next)
+                                                          : ingester_.Apply(next);
+    if (status.ok()) ++committed;
   }
   entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(committed));
   engine_.RunBackgroundWork();
