@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "base/timestamp.h"
 #include "kv/format/key_codec.h"
 
 namespace flotilla {
@@ -165,8 +166,12 @@ class Parting {
 
 }  // namespace
 
-std::uint64_t CommitWithinMs(std::size_t bytes) {
-  return kCommitMs + kCommitMsPerMiB * (bytes >> 20);
+void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun, MonoTime now) {
+  const std::uint64_t within_ms = kCommitMs + kCommitMsPerMiB * (bytes >> 20);
+  const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(now - begun);
+  request.valid_until_ms = MillisecondsOf(Timestamp(request.txn.value())) +
+                           static_cast<std::uint64_t>(age.count()) + within_ms;
+  request.expires = now + std::chrono::milliseconds(within_ms);
 }
 
 StatusOr<CommitPlan> PlanCommit(const CommitRequest& request, const DirectoryImage& image) {

@@ -48,9 +48,9 @@ struct CommitRequest {
   MonoTime expires = MonoTime::max();
 };
 
-// From its beginning on a commit has so long until others may end it, and more when there is much
-// of it. In milliseconds.
-std::uint64_t CommitWithinMs(std::size_t bytes);
+// Sets `valid_until_ms` and `expires`, after which others may abort the commit. It starts `now` and
+// writes `bytes`. `begun` is when the coordinator got the timestamp in `request.txn`.
+void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun, MonoTime now);
 
 // KEYSPACE_NOT_FOUND: it was dropped. BATCH_TOO_LARGE: too many parts.
 StatusOr<CommitPlan> PlanCommit(const CommitRequest& request, const DirectoryImage& image);

@@ -169,12 +169,8 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   // What it has not read may be as it will.
   request.isolation =
       attempt->reads.empty() ? kv::Isolation::kReadCommitted : kv::Isolation::kSerializable;
-  const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(
-      calls_->world().clock->Now() - attempt->begun);
-  const std::uint64_t within_ms = CommitWithinMs(effects.writes().bytes());
-  request.valid_until_ms =
-      MillisecondsOf(attempt->start) + static_cast<std::uint64_t>(age.count()) + within_ms;
-  request.expires = calls_->world().clock->Now() + std::chrono::milliseconds(within_ms);
+  SetCommitDeadline(request, effects.writes().bytes(), attempt->begun,
+                    calls_->world().clock->Now());
   request.writes = effects.writes().TakeWrites();
   request.reads = std::move(attempt->reads);
   request.anchor = kv::EncodeKey(command.keyspace, anchor);

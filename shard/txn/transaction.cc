@@ -275,13 +275,6 @@ Status TransactionImpl::RollBackTo(const std::string& name) {
 
 // ---- the end ----------------------------------------------------------------------------------
 
-std::uint64_t TransactionImpl::ValidUntil(std::size_t bytes) const {
-  const auto age =
-      std::chrono::duration_cast<std::chrono::milliseconds>(world_->clock->Now() - begun_).count();
-  return MillisecondsOf(Timestamp(id_.value())) + static_cast<std::uint64_t>(age) +
-         CommitWithinMs(bytes);
-}
-
 void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
   CommitRequest request;
   request.txn = id_;
@@ -306,9 +299,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       commits = true;
       keys_committing_ = writes_.writes().size();
       keys_checked_ = reads_.size();
-      request.valid_until_ms = ValidUntil(writes_.bytes());
-      request.expires =
-          world_->clock->Now() + std::chrono::milliseconds(CommitWithinMs(writes_.bytes()));
+      SetCommitDeadline(request, writes_.bytes(), begun_, world_->clock->Now());
       request.reads_at = reads_at_;
       request.holds_locks = found_locked_;
       request.writes = writes_.TakeWrites();

@@ -143,8 +143,6 @@ class TransactionImpl final : public Transaction,
   static Task<> Commit(std::shared_ptr<TransactionImpl> self, Coordinator* coordinator,
                        CommitRequest request, MonoTime deadline,
                        UniqueFunction<void(StatusOr<Timestamp>)> done);
-  // In replicated time.
-  std::uint64_t ValidUntil(std::size_t bytes) const;
 
   const World* const world_;
   const std::shared_ptr<Open> open_;

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/timestamp.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
 #include "kv/types/limits.h"
@@ -239,6 +240,16 @@ CommitRequest Request(std::vector<TxnMutation> mutations) {
   EXPECT_TRUE(writes.Add(std::move(mutations)).ok());
   request.writes = writes.TakeWrites();
   return request;
+}
+
+TEST(CommitDeadline, CountsFromTheCommitAndGrowsWithItsSize) {
+  CommitRequest request;
+  request.txn = kv::TxnId(123'456'789'000);
+  const MonoTime begun{std::chrono::hours(1)};
+  const MonoTime now = begun + std::chrono::seconds(7);
+  SetCommitDeadline(request, 4 << 20, begun, now);
+  EXPECT_EQ(request.valid_until_ms, MillisecondsOf(Timestamp(request.txn.value())) + 14'000);
+  EXPECT_EQ(request.expires, now + std::chrono::seconds(7));
 }
 
 TEST(CommitPlan, OfOneShardIsOneEntry) {
