@@ -130,24 +130,33 @@ class Locator {
   const DirectoryImage& image_;
 };
 
+// `need` is the start of the message, such as "this request needs".
+Status CheckClusterVersion(const DirectoryImage& image, ClusterVersion version,
+                           std::string_view need) {
+  if (image.cluster_version() >= version) return absl::OkStatus();
+  return Error(Reason::kVersionMismatch,
+               fmt::format("{} cluster version {}, and this cluster is at {}: upgrade all nodes, "
+                           "then run `kvctl upgrade finalize`",
+                           need, version.value(), image.cluster_version().value()));
+}
+
 }  // namespace
 
 Status CheckBackupVersion(const DirectoryImage& image) {
-  if (image.cluster_version() >= kBackupVersion) return absl::OkStatus();
-  return Error(Reason::kVersionMismatch,
-               fmt::format("backup and restore need cluster version {}, and this cluster is at {}: "
-                           "upgrade all nodes, then run `kvctl upgrade finalize`",
-                           kBackupVersion.value(), image.cluster_version().value()));
+  return CheckClusterVersion(image, kBackupVersion, "backup and restore need");
 }
 
 Location Locate(const DirectoryImage& image, const GatewayRequest& request) {
-  if (std::holds_alternative<ExportCall>(request.call)) {
-    if (Status refused = CheckBackupVersion(image); !refused.ok())
-      return Failed(std::move(refused));
-  }
   const Locator locate(image);
   return std::visit(
-      [&]<class Call>(const Call& call) { return locate(RequestTraits<Call>::Target(call)); },
+      [&]<class Call>(const Call& call) {
+        using Traits = RequestTraits<Call>;
+        if constexpr (Traits::kSinceVersion > kFirstClusterVersion) {
+          Status refused = CheckClusterVersion(image, Traits::kSinceVersion, "this request needs");
+          if (!refused.ok()) return Failed(std::move(refused));
+        }
+        return locate(Traits::Target(call));
+      },
       request.call);
 }
 

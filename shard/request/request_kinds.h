@@ -29,6 +29,7 @@ template <>
 struct RequestTraits<WriteCall> {
   using Result = kv::WriteResult;
   static constexpr bool kReadsStore = false;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const WriteCall&) { return ExecutionPath::kWrite; }
   static CommandTarget Target(const WriteCall& call) { return {call.command.view()}; }
@@ -64,6 +65,7 @@ template <>
 struct RequestTraits<GetCall> {
   using Result = kv::GetResult;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const GetCall&) { return ExecutionPath::kRead; }
   static KeyTarget Target(const GetCall& call) { return {call.keyspace, call.key}; }
@@ -99,6 +101,7 @@ template <>
 struct RequestTraits<BatchGetCall> {
   using Result = std::vector<kv::GetResult>;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const BatchGetCall& call) {
     return call.lock ? ExecutionPath::kLockingGet : ExecutionPath::kRead;
@@ -146,6 +149,7 @@ template <>
 struct RequestTraits<ScanCall> {
   using Result = kv::ScanPage;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const ScanCall& call) {
     return call.lock ? ExecutionPath::kLockingScan : ExecutionPath::kRead;
@@ -202,6 +206,7 @@ template <>
 struct RequestTraits<AggregateCall> {
   using Result = kv::AggregatePage;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const AggregateCall&) { return ExecutionPath::kRead; }
   // The shard that holds the start of the page serves it, also in a hash keyspace.
@@ -236,6 +241,7 @@ template <>
 struct RequestTraits<HistoryCall> {
   using Result = kv::HistoryPage;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const HistoryCall&) { return ExecutionPath::kRead; }
   static KeyTarget Target(const HistoryCall& call) {
@@ -267,6 +273,7 @@ template <>
 struct RequestTraits<ExportCall> {
   using Result = kv::ExportPage;
   static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kBackupVersion;
 
   static ExecutionPath Path(const ExportCall&) { return ExecutionPath::kRead; }
   static EncodedKeyTarget<std::string_view> Target(const ExportCall& call) {
@@ -300,6 +307,7 @@ template <>
 struct RequestTraits<TxnRecordCall> {
   using Result = TxnRecordResult;
   static constexpr bool kReadsStore = false;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   // The replica holds the response back until the record that it read is committed.
   static ExecutionPath Path(const TxnRecordCall&) { return ExecutionPath::kTxnRecord; }
@@ -319,6 +327,7 @@ template <>
 struct RequestTraits<UnlockCall> {
   using Result = std::monostate;
   static constexpr bool kReadsStore = false;
+  static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const UnlockCall&) { return ExecutionPath::kUnlock; }
   static EncodedKeyTarget<std::string_view> Target(const UnlockCall& call) { return {call.key}; }

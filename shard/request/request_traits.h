@@ -14,6 +14,7 @@
 
 #include "base/status.h"
 #include "kv/store.h"
+#include "shard/api/cluster_version.h"
 #include "shard/api/gateway.h"
 
 namespace flotilla {
@@ -107,6 +108,8 @@ template <class Call, class Traits = RequestTraits<Call>>
 concept DescribesRequest = requires(const Call& call, const typename Traits::Result& result) {
   // Whether the description also has the members of DescribesStoreRead.
   { Traits::kReadsStore } -> std::same_as<const bool&>;
+  // The cluster version from which nodes understand the request. Before it, Locate() refuses it.
+  { Traits::kSinceVersion } -> std::same_as<const ClusterVersion&>;
   { Traits::Path(call) } -> std::same_as<ExecutionPath>;
   // One of the targets above.
   Traits::Target(call);
