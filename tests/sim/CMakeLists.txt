@@ -28,6 +28,7 @@ flotilla_test(list_check_test SOURCES list_check_test.cc DEPS flotilla_sim_list_
 flotilla_library(flotilla_sim_lib
   SOURCES
     administrator.cc
+    backup_totals.cc
     backup_watch.cc
     climate.cc
     disk_faults.cc

@@ -48,6 +48,10 @@ void BackupWatch::Note(const Status& status) {
   }
 }
 
+void BackupWatch::CheckTotals() {
+  if (failure_.empty()) failure_ = totals_.Check(cluster_->bucket().objects());
+}
+
 Task<int> BackupWatch::AnyNode() {
   for (;;) {
     const int node = static_cast<int>(random_.Below(cluster_->size()));
@@ -128,6 +132,7 @@ Task<Status> BackupWatch::Drive(std::function<Backups::Interrupt(Backups&, Backu
   strand_->After(patience, interrupt);
   const StatusOr<bool> ended = co_await Await(node, end);
   Note(ended.status());
+  CheckTotals();
   co_return ended.status();
 }
 
@@ -154,6 +159,7 @@ Task<> BackupWatch::Prune(Timestamp keep_from) {
   const StatusOr<archive::PruneReport> pruned =
       co_await archive::PruneArchive(store.get(), options);
   Note(pruned.status());
+  CheckTotals();
 }
 
 Task<> BackupWatch::RestoreAndCompare(Snapshot expected, bool required) {

@@ -4,6 +4,7 @@
 //
 // It checks that a restore at any timestamp equals a snapshot read at that timestamp, that versions
 // do not go back, that a keyspace stays hidden until it is whole, and that no backup is damaged.
+// BackupTotals checks the bank in every complete backup.
 #pragma once
 
 #include <map>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "base/task.h"
+#include "tests/sim/backup_totals.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace flotilla::sim {
@@ -32,6 +34,7 @@ class BackupWatch {
   bool idle() const { return !running_; }
 
   std::uint64_t compared() const { return compared_; }
+  std::uint64_t totals() const { return totals_.checked(); }
   const std::string& failure() const { return failure_; }
   // The last error, for a run that makes no progress.
   std::string Describe() const { return running_ ? "\n    backups: " + last_error_ : ""; }
@@ -63,6 +66,7 @@ class BackupWatch {
   Task<StatusOr<T>> Await(int node, Slot<StatusOr<T>> slot);
   Task<int> AnyNode();
   BackupLocation AnyLocation();
+  void CheckTotals();
   void Note(const Status& status);
 
   SimCluster* const cluster_;
@@ -71,6 +75,7 @@ class BackupWatch {
   SimProcess process_;
   const std::unique_ptr<Strand> strand_;
   TaskScope scope_;
+  BackupTotals totals_;
   JobId backup_job_;
   bool healed_ = false;
   bool ended_ = false;

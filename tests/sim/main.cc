@@ -136,12 +136,12 @@ int main(int argc, char** argv) {
       "passes over all markers, {} snapshots read again, {} transactions, {} totals, {} on lists, "
       "{} writes without a quorum, {} of them lost, {} of their leaders killed, {} "
       "vacuums, {} versions collected, {} reads of long transactions, {} reads that followers "
-      "answered, {} drills, {} restores\n",
+      "answered, {} drills, {} restores, {} totals in backups\n",
       rare.leaders, rare.timestamps, rare.rejections, rare.snapshots, rare.member_changes,
       rare.stopped_themselves, rare.refused_for_room, rare.jobs, rare.passes, rare.snapshot_reads,
       rare.transactions, rare.totals, rare.lists, rare.loose_writes, rare.lost_writes,
       rare.loose_leaders, rare.vacuums, rare.collected, rare.long_reads, rare.follower_reads,
-      rare.drills, rare.restores);
+      rare.drills, rare.restores, rare.backup_totals);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

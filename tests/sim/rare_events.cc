@@ -23,6 +23,7 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   collected += other.collected;
   drills += other.drills;
   restores += other.restores;
+  backup_totals += other.backup_totals;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
   return *this;

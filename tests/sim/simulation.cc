@@ -532,6 +532,7 @@ class Simulation {
     result.rare.loose_leaders = losses_.leaders_lost();
     result.rare.vacuums = counts_->vacuums;
     result.rare.restores = backups_.compared();
+    result.rare.backup_totals = backups_.totals();
     result.rare.drills = counts_->drills;
     result.rare.collected = counts_->collected;
     result.rare.long_reads = long_reader_.looks();

@@ -46,6 +46,7 @@ struct RareEvents {
   std::uint64_t follower_reads = 0;      // of the newest, of sessions, and bounded
   std::uint64_t drills = 0;              // broken links and copies of nodes
   std::uint64_t restores = 0;            // that were compared with a snapshot
+  std::uint64_t backup_totals = 0;       // backups in which the bank was checked
 
   RareEvents& operator+=(const RareEvents& other);
 };

@@ -17,7 +17,6 @@ constexpr std::size_t kLanes = 4;
 constexpr int kKeys = 4;      // of each keyspace
 constexpr int kAccounts = 3;  // of each keyspace
 constexpr std::uint64_t kPairs = 2;
-constexpr std::int64_t kMoney = 100;
 // Now and then a transaction writes a few thousand keys.
 constexpr double kLarge = 0.006;
 constexpr std::uint64_t kLargeKeysMin = 500;
@@ -86,12 +85,17 @@ TxnLoad::Key TxnLoad::LargeKey(std::uint64_t number) const {
           .name = fmt::format("txn-large{}", number)};
 }
 
+std::vector<std::string> TxnLoad::AccountNames() {
+  std::vector<std::string> names;
+  for (int i = 0; i < kAccounts; ++i) names.push_back(fmt::format("txn-account{}", i));
+  return names;
+}
+
 std::vector<TxnLoad::Key> TxnLoad::Accounts() const {
   std::vector<Key> keys;
   for (std::size_t keyspace = 0; keyspace < keyspaces_.size(); ++keyspace) {
-    for (int i = 0; i < kAccounts; ++i) {
-      keys.push_back({.keyspace = keyspace, .name = fmt::format("txn-account{}", i)});
-    }
+    for (const std::string& name : AccountNames())
+      keys.push_back({.keyspace = keyspace, .name = name});
   }
   return keys;
 }

@@ -25,6 +25,10 @@ class TxnLoad {
   TxnLoad(EventLoop* loop, SimCluster* cluster, std::vector<std::string> keyspaces,
           std::uint64_t seed);
 
+  // The bank's accounts, which every keyspace has. One transaction opens all with this balance.
+  static std::vector<std::string> AccountNames();
+  static constexpr std::int64_t kMoney = 100;
+
   void Start();
   void End() { ended_ = true; }
   bool idle() const;
