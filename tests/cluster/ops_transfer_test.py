@@ -10,6 +10,7 @@ import json
 import os
 import resource
 import signal
+import socket
 import subprocess
 import unittest
 
@@ -136,6 +137,28 @@ class Transfer(unittest.TestCase):
         self.assertIn("cannot read", self.kvctl("import", "missing.csv", code=USAGE))
         self.assertIn("nothing was written",
                       self.kvctl("import", input=numbered_csv(1), keyspace="missing", code=FAILED))
+
+    def test_a_check_lists_several_mistakes(self):
+        (self.files / "bad.csv").write_text("key,value\n,1\na,1\nb,1,2\n")
+        self.assertRegex(self.kvctl("import", "bad.csv", code=USAGE),
+                         r"csv:2: the key is empty\n.*csv:4: .*\nhint: +nothing was written\n$")
+        self.assertEqual(self.kvctl("count"), "0\n")
+        errors = self.kvctl("import", "--dry-run", input=b'{"key":"a"}\n' * 50, code=USAGE)
+        self.assertEqual(errors.count("error:"), 10)
+        self.assertIn("stopped after 10 mistakes", errors)
+
+    def test_a_dry_run_checks_the_keyspace_if_there_is_a_cluster(self):
+        self.assertRegex(self.kvctl("import", "--dry-run", input=b"key,value\n,1\n",
+                                    keyspace="missing", code=FAILED),
+                         r"no keyspace missing.*\n.*:2: the key is empty")
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            done = subprocess.run(
+                [harness.program("kvctl"), "--endpoints", f"127.0.0.1:{closed.getsockname()[1]}",
+                 "--timeout", "200ms", "import", "--dry-run"],
+                input=numbered_csv(2), capture_output=True, timeout=60)
+        self.assertEqual((done.returncode, done.stdout), (0, b"would import 2 rows\n"))
+        self.assertIn(b"the keyspace was not checked", done.stderr)
 
     def test_size_limits(self):
         largest = b"k" * (16 << 10) + b"," + b"v" * (8 << 20)

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 #include <functional>
+#include <vector>
 
 #include "base/timestamp.h"
 #include "cmd/kvctl/cli/app.h"
@@ -27,6 +28,8 @@ struct ImportFlags {
   bool header = true;
   bool dry_run = false;
 };
+
+constexpr std::size_t kImportMistakesMax = 10;
 
 constexpr char kImportFields[] =
     "Fields of a JSON object, or columns of a CSV file:\n"
@@ -55,12 +58,13 @@ class Importer {
   void Run() {
     Status status = Open();
     if (status.ok()) status = Import();
-    if (status.ok()) return Report();
-    const std::string hint = HintFor(status);
-    session_.Fail(status, consequence_ + (hint.empty() ? "" : "; ") + hint);
+    if (!status.ok()) mistakes_.push_back(std::move(status));
+    mistakes_.empty() ? Report() : ReportMistakes();
   }
 
  private:
+  enum class Pass : std::uint8_t { kCheck, kLoad };
+
   Status Open() {
     const bool standard_input = flags_.file == "-";
     if (flags_.file.empty() ||
@@ -92,16 +96,32 @@ class Importer {
   }
 
   Status Import() {
-    if (flags_.dry_run) return Check();
+    if (flags_.dry_run) {
+      RETURN_IF_ERROR(CheckKeyspace());
+      return Check();
+    }
     if (start_ >= 0) {
       RETURN_IF_ERROR(Check());
+      if (!mistakes_.empty()) return absl::OkStatus();
       if (lseek(descriptor_, start_, SEEK_SET) < 0) return ReadError();
     }
     return Load();
   }
 
+  // A file can be checked without a cluster, so only a missing keyspace is a mistake.
+  Status CheckKeyspace() {
+    ASSIGN_OR_RETURN(auto* const client, session_.Client());
+    const Status read = client->Get("kvctl-import").status();
+    if (ReasonOf(read) == Reason::kKeyspaceNotFound) {
+      mistakes_.push_back(read);
+    } else if (!read.ok()) {
+      session_.Warn(fmt::format("the keyspace was not checked: {}", MessageOf(read)));
+    }
+    return absl::OkStatus();
+  }
+
   Status Check() {
-    return ForEachRecord("checking", [this](Record record) {
+    return ForEachRecord(Pass::kCheck, [this](Record record) {
       ++(record.expires_at && *record.expires_at <= now_ ? counts_.expired : counts_.written);
       return absl::OkStatus();
     });
@@ -112,7 +132,7 @@ class Importer {
     ASSIGN_OR_RETURN(const Timestamp now, FetchClusterTimestamp(session_));
     BatchLoader loader(*client, std::chrono::milliseconds(MillisecondsOf(now)));
     std::uint64_t last_line = 0;
-    Status read = ForEachRecord("importing", [&](Record record) {
+    Status read = ForEachRecord(Pass::kLoad, [&](Record record) {
       last_line = record.line;
       return loader.Add(std::move(record));
     });
@@ -135,8 +155,9 @@ class Importer {
     return Annotate(written, fmt::format("writing from {}:{}", name_, loader.failed_line()));
   }
 
-  // Makes one pass over the input. Only the first pass prints warnings.
-  Status ForEachRecord(std::string_view activity, const std::function<Status(Record)>& take) {
+  // Makes one pass over the input. Only the first pass prints warnings. A check adds bad rows to
+  // `mistakes_` and goes on.
+  Status ForEachRecord(Pass pass, const std::function<Status(Record)>& take) {
     TransferProgress progress(session_);
     RecordReaderOptions options{.format = ChooseFormat(flags_.format, flags_.file),
                                 .header = flags_.header,
@@ -152,16 +173,36 @@ class Importer {
     ASSIGN_OR_RETURN(const std::unique_ptr<RecordReader> reader,
                      RecordReader::Open(source, options));
     for (std::uint64_t rows = 1;; ++rows) {
-      ASSIGN_OR_RETURN(std::optional<Record> record, reader->Next());
+      StatusOr<std::optional<Record>> next = reader->Next();
+      if (!next.ok()) {
+        const bool room = mistakes_.size() + 1 < kImportMistakesMax;
+        if (pass != Pass::kCheck || !reader->can_continue() || !room) return next.status();
+        mistakes_.push_back(next.status());
+        continue;
+      }
+      std::optional<Record>& record = *next;
       if (!record) return progress.CheckInterrupt();
       RETURN_IF_ERROR(take(*std::move(record)));
       if (!progress.Due()) continue;
       RETURN_IF_ERROR(progress.CheckInterrupt());
       const std::string total =
           size_ > 0 ? " of " + HumanBytes(static_cast<std::uint64_t>(size_)) : "";
-      progress.Show(fmt::format("{}: {}, {}{}", activity, CountOfRows(rows),
-                                HumanBytes(source.bytes_read()), total));
+      progress.Show(fmt::format("{}: {}, {}{}", pass == Pass::kCheck ? "checking" : "importing",
+                                CountOfRows(rows), HumanBytes(source.bytes_read()), total));
     }
+  }
+
+  // The first mistake decides the exit code and the hint.
+  void ReportMistakes() {
+    std::string hint = consequence_;
+    if (mistakes_.size() == kImportMistakesMax) {
+      hint += fmt::format("; the check stopped after {} mistakes", kImportMistakesMax);
+    }
+    if (const std::string more = HintFor(mistakes_.front()); !more.empty()) hint += "; " + more;
+    for (const Status& mistake : mistakes_) {
+      session_.Fail(mistake, &mistake == &mistakes_.back() ? hint : "");
+    }
+    session_.exit_code = InfoOf(ReasonOf(mistakes_.front())).exit_code;
   }
 
   void Report() {
@@ -189,6 +230,7 @@ class Importer {
   off_t size_ = 0;
   bool first_pass_ = true;
   LoadCounts counts_;
+  std::vector<Status> mistakes_;
   std::string consequence_ = "nothing was written";  // For the hint of an error.
 };
 
@@ -219,7 +261,7 @@ void AddImportCommand(CLI::App& app, Session& session) {
   command->add_flag("!--no-header", flags->header,
                     "Read CSV that has no header: each row is a key and a value.");
   command->add_flag("--dry-run", flags->dry_run,
-                    "Check the input and count its rows, without contacting the cluster.");
+                    "Check the input and the keyspace, and count the rows. Write nothing.");
   command->footer(kImportFields);
   command->callback([flags, &session] { Importer(session, *flags).Run(); });
 }

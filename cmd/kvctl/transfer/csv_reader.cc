@@ -157,6 +157,7 @@ class CsvReader final : public RecordReader {
   }
 
   StatusOr<std::optional<Record>> Next() override {
+    can_continue_ = false;
     for (;;) {
       CsvRow row(dialect_);
       ASSIGN_OR_RETURN(const bool more, ReadRow(row));
@@ -167,11 +168,14 @@ class CsvReader final : public RecordReader {
         continue;
       }
       StatusOr<Record> record = ToRecord(row.cells());
+      can_continue_ = true;
       if (!record.ok()) return AtRow(record.status());
       record->line = row_line_;
       return *std::move(record);
     }
   }
+
+  bool can_continue() const override { return can_continue_; }
 
  private:
   Status AtRow(const Status& status) const { return Annotate(status, source_.Position(row_line_)); }
@@ -317,6 +321,7 @@ class CsvReader final : public RecordReader {
   std::vector<std::optional<RecordField>> columns_;  // An ignored column is unset.
   std::uint64_t row_line_ = 0;                       // Where the current row starts.
   std::set<std::string_view> warned_;
+  bool can_continue_ = false;
 };
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/text_input.h"
+#include "cmd/kvctl/transfer/flat_json_row.h"
 #include "kv/types/limits.h"
 
 namespace flotilla::kvctl {
@@ -124,6 +125,7 @@ class JsonLinesReader final : public RecordReader {
       : source_(source), options_(std::move(options)) {}
 
   StatusOr<std::optional<Record>> Next() override {
+    can_continue_ = false;
     for (;;) {
       ASSIGN_OR_RETURN(const bool more, source_.Next());
       if (!more) return std::nullopt;
@@ -132,6 +134,7 @@ class JsonLinesReader final : public RecordReader {
       StatusOr<Record> record = Parse(line);
       if (!record.ok()) {
         RETURN_IF_ERROR(CheckLineEncoding(source_));
+        can_continue_ = true;
         return Annotate(record.status(), source_.Position(source_.line_number()));
       }
       record->line = source_.line_number();
@@ -139,8 +142,13 @@ class JsonLinesReader final : public RecordReader {
     }
   }
 
+  bool can_continue() const override { return can_continue_; }
+
  private:
   StatusOr<Record> Parse(std::string_view line) {
+    if (std::optional<RecordFields> fields = ParseFlatJsonRow(line)) {
+      return std::move(*fields).ToRecord(options_.hex, options_.now);
+    }
     // The library would take a NUL for the end of the line.
     if (line.find('\0') != line.npos) {
       return Error(Reason::kBadRequest, "invalid JSON: the line contains a NUL byte");
@@ -158,6 +166,7 @@ class JsonLinesReader final : public RecordReader {
   TextSource& source_;
   const RecordReaderOptions options_;
   std::set<std::string> ignored_;  // The unknown fields that have had their warning.
+  bool can_continue_ = false;
 };
 
 }  // namespace

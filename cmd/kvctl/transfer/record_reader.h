@@ -35,9 +35,11 @@ class RecordReader {
 
   virtual ~RecordReader() = default;
 
-  // Returns the next row, or nothing at the end. An error names the file and the line, and the
-  // reader must not be used after it.
+  // Returns the next row, or nothing at the end. An error names the file and the line.
   virtual StatusOr<std::optional<Record>> Next() = 0;
+  // Whether the error of the last Next() concerned only its row. After any other error, the reader
+  // must not be used.
+  virtual bool can_continue() const = 0;
 };
 
 // Returns BAD_REQUEST, with the position, unless the current line of `source` is valid UTF-8.

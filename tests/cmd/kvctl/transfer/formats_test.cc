@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "cmd/kvctl/transfer/flat_json_row.h"
 #include "cmd/kvctl/transfer/record_reader.h"
 #include "cmd/kvctl/transfer/record_writer.h"
 #include "cmd/kvctl/transfer/spreadsheet.h"
@@ -64,6 +65,28 @@ TEST(KvctlTransfer, ReadsWhatItWrites) {
       EXPECT_EQ(parsed.rows, rows);
     }
   }
+}
+
+TEST(KvctlTransfer, TheFastJsonParserAgreesWithTheLibrary) {
+  const std::vector<std::string> parts = {
+      "a", "\\\"", "\\\\", "\\n",      "\\/",  "\\u0041",           "\\",          "\"", " ",
+      "}", ",",    "\x01", "\xc3\xbc", "\xff", R"(", "ttl" : "1s)", R"(","key":")"};
+  Random random(1);
+  int fast = 0;
+  for (int i = 0; i < 3000; ++i) {
+    std::string members = R"("key":"k","value":")";
+    for (auto count = random.Below(5); count > 0; --count)
+      members += parts[random.Below(parts.size())];
+    members += "\"}";
+    // The tab leaves the row to the library.
+    ASSERT_FALSE(ParseFlatJsonRow("{\t" + members));
+    const ParsedFile expected = ParseFileText("{\t" + members);
+    const ParsedFile parsed = ParseFileText("{ " + members);
+    EXPECT_EQ(parsed.rows, expected.rows) << members;
+    EXPECT_EQ(parsed.error.empty(), expected.error.empty()) << members;
+    if (ParseFlatJsonRow("{ " + members)) ++fast;
+  }
+  EXPECT_GT(fast, 1000);
 }
 
 TEST(KvctlTransfer, ProtectsOnlyCellsThatASpreadsheetWouldChange) {
