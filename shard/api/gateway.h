@@ -187,6 +187,8 @@ class Gateway {
     if (name.empty() || name == "default") return kv::kDefaultKeyspace;
     return std::nullopt;
   }
+  // The id of the restore job that hides the keyspace of that name, or 0. Any thread.
+  virtual std::uint64_t FindRestoreJob(std::string_view /*name*/) const { return 0; }
   // Until that copy has everything that was committed before the call; `done` on any thread.
   // NO_QUORUM, DEADLINE_EXCEEDED.
   virtual void RefreshKeyspaces(MonoTime deadline, UniqueFunction<void(Status)> done) {

@@ -83,13 +83,11 @@ Task<Status> BackupDriver::RunForClient() {
     if (!IsScheduledBackup(job)) status = co_await Repeat();
   }
   if (!status.ok() && !operation_->status().ok()) status = operation_->status();
-  if (state.every == Duration(0)) {
-    job.state = status.ok() ? JobState::kDone : JobState::kFailed;
-    job.error = MessageOf(status);
+  if (!status.ok()) {
+    MarkJobStopped(job, MessageOf(status));
+  } else if (state.every == Duration(0)) {
+    job.state = JobState::kDone;
     job.step.clear();
-  } else if (!IsScheduledBackup(job)) {
-    state.hold = Timestamp();
-    job.step = "interrupted: run `kvctl backup create --every` again, or cancel the job";
   }
   const Status released = co_await lease_->Release();
   // A single backup is complete with its manifest, but a schedule exists only in the job.

@@ -16,14 +16,7 @@ bool IsOpenArchiveJob(const JobRecord& job) { return job.archive && !Ended(job);
 // What becomes of a job whose owner has gone.
 JobRecord WithoutOwner(JobRecord job) {
   job.archive->owner = 0;
-  job.step = "interrupted: run the command again, or cancel the job";
-  if (job.kind == JobKind::kRestore) return job;
-  job.archive->hold = Timestamp();
-  if (job.archive->every == Duration(0)) {
-    job.state = JobState::kFailed;
-    job.step.clear();
-    job.error = "interrupted: run the command again to resume the backup";
-  }
+  MarkJobStopped(job, "interrupted");
   return job;
 }
 
@@ -37,6 +30,7 @@ BackupHost::BackupHost(const Options& options, World world)
       cluster_({.clock = world_.clock,
                 .scope = &scope_,
                 .gateway = world_.gateway,
+                .admin = world_.admin,
                 .directory = world_.directory,
                 .timestamps = world_.timestamps},
                world_.seed),

@@ -27,6 +27,7 @@ class BackupHost final : public Backups {
     const Clock* clock = nullptr;
     raft::PeerCalls* calls = nullptr;
     Gateway* gateway = nullptr;
+    Admin* admin = nullptr;
     Directory* directory = nullptr;
     TimestampSource* timestamps = nullptr;
     std::shared_ptr<spdlog::logger> logger;

@@ -1,10 +1,15 @@
 #include "shard/backup/cluster_access.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "shard/api/one_answer.h"
 #include "shard/archive/pending.h"
+#include "shard/directory/locate.h"
 
 namespace flotilla {
 namespace {
@@ -14,6 +19,7 @@ constexpr Duration kBackupCallTimeout = std::chrono::seconds(10);
 constexpr Duration kBackupControlTimeout = std::chrono::seconds(3);
 constexpr Duration kBackupRetryPause = std::chrono::milliseconds(200);
 constexpr Duration kBackupRetryLimit = std::chrono::minutes(1);
+constexpr Duration kMemberListTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -37,13 +43,48 @@ Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
 }
 
 Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
+  std::vector<GatewayRequest> requests(1);
+  requests[0].deadline = Now() + kBackupCallTimeout;
+  requests[0].call = std::move(call);
+  const GroupId group = Locate(*image(), requests[0]).group;
   GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
-    std::vector<GatewayRequest> requests(1);
-    requests[0].deadline = Now() + kBackupCallTimeout;
-    requests[0].call = std::move(call);
     world_.gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
   });
+  const Reason reason = ReasonOf(answer.status);
+  if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
+    answer.status = co_await ExplainTimeout(group, answer.status);
+  }
   co_return answer;
+}
+
+Task<Status> ClusterAccess::ExplainTimeout(GroupId group, Status timeout) const {
+  const archive::Pending<AdminResult> listing;
+  AdminRequest request;
+  request.verb = AdminVerb::kListMembers;
+  request.group = group;
+  world_.admin->Execute(std::move(request), Now() + kMemberListTimeout, listing.Callback());
+  const AdminResult listed = co_await listing.Get();
+  if (!listed.status.ok()) {
+    co_return Error(Reason::kNoQuorum,
+                    fmt::format("shard {} has no leader that responds", group.value()));
+  }
+  std::size_t voters = 0;
+  std::vector<std::string> missing;
+  for (const MemberInfo& member : listed.members) {
+    if (!member.voter) continue;
+    ++voters;
+    if (member.active && !member.in_snapshot) continue;
+    missing.push_back(
+        fmt::format("node {} {}", member.node.value(),
+                    member.active ? "is still receiving a snapshot" : "does not respond"));
+  }
+  if (2 * missing.size() >= voters) {
+    co_return Error(Reason::kNoQuorum, fmt::format("shard {} has no quorum: {}", group.value(),
+                                                   fmt::join(missing, ", and ")));
+  }
+  co_return Annotate(timeout, fmt::format("shard {0} is overloaded, lags or waits for a lock (see "
+                                          "`kvctl group show {0}`)",
+                                          group.value()));
 }
 
 Task<GatewayAnswer> ClusterAccess::Call(BackupOperation* operation,

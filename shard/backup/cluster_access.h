@@ -8,6 +8,7 @@
 
 #include "base/random.h"
 #include "base/task.h"
+#include "shard/admin/admin.h"
 #include "shard/api/gateway.h"
 #include "shard/backup/operation.h"
 #include "shard/directory/editor.h"
@@ -25,6 +26,7 @@ class ClusterAccess {
     const Clock* clock = nullptr;
     TaskScope* scope = nullptr;
     Gateway* gateway = nullptr;
+    Admin* admin = nullptr;
     Directory* directory = nullptr;
     TimestampSource* timestamps = nullptr;
   };
@@ -37,7 +39,7 @@ class ClusterAccess {
   // Never zero.
   std::uint64_t RandomId() { return random_.Next() | 1; }
 
-  // One attempt.
+  // One attempt. If it times out, the error names the shard and the state of its replicas.
   Task<GatewayAnswer> Ask(GatewayCall call);
   // `make_call` is called for each attempt. The call must be idempotent.
   Task<GatewayAnswer> Call(BackupOperation* operation, std::function<GatewayCall()> make_call);
@@ -54,6 +56,8 @@ class ClusterAccess {
   Task<Status> BackOff(BackupOperation* operation, Status failure, MonoTime first_attempt) const;
 
  private:
+  Task<Status> ExplainTimeout(GroupId group, Status timeout) const;
+
   const World world_;
   Random random_;
   DirectoryEditor editor_;

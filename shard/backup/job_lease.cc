@@ -18,6 +18,19 @@ constexpr Duration kJobReleaseTimeout = std::chrono::seconds(3);
 
 }  // namespace
 
+void MarkJobStopped(JobRecord& job, std::string_view cause) {
+  const bool restore = job.kind == JobKind::kRestore;
+  if (!restore) job.archive->hold = Timestamp();
+  if (restore || job.archive->every != Duration(0)) {
+    job.step = fmt::format("stopped ({}): run `kvctl {}` again, or cancel the job", cause,
+                           restore ? "restore" : "backup create --every");
+    return;
+  }
+  job.state = JobState::kFailed;
+  job.step.clear();
+  job.error = fmt::format("stopped ({}): run `kvctl backup create` again to resume", cause);
+}
+
 Status JobIsBusy(const JobRecord& job) {
   const bool ends_by_itself = job.archive->every == Duration(0) && job.archive->owner != 0;
   return Error(Reason::kBackupBusy,

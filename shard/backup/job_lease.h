@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "shard/backup/cluster_access.h"
@@ -58,6 +59,10 @@ class JobLease : public std::enable_shared_from_this<JobLease> {
   Timestamp renewed_;
   bool released_ = false;
 };
+
+// Records in a job that its driver has stopped for `cause`, and what the user can do. A single
+// backup fails. A restore or a continuous backup waits. A backup no longer holds back the vacuum.
+void MarkJobStopped(JobRecord& job, std::string_view cause);
 
 // BACKUP_BUSY, naming the job.
 Status JobIsBusy(const JobRecord& job);

@@ -140,8 +140,7 @@ Task<Status> RestoreDriver::Run() {
         return RemoveTargets(image, TargetNames(), job.archive->heartbeat);
       };
     } else {
-      job.step = fmt::format("stopped ({}): run `kvctl restore` again, or cancel the job",
-                             MessageOf(status));
+      MarkJobStopped(job, MessageOf(status));
     }
     const Status released = co_await lease_->Release(std::move(last_edit));
     status.Update(released);

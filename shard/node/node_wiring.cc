@@ -455,6 +455,7 @@ void NodeImpl::MakeBackups() {
             .clock = world_.clock,
             .calls = calls_.get(),
             .gateway = router_.get(),
+            .admin = admin_.get(),
             .directory = directory_.copy(),
             .timestamps = &oracle_->client(),
             .logger = world_.logger,

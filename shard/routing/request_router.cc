@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/planted.h"
+#include "shard/directory/job_edits.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 #include "shard/request/request_kinds.h"
@@ -206,6 +207,17 @@ std::optional<kv::KeyspaceId> RequestRouter::FindKeyspace(std::string_view name)
   // Until the directory arrives, only the default keyspace is known to exist.
   if (image->keyspaces().empty()) return Gateway::FindKeyspace(name);
   return std::nullopt;
+}
+
+std::uint64_t RequestRouter::FindRestoreJob(std::string_view name) const {
+  const std::shared_ptr<const DirectoryImage> image = directory_->image();
+  for (const auto& [id, job] : image->jobs()) {
+    if (job.kind != JobKind::kRestore || Ended(job)) continue;
+    if (std::ranges::count(job.archive->keyspaces, name.empty() ? "default" : name) > 0) {
+      return id.value();
+    }
+  }
+  return 0;
 }
 
 void RequestRouter::Route(std::vector<Ticket> tickets) {

@@ -10,22 +10,30 @@ import os
 import pathlib
 import random
 import shutil
+import signal
 import subprocess
 import tarfile
 import unittest
 
 import harness
+import namespaces
 from harness import Writer, wait_for
 from s3_server import S3Server
 
 harness.start()
-FAILED, USAGE, UNAVAILABLE = 1, 2, 5  # exit codes
+CAN_MOUNT = namespaces.enter(mounts=True)
+FAILED, USAGE, UNAVAILABLE, REFUSED = 1, 2, 5, 6  # exit codes
 FIXTURE = pathlib.Path(__file__).resolve().parents[1] / "upgrade/v4/backup.tar.xz"
 
 
 def file_hashes(directory):
     return {path: hashlib.sha256(path.read_bytes()).digest()
             for path in directory.rglob("*") if path.is_file()}
+
+
+def handles_ctrl_c(process):
+    status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
+    return int(status.split("SigCgt:")[1].split()[0], 16) >> (signal.SIGINT - 1) & 1
 
 
 class BackupCase(harness.Cluster):
@@ -149,6 +157,64 @@ class Directory(BackupCase):
         self.ctl("restore", self.backups, "--keyspace", "default", "--into", "copy")
         self.assertEqual(self.dump("copy"), self.dump("default"))
 
+    def interrupt(self, process):
+        """Presses Ctrl-C, and returns the message."""
+        process.send_signal(signal.SIGINT)
+        _, errors = process.communicate(timeout=30)
+        self.assertEqual(process.returncode, FAILED, errors)
+        return errors
+
+    def test_ctrl_c_says_how_to_resume_a_backup(self):
+        self.form(1)
+        self.fill("default", 5_000)
+        backup = self.spawn("backup", "create", self.backups, "--rate", "64KiB")
+        wait_for("the first chunk", lambda: list(self.backups.glob("data/*/*.zst")), 20)
+        self.assertIn("run the same command to resume the backup", self.interrupt(backup))
+        self.ctl("backup", "create", self.backups)
+
+    def test_an_interrupted_restore_says_how_to_resume_or_undo_it(self):
+        self.form(1)
+        self.fill("default", 100)
+        self.ctl("backup", "create", self.backups)
+        words = ("restore", self.backups, "--keyspace", "default", "--into", "copy")
+        chunk, = self.backups.glob("data/*/*.zst")
+        saved = chunk.rename(self.directory / "chunk")
+        self.assertIn("is missing", self.ctl(*words, code=FAILED))
+        self.nodes[0].send(signal.SIGSTOP)
+        restore = self.spawn(*words)
+        wait_for("kvctl to handle Ctrl-C", lambda: handles_ctrl_c(restore))
+        self.assertIn("resume the restore, or undo it with `kvctl job cancel",
+                      self.interrupt(restore))
+        self.nodes[0].send(signal.SIGCONT)
+        for request in (("get", "k"), ("put", "k", "v"), ("count",)):
+            refusal = self.ctl("--keyspace", "copy", *request, code=FAILED)
+            self.assertRegex(refusal, r"copy is being restored.*\n.*`kvctl job cancel \d+`")
+            self.assertNotIn("create", refusal)
+        saved.replace(chunk)
+        self.ctl(*words)
+        self.assertEqual(self.dump("copy"), self.dump("default"))
+
+    @unittest.skipUnless(CAN_MOUNT, "needs a mount namespace")
+    def test_a_full_disk_harms_no_backup(self):
+        self.form(1)
+        self.backups.mkdir()
+        harness.run("mount", "-t", "tmpfs", "-o", "size=256k", "none", self.backups)
+        self.addCleanup(harness.run, "umount", "-l", self.backups)
+        self.fill("default", 100)
+        self.ctl("backup", "create", self.backups)
+        first = self.dump("default")
+        self.fill("default", 10_000)
+        self.assertRegex(self.ctl("backup", "create", self.backups, code=REFUSED),
+                         r"No space left.*\n.*free space there")
+        self.assertEqual(len(self.listed(self.backups)), 1)
+        self.assertIn("intact", self.ctl("backup", "verify", self.backups))
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "first")
+        self.assertEqual(self.dump("first"), first)
+        harness.run("mount", "-o", "remount,size=16m", self.backups)
+        self.ctl("backup", "create", self.backups)
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "second")
+        self.assertEqual(self.dump("second"), self.dump("default"))
+
     def test_damage_and_mistakes_are_named_and_harm_nothing(self):
         self.form(1)
         self.fill("default", 100)
@@ -198,7 +264,9 @@ class S3(BackupCase):
         self.form(3)
         self.ctl("keyspace", "create", "hashed", "--partitioning", "hash", "--shards", "6")
         self.fill("hashed", 5_000)
-        self.ctl("backup", "create", self.url)
+        backup = self.spawn("backup", "create", self.url)
+        self.assertIn("sends its own without encryption", backup.communicate(timeout=120)[1])
+        self.assertEqual(backup.returncode, 0)
         self.assertIn("intact", self.ctl("backup", "verify", self.url))
         self.ctl("restore", self.url, "--keyspace", "hashed", "--into", "copy")
         self.assertEqual(self.dump("copy"), self.dump("hashed"))

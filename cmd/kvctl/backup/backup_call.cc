@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/real_executor.h"
 #include "client/errors.h"
 #include "client/grpc_connector.h"
 #include "cmd/kvctl/cli/interrupt.h"
@@ -21,6 +23,7 @@ namespace {
 // A job that has begun is resumed through this many failed connections in a row, a second apart.
 constexpr std::size_t kBackupReconnectsMax = 60;
 constexpr Duration kBackupKeepAlive = std::chrono::seconds(20);
+constexpr Duration kBackupInterruptPoll = std::chrono::milliseconds(50);
 
 using BackupStream = grpc::ClientReaderWriter<v1::BackupClientMessage, v1::BackupNodeMessage>;
 
@@ -87,11 +90,50 @@ class FileResponder : public std::enable_shared_from_this<FileResponder> {
   BackupStream* stream_ ABSL_GUARDED_BY(mutex_);
 };
 
-Status RunBackupStream(const std::string& endpoint, Location& location,
+// While it exists, an interruption by the user cancels the call.
+class CallCanceller {
+ public:
+  CallCanceller(Interrupt* interrupt, grpc::ClientContext* context)
+      : interrupt_(interrupt), context_(context) {
+    strand_->Post([this] { Poll(); });
+  }
+  ~CallCanceller() { executor_.Stop(); }
+  CallCanceller(const CallCanceller&) = delete;
+  CallCanceller& operator=(const CallCanceller&) = delete;
+
+ private:
+  void Poll() {
+    if (interrupt_->WaitFor(Duration::zero())) return context_->TryCancel();
+    strand_->After(kBackupInterruptPoll, [this] { Poll(); });
+  }
+
+  Interrupt* const interrupt_;
+  grpc::ClientContext* const context_;
+  RealExecutor executor_{1};
+  const std::unique_ptr<Strand> strand_ = executor_.NewStrand("interrupt");
+};
+
+// `job` is zero if the node has not reported it yet.
+Status InterruptedError(const v1::BackupClientMessage& request, std::uint64_t job) {
+  const std::string cancel =
+      job != 0 ? fmt::format("`kvctl job cancel {}`", job) : "`kvctl job cancel`";
+  std::string advice = "run the same command to resume the backup";
+  if (request.has_restore()) {
+    advice =
+        "the keyspaces stay hidden; run the same command to resume the restore, or undo it with " +
+        cancel;
+  } else if (request.create().has_every()) {
+    advice += "; if `kvctl job list` still shows its job, " + cancel + " ends that";
+  }
+  return Error(Reason::kCancelled, "interrupted: " + advice);
+}
+
+Status RunBackupStream(const std::string& endpoint, Location& location, Interrupt& interrupt,
                        const v1::BackupClientMessage& request,
                        const std::function<void(const v1::BackupProgress&)>& on_progress) {
   v1::Backups::Stub stub(client::NewChannel(endpoint, kBackupKeepAlive));
   grpc::ClientContext context;
+  const CallCanceller canceller(&interrupt, &context);
   const std::unique_ptr<BackupStream> stream = stub.Run(&context);
   const auto responder =
       std::make_shared<FileResponder>(stream.get(), &location, request.has_restore());
@@ -139,15 +181,20 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
   target.set_url(location.name());
   std::uint64_t job = 0;
   std::size_t failures = 0;
+  Interrupt interrupt;
   for (std::size_t next = 0;;) {
-    Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, request,
+    Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, interrupt, request,
                                    [&](const v1::BackupProgress& progress) {
                                      if (progress.job_id() != 0) job = progress.job_id();
                                      if (progress.bytes() > 0 || progress.complete()) failures = 0;
                                      on_progress(progress);
                                    });
+    if (!ended.ok() && interrupt.WaitFor(Duration::zero())) return InterruptedError(request, job);
     if (MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) {
       RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
+      session.Warn(
+          "the node has no S3 credentials, so kvctl sends its own without encryption; to avoid "
+          "that, give credentials to every kvd");
       continue;
     }
     const Reason reason = ReasonOf(ended);
@@ -158,7 +205,7 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
     ++next;
     if (job == 0) continue;
     if (failures == 1) session.Warn(fmt::format("{}; resuming job {}", MessageOf(ended), job));
-    if (Interrupt().WaitFor(std::chrono::seconds(1))) return ended;
+    if (interrupt.WaitFor(std::chrono::seconds(1))) return InterruptedError(request, job);
     request.has_restore() ? request.mutable_restore()->set_resume_job_id(job)
                           : request.mutable_create()->set_resume_job_id(job);
   }

@@ -20,6 +20,18 @@ std::string UnknownOutcomeHint(const Status& status) {
              : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
 }
 
+std::string MissingKeyspaceHint(const Status& status) {
+  const ErrorMetadata metadata = MetadataOf(status);
+  const auto job = metadata.find("job");
+  if (job == metadata.end()) {
+    return "`kvctl keyspace list` shows the keyspaces, and `kvctl keyspace create` adds one";
+  }
+  return fmt::format(
+      "if the restore was interrupted, run `kvctl restore` again, or undo it with `kvctl job "
+      "cancel {}`",
+      job->second);
+}
+
 }  // namespace
 
 std::string HintFor(const Status& status) {
@@ -69,7 +81,7 @@ std::string HintFor(const Status& status) {
     case Reason::kNodeNotFound:
       return "`kvctl member list` shows the nodes";
     case Reason::kKeyspaceNotFound:
-      return "`kvctl keyspace list` shows the keyspaces, and `kvctl keyspace create` adds one";
+      return MissingKeyspaceHint(status);
     case Reason::kKeyspaceExists:
       return "choose another name, or see its settings with `kvctl keyspace show`";
     case Reason::kShardNotFound:

@@ -24,6 +24,9 @@ using std::chrono::milliseconds;
 using std::chrono::seconds;
 using Rows = std::map<std::string, std::string>;
 
+constexpr char kInterruptedBackup[] =
+    "stopped (interrupted): run `kvctl backup create` again to resume";
+
 NodeOptions WithoutBalancer() {
   NodeOptions options;
   options.balance = false;
@@ -33,8 +36,8 @@ NodeOptions WithoutBalancer() {
 class BackupWorld : public NodeWorld {
  public:
   // Chunks have 512 bytes, and each run is merged in a pass of its own.
-  explicit BackupWorld(int nodes = 3, bool old = false)
-      : NodeWorld(WithoutBalancer(), nodes, 0, old) {}
+  explicit BackupWorld(int nodes = 3, bool old = false, NodeOptions options = WithoutBalancer())
+      : NodeWorld(std::move(options), nodes, 0, old) {}
 
   struct Run {
     BackupProgress progress;
@@ -118,6 +121,11 @@ class BackupWorld : public NodeWorld {
     }
     RunFor(seconds(20));
   }
+  void TruncateLog(int number) {
+    node(number).TriggerSnapshot(kFirstDataGroup, IdentityOf(number), loop().now() + seconds(5),
+                                 [](const auto& taken) { EXPECT_TRUE(taken.ok()); });
+    RunFor(seconds(1));
+  }
   JobRecord Job(JobId id) { return *node(0).DirectoryView()->Find(id); }
   Timestamp Hold() { return HoldOn(*node(0).DirectoryView(), "default"); }
   std::map<std::string, std::string>& objects() { return cluster().bucket().objects(); }
@@ -192,10 +200,21 @@ TEST(Backup, ResumesAfterItsNodeDiesAndReleasesItsHold) {
   world.cluster().Crash(1);
   EXPECT_TRUE(world.Hold());
   EXPECT_TRUE(world.Await([&] { return !world.Hold(); }, seconds(30)));
+  EXPECT_EQ(world.Job(run->progress.job).error, kInterruptedBackup);
   EXPECT_EQ(ReasonOf(world.End(world.StartRestore())), Reason::kBackupNotFound);
   world.Write("key000", std::nullopt);
   EXPECT_LT(world.BackUp().rows, 50);
   EXPECT_EQ(world.Restored(), world.All());
+}
+
+TEST(Backup, AnInterruptedOneEndsLikeOneWhoseNodeDied) {
+  BackupWorld world(1);
+  world.Fill(50);
+  const auto run = world.StartBackup({.location = {}, .bytes_per_second = 1024});
+  ASSERT_TRUE(world.Await([&] { return run->progress.rows > 0; }));
+  run->interrupt();
+  EXPECT_EQ(ReasonOf(world.End(run)), Reason::kCancelled);
+  EXPECT_EQ(world.Job(run->progress.job).error, kInterruptedBackup);
 }
 
 TEST(Backup, AFullDestinationHarmsNoEarlierBackup) {
@@ -239,6 +258,37 @@ TEST(Backup, NeedsTheClusterVersion) {
   BackupWorld world(3, /*old=*/true);
   EXPECT_EQ(ReasonOf(world.End(world.StartBackup())), Reason::kVersionMismatch);
   EXPECT_TRUE(world.objects().empty());
+  const kv::ExportRequest all{.start = kv::KeyspaceStart(kv::kDefaultKeyspace),
+                              .end = kv::KeyspaceEnd(kv::kDefaultKeyspace),
+                              .as_of = world.Write("key", "1")};
+  EXPECT_EQ(ReasonOf(world.Wait(world.Begin(0, ExportCall{all})).status), Reason::kVersionMismatch);
+}
+
+TEST(Backup, NamesAShardWithoutAQuorumAndTheCause) {
+  NodeOptions options = WithoutBalancer();
+  options.snapshot_bytes_per_second_max = 64;
+  BackupWorld world(3, /*old=*/false, options);
+  world.cluster().Crash(2);
+  world.RunFor(seconds(3));
+  world.Fill(100);
+  for (const int node : {0, 1}) world.TruncateLog(node);
+  world.cluster().Start(2);
+  world.RunFor(seconds(3));
+  const int leader = world.AwaitLeader();
+  const NodeId dead = world.IdentityOf(1 - leader);
+  const NodeId behind = world.IdentityOf(2);
+  const auto run = world.StartBackup({.location = {}, .bytes_per_second = 1024}, leader);
+  ASSERT_TRUE(world.Await([&] { return run->progress.rows > 0; }));
+  world.cluster().Crash(1 - leader);
+  world.Begin(leader, NodeWorld::PutCall("never", "committed"));
+  const Status failure = world.End(run);
+  EXPECT_EQ(ReasonOf(failure), Reason::kNoQuorum);
+  EXPECT_THAT(
+      std::string(MessageOf(failure)),
+      testing::AllOf(testing::StartsWith("shard 2 has no quorum"),
+                     testing::HasSubstr(fmt::format("node {} does not respond", dead.value())),
+                     testing::HasSubstr(
+                         fmt::format("node {} is still receiving a snapshot", behind.value()))));
 }
 
 TEST(Restore, RaisesTheTimeOfAClusterThatIsBehindTheBackup) {

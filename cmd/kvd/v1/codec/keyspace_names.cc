@@ -14,9 +14,14 @@ StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
     id_ = *found;
     return id_;
   }
-  if (name.empty() || name == "default") {
-    return Error(Reason::kKeyspaceNotFound,
-                 "keyspace default is being restored: wait for its job, see `kvctl job list`");
+  // Only a restore hides `default`, also if its job has ended since the lookup above.
+  if (const std::uint64_t job = gateway_->FindRestoreJob(name);
+      job != 0 || name.empty() || name == "default") {
+    return Error(
+        Reason::kKeyspaceNotFound,
+        fmt::format("keyspace {} is being restored: wait for its job, see `kvctl job list`",
+                    name.empty() ? "default" : name),
+        job == 0 ? ErrorMetadata() : ErrorMetadata{{"job", std::to_string(job)}});
   }
   constexpr std::size_t kShown = 128;
   return Error(Reason::kKeyspaceNotFound,
