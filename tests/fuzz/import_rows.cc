@@ -100,16 +100,15 @@ void Fuzz(std::string_view input) {
 
 std::vector<std::string> Seeds() {
   using std::string_literals::operator""s;
+  const std::string all_columns = "key,value,expires_at,key_base64,value_base64";
   std::string utf16 = "\0\xff\xfe"s;
   for (const char c : "key\tvalue\r\na\t1\r\n"s) utf16 += {c, '\0'};
   return {
       "\0Title\n\nKey; Value; TTL; note\na; \"x\"\"\ny\"; 30s\n'007; '=1;;\n"s,
-      "\1\xef\xbb\xbfkey,value,expires_at,key_base64,value_base64\r\n,,2030-01-31T12:00:00Z,AP8=,"
-      "AQ==\r\n",
+      "\1\xef\xbb\xbf" + all_columns + "\r\n,,2030-01-31T12:00:00Z,AP8=,AQ==\r\n",
       "\2{\"key\":\"a\",\"value\":\"\\\"Z\xc3\xbcrich\\n\",\"ttl\":\"1h\"}\n",
       "\2{\"key\":1,\"value\":{\"a\":[1.5,null,true,\"\\u00fc\"]},\"other\":[]}\n{\"key\":null}\n",
-      "\7"
-      "6b|00ff\n",
+      '\7' + "6b|00ff\n"s,
       "\x09key;value\nZ\xfcrich;5 \x80\n",
       utf16};
 }
