@@ -26,6 +26,7 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   reported_losses += other.reported_losses;
   drills += other.drills;
   restores += other.restores;
+  backup_totals += other.backup_totals;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
   return *this;
