@@ -248,6 +248,16 @@ FLOTILLA_PLANT(kSessionForgotten, "session-forgotten",
 FLOTILLA_PLANT(kStalenessFromAnswer, "staleness-from-answer",
                "staleness is counted from the leader's answer instead of the question")
 
+// Comparison of replicas.
+FLOTILLA_PLANT(kVerifyReadsLatest, "verify-reads-latest",
+               "a replica digests its latest state instead of that at the check's log index")
+FLOTILLA_PLANT(kVerifyBelowSafePoint, "verify-below-safe-point",
+               "replicas compare history that some of them may have garbage-collected")
+FLOTILLA_PLANT(kVerifyCountsExpiries, "verify-counts-expiries",
+               "replicas compare the tombstones of expired keys")
+FLOTILLA_PLANT(kVerifyTrustsFirst, "verify-trusts-first",
+               "replicas are compared with the first one instead of the majority")
+
 // Backup and restore.
 FLOTILLA_PLANT(kBackupReadsNewest, "backup-reads-newest",
                "a backup reads the newest versions instead of those at its timestamp")

@@ -21,6 +21,7 @@
 #include "kv/format/command.h"
 #include "kv/format/control.h"
 #include "kv/txn/locks.h"
+#include "kv/types/captures.h"
 #include "kv/types/export.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
@@ -184,6 +185,8 @@ class Store : public raft::StateMachine {
   // every key, range, locks, sessions, last timestamp, configuration. Reads the whole store. Apply
   // strand.
   virtual StatusOr<std::uint64_t> StateHash() = 0;
+  // Views of the state at one log index, for the comparison of replicas.
+  virtual Captures& captures() = 0;
   // Any thread.
   virtual StoreSizes Sizes() const = 0;
   virtual StoreCounts Counts() const = 0;

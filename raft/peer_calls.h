@@ -60,6 +60,8 @@ enum class PeerMethod : std::uint32_t {
   kRelay = 27,
   // From cluster version 4 on; flotilla/internal/backup_calls.proto.
   kUploadChunk = 28,
+  // From cluster version 5 on; flotilla/internal/verify_calls.proto.
+  kVerify = 29,
 };
 
 class PeerCalls {

@@ -15,7 +15,7 @@ LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
     "shard": "api archive oracle gossip request wire directory placement locking bootstrap "
              "datadir lost_writes peers health replica admin vacuum routing txn upgrade control "
-             "backup wire_v1 node",
+             "backup verify wire_v1 node",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
     "cmd/kvd": "host net config metrics v1/codec v1/session v1/grpc *",

@@ -28,6 +28,7 @@
 #include "cmd/kvd/v1/grpc/health_reporter.h"
 #include "cmd/kvd/v1/grpc/kv_service.h"
 #include "cmd/kvd/v1/grpc/transactions_service.h"
+#include "cmd/kvd/v1/grpc/verify_service.h"
 #include "cmd/storage/stores.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node/node.h"
@@ -127,6 +128,7 @@ struct Server::Parts {
   std::unique_ptr<ClusterService> cluster;
   std::unique_ptr<DirectoryService> directory;
   std::unique_ptr<BackupService> backups;
+  std::unique_ptr<VerifyService> verify;
   std::unique_ptr<Listener> listener;
   std::unique_ptr<ConnectionAcceptor> acceptor;
   std::unique_ptr<grpc::Server> grpc;
@@ -178,6 +180,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.env = parts->env.get();
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
+  world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor](const archive::S3Location& location) {
     return storage::OpenS3Store(location, executor);
   };
@@ -211,6 +214,7 @@ Status Server::Parts::Listen(const std::string& version) {
       DirectoryService::Options{.default_timeout = config.request_timeout}, node.get(),
       executor.get(), &clock);
   backups = std::make_unique<BackupService>(&node->backups(), executor.get());
+  verify = std::make_unique<VerifyService>(&node->verification());
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
@@ -224,6 +228,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(cluster.get());
   builder.RegisterService(directory.get());
   builder.RegisterService(backups.get());
+  builder.RegisterService(verify.get());
   builder.RegisterService(transport->service());
   acceptor = std::make_unique<ConnectionAcceptor>(builder);
   ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
@@ -234,7 +239,8 @@ Status Server::Parts::Listen(const std::string& version) {
       grpc->GetHealthCheckService(),
       std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
                                v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
-                               v1::Backups::service_full_name()});
+                               v1::Backups::service_full_name(),
+                               v1::Verification::service_full_name()});
   listener->Start(*executor, [this](int descriptor) {
     if (const Status accepted = acceptor->Accept(descriptor); !accepted.ok()) {
       logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
@@ -340,6 +346,7 @@ void Server::Stop() {
   parts.cluster = nullptr;
   parts.directory = nullptr;
   parts.backups = nullptr;
+  parts.verify = nullptr;
   parts.node = nullptr;
   parts.transport = nullptr;
   parts.health = nullptr;

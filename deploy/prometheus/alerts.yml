@@ -52,6 +52,10 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} cannot reach {{ $value }} running nodes directly"
+      - alert: FlotillaReplicaDiffers
+        expr: flotilla_verify_differing_replicas > 0
+        annotations:
+          summary: "{{ $labels.instance }} knows of {{ $value }} bad replicas: run `kvctl verify`"
       - alert: FlotillaBackupLagging
         expr: flotilla_backup_lag_seconds > 2 * flotilla_backup_period_seconds + 60
         for: 5m

@@ -75,6 +75,7 @@ class Applier {
 
   // See Store::StateHash().
   StatusOr<std::uint64_t> StateHash() const;
+  std::uint64_t SessionsHash() const { return sessions_.Hash(); }
   // Only for a planted bug.
   void ForgetSessions() { sessions_.Clear(); }
 

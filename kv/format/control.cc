@@ -19,6 +19,7 @@ enum class ControlKind : std::uint8_t {
   kUnfreeze = 4,
   kAbsorb = 5,
   kClose = 6,
+  kCapture = 7,
 };
 
 // Appends kind, epoch and fields.
@@ -39,6 +40,10 @@ class ControlEncoder {
   void operator()(const Freeze&) { Head(ControlKind::kFreeze); }
   void operator()(const Unfreeze&) { Head(ControlKind::kUnfreeze); }
   void operator()(const Close&) { Head(ControlKind::kClose); }
+  void operator()(const Capture& change) {
+    Head(ControlKind::kCapture);
+    AppendFixed64(out_, change.id.value());
+  }
   void operator()(const Absorb& change) {
     Head(ControlKind::kAbsorb);
     AppendVarint(out_, change.right.value());
@@ -79,6 +84,12 @@ bool ReadChange(Reader& reader, std::uint8_t kind, ControlCommand& command) {
     case ControlKind::kClose:
       command.change = Close{};
       return true;
+    case ControlKind::kCapture: {
+      std::uint64_t id = 0;
+      if (!reader.Fixed64(id)) return false;
+      command.change = Capture{.id = CaptureId(id)};
+      return true;
+    }
     case ControlKind::kAbsorb: {
       std::uint64_t right = 0;
       std::uint64_t index = 0;
@@ -141,6 +152,7 @@ class Evaluation {
     range_.closed = true;
     return ControlOutcome::kApplied;
   }
+  ControlOutcome operator()(const Capture&) { return ControlOutcome::kApplied; }
   ControlOutcome operator()(const Absorb& change) {
     if (range_.frozen) return ControlOutcome::kFrozen;
     const ShardRange& held = change.held;
@@ -187,6 +199,7 @@ StatusOr<ControlCommand> DecodeControl(std::string_view bytes) {
 
 ControlResult Evaluate(const ControlCommand& command, GroupId group, const ShardRange& range,
                        const GroupState& state) {
+  if (std::holds_alternative<Capture>(command.change)) return {.range = range, .index = {}};
   ControlResult result{.outcome = ControlOutcome::kEpochDiffers, .range = range, .index = {}};
   if (command.expected_epoch != range.epoch && !Planted(Plant::kEpochUnchecked)) return result;
   result.outcome = std::visit(Evaluation(group, state, result.range), command.change);

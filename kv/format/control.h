@@ -9,7 +9,7 @@
 //   u8 version=0x81 (no batch of commands begins so) | u8 kind | expected epoch | by kind:
 //     set range: prefixed start, prefixed end / split: child group, prefixed split key /
 //     freeze, unfreeze, close: - / absorb: right group, prefixed range (kv/types/shard_range.h),
-//     index
+//     index / capture: id fixed64
 #pragma once
 
 #include <cstdint>
@@ -20,6 +20,7 @@
 #include "base/bytes.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "kv/types/captures.h"
 #include "kv/types/shard_range.h"
 #include "raft/state_machine.h"
 
@@ -64,9 +65,16 @@ struct Absorb {
   bool operator==(const Absorb&) const = default;
 };
 
+// Changes nothing, not even the epoch, and applies at any epoch. A store that expects the id keeps
+// a view of its state at this entry. It needs cluster version 5.
+struct Capture {
+  CaptureId id;
+  bool operator==(const Capture&) const = default;
+};
+
 struct ControlCommand {
   Epoch expected_epoch{0};
-  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close> change;
+  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close, Capture> change;
   bool operator==(const ControlCommand&) const = default;
 };
 

@@ -13,6 +13,7 @@
 #include "kv/engine/file_ops.h"
 #include "kv/engine/middle_key.h"
 #include "kv/store.h"
+#include "kv/store/capture_table.h"
 #include "kv/store/checkpoints.h"
 #include "kv/store/flusher.h"
 #include "kv/store/ingester.h"
@@ -67,6 +68,7 @@ class StoreImpl final : public Store {
   }
   void SetLeading(bool leading) override { engine_.SetLeading(leading); }
   StatusOr<std::uint64_t> StateHash() override { return applier_.StateHash(); }
+  Captures& captures() override { return captures_; }
 
   // Durability, snapshots and rollback.
   raft::Index durable() const override { return engine_.flushes().durable(); }
@@ -177,6 +179,7 @@ class StoreImpl final : public Store {
   RangeOps range_ops_{options_, engine_, caches_,  locks_,   applied_,
                       applier_, sizes_,  flusher_, &EngineOf};
   Ingester ingester_{engine_, caches_, locks_, applied_, applier_, flusher_};
+  CaptureTable captures_{engine_, applied_, safe_point_, applier_};
 };
 
 StatusOr<std::unique_ptr<Store>> Store::Open(const StoreOptions& options,
@@ -194,6 +197,7 @@ StatusOr<GetResult> Store::Get(KeyspaceId keyspace, std::string_view key, Timest
 }
 
 StoreImpl::~StoreImpl() {
+  captures_.Clear();
   // RocksDB's threads call flush waiters until the database is closed, so all parts must be alive.
   engine_.Close();
   engine_.flushes().FailWaiters(Error(Reason::kNodeStopping, "the node is stopping"));
@@ -228,6 +232,7 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
   Status status;
   while (status.ok() && committed < entries.size()) {
     if (raft::AppliedEntry& next = entries[committed]; IsAppliedAlone(next.entry)) {
+      captures_.BeforeEntry(next.entry);
       status = next.entry.kind == raft::EntryKind::kControl ? range_ops_.Apply(next)
                                                             : ingester_.Apply(next);
       if (status.ok()) ++committed;
@@ -256,6 +261,7 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
 }
 
 void StoreImpl::CloseState() {
+  captures_.Clear();
   engine_.RunBackgroundWork();
   if (!Planted(Plant::kRowsOutliveInstall)) caches_.Forget();
   engine_.Close();

@@ -17,8 +17,9 @@ enum class ProblemKind : std::uint8_t {
   kLinkBroken,         // A running peer cannot be reached directly.
   kPeerUnreachable,    // Nothing is heard of a peer.
   kDuplicateIdentity,  // A copy of a member's data directory was refused.
+  kReplicaDiffers,     // A comparison found a replica different or corrupt.
 };
-inline constexpr std::size_t kProblemKinds = 5;
+inline constexpr std::size_t kProblemKinds = 6;
 
 struct Problem {
   ProblemKind kind = ProblemKind::kShardUnavailable;

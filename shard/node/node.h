@@ -40,6 +40,7 @@
 #include "shard/placement/balancer.h"
 #include "shard/vacuum/readers.h"
 #include "shard/vacuum/trigger.h"
+#include "shard/verify/verification.h"
 
 namespace flotilla {
 
@@ -55,6 +56,8 @@ struct World {
   bool inline_background_work = false;
   // The simulator has smaller chunks and less memory for backups.
   BackupOptions backup;
+  // Automatic comparison of replicas. The simulator has smaller pages.
+  VerifyOptions verify = {};
   // Opens the S3 locations of backups. Any thread.
   archive::StoreOpener open_store = [](const archive::S3Location&) {
     return Error(Reason::kUnimplemented, "this node cannot access S3");
@@ -163,6 +166,7 @@ struct NodeInfo {
   ClusterVersion cluster_version;  // Zero until the node is a member.
   NodeHealth health;
   std::vector<BackupLag> backups;
+  VerifyStats verify;
 };
 
 class Node {
@@ -180,6 +184,7 @@ class Node {
   virtual Gateway& gateway() = 0;
   virtual Transactions& transactions() = 0;
   virtual Backups& backups() = 0;
+  virtual Verification& verification() = 0;
   // Of transactions, in the groups that this node leads; any thread.
   virtual std::vector<LockInfo> Locks(std::size_t count) const = 0;
   // The last ones whose victims waited here, oldest first; any thread.

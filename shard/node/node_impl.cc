@@ -156,7 +156,9 @@ void NodeImpl::StopParts(Closure done) {
   // The tasks of transactions end when their requests have responses, which they now have.
   txns_->registry().Stop([this, done = std::move(done)]() mutable {
     backups_->Stop([this, done = std::move(done)]() mutable {
-      control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+      verify_->Stop([this, done = std::move(done)]() mutable {
+        control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+      });
     });
   });
 }
@@ -269,6 +271,7 @@ void NodeImpl::Housekeep(bool full) {
   }
   txns_->Sweep();
   backups_->Poll();
+  verify_->Poll();
   hosting_.resources->RelieveLog();
 }
 
@@ -311,6 +314,7 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   info.binary_version = options_.binary_version;
   if (identity.member()) info.cluster_version = membership_.versions->active();
   info.health = Health();
+  info.verify = verify_->stats();
   info.backups = BackupLagsOf(*directory_.image(), oracle_->store_clock().WallNow());
   const auto complete = [this](GroupInfo& group) {
     const NodeId leader = group.core.leader;

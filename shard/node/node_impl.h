@@ -62,6 +62,7 @@
 #include "shard/upgrade/upgrader.h"
 #include "shard/upgrade/version_tracker.h"
 #include "shard/vacuum/gc_coordinator.h"
+#include "shard/verify/verify_host.h"
 #include "shard/wire_v1/translator.h"
 
 namespace flotilla {
@@ -80,11 +81,12 @@ class NodeImpl final : public Node, private ReplicaHost {
   Gateway& gateway() override { return *router_; }
   Transactions& transactions() override { return txns_->registry(); }
   Backups& backups() override { return *backups_; }
+  Verification& verification() override { return *verify_; }
   std::vector<LockInfo> Locks(std::size_t count) const override { return txns_->Locks(count); }
   std::vector<FoundDeadlock> Deadlocks() const override { return txns_->lock_watch().Deadlocks(); }
   bool Ready() const override;
   NodeState state() const override { return lifecycle_.state(); }
-  NodeHealth Health() const override { return health_.Report(); }
+  NodeHealth Health() const override { return verify_->WithFindings(health_.Report()); }
   bool Leads(GroupId group) const override { return replicas_.Leads(OrFirstDataGroup(group)); }
   void Info(UniqueFunction<void(NodeInfo)> done) override;
   std::shared_ptr<const gossip::GossipView> GossipView() const override {
@@ -176,6 +178,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void MakeManagement();
   void MakeGc(MonoTime start);
   void MakeBackups();
+  void MakeVerification();
 
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
@@ -250,6 +253,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   ManagementParts management_;
   std::unique_ptr<GcCoordinator> gc_;
   std::unique_ptr<BackupHost> backups_;
+  std::unique_ptr<VerifyHost> verify_;
 };
 
 }  // namespace flotilla

@@ -91,6 +91,7 @@ Status NodeImpl::OpenData() {
   MakeManagement();
   MakeGc(start);
   MakeBackups();
+  MakeVerification();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -463,6 +464,18 @@ void NodeImpl::MakeBackups() {
             .create_keyspace = create_keyspace,
             .cluster_id = [this] { return storage_.identity()->Get().cluster; },
             .leads_directory = [this] { return replicas_.Leads(kDirectoryGroup); }});
+}
+
+void NodeImpl::MakeVerification() {
+  MakePart(verify_, world_.verify,
+           {.executor = world_.executor,
+            .clock = world_.clock,
+            .calls = calls_.get(),
+            .directory = directory_.copy(),
+            .replicas = &replicas_,
+            .logger = world_.logger,
+            .seed = world_.seed + 1,
+            .self = [this] { return self(); }});
 }
 
 void NodeImpl::MakeGc(MonoTime start) {

@@ -43,6 +43,10 @@ cluster_script_test(restart_check Python3::Interpreter restart_check.py --mib 51
 # A client that is not ours; Debian's own Python has its gRPC.
 cluster_script_test(python_client_test ${FLOTILLA_DEBIAN_PYTHON} python_client_test.py)
 
+# Makes a replica differ, for ops_verify_test.py.
+flotilla_binary(alter_replica SOURCES alter_replica.cc DEPS flotilla_kv)
+set_target_properties(alter_replica PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 # Faults of operators and hosts: one test for each file, named cluster_<file>.
 file(GLOB operations_tests CONFIGURE_DEPENDS ops_*_test.py)
 foreach(source IN LISTS operations_tests)

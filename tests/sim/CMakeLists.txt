@@ -58,6 +58,7 @@ flotilla_library(flotilla_sim_lib
     timestamp_watch.cc
     txn_history.cc
     txn_load.cc
+    verify_watch.cc
     workload.cc
   DEPS
     flotilla_sim_executor flotilla_sim_fs flotilla_sim_list_check flotilla_kvd_api flotilla_shard flotilla_client flotilla_raft_transport_codec)

@@ -142,6 +142,8 @@ int main(int argc, char** argv) {
       rare.transactions, rare.totals, rare.lists, rare.loose_writes, rare.lost_writes,
       rare.loose_leaders, rare.vacuums, rare.collected, rare.long_reads, rare.follower_reads,
       rare.drills, rare.restores);
+  fmt::print("{} complete and {} partial comparisons of replicas\n", rare.complete_checks,
+             rare.partial_checks);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

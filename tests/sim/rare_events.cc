@@ -23,6 +23,8 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   collected += other.collected;
   drills += other.drills;
   restores += other.restores;
+  complete_checks += other.complete_checks;
+  partial_checks += other.partial_checks;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
   return *this;

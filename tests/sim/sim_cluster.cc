@@ -115,6 +115,7 @@ bool SimCluster::Start(int node) {
   world.seed = random_.Next();
   world.inline_background_work = true;
   world.backup = options_.backup;
+  world.verify = verify_;
   world.open_store = [this](const archive::S3Location&) { return bucket_.Open(); };
   auto opened = Node::Open(OptionsOf(node), world);
   if (ReasonOf(opened.status()) == Reason::kVersionMismatch &&

@@ -102,6 +102,8 @@ class SimCluster {
   void SetConfigure(std::function<void(int node, NodeOptions& options)> configure) {
     configure_ = std::move(configure);
   }
+  // Nodes that start from now on compare replicas automatically.
+  void SetVerifyInterval(Duration interval) { verify_.interval = interval; }
   // Room for so many bytes more; nothing: as much as anybody may want.
   void SetRoom(int node, std::optional<std::uint64_t> bytes);
   // Whether the disk has been short of room, or made a call fail, since the process started.
@@ -162,6 +164,7 @@ class SimCluster {
   std::uint64_t next_life_ = 1;
   int stopped_themselves_ = 0;
   bool clocks_sane_ = false;
+  VerifyOptions verify_{.page_bytes = 256};
   std::function<void(int node, NodeOptions& options)> configure_;
   std::string failure_;
 };

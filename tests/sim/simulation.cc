@@ -28,6 +28,7 @@
 #include "tests/sim/sim_cluster.h"
 #include "tests/sim/timestamp_watch.h"
 #include "tests/sim/txn_load.h"
+#include "tests/sim/verify_watch.h"
 #include "tests/sim/workload.h"
 
 namespace flotilla::sim {
@@ -86,7 +87,9 @@ class Simulation {
                 .drift_ppm_max = climate_.drift_ppm_max,
                 .seed = random_.Next()},
                &loop_, &cluster_),
-        backups_(&loop_, &cluster_, Keyspaces(), options.seed + 2) {
+        backups_(&loop_, &cluster_, Keyspaces(), options.seed + 2),
+        verify_(&loop_, &cluster_, options.seed + 7) {
+    if (verifies()) cluster_.SetVerifyInterval(std::chrono::seconds(20));
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
     if (climate_.leases && options.seed % 4 != 0) VaryLeaseSettings();
     // Only with sane clocks can TimestampWatch tell whether keys expire early.
@@ -118,6 +121,8 @@ class Simulation {
     lists_.Start();
     reads_.Start();
     if (backs_up()) backups_.Start();
+    // A restore leaves out keys that have expired since the backup.
+    if (verifies()) verify_.Start(/*ttls=*/!backs_up());
     operator_.Start();
     if (options_.faults) nemesis_.Start();
     if (climate_.sharded) administrator_.Start();
@@ -201,6 +206,7 @@ class Simulation {
   }
 
   bool backs_up() const { return options_.seed % 4 == 1; }
+  bool verifies() const { return options_.seed % 7 < 4; }
 
   // A last backup and restore run beside the workloads, and leave no job behind.
   bool EndBackups() {
@@ -252,6 +258,7 @@ class Simulation {
     if (failure_.empty()) failure_ = losses_.failure();
     if (failure_.empty()) failure_ = reads_.failure();
     if (failure_.empty()) failure_ = backups_.failure();
+    if (failure_.empty()) failure_ = verify_.failure();
   }
 
   // Nodes hear of a transaction before anything goes that it reads, and it may hold that up.
@@ -265,9 +272,10 @@ class Simulation {
     const MonoTime end = loop_.now() + within;
     while (failure_.empty() && !condition()) {
       if (loop_.now() >= end) {
-        failure_ = fmt::format(
-            "no progress: waited {} s for {}{}", static_cast<double>(within.count()) / 1e9, what,
-            administrator_.Describe() + disorder_ + operator_.Describe() + backups_.Describe());
+        failure_ = fmt::format("no progress: waited {} s for {}{}",
+                               static_cast<double>(within.count()) / 1e9, what,
+                               administrator_.Describe() + disorder_ + operator_.Describe() +
+                                   backups_.Describe() + verify_.Describe());
       }
       loop_.RunFor(kSlice);
       NoteFailure();
@@ -354,6 +362,9 @@ class Simulation {
     if (!Await("shards to be in order", [this] { return ShardsInOrder(); }, kOrderWithin)) {
       return;
     }
+    verify_.End();
+    if (!Await("every group to be verified", [this] { return verify_.idle(); }, kOrderWithin))
+      return;
     if (!Await("replicas to agree", [this] { return ReplicasAgree(); }, kOrderWithin)) return;
     if (loose()) {
       losses_.ReadAll();
@@ -532,6 +543,8 @@ class Simulation {
     result.rare.loose_leaders = losses_.leaders_lost();
     result.rare.vacuums = counts_->vacuums;
     result.rare.restores = backups_.compared();
+    result.rare.complete_checks = verify_.complete();
+    result.rare.partial_checks = verify_.partial();
     result.rare.drills = counts_->drills;
     result.rare.collected = counts_->collected;
     result.rare.long_reads = long_reader_.looks();
@@ -560,6 +573,7 @@ class Simulation {
   LossWatch losses_;
   ReadWatch reads_;
   BackupWatch backups_;
+  VerifyWatch verify_;
   const std::shared_ptr<RareEvents> counts_ = std::make_shared<RareEvents>();
   std::string disorder_;
   std::string failure_;

@@ -46,6 +46,8 @@ struct RareEvents {
   std::uint64_t follower_reads = 0;      // of the newest, of sessions, and bounded
   std::uint64_t drills = 0;              // broken links and copies of nodes
   std::uint64_t restores = 0;            // that were compared with a snapshot
+  std::uint64_t complete_checks = 0;     // of all replicas of a group
+  std::uint64_t partial_checks = 0;      // of some of them
 
   RareEvents& operator+=(const RareEvents& other);
 };

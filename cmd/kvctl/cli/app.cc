@@ -121,6 +121,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddLostWritesCommands(*app, session);
   AddJobCommands(*app, session);
   AddVacuumCommands(*app, session);
+  AddVerifyCommand(*app, session);
   AddBenchCommand(*app, session);
   AddShellCommand(*app, session);
   AddCompletionCommands(*app, session);

@@ -29,6 +29,7 @@ void AddTxnCommands(CLI::App& app, Session& session);         // txn
 void AddLockCommands(CLI::App& app, Session& session);        // lock
 void AddHistoryCommand(CLI::App& app, Session& session);      // history
 void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
+void AddVerifyCommand(CLI::App& app, Session& session);       // verify
 void AddStatusCommand(CLI::App& app, Session& session);       // status
 void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
 void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune

@@ -26,7 +26,7 @@ std::vector<HelpTopic> HelpTopics() {
       {"Transaction commands", {"txn", "lock"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
       {"Cluster commands", {"status", "member", "leader", "node", "job"}},
-      {"Maintenance commands", {"backup", "restore", "upgrade", "vacuum", "lost-writes"}},
+      {"Maintenance commands", {"backup", "restore", "upgrade", "vacuum", "verify", "lost-writes"}},
       {"Tool commands", {"shell", "bench", "completion", "version", "help"}},
   };
 }

@@ -306,6 +306,10 @@ class Loader {
     Require(config.placement.split_load >= 100, {"split-load"}, "must be at least 100");
     Require(config.vacuum.threshold > 0, {"vacuum-threshold"}, "must be above 0");
     Require(config.vacuum.age >= std::chrono::seconds(1), {"vacuum-age"}, "must be at least 1s");
+    Require(
+        config.verify.interval == Duration(0) || config.verify.interval >= std::chrono::seconds(1),
+        {"verify-interval"}, "must be 0, or at least 1s");
+    Require(config.verify.rate >= (1 << 20), {"verify-rate"}, "must be at least 1MiB");
     Require(config.requests_max > 0, {"requests-max"}, "must be above 0");
   }
 

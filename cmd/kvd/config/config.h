@@ -43,6 +43,11 @@ struct VacuumConfig {
   Duration hold{};
 };
 
+struct VerifyConfig {
+  Duration interval{};
+  std::uint64_t rate = 0;
+};
+
 struct Config {
   // --dev was given: the node is a one-node cluster, and prints how to use it.
   bool dev = false;
@@ -73,6 +78,7 @@ struct Config {
 
   StorageConfig storage;
   VacuumConfig vacuum;
+  VerifyConfig verify;
   std::uint32_t threads = 0;
   std::uint32_t requests_max = 0;
 

@@ -331,6 +331,18 @@ std::vector<ConfigOption> VacuumTopic() {
   };
 }
 
+std::vector<ConfigOption> VerifyTopic() {
+  return {
+      {"verify-interval", "DURATION", "24h",
+       "How often the replicas of each shard that this node leads are compared, as by `kvctl "
+       "verify`. At least 1s, or 0 to turn the automatic check off.",
+       Time(&Config::verify, &VerifyConfig::interval)},
+      {"verify-rate", "SIZE", "8MiB",
+       "Maximum bytes per second that a replica reads for an automatic check. At least 1MiB.",
+       Size(&Config::verify, &VerifyConfig::rate)},
+  };
+}
+
 std::vector<ConfigOption> LimitsTopic() {
   return {
       {"disk-reserve", "SIZE", "256MiB",
@@ -361,6 +373,7 @@ std::vector<ConfigOption> ConfigOptions() {
   add("Raft and timeouts", TimingTopic());
   add("Storage", StorageTopic());
   add("Vacuum", VacuumTopic());
+  add("Comparison of replicas", VerifyTopic());
   add("Resource limits", LimitsTopic());
   return all;
 }

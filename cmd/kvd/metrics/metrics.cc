@@ -269,6 +269,22 @@ void AddHealth(Families& out, const NodeHealth& health) {
               static_cast<double>(health.identity_refusals));
 }
 
+void AddVerification(Families& out, const NodeInfo& node) {
+  const auto differing = static_cast<std::size_t>(ProblemKind::kReplicaDiffers);
+  out.Gauge("flotilla_verify_differing_replicas",
+            "Replicas of the groups on this node that their last check found different or corrupt",
+            static_cast<double>(node.health.counts[differing]));
+  out.Counter("flotilla_verify_checks_total", "Comparisons of replicas that this node coordinated",
+              static_cast<double>(node.verify.checks));
+  out.Counter("flotilla_verify_incomplete_checks_total",
+              "Comparisons that this node coordinated and that left a replica unchecked",
+              static_cast<double>(node.verify.incomplete_checks));
+  out.Counter("flotilla_verify_read_bytes_total", "Bytes that this node has read for comparisons",
+              static_cast<double>(node.verify.bytes_read));
+  out.Gauge("flotilla_verify_captures", "Views of replicas that this node holds for comparisons",
+            static_cast<double>(node.verify.captures));
+}
+
 // When this process began, in seconds since the epoch.
 double StartSeconds() {
   std::ifstream stat("/proc/self/stat");
@@ -408,6 +424,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
               static_cast<double>(dropped_log_lines));
   AddVersions(out, node);
   AddHealth(out, node.health);
+  AddVerification(out, node);
   if (!disk.directory.empty()) AddDisk(out, disk);
   LastingCounts first;
   AddSums(out, node.groups, (lasting == nullptr ? first : *lasting).Sum(node.groups));

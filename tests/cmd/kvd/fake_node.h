@@ -121,6 +121,7 @@ class FakeNode final : public Node {
   Gateway& gateway() override { return gateway_; }
   // No test of a fake node takes a backup.
   Backups& backups() override { std::abort(); }
+  Verification& verification() override { std::abort(); }
   Transactions& transactions() override { return transactions_; }
   std::vector<LockInfo> Locks(std::size_t) const override { return {}; }
   std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }

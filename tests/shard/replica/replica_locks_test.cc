@@ -82,6 +82,7 @@ class Interrupted final : public Store {
   std::uint64_t next_expiry_ms() const override { return 0; }
   void SetLeading(bool) override {}
   StatusOr<std::uint64_t> StateHash() override { return Unused(); }
+  kv::Captures& captures() override { std::abort(); }
   kv::StoreSizes Sizes() const override { return {}; }
   kv::StoreCounts Counts() const override { return {}; }
   void SetHold(Timestamp) override {}

@@ -89,6 +89,8 @@ v1::ProblemKind EncodeProblemKind(ProblemKind kind) {
       return v1::PROBLEM_KIND_PEER_UNREACHABLE;
     case ProblemKind::kDuplicateIdentity:
       return v1::PROBLEM_KIND_DUPLICATE_IDENTITY;
+    case ProblemKind::kReplicaDiffers:
+      return v1::PROBLEM_KIND_REPLICA_DIFFERS;
   }
   return v1::PROBLEM_KIND_UNSPECIFIED;
 }
