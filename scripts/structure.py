@@ -121,7 +121,21 @@ def class_fields(files: Mapping[str, str]) -> Iterator[tuple[int, str, str]]:
             yield count_fields(code[head.end():]), head[1], path
 
 
+def duplicate_classes(files: Mapping[str, str]) -> Iterator[str]:
+    """The linker silently mixes up the inline members of two classes with one name."""
+    first: dict[tuple[str, str], str] = {}
+    for path, text in sorted(files.items()):
+        namespace = re.search(r"^namespace (flotilla\S*) \{\n(?!class \w+;)", text, re.M)
+        if not path.endswith(".h") or not namespace:
+            continue
+        for name in re.findall(r"^(?:class|struct) (\w+)(?: final)? (?::|\{)", text, re.M):
+            other = first.setdefault((namespace[1], name), path)
+            if other != path:
+                yield f"{path}: {namespace[1]}::{name} is also defined in {other}"
+
+
 def class_violations(files: Mapping[str, str]) -> Iterator[str]:
+    yield from duplicate_classes(files)
     files = {path: text for path, text in files.items()
              if not path.startswith(LARGE_CLASSES_ALLOWED)}
     for fields, name, path in class_fields(files):

@@ -58,8 +58,8 @@ std::set<NodeId> AbsentNodes(const DirectoryImage& image, const gossip::GossipVi
   return absent;
 }
 
-Task<> DirectoryService::Execute(DirectoryCall call, MonoTime deadline,
-                                 UniqueFunction<void(DirectoryAnswer)> done) {
+Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
+                                     UniqueFunction<void(DirectoryAnswer)> done) {
   if (const auto* plan = std::get_if<PlanCall>(&call)) {
     world_.control_plane->Plan(*plan, deadline, std::move(done));
     co_return;
@@ -85,9 +85,9 @@ Task<> DirectoryService::Execute(DirectoryCall call, MonoTime deadline,
   done(std::move(answer));
 }
 
-StatusOr<DirectoryEdit> DirectoryService::PlanEdit(const DirectoryCall& call,
-                                                   const DirectoryImage& image,
-                                                   DirectoryAnswer& answer) const {
+StatusOr<DirectoryEdit> DirectoryCallService::PlanEdit(const DirectoryCall& call,
+                                                       const DirectoryImage& image,
+                                                       DirectoryAnswer& answer) const {
   const auto now = world_.clock->WallNow();
   const std::shared_ptr<const gossip::GossipView> gossip = world_.gossip->View();
   const std::set<NodeId> absent =
@@ -102,7 +102,7 @@ StatusOr<DirectoryEdit> DirectoryService::PlanEdit(const DirectoryCall& call,
   return edit;
 }
 
-Task<Status> DirectoryService::Decommission(NodeId node, MonoTime deadline) {
+Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) {
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
     return BeginRole(image, {.node = node, .role = NodeRole::kDecommissioned}, "by hand",
                      TimestampAt(world_.clock->WallNow()));

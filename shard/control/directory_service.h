@@ -1,4 +1,4 @@
-// DirectoryService: carries out an operator's requests to the directory, on any node.
+// DirectoryCallService: carries out an operator's requests to the directory, on any node.
 //
 // It has no state of its own. Its tasks run in the scope of the editor.
 #pragma once
@@ -24,7 +24,7 @@ namespace flotilla {
 std::set<NodeId> AbsentNodes(const DirectoryImage& image, const gossip::GossipView& gossip,
                              NodeId self, std::uint64_t now_ms);
 
-class DirectoryService {
+class DirectoryCallService {
  public:
   // The pointers outlive the service.
   struct World {
@@ -39,7 +39,7 @@ class DirectoryService {
     ControlPlane* control_plane = nullptr;
   };
   // `replicas_max` is this node's ReplicaCapacity::replicas_max.
-  DirectoryService(std::uint32_t replicas_max, const World& world)
+  DirectoryCallService(std::uint32_t replicas_max, const World& world)
       : replicas_max_(replicas_max), world_(world) {}
 
   // See Node::ChangeDirectory().

@@ -163,7 +163,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   struct ManagementParts {
     std::unique_ptr<ReplicationWatch> replication;
     std::unique_ptr<ControlPlane> control_plane;
-    std::unique_ptr<DirectoryService> service;
+    std::unique_ptr<DirectoryCallService> service;
     std::unique_ptr<DirectoryReporter> reporter;
     std::unique_ptr<LoadSampler> sampler;
     std::unique_ptr<LoadReporter> load;

@@ -59,6 +59,15 @@ class Classes(unittest.TestCase):
         self.assertEqual(violations("kv/a.h", 31), ["kv/a.h: A has 31 fields; at most 30"])
         self.assertEqual(violations("raft/core/a.h", 31), [])
 
+    def test_two_classes_with_one_name(self):
+        files = {"kv/a.h": "namespace flotilla {\nclass A {};\n}",
+                 "kv/b.h": "namespace flotilla::kv {\nclass A {};\n}",
+                 "kv/c.h": "namespace flotilla {\n\nclass A;\n}"}
+        self.assertEqual(list(structure.class_violations(files)), [])
+        files["kv/d.h"] = "namespace flotilla {\nclass A final : public B {};\n}"
+        self.assertEqual(list(structure.class_violations(files)),
+                         ["kv/d.h: flotilla::A is also defined in kv/a.h"])
+
     def test_too_many_source_files(self):
         files = {"kv/a.cc": "A::A() {}\n", "kv/b.cc": "std::vector<int> A::F() const {}\n",
                  "kv/c.cc": "void G() {\n  A::F();\n}\n"}
