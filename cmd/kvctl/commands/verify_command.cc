@@ -75,8 +75,7 @@ class VerifyRun {
       request.set_group_id(flags_.shard);
       ASSIGN_OR_RETURN(shards, FetchShards(session_, request));
     }
-    if (flags_.shard == kDirectoryGroup.value() ||
-        (flags_.shard == 0 && session_.flags.keyspace.empty())) {
+    if (flags_.shard <= kDirectoryGroup.value() && session_.flags.keyspace.empty()) {
       shards.emplace(shards.begin())->set_group_id(kDirectoryGroup.value());
     }
     if (shards.empty()) {

@@ -60,7 +60,8 @@ TEST(ShardRange, CoversWhatLiesInside) {
 
 TEST(Control, CommandsComeBackFromTheirBytes) {
   const std::vector<decltype(ControlCommand::change)> changes{
-      Between("a", ""), SplitAt("k", GroupId(1 << 20)), Freeze{}, Unfreeze{}, Close{}};
+      Between("a", ""), SplitAt("k", GroupId(1 << 20)), Freeze{}, Unfreeze{},
+      Close{},          Capture{CaptureId(UINT64_MAX)}};
   for (const auto& change : changes) {
     const ControlCommand command{.expected_epoch = Epoch(7), .change = change};
     const std::string bytes = EncodeControl(command);

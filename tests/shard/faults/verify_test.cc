@@ -329,19 +329,19 @@ TEST(Verify, WritesSplitsAndVacuumsDuringACheckDoNotDisturbIt) {
   VerifyWorld world;
   ASSERT_TRUE(
       world.Change(0, AlterKeyspaceCall{.name = "default", .retention = Duration(0)}).status.ok());
-  world.Fill(40, 200'000);
+  world.Fill(40, 400'000);
   world.RunFor(seconds(8));
   const auto run = world.StartAndReadAPage();
   world.Fill(40);
-  world.RunFor(seconds(4));
+  world.RunFor(seconds(8));
   world.Write({{.key = "tick", .value = ""}});
   world.RunFor(milliseconds(200));
   world.Vacuum(2);
   EXPECT_GT(world.Info(2).groups.back().counts.versions_collected, 0);
   world.RunJob(SplitCall{.group = kFirstDataGroup, .key = Stored(5)});
-  ASSERT_FALSE(run->end.has_value()) << "8 MB take about 8 s at this rate";
+  ASSERT_FALSE(run->end.has_value()) << "16 MB take about 16 s at this rate";
   EXPECT_THAT(Verdicts(world.Replicas(run)), ElementsAre(kEqual, kEqual, kEqual));
-  EXPECT_GT(world.End(run)->bytes_read, 8'000'000);
+  EXPECT_GT(world.End(run)->bytes_read, 16'000'000);
 }
 
 TEST(Verify, CapturesAreBoundedAndOutliveNoCoordinator) {
