@@ -49,7 +49,7 @@ class VerifyCase(harness.Cluster):
             # A check that finds the replica equal shows that it has applied everything.
             wait_for("the replica to catch up",
                      lambda: self.kvctl("verify", "--shard", group, check=False).returncode == 0)
-            self.kvctl("snapshot", "--group", group, "--node", f"n{number}")
+            self.kvctl("group", "snapshot", group, f"n{number}")
         node.end(signal.SIGTERM)
         self.assertEqual(node.process.returncode, 0)
         return node

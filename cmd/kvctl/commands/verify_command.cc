@@ -74,6 +74,10 @@ class VerifyRun {
       request.set_keyspace(session_.flags.keyspace);
       request.set_group_id(flags_.shard);
       ASSIGN_OR_RETURN(shards, FetchShards(session_, request));
+      // A request for one shard ignores the keyspace.
+      std::erase_if(shards, [&](const v1::Shard& shard) {
+        return !request.keyspace().empty() && shard.keyspace() != request.keyspace();
+      });
     }
     if (flags_.shard <= kDirectoryGroup.value() && session_.flags.keyspace.empty()) {
       shards.emplace(shards.begin())->set_group_id(kDirectoryGroup.value());

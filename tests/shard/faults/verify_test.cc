@@ -333,7 +333,7 @@ TEST(Verify, WritesSplitsAndVacuumsDuringACheckDoNotDisturbIt) {
   world.RunFor(seconds(8));
   const auto run = world.StartAndReadAPage();
   world.Fill(40);
-  world.RunFor(seconds(8));
+  world.RunFor(seconds(11));  // No version is dropped within 10 s of being superseded.
   world.Write({{.key = "tick", .value = ""}});
   world.RunFor(milliseconds(200));
   world.Vacuum(2);
