@@ -19,6 +19,7 @@ enum class ControlKind : std::uint8_t {
   kUnfreeze = 4,
   kAbsorb = 5,
   kClose = 6,
+  kCapture = 7,
   kForceRange = 8,
 };
 
@@ -40,6 +41,10 @@ class ControlEncoder {
   void operator()(const Freeze&) { Head(ControlKind::kFreeze); }
   void operator()(const Unfreeze&) { Head(ControlKind::kUnfreeze); }
   void operator()(const Close&) { Head(ControlKind::kClose); }
+  void operator()(const Capture& change) {
+    Head(ControlKind::kCapture);
+    AppendFixed64(out_, change.id.value());
+  }
   void operator()(const ForceRange& change) {
     Head(ControlKind::kForceRange);
     AppendPrefixed(out_, change.start);
@@ -89,6 +94,12 @@ bool ReadChange(Reader& reader, std::uint8_t kind, ControlCommand& command) {
     case ControlKind::kClose:
       command.change = Close{};
       return true;
+    case ControlKind::kCapture: {
+      std::uint64_t id = 0;
+      if (!reader.Fixed64(id)) return false;
+      command.change = Capture{.id = CaptureId(id)};
+      return true;
+    }
     case ControlKind::kAbsorb: {
       std::uint64_t right = 0;
       std::uint64_t index = 0;
@@ -151,6 +162,7 @@ class Evaluation {
     range_.closed = true;
     return ControlOutcome::kApplied;
   }
+  ControlOutcome operator()(const Capture&) { return ControlOutcome::kApplied; }
   ControlOutcome operator()(const ForceRange& change) {
     if (!IsRange(change.start, change.end)) return ControlOutcome::kUnfit;
     range_.start = change.start;
@@ -204,6 +216,7 @@ StatusOr<ControlCommand> DecodeControl(std::string_view bytes) {
 
 ControlResult Evaluate(const ControlCommand& command, GroupId group, const ShardRange& range,
                        const GroupState& state) {
+  if (std::holds_alternative<Capture>(command.change)) return {.range = range, .index = {}};
   ControlResult result{.outcome = ControlOutcome::kEpochDiffers, .range = range, .index = {}};
   const bool forced = std::holds_alternative<ForceRange>(command.change);
   if (command.expected_epoch != range.epoch && !forced && !Planted(Plant::kEpochUnchecked)) {

@@ -92,6 +92,7 @@ Status NodeImpl::OpenData() {
   MakeGc(start);
   MakeBackups();
   MakeRecovery();
+  MakeVerification();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -508,6 +509,18 @@ void NodeImpl::MakeRecovery() {
                                                   .admin = admin_.get(),
                                                   .upgrader = membership_.upgrader.get(),
                                                   .timestamps = &oracle_->client()});
+}
+
+void NodeImpl::MakeVerification() {
+  MakePart(verify_, world_.verify,
+           {.executor = world_.executor,
+            .clock = world_.clock,
+            .calls = calls_.get(),
+            .directory = directory_.copy(),
+            .replicas = &replicas_,
+            .logger = world_.logger,
+            .seed = world_.seed + 1,
+            .self = [this] { return self(); }});
 }
 
 void NodeImpl::MakeGc(MonoTime start) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "kv/format/command.h"
+#include "kv/format/control.h"
 #include "kv/format/key_codec.h"
 #include "raft/ahead.h"
 
@@ -21,10 +22,16 @@ constexpr std::size_t kListedKeyBytesMax = 1 << 20;
 // How far to look back for an entry with a timestamp.
 constexpr std::uint64_t kEntriesWithoutTimestampMax = 16;
 
+bool ChangesRange(const raft::Entry& entry) {
+  if (entry.kind != raft::EntryKind::kControl) return false;
+  const StatusOr<kv::ControlCommand> command = kv::DecodeControl(entry.payload.view());
+  return !command.ok() || !std::holds_alternative<kv::Capture>(command->change);
+}
+
 StatusOr<raft::Index> FirstControlEntry(raft::Log* log, GroupId group, raft::IndexRange range) {
   while (!range.empty()) {
     ASSIGN_OR_RETURN(const std::vector<raft::Entry> page, raft::ReadPage(log, group, range));
-    const auto found = std::ranges::find(page, raft::EntryKind::kControl, &raft::Entry::kind);
+    const auto found = std::ranges::find_if(page, ChangesRange);
     if (found != page.end()) return found->index;
     range.first = page.back().index.Next();
   }

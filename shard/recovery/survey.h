@@ -19,7 +19,7 @@ struct SurveyedReplica {
   raft::Term term = {};
   raft::LogEnd end = {};
   raft::Index commit = {};
-  // The first control entry that is not applied; zero if there is none.
+  // The first change of its range that is not applied; zero if there is none.
   raft::Index first_control = {};
   bool leads = false;
   // See raft::CoreStatus.

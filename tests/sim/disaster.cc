@@ -14,6 +14,7 @@
 #include "tests/sim/nemesis.h"
 #include "tests/sim/shards_check.h"
 #include "tests/sim/txn_load.h"
+#include "tests/sim/verify_watch.h"
 
 namespace flotilla::sim {
 namespace {
@@ -49,7 +50,8 @@ class Disaster {
             [this](const std::string& address) { return cluster_.Find(address); }, &timestamps_,
             &snapshots_),
         transactions_(&loop_, &cluster_, DisasterKeyspaces(), random_.Next()),
-        ledger_(&loop_, &cluster_, random_.Next()) {
+        ledger_(&loop_, &cluster_, random_.Next()),
+        verify_(&loop_, &cluster_, options.seed) {
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(milliseconds(500));
   }
 
@@ -130,8 +132,9 @@ class Disaster {
   bool RunUntil(MonoTime end, Condition condition) {
     while (result_.failure.empty() && loop_.now() < end && !condition()) {
       loop_.RunFor(kDisasterSlice);
-      for (const std::string& failure : {cluster_.failure(), timestamps_.failure(),
-                                         snapshots_.failure(), transactions_.failure()}) {
+      for (const std::string& failure :
+           {cluster_.failure(), timestamps_.failure(), snapshots_.failure(),
+            transactions_.failure(), verify_.failure()}) {
         Fail(failure);
       }
     }
@@ -286,6 +289,9 @@ class Disaster {
     snapshots_.End();
     transactions_.End();
     Await("transactions to end", [this] { return transactions_.idle(); });
+    verify_.End();
+    verify_.Start(/*ttls=*/false);
+    Await("the replicas to be compared", [this] { return verify_.idle(); });
   }
 
   // Together the victims are still a cluster until they reach a survivor, so no client asks them.
@@ -337,6 +343,7 @@ class Disaster {
   Workload workload_;
   TxnLoad transactions_;
   Ledger ledger_;
+  VerifyWatch verify_;
   // Those that have ended still have events in the loop.
   std::vector<std::unique_ptr<Period>> periods_;
   std::vector<int> victims_;

@@ -148,6 +148,8 @@ int main(int argc, char** argv) {
     fmt::print("{} shards rebuilt, {} transactions cut, {} acknowledged writes lost as reported\n",
                rare.rebuilt_shards, rare.cut_transactions, rare.reported_losses);
   }
+  fmt::print("{} complete and {} partial comparisons of replicas\n", rare.complete_checks,
+             rare.partial_checks);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

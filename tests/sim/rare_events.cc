@@ -27,6 +27,8 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   drills += other.drills;
   restores += other.restores;
   backup_totals += other.backup_totals;
+  complete_checks += other.complete_checks;
+  partial_checks += other.partial_checks;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
   return *this;
