@@ -37,8 +37,6 @@ class RecoveryState {
   Timestamp timestamp_floor() const { return Timestamp(floor_.load()); }
   // Whether the node must not act on its copy of the directory, which may contradict the replicas.
   bool Distrusts(const Directory& directory) const;
-  // Whether jobs, reports and the intent resolver must wait.
-  bool Pauses(const Directory& directory) const { return run() != 0 || Distrusts(directory); }
 
  private:
   void Adopt(const internal::RecoveryFile& file);

@@ -193,11 +193,12 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
                               view_.self.value(), view_.closed_replicas)});
     }
     if (view_.recovering) {
-      AddProblem(health,
-                 {ProblemKind::kShardUnavailable, GroupId(), view_.self,
-                  fmt::format("a recovery is not complete on node {}, so jobs and the "
-                              "balancer are paused: if `kvctl recover` has ended, run it again",
-                              view_.self.value())});
+      AddProblem(
+          health,
+          {ProblemKind::kShardUnavailable, GroupId(), view_.self,
+           fmt::format(
+               "a recovery is not complete on node {}: if `kvctl recover` has ended, run it again",
+               view_.self.value())});
     }
     CheckGroup(kDirectoryGroup, health, stalled);
     // Replicas that the directory no longer lists are about to be removed, and have no leader.

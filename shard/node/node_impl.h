@@ -227,7 +227,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void WithAdmission(UniqueFunction<void(const Status&)> start);
   void CollectInfo(UniqueFunction<void(NodeInfo)> done);
   // See RecoveryState::Pauses().
-  bool PausedByRecovery() { return storage_.recovery()->Pauses(*directory_.copy()); }
+  bool PausedByRecovery() { return storage_.recovery()->Distrusts(*directory_.copy()); }
   NodeId self() const { return storage_.identity()->node(); }
   static GroupId OrFirstDataGroup(GroupId group) { return group ? group : kFirstDataGroup; }
 

@@ -134,11 +134,18 @@ Task<Status> CutTransactions::Decide() {
     const StatusOr<Timestamp> commit = co_await DecideOne(&cut.found);
     if (!commit.ok()) co_return commit.status();
     cut.found.set_commit_timestamp(commit->value());
+  }
+  // A coordinator that has survived may have committed and removed its record meanwhile.
+  const Status found = co_await FindCommits();
+  if (!found.ok()) co_return found;
+  for (auto& [id, cut] : cut_) {
+    if (cut.decided) continue;
+    const Timestamp commit(cut.found.commit_timestamp());
     // The resolver can roll back by itself, but it may find no record to commit by.
     for (const internal::RecoverySpan& range : cut.found.locked()) {
-      if (!*commit) break;
+      if (!commit) break;
       kv::TxnPart span{.first = range.first(), .last = range.last()};
-      const Status resolved = co_await calls_->Resolve(kv::TxnId(id), std::move(span), *commit);
+      const Status resolved = co_await calls_->Resolve(kv::TxnId(id), std::move(span), commit);
       if (!resolved.ok()) co_return resolved;
     }
     cut.decided = true;

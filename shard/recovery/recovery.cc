@@ -82,7 +82,7 @@ class RecoveryRun {
     for (const Step step :
          {&RecoveryRun::Pause, &RecoveryRun::RebuildDirectory, &RecoveryRun::RemoveFromRegistry,
           &RecoveryRun::FinalizeUpgrade, &RecoveryRun::RecordBeginning, &RecoveryRun::RebuildShards,
-          &RecoveryRun::ReleaseStaleReplicas, &RecoveryRun::DecideTransactions,
+          &RecoveryRun::TrustDirectory, &RecoveryRun::DecideTransactions,
           &RecoveryRun::RemoveFromShards, &RecoveryRun::Resume}) {
       status = co_await Repeat(step);
       if (!status.ok()) {
@@ -293,7 +293,7 @@ class RecoveryRun {
     co_await services_.upgrader->Finalize(
         Soon(), [&](const StatusOr<UpgradeStatus>& result) { status = result.status(); });
     // A survivor that is slow to respond counts as a blocker.
-    co_return status.ok() ? status : StillChanging(MessageOf(status));
+    co_return StillChanging(status.ok() ? "the upgrade is being finalized" : MessageOf(status));
   }
 
   Task<StatusOr<Timestamp>> TakeTimestamp() {
@@ -365,8 +365,8 @@ class RecoveryRun {
     co_return edited.status();
   }
 
-  // A stale replica can keep its node from creating one that a shard needs for its majority.
-  Task<Status> ReleaseStaleReplicas() {
+  // Some shards cannot serve before a job has unfrozen them, or a stale replica has made room.
+  Task<Status> TrustDirectory() {
     const Status refreshed = co_await services_.editor->Refresh(Soon());
     if (!refreshed.ok()) co_return refreshed;
     file_.set_directory_edition(node_.directory->image()->counters().edition);

@@ -291,7 +291,10 @@ class Disaster {
     Await("transactions to end", [this] { return transactions_.idle(); });
     verify_.End();
     verify_.Start(/*ttls=*/false);
-    Await("the replicas to be compared", [this] { return verify_.idle(); });
+    Await("the replicas to be compared", [this] {
+      obstacle_ = verify_.Describe();
+      return verify_.idle();
+    });
   }
 
   // Together the victims are still a cluster until they reach a survivor, so no client asks them.
