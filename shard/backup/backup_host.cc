@@ -98,13 +98,15 @@ Task<Status> BackupHost::RunBackup(OperationPtr operation, BackupRequest request
 }
 
 Task<Status> BackupHost::RunRestore(OperationPtr operation, RestoreRequest request) {
-  RestoreDriver driver({.cluster = &cluster_,
-                        .create_keyspace = world_.create_keyspace,
-                        .options = options_,
-                        .cluster_id = world_.cluster_id()},
-                       std::move(operation), std::move(request));
-  const Status status = co_await driver.Run();
-  co_return status;
+  for (;; request.resume_job = JobId()) {
+    RestoreDriver driver({.cluster = &cluster_,
+                          .create_keyspace = world_.create_keyspace,
+                          .options = options_,
+                          .cluster_id = world_.cluster_id()},
+                         operation, request);
+    const Status status = co_await driver.Run();
+    if (!driver.more_losses()) co_return status;
+  }
 }
 
 void BackupHost::OnDirectoryChange() {

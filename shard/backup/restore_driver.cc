@@ -147,7 +147,11 @@ Task<Status> RestoreDriver::Run() {
     const Status released = co_await lease_->Release(std::move(last_edit));
     status.Update(released);
   }
-  operation_->progress().complete = status.ok();
+  if (status.ok() && request_.lost) {
+    status = co_await world_.cluster->Refresh(operation_.get());
+    more_losses_ = status.ok() && NewestLoss(*world_.cluster->image(), request_.keyspace).ok();
+  }
+  operation_->progress().complete = status.ok() && !more_losses_;
   operation_->Report();
   co_return status;
 }

@@ -28,6 +28,8 @@ class RestoreDriver {
   RestoreDriver(World world, std::shared_ptr<BackupOperation> operation, RestoreRequest request);
 
   Task<Status> Run();
+  // A run fills the ranges of one recovery. This says whether those of an earlier one are left.
+  bool more_losses() const { return more_losses_; }
 
  private:
   struct Pass {
@@ -67,6 +69,7 @@ class RestoreDriver {
   Timestamp timestamp_;
   // See ArchiveJob::lost_at.
   Timestamp lost_at_;
+  bool more_losses_ = false;
   std::vector<RestoreTarget> targets_;
 };
 

@@ -275,7 +275,7 @@ void IdentityGuard::Accept(const Introduction& peer) {
 }
 
 std::string IdentityGuard::Judge(const Introduction& peer) {
-  if (world_.transport->IsFenced(peer.node)) return "`kvctl recover` has declared it dead";
+  if (world_.transport->IsFenced(peer.node)) return std::string(kFencedRefusal);
   const auto known = state_.witnesses.find(peer.node);
   if (known == state_.witnesses.end() || Planted(Plant::kLineageIgnored)) return "";
   Witness witness = known->second;

@@ -72,6 +72,12 @@ Status StoreIncarnations(rocksdb::FileSystem& files, const std::string& director
 
 Status RefusedDirectoryError(const std::string& directory, NodeId node,
                              const std::string& refusal) {
+  if (refusal.find(kFencedRefusal) != std::string::npos) {
+    return Error(Reason::kIdentityConflict,
+                 fmt::format("node {} cannot return: {}. To use this machine again, empty {} and "
+                             "start kvd as a new node",
+                             node.value(), refusal, directory));
+  }
   return Error(
       Reason::kIdentityConflict,
       fmt::format(

@@ -38,4 +38,7 @@ Status StoreIncarnations(rocksdb::FileSystem& files, const std::string& director
 // The error with which a refused node ends. It tells the operator what to do.
 Status RefusedDirectoryError(const std::string& directory, NodeId node, const std::string& refusal);
 
+// Part of the refusal that a node gets after a recovery has fenced it.
+inline constexpr std::string_view kFencedRefusal = "`kvctl recover` has declared it dead";
+
 }  // namespace flotilla

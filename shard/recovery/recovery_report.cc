@@ -83,7 +83,9 @@ void ReportPlan(const ReplicaSurvey& survey, const DirectoryImage& image, const 
     NoteSurvivor(MostAdvanced(survey.groups.at(shard.group)), entry(shard, /*survives=*/true));
   }
   for (const ShardDescriptor& shard : plan.lost) entry(shard, /*survives=*/false);
-  for (const ShardDescriptor& shard : plan.kept) {
+  std::vector<ShardDescriptor> surviving = plan.kept;
+  surviving.insert(surviving.end(), plan.rebuilt.begin(), plan.rebuilt.end());
+  for (const ShardDescriptor& shard : surviving) {
     const ShardDescriptor* const known = image.Locate(shard.start);
     const std::string& keyspace = image.Find(shard.keyspace)->name;
     if (image.ReplicationOf(known->group).mode == ReplicationMode::kAsync &&

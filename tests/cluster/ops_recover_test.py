@@ -30,6 +30,7 @@ class Recover(harness.Cluster):
     def test_a_lost_majority_is_recovered_and_replaced(self):
         self.form(3)
         self.kvctl("keyspace", "create", "orders", "--partitioning", "hash", "--shards", "4")
+        self.kvctl("keyspace", "create", "events", "--replication", "async")
         writer = Writer(self.shell("--keyspace", "orders"), keyspace="orders")
         self.addCleanup(writer.stop)
         writer.wait_for_more(200)
@@ -41,7 +42,7 @@ class Recover(harness.Cluster):
         self.assertIn("kvctl recover", self.refusal(UNAVAILABLE, "--timeout", "3s", "get", "k"))
 
         preview = json.loads(self.recover(dead, "--dry-run", "-o", "json").stdout)
-        self.assertEqual(len(preview["shards"]), 5)
+        self.assertEqual((len(preview["shards"]), preview["async_keyspaces"]), (6, ["events"]))
         self.assertFalse(any(one["lost"] for one in [preview["directory"], *preview["shards"]]))
         self.refusal(UNAVAILABLE, "--timeout", "1s", "get", "k")
         report = json.loads(self.recover(dead, "--yes", "-o", "json").stdout)
@@ -52,7 +53,7 @@ class Recover(harness.Cluster):
 
         self.start(dead[0])
         self.assertNotEqual(dead[0].process.wait(timeout=30), 0)
-        self.assertIn("declared it dead", dead[0].log())
+        self.assertRegex(dead[0].log(), "cannot return: .*declared it dead")
 
         for node in dead:
             node.data.rename(node.directory / "old")
@@ -95,6 +96,21 @@ class Recover(harness.Cluster):
         self.kvctl("restore", backups, "--lost")
         self.assertEqual(self.rows(keyspace="solo"), expected)
         self.assertIn("no lost range", self.refusal(USAGE, "restore", backups, "--lost"))
+
+    def test_one_restore_fills_the_ranges_of_two_recoveries(self):
+        self.form(3)
+        self.kvctl("keyspace", "create", "solo", "--partitioning", "hash", "--shards", "6",
+                   "--replicas", "1")
+        expected = {f"k{i:02}": "v" for i in range(40)}
+        for key in expected:
+            self.kvctl("--keyspace", "solo", "put", key, "v")
+        backups = self.directory / "backups"
+        for node in self.nodes[1:]:
+            self.kvctl("backup", "create", backups)
+            node.end()
+            self.assertIn("everything", self.recover([node], "--yes").stdout)
+        self.kvctl("restore", backups, "--lost")
+        self.assertEqual(self.rows(keyspace="solo"), expected)
 
     def test_mistakes_change_nothing(self):
         self.form(3)
