@@ -45,6 +45,9 @@ class OldDataDirectory(fixture.SingleNode):
 
     def test_every_key_is_there_and_the_node_goes_on_working(self):
         self.check_contents()
+        if report := self.expected.get("recovery"):
+            again = self.json("recover", "--dead", report["dead"][0]["id"], "--yes")
+            self.assertEqual(again, {**report, "already_done": True})
         harness.wait_for("the transactions' locks to go", lambda: not self.locks())
         for name, rows in self.expected["rows"].items():
             self.kvctl("--keyspace", name, "put", "written-later", name)

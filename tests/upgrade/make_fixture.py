@@ -105,8 +105,20 @@ class Generator(fixture.SingleNode, harness.Measurement):
         self.assertIn("committed", answer)
         self.values["txn"].update(dict.fromkeys(COMMITTED_KEYS, "after"))
 
+    def form_and_recover(self):
+        """Leaves one node. From release 0.5.0 on, that is the survivor of a recovery."""
+        if "recover" not in harness.run(harness.program("kvctl"), "--help"):
+            self.form(1)
+            return None
+        self.form(2)
+        self.kvctl("put", "before-recovery", "1")
+        self.values["default"]["before-recovery"] = "1"
+        dead = self.nodes.pop()
+        dead.end()
+        return self.json("recover", "--dead", dead.address, "--yes")
+
     def fill(self):
-        self.form(1)
+        self.recovery = self.form_and_recover()
         for name, options in KEYSPACES.items():
             self.kvctl("keyspace", "create", name, "--replicas", "1", *options)
         for key in [*COMMITTED_KEYS, *ABORTED_KEYS, "a-untouched", "z-untouched"]:
@@ -121,6 +133,8 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.write(keyspace, "logged", 7)
             # Cluster time never goes back, so a key that has expired here stays so on any date.
             harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
+        if self.recovery:
+            self.kvctl("verify", "--keyspace", "default")  # Its log entry stays in the WAL.
         before = {keyspace: self.scan(keyspace) for keyspace in self.values}
         self.kill_during_transactions()
         self.assertLessEqual(self.tables(), flushed, "the second phase was flushed")
@@ -145,7 +159,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
         for keyspace in DATA_KEYSPACES:
             self.assertEqual(rows[keyspace], before[keyspace])
         expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
-                    "absent": self.absent}
+                    "absent": self.absent, "recovery": self.recovery}
         output.mkdir(exist_ok=True)
         (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
         shutil.copy(archive, output)

@@ -59,9 +59,13 @@ TEST(ShardRange, CoversWhatLiesInside) {
 }
 
 TEST(Control, CommandsComeBackFromTheirBytes) {
-  const std::vector<decltype(ControlCommand::change)> changes{
-      Between("a", ""), SplitAt("k", GroupId(1 << 20)), Freeze{}, Unfreeze{},
-      Close{},          Capture{CaptureId(UINT64_MAX)}};
+  const std::vector<decltype(ControlCommand::change)> changes{Between("a", ""),
+                                                              SplitAt("k", GroupId(1 << 20)),
+                                                              Freeze{},
+                                                              Unfreeze{},
+                                                              Close{},
+                                                              Capture{CaptureId(UINT64_MAX)},
+                                                              ForceRange{"a", "b"}};
   for (const auto& change : changes) {
     const ControlCommand command{.expected_epoch = Epoch(7), .change = change};
     const std::string bytes = EncodeControl(command);
