@@ -34,6 +34,28 @@ TEST(Recovery, TheReportSaysWhereTheSurvivorEnds) {
   EXPECT_EQ(again.report.SerializeAsString(), report.SerializeAsString());
 }
 
+// Node 1 leads the directory and node 2 the shard. The survivor gets a write whose timestamp lies
+// far beyond the oracle's window in its own copy of the directory.
+TEST(Recovery, TimestampsContinueAboveEverySurvivingWrite) {
+  NodeWorld world(Shards::ByHand());
+  for (const auto& [group, node] : {std::pair(kDirectoryGroup, 1), std::pair(kFirstDataGroup, 2)}) {
+    world.node(0).TransferLeadership(group, world.IdentityOf(node), world.loop().now() + seconds(5),
+                                     [](const auto&) {});
+    ASSERT_TRUE(world.Await([&] { return world.node(node).Leads(group); }));
+  }
+  world.RunFor(seconds(1));
+  world.Part(0, 1);
+  world.cluster().SetWallOffset(1, seconds(50));
+  world.Put(2, "k", "1");
+  world.RunFor(milliseconds(20));
+  const Timestamp written = world.Put(2, "k", "2").origin.timestamp;
+  ASSERT_GT(written,
+            world.node(0).DirectoryView()->window().end + TimestampAt(seconds(30)).value());
+  world.RunFor(milliseconds(10));
+  EXPECT_GT(LoseAndRecover(world, {1, 2}).finished_timestamp(), written.value());
+  EXPECT_EQ(world.Read(0, "k"), "2");
+}
+
 TEST(Recovery, ADryRunLetsTheNodesReturn) {
   NodeWorld world;
   world.RunFor(seconds(1));
