@@ -16,7 +16,12 @@ class RecoveryPlanning : public ::testing::Test {
   const Voters minority_{NodeId(1), NodeId(3), NodeId(4)};
   const Voters majority_{NodeId(1), NodeId(2), NodeId(3)};
 
-  RecoveryPlanning() { Put(KeyspaceDescriptor{.id = kKeyspace, .name = "k"}); }
+  RecoveryPlanning() {
+    KeyspaceDescriptor keyspace;
+    keyspace.id = kKeyspace;
+    keyspace.name = "k";
+    Put(keyspace);
+  }
 
   static kv::ShardRange Range(const std::string& start, const std::string& end, int epoch) {
     return {.start = start.empty() ? kv::KeyspaceStart(kKeyspace) : kv::EncodeKey(kKeyspace, start),
