@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "flotilla/internal/recovery.pb.h"
 #include "shard/node/node.h"
 #include "tests/cmd/kvd/fake_gateway.h"
 
@@ -161,7 +162,7 @@ class FakeNode final : public Node {
     done(Error(Reason::kUnimplemented, "the fake node has no versions"));
   }
   void Recover(RecoverRequest, MonoTime, RecoverDone done) override {
-    done(Error(Reason::kUnimplemented, "the fake node has no peers"));
+    done(Error(Reason::kUnimplemented, "the fake node has no peers"), {}, false);
   }
   void Stop(Duration, Closure done) override { done(); }
   void StateHash(
