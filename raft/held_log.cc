@@ -33,15 +33,22 @@ void HeldLog::Forget(const CoreStatus& status) {
   });
 }
 
-bool HeldLog::VoterStartsLate(const CoreStatus& status, bool patient) const {
-  // The state that a split leaves has index 1. The log of any other group starts at 0.
+bool HeldLog::VoterStartsLate(const CoreStatus& status, bool patient) {
+  // The state that a group begins with has index 1.
   const Index birth(1);
   if (status.snapshot.index != birth) return false;
-  return std::ranges::any_of(status.followers, [&](const FollowerProgress& follower) {
-    if (follower.learner) return false;
-    if (follower.recently_active) return follower.lag_bytes > caught_up_bytes_;
-    return patient && follower.match <= birth;
-  });
+  bool needed = false;
+  for (const FollowerProgress& follower : status.followers) {
+    if (follower.learner) continue;
+    if (follower.recently_active) {
+      // One that is merely slow may never catch up.
+      needed |= late_.contains(follower.node) && follower.lag_bytes > caught_up_bytes_;
+    } else if (patient && follower.match <= birth) {
+      late_.insert(follower.node);
+      needed = true;
+    }
+  }
+  return needed;
 }
 
 Index HeldLog::MayGo(Index durable, For whom, const CoreStatus& status) {

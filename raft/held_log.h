@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 
 #include "raft/core/core.h"
 
@@ -40,9 +41,9 @@ class HeldLog {
   void Forget(const CoreStatus& status);
   bool empty() const { return receivers_.empty(); }
 
-  // Whether the group was created by a split, still has its whole log, and has a voter that needs
-  // it. A node that applies the split late is silent at first; `patient` counts such a voter too.
-  bool VoterStartsLate(const CoreStatus& status, bool patient) const;
+  // Whether the group still has its whole log, and a voter that has started late needs it. A node
+  // that applies a split late is silent at first; only while `patient` does such a voter count.
+  bool VoterStartsLate(const CoreStatus& status, bool patient);
 
   // Up to where the log may go that is in the state machine, which is durable up to `durable`.
   Index MayGo(Index durable, For whom, const CoreStatus& status);
@@ -55,6 +56,7 @@ class HeldLog {
 
   const std::size_t caught_up_bytes_;
   std::map<NodeId, Receiver> receivers_;
+  std::set<NodeId> late_;
 };
 
 }  // namespace flotilla::raft
