@@ -106,8 +106,8 @@ class SimCluster {
   void SetConfigure(std::function<void(int node, NodeOptions& options)> configure) {
     configure_ = std::move(configure);
   }
-  // Nodes that start from now on compare replicas automatically.
-  void SetVerifyInterval(Duration interval) { verify_.interval = interval; }
+  // For nodes that start from now on.
+  void SetVerifyOptions(const VerifyOptions& options) { verify_ = options; }
   // Room for so many bytes more; nothing: as much as anybody may want.
   void SetRoom(int node, std::optional<std::uint64_t> bytes);
   // Whether the disk has been short of room, or made a call fail, since the process started.

@@ -90,7 +90,11 @@ class Simulation {
                &loop_, &cluster_),
         backups_(&loop_, &cluster_, Keyspaces(), options.seed + 2),
         verify_(&loop_, &cluster_, options.seed + 7) {
-    if (verifies()) cluster_.SetVerifyInterval(std::chrono::seconds(20));
+    if (verifies()) {
+      // Each page costs two round trips, and a long retention leaves megabytes of versions.
+      cluster_.SetVerifyOptions({.interval = std::chrono::seconds(20),
+                                 .page_bytes = climate_.retention_ms > 1'000 ? 4096u : 256u});
+    }
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(kKeepAlivePeriod);
     if (climate_.leases && options.seed % 4 != 0) VaryLeaseSettings();
     // Only with sane clocks can TimestampWatch tell whether keys expire early.
