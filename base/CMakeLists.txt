@@ -11,8 +11,13 @@ target_include_directories(flotilla_core SYSTEM PRIVATE ${FLOTILLA_XXHASH_INCLUD
 
 flotilla_client_library(flotilla_grpc_threads SOURCES grpc_threads.cc DEPS flotilla_grpc)
 
+set(tls_sources certificates.cc openssl_handles.cc tls.cc)
+flotilla_client_library(flotilla_tls
+  SOURCES ${tls_sources}
+  DEPS flotilla_core flotilla_grpc OpenSSL::Crypto)
+
 if(FLOTILLA_PROGRAMS)
-  flotilla_sources(sources EXCEPT ${client_sources} grpc_threads.cc)
+  flotilla_sources(sources EXCEPT ${client_sources} ${tls_sources} grpc_threads.cc)
   flotilla_library(flotilla_base
     SOURCES ${sources}
     DEPS flotilla_core spdlog::spdlog PkgConfig::ISAL)

@@ -69,7 +69,8 @@ StatusOr<std::string_view> WithoutScheme(std::string_view text) {
   }
   const std::string scheme = ToLowerAscii(text.substr(0, separator));
   if (scheme == "https" || scheme == "grpcs") {
-    return BadAddress(text, "asks for TLS, which Flotilla does not support");
+    return BadAddress(text,
+                      "has a scheme that asks for TLS: leave it out, and use the TLS options");
   }
   if (scheme != "http" && scheme != "grpc" && scheme != "tcp") {
     return BadAddress(text, fmt::format("has the unknown scheme `{}`", scheme));

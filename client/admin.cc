@@ -50,7 +50,10 @@ bool HasLeft(const grpc::ClientContext& context) {
 }  // namespace
 
 Admin::Admin(std::vector<std::string> endpoints, Duration timeout)
-    : endpoints_(std::move(endpoints)), timeout_(timeout) {}
+    : Admin(std::move(endpoints), timeout, nullptr) {}
+
+Admin::Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls)
+    : endpoints_(std::move(endpoints)), timeout_(timeout), tls_(std::move(tls)) {}
 
 Admin::~Admin() = default;
 
@@ -58,7 +61,8 @@ Admin::Stubs& Admin::StubsFor(const std::string& address) {
   std::lock_guard lock(mutex_);
   Stubs& stubs = stubs_[address];
   if (!stubs.cluster) {
-    const auto channel = NewChannel(address, std::clamp(timeout_, kWatchMin, kWatchMax));
+    const auto channel =
+        NewChannel(address, std::clamp(timeout_, kWatchMin, kWatchMax), tls_.get());
     stubs.cluster = std::make_unique<v1::Cluster::Stub>(channel);
     stubs.directory = std::make_unique<v1::Directory::Stub>(channel);
     stubs.kv = std::make_unique<v1::KV::Stub>(channel);

@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "base/tls.h"
 #include "flotilla/v1/cluster.grpc.pb.h"
 #include "flotilla/v1/directory.grpc.pb.h"
 #include "flotilla/v1/kv.grpc.pb.h"
@@ -30,9 +31,12 @@ class Admin {
   // `timeout`: of each call. What is watched may take longer, but a node that shows no sign of life
   // for about twice as long, or a minute, is given up.
   Admin(std::vector<std::string> endpoints, Duration timeout);
+  // The same over TLS, unless `tls` is null.
+  Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls);
   ~Admin();
 
   const std::vector<std::string>& endpoints() const { return endpoints_; }
+  const std::shared_ptr<Tls>& tls() const { return tls_; }
 
   // Asks these nodes at the same time; an answer or an error for each, in their order.
   std::vector<StatusOr<v1::StatusResponse>> StatusOf(const std::vector<std::string>& addresses);
@@ -135,6 +139,7 @@ class Admin {
 
   const std::vector<std::string> endpoints_;
   const Duration timeout_;
+  const std::shared_ptr<Tls> tls_;
   std::mutex mutex_;
   std::map<std::string, Stubs> stubs_;  // guarded by mutex_
 };

@@ -59,6 +59,10 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
     return FromWire(wire);
   }
   const Reason reason = ReasonOfCode(code);
+  // OpenSSL's words for a plaintext response to a TLS handshake.
+  if (reason == Reason::kUnreachable && message.find("wrong version number") != std::string::npos) {
+    return Error(reason, fmt::format("no connection to {}: the node does not use TLS", address));
+  }
   if (reason == Reason::kUnreachable) {
     return Error(reason, fmt::format("no connection to {}: {}", address, SystemError(message)));
   }

@@ -41,13 +41,13 @@ class GrpcStream final : public Stream<Requests>,
                          public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
                          public std::enable_shared_from_this<GrpcStream<Requests, Responses>> {
  public:
-  GrpcStream(const char* method, std::string address,
+  GrpcStream(const char* method, std::string address, Tls* tls,
              std::shared_ptr<StreamObserver<Responses>> observer, std::shared_ptr<Gate> gate)
       : method_(method),
         address_(std::move(address)),
         observer_(std::move(observer)),
         gate_(std::move(gate)),
-        stub_(NewChannel(address_)),
+        stub_(NewChannel(address_, {}, tls)),
         arena_block_(new char[kArenaBlockBytes]),
         arena_(ArenaWith(arena_block_.get())) {}
 
@@ -166,12 +166,12 @@ class GrpcDirectoryWatch final : public DirectoryWatch,
                                  public grpc::ClientReadReactor<v1::WatchDirectoryResponse>,
                                  public std::enable_shared_from_this<GrpcDirectoryWatch> {
  public:
-  GrpcDirectoryWatch(std::string address, std::shared_ptr<DirectoryObserver> observer,
+  GrpcDirectoryWatch(std::string address, Tls* tls, std::shared_ptr<DirectoryObserver> observer,
                      std::shared_ptr<Gate> gate)
       : address_(std::move(address)),
         observer_(std::move(observer)),
         gate_(std::move(gate)),
-        stub_(NewChannel(address_, kDirectoryWatch)) {}
+        stub_(NewChannel(address_, kDirectoryWatch, tls)) {}
 
   void Start() {
     gate_->Enter();
@@ -228,6 +228,10 @@ struct MembersCall {
 }  // namespace
 
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch) {
+  return NewChannel(address, watch, nullptr);
+}
+
+std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls) {
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
@@ -245,17 +249,22 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
   arguments.SetMaxReceiveMessageSize(-1);
   // Admin passes its endpoints on as the user wrote them.
   const std::string target = ParseEndpoint(address).value_or(address);
-  return grpc::CreateCustomChannel(target, grpc::InsecureChannelCredentials(), arguments);
+  return grpc::CreateCustomChannel(
+      target, tls != nullptr ? tls->CredentialsFor(target) : grpc::InsecureChannelCredentials(),
+      arguments);
 }
 
-GrpcConnector::GrpcConnector() : gate_(std::make_shared<Gate>()) {}
+GrpcConnector::GrpcConnector() : GrpcConnector(nullptr) {}
+
+GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls)
+    : gate_(std::make_shared<Gate>()), tls_(std::move(tls)) {}
 
 GrpcConnector::~GrpcConnector() { gate_->WaitUntilEmpty(); }
 
 std::shared_ptr<Connection> GrpcConnector::Connect(const std::string& address,
                                                    std::shared_ptr<ConnectionObserver> observer) {
   auto connection = std::make_shared<GrpcStream<v1::PipelineRequest, v1::PipelineResponse>>(
-      kPipelineMethod, address, std::move(observer), gate_);
+      kPipelineMethod, address, tls_.get(), std::move(observer), gate_);
   connection->Start();
   return connection;
 }
@@ -263,7 +272,7 @@ std::shared_ptr<Connection> GrpcConnector::Connect(const std::string& address,
 std::shared_ptr<TxnStream> GrpcConnector::ConnectTxns(const std::string& address,
                                                       std::shared_ptr<TxnStreamObserver> observer) {
   auto stream = std::make_shared<GrpcStream<v1::TransactRequest, v1::TransactResponse>>(
-      kTransactMethod, address, std::move(observer), gate_);
+      kTransactMethod, address, tls_.get(), std::move(observer), gate_);
   stream->Start();
   return stream;
 }
@@ -271,7 +280,7 @@ std::shared_ptr<TxnStream> GrpcConnector::ConnectTxns(const std::string& address
 void GrpcConnector::ListMembers(const std::string& address, Duration timeout,
                                 MembersCallback done) {
   gate_->Enter();
-  auto call = std::make_shared<MembersCall>(NewChannel(address));
+  auto call = std::make_shared<MembersCall>(NewChannel(address, {}, tls_.get()));
   call->context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                                           gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
   // gRPC wants a copyable function.
@@ -296,7 +305,8 @@ void GrpcConnector::ListMembers(const std::string& address, Duration timeout,
 
 std::shared_ptr<DirectoryWatch> GrpcConnector::WatchDirectory(
     const std::string& address, std::shared_ptr<DirectoryObserver> observer) {
-  auto watch = std::make_shared<GrpcDirectoryWatch>(address, std::move(observer), gate_);
+  auto watch =
+      std::make_shared<GrpcDirectoryWatch>(address, tls_.get(), std::move(observer), gate_);
   watch->Start();
   return watch;
 }

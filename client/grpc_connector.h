@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "base/grpc_threads.h"
+#include "base/tls.h"
 #include "client/connection.h"
 
 namespace grpc {
@@ -28,10 +29,14 @@ namespace flotilla::client {
 // hang up on who asks more often than twice in one. Zero: nobody asks; for calls that have a
 // deadline, and for streams that send much, behind which the question would wait.
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch = {});
+// The same over TLS, unless `tls` is null.
+std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls);
 
 class GrpcConnector final : public Connector {
  public:
   GrpcConnector();
+  // Null means plaintext.
+  explicit GrpcConnector(std::shared_ptr<Tls> tls);
   // Blocks until every stream has ended: close the connections before.
   ~GrpcConnector() override;
 
@@ -59,6 +64,7 @@ class GrpcConnector final : public Connector {
  private:
   const GrpcThreads threads_;  // destroyed last
   const std::shared_ptr<Gate> gate_;
+  const std::shared_ptr<Tls> tls_;
 };
 
 }  // namespace flotilla::client

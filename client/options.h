@@ -7,12 +7,14 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/clock.h"
+#include "base/tls.h"
 #include "base/types.h"
 
 namespace flotilla::client {
@@ -67,6 +69,9 @@ struct ClientOptions {
   // True: calls wait, up to their deadline, for some endpoint to become reachable. False: they
   // fail with UNREACHABLE once every known address has refused.
   bool wait_for_ready = true;
+
+  // From Tls::Open(). Null means plaintext.
+  std::shared_ptr<Tls> tls = nullptr;
 };
 
 // The last four go to any replica, spread by zone, load and lag, and not to the leader while others

@@ -6,7 +6,7 @@ include(CMakePackageConfigHelpers)
 set(package_directory ${CMAKE_INSTALL_LIBDIR}/cmake/flotilla)
 set(include_directory ${CMAKE_INSTALL_INCLUDEDIR}/flotilla)
 
-install(TARGETS flotilla_client flotilla_core flotilla_api flotilla_grpc_threads flotilla_grpc
+install(TARGETS flotilla_client flotilla_core flotilla_api flotilla_grpc_threads flotilla_tls flotilla_grpc
   EXPORT flotillaTargets ARCHIVE COMPONENT development)
 install(EXPORT flotillaTargets
   NAMESPACE flotilla:: DESTINATION ${package_directory} COMPONENT development)
@@ -22,7 +22,7 @@ file(GLOB client_headers CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/*.h)
 install(FILES ${client_headers} DESTINATION ${include_directory}/client COMPONENT development)
 set(base_headers
   check.h clock.h executor.h function.h grpc_threads.h raise.h random.h real_executor.h reasons.inc
-  status.h strong.h types.h)
+  status.h strong.h tls.h types.h)
 list(TRANSFORM base_headers PREPEND ${PROJECT_SOURCE_DIR}/base/)
 install(FILES ${base_headers} DESTINATION ${include_directory}/base COMPONENT development)
 install(DIRECTORY ${PROJECT_BINARY_DIR}/include/flotilla/v1 ${PROJECT_SOURCE_DIR}/proto/flotilla/v1

@@ -12,6 +12,7 @@ import sys
 import tempfile
 
 import structure
+from typing import Callable
 
 # What each folder may include of the others (and of itself).
 ALLOWED = {
@@ -26,7 +27,7 @@ ALLOWED = {
 CORE_MAY_INCLUDE = {"base/strong.h", "base/types.h", "base/check.h", "base/bytes.h",
                     "base/coding.h", "base/random.h", "base/planted.h"}
 FOLDERS = set(ALLOWED) | {"tests", "flotilla", "google"}
-GRPC_PLACES = ("raft/transport/", "cmd/", "client/", "base/grpc_threads.")
+GRPC_PLACES = ("raft/transport/", "cmd/", "client/", "base/grpc_threads.", "base/tls")
 FORBIDDEN = re.compile(
     r"std::this_thread|sleep_for|\busleep\(|std::random_device|system_clock::now|"
     r"steady_clock::now|\bstd::thread\b|\bstd::jthread\b")
@@ -184,6 +185,14 @@ def check_traps(root, report):
             report(f"tests/TRAPS.md: {name} has no test {suite}.{test} ({trap})")
 
 
+def check_connections(root: pathlib.Path, report: Callable[[str], None]) -> None:
+    """The client library's overloads without TLS would make a command fall back to plaintext."""
+    for path in sorted(root.glob("cmd/kvctl/**/*.cc")):
+        for call in re.findall(r"(?:client::Admin(?:>| \w+)?|NewChannel)\([^;]*;", path.read_text()):
+            if "tls" not in call:
+                report(f"{path.relative_to(root)}: a connection is made without the TLS options")
+
+
 def check(root):
     violations = []
     report = violations.append
@@ -218,6 +227,7 @@ def check(root):
     check_reasons_tested(root, report)
     check_plants(root, report)
     check_traps(root, report)
+    check_connections(root, report)
     return violations
 
 

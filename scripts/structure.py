@@ -19,7 +19,7 @@ LAYERS = {
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
     "cmd/kvd": "host net config metrics v1/codec v1/session v1/grpc *",
-    "cmd/kvctl": "output cli cluster script transfer backup commands *",
+    "cmd/kvctl": "output cli certificates cluster script transfer backup commands *",
 }
 
 FIELDS_MAX = 30

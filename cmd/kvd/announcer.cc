@@ -20,13 +20,18 @@ constexpr char kDefaultEndpoint[] = "127.0.0.1:7101";
 std::string DevBanner(const Config& config) {
   std::error_code error;
   const std::filesystem::path data = std::filesystem::absolute(config.data_dir, error);
-  const std::string kvctl =
+  std::string kvctl =
       config.advertise == kDefaultEndpoint ? "kvctl" : "kvctl --endpoints " + config.advertise;
+  if (!config.tls.ca.empty()) {
+    kvctl += " --tls-ca " + config.tls.ca;
+  } else if (config.tls.enabled()) {
+    kvctl += " --tls-dir " + config.tls.dir;
+  }
   return fmt::format(
       "Flotilla is ready: a one-node cluster for development.\n"
       "\n"
       "  gRPC     {0}\n"
-      "  Metrics  http://{1}/metrics\n"
+      "  Metrics  {4}://{1}/metrics\n"
       "  Data     {2}\n"
       "\n"
       "Try it in another terminal:\n"
@@ -35,7 +40,8 @@ std::string DevBanner(const Config& config) {
       "  {3} get greeting\n"
       "\n"
       "Ctrl-C stops the node. The data is kept; delete its directory to start over.\n",
-      config.listen, config.http_listen, error ? config.data_dir : data.string(), kvctl);
+      config.listen, config.http_listen, error ? config.data_dir : data.string(), kvctl,
+      config.tls.enabled() ? "https" : "http");
 }
 
 std::string PhaseText(Server::Phase phase, const std::string& address) {

@@ -13,20 +13,20 @@
 #include "base/logger.h"
 #include "base/random.h"
 #include "base/real_executor.h"
+#include "cmd/kvd/config/node_certificates.h"
 #include "cmd/kvd/config/start_checks.h"
 #include "cmd/kvd/host/descriptors.h"
 #include "cmd/kvd/host/host_files.h"
 #include "cmd/kvd/host/host_limits.h"
 #include "cmd/kvd/host/process_log.h"
 #include "cmd/kvd/metrics/metrics.h"
-#include "cmd/kvd/net/connection_acceptor.h"
-#include "cmd/kvd/net/http_server.h"
-#include "cmd/kvd/net/listener.h"
+#include "cmd/kvd/net/ports.h"
 #include "cmd/kvd/v1/grpc/backup_service.h"
 #include "cmd/kvd/v1/grpc/cluster_service.h"
 #include "cmd/kvd/v1/grpc/directory_service.h"
 #include "cmd/kvd/v1/grpc/health_reporter.h"
 #include "cmd/kvd/v1/grpc/kv_service.h"
+#include "cmd/kvd/v1/grpc/rpc.h"
 #include "cmd/kvd/v1/grpc/transactions_service.h"
 #include "cmd/kvd/v1/grpc/verify_service.h"
 #include "cmd/storage/stores.h"
@@ -119,6 +119,7 @@ struct Server::Parts {
   RealClock clock;
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
+  std::unique_ptr<ServerTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
   RequestMetrics metrics;
@@ -129,13 +130,12 @@ struct Server::Parts {
   std::unique_ptr<DirectoryService> directory;
   std::unique_ptr<BackupService> backups;
   std::unique_ptr<VerifyService> verify;
-  std::unique_ptr<Listener> listener;
-  std::unique_ptr<ConnectionAcceptor> acceptor;
+  std::unique_ptr<Ports> ports;
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
-  std::unique_ptr<HttpServer> http;
   bool stopped = false;
 
+  StatusOr<raft::PeerSecurity> LoadTls();
   Status Listen(const std::string& version);
   Status StartHttp();
   void WatchHealth();
@@ -165,14 +165,15 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   const std::uint32_t threads = config.threads != 0 ? config.threads : host.cpus;
   const NodeOptions options = ToNodeOptions(config, host);
   LogLimits(*parts->logger, host, threads, options);
+  ASSIGN_OR_RETURN(raft::PeerSecurity security, parts->LoadTls());
   parts->executor = std::make_unique<RealExecutor>(threads);
   parts->health = parts->executor->NewStrand("health");
   raft::PeerLinkOptions links;
   links.queue_bytes_max = std::min(links.queue_bytes_max, options.admitted_bytes_max);
   // Who is far from the others has longer elections.
   links.connect_timeout = std::max(links.connect_timeout, config.election_timeout);
-  parts->transport = std::make_unique<raft::GrpcTransport>(links, parts->executor.get(),
-                                                           parts->logger, SeedFromSystem());
+  parts->transport = std::make_unique<raft::GrpcTransport>(
+      links, parts->executor.get(), parts->logger, SeedFromSystem(), std::move(security));
   World world;
   world.executor = parts->executor.get();
   world.clock = &parts->clock;
@@ -194,6 +195,28 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   return server;
+}
+
+StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
+  ASSIGN_OR_RETURN(const std::shared_ptr<Tls> certificates, OpenNodeCertificates(config));
+  const bool local = config.listen.starts_with("127.") || config.listen.starts_with("[::1]") ||
+                     config.listen.starts_with("localhost:");
+  if (!local && !config.dev && (!certificates || config.tls.mode != TlsMode::kRequire)) {
+    logger->warn(
+        "{} accepts plaintext from other machines: whoever reaches it can read the traffic and act "
+        "as a "
+        "node; see --tls-dir and --tls-mode",
+        config.listen);
+  }
+  raft::PeerSecurity security;
+  if (!certificates) return security;
+  ASSIGN_OR_RETURN(tls, ServerTls::Start({config.tls.node_name, config.advertise}, certificates,
+                                         &clock, logger));
+  security.admit = std::bind_front(&ServerTls::AdmitPeer, tls.get());
+  if (config.tls.mode != TlsMode::kAllow) {
+    security.credentials = std::bind_front(&Tls::CredentialsFor, certificates);
+  }
+  return security;
 }
 
 Status Server::Parts::Listen(const std::string& version) {
@@ -230,8 +253,16 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(backups.get());
   builder.RegisterService(verify.get());
   builder.RegisterService(transport->service());
-  acceptor = std::make_unique<ConnectionAcceptor>(builder);
-  ASSIGN_OR_RETURN(listener, Listener::Open(config.listen, logger));
+  Status plaintext;
+  if (tls && config.tls.mode == TlsMode::kRequire) {
+    plaintext = Error(Reason::kUnreachable,
+                      config.advertise + " needs TLS, and the connection is plaintext");
+  }
+  ports = std::make_unique<Ports>(
+      Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
+      Ports::World{
+          .executor = executor.get(), .clock = &clock, .tls = tls.get(), .logger = logger});
+  RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
     return Error(Reason::kInternal, "cannot start the gRPC server: see the log for the cause");
@@ -241,11 +272,7 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
                                v1::Backups::service_full_name(),
                                v1::Verification::service_full_name()});
-  listener->Start(*executor, [this](int descriptor) {
-    if (const Status accepted = acceptor->Accept(descriptor); !accepted.ok()) {
-      logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
-    }
-  });
+  ports->AcceptGrpc();
   return absl::OkStatus();
 }
 
@@ -284,10 +311,9 @@ Status Server::Parts::StartHttp() {
         .body = MetricsPage::Render(
             metrics, info.get(),
             {.directory = config.data_dir, .reserve_bytes = config.storage.disk_reserve}, &lasting,
-            log_queue->dropped())};
+            log_queue->dropped(), tls ? tls->expiry() : 0)};
   };
-  ASSIGN_OR_RETURN(http, HttpServer::Start(config.http_listen, std::move(pages)));
-  return absl::OkStatus();
+  return ports->ServeHttp(std::move(pages));
 }
 
 // gRPC's health service follows readiness.
@@ -332,15 +358,15 @@ void Server::Stop() {
     std::promise<void> done;
     parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
     done.get_future().wait();
-    parts.http = nullptr;
+    parts.ports->StopHttp();
     parts.grpc->Shutdown(
         gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
   }
-  if (parts.listener) parts.listener->Stop();
+  if (parts.ports) parts.ports->Stop();
   parts.transport->Stop();
   parts.executor->Stop();
-  parts.listener = nullptr;
   parts.grpc = nullptr;
+  parts.ports = nullptr;
   parts.kv = nullptr;
   parts.transactions = nullptr;
   parts.cluster = nullptr;

@@ -61,6 +61,10 @@ groups:
         for: 5m
         annotations:
           summary: "a continuous backup is {{ $value }} seconds behind"
+      - alert: FlotillaCertificateExpiring
+        expr: (flotilla_tls_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        annotations:
+          summary: "the TLS certificate of {{ $labels.instance }} expires in {{ $value }} seconds"
       - alert: FlotillaDuplicateIdentity
         expr: max_over_time(flotilla_identity_conflicts[15m]) > 0
         annotations:

@@ -43,8 +43,10 @@ struct GrpcTransport::OneCall {
 };
 
 GrpcTransport::GrpcTransport(const PeerLinkOptions& options, Executor* executor,
-                             std::shared_ptr<spdlog::logger> logger, std::uint64_t seed)
+                             std::shared_ptr<spdlog::logger> logger, std::uint64_t seed,
+                             PeerSecurity security)
     : options_(options),
+      security_(std::move(security)),
       logger_(std::move(logger)),
       strand_(executor->NewStrand("transport")),
       service_(NewService(this)),
@@ -102,7 +104,7 @@ std::shared_ptr<PeerLink> GrpcTransport::MakeLink(NodeId node, const std::string
     if (handler_ != nullptr) handler_->OnReachable(peer);
   };
   world.on_trouble = std::move(on_trouble);
-  if (HasHostName(address)) {
+  if (RenewsChannels(address)) {
     world.new_channel = [this, address, watch] { return ChannelTo(address, watch); };
   }
   ++open_;
@@ -132,7 +134,14 @@ std::shared_ptr<grpc::Channel> GrpcTransport::ChannelTo(const std::string& addre
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ms(watch));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 2000);
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-  return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+  return grpc::CreateCustomChannel(
+      address,
+      security_.credentials ? security_.credentials(address) : grpc::InsecureChannelCredentials(),
+      arguments);
+}
+
+bool GrpcTransport::RenewsChannels(const std::string& address) const {
+  return HasHostName(address) || security_.credentials != nullptr;
 }
 
 void GrpcTransport::SetPeers(const std::vector<PeerAddress>& peers) {
@@ -229,8 +238,7 @@ void GrpcTransport::CallAddress(const std::string& address, std::uint32_t method
   raw->stub->async()->Call(
       &raw->context, &raw->request, &raw->reply, [this, raw, address](const grpc::Status& status) {
         std::unique_ptr<OneCall> ended(raw);
-        if (status.error_code() == grpc::StatusCode::UNAVAILABLE && HasHostName(address)) {
-          // The next call resolves the name again.
+        if (status.error_code() == grpc::StatusCode::UNAVAILABLE && RenewsChannels(address)) {
           std::lock_guard lock(mutex_);
           channels_.erase(address);
         }

@@ -13,6 +13,7 @@
 
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -30,10 +31,19 @@
 
 namespace flotilla::raft {
 
+// Both are optional, and any thread calls them.
+struct PeerSecurity {
+  // For a new channel to the address. Without it, channels are plaintext.
+  std::function<std::shared_ptr<grpc::ChannelCredentials>(const std::string& address)> credentials;
+  // Decides on every incoming call, before anything of it is acted on.
+  std::function<grpc::Status(const grpc::CallbackServerContext&)> admit;
+};
+
 class GrpcTransport final : public Transport {
  public:
   GrpcTransport(const PeerLinkOptions& options, Executor* executor,
-                std::shared_ptr<spdlog::logger> logger, std::uint64_t seed);
+                std::shared_ptr<spdlog::logger> logger, std::uint64_t seed,
+                PeerSecurity security = {});
   ~GrpcTransport() override;
 
   // To be registered on the node's server; lives as long as the transport.
@@ -76,6 +86,10 @@ class GrpcTransport final : public Transport {
   void Lost(NodeId node);
   // Not OK when the batch is malformed: nothing of it was delivered.
   Status Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from);
+  grpc::Status Admit(const grpc::CallbackServerContext& context) const;
+  // Whether a new channel may succeed where the old one fails: the host name may have a new
+  // address, or this node a new certificate.
+  bool RenewsChannels(const std::string& address) const;
   // OK when a stream that opens so may go on.
   grpc::Status CheckHello(const internal::Hello& hello);
   // Passes a peer's accepted hello on to the links to that peer.
@@ -85,6 +99,7 @@ class GrpcTransport final : public Transport {
 
   const GrpcThreads threads_;  // destroyed last
   const PeerLinkOptions options_;
+  const PeerSecurity security_;
   const std::shared_ptr<spdlog::logger> logger_;
   const std::unique_ptr<Strand> strand_;
   const std::unique_ptr<grpc::Service> service_;

@@ -45,6 +45,10 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
  public:
   ExchangeReader(GrpcTransport* transport, grpc::CallbackServerContext* context)
       : transport_(transport), context_(context) {
+    if (grpc::Status admitted = transport_->Admit(*context); !admitted.ok()) {
+      Finish(std::move(admitted));
+      return;
+    }
     Next();
   }
 
@@ -106,6 +110,10 @@ class GrpcTransport::Service final : public internal::Peer::CallbackService {
                                  const internal::AddressCall* request,
                                  internal::AddressCallReply* reply) override {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    if (grpc::Status admitted = transport_->Admit(*context); !admitted.ok()) {
+      reactor->Finish(std::move(admitted));
+      return reactor;
+    }
     std::shared_lock lock(transport_->handler_mutex_);
     if (!transport_->address_calls_) {
       reactor->Finish({grpc::StatusCode::UNAVAILABLE, "the node is starting or stopping"});
@@ -124,6 +132,10 @@ class GrpcTransport::Service final : public internal::Peer::CallbackService {
 
 std::unique_ptr<grpc::Service> GrpcTransport::NewService(GrpcTransport* transport) {
   return std::make_unique<Service>(transport);
+}
+
+grpc::Status GrpcTransport::Admit(const grpc::CallbackServerContext& context) const {
+  return security_.admit ? security_.admit(context) : grpc::Status::OK;
 }
 
 grpc::Status GrpcTransport::CheckHello(const internal::Hello& hello) {

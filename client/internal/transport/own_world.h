@@ -8,6 +8,8 @@
 namespace flotilla::client {
 
 struct OwnWorld {
+  explicit OwnWorld(std::shared_ptr<Tls> tls) : connector(std::move(tls)) {}
+
   RealClock clock;
   RealExecutor executor{1};  // timers only
   GrpcConnector connector;   // destroyed first: waits for the last callbacks

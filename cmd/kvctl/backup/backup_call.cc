@@ -128,10 +128,10 @@ Status InterruptedError(const v1::BackupClientMessage& request, std::uint64_t jo
   return Error(Reason::kCancelled, "interrupted: " + advice);
 }
 
-Status RunBackupStream(const std::string& endpoint, Location& location, Interrupt& interrupt,
-                       const v1::BackupClientMessage& request,
+Status RunBackupStream(const std::string& endpoint, Tls* tls, Location& location,
+                       Interrupt& interrupt, const v1::BackupClientMessage& request,
                        const std::function<void(const v1::BackupProgress&)>& on_progress) {
-  v1::Backups::Stub stub(client::NewChannel(endpoint, kBackupKeepAlive));
+  v1::Backups::Stub stub(client::NewChannel(endpoint, kBackupKeepAlive, tls));
   grpc::ClientContext context;
   const CallCanceller canceller(&interrupt, &context);
   const std::unique_ptr<BackupStream> stream = stub.Run(&context);
@@ -183,8 +183,8 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
   std::size_t failures = 0;
   Interrupt interrupt;
   for (std::size_t next = 0;;) {
-    Status ended = RunBackupStream(endpoints[next % endpoints.size()], location, interrupt, request,
-                                   [&](const v1::BackupProgress& progress) {
+    Status ended = RunBackupStream(endpoints[next % endpoints.size()], admin->tls().get(), location,
+                                   interrupt, request, [&](const v1::BackupProgress& progress) {
                                      if (progress.job_id() != 0) job = progress.job_id();
                                      if (progress.bytes() > 0 || progress.complete()) failures = 0;
                                      on_progress(progress);
@@ -193,8 +193,9 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
     if (MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) {
       RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
       session.Warn(
-          "the node has no S3 credentials, so kvctl sends its own without encryption; to avoid "
-          "that, give credentials to every kvd");
+          fmt::format("the node has no S3 credentials, so kvctl sends its own{}; to avoid that, "
+                      "give credentials to every kvd",
+                      admin->tls() ? "" : " without encryption"));
       continue;
     }
     const Reason reason = ReasonOf(ended);

@@ -43,6 +43,24 @@ void AddGlobalOptions(CLI::App& app, Session& session) {
           ->allow_extra_args(false);  // what follows is the command's
   // In a shell the flags that it was started with stand, and they go before the environment.
   if (!session.in_shell) endpoints->envname("KVCTL_ENDPOINTS");
+  const auto add_tls_option = [&](const char* usage, std::string& path, const char* variable,
+                                  const char* description) {
+    // An unset shell variable must not silently turn TLS off.
+    CLI::Option* const option =
+        AddOption(app, usage, path, description)->check([](const std::string& given) {
+          return given.empty() ? "the path is empty" : "";
+        });
+    if (!session.in_shell) option->envname(variable);
+  };
+  add_tls_option(
+      "--tls-dir PATH", flags.tls_dir, "KVCTL_TLS_DIR",
+      "Use TLS with ca.crt of this directory, and with its root.crt and root.key if it has them.");
+  add_tls_option("--tls-ca PATH", flags.tls_files.ca, "KVCTL_TLS_CA",
+                 "Use TLS, and trust the authorities in this file.");
+  add_tls_option("--tls-cert PATH", flags.tls_files.cert, "KVCTL_TLS_CERT",
+                 "The client's certificate.");
+  add_tls_option("--tls-key PATH", flags.tls_files.key, "KVCTL_TLS_KEY",
+                 "The key of that certificate.");
   AddOption(app, "--keyspace NAME", flags.keyspace,
             "The keyspace to use. Without it, data commands use `default`, and listings and vacuum "
             "cover all keyspaces.");
@@ -111,6 +129,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
   AddBackupCommands(*app, session);
+  AddCertCommands(*app, session);
   AddRecoverCommand(*app, session);
   AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);

@@ -33,6 +33,7 @@ void AddVerifyCommand(CLI::App& app, Session& session);       // verify
 void AddStatusCommand(CLI::App& app, Session& session);       // status
 void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
 void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune
+void AddCertCommands(CLI::App& app, Session& session);        // cert
 void AddRecoverCommand(CLI::App& app, Session& session);      // recover
 void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot

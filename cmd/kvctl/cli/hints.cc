@@ -37,6 +37,9 @@ std::string MissingKeyspaceHint(const Status& status) {
 std::string HintFor(const Status& status) {
   switch (ReasonOf(status)) {
     case Reason::kUnreachable:
+      if (MessageOf(status).find("TLS") != std::string_view::npos) {
+        return "check --tls-dir, or --tls-ca, --tls-cert and --tls-key, against the node's options";
+      }
       return "check that kvd is running there, or pass other nodes with --endpoints; `kvd --dev` "
              "starts a local one-node cluster";
     case Reason::kNoQuorum:

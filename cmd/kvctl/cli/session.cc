@@ -11,6 +11,7 @@
 #include <iostream>
 #include <sstream>
 
+#include "base/certificates.h"
 #include "base/units.h"
 #include "cmd/kvctl/cli/hints.h"
 #include "cmd/kvctl/output/text.h"
@@ -30,8 +31,23 @@ StatusOr<Duration> DurationOption(std::string_view option, std::string_view text
 StatusOr<Duration> Session::Timeout() const { return DurationOption("--timeout", flags.timeout); }
 
 std::string Session::ClientKey() const {
-  return fmt::format("{}|{}|{}|{}", fmt::join(flags.endpoints, ","), flags.keyspace, flags.timeout,
-                     flags.session);
+  return fmt::format("{}|{}|{}|{}|{}|{}|{}|{}", fmt::join(flags.endpoints, ","), flags.keyspace,
+                     flags.timeout, flags.session, flags.tls_dir, flags.tls_files.ca,
+                     flags.tls_files.cert, flags.tls_files.key);
+}
+
+StatusOr<std::shared_ptr<Tls>> Session::OpenTls() const {
+  TlsFiles files = flags.tls_files;
+  if (!flags.tls_dir.empty()) {
+    const TlsFiles usual = TlsFiles::InDirectory(flags.tls_dir, "root");
+    if (files.ca.empty()) files.ca = usual.ca;
+    if (files.cert.empty() && files.key.empty() && access(usual.cert.c_str(), F_OK) == 0) {
+      files.cert = usual.cert;
+      files.key = usual.key;
+    }
+  }
+  if (files.ca.empty() && files.cert.empty() && files.key.empty()) return std::shared_ptr<Tls>();
+  return Tls::Open(std::move(files));
 }
 
 StatusOr<client::Client*> Session::Client() {
@@ -43,6 +59,7 @@ StatusOr<client::Client*> Session::Client() {
   options.timeout = timeout;
   options.connection_timeout = std::min<Duration>(timeout, std::chrono::milliseconds(900));
   options.wait_for_ready = false;
+  ASSIGN_OR_RETURN(options.tls, OpenTls());
   ASSIGN_OR_RETURN(std::unique_ptr<client::Client> made, client::Client::Create(options));
   // The interactive shell carries its session from one client to the next.
   if (!flags.session.empty() || (flags.consistency == "session" && !token_.empty())) {
@@ -61,7 +78,8 @@ StatusOr<client::Admin*> Session::Admin() {
   options.endpoints = flags.endpoints;
   options.keyspace = flags.keyspace;
   RETURN_IF_ERROR(client::ValidateOptions(options));
-  admin_ = std::make_unique<client::Admin>(flags.endpoints, timeout);
+  ASSIGN_OR_RETURN(options.tls, OpenTls());
+  admin_ = std::make_unique<client::Admin>(flags.endpoints, timeout, options.tls);
   if (client_key_ != ClientKey()) client_.reset();
   client_key_ = ClientKey();
   return admin_.get();
@@ -200,7 +218,16 @@ int Session::Finish() {
               "the output is incomplete: free disk space, or write it elsewhere");
 }
 
-int Session::Fail(const Status& status) { return Fail(status, HintFor(status)); }
+int Session::Fail(const Status& status) {
+  // A node that refuses a certificate only closes the connection. It usually has the same
+  // authorities as the client, which can therefore tell why.
+  const auto tls = ReasonOf(status) == Reason::kUnreachable ? OpenTls().value_or(nullptr) : nullptr;
+  if (const auto own = tls ? tls->material() : nullptr; own && !own->chain.empty()) {
+    const Status valid = VerifyCertificate(own->authorities, own->chain, TlsRole::kClient).status();
+    if (!valid.ok()) return Fail(status, MessageOf(valid));
+  }
+  return Fail(status, HintFor(status));
+}
 
 int Session::Fail(const Status& status, std::string_view hint) {
   const Reason reason = ReasonOf(status);

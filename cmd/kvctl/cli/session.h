@@ -37,6 +37,9 @@ enum class Format : unsigned char { kAuto, kTable, kJson, kPlain };
 struct GlobalFlags {
   std::vector<std::string> endpoints = {"127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"};
   bool endpoints_given = false;  // by --endpoints or KVCTL_ENDPOINTS
+  std::string tls_dir;
+  // They take the place of those in `tls_dir`.
+  TlsFiles tls_files;
   std::string keyspace;
   bool keyspace_given = false;   // --keyspace was given, perhaps with an empty value
   std::string consistency;       // empty: as the flags below say, or else the strongest
@@ -121,6 +124,8 @@ class Session {
 
  private:
   std::string ClientKey() const;
+  // Null if no flag asks for TLS.
+  StatusOr<std::shared_ptr<Tls>> OpenTls() const;
 
   std::FILE* const out_;
   std::FILE* const err_;

@@ -18,7 +18,7 @@ constexpr Duration kStatusTimeoutMax = std::chrono::milliseconds(900);
 StatusOr<ClusterView> AskEveryNode(Session& session) {
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(auto* const regular, session.Admin());  // checks the endpoints
-  client::Admin admin(regular->endpoints(), std::min(timeout, kStatusTimeoutMax));
+  client::Admin admin(regular->endpoints(), std::min(timeout, kStatusTimeoutMax), regular->tls());
   std::vector<NodeAnswer> answers;
   const auto ask = [&](const std::vector<std::string>& addresses) {
     auto statuses = admin.StatusOf(addresses);

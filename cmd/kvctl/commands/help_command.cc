@@ -25,7 +25,7 @@ std::vector<HelpTopic> HelpTopics() {
         "history", "timestamp"}},
       {"Transaction commands", {"txn", "lock"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
-      {"Cluster commands", {"status", "member", "leader", "node", "job"}},
+      {"Cluster commands", {"status", "member", "leader", "node", "job", "cert"}},
       {"Maintenance commands",
        {"backup", "restore", "recover", "upgrade", "vacuum", "verify", "lost-writes"}},
       {"Tool commands", {"shell", "bench", "completion", "version", "help"}},

@@ -107,7 +107,8 @@ class VerifyRun {
 
   Status CheckThrough(const std::string& endpoint, const v1::Shard& shard, std::size_t total) {
     std::shared_ptr<grpc::Channel>& channel = channels_[endpoint];
-    if (!channel) channel = client::NewChannel(endpoint, kVerifyKeepAlive);
+    ASSIGN_OR_RETURN(const client::Admin* const admin, session_.Admin());
+    if (!channel) channel = client::NewChannel(endpoint, kVerifyKeepAlive, admin->tls().get());
     v1::VerifyShardRequest request;
     request.set_group_id(shard.group_id());
     request.set_bytes_per_second(flags_.rate);

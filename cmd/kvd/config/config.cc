@@ -20,6 +20,7 @@
 #include "cmd/arguments.h"
 #include "cmd/kvd/config/config_help.h"
 #include "cmd/kvd/config/config_options.h"
+#include "cmd/kvd/config/node_certificates.h"
 #include "cmd/kvd/config/start_checks.h"
 
 namespace flotilla {
@@ -194,6 +195,7 @@ class Loader {
     // Without the file's values, complaints about missing ones would hide the real cause.
     if (file_unread_) return config;
     Check(config);
+    CheckTls(config);
     if (dev_) {
       CheckDev(config);
     } else {
@@ -269,6 +271,23 @@ class Loader {
         fmt::format("{}: `{}` means all interfaces, and this node advertises {}: set "
                     "--advertise if clients and other nodes reach it by another name",
                     Where("listen"), listen.text, config.advertise));
+  }
+
+  void CheckTls(const Config& config) {
+    Require(!config.tls.node_name.empty(), {"tls-node-name"}, "must not be empty");
+    // Whoever sets one of these expects TLS.
+    for (const char* const name : {"tls-dir", "tls-ca", "tls-cert", "tls-key", "tls-mode"}) {
+      const Value& value = values_[name];
+      const bool flag = value.source.starts_with("--");
+      const bool asks =
+          flag || value.text != (std::string_view(name) == "tls-mode" ? "require" : "");
+      Require(config.tls.enabled() || !asks, {name},
+              "no certificates are given: set --tls-dir to their directory");
+    }
+    // The check needs a valid address.
+    if (!mistakes_.empty()) return;
+    const Status opened = OpenNodeCertificates(config).status();
+    if (!opened.ok()) mistakes_.emplace_back(MessageOf(opened));
   }
 
   // What fits each by itself may not fit together.

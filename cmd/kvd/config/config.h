@@ -48,6 +48,24 @@ struct VerifyConfig {
   std::uint64_t rate = 0;
 };
 
+// The steps from plaintext to TLS. Each works beside its neighbours.
+enum class TlsMode : std::uint8_t {
+  kAllow,    // It accepts both, and connects in plaintext.
+  kPrefer,   // It accepts both, and connects with TLS.
+  kRequire,  // It uses only TLS.
+};
+
+struct TlsConfig {
+  std::string dir;
+  std::string ca;
+  std::string cert;
+  std::string key;
+  std::string node_name;
+  TlsMode mode = TlsMode::kRequire;
+
+  bool enabled() const { return !(dir.empty() && ca.empty() && cert.empty() && key.empty()); }
+};
+
 struct Config {
   // --dev was given: the node is a one-node cluster, and prints how to use it.
   bool dev = false;
@@ -63,6 +81,7 @@ struct Config {
   std::map<std::string, std::string> labels;
   std::uint32_t weight = 100;
   PlacementConfig placement;
+  TlsConfig tls;
 
   std::string log_level;
   LogFormat log_format = LogFormat::kText;

@@ -30,9 +30,10 @@ Field& FieldOf(Config& config, Section Config::* section, Field Section::* field
   return (config.*section).*field;
 }
 
-Assign Text(std::string Config::* field) {
-  return [field](Config& config, const std::string& text) {
-    config.*field = text;
+template <class... Members>
+Assign Text(Members... path) {
+  return [path...](Config& config, const std::string& text) {
+    FieldOf(config, path...) = text;
     return absl::OkStatus();
   };
 }
@@ -173,6 +174,18 @@ Status AssignLogFile(Config& config, const std::string& text) {
                            text, geteuid()));
 }
 
+Status AssignTlsMode(Config& config, const std::string& text) {
+  for (const auto& [word, mode] :
+       {std::pair("allow", TlsMode::kAllow), std::pair("prefer", TlsMode::kPrefer),
+        std::pair("require", TlsMode::kRequire)}) {
+    if (Keyword(text) != word) continue;
+    config.tls.mode = mode;
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest,
+               fmt::format("`{}` is not a TLS mode: use allow, prefer or require", text));
+}
+
 std::vector<ConfigOption> NodeTopic() {
   return {
       {"data-dir", "PATH", "flotilla-data",
@@ -188,6 +201,30 @@ std::vector<ConfigOption> NodeTopic() {
        "Address at which clients and other nodes reach this node. Defaults to --listen, so set it "
        "if that covers all interfaces.",
        AssignAdvertise},
+  };
+}
+
+std::vector<ConfigOption> TlsTopic() {
+  return {
+      {"tls-dir", "PATH", "",
+       "Use TLS with ca.crt, node.crt and node.key of this directory, as `kvctl cert create` makes "
+       "them. The files are read again when they change.",
+       Text(&Config::tls, &TlsConfig::dir)},
+      {"tls-ca", "PATH", "", "The certificate authorities to trust, in place of ca.crt.",
+       Text(&Config::tls, &TlsConfig::ca)},
+      {"tls-cert", "PATH", "",
+       "The node's certificate and any intermediate ones, in place of node.crt.",
+       Text(&Config::tls, &TlsConfig::cert)},
+      {"tls-key", "PATH", "", "The key of that certificate, in place of node.key.",
+       Text(&Config::tls, &TlsConfig::key)},
+      {"tls-node-name", "NAME", "node",
+       "The common name of the nodes' certificates. Whoever has such a certificate can act as a "
+       "node.",
+       Text(&Config::tls, &TlsConfig::node_name)},
+      {"tls-mode", "MODE", "require",
+       "With certificates, require uses only TLS. To move a running cluster to TLS, allow and then "
+       "prefer accept plaintext too; allow still connects to other nodes in plaintext.",
+       AssignTlsMode},
   };
 }
 
@@ -368,6 +405,7 @@ std::vector<ConfigOption> ConfigOptions() {
   };
   add("Node", NodeTopic());
   add("Cluster membership", MembershipTopic());
+  add("TLS", TlsTopic());
   add("Placement and sharding", PlacementTopic());
   add("Logging", LoggingTopic());
   add("Raft and timeouts", TimingTopic());

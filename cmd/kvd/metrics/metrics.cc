@@ -351,7 +351,7 @@ MetricsPage::Process MetricsPage::ReadProcess() {
 
 std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& node,
                                 const DataDisk& disk, LastingCounts* lasting,
-                                std::uint64_t dropped_log_lines) {
+                                std::uint64_t dropped_log_lines, std::int64_t tls_expiry) {
   Families out;
   for (std::size_t i = 0; i < kMethods; ++i) {
     const RequestMetrics::PerMethod& one = requests.methods_[i];
@@ -422,6 +422,9 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines that were dropped because the output was blocked or failed",
               static_cast<double>(dropped_log_lines));
+  out.Gauge("flotilla_tls_expiry_timestamp_seconds",
+            "When the node's certificate or one of its authorities expires; 0 without TLS",
+            static_cast<double>(tls_expiry));
   AddVersions(out, node);
   AddHealth(out, node.health);
   AddVerification(out, node);

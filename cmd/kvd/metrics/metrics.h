@@ -50,7 +50,7 @@ class MetricsPage {
   // the first.
   static std::string Render(const RequestMetrics& requests, const NodeInfo& node,
                             const DataDisk& disk = {}, LastingCounts* lasting = nullptr,
-                            std::uint64_t dropped_log_lines = 0);
+                            std::uint64_t dropped_log_lines = 0, std::int64_t tls_expiry = 0);
 };
 
 }  // namespace flotilla

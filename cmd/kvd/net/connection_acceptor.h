@@ -8,6 +8,7 @@
 #include <grpcpp/server_builder.h>
 
 #include <memory>
+#include <utility>
 
 #include "base/status.h"
 
@@ -17,8 +18,9 @@ namespace flotilla {
 
 class ConnectionAcceptor {
  public:
-  explicit ConnectionAcceptor(grpc::ServerBuilder& builder) {
-    builder.experimental().AddPassiveListener(grpc::InsecureServerCredentials(), listener_);
+  ConnectionAcceptor(grpc::ServerBuilder& builder,
+                     std::shared_ptr<grpc::ServerCredentials> credentials) {
+    builder.experimental().AddPassiveListener(std::move(credentials), listener_);
   }
 
   // Takes over `descriptor`. Any thread, while the server runs.
@@ -32,10 +34,11 @@ class ConnectionAcceptor {
 
 class ConnectionAcceptor {
  public:
-  explicit ConnectionAcceptor(grpc::ServerBuilder& builder)
+  ConnectionAcceptor(grpc::ServerBuilder& builder,
+                     std::shared_ptr<grpc::ServerCredentials> credentials)
       : acceptor_(builder.experimental().AddExternalConnectionAcceptor(
             grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
-            grpc::InsecureServerCredentials())) {}
+            std::move(credentials))) {}
 
   Status Accept(int descriptor) {
     grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;

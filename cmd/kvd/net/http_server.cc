@@ -2,23 +2,35 @@
 
 #include <fmt/format.h>
 #include <microhttpd.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
+#include <deque>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/mutex.h"
 #include "cmd/kvd/net/listening_sockets.h"
 
 namespace flotilla {
 
 struct HttpServer::Impl {
-  ~Impl() {
-    for (MHD_Daemon* const daemon : daemons) MHD_stop_daemon(daemon);
-  }
+  using Daemon = std::unique_ptr<MHD_Daemon, void (*)(MHD_Daemon*)>;
+  // A daemon cannot change its certificate, so each certificate gets one.
+  struct TlsDaemon {
+    std::shared_ptr<const TlsMaterial> material;
+    Daemon daemon;
+  };
 
   Pages pages;
+  Pages refusals;
   int port = 0;
-  std::vector<MHD_Daemon*> daemons;  // one for each listening socket, which it owns
+  Mutex mutex;
+  // One for each listening socket, which it owns, or one without a socket. Empty after Stop().
+  std::vector<Daemon> daemons ABSL_GUARDED_BY(mutex);
+  // The newest is last. The others finish their requests.
+  std::deque<TlsDaemon> tls_daemons ABSL_GUARDED_BY(mutex);
 };
 
 namespace {
@@ -26,6 +38,9 @@ namespace {
 // Each connection has a thread, so that a slow page holds up no other.
 constexpr unsigned kHttpConnectionsMax = 64;
 constexpr unsigned kHttpIdleSeconds = 3;
+// Certificates change at most once a second.
+constexpr std::size_t kHttpsDaemonsMax = 4;
+constexpr char kHttpsVersions[] = "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2";
 
 HttpServer::Page PageFor(const HttpServer::Pages& pages, std::string_view method,
                          std::string_view path) {
@@ -58,6 +73,17 @@ MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, cons
   return queued;
 }
 
+template <class... Options>
+std::unique_ptr<MHD_Daemon, void (*)(MHD_Daemon*)> StartHttpDaemon(unsigned flags,
+                                                                   HttpServer::Pages* pages,
+                                                                   Options... options) {
+  flags |= MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC;
+  return {MHD_start_daemon(flags, 0, nullptr, nullptr, Serve, pages, MHD_OPTION_CONNECTION_LIMIT,
+                           kHttpConnectionsMax, MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds,
+                           options..., MHD_OPTION_END),
+          MHD_stop_daemon};
+}
+
 Status CannotServeHttp(const std::string& address, std::string_view why) {
   return Error(Reason::kBadRequest, fmt::format("cannot serve HTTP on {}: {}; set --http-listen to "
                                                 "a free port on an address of this machine",
@@ -74,19 +100,66 @@ StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& addre
   auto impl = std::make_unique<Impl>();
   impl->pages = std::move(pages);
   impl->port = PortOfSocket(sockets->front());
-  constexpr unsigned kFlags =
-      MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC;
   for (const int socket : *sockets) {
-    MHD_Daemon* const daemon =
-        MHD_start_daemon(kFlags, 0, nullptr, nullptr, Serve, &impl->pages, MHD_OPTION_LISTEN_SOCKET,
-                         socket, MHD_OPTION_CONNECTION_LIMIT, kHttpConnectionsMax,
-                         MHD_OPTION_CONNECTION_TIMEOUT, kHttpIdleSeconds, MHD_OPTION_END);
-    if (daemon != nullptr) impl->daemons.push_back(daemon);
-  }
-  if (impl->daemons.size() < sockets->size()) {
-    return CannotServeHttp(address, "no thread or file descriptor is available");
+    Impl::Daemon daemon = StartHttpDaemon(0, &impl->pages, MHD_OPTION_LISTEN_SOCKET, socket);
+    if (!daemon) return CannotServeHttp(address, "no thread or file descriptor is available");
+    const MutexLock lock(impl->mutex);
+    impl->daemons.push_back(std::move(daemon));
   }
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
+}
+
+StatusOr<std::unique_ptr<HttpServer>> HttpServer::StartWithoutPort(Pages pages, bool plaintext) {
+  auto impl = std::make_unique<Impl>();
+  impl->pages = std::move(pages);
+  const auto refuse = [] { return Page{.code = 400, .body = "this port needs TLS: use https\n"}; };
+  impl->refusals = {refuse, refuse, refuse};
+  Impl::Daemon daemon =
+      StartHttpDaemon(MHD_USE_NO_LISTEN_SOCKET, plaintext ? &impl->pages : &impl->refusals);
+  if (!daemon) return Error(Reason::kInternal, "cannot start the HTTP server");
+  {
+    const MutexLock lock(impl->mutex);
+    impl->daemons.push_back(std::move(daemon));
+  }
+  return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
+}
+
+Status HttpServer::UseCertificate(std::shared_ptr<const TlsMaterial> material) {
+  const MutexLock lock(impl_->mutex);
+  if (impl_->daemons.empty()) return absl::OkStatus();
+  Impl::Daemon daemon =
+      StartHttpDaemon(MHD_USE_NO_LISTEN_SOCKET | MHD_USE_TLS, &impl_->pages,
+                      MHD_OPTION_HTTPS_MEM_KEY, material->key.c_str(), MHD_OPTION_HTTPS_MEM_CERT,
+                      material->chain.c_str(), MHD_OPTION_HTTPS_PRIORITIES, kHttpsVersions);
+  if (!daemon) {
+    return Error(Reason::kBadRequest, MHD_is_feature_supported(MHD_FEATURE_TLS) == MHD_YES
+                                          ? "libmicrohttpd cannot use the TLS certificate"
+                                          : "libmicrohttpd was built without TLS");
+  }
+  impl_->tls_daemons.push_back({std::move(material), std::move(daemon)});
+  if (impl_->tls_daemons.size() > kHttpsDaemonsMax) impl_->tls_daemons.pop_front();
+  return absl::OkStatus();
+}
+
+void HttpServer::Accept(int descriptor, bool tls) {
+  const MutexLock lock(impl_->mutex);
+  sockaddr_storage storage{};
+  auto* const peer = reinterpret_cast<sockaddr*>(&storage);
+  socklen_t size = sizeof storage;
+  if ((tls ? impl_->tls_daemons.empty() : impl_->daemons.empty()) ||
+      getpeername(descriptor, peer, &size) != 0) {
+    close(descriptor);
+    return;
+  }
+  // It closes the descriptor if it fails.
+  MHD_add_connection(tls ? impl_->tls_daemons.back().daemon.get() : impl_->daemons.front().get(),
+                     descriptor, peer, size);
+}
+
+void HttpServer::Stop() {
+  const MutexLock lock(impl_->mutex);
+  impl_->daemons.clear();
+  impl_->tls_daemons.clear();
 }
 
 int HttpServer::port() const { return impl_->port; }

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "base/certificates.h"
 #include "base/status.h"
 
 namespace flotilla {
@@ -25,7 +26,17 @@ class HttpServer {
   // `address` is as for OpenListeningSockets(). The error names the address and the system's
   // reason.
   static StatusOr<std::unique_ptr<HttpServer>> Start(const std::string& address, Pages pages);
+  // A server that gets its connections from Accept(). Unless it serves `plaintext`, it responds to
+  // such requests with 400.
+  static StatusOr<std::unique_ptr<HttpServer>> StartWithoutPort(Pages pages, bool plaintext);
   ~HttpServer();
+
+  // For later TLS connections. Any thread may call this and the next two.
+  Status UseCertificate(std::shared_ptr<const TlsMaterial> material);
+  // Takes over the descriptor.
+  void Accept(int descriptor, bool tls);
+  // Waits for the requests in progress, and serves no more.
+  void Stop();
 
   // Where it listens.
   int port() const;

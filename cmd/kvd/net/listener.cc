@@ -26,25 +26,26 @@ int ConnectionsBelow(int limit) { return limit - DescriptorReserve(limit); }
 
 }  // namespace
 
-Listener::Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger)
+Listener::Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger, Use use)
     : logger_(std::move(logger)),
       sockets_(std::move(sockets)),
+      use_(use),
       wake_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
 
 StatusOr<std::unique_ptr<Listener>> Listener::Open(const std::string& address,
-                                                   std::shared_ptr<spdlog::logger> logger) {
+                                                   std::shared_ptr<spdlog::logger> logger,
+                                                   Use use) {
   StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
   std::string why(MessageOf(sockets.status()));
   if (sockets.ok()) {
-    std::unique_ptr<Listener> listener(new Listener(*std::move(sockets), std::move(logger)));
+    std::unique_ptr<Listener> listener(new Listener(*std::move(sockets), std::move(logger), use));
     if (listener->wake_ >= 0) return listener;
     why = std::strerror(errno);
   }
   return Error(
       Reason::kBadRequest,
-      fmt::format(
-          "cannot listen on {}: {}; set --listen to a free port on an address of this machine",
-          address, why));
+      fmt::format("cannot listen on {}: {}; set {} to a free port on an address of this machine",
+                  address, why, use == Use::kGrpc ? "--listen" : "--http-listen"));
 }
 
 Listener::~Listener() {
@@ -83,7 +84,7 @@ void Listener::AcceptFrom(int socket) {
     poll(&stop, 1, kPauseMs);
     return;
   }
-  if (taken >= ConnectionsBelow(DescriptorLimit())) {
+  if (use_ == Use::kGrpc && taken >= ConnectionsBelow(DescriptorLimit())) {
     close(taken);
     Refuse(false);
     return;

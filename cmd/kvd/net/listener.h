@@ -9,6 +9,7 @@
 
 #include <spdlog/logger.h>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -24,9 +25,13 @@ class Listener {
   // Takes over the descriptor of a connection. Any thread.
   using HandOver = std::function<void(int descriptor)>;
 
+  // HTTP's few connections may use the reserved descriptors, so that a shortage can be monitored.
+  enum class Use : std::uint8_t { kGrpc, kHttp };
+
   // Listens on every address that HOST:PORT stands for. BAD_REQUEST when there is none.
   static StatusOr<std::unique_ptr<Listener>> Open(const std::string& address,
-                                                  std::shared_ptr<spdlog::logger> logger);
+                                                  std::shared_ptr<spdlog::logger> logger,
+                                                  Use use = Use::kGrpc);
   ~Listener();
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
@@ -37,7 +42,7 @@ class Listener {
   void Stop();
 
  private:
-  Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger);
+  Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger, Use use);
 
   void Run();
   void AcceptFrom(int socket);
@@ -45,6 +50,7 @@ class Listener {
 
   const std::shared_ptr<spdlog::logger> logger_;
   const std::vector<int> sockets_;
+  const Use use_;
   int wake_ = -1;  // readable from Stop() on
   std::unique_ptr<Strand> strand_;
   HandOver hand_over_;

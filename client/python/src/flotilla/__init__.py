@@ -10,6 +10,7 @@ AsyncClient has the same methods for asyncio.
 from ._asyncio import AsyncClient, AsyncTransaction
 from ._blocking import Client, Transaction
 from ._search_path import SearchPath as _SearchPath
+from ._tls import Tls
 from ._transaction import Savepoint
 from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Data, Delete,
                      DeleteRange, Duration, Entry, ExecuteResult, Get, GroupStatus, Isolation,
@@ -47,7 +48,7 @@ __all__ = [
     "NotFoundError", "NotLeaderError", "NotReadyError", "OutcomeUnknownError", "OverloadedError",
     "PermissionDeniedError", "Put", "RequestCancelledError", "ResourceExhaustedError", "Retry",
     "Savepoint", "SessionExpiredError", "ShardBusyError", "ShardNotFoundError", "Status",
-    "TimestampTooOldError", "Transaction", "TxnAbortedError", "TxnConflictError",
+    "TimestampTooOldError", "Tls", "Transaction", "TxnAbortedError", "TxnConflictError",
     "TxnNotFoundError", "UnavailableError", "UnimplementedError", "UnreachableError",
     "ValueTooLargeError", "VersionMismatchError", "WrongClusterError", "WrongShardError",
 ]

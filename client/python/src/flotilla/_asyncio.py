@@ -15,6 +15,7 @@ import grpc  # type: ignore
 
 from . import _operations as operations
 from ._base import BaseClient, BaseTransaction
+from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
 from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
 from ._types import Duration, Isolation
@@ -170,8 +171,9 @@ class _Stream(_Call):
 
 
 class _Channel:
-    def __init__(self, address: str, tasks: _Tasks) -> None:
-        self._channel = grpc.aio.insecure_channel(address, CHANNEL_OPTIONS)
+    def __init__(self, address: str, tls: Tls | None, tasks: _Tasks) -> None:
+        self._channel = (grpc.aio.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
+                         grpc.aio.secure_channel(address, tls.credentials(), CHANNEL_OPTIONS))
         self._tasks = tasks
         self._calls: weakref.WeakSet[_Call] = weakref.WeakSet()
 
@@ -305,7 +307,7 @@ class AsyncClient(BaseClient[AsyncTransaction]):
         return self._tasks
 
     def _connect(self, address: str) -> Channel:
-        return _Channel(address, self._own_tasks())
+        return _Channel(address, self._tls, self._own_tasks())
 
     def _admit(self) -> Call:
         return self._gate.enter()

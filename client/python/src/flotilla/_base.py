@@ -8,6 +8,7 @@ from typing import Generic, TypeVar
 from . import _encode as encode
 from ._core import Core
 from ._sessions import decode_token, encode_token
+from ._tls import Tls
 from ._transaction import LIFETIME_MAX, TransactionState, begin_fields
 from ._transport import Call, Channel
 from ._types import Duration, Isolation
@@ -38,7 +39,7 @@ TransactionT = TypeVar("TransactionT", bound=BaseTransaction)
 class BaseClient(Generic[TransactionT]):
     def __init__(self, endpoints: str | Iterable[str] = "127.0.0.1:7101", *,
                  keyspace: str = "default", timeout: Duration = 10,
-                 stall_timeout: Duration = 1) -> None:
+                 stall_timeout: Duration = 1, tls: Tls | None = None) -> None:
         """Creates a client. It connects on first use.
 
         Args:
@@ -47,7 +48,9 @@ class BaseClient(Generic[TransactionT]):
             timeout: The time limit of calls that give none, including all retries.
             stall_timeout: A node that is silent for this long is probed, and is abandoned if it
                 stays silent as long again. Connecting may take twice this time.
+            tls: The certificates for TLS. Without them, connections are plaintext.
         """
+        self._tls = tls
         self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout)
 
     def _connect(self, address: str) -> Channel:

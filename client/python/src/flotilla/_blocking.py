@@ -16,6 +16,7 @@ import grpc  # type: ignore
 
 from . import _operations as operations
 from ._base import BaseClient, BaseTransaction
+from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
 from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
 from ._types import Duration, Isolation
@@ -81,8 +82,9 @@ class _Stream(_Call):
 
 
 class _Channel:
-    def __init__(self, address: str) -> None:
-        self._channel = grpc.insecure_channel(address, CHANNEL_OPTIONS)
+    def __init__(self, address: str, tls: Tls | None) -> None:
+        self._channel = (grpc.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
+                         grpc.secure_channel(address, tls.credentials(), CHANNEL_OPTIONS))
 
     def call(self, method: str, request: bytes, timeout: float) -> Call:
         return _Call(lambda: self._channel.unary_unary(method).future(request, timeout=timeout))
@@ -177,7 +179,7 @@ class Client(BaseClient[Transaction]):
     """A blocking client. It is thread-safe, and one is enough for a process."""
 
     def _connect(self, address: str) -> Channel:
-        return _Channel(address)
+        return _Channel(address, self._tls)
 
     def _wrap(self, state: TransactionState) -> Transaction:
         return Transaction(state)

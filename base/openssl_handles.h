@@ -1,0 +1,35 @@
+// Owning pointers to OpenSSL's objects, and their PEM form.
+#pragma once
+
+#include <openssl/bio.h>
+#include <openssl/evp.h>
+#include <openssl/pem.h>
+#include <openssl/x509.h>
+#include <openssl/x509v3.h>
+
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace flotilla::openssl {
+
+template <auto Free>
+struct Deleter {
+  void operator()(auto* object) const { Free(object); }
+};
+template <class T, auto Free>
+using Handle = std::unique_ptr<T, Deleter<Free>>;
+
+using Certificate = Handle<X509, X509_free>;
+using Key = Handle<EVP_PKEY, EVP_PKEY_free>;
+
+// Empty if `pem` has no certificate, or a malformed one.
+std::vector<Certificate> ParseCertificates(std::string_view pem);
+// Null if `pem` has no key, or an encrypted one.
+Key ParseKey(std::string_view pem);
+
+std::string ToPem(const X509& certificate);
+std::string ToPem(const EVP_PKEY& key);
+
+}  // namespace flotilla::openssl

@@ -1,0 +1,68 @@
+// Ports: takes the connections to a node's gRPC and HTTP ports, and passes each to the server for
+// its protocol. With TLS, it also keeps the certificates of both ports current.
+//
+// One thread calls its public methods, in the order in which they are declared.
+#pragma once
+
+#include <grpcpp/server_builder.h>
+#include <spdlog/logger.h>
+
+#include <memory>
+#include <string>
+
+#include "base/executor.h"
+#include "cmd/kvd/net/connection_acceptor.h"
+#include "cmd/kvd/net/http_server.h"
+#include "cmd/kvd/net/listener.h"
+#include "cmd/kvd/net/plaintext_refuser.h"
+#include "cmd/kvd/net/protocol_sniffer.h"
+#include "cmd/kvd/net/server_tls.h"
+
+namespace flotilla {
+
+class Ports {
+ public:
+  struct Options {
+    std::string grpc_address;
+    std::string http_address;
+    // Unless it is OK, plaintext is refused, and gRPC calls end with it. That needs TLS.
+    grpc::Status plaintext_refusal;
+  };
+  // The pointers outlive this object.
+  struct World {
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    // Null without TLS.
+    ServerTls* tls = nullptr;
+    std::shared_ptr<spdlog::logger> logger;
+  };
+  Ports(Options options, World world);
+  // Stop the executor first.
+  ~Ports();
+
+  // Call it before `builder` starts its server.
+  Status OpenGrpc(grpc::ServerBuilder& builder);
+  void AcceptGrpc();
+  Status ServeHttp(HttpServer::Pages pages);
+  // Waits for the HTTP requests in progress.
+  void StopHttp();
+  void Stop();
+
+ private:
+  bool RequiresTls() const { return !options_.plaintext_refusal.ok(); }
+  void HandOverGrpc(int descriptor, bool tls);
+  void WatchCertificates();
+
+  const Options options_;
+  const World world_;
+  std::unique_ptr<ConnectionAcceptor> plaintext_;
+  std::unique_ptr<ConnectionAcceptor> encrypted_;
+  std::unique_ptr<PlaintextRefuser> refuser_;
+  std::unique_ptr<HttpServer> http_;
+  std::unique_ptr<ProtocolSniffer> sniffer_;
+  std::unique_ptr<Listener> grpc_listener_;
+  std::unique_ptr<Listener> http_listener_;
+  std::unique_ptr<Strand> reloading_;
+};
+
+}  // namespace flotilla
