@@ -61,7 +61,7 @@ class VerifyWorld : public NodeWorld {
 
   explicit VerifyWorld(Duration interval = {}, bool old = false)
       : NodeWorld(QuietOptions(), 3, 0, old, /*start=*/false) {
-    cluster().SetVerifyInterval(interval);
+    cluster().SetVerifyOptions({.interval = interval, .page_bytes = 256});
     for (int i = 0; i < 3; ++i) EXPECT_TRUE(cluster().Start(i));
     EXPECT_TRUE(Await([this] { return AllReady(); }));
     for (int i = 0; i < 3; ++i) machines_[IdentityOf(i).value()] = i;
