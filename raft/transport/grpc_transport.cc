@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "raft/transport/codec.h"
+#include "raft/transport/tls_failure.h"
 
 namespace flotilla::raft {
 namespace {
@@ -18,6 +19,7 @@ constexpr std::size_t kEntriesBytesMax = 4 << 20;
 // end of either link tells of a node that is lost.
 constexpr Duration kWatch = std::chrono::seconds(1);
 constexpr Duration kBulkWatch = std::chrono::seconds(10);
+constexpr Duration kTlsFailureLogPause = std::chrono::minutes(1);
 
 // Whether the address contains a host name, which may come to mean another machine.
 bool HasHostName(const std::string& address) {
@@ -76,8 +78,25 @@ void GrpcTransport::Start(ClusterId cluster, NodeId self, TransportHandler* hand
   handler_ = handler;
 }
 
+bool GrpcTransport::LogTlsFailure(const std::string& address, const grpc::Status& status) {
+  const std::string cause = TlsCauseOf(status);
+  if (cause.empty()) return false;
+  std::string line = fmt::format("cannot connect to {}: {}", address, cause);
+  {
+    const std::lock_guard lock(mutex_);
+    if (!tls_failures_.insert(line).second) return true;
+  }
+  logger_->warn("{}; retrying", line);
+  strand_->After(kTlsFailureLogPause, [this, line = std::move(line)] {
+    const std::lock_guard lock(mutex_);
+    tls_failures_.erase(line);
+  });
+  return true;
+}
+
 PeerLink::World::OnTrouble GrpcTransport::Trouble(const std::string& address) {
   return [this, address](NodeId peer, const grpc::Status& status) {
+    if (LogTlsFailure(address, status)) return;
     const bool refused = status.error_code() == grpc::StatusCode::PERMISSION_DENIED ||
                          status.error_code() == grpc::StatusCode::FAILED_PRECONDITION;
     logger_->log(refused ? spdlog::level::warn : spdlog::level::info, "node {} at {}: {}; retrying",
@@ -245,6 +264,7 @@ void GrpcTransport::CallAddress(const std::string& address, std::uint32_t method
         if (status.ok()) {
           ended->done(Bytes(std::move(*ended->reply.mutable_body())));
         } else {
+          LogTlsFailure(address, status);
           ended->done(FromGrpc(status, address));
         }
         ended = nullptr;  // and perhaps its channel

@@ -80,6 +80,8 @@ class GrpcTransport final : public Transport {
                                      PeerLink::World::OnTrouble on_trouble);
   // Logs why there is no stream to the address.
   PeerLink::World::OnTrouble Trouble(const std::string& address);
+  // Returns whether TLS has caused the failure, which it then logs once a minute.
+  bool LogTlsFailure(const std::string& address, const grpc::Status& status);
   void CallEnded();
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address, Duration watch) const;
   // A stream to or from the node has ended, and what was under way on it.
@@ -118,6 +120,7 @@ class GrpcTransport final : public Transport {
   std::map<NodeId, Peer> peers_;
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;  // of CallAddress()
   std::set<std::pair<std::uint64_t, std::uint64_t>> strangers_;     // logged: cluster, node
+  std::set<std::string> tls_failures_;                              // logged lately
   // Links and calls that exist; the destructor waits for their ends.
   int open_ = 0;
   std::condition_variable all_ended_;

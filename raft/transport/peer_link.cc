@@ -7,6 +7,7 @@
 
 #include "base/turn.h"
 #include "raft/transport/codec.h"
+#include "raft/transport/tls_failure.h"
 
 namespace flotilla::raft {
 namespace {
@@ -337,7 +338,8 @@ void PeerLink::OnEnded(const grpc::Status& status) {
     if (world_.new_channel) ++failures_;
     // Every time: what was sent while this attempt was under way is lost, too.
     report = !closed_;
-    news = report && News(status.error_code());
+    // A peer that restarts with other TLS options fails with the same code as one that is down.
+    news = report && (News(status.error_code()) || !TlsCauseOf(status).empty());
     const auto span = static_cast<std::uint64_t>(pause_.count());
     wait = Duration(static_cast<std::int64_t>(random_.Between(span / 2, span)));
     pause_ = std::min(pause_ * 2, options_.reconnect_pause_max);

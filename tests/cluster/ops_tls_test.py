@@ -98,7 +98,8 @@ class Procedures(TlsCase):
         self.kvctl("verify")
         self.kvctl("vacuum", "run")
         wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
-        self.assertEqual(self.kvctl("get", "k", client=("--tls-ca", self.certs / "ca.crt")).stdout, "v")
+        anonymous = ("--tls-ca", self.certs / "ca.crt")
+        self.assertEqual(self.kvctl("get", "k", client=anonymous).stdout, "v")
         for tls in (flotilla.Tls.from_directory(self.certs), flotilla.Tls(self.certs / "ca.crt")):
             with flotilla.Client(self.endpoints(), tls=tls) as client:
                 self.assertEqual(client.get("k").value, b"v")
@@ -138,7 +139,8 @@ class Procedures(TlsCase):
 
         old = shutil.copytree(self.certs, self.directory / "old")
         new = self.create("new")
-        (self.certs / "ca.crt").write_text((old / "ca.crt").read_text() + (new / "ca.crt").read_text())
+        (self.certs / "ca.crt").write_text(
+            (old / "ca.crt").read_text() + (new / "ca.crt").read_text())
         wait_for("all nodes to load both authorities",
                  lambda: all(one.log().count("loaded the TLS") == 3 for one in self.nodes))
         shutil.copy(new / "node.crt", self.certs)
@@ -234,6 +236,8 @@ class Mistakes(TlsCase):
                     self.assertIn(expected, errors)
                     self.assertEqual(len(errors.splitlines()), 2, errors)
         self.assertIn("client's TLS certificate is from an unknown authority", node.log())
+        self.assertNotIn("client's", self.refusal(
+            UNAVAILABLE, "get", "k", client=(*self.client, "--tls-ca", foreign / "ca.crt")))
         self.assertEqual(harness.fetch(f"http://{node.http}/metrics")[0], 400)
         for tls, expected in ((None, "needs TLS"), (flotilla.Tls(foreign / "ca.crt"), "handshake")):
             with flotilla.Client(node.address, tls=tls, timeout=1) as client:
@@ -245,13 +249,29 @@ class Mistakes(TlsCase):
             "get", "k", client=anonymous, check=False).stderr, 15)
         self.assertIn("root.crt expired at", self.refusal(USAGE, "get", "k"))
         self.create("certs", "--renew")
-        wait_for("the renewal", lambda: self.kvctl("put", "k", "v", check=False).returncode == 0, 10)
+        wait_for("the renewal",
+                 lambda: self.kvctl("put", "k", "v", check=False).returncode == 0, 10)
 
     def test_tls_to_a_plaintext_node_is_explained(self):
         self.FLAGS = ()
         self.form(1)
         self.assertIn("does not use TLS", self.refusal(UNAVAILABLE, "put", "k", "v"))
         self.assertEqual(self.nodes[0].metric(EXPIRY), 0)
+
+    def test_a_node_logs_once_why_it_cannot_join(self):
+        self.form(1)
+        plaintext = harness.start_cluster(self.addCleanup, 1)
+        for number, (expected, join, *flags) in enumerate((
+                ("needs TLS", self.join),
+                ("unknown authority", self.join, "--tls-dir", self.create("foreign")),
+                ("does not use TLS", plaintext.join, "--tls-dir", self.certs)), 2):
+            node = harness.Node(self.directory, number, harness.free_ports(2), flags)
+            self.addCleanup(node.end)
+            node.start(join, 0)
+            wait_for(expected, lambda node=node, text=expected: text in node.log(), 15)
+            time.sleep(1)
+            self.assertEqual(node.log().count(expected), 1, node.log())
+            self.assertNotIn("SSL", node.log())
 
     def test_silent_and_garbled_connections_hold_nobody_up(self):
         self.form(1)
@@ -292,17 +312,23 @@ class Mistakes(TlsCase):
 
     def test_cert_create_replaces_nothing_by_accident(self):
         before = {path: path.read_bytes() for path in self.certs.iterdir()}
-        self.assertEqual({path.stat().st_mode & 0o777 for path in self.certs.glob("*.key")}, {0o600})
+        self.assertEqual({path.stat().st_mode & 0o777 for path in self.certs.glob("*.key")},
+                         {0o600})
         for expected, hosts, *flags in (
                 ("pass --renew", "db1"), ("leave out the port", "db1:7101", "--renew"),
                 ("neither a host name", "a b", "--renew"), ("neither a host", "10.0.0", "--renew"),
                 ("--lifetime", "db1", "--renew", "--lifetime", "soon")):
-            self.assertIn(expected, self.refusal(USAGE, "cert", "create", "--dir", self.certs,
-                                                 "--hosts", hosts, *flags, endpoints=["127.0.0.1:1"]))
+            self.assertIn(expected, self.refusal(
+                USAGE, "cert", "create", "--dir", self.certs, "--hosts", hosts, *flags,
+                endpoints=["127.0.0.1:1"]))
         self.assertEqual({path: path.read_bytes() for path in self.certs.iterdir()}, before)
+        self.assertIn("no authority", self.refusal(
+            USAGE, "cert", "create", "--dir", self.directory / "typo", "--hosts", "db1", "--renew",
+            endpoints=["127.0.0.1:1"]))
         (self.certs / "ca.key").unlink()
-        self.assertIn("ca.key", self.refusal(USAGE, "cert", "create", "--dir", self.certs, "--hosts",
-                                             "db1", "--renew", endpoints=["127.0.0.1:1"]))
+        self.assertIn("ca.key", self.refusal(
+            USAGE, "cert", "create", "--dir", self.certs, "--hosts", "db1", "--renew",
+            endpoints=["127.0.0.1:1"]))
 
 
 if __name__ == "__main__":

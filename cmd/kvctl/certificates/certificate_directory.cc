@@ -73,6 +73,11 @@ StatusOr<std::vector<std::string>> CreateCertificates(const CertificateOrder& or
     return Error(Reason::kBadRequest, path + " exists: pass --renew to replace it");
   }
   const bool has_authority = PathExists(ca.cert) || PathExists(ca.key);
+  if (order.renew && !has_authority) {
+    return Error(
+        Reason::kBadRequest,
+        order.directory + " has no authority to renew with: check --dir, or leave out --renew");
+  }
   ASSIGN_OR_RETURN(const KeyPair authority,
                    has_authority ? ReadAuthority(ca) : IssueAuthority(kAuthorityLifetime));
   ASSIGN_OR_RETURN(

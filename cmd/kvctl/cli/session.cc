@@ -221,7 +221,9 @@ int Session::Finish() {
 int Session::Fail(const Status& status) {
   // A node that refuses a certificate only closes the connection. It usually has the same
   // authorities as the client, which can therefore tell why.
-  const auto tls = ReasonOf(status) == Reason::kUnreachable ? OpenTls().value_or(nullptr) : nullptr;
+  const bool unexplained = ReasonOf(status) == Reason::kUnreachable &&
+                           MessageOf(status).find("TLS") == std::string_view::npos;
+  const auto tls = unexplained ? OpenTls().value_or(nullptr) : nullptr;
   if (const auto own = tls ? tls->material() : nullptr; own && !own->chain.empty()) {
     const Status valid = VerifyCertificate(own->authorities, own->chain, TlsRole::kClient).status();
     if (!valid.ok()) return Fail(status, MessageOf(valid));

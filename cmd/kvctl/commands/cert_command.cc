@@ -49,16 +49,19 @@ void RunCertCreate(Session& session, const CertFlags& flags) {
 }  // namespace
 
 void AddCertCommands(CLI::App& app, Session& session) {
-  const HelpExample example{"Make certificates for a cluster on this machine.",
-                            "kvctl cert create --dir certs --hosts localhost,127.0.0.1 --renew"};
-  CLI::App* const cert = AddCommand(app, "cert", "Make TLS certificates.", {example});
+  CLI::App* const cert =
+      AddCommand(app, "cert", "Make TLS certificates.",
+                 {{"Make certificates for a cluster on this machine.",
+                   "kvctl cert create --dir local --hosts localhost,127.0.0.1"}});
   cert->require_subcommand(1);
   auto flags = std::make_shared<CertFlags>();
   CLI::App* const create = AddCommand(
       *cert, "create",
       "Make a certificate for the nodes and one for the user root.\n\nThe directory's certificate "
       "authority signs them. If it has none, one is made. This command needs no cluster.",
-      {example});
+      {{"Make certificates for three nodes.", "kvctl cert create --dir certs --hosts db1,db2,db3"},
+       {"Renew them, and add a host.",
+        "kvctl cert create --dir certs --hosts db1,db2,db3,db4 --renew"}});
   AddOption(*create, "--dir PATH", flags->directory,
             "The directory of the files. It is created if needed.")
       ->required();

@@ -12,6 +12,10 @@ namespace {
 
 // Bypasses the log level, because this may be the only explanation of an abort.
 ssize_t LogLibraryOutput(void* queue, const char* data, std::size_t bytes) {
+  // gRPC reports each failed handshake, without the peer and with text of the peer's choice.
+  if (std::string_view(data, bytes).find("ssl_transport_security.cc") != std::string_view::npos) {
+    return static_cast<ssize_t>(bytes);
+  }
   for (std::string_view rest(data, bytes); !rest.empty();) {
     const std::size_t length = std::min(rest.find('\n'), rest.size());
     if (length > 0) {

@@ -50,6 +50,8 @@ class BaseClient(Generic[TransactionT]):
                 stays silent as long again. Connecting may take twice this time.
             tls: The certificates for TLS. Without them, connections are plaintext.
         """
+        if tls is not None and not isinstance(tls, Tls):
+            raise TypeError("tls must be a flotilla.Tls, such as flotilla.Tls('ca.crt')")
         self._tls = tls
         self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout)
 

@@ -1,0 +1,20 @@
+// Recognizes the failures of a call that TLS, or its absence, has caused.
+#pragma once
+
+#include <grpcpp/support/status.h>
+
+#include <string>
+
+namespace flotilla::raft {
+
+// The cause in plain words; empty if the failure is of another kind.
+inline std::string TlsCauseOf(const grpc::Status& status) {
+  const std::string message = status.error_message();
+  // OpenSSL's words for a plaintext response to a TLS handshake.
+  if (message.find("wrong version number") != std::string::npos) return "the node does not use TLS";
+  if (message.find("TLS") == std::string::npos) return "";
+  const std::size_t colon = message.rfind(": ");
+  return colon == std::string::npos ? message : message.substr(colon + 2);
+}
+
+}  // namespace flotilla::raft
