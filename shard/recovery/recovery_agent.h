@@ -49,7 +49,7 @@ class RecoveryAgent {
     std::shared_ptr<spdlog::logger> logger;
     // Whether the node has replicas that are not open yet.
     std::function<bool()> opening;
-    // The recovery has ended, and the parts that it paused may have work to do.
+    // The directory is recovered, and the parts that were paused may have work to do.
     std::function<void()> on_resume;
   };
   using Reply = UniqueFunction<void(StatusOr<Bytes>)>;
