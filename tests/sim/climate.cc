@@ -2,6 +2,8 @@
 
 #include <initializer_list>
 
+#include "base/logger.h"
+
 namespace flotilla::sim {
 namespace {
 
@@ -129,6 +131,22 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   climate.old_binary = ClusterVersion(static_cast<std::uint32_t>(
       apart.Between(kFirstClusterVersion.value(), kNewestClusterVersion.value() - 1)));
   return climate;
+}
+
+SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,
+                                      int spares, std::uint64_t seed) {
+  SimCluster::Options options;
+  options.founders = run.nodes;
+  options.spares = spares;
+  options.seed = seed;
+  options.old_founders = climate.upgrades;
+  options.old_binary = climate.old_binary;
+  options.apply_stalls = climate.apply_stalls;
+  options.syncs_take_their_time = climate.syncs_take_their_time;
+  options.logger =
+      run.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
+  Apply(climate, options.node);
+  return options;
 }
 
 void Apply(const Climate& climate, NodeOptions& options) {

@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "base/random.h"
 #include "shard/node/node.h"
+#include "tests/sim/sim_cluster.h"
+#include "tests/sim/simulation.h"
 
 namespace flotilla::sim {
 
@@ -89,5 +91,9 @@ Climate DrawClimate(Random& random, int nodes, bool sharded);
 
 // The limits of the climate, and those that are small in all of them.
 void Apply(const Climate& climate, NodeOptions& options);
+
+// The cluster of a run, with `spares` machines for nodes that join later.
+SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,
+                                      int spares, std::uint64_t seed);
 
 }  // namespace flotilla::sim

@@ -7,7 +7,6 @@
 #include <optional>
 #include <utility>
 
-#include "base/logger.h"
 #include "tests/sim/administrator.h"
 #include "tests/sim/climate.h"
 #include "tests/sim/ledger.h"
@@ -42,7 +41,8 @@ class Disaster {
         climate_(DrawClimate(random_, options.nodes, /*sharded=*/true)),
         loop_(options.trace_file),
         network_(&loop_, random_.Fork()),
-        cluster_(ClusterOptions(), &loop_, &network_),
+        cluster_(ClusterOptionsFor(climate_, options, kReplacements, random_.Next()), &loop_,
+                 &network_),
         timestamps_(&loop_, &cluster_, random_.Next()),
         snapshots_(&loop_, &cluster_, DisasterKeyspaces(), random_.Next()),
         workload_(
@@ -83,21 +83,6 @@ class Disaster {
     Nemesis nemesis;
     Administrator administrator;
   };
-
-  SimCluster::Options ClusterOptions() {
-    SimCluster::Options options;
-    options.founders = options_.nodes;
-    options.spares = kReplacements;
-    options.seed = random_.Next();
-    options.old_founders = climate_.upgrades;
-    options.old_binary = climate_.old_binary;
-    options.apply_stalls = climate_.apply_stalls;
-    options.syncs_take_their_time = climate_.syncs_take_their_time;
-    options.logger =
-        options_.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
-    Apply(climate_, options.node);
-    return options;
-  }
 
   Workload::Options WorkloadOptions() {
     Workload::Options options;

@@ -10,7 +10,6 @@
 #include <optional>
 #include <utility>
 
-#include "base/logger.h"
 #include "tests/sim/administrator.h"
 #include "tests/sim/backup_watch.h"
 #include "tests/sim/climate.h"
@@ -144,16 +143,7 @@ class Simulation {
 
  private:
   SimCluster::Options ClusterOptions() {
-    SimCluster::Options options;
-    options.founders = options_.nodes;
-    options.spares = kSpares;
-    options.seed = random_.Next();
-    options.old_founders = climate_.upgrades;
-    options.old_binary = climate_.old_binary;
-    options.apply_stalls = climate_.apply_stalls;
-    options.syncs_take_their_time = climate_.syncs_take_their_time;
-    options.logger =
-        options_.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
+    SimCluster::Options options = ClusterOptionsFor(climate_, options_, kSpares, random_.Next());
     if (loose()) options.on_end = [this](int node) { losses_.NoteEnd(node); };
     if (options_.sharded) {
       options.before_gateway = [this](Gateway* gateway) { return ownership_.Before(gateway); };
@@ -165,7 +155,6 @@ class Simulation {
         });
       };
     }
-    Apply(climate_, options.node);
     options.backup = {.chunk_bytes = 8 << 10,
                       .merge_memory_bytes = options_.seed % 8 == 1 ? 1u : 64u << 10};
     return options;
