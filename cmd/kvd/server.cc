@@ -203,9 +203,8 @@ StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
                      config.listen.starts_with("localhost:");
   if (!local && !config.dev && (!certificates || config.tls.mode != TlsMode::kRequire)) {
     logger->warn(
-        "{} accepts plaintext from other machines: whoever reaches it can read the traffic and act "
-        "as a "
-        "node; see --tls-dir and --tls-mode",
+        "{} accepts plaintext from other machines, which can read the traffic and act as nodes; "
+        "see --tls-dir and --tls-mode",
         config.listen);
   }
   raft::PeerSecurity security;

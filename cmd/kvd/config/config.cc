@@ -275,7 +275,7 @@ class Loader {
 
   void CheckTls(const Config& config) {
     Require(!config.tls.node_name.empty(), {"tls-node-name"}, "must not be empty");
-    // Whoever sets one of these expects TLS.
+    // Any of these options implies TLS, so the node must not fall back to plaintext.
     for (const char* const name : {"tls-dir", "tls-ca", "tls-cert", "tls-key", "tls-mode"}) {
       const Value& value = values_[name];
       const bool flag = value.source.starts_with("--");

@@ -218,7 +218,7 @@ std::vector<ConfigOption> TlsTopic() {
       {"tls-key", "PATH", "", "The key of that certificate, in place of node.key.",
        Text(&Config::tls, &TlsConfig::key)},
       {"tls-node-name", "NAME", "node",
-       "The common name of the nodes' certificates. Whoever has such a certificate can act as a "
+       "The common name of the nodes' certificates. Any holder of such a certificate can act as a "
        "node.",
        Text(&Config::tls, &TlsConfig::node_name)},
       {"tls-mode", "MODE", "require",
