@@ -282,3 +282,7 @@ FLOTILLA_PLANT(kRecoveryKeepsTime, "recovery-keeps-time",
                "timestamps continue from the window of a directory that was set back")
 FLOTILLA_PLANT(kRecoveryKeepsBackupChain, "recovery-keeps-backup-chain",
                "the first backup after a recovery is incremental")
+FLOTILLA_PLANT(kStaleAccessServed, "stale-access-served",
+               "a node that is cut off from the directory keeps honouring its old grants")
+FLOTILLA_PLANT(kStreamKeepsRights, "stream-keeps-rights",
+               "an open stream keeps the rights that its user had when it began")

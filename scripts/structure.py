@@ -13,12 +13,12 @@ from pathlib import PurePosixPath
 # subfolder, or a pattern for files directly in the folder.
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
-    "shard": "api archive oracle gossip request wire directory placement locking bootstrap "
+    "shard": "api archive oracle gossip request wire directory auth placement locking bootstrap "
              "datadir lost_writes peers health replica admin vacuum routing txn upgrade control "
              "backup recovery verify wire_v1 node",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
-    "cmd/kvd": "host net config metrics v1/codec v1/session v1/grpc *",
+    "cmd/kvd": "host net config metrics auth v1/codec v1/session v1/grpc *",
     "cmd/kvctl": "output cli certificates cluster script transfer backup commands *",
 }
 

@@ -24,10 +24,13 @@ inline constexpr ClusterVersion kProtobufVersion{3};
 inline constexpr ClusterVersion kBackupVersion{4};
 // Comparison of replicas, and recovery from the loss of a majority.
 inline constexpr ClusterVersion kRecoveryVersion{5};
-inline constexpr ClusterVersion kNewestClusterVersion = kRecoveryVersion;
+// Users and roles.
+inline constexpr ClusterVersion kAccessVersion{6};
+inline constexpr ClusterVersion kNewestClusterVersion = kAccessVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kAccessVersion) return "0.6.0";
   if (version >= kRecoveryVersion) return "0.5.0";
   if (version >= kBackupVersion) return "0.4.0";
   if (version >= kProtobufVersion) return "0.3.0";

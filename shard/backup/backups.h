@@ -41,6 +41,7 @@ struct RestoreRequest {
   Timestamp timestamp = {};
   bool ignore_placement = false;
   bool lost = false;
+  bool users = false;
   JobId resume_job = {};
 };
 

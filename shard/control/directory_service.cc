@@ -24,6 +24,10 @@ std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
   if (const auto* own = std::get_if<SetReplicationCall>(&call)) {
     return ReplicationConcern{.group = own->group};
   }
+  // It covers no shard, so each node only confirms that it has the change.
+  if (std::holds_alternative<ChangeAccessCall>(call)) {
+    return ReplicationConcern{.group = kDirectoryGroup};
+  }
   const auto* alter = std::get_if<AlterKeyspaceCall>(&call);
   if (alter == nullptr || !alter->replication) return std::nullopt;
   const KeyspaceDescriptor* keyspace = image.FindKeyspace(alter->name);

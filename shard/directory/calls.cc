@@ -89,6 +89,7 @@ class Editing {
   StatusOr<DirectoryEdit> operator()(const SetNodeRoleCall& call) {
     return WithJob(BeginRole(image_, call, kByHand, now_));
   }
+  StatusOr<DirectoryEdit> operator()(const ChangeAccessCall& call) { return call.edit(image_); }
   StatusOr<DirectoryEdit> operator()(const PlanCall&) { return DirectoryEdit(); }
   StatusOr<DirectoryEdit> operator()(const SurveyCall&) { return DirectoryEdit(); }
 

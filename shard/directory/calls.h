@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -102,9 +103,15 @@ struct PlanCall {
 // What the leaders of shards have told of them lately.
 struct SurveyCall {};
 
+// Changes users and roles (shard/auth/policy_edits.h); `edit` may run several times. The response
+// waits for the other nodes.
+struct ChangeAccessCall {
+  std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit;
+};
+
 using DirectoryCall = std::variant<CreateKeyspaceCall, AlterKeyspaceCall, DropKeyspaceCall,
                                    SplitCall, MergeCall, MoveCall, CancelJobCall, SetNodeRoleCall,
-                                   PlanCall, SurveyCall, SetReplicationCall>;
+                                   PlanCall, SurveyCall, SetReplicationCall, ChangeAccessCall>;
 
 // A shard as its leader told of it.
 struct ShardSurvey {

@@ -21,6 +21,7 @@ constexpr std::string_view kCountersKey = "next";
 constexpr std::string_view kWindowKey = "timestamp";
 constexpr std::string_view kVersionKey = "version";
 constexpr std::string_view kRecoveryKey = "recovery";
+constexpr std::string_view kAccessKey = "access";
 
 std::string IdKey(std::string_view prefix, std::uint64_t id) {
   std::string key(prefix);
@@ -49,6 +50,7 @@ struct RowEncoder {
     return EncodeNumberRow(row.version.value());
   }
   std::string operator()(const RecoveryRecord& row) const { return EncodeProtoRow(row); }
+  std::string operator()(const AccessRecord& row) const { return EncodeProtoRow(row); }
 };
 
 }  // namespace
@@ -68,6 +70,7 @@ std::string RowKey(const DirectoryRow& row) {
     std::string operator()(const TimestampWindow&) const { return std::string(kWindowKey); }
     std::string operator()(const ActiveVersion&) const { return std::string(kVersionKey); }
     std::string operator()(const RecoveryRecord&) const { return std::string(kRecoveryKey); }
+    std::string operator()(const AccessRecord&) const { return std::string(kAccessKey); }
   };
   return std::visit(Namer(), row);
 }
@@ -81,6 +84,7 @@ StatusOr<RowId> ParseRowKey(std::string_view key) {
   if (key == kWindowKey) return RowId{.kind = RowKind::kWindow, .number = 0};
   if (key == kVersionKey) return RowId{.kind = RowKind::kVersion, .number = 0};
   if (key == kRecoveryKey) return RowId{.kind = RowKind::kRecovery, .number = 0};
+  if (key == kAccessKey) return RowId{.kind = RowKind::kAccess, .number = 0};
   const auto numbered = [&](std::string_view prefix, RowKind kind) -> std::optional<RowId> {
     if (!key.starts_with(prefix)) return std::nullopt;
     Reader reader(key.substr(prefix.size()));

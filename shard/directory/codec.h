@@ -4,6 +4,7 @@
 //   shard/<group>  ShardDescriptor         job/<id>   JobRecord       timestamp  end of the window
 //   version        ActiveVersion; absent at cluster version 1
 //   recovery       RecoveryRecord; absent until the first recovery, from cluster version 5 on
+//   access         AccessRecord; absent until the first user or role, from cluster version 6 on
 //
 // Ids are big-endian, so rows sort by id. The first byte of a value names its format:
 //
@@ -61,7 +62,7 @@ struct ActiveVersion {
 };
 
 using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
-                                  Counters, TimestampWindow, ActiveVersion, RecoveryRecord>;
+                                  Counters, TimestampWindow, ActiveVersion, RecoveryRecord, AccessRecord>;
 
 enum class RowKind : std::uint8_t {
   kKeyspace,
@@ -71,7 +72,8 @@ enum class RowKind : std::uint8_t {
   kCounters,
   kWindow,
   kVersion,
-  kRecovery
+  kRecovery,
+  kAccess
 };
 
 struct RowId {

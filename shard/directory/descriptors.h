@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -20,6 +21,10 @@
 #include "shard/api/replication_policy.h"
 
 namespace flotilla {
+
+namespace internal {
+class AccessPolicy;
+}
 
 // 0: none.
 using JobId = Strong<struct JobIdTag>;
@@ -203,6 +208,17 @@ struct RecoveryRecord {
   std::vector<LostRange> lost = {};
 
   bool operator==(const RecoveryRecord&) const = default;
+};
+
+// ---- access control -------------------------------------------------------------------------
+
+// Users and roles (shard/auth/README.md). Images share the policy until it changes.
+struct AccessRecord {
+  // Never null.
+  std::shared_ptr<const internal::AccessPolicy> policy;
+
+  // Compares the contents.
+  bool operator==(const AccessRecord& other) const;
 };
 
 }  // namespace flotilla

@@ -120,6 +120,7 @@ void DirectoryImage::Erase(std::string_view key) {
     case RowKind::kWindow:
     case RowKind::kVersion:
     case RowKind::kRecovery:
+    case RowKind::kAccess:
       return;  // these stay
   }
 }

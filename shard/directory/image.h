@@ -53,6 +53,8 @@ class DirectoryImage {
   TimestampWindow window() const { return window_; }
   ClusterVersion cluster_version() const { return active_.version; }
   const RecoveryRecord& recovery() const { return recovery_; }
+  // Null until the first change of users or roles.
+  const std::shared_ptr<const internal::AccessPolicy>& access() const { return access_; }
 
   // The group's own, or its keyspace's. kSync: of the directory's group, and of one that is not
   // known, or not yet.
@@ -70,6 +72,7 @@ class DirectoryImage {
   void Put(TimestampWindow row) { window_ = row; }
   void Put(ActiveVersion row) { active_ = row; }
   void Put(RecoveryRecord row) { recovery_ = std::move(row); }
+  void Put(AccessRecord row) { access_ = std::move(row.policy); }
   void Erase(std::string_view key);
   void Unlink(const ShardDescriptor& shard);
 
@@ -85,6 +88,7 @@ class DirectoryImage {
   TimestampWindow window_;
   ActiveVersion active_;
   RecoveryRecord recovery_;
+  std::shared_ptr<const internal::AccessPolicy> access_;
 };
 
 }  // namespace flotilla

@@ -207,6 +207,7 @@ std::optional<DirectoryRow> DecodeLegacyRow(RowKind kind, std::string_view value
     case RowKind::kVersion:
       return ReadLegacyRow<ActiveVersion>(value);
     case RowKind::kRecovery:
+    case RowKind::kAccess:
       break;
   }
   return std::nullopt;

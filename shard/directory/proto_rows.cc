@@ -70,6 +70,8 @@ class ProtoRowReader {
         return Read(in.counters());
       case internal::StoredRow::kRecovery:
         return Read(in.recovery());
+      case internal::StoredRow::kAccess:
+        return Read(in.access());
       case internal::StoredRow::ROW_NOT_SET:
         break;
     }
@@ -78,6 +80,15 @@ class ProtoRowReader {
   }
 
  private:
+  AccessRecord Read(const internal::AccessPolicy& in) {
+    for (const internal::StoredRole& role : in.roles()) {
+      for (const internal::StoredGrant& grant : role.grants()) {
+        ReadEnum(grant.permission(), internal::StoredGrant::PERMISSION_ADMIN);
+      }
+    }
+    return {std::make_shared<const internal::AccessPolicy>(in)};
+  }
+
   KeyspaceDescriptor Read(const internal::KeyspaceRow& in) {
     return {.id = kv::KeyspaceId(in.id()),
             .name = in.name(),
@@ -306,6 +317,16 @@ std::string EncodeProtoRow(const RecoveryRecord& recovery) {
     added.set_lost_timestamp(range.lost_at.value());
   }
   return SerializeStoredRow(row);
+}
+
+std::string EncodeProtoRow(const AccessRecord& access) {
+  internal::StoredRow row;
+  *row.mutable_access() = *access.policy;
+  return SerializeStoredRow(row);
+}
+
+bool AccessRecord::operator==(const AccessRecord& other) const {
+  return policy->SerializeAsString() == other.policy->SerializeAsString();
 }
 
 std::optional<DirectoryRow> DecodeProtoRow(std::string_view value) {

@@ -31,7 +31,7 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      TxnNotFoundError, UnavailableError, UnimplementedError, UnreachableError,
                      ValueTooLargeError, VersionMismatchError, WrongClusterError, WrongShardError)
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncTransaction", "BackupBusyError",
