@@ -22,14 +22,16 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      DestinationUnavailableError, DiskFullError, FailedPreconditionError,
                      FlotillaError, GroupNotFoundError, IdentityConflictError, InternalError,
                      InvalidArgumentError, JobNotFoundError, KeyTooLargeError, KeyspaceExistsError,
-                     KeyspaceNotFoundError, LagBoundReachedError, LockTimeoutError,
-                     MembershipRefusedError, NoQuorumError, NodeNotFoundError, NodeStoppingError,
-                     NotFoundError, NotLeaderError, NotReadyError, OutcomeUnknownError,
-                     OverloadedError, PermissionDeniedError, RequestCancelledError,
-                     ResourceExhaustedError, Retry, SessionExpiredError, ShardBusyError,
-                     ShardNotFoundError, TimestampTooOldError, TxnAbortedError, TxnConflictError,
-                     TxnNotFoundError, UnavailableError, UnimplementedError, UnreachableError,
-                     ValueTooLargeError, VersionMismatchError, WrongClusterError, WrongShardError)
+                     KeyspaceNotFoundError, LagBoundReachedError, LimitExceededError,
+                     LockTimeoutError, MembershipRefusedError, NoQuorumError, NodeNotFoundError,
+                     NodeStoppingError, NotFoundError, NotLeaderError, NotReadyError,
+                     OutcomeUnknownError, OverloadedError, PermissionDeniedError,
+                     RequestCancelledError, ResourceExhaustedError, Retry, RoleExistsError,
+                     RoleNotFoundError, SessionExpiredError, ShardBusyError, ShardNotFoundError,
+                     TimestampTooOldError, TxnAbortedError, TxnConflictError, TxnNotFoundError,
+                     UnauthenticatedError, UnavailableError, UnimplementedError, UnreachableError,
+                     UserExistsError, UserNotFoundError, ValueTooLargeError, VersionMismatchError,
+                     WrongClusterError, WrongShardError)
 
 __version__ = "0.6.0"
 
@@ -43,14 +45,16 @@ __all__ = [
     "ExecuteResult", "FailedPreconditionError", "FlotillaError", "Get", "GroupNotFoundError",
     "GroupStatus", "IdentityConflictError", "InternalError", "InvalidArgumentError", "Isolation",
     "JobNotFoundError", "KeyTooLargeError", "KeyVersion", "Keyspace", "KeyspaceExistsError",
-    "KeyspaceNotFoundError", "LagBoundReachedError", "Lock", "LockTimeoutError",
-    "MembershipRefusedError", "NoQuorumError", "NodeNotFoundError", "NodeStoppingError",
-    "NotFoundError", "NotLeaderError", "NotReadyError", "OutcomeUnknownError", "OverloadedError",
-    "PermissionDeniedError", "Put", "RequestCancelledError", "ResourceExhaustedError", "Retry",
-    "Savepoint", "SessionExpiredError", "ShardBusyError", "ShardNotFoundError", "Status",
-    "TimestampTooOldError", "Tls", "Transaction", "TxnAbortedError", "TxnConflictError",
-    "TxnNotFoundError", "UnavailableError", "UnimplementedError", "UnreachableError",
-    "ValueTooLargeError", "VersionMismatchError", "WrongClusterError", "WrongShardError",
+    "KeyspaceNotFoundError", "LagBoundReachedError", "LimitExceededError", "Lock",
+    "LockTimeoutError", "MembershipRefusedError", "NoQuorumError", "NodeNotFoundError",
+    "NodeStoppingError", "NotFoundError", "NotLeaderError", "NotReadyError", "OutcomeUnknownError",
+    "OverloadedError", "PermissionDeniedError", "Put", "RequestCancelledError",
+    "ResourceExhaustedError", "Retry", "RoleExistsError", "RoleNotFoundError", "Savepoint",
+    "SessionExpiredError", "ShardBusyError", "ShardNotFoundError", "Status", "TimestampTooOldError",
+    "Tls", "Transaction", "TxnAbortedError", "TxnConflictError", "TxnNotFoundError",
+    "UnauthenticatedError", "UnavailableError", "UnimplementedError", "UnreachableError",
+    "UserExistsError", "UserNotFoundError", "ValueTooLargeError", "VersionMismatchError",
+    "WrongClusterError", "WrongShardError",
 ]
 
 __path__ = _SearchPath(__path__, __name__)  # type: ignore[assignment]

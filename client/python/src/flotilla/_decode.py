@@ -29,7 +29,7 @@ _BY_CODE: dict[int, type[errors.FlotillaError]] = {
 # Statuses that gRPC or a proxy made up. With any other code, the connection broke.
 _WITHOUT_REASON: dict[int, type[errors.FlotillaError]] = {
     4: errors.DeadlineExceededError, 7: errors.PermissionDeniedError, 8: errors.OverloadedError,
-    12: errors.UnimplementedError, 16: errors.PermissionDeniedError}
+    12: errors.UnimplementedError, 16: errors.UnauthenticatedError}
 
 
 def server_error(status: Message) -> errors.FlotillaError | None:

@@ -77,7 +77,9 @@ class FailedPreconditionError(FlotillaError):
 
 
 class PermissionDeniedError(FlotillaError):
-    """The cluster refuses the caller."""
+    """The cluster refuses the caller. As a reason: the user's roles do not allow the request."""
+
+    reason = "PERMISSION_DENIED"
 
 
 # One class for each reason.
@@ -354,6 +356,42 @@ class DestinationUnavailableError(FailedPreconditionError):
     """The backup location cannot be reached, or refuses access."""
 
     reason = "DESTINATION_UNAVAILABLE"
+
+
+class UnauthenticatedError(PermissionDeniedError):
+    """The request has no credentials, or they are wrong or have expired."""
+
+    reason = "UNAUTHENTICATED"
+
+
+class LimitExceededError(ResourceExhaustedError):
+    """The user or the client's address has reached one of its limits."""
+
+    reason = "LIMIT_EXCEEDED"
+
+
+class UserNotFoundError(NotFoundError):
+    """No user has this name."""
+
+    reason = "USER_NOT_FOUND"
+
+
+class UserExistsError(FailedPreconditionError):
+    """A user with this name already exists."""
+
+    reason = "USER_EXISTS"
+
+
+class RoleNotFoundError(NotFoundError):
+    """No role has this name."""
+
+    reason = "ROLE_NOT_FOUND"
+
+
+class RoleExistsError(FailedPreconditionError):
+    """A role with this name already exists."""
+
+    reason = "ROLE_EXISTS"
 
 
 class RequestCancelledError(FlotillaError):
