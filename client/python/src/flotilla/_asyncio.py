@@ -17,7 +17,8 @@ from . import _operations as operations
 from ._base import BaseClient, BaseTransaction
 from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
-from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
+from ._transport import (CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Metadata, Op, Pages,
+                         Stream)
 from ._types import Duration, Isolation
 
 if TYPE_CHECKING:
@@ -177,14 +178,15 @@ class _Channel:
         self._tasks = tasks
         self._calls: weakref.WeakSet[_Call] = weakref.WeakSet()
 
-    def call(self, method: str, request: bytes, timeout: float) -> Call:
-        call = _Call(self._tasks,
-                     lambda: self._channel.unary_unary(method)(request, timeout=timeout))
+    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
+        call = _Call(self._tasks, lambda: self._channel.unary_unary(method)(
+            request, timeout=timeout, metadata=metadata))
         self._calls.add(call)
         return call
 
-    def stream(self, method: str, timeout: float) -> Stream:
-        stream = _Stream(self._tasks, lambda: self._channel.stream_stream(method)(timeout=timeout))
+    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
+        stream = _Stream(self._tasks, lambda: self._channel.stream_stream(method)(
+            timeout=timeout, metadata=metadata))
         self._calls.add(stream)
         return stream
 

@@ -7,6 +7,7 @@ from typing import Generic, TypeVar
 
 from . import _encode as encode
 from ._core import Core
+from ._login import Password
 from ._sessions import decode_token, encode_token
 from ._tls import Tls
 from ._transaction import LIFETIME_MAX, TransactionState, begin_fields
@@ -39,7 +40,8 @@ TransactionT = TypeVar("TransactionT", bound=BaseTransaction)
 class BaseClient(Generic[TransactionT]):
     def __init__(self, endpoints: str | Iterable[str] = "127.0.0.1:7101", *,
                  keyspace: str = "default", timeout: Duration = 10,
-                 stall_timeout: Duration = 1, tls: Tls | None = None) -> None:
+                 stall_timeout: Duration = 1, tls: Tls | None = None,
+                 user: str | None = None, password: str | bytes | None = None) -> None:
         """Creates a client. It connects on first use.
 
         Args:
@@ -49,11 +51,14 @@ class BaseClient(Generic[TransactionT]):
             stall_timeout: A node that is silent for this long is probed, and is abandoned if it
                 stays silent as long again. Connecting may take twice this time.
             tls: The certificates for TLS. Without them, connections are plaintext.
+            user: The user to log in as. It takes precedence over a certificate in `tls`.
+            password: That user's password. It needs `tls`.
         """
         if tls is not None and not isinstance(tls, Tls):
             raise TypeError("tls must be a flotilla.Tls, such as flotilla.Tls('ca.crt')")
         self._tls = tls
-        self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout)
+        self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout,
+                           Password.of(user, password, tls=tls is not None))
 
     def _connect(self, address: str) -> Channel:
         raise NotImplementedError

@@ -18,7 +18,8 @@ from . import _operations as operations
 from ._base import BaseClient, BaseTransaction
 from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
-from ._transport import CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Op, Pages, Stream
+from ._transport import (CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Metadata, Op, Pages,
+                         Stream)
 from ._types import Duration, Isolation
 
 if TYPE_CHECKING:
@@ -86,11 +87,13 @@ class _Channel:
         self._channel = (grpc.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
                          grpc.secure_channel(address, tls.credentials(), CHANNEL_OPTIONS))
 
-    def call(self, method: str, request: bytes, timeout: float) -> Call:
-        return _Call(lambda: self._channel.unary_unary(method).future(request, timeout=timeout))
+    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
+        return _Call(lambda: self._channel.unary_unary(method).future(
+            request, timeout=timeout, metadata=metadata))
 
-    def stream(self, method: str, timeout: float) -> Stream:
-        return _Stream(lambda source: self._channel.stream_stream(method)(source, timeout=timeout))
+    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
+        return _Stream(lambda source: self._channel.stream_stream(method)(
+            source, timeout=timeout, metadata=metadata))
 
     def close(self) -> None:
         self._channel.close()

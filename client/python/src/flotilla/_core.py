@@ -1,4 +1,4 @@
-"""Carries out requests: connecting, stall detection, failover and exactly-once retries."""
+"""Carries out requests: connecting, logging in, stall detection, failover and safe retries."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ from . import _decode as decode
 from . import _encode as encode
 from . import errors
 from ._endpoints import Connection, Endpoints, parse_endpoints
+from ._login import Login, Password
 from ._proto import Fields, Message, message_class
 from ._retry import Effect, RequestAttempts, leaves_in_doubt
 from ._sessions import RequestId, Sessions, encode_token
-from ._transport import Call, Channel, Ended, Op, Wait
+from ._transport import Call, Channel, Ended, Metadata, Op, Wait
 from ._types import Consistency, Duration
 
 T = TypeVar("T")
@@ -26,18 +27,28 @@ T = TypeVar("T")
 PIPELINE = "/flotilla.v1.KV/Pipeline"
 TRANSACT = "/flotilla.v1.Transactions/Transact"
 _GET_TIMESTAMP = "/flotilla.v1.Directory/GetTimestamp"
+_LOGIN = "/flotilla.v1.Auth/Login"
+_GET_AUTH_STATUS = "/flotilla.v1.Auth/GetAuthStatus"
 
 TIMEOUT_MAX = 30 * 86_400
 # A large request gets time to cross a network this slow before it counts as stalled.
 _BYTES_PER_SECOND = 8 << 20
+# How often a request checks whether another request's login has finished.
+_LOGIN_POLL = 0.01
+# These errors are about the caller, and say nothing against the node.
+_DENIALS = ("UNAUTHENTICATED", "PERMISSION_DENIED", "LIMIT_EXCEEDED")
 
 
 class NoResponse(Exception):
-    """An attempt failed without a word from the server. It never reaches the application."""
+    """An attempt failed without a response to its request. It never reaches the application."""
 
     def __init__(self, error: errors.FlotillaError, *, sent: bool = True) -> None:
         self.error = error
         self.sent = sent
+
+
+class _ProbeDenied(NoResponse):
+    """The node refused a probe because of the caller's credentials, rights or limits."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +65,7 @@ class _Process:
 
     endpoints: Endpoints
     sessions: Sessions
+    login: Login | None
 
 
 def closed_error() -> errors.FlotillaError:
@@ -72,23 +84,27 @@ class Core:
 
     def __init__(self, endpoints: str | Iterable[str], connect: Callable[[str], Channel],
                  admit: Callable[[], Call | None], keyspace: str, timeout: Duration,
-                 stall_timeout: Duration) -> None:
+                 stall_timeout: Duration, password: Password | None) -> None:
         self.addresses = parse_endpoints(endpoints)
         self.keyspace = encode.text("keyspace", keyspace)
         self.timeout = encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
         self.stall_timeout = encode.seconds("stall_timeout", stall_timeout, high=TIMEOUT_MAX)
         self._connect = connect
         self._admit = admit
+        self._password = password
         self._closed = False
         # By process id. A child keeps its parent's entry, whose channels it must not even close.
-        self._processes = {os.getpid(): _Process(Endpoints(self.addresses, connect), Sessions())}
+        self._processes = {os.getpid(): self._new_process(0)}
+
+    def _new_process(self, seen: int) -> _Process:
+        return _Process(Endpoints(self.addresses, self._connect), Sessions(seen),
+                        Login(self._password) if self._password else None)
 
     def _process(self) -> _Process:
         pid = os.getpid()
         if pid not in self._processes:
             seen = max(process.sessions.seen for process in list(self._processes.values()))
-            self._processes.setdefault(
-                pid, _Process(Endpoints(self.addresses, self._connect), Sessions(seen)))
+            self._processes.setdefault(pid, self._new_process(seen))
         return self._processes[pid]
 
     @property
@@ -98,6 +114,12 @@ class Core:
     @property
     def sessions(self) -> Sessions:
         return self._process().sessions
+
+    @property
+    def metadata(self) -> Metadata:
+        """The headers of a new call, with the latest token."""
+        login = self._process().login
+        return login.metadata if login else ()
 
     def close(self) -> None:
         self._closed = True
@@ -191,6 +213,49 @@ class Core:
         self.observe(response.timestamp)
         return response
 
+    # Logins.
+
+    def _authenticate(self, login: Login, deadline: float) -> Op[None]:
+        """Returns when there is a token to use. Requests do not wait for another's renewal."""
+        while not login.claim():
+            if login.valid():
+                return
+            if time.monotonic() >= deadline:
+                raise errors.DeadlineExceededError("the client was still logging in")
+            yield Wait(_LOGIN_POLL)
+        try:
+            if login.valid():
+                # A renewal that fails must leave time for the request.
+                now = time.monotonic()
+                deadline = now + min((deadline - now) / 2, 2 * self.stall_timeout)
+            yield from self._attempts(lambda attempt: self._log_in(attempt, login), Effect.NONE,
+                                      deadline, anonymous=True)
+        except errors.FlotillaError:
+            if not login.valid():
+                raise
+            login.postpone()
+        finally:
+            login.release()
+
+    def _log_in(self, attempt: Attempt, login: Login) -> Op[None]:
+        connection, deadline = attempt.connection, attempt.deadline
+        patience = attempt.stall_timeout or self.stall_timeout
+        sent_at = time.monotonic()
+        call = connection.channel.call(_LOGIN, login.password.request(),
+                                       max(deadline - sent_at, 0.001), ())
+        try:
+            # Hashing is slow on a busy node. The usual probes would need a token.
+            while (event := (yield Wait(min(patience, deadline - time.monotonic()), call))) is None:
+                if (yield from self._probe(connection, _GET_AUTH_STATUS, patience,
+                                           deadline)) is None:
+                    raise self._stalled(connection)
+        finally:
+            call.cancel()
+        if isinstance(event, Ended):
+            failure = self._ended(connection, event)
+            raise failure if isinstance(failure, NoResponse) else login.failed(failure)
+        login.accepted(parse("LoginResponse", event), sent_at)
+
     # Attempts.
 
     def retry(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
@@ -205,20 +270,30 @@ class Core:
             if admission:
                 admission.cancel()
 
-    def _attempts(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
+    def _attempts(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float,
+                  anonymous: bool = False) -> Op[T]:
         attempts = RequestAttempts(effect)
         # Doubling the stall timeout for each endpoint lets a slow network succeed in the end.
         silences: collections.Counter[str] = collections.Counter()
         repeatable = effect is not Effect.UNREPEATABLE
         endpoints = self.endpoints
+        login = None if anonymous else self._process().login
+        may_log_in_again = True
         while True:
+            if login is not None and not self._closed:
+                try:
+                    yield from self._authenticate(login, deadline)
+                except errors.FlotillaError as refusal:
+                    raise attempts.final(refusal)
+            metadata = self.metadata
             connection = None if self._closed else endpoints.acquire()
             if connection is None:
                 raise attempts.final(closed_error())
             patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
             attempt = Attempt(connection, deadline, patience if repeatable else None)
             try:
-                yield from self._greet(attempt, 2 * patience)
+                if not anonymous:
+                    yield from self._greet(attempt, 2 * patience)
                 return (yield from send(attempt))
             except NoResponse as failure:
                 error, in_doubt = failure.error, failure.sent
@@ -229,15 +304,20 @@ class Core:
                     endpoints.avoid(connection)
             finally:
                 endpoints.release(connection)
-            remaining = deadline - time.monotonic()
-            yield Wait(attempts.failed(error, in_doubt=in_doubt, remaining=remaining))
+            new_token = False
+            if login is not None and isinstance(error, errors.UnauthenticatedError):
+                login.rejected(metadata)
+                new_token, may_log_in_again = may_log_in_again, False
+            yield Wait(attempts.failed(error, in_doubt=in_doubt, new_token=new_token,
+                                       remaining=deadline - time.monotonic()))
 
     def _greet(self, attempt: Attempt, timeout: float) -> Op[None]:
         """Checks a new or suspect connection, so that no write is put in doubt by a dead node."""
         connection = attempt.connection
         # A request that cannot be resent deserves more recent evidence.
         max_age = self.stall_timeout if attempt.stall_timeout is None else 60
-        if connection.silent_since is not None or time.monotonic() - connection.heard_at > max_age:
+        if connection.silent_since is not None or connection.denied \
+                or time.monotonic() - connection.heard_at > max_age:
             try:
                 yield from self._check_alive(connection, timeout, attempt.deadline)
             except NoResponse as failure:
@@ -251,7 +331,8 @@ class Core:
     def _probe(self, connection: Connection, method: str, timeout: float,
                deadline: float) -> Op[bytes | None]:
         """Sends an empty request. Returns the response, or None after `timeout`."""
-        call = connection.channel.call(method, b"", max(deadline - time.monotonic(), 0.001))
+        call = connection.channel.call(method, b"", max(deadline - time.monotonic(), 0.001),
+                                       self.metadata)
         try:
             while True:
                 started = time.monotonic()
@@ -264,7 +345,10 @@ class Core:
             call.cancel()
         if isinstance(event, Ended):
             failure = self._ended(connection, event)
-            raise failure if isinstance(failure, NoResponse) else self._refused(connection, failure)
+            if isinstance(failure, NoResponse):
+                raise failure
+            raise (_ProbeDenied(failure) if failure.reason in _DENIALS
+                   else self._refused(connection, failure))
         if event is None and now >= deadline:
             raise self._timed_out(connection)
         return event
@@ -298,7 +382,13 @@ class Core:
         that the server can still report what became of a request that ran out of time.
         """
         batch.requests[0].timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
-        payload = yield from self._call(attempt, method, batch.SerializeToString())
+        try:
+            payload = yield from self._call(attempt, method, batch.SerializeToString())
+        except errors.UnauthenticatedError as error:
+            # A node also ends an open stream this way, whatever is in flight on it. The next
+            # attempt begins with a greeting, whose refusal leaves nothing in doubt.
+            attempt.connection.denied = True
+            raise NoResponse(error) from None
         responses = parse(f"{method.rpartition('/')[2]}Response", payload).responses
         if len(responses) != 1:
             raise errors.InternalError(f"the server sent {len(responses)} responses to one request")
@@ -306,7 +396,7 @@ class Core:
 
     def _call(self, attempt: Attempt, method: str, payload: bytes) -> Op[bytes]:
         call = attempt.connection.channel.call(
-            method, payload, max(attempt.deadline - time.monotonic(), 0.001))
+            method, payload, max(attempt.deadline - time.monotonic(), 0.001), self.metadata)
         try:
             return (yield from self.receive(attempt, call, len(payload)))
         finally:
@@ -327,6 +417,8 @@ class Core:
                     yield from self._check_alive(connection, patience, deadline)
                     if len(self.addresses) > 1:
                         yield from self._check_quorum(connection, patience, deadline)
+                except _ProbeDenied:
+                    pass  # The node is alive, and the call has been admitted or will be refused.
                 except NoResponse:
                     event = yield Wait(0, call)
                     if event is None:

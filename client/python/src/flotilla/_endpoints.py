@@ -46,6 +46,7 @@ class Connection:
         self.heard_at = -math.inf  # When the last response arrived.
         self.served_at = -math.inf  # When the last one arrived that was more than a greeting.
         self.silent_since: float | None = None  # The first timeout since `heard_at`.
+        self.denied = False  # Whether the node has refused the credentials since `heard_at`.
         self.users = 0  # Guarded by the lock of Endpoints.
 
     def heard(self, *, served: bool) -> None:
@@ -53,6 +54,7 @@ class Connection:
         if served:
             self.served_at = self.heard_at
         self.silent_since = None
+        self.denied = False
 
     def close(self) -> None:
         self.channel.close()

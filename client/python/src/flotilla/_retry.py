@@ -90,10 +90,12 @@ class RequestAttempts:
         self._attempts = Attempts()
         self.in_doubt = False
 
-    def failed(self, error: FlotillaError, *, in_doubt: bool, remaining: float) -> float:
+    def failed(self, error: FlotillaError, *, in_doubt: bool, remaining: float,
+               new_token: bool = False) -> float:
         """Returns the pause before the next attempt, or raises the request's final error.
 
-        `in_doubt` says that the server may have executed this attempt.
+        `in_doubt` says that the server may have executed this attempt. `new_token` says that the
+        error is about a token, and that the next attempt will have another.
         """
         if self._effect is not Effect.NONE and in_doubt:
             self.in_doubt = True
@@ -102,7 +104,7 @@ class RequestAttempts:
                 and not isinstance(error, errors.UnreachableError):
             # A hurried attempt after the server's deadline would put a clear failure in doubt.
             remaining -= SERVER_MARGIN
-        pause = self._attempts.pause(remaining) if self._may_repeat(error) else None
+        pause = self._attempts.pause(remaining) if self._may_repeat(error, new_token) else None
         if pause is None:
             raise self.final(cause)
         return pause
@@ -113,7 +115,7 @@ class RequestAttempts:
             return outcome_unknown(cause)
         return cause
 
-    def _may_repeat(self, error: FlotillaError) -> bool:
+    def _may_repeat(self, error: FlotillaError, new_token: bool) -> bool:
         if self.in_doubt and self._effect is Effect.UNREPEATABLE:
             return False
         if isinstance(error, errors.SessionExpiredError):
@@ -124,4 +126,4 @@ class RequestAttempts:
             return self.in_doubt
         if error.retry is Retry.RESTART_TXN:
             return False
-        return error.retry is not Retry.NEVER
+        return new_token or error.retry is not Retry.NEVER

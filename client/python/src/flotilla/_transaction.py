@@ -229,7 +229,7 @@ class TransactionState:
         remaining = max(self._expires_at - time.monotonic(), 0.001)
         self._core.endpoints.retain(attempt.connection)
         # The stream's own timeout frees it if the application abandons the transaction.
-        stream = attempt.connection.channel.stream(TRANSACT, remaining + 1)
+        stream = attempt.connection.channel.stream(TRANSACT, remaining + 1, self._core.metadata)
         self._link = (attempt.connection, stream)
         begin = {**self._begin, "timeout": encode.duration("timeout", remaining)}
         try:

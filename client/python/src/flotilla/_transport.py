@@ -13,6 +13,9 @@ from typing import Any, Generic, Protocol, TypeVar, Union
 
 T = TypeVar("T")
 
+# The headers of a call.
+Metadata = tuple[tuple[str, str], ...]
+
 CHANNEL_OPTIONS = (
     ("grpc.max_send_message_length", -1),
     ("grpc.max_receive_message_length", -1),
@@ -61,10 +64,10 @@ class Stream(Call, Protocol):
 class Channel(Protocol):
     """A connection to one node. No method blocks or raises; failures arrive as Ended."""
 
-    def call(self, method: str, request: bytes, timeout: float) -> Call:
+    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
         """Starts a call with one request message and one response message."""
 
-    def stream(self, method: str, timeout: float) -> Stream:
+    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
         """Starts a bidirectional stream."""
 
     def close(self) -> None:
