@@ -94,9 +94,9 @@ FLOTILLA_REASON(kDestinationFull, "DESTINATION_FULL", kResourceExhausted, kNever
                 "the backup location has no free space")
 FLOTILLA_REASON(kDestinationUnavailable, "DESTINATION_UNAVAILABLE", kFailedPrecondition, kNever, 5,
                 "the backup location cannot be reached, or refuses access")
-FLOTILLA_REASON(kUnauthenticated, "UNAUTHENTICATED", kUnauthenticated, kNever, 9,
+FLOTILLA_REASON(kUnauthenticated, "UNAUTHENTICATED", kUnauthenticated, kNever, 8,
                 "the request has no credentials, or they are wrong or have expired")
-FLOTILLA_REASON(kPermissionDenied, "PERMISSION_DENIED", kPermissionDenied, kNever, 9,
+FLOTILLA_REASON(kPermissionDenied, "PERMISSION_DENIED", kPermissionDenied, kNever, 8,
                 "the user's roles do not allow the request")
 FLOTILLA_REASON(kLimitExceeded, "LIMIT_EXCEEDED", kResourceExhausted, kSafe, 6,
                 "the user or address has reached one of its limits; the request had no effect")

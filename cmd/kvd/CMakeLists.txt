@@ -1,18 +1,25 @@
 # The API without gRPC, which the simulator links too.
 file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
-  metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
+  auth/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
 flotilla_library(flotilla_kvd_api
   SOURCES ${api_sources}
-  DEPS flotilla_shard flotilla_proto)
+  DEPS flotilla_shard flotilla_proto OpenSSL::Crypto)
+find_package(nlohmann_json 3.9 REQUIRED)
+target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)
+# Keeps the JSON library, which is slow to compile, out of the unity sources.
+set_source_files_properties(auth/audit_log.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
+# libmicrohttpd hands out client certificates only through the TLS library that it uses.
+find_library(FLOTILLA_GNUTLS gnutls REQUIRED)
 
 flotilla_sources(sources FOLDERS * v1/* EXCEPT ${api_sources} allocator.cc main.cc)
 flotilla_library(flotilla_kvd_lib
   SOURCES ${sources}
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
-    flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD})
+    flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}
+    ${FLOTILLA_GNUTLS})
 
 target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")
 

@@ -21,6 +21,8 @@
 #include "cmd/kvd/host/process_log.h"
 #include "cmd/kvd/metrics/metrics.h"
 #include "cmd/kvd/net/ports.h"
+#include "cmd/kvd/security.h"
+#include "cmd/kvd/v1/grpc/auth_service.h"
 #include "cmd/kvd/v1/grpc/backup_service.h"
 #include "cmd/kvd/v1/grpc/cluster_service.h"
 #include "cmd/kvd/v1/grpc/directory_service.h"
@@ -122,6 +124,7 @@ struct Server::Parts {
   std::unique_ptr<ServerTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
+  std::unique_ptr<Security> security;
   RequestMetrics metrics;
   LastingCounts lasting;
   std::unique_ptr<v1::KV::CallbackService> kv;
@@ -130,6 +133,7 @@ struct Server::Parts {
   std::unique_ptr<DirectoryService> directory;
   std::unique_ptr<BackupService> backups;
   std::unique_ptr<VerifyService> verify;
+  std::unique_ptr<v1::Auth::CallbackService> auth;
   std::unique_ptr<Ports> ports;
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
@@ -139,6 +143,7 @@ struct Server::Parts {
   Status Listen(const std::string& version);
   Status StartHttp();
   void WatchHealth();
+  bool Ready() const { return node->Ready() && security->control().ready(); }
 };
 
 Server::Server(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -189,9 +194,22 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   std::unique_ptr<Server> server(new Server(std::move(parts)));
   Parts& all = *server->parts_;
   ASSIGN_OR_RETURN(all.node, Node::Open(options, world));
+  all.security = std::make_unique<Security>(config, Security::World{.executor = world.executor,
+                                                                    .clock = world.clock,
+                                                                    .node = all.node.get(),
+                                                                    .tls = all.tls.get(),
+                                                                    .log = all.log_queue});
+  RETURN_IF_ERROR(all.security->OpenAuditLog());
+  if (all.security->control().policy()->enabled() &&
+      (!all.tls || config.tls.mode != TlsMode::kRequire)) {
+    all.logger->error(
+        "authentication is on, but this node accepts plaintext, over which anybody can act as a "
+        "node: restart it with --tls-dir and without --tls-mode");
+  }
   RETURN_IF_ERROR(all.Listen(version));
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
+  all.security->control().Start();
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   return server;
@@ -207,36 +225,43 @@ StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
         "see --tls-dir and --tls-mode",
         config.listen);
   }
-  raft::PeerSecurity security;
-  if (!certificates) return security;
+  raft::PeerSecurity peers;
+  if (!certificates) return peers;
   ASSIGN_OR_RETURN(tls, ServerTls::Start({config.tls.node_name, config.advertise}, certificates,
                                          &clock, logger));
-  security.admit = std::bind_front(&ServerTls::AdmitPeer, tls.get());
+  peers.admit = [this](const grpc::CallbackServerContext& context) {
+    return security->AdmitPeer(context);
+  };
   if (config.tls.mode != TlsMode::kAllow) {
-    security.credentials = std::bind_front(&Tls::CredentialsFor, certificates);
+    peers.credentials = std::bind_front(&Tls::CredentialsFor, certificates);
   }
-  return security;
+  return peers;
 }
 
 Status Server::Parts::Listen(const std::string& version) {
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
-  kv = MakeKvService(options, &node->gateway(), &clock, &metrics);
+  const CallGate gate = security->gate();
+  kv = MakeKvService(options, &node->gateway(), &clock, &metrics, gate);
   transactions = std::make_unique<TransactionsService>(
       TransactSession::Options{.default_timeout = config.request_timeout,
                                .requests_max = config.requests_max},
-      node.get(), executor.get(), &clock, &metrics, SeedFromSystem());
+      node.get(), executor.get(), &clock, &metrics, SeedFromSystem(), gate);
   cluster = std::make_unique<ClusterService>(
       ClusterService::Options{.version = version,
                               .http_address = config.http_listen,
                               .default_timeout = config.request_timeout},
-      node.get(), &clock);
+      node.get(), &clock, gate);
   directory = std::make_unique<DirectoryService>(
       DirectoryService::Options{.default_timeout = config.request_timeout}, node.get(),
-      executor.get(), &clock);
-  backups = std::make_unique<BackupService>(&node->backups(), executor.get());
-  verify = std::make_unique<VerifyService>(&node->verification());
+      executor.get(), &clock, gate);
+  backups = std::make_unique<BackupService>(&node->backups(), executor.get(), gate);
+  verify = std::make_unique<VerifyService>(&node->verification(), gate);
+  auth = MakeAuthService({.default_timeout = config.request_timeout,
+                          .tls_required = tls && config.tls.mode == TlsMode::kRequire,
+                          .node_name = config.tls.node_name},
+                         node.get(), &security->control(), &security->passwords(), gate);
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
@@ -251,6 +276,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(directory.get());
   builder.RegisterService(backups.get());
   builder.RegisterService(verify.get());
+  builder.RegisterService(auth.get());
   builder.RegisterService(transport->service());
   Status plaintext;
   if (tls && config.tls.mode == TlsMode::kRequire) {
@@ -259,8 +285,11 @@ Status Server::Parts::Listen(const std::string& version) {
   }
   ports = std::make_unique<Ports>(
       Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
-      Ports::World{
-          .executor = executor.get(), .clock = &clock, .tls = tls.get(), .logger = logger});
+      Ports::World{.executor = executor.get(),
+                   .clock = &clock,
+                   .tls = tls.get(),
+                   .logger = logger,
+                   .on_connection = std::bind_front(&Security::OnConnection, security.get())});
   RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
@@ -270,13 +299,15 @@ Status Server::Parts::Listen(const std::string& version) {
       std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
                                v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
                                v1::Backups::service_full_name(),
-                               v1::Verification::service_full_name()});
+                               v1::Verification::service_full_name(),
+                               v1::Auth::service_full_name()});
   ports->AcceptGrpc();
   return absl::OkStatus();
 }
 
 Status Server::Parts::StartHttp() {
   HttpServer::Pages pages;
+  pages.admit = std::bind_front(&Security::AdmitHttp, security.get());
   pages.healthz = [this] {
     const bool slow = node->state() == NodeState::kSlowDisk;
     return HttpServer::Page{.code = slow ? 503 : 200, .body = slow ? kSlowDiskPage : "ok\n"};
@@ -284,13 +315,15 @@ Status Server::Parts::StartHttp() {
   pages.readyz = [this] {
     const NodeHealth report = node->Health();
     HttpServer::Page page{.code = 503, .body = "a replica on this node cannot serve\n"};
-    if (!node->Ready()) {
+    if (!Ready()) {
       page.body = node->state() == NodeState::kSlowDisk
                       ? kSlowDiskPage
                       : "not a member of a cluster, or the directory has no leader\n";
     } else if (report.replicas_work) {
       page = {.code = 200, .body = "ready\n"};
     }
+    // The page is public.
+    if (security->control().policy()->enabled()) return page;
     for (const Problem& problem : report.problems)
       page.body += "problem: " + problem.message + "\n";
     return page;
@@ -317,7 +350,7 @@ Status Server::Parts::StartHttp() {
 
 // gRPC's health service follows readiness.
 void Server::Parts::WatchHealth() {
-  health_reporter->Report(node->Ready());
+  health_reporter->Report(Ready());
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 
@@ -335,10 +368,13 @@ Server::Phase Server::phase() const {
     case NodeState::kStopping:
       break;
   }
-  return parts_->node->Ready() ? Phase::kServing : Phase::kNoLeader;
+  return parts_->Ready() ? Phase::kServing : Phase::kNoLeader;
 }
 
 void Server::ReopenLog() {
+  if (const Status opened = parts_->security->OpenAuditLog(); !opened.ok()) {
+    parts_->logger->error("{}; the audit log continues in the old file", MessageOf(opened));
+  }
   if (parts_->config.log_file.empty()) return;
   const Status opened = parts_->log_queue->OpenFile(parts_->config.log_file);
   if (!opened.ok()) {
@@ -354,6 +390,7 @@ void Server::Stop() {
   if (std::exchange(parts.stopped, true)) return;
   if (parts.grpc) {
     parts.health_reporter->Stop();
+    parts.security->passwords().Stop();
     std::promise<void> done;
     parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
     done.get_future().wait();
@@ -372,7 +409,9 @@ void Server::Stop() {
   parts.directory = nullptr;
   parts.backups = nullptr;
   parts.verify = nullptr;
+  parts.auth = nullptr;
   parts.node = nullptr;
+  parts.security = nullptr;
   parts.transport = nullptr;
   parts.health = nullptr;
   parts.logger->info("stopped");

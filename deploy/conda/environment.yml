@@ -25,6 +25,7 @@ dependencies:
   - libcurl
   - libedit
   - libmicrohttpd
+  - gnutls
   - nlohmann_json
   - openssl
   - prometheus-cpp

@@ -73,6 +73,10 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   manifest_.set_timestamp(timestamp_.value());
   manifest_.set_selective(!world_.request->keyspaces.empty());
   unsaved_ = manifest_;
+  if (image->access() != nullptr && !manifest_.selective()) {
+    *manifest_.mutable_access() = *image->access();
+    manifest_.mutable_access()->clear_token_key();
+  }
   const std::uint64_t rate = world_.request->bytes_per_second;
   for (const auto& [id, keyspace] : image->keyspaces()) {
     if (!IsBackedUp(keyspace, world_.request->keyspaces)) continue;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "shard/backup/restore_users.h"
 #include "shard/directory/job_edits.h"
 
 namespace flotilla {
@@ -98,6 +99,10 @@ Task<Status> BackupHost::RunBackup(OperationPtr operation, BackupRequest request
 }
 
 Task<Status> BackupHost::RunRestore(OperationPtr operation, RestoreRequest request) {
+  if (request.users) {
+    const Status status = co_await RestoreUsers(&cluster_, operation.get(), std::move(request));
+    co_return status;
+  }
   for (;; request.resume_job = JobId()) {
     RestoreDriver driver({.cluster = &cluster_,
                           .create_keyspace = world_.create_keyspace,

@@ -196,6 +196,7 @@ class Loader {
     if (file_unread_) return config;
     Check(config);
     CheckTls(config);
+    CheckAccess(config);
     if (dev_) {
       CheckDev(config);
     } else {
@@ -271,6 +272,18 @@ class Loader {
         fmt::format("{}: `{}` means all interfaces, and this node advertises {}: set "
                     "--advertise if clients and other nodes reach it by another name",
                     Where("listen"), listen.text, config.advertise));
+  }
+
+  void CheckAccess(const Config& config) {
+    const AccessConfig& access = config.access;
+    Require(access.token_lifetime >= std::chrono::seconds(1) &&
+                access.token_lifetime <= std::chrono::days(30),
+            {"token-lifetime"}, "must be between 1s and 30 days");
+    Require(
+        access.staleness == Duration::zero() || access.staleness >= std::chrono::milliseconds(500),
+        {"auth-staleness"}, "must be 0 or at least 500ms");
+    Require(access.audit_log.empty() || access.audit_log != config.log_file, {"audit-log"},
+            "must differ from --log-file");
   }
 
   void CheckTls(const Config& config) {

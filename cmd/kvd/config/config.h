@@ -66,6 +66,16 @@ struct TlsConfig {
   bool enabled() const { return !(dir.empty() && ca.empty() && cert.empty() && key.empty()); }
 };
 
+struct AccessConfig {
+  std::string audit_log;
+  Duration token_lifetime{};
+  Duration staleness{};
+  std::uint32_t requests_per_second = 0;
+  std::uint32_t streams = 0;
+  std::uint32_t transactions = 0;
+  std::uint32_t unauthenticated_connections = 0;
+};
+
 struct Config {
   // --dev was given: the node is a one-node cluster, and prints how to use it.
   bool dev = false;
@@ -82,6 +92,7 @@ struct Config {
   std::uint32_t weight = 100;
   PlacementConfig placement;
   TlsConfig tls;
+  AccessConfig access;
 
   std::string log_level;
   LogFormat log_format = LogFormat::kText;

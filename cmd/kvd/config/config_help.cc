@@ -48,7 +48,7 @@ void DescribeKvd(CLI::App& app) {
       "\n"
       "Signals:\n"
       "  SIGTERM, SIGINT  Transfer leadership to other nodes, flush and exit.\n"
-      "  SIGHUP           Reopen --log-file.\n"
+      "  SIGHUP           Reopen --log-file and --audit-log.\n"
       "\n"
       "Exit codes:\n"
       "  0  The node was stopped by a signal, or the configuration check passed.\n"

@@ -157,8 +157,7 @@ Status AssignFormat(Config& config, const std::string& text) {
 
 // Looks without making it: the file, or what there is of the directories above it, must be
 // writable.
-Status AssignLogFile(Config& config, const std::string& text) {
-  config.log_file = text;
+Status CheckLogPath(const std::string& text) {
   if (text.empty()) return absl::OkStatus();
   std::error_code ignored;
   std::filesystem::path there = text;
@@ -172,6 +171,14 @@ Status AssignLogFile(Config& config, const std::string& text) {
                fmt::format("`{}` is not a file that uid {} can write: choose another path, or make "
                            "the file and its directory writable by that user",
                            text, geteuid()));
+}
+
+template <class... Members>
+Assign LogPath(Members... path) {
+  return [path...](Config& config, const std::string& text) {
+    FieldOf(config, path...) = text;
+    return CheckLogPath(text);
+  };
 }
 
 Status AssignTlsMode(Config& config, const std::string& text) {
@@ -228,6 +235,36 @@ std::vector<ConfigOption> TlsTopic() {
   };
 }
 
+std::vector<ConfigOption> AccessTopic() {
+  return {
+      {"audit-log", "PATH", "",
+       "Append logins, denials and administrative changes to this file, as JSON lines. SIGHUP "
+       "reopens it. Without it, a node with TLS writes them to its log.",
+       LogPath(&Config::access, &AccessConfig::audit_log)},
+      {"token-lifetime", "DURATION", "1h",
+       "How long the token of a login is valid. From 1s to 30 days.",
+       Time(&Config::access, &AccessConfig::token_lifetime)},
+      {"auth-staleness", "DURATION", "1s",
+       "With authentication on, refuse reads and writes if the users and roles on this node may be "
+       "older than this. At least 500ms, or 0 for no bound.",
+       Time(&Config::access, &AccessConfig::staleness)},
+      {"user-requests-per-second", "N", "0",
+       "Maximum request rate of a user on this node, unless `kvctl user limit` sets another. 0 "
+       "means no limit.",
+       Number(&Config::access, &AccessConfig::requests_per_second)},
+      {"user-streams", "N", "1000",
+       "Maximum number of open streams of a user on this node. 0 means no limit.",
+       Number(&Config::access, &AccessConfig::streams)},
+      {"user-transactions", "N", "10000",
+       "Maximum number of open transactions of a user on this node. 0 means no limit.",
+       Number(&Config::access, &AccessConfig::transactions)},
+      {"unauthenticated-connections", "N", "1024",
+       "With authentication on, the maximum number of connections that have not shown credentials. "
+       "Beyond it, old ones are closed. 0 means no limit.",
+       Number(&Config::access, &AccessConfig::unauthenticated_connections)},
+  };
+}
+
 std::vector<ConfigOption> MembershipTopic() {
   return {
       {"join", "ADDRESS,...", "",
@@ -277,7 +314,8 @@ std::vector<ConfigOption> LoggingTopic() {
        "Lowest severity to log: trace, debug, info, warning, error, critical or off.", AssignLevel},
       {"log-format", "FORMAT", "text", "Format of log lines: text or json.", AssignFormat},
       {"log-file", "PATH", "",
-       "Append the log to this file instead of standard error. SIGHUP reopens it.", AssignLogFile},
+       "Append the log to this file instead of standard error. SIGHUP reopens it.",
+       LogPath(&Config::log_file)},
   };
 }
 
@@ -406,6 +444,7 @@ std::vector<ConfigOption> ConfigOptions() {
   add("Node", NodeTopic());
   add("Cluster membership", MembershipTopic());
   add("TLS", TlsTopic());
+  add("Users and audit", AccessTopic());
   add("Placement and sharding", PlacementTopic());
   add("Logging", LoggingTopic());
   add("Raft and timeouts", TimingTopic());

@@ -1,17 +1,21 @@
 #include "cmd/kvd/net/http_server.h"
 
 #include <fmt/format.h>
+#include <gnutls/gnutls.h>
 #include <microhttpd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <deque>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "base/mutex.h"
+#include "base/openssl_handles.h"
 #include "cmd/kvd/net/listening_sockets.h"
+#include "cmd/kvd/net/pending_connections.h"
 
 namespace flotilla {
 
@@ -42,31 +46,79 @@ constexpr unsigned kHttpIdleSeconds = 3;
 constexpr std::size_t kHttpsDaemonsMax = 4;
 constexpr char kHttpsVersions[] = "NORMAL:-VERS-ALL:+VERS-TLS1.3:+VERS-TLS1.2";
 
-HttpServer::Page PageFor(const HttpServer::Pages& pages, std::string_view method,
-                         std::string_view path) {
-  const auto* const page = path == "/healthz"   ? &pages.healthz
-                           : path == "/readyz"  ? &pages.readyz
-                           : path == "/metrics" ? &pages.metrics
-                                                : nullptr;
-  if (page == nullptr) {
-    return {.code = 404, .body = "not found; the pages are /healthz, /readyz and /metrics\n"};
+struct HttpRoute {
+  std::string_view path;
+  std::function<HttpServer::Page()> HttpServer::Pages::* page;
+  bool is_public = false;
+};
+constexpr HttpRoute kHttpRoutes[] = {{"/healthz", &HttpServer::Pages::healthz, true},
+                                     {"/readyz", &HttpServer::Pages::readyz, true},
+                                     {"/metrics", &HttpServer::Pages::metrics}};
+
+HttpServer::Request RequestOf(MHD_Connection* connection, std::string_view path) {
+  HttpServer::Request request{.path = path};
+  request.address = PeerAddressOf(
+      MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd);
+  const char* const header =
+      MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_AUTHORIZATION);
+  if (header != nullptr) request.authorization = header;
+  const auto* const tls = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+  request.tls = tls != nullptr && tls->tls_session != nullptr;
+  if (!request.tls) return request;
+  unsigned count = 0;
+  const gnutls_datum_t* const chain =
+      gnutls_certificate_get_peers(static_cast<gnutls_session_t>(tls->tls_session), &count);
+  for (unsigned i = 0; chain != nullptr && i < count; ++i) {
+    const unsigned char* der = chain[i].data;
+    const openssl::Certificate certificate(d2i_X509(nullptr, &der, chain[i].size));
+    if (!certificate) break;
+    request.chain += openssl::ToPem(*certificate);
+  }
+  return request;
+}
+
+unsigned HttpCodeOf(const Status& refusal) {
+  if (absl::IsUnauthenticated(refusal)) return MHD_HTTP_UNAUTHORIZED;
+  if (absl::IsPermissionDenied(refusal)) return MHD_HTTP_FORBIDDEN;
+  return absl::IsResourceExhausted(refusal) ? MHD_HTTP_TOO_MANY_REQUESTS
+                                            : MHD_HTTP_SERVICE_UNAVAILABLE;
+}
+
+HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connection,
+                         std::string_view method, std::string_view path) {
+  const auto* const route = std::ranges::find(kHttpRoutes, path, &HttpRoute::path);
+  if (route == std::end(kHttpRoutes)) {
+    std::string body = "not found; the pages are";
+    for (const HttpRoute& one : kHttpRoutes) body += fmt::format(" {}", one.path);
+    return {.code = 404, .body = body + "\n"};
   }
   if (method != "GET" && method != "HEAD") {
     return {.code = 405, .body = "method not allowed; use GET or HEAD\n"};
   }
-  return (*page)();
+  if (!route->is_public && pages.admit) {
+    const Status admitted = pages.admit(RequestOf(connection, route->path));
+    if (!admitted.ok()) {
+      return {.code = static_cast<int>(HttpCodeOf(admitted)),
+              .body = fmt::format("{}\n", MessageOf(admitted))};
+    }
+  }
+  return (pages.*route->page)();
 }
 
 // Responds as soon as the headers have arrived, and closes the connection.
 MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, const char* method,
                  const char* /*version*/, const char* /*body*/, std::size_t* /*body_bytes*/,
                  void** /*state*/) {
-  HttpServer::Page page = PageFor(*static_cast<const HttpServer::Pages*>(pages), method, path);
+  HttpServer::Page page =
+      PageFor(*static_cast<const HttpServer::Pages*>(pages), connection, method, path);
   MHD_Response* const response =
       MHD_create_response_from_buffer(page.body.size(), page.body.data(), MHD_RESPMEM_MUST_COPY);
   if (response == nullptr) return MHD_NO;
   MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, page.type.c_str());
   MHD_add_response_header(response, MHD_HTTP_HEADER_CONNECTION, "close");
+  if (page.code == MHD_HTTP_UNAUTHORIZED) {
+    MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"flotilla\"");
+  }
   const MHD_Result queued =
       MHD_queue_response(connection, static_cast<unsigned>(page.code), response);
   MHD_destroy_response(response);
@@ -130,7 +182,8 @@ Status HttpServer::UseCertificate(std::shared_ptr<const TlsMaterial> material) {
   Impl::Daemon daemon =
       StartHttpDaemon(MHD_USE_NO_LISTEN_SOCKET | MHD_USE_TLS, &impl_->pages,
                       MHD_OPTION_HTTPS_MEM_KEY, material->key.c_str(), MHD_OPTION_HTTPS_MEM_CERT,
-                      material->chain.c_str(), MHD_OPTION_HTTPS_PRIORITIES, kHttpsVersions);
+                      material->chain.c_str(), MHD_OPTION_HTTPS_MEM_TRUST,
+                      material->authorities.c_str(), MHD_OPTION_HTTPS_PRIORITIES, kHttpsVersions);
   if (!daemon) {
     return Error(Reason::kBadRequest, MHD_is_feature_supported(MHD_FEATURE_TLS) == MHD_YES
                                           ? "libmicrohttpd cannot use the TLS certificate"

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "base/certificates.h"
 #include "base/status.h"
@@ -17,10 +18,21 @@ class HttpServer {
     std::string type = "text/plain; charset=utf-8";
     std::string body;
   };
+  struct Request {
+    // It is one of the server's own literals.
+    std::string_view path;
+    std::string address = {};
+    bool tls = false;
+    // The client's certificates as PEM. They are not verified yet.
+    std::string chain = {};
+    std::string authorization = {};
+  };
   struct Pages {
     std::function<Page()> healthz;
     std::function<Page()> readyz;
     std::function<Page()> metrics;
+    // Decides about every page but the two probes. It may block.
+    std::function<Status(const Request&)> admit = nullptr;
   };
 
   // `address` is as for OpenListeningSockets(). The error names the address and the system's

@@ -39,6 +39,7 @@ void Ports::AcceptGrpc() {
 }
 
 void Ports::HandOverGrpc(int descriptor, bool tls) {
+  world_.on_connection(descriptor);
   const Status accepted = tls          ? encrypted_->Accept(descriptor)
                           : plaintext_ ? plaintext_->Accept(descriptor)
                                        : refuser_->Accept(descriptor);

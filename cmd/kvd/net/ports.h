@@ -7,6 +7,7 @@
 #include <grpcpp/server_builder.h>
 #include <spdlog/logger.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -35,6 +36,8 @@ class Ports {
     // Null without TLS.
     ServerTls* tls = nullptr;
     std::shared_ptr<spdlog::logger> logger;
+    // Sees each gRPC connection before the server takes over its descriptor. Any thread.
+    std::function<void(int descriptor)> on_connection = [](int) {};
   };
   Ports(Options options, World world);
   // Stop the executor first.

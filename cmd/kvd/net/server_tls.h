@@ -40,6 +40,8 @@ class ServerTls {
   std::shared_ptr<grpc::ServerCredentials> Credentials();
   // Refuses a call over TLS whose caller has no node certificate. It admits plaintext calls.
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context) const;
+  // The common name of a client's certificate, or nothing unless it is valid.
+  std::string CommonNameOfClient(const std::string& chain);
 
   // Reads the files again, and logs a change or a new error. Returns whether published() is new.
   bool Reload();

@@ -4,6 +4,8 @@
 #include <chrono>
 #include <string>
 
+#include "cmd/kvd/auth/secrets.h"
+
 namespace flotilla {
 namespace {
 
@@ -74,6 +76,8 @@ StatusOr<RestoreRequest> Decode(const v1::RestoreBackup& message) {
                         .timestamp = Timestamp(message.timestamp()),
                         .ignore_placement = message.ignore_placement(),
                         .lost = message.lost(),
+                        .users = message.users(),
+                        .new_token_key = message.users() ? auth::NewSecret() : "",
                         .resume_job = JobId(message.resume_job_id())};
 }
 

@@ -3,6 +3,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
 #include <string>
 
 #include "base/status.h"
@@ -67,7 +68,12 @@ Status DecodeRange(const Request& request, std::uint64_t rows, const ScanToken& 
                     : static_cast<std::uint32_t>(std::min<std::uint64_t>(rows, kv::kScanRowsMax));
   if (request.continuation_token().empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(std::string resume, DecodeScanToken(request.continuation_token(), whole));
-  (range.reverse ? range.end : range.start) = std::move(resume);
+  // Clients can forge tokens, and only the request's own bounds are authorized.
+  if (!range.reverse) {
+    range.start = std::max(range.start, resume);
+  } else if (!resume.empty() && (range.end.empty() || resume < range.end)) {
+    range.end = std::move(resume);
+  }
   range.paced = range.limit > kUnpacedRowsMax;
   return absl::OkStatus();
 }

@@ -20,7 +20,8 @@ class BackupStream final
     : public grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>,
       public std::enable_shared_from_this<BackupStream> {
  public:
-  BackupStream(Backups* backups, Strand* timers) : backups_(backups), timers_(timers) {}
+  BackupStream(Backups* backups, Strand* timers, Admission admission)
+      : backups_(backups), timers_(timers), admission_(std::move(admission)) {}
 
   void Begin() {
     self_ = shared_from_this();
@@ -35,10 +36,7 @@ class BackupStream final
       return;
     }
     if (!std::exchange(started_, true)) {
-      const Status begun = incoming_.has_restore()
-                               ? Start(Decode(incoming_.restore()), &Backups::Restore)
-                               : Start(Decode(incoming_.create()), &Backups::Create);
-      if (!begun.ok()) return End(begun);
+      if (const Status begun = StartRequested(); !begun.ok()) return End(begun);
     } else if (files_ && incoming_.has_file()) {
       files_->OnResponse(std::move(*incoming_.mutable_file()));
     }
@@ -60,9 +58,42 @@ class BackupStream final
     if (interrupt) interrupt();
   }
 
-  void OnDone() override { const std::shared_ptr<BackupStream> last = std::move(self_); }
+  void OnDone() override {
+    admission_.Close();
+    const std::shared_ptr<BackupStream> last = std::move(self_);
+  }
 
  private:
+  Status StartRequested() {
+    const bool restores = incoming_.has_restore();
+    // The first message may come long after the stream was admitted.
+    const auth::Permit permit = auth::PermitOf(admission_.caller);
+    if (!Satisfies(permit.rights(), restores ? Need::kAdmin : Need::kBackup)) {
+      return permit.Deny(restores ? "restore, which needs the role admin" : "take backups");
+    }
+    if (incoming_.restore().users() && admission_.caller != nullptr) {
+      // Like every change of users, it needs an administrator even while authentication is off.
+      auth::Standing standing = permit.standing();
+      standing.enforced = true;
+      const auth::Permit own(admission_.caller, std::move(standing));
+      if (!own.rights().admin()) return own.Deny("restore users, which needs the role admin");
+    }
+    admission_.EndOnLoss([this](const Status& refusal) { Revoke(refusal); },
+                         restores ? Need::kAdmin : Need::kBackup);
+    Status begun = restores ? Start(Decode(incoming_.restore()), &Backups::Restore)
+                            : Start(Decode(incoming_.create()), &Backups::Create);
+    admission_.Audit(incoming_, begun);
+    return begun;
+  }
+
+  void Revoke(const Status& refusal) {
+    {
+      const MutexLock lock(mutex_);
+      refusal_ = refusal;
+    }
+    OnCancel();
+  }
+
   template <class Request>
   Status Start(StatusOr<Request> request,
                Backups::Interrupt (Backups::*start)(Request, BackupObserver)) {
@@ -103,7 +134,7 @@ class BackupStream final
   }
 
   void End(const Status& status) {
-    Pump([&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { end_ = status; });
+    Pump([&]() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) { end_ = refusal_.ok() ? status : refusal_; });
   }
 
   // Runs `change` under the mutex. Then starts the next write, or finishes after the last.
@@ -128,6 +159,7 @@ class BackupStream final
 
   Backups* const backups_;
   Strand* const timers_;
+  Admission admission_;
   std::shared_ptr<BackupStream> self_;
   // Only reads use these three.
   v1::BackupClientMessage incoming_;
@@ -141,6 +173,8 @@ class BackupStream final
   // Stays set after Finish().
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool cancelled_ ABSL_GUARDED_BY(mutex_) = false;
+  // Why the node has interrupted the work, if it has.
+  Status refusal_ ABSL_GUARDED_BY(mutex_);
   std::optional<Status> end_ ABSL_GUARDED_BY(mutex_);
   Backups::Interrupt interrupt_ ABSL_GUARDED_BY(mutex_);
 };
@@ -148,8 +182,13 @@ class BackupStream final
 }  // namespace
 
 grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* BackupService::Run(
-    grpc::CallbackServerContext*) {
-  const auto stream = std::make_shared<BackupStream>(backups_, timers_.get());
+    grpc::CallbackServerContext* context) {
+  Admission admission = gate_.AdmitStream<v1::BackupClientMessage>(*context);
+  if (!admission.status.ok()) {
+    using Reactor = grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>;
+    return new RefusedStream<Reactor>(admission.status);
+  }
+  const auto stream = std::make_shared<BackupStream>(backups_, timers_.get(), std::move(admission));
   stream->Begin();
   return stream.get();
 }

@@ -4,8 +4,10 @@
 #include <grpcpp/grpcpp.h>
 
 #include <memory>
+#include <utility>
 
 #include "base/executor.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "flotilla/v1/backup.grpc.pb.h"
 #include "shard/backup/backups.h"
 
@@ -14,8 +16,8 @@ namespace flotilla {
 class BackupService final : public v1::Backups::CallbackService {
  public:
   // Both outlive the service.
-  BackupService(Backups* backups, Executor* executor)
-      : backups_(backups), timers_(executor->NewStrand("backup streams")) {}
+  BackupService(Backups* backups, Executor* executor, CallGate gate = {})
+      : backups_(backups), timers_(executor->NewStrand("backup streams")), gate_(std::move(gate)) {}
 
   grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* Run(
       grpc::CallbackServerContext* context) override;
@@ -23,6 +25,7 @@ class BackupService final : public v1::Backups::CallbackService {
  private:
   Backups* const backups_;
   const std::unique_ptr<Strand> timers_;
+  const CallGate gate_;
 };
 
 }  // namespace flotilla

@@ -15,6 +15,7 @@
 
 #include "base/turn.h"
 #include "cmd/kvd/metrics/request_metrics.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "cmd/kvd/v1/session/move_responses.h"
 
 namespace flotilla {
@@ -29,11 +30,19 @@ class BatchReactor final
 
   // `make` gets the session's way to send, and gives the session. Lives until gRPC is done with it.
   template <class Make>
-  static BatchReactor* Start(RequestMetrics* metrics, Make make) {
-    auto* const reactor = new BatchReactor(metrics);
+  static grpc::ServerBidiReactor<Incoming, Outgoing>* Start(RequestMetrics* metrics,
+                                                            Admission admission, Make make) {
+    if (!admission.status.ok()) {
+      return new RefusedStream<grpc::ServerBidiReactor<Incoming, Outgoing>>(admission.status);
+    }
+    auto* const reactor = new BatchReactor(metrics, admission.caller);
     reactor->session_ = make([reactor](Outgoing response) { reactor->Send(std::move(response)); });
     reactor->session_->CountIn(metrics);
     reactor->StartRead(&reactor->request_);
+    if (admission.caller != nullptr) {
+      admission.caller->Monitor(std::move(admission.slot),
+                                [reactor](const auth::Permit& now) { reactor->OnLoss(now); });
+    }
     return reactor;
   }
 
@@ -49,8 +58,11 @@ class BatchReactor final
   // With more than this unwritten, no further requests are read, and none are asked again.
   static constexpr std::size_t kUnwrittenBytesMax = 16 << 20;
 
-  explicit BatchReactor(RequestMetrics* metrics) : metrics_(metrics) {}
+  BatchReactor(RequestMetrics* metrics, std::shared_ptr<auth::Caller> caller)
+      : metrics_(metrics), caller_(std::move(caller)) {}
 
+  // A caller that has lost only rights keeps the stream. One without credentials loses it.
+  void OnLoss(const auth::Permit& now);
   void Send(Outgoing response);
   // Without the lock.
   void WriteGathered();
@@ -61,6 +73,7 @@ class BatchReactor final
   void FinishIfDrained();
 
   RequestMetrics* const metrics_;
+  const std::shared_ptr<auth::Caller> caller_;
   std::shared_ptr<Session> session_;
   Incoming request_;
 
@@ -79,6 +92,7 @@ class BatchReactor final
   bool input_ended_ = false;
   bool cancelled_ = false;
   bool finished_ = false;
+  Status refusal_;  // why the node has cancelled the stream, if it has
 };
 
 template <class Session>
@@ -200,9 +214,22 @@ void BatchReactor<Session>::OnCancel() {
 }
 
 template <class Session>
+void BatchReactor<Session>::OnLoss(const auth::Permit& now) {
+  if (now.standing().account != nullptr || !now.enforced()) return session_->OnRightsLost();
+  session_->Close();
+  std::lock_guard lock(mutex_);
+  refusal_ = now.Deny("use the stream");
+  cancelled_ = true;
+  FinishIfDrained();
+}
+
+template <class Session>
 void BatchReactor<Session>::FinishIfDrained() {
   if (finished_ || write_under_way_ || gathering_) return;
-  if (cancelled_) {
+  if (!refusal_.ok()) {
+    finished_ = true;
+    this->Finish(ToGrpc(refusal_));
+  } else if (cancelled_) {
     finished_ = true;
     this->Finish({grpc::StatusCode::CANCELLED, "the client cancelled the request or disconnected"});
   } else if (input_ended_ && unanswered_ == 0) {
@@ -213,6 +240,7 @@ void BatchReactor<Session>::FinishIfDrained() {
 
 template <class Session>
 void BatchReactor<Session>::OnDone() {
+  if (caller_ != nullptr) caller_->Close();
   {
     const std::lock_guard wait(mutex_);  // for whoever has finished it
   }

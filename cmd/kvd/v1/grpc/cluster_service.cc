@@ -7,6 +7,7 @@
 #include "cmd/kvd/metrics/metrics.h"
 #include "cmd/kvd/v1/codec/directory_codec.h"
 #include "cmd/kvd/v1/codec/recovery_codec.h"
+#include "cmd/kvd/v1/codec/redact.h"
 #include "cmd/kvd/v1/codec/replication_codec.h"
 #include "cmd/kvd/v1/codec/vacuum_codec.h"
 #include "cmd/kvd/v1/grpc/client_addresses.h"
@@ -121,13 +122,19 @@ void EncodeUpgrade(const UpgradeStatus& status, v1::UpgradeStatus& out) {
 
 }  // namespace
 
-ClusterService::ClusterService(const Options& options, Node* node, const Clock* clock)
-    : options_(options), node_(node), clock_(clock), started_(clock->Now()) {}
+ClusterService::ClusterService(const Options& options, Node* node, const Clock* clock,
+                               CallGate gate)
+    : options_(options),
+      node_(node),
+      clock_(clock),
+      started_(clock->Now()),
+      gate_(std::move(gate)) {}
 
 grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* context,
-                                                 const v1::StatusRequest*,
+                                                 const v1::StatusRequest* request,
                                                  v1::StatusResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->Info([this, response, reactor](const NodeInfo& info) {
     v1::NodeStatus& node = *response->mutable_node();
     node.set_node_id(info.node.value());
@@ -159,30 +166,31 @@ grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* co
     limits.set_value_bytes_max(kv::kValueBytesMax);
     limits.set_batch_bytes_max(kv::kBatchBytesMax);
     limits.set_message_bytes_max(raft::kPeerMessageBytesMax);
-    reactor->Finish(grpc::Status::OK);
+    reactor->End(absl::OkStatus());
   });
   return reactor;
 }
 
-grpc::ServerUnaryReactor* ClusterService::GetUpgradeStatus(grpc::CallbackServerContext* context,
-                                                           const v1::GetUpgradeStatusRequest*,
-                                                           v1::UpgradeStatus* response) {
-  return Upgrade(context, /*finalize=*/false, response);
+grpc::ServerUnaryReactor* ClusterService::GetUpgradeStatus(
+    grpc::CallbackServerContext* context, const v1::GetUpgradeStatusRequest* request,
+    v1::UpgradeStatus* response) {
+  return Upgrade(gate_.Begin(context, request), context, /*finalize=*/false, response);
 }
 
 grpc::ServerUnaryReactor* ClusterService::FinalizeUpgrade(grpc::CallbackServerContext* context,
-                                                          const v1::FinalizeUpgradeRequest*,
+                                                          const v1::FinalizeUpgradeRequest* request,
                                                           v1::UpgradeStatus* response) {
-  return Upgrade(context, /*finalize=*/true, response);
+  return Upgrade(gate_.Begin(context, request), context, /*finalize=*/true, response);
 }
 
-grpc::ServerUnaryReactor* ClusterService::Upgrade(grpc::CallbackServerContext* context,
+grpc::ServerUnaryReactor* ClusterService::Upgrade(GuardedCall* reactor,
+                                                  grpc::CallbackServerContext* context,
                                                   bool finalize, v1::UpgradeStatus* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  if (reactor->refused()) return reactor;
   node_->Upgrade(finalize, DeadlineOf(*context, *clock_, options_.default_timeout),
                  [response, reactor](const StatusOr<UpgradeStatus>& status) {
                    if (status.ok()) EncodeUpgrade(*status, *response);
-                   reactor->Finish(ToGrpc(status.status()));
+                   reactor->End(status.status());
                  });
   return reactor;
 }
@@ -191,32 +199,34 @@ grpc::ServerUnaryReactor* ClusterService::Recover(grpc::CallbackServerContext* c
                                                   const v1::RecoverRequest* request,
                                                   v1::RecoverResponse* response) {
   constexpr Duration kRecoveryTimeout = std::chrono::minutes(2);
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->Recover(DecodeRecover(*request), DeadlineOf(*context, *clock_, kRecoveryTimeout),
                  [response, reactor](const flotilla::Status& status,
                                      const internal::RecoveryReport& report, bool repeated) {
                    if (status.ok()) EncodeRecovery(report, *response);
                    response->set_already_done(repeated);
-                   reactor->Finish(ToGrpc(status));
+                   reactor->End(status);
                  });
   return reactor;
 }
 
 // 0 is the first data group, 1 the directory.
-bool ClusterService::Knows(std::uint64_t group, grpc::ServerUnaryReactor* reactor) const {
+bool ClusterService::Knows(std::uint64_t group, GuardedCall* reactor) const {
   const GroupId id(group);
   if (!id || id == kDirectoryGroup || id == kFirstDataGroup) return true;
   if (node_->DirectoryView()->Find(id) != nullptr) return true;
-  reactor->Finish(ToGrpc(
+  reactor->End(
       Error(Reason::kGroupNotFound,
-            fmt::format("there is no group {}: run `kvctl group list` to see the groups", group))));
+            fmt::format("there is no group {}: run `kvctl group list` to see the groups", group)));
   return false;
 }
 
 grpc::ServerUnaryReactor* ClusterService::ListNodes(grpc::CallbackServerContext* context,
-                                                    const v1::ListNodesRequest*,
+                                                    const v1::ListNodesRequest* request,
                                                     v1::ListNodesResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->ListMembers(DeadlineOf(*context, *clock_, options_.default_timeout),
                      [this, response, reactor](const StatusOr<std::vector<MemberInfo>>& members) {
                        if (members.ok()) {
@@ -233,7 +243,7 @@ grpc::ServerUnaryReactor* ClusterService::ListNodes(grpc::CallbackServerContext*
                          UseClientAddresses(*node_, *response->mutable_nodes());
                          UseClientAddresses(*node_, *response->mutable_descriptors());
                        }
-                       reactor->Finish(ToGrpc(members.status()));
+                       reactor->End(members.status());
                      });
   return reactor;
 }
@@ -241,18 +251,19 @@ grpc::ServerUnaryReactor* ClusterService::ListNodes(grpc::CallbackServerContext*
 grpc::ServerUnaryReactor* ClusterService::AddReplica(grpc::CallbackServerContext* context,
                                                      const v1::AddReplicaRequest* request,
                                                      v1::AddReplicaResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
   if (request->address().empty()) {
-    reactor->Finish(ToGrpc(
-        Error(Reason::kBadRequest, "the address is empty: give the HOST:PORT of the node to add")));
+    reactor->End(
+        Error(Reason::kBadRequest, "the address is empty: give the HOST:PORT of the node to add"));
     return reactor;
   }
   node_->AddReplica(GroupId(request->group_id()), request->address(), request->promote(),
                     DeadlineOf(*context, *clock_, options_.default_timeout),
                     [response, reactor](const StatusOr<NodeId>& node) {
                       if (node.ok()) response->set_node_id(node->value());
-                      reactor->Finish(ToGrpc(node.status()));
+                      reactor->End(node.status());
                     });
   return reactor;
 }
@@ -260,37 +271,38 @@ grpc::ServerUnaryReactor* ClusterService::AddReplica(grpc::CallbackServerContext
 grpc::ServerUnaryReactor* ClusterService::RemoveReplica(grpc::CallbackServerContext* context,
                                                         const v1::RemoveReplicaRequest* request,
                                                         v1::RemoveReplicaResponse*) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
-  node_->RemoveReplica(
-      GroupId(request->group_id()), NodeId(request->node_id()),
-      DeadlineOf(*context, *clock_, options_.default_timeout),
-      [reactor](const flotilla::Status& status) { reactor->Finish(ToGrpc(status)); });
+  node_->RemoveReplica(GroupId(request->group_id()), NodeId(request->node_id()),
+                       DeadlineOf(*context, *clock_, options_.default_timeout),
+                       [reactor](const flotilla::Status& status) { reactor->End(status); });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* ClusterService::PromoteReplica(grpc::CallbackServerContext* context,
                                                          const v1::PromoteReplicaRequest* request,
                                                          v1::PromoteReplicaResponse*) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
-  node_->PromoteReplica(
-      GroupId(request->group_id()), NodeId(request->node_id()),
-      DeadlineOf(*context, *clock_, options_.default_timeout),
-      [reactor](const flotilla::Status& status) { reactor->Finish(ToGrpc(status)); });
+  node_->PromoteReplica(GroupId(request->group_id()), NodeId(request->node_id()),
+                        DeadlineOf(*context, *clock_, options_.default_timeout),
+                        [reactor](const flotilla::Status& status) { reactor->End(status); });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* ClusterService::TransferLeadership(
     grpc::CallbackServerContext* context, const v1::TransferLeadershipRequest* request,
     v1::TransferLeadershipResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
   node_->TransferLeadership(GroupId(request->group_id()), NodeId(request->node_id()),
                             DeadlineOf(*context, *clock_, options_.default_timeout),
                             [response, reactor](const StatusOr<NodeId>& leader) {
                               if (leader.ok()) response->set_leader_id(leader->value());
-                              reactor->Finish(ToGrpc(leader.status()));
+                              reactor->End(leader.status());
                             });
   return reactor;
 }
@@ -298,7 +310,8 @@ grpc::ServerUnaryReactor* ClusterService::TransferLeadership(
 grpc::ServerUnaryReactor* ClusterService::TriggerSnapshot(grpc::CallbackServerContext* context,
                                                           const v1::TriggerSnapshotRequest* request,
                                                           v1::TriggerSnapshotResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
   node_->TriggerSnapshot(GroupId(request->group_id()), NodeId(request->node_id()),
                          DeadlineOf(*context, *clock_, options_.default_timeout),
@@ -307,18 +320,19 @@ grpc::ServerUnaryReactor* ClusterService::TriggerSnapshot(grpc::CallbackServerCo
                              response->set_index(taken->index.value());
                              response->set_bytes(taken->bytes);
                            }
-                           reactor->Finish(ToGrpc(taken.status()));
+                           reactor->End(taken.status());
                          });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* ClusterService::VacuumStatus(grpc::CallbackServerContext* context,
-                                                       const v1::VacuumStatusRequest*,
+                                                       const v1::VacuumStatusRequest* request,
                                                        v1::VacuumStatusResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->Info([this, response, reactor](const NodeInfo& info) {
     EncodeVacuums(info, *node_->DirectoryView(), *response);
-    reactor->Finish(grpc::Status::OK);
+    reactor->End(absl::OkStatus());
   });
   return reactor;
 }
@@ -326,13 +340,14 @@ grpc::ServerUnaryReactor* ClusterService::VacuumStatus(grpc::CallbackServerConte
 grpc::ServerUnaryReactor* ClusterService::VacuumRun(grpc::CallbackServerContext* context,
                                                     const v1::VacuumRunRequest* request,
                                                     v1::VacuumRunResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
   node_->RunVacuum(GroupId(request->group_id()),
                    DeadlineOf(*context, *clock_, options_.default_timeout),
                    [response, reactor](const StatusOr<VacuumReport>& done) {
                      if (done.ok()) EncodeVacuum(*done, *response->mutable_run());
-                     reactor->Finish(ToGrpc(done.status()));
+                     reactor->End(done.status());
                    });
   return reactor;
 }
@@ -340,12 +355,13 @@ grpc::ServerUnaryReactor* ClusterService::VacuumRun(grpc::CallbackServerContext*
 grpc::ServerUnaryReactor* ClusterService::SetReplication(grpc::CallbackServerContext* context,
                                                          const v1::SetReplicationRequest* request,
                                                          v1::SetReplicationResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   SetReplicationCall call{.group = GroupId(request->group_id())};
   if (request->has_replication()) {
     StatusOr<ReplicationChange> change = Decode(request->replication());
     if (!change.ok()) {
-      reactor->Finish(ToGrpc(change.status()));
+      reactor->End(change.status());
       return reactor;
     }
     call.change = *std::move(change);
@@ -353,19 +369,20 @@ grpc::ServerUnaryReactor* ClusterService::SetReplication(grpc::CallbackServerCon
   node_->ChangeDirectory(std::move(call), DeadlineOf(*context, *clock_, options_.default_timeout),
                          [response, reactor](const DirectoryAnswer& answer) {
                            Encode(answer.unsettled, *response->mutable_unsettled());
-                           reactor->Finish(ToGrpc(answer.status));
+                           reactor->End(answer.status);
                          });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* ClusterService::ListLostWrites(grpc::CallbackServerContext* context,
-                                                         const v1::ListLostWritesRequest*,
+                                                         const v1::ListLostWritesRequest* request,
                                                          v1::ListLostWritesResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->ListLostWrites(DeadlineOf(*context, *clock_, options_.default_timeout),
                         [response, reactor](const LostListing& listing) {
                           Encode(listing, *response);
-                          reactor->Finish(grpc::Status::OK);
+                          reactor->End(absl::OkStatus());
                         });
   return reactor;
 }
@@ -373,47 +390,55 @@ grpc::ServerUnaryReactor* ClusterService::ListLostWrites(grpc::CallbackServerCon
 template <class Request>
 grpc::ServerUnaryReactor* ClusterService::AskLostWrites(
     grpc::CallbackServerContext* context, const Request& request,
-    std::function<void(const LostAnswer&)> take) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    std::function<flotilla::Status(const LostAnswer&, const auth::Permit&)> take) {
+  GuardedCall* const reactor = gate_.Begin(context, &request);
+  if (reactor->refused()) return reactor;
   StatusOr<LostRequest> asked = Decode(request);
   if (!asked.ok()) {
-    reactor->Finish(ToGrpc(asked.status()));
+    reactor->End(asked.status());
     return reactor;
   }
-  node_->AskLostWrites(NodeId(request.node_id()), *std::move(asked),
-                       DeadlineOf(*context, *clock_, options_.default_timeout),
-                       [reactor, take = std::move(take)](const LostAnswer& answer) {
-                         take(answer);
-                         reactor->Finish(ToGrpc(answer.status));
-                       });
+  node_->AskLostWrites(
+      NodeId(request.node_id()), *std::move(asked),
+      DeadlineOf(*context, *clock_, options_.default_timeout),
+      [reactor, take = std::move(take)](const LostAnswer& answer) {
+        reactor->End(answer.status.ok() ? take(answer, reactor->permit()) : answer.status);
+      });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* ClusterService::ReadLostWrites(grpc::CallbackServerContext* context,
                                                          const v1::ReadLostWritesRequest* request,
                                                          v1::ReadLostWritesResponse* response) {
-  return AskLostWrites(context, *request, [this, response](const LostAnswer& answer) {
-    Encode(answer.page, *node_->DirectoryView(), *response);
-  });
+  return AskLostWrites(context, *request,
+                       [this, response](const LostAnswer& answer, const auth::Permit& permit) {
+                         Encode(answer.page, *node_->DirectoryView(), *response);
+                         if (Administers(permit.rights(), *response)) return permit.CheckCurrent();
+                         return permit.Deny("read lost writes of keys that it does not administer");
+                       });
 }
 
 grpc::ServerUnaryReactor* ClusterService::DiscardLostWrites(
     grpc::CallbackServerContext* context, const v1::DiscardLostWritesRequest* request,
     v1::DiscardLostWritesResponse*) {
-  return AskLostWrites(context, *request, [](const LostAnswer&) {});
+  return AskLostWrites(context, *request,
+                       [](const LostAnswer&, const auth::Permit&) { return absl::OkStatus(); });
 }
 
-template <class Response>
-grpc::ServerUnaryReactor* ClusterService::SetRole(grpc::CallbackServerContext* context, NodeId node,
-                                                  NodeRole role, bool dry_run, Response* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+template <class Request, class Response>
+grpc::ServerUnaryReactor* ClusterService::SetRole(grpc::CallbackServerContext* context,
+                                                  const Request* request, NodeRole role,
+                                                  Response* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
+  const NodeId node(request->node_id());
   DirectoryCall call = SetNodeRoleCall{.node = node, .role = role};
-  if (dry_run) call = PlanCall{.node = node};
+  if (request->dry_run()) call = PlanCall{.node = node};
   node_->ChangeDirectory(std::move(call), DeadlineOf(*context, *clock_, options_.default_timeout),
                          [response, reactor](const DirectoryAnswer& answer) {
                            response->set_job_id(answer.job.value());
                            response->set_plan(answer.text);
-                           reactor->Finish(ToGrpc(answer.status));
+                           reactor->End(answer.status);
                          });
   return reactor;
 }
@@ -421,16 +446,14 @@ grpc::ServerUnaryReactor* ClusterService::SetRole(grpc::CallbackServerContext* c
 grpc::ServerUnaryReactor* ClusterService::DrainNode(grpc::CallbackServerContext* context,
                                                     const v1::DrainNodeRequest* request,
                                                     v1::DrainNodeResponse* response) {
-  return SetRole(context, NodeId(request->node_id()),
-                 request->undo() ? NodeRole::kActive : NodeRole::kDraining, request->dry_run(),
+  return SetRole(context, request, request->undo() ? NodeRole::kActive : NodeRole::kDraining,
                  response);
 }
 
 grpc::ServerUnaryReactor* ClusterService::DecommissionNode(
     grpc::CallbackServerContext* context, const v1::DecommissionNodeRequest* request,
     v1::DecommissionNodeResponse* response) {
-  return SetRole(context, NodeId(request->node_id()), NodeRole::kDecommissioned, request->dry_run(),
-                 response);
+  return SetRole(context, request, NodeRole::kDecommissioned, response);
 }
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "base/clock.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "flotilla/v1/cluster.grpc.pb.h"
 #include "shard/node/node.h"
 
@@ -20,7 +21,7 @@ class ClusterService final : public v1::Cluster::CallbackService {
     Duration default_timeout = std::chrono::seconds(10);
   };
   // All outlive the service.
-  ClusterService(const Options& options, Node* node, const Clock* clock);
+  ClusterService(const Options& options, Node* node, const Clock* clock, CallGate gate = {});
 
   grpc::ServerUnaryReactor* Status(grpc::CallbackServerContext* context,
                                    const v1::StatusRequest* request,
@@ -78,24 +79,25 @@ class ClusterService final : public v1::Cluster::CallbackService {
                                     v1::RecoverResponse* response) override;
 
  private:
-  grpc::ServerUnaryReactor* Upgrade(grpc::CallbackServerContext* context, bool finalize,
-                                    v1::UpgradeStatus* response);
+  grpc::ServerUnaryReactor* Upgrade(GuardedCall* reactor, grpc::CallbackServerContext* context,
+                                    bool finalize, v1::UpgradeStatus* response);
   // Says what a drain would do, or gives the node its role.
-  template <class Response>
-  grpc::ServerUnaryReactor* SetRole(grpc::CallbackServerContext* context, NodeId node,
-                                    NodeRole role, bool dry_run, Response* response);
-  // `take` gets whatever comes of it, before the caller is answered.
+  template <class Request, class Response>
+  grpc::ServerUnaryReactor* SetRole(grpc::CallbackServerContext* context, const Request* request,
+                                    NodeRole role, Response* response);
+  // `take` gets a successful result, and returns the status of the call.
   template <class Request>
-  grpc::ServerUnaryReactor* AskLostWrites(grpc::CallbackServerContext* context,
-                                          const Request& request,
-                                          std::function<void(const LostAnswer&)> take);
+  grpc::ServerUnaryReactor* AskLostWrites(
+      grpc::CallbackServerContext* context, const Request& request,
+      std::function<flotilla::Status(const LostAnswer&, const auth::Permit&)> take);
   // False when the group is none of the cluster's; the call has then been answered.
-  bool Knows(std::uint64_t group, grpc::ServerUnaryReactor* reactor) const;
+  bool Knows(std::uint64_t group, GuardedCall* reactor) const;
 
   const Options options_;
   Node* const node_;
   const Clock* const clock_;
   const MonoTime started_;
+  const CallGate gate_;
 };
 
 }  // namespace flotilla

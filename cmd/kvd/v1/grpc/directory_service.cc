@@ -10,6 +10,7 @@
 #include "cmd/kvd/v1/codec/directory_codec.h"
 #include "cmd/kvd/v1/codec/explain.h"
 #include "cmd/kvd/v1/codec/page_token.h"
+#include "cmd/kvd/v1/codec/redact.h"
 #include "cmd/kvd/v1/codec/replication_codec.h"
 #include "cmd/kvd/v1/grpc/client_addresses.h"
 #include "cmd/kvd/v1/grpc/directory_stream.h"
@@ -24,6 +25,8 @@ namespace {
 
 constexpr std::uint8_t kShardsListing = 1;
 constexpr std::uint8_t kJobsListing = 2;
+// Its tokens name a group, where those of kShardsListing would reveal a key.
+constexpr std::uint8_t kRedactedShardsListing = 3;
 constexpr std::uint32_t kTimestampsMax = 1 << 18;
 // Of the time that a listing has, so much is for asking leaders.
 constexpr Duration kSurveyTime = std::chrono::seconds(1);
@@ -49,11 +52,32 @@ StatusOr<const KeyspaceDescriptor*> FindKeyspace(const DirectoryImage& image,
 // The shards that a listing is about, in the order of their keys, and where the next page begins.
 struct ShardPage {
   std::vector<const ShardDescriptor*> shards;
-  std::string resume;
+  const ShardDescriptor* resume = nullptr;
 };
 
-StatusOr<ShardPage> PageOf(const DirectoryImage& image, const v1::ListShardsRequest& request) {
-  ASSIGN_OR_RETURN(std::string start, DecodePageToken(kShardsListing, request.page_token()));
+Status CheckKeyspaceAdmin(const GuardedCall& call, const std::string& keyspace) {
+  return call.permit().CheckRange(auth::Permission::kAdmin, keyspace, "", "");
+}
+
+std::string ShardPageToken(const ShardDescriptor& resume, const auth::Rights& rights) {
+  return rights.ReadsEverything() ? EncodePageToken(kShardsListing, resume.start)
+                                  : EncodePageToken(kRedactedShardsListing, RowKey(resume.group));
+}
+
+StatusOr<std::string> ShardPageStart(const std::string& token, const DirectoryImage& image,
+                                     const auth::Rights& rights) {
+  if (token.empty() || rights.ReadsEverything()) return DecodePageToken(kShardsListing, token);
+  ASSIGN_OR_RETURN(const std::string row, DecodePageToken(kRedactedShardsListing, token));
+  const StatusOr<RowId> id = ParseRowKey(row);
+  const ShardDescriptor* const shard = id.ok() ? image.Find(id->group()) : nullptr;
+  if (shard != nullptr) return shard->start;
+  return Error(Reason::kBadToken, "the shards have changed since the last page: list them again");
+}
+
+StatusOr<ShardPage> PageOf(const DirectoryImage& image, const v1::ListShardsRequest& request,
+                           const auth::Permit& permit) {
+  if (!request.keyspace().empty()) RETURN_IF_ERROR(permit.CheckSees(request.keyspace()));
+  ASSIGN_OR_RETURN(std::string start, ShardPageStart(request.page_token(), image, permit.rights()));
   ShardPage page;
   if (request.group_id() != 0) {
     const ShardDescriptor* shard = image.Find(GroupId(request.group_id()));
@@ -74,7 +98,7 @@ StatusOr<ShardPage> PageOf(const DirectoryImage& image, const v1::ListShardsRequ
   for (const ShardDescriptor* shard : image.Overlapping(start, end)) {
     if (request.node_id() != 0 && !shard->Has(NodeId(request.node_id()))) continue;
     if (page.shards.size() == PageSize(request.page_size())) {
-      page.resume = shard->start;
+      page.resume = shard;
       break;
     }
     page.shards.push_back(shard);
@@ -145,42 +169,44 @@ Status List(const DirectoryImage& image, const v1::ListJobsRequest& request,
 }  // namespace
 
 DirectoryService::DirectoryService(const Options& options, Node* node, Executor* executor,
-                                   const Clock* clock)
+                                   const Clock* clock, CallGate gate)
     : options_(options),
       node_(node),
       clock_(clock),
-      strand_(executor->NewStrand("directory streams")) {}
+      strand_(executor->NewStrand("directory streams")),
+      gate_(std::move(gate)) {}
 
 MonoTime DirectoryService::DeadlineOf(const grpc::CallbackServerContext& context) const {
   return flotilla::DeadlineOf(context, *clock_, options_.default_timeout);
 }
 
 grpc::ServerUnaryReactor* DirectoryService::Read(
-    grpc::CallbackServerContext* context, std::function<Status(const DirectoryImage&)> answer) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    GuardedCall* reactor, grpc::CallbackServerContext* context,
+    std::function<Status(const DirectoryImage&)> answer) {
+  if (reactor->refused()) return reactor;
   node_->RefreshDirectory(DeadlineOf(*context),
                           [this, reactor, answer = std::move(answer)](Status status) {
                             if (status.ok()) status = answer(*node_->DirectoryView());
-                            reactor->Finish(ToGrpc(status));
+                            reactor->End(status);
                           });
   return reactor;
 }
 
 grpc::ServerUnaryReactor* DirectoryService::Change(
-    grpc::CallbackServerContext* context,
+    GuardedCall* reactor, grpc::CallbackServerContext* context,
     std::function<StatusOr<DirectoryCall>(const DirectoryImage&)> plan,
     std::function<void(const DirectoryAnswer&)> answer) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  if (reactor->refused()) return reactor;
   const MonoTime deadline = DeadlineOf(*context);
   node_->RefreshDirectory(deadline, [this, reactor, deadline, plan = std::move(plan),
                                      answer = std::move(answer)](Status status) {
-    if (!status.ok()) return reactor->Finish(ToGrpc(status));
+    if (!status.ok()) return reactor->End(status);
     StatusOr<DirectoryCall> call = plan(*node_->DirectoryView());
-    if (!call.ok()) return reactor->Finish(ToGrpc(call.status()));
+    if (!call.ok()) return reactor->End(call.status());
     node_->ChangeDirectory(*std::move(call), deadline,
                            [reactor, answer](const DirectoryAnswer& answered) {
                              if (answered.status.ok()) answer(answered);
-                             reactor->Finish(ToGrpc(answered.status));
+                             reactor->End(answered.status);
                            });
   });
   return reactor;
@@ -216,24 +242,31 @@ void DirectoryService::Survey(MonoTime deadline, UniqueFunction<void(Loads)> don
 grpc::ServerUnaryReactor* DirectoryService::ListKeyspaces(grpc::CallbackServerContext* context,
                                                           const v1::ListKeyspacesRequest* request,
                                                           v1::ListKeyspacesResponse* response) {
-  return Read(context, [request, response](const DirectoryImage& image) -> Status {
-    if (!request->name().empty()) {
-      ASSIGN_OR_RETURN(const KeyspaceDescriptor* one, FindKeyspace(image, request->name()));
-      EncodeWithCount(*one, image, *response->add_keyspaces());
-      return absl::OkStatus();
-    }
-    for (const auto& [id, keyspace] : image.keyspaces()) {
-      EncodeWithCount(keyspace, image, *response->add_keyspaces());
-    }
-    return absl::OkStatus();
-  });
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  return Read(
+      reactor, context, [reactor, request, response](const DirectoryImage& image) -> Status {
+        if (!request->name().empty()) {
+          RETURN_IF_ERROR(reactor->permit().CheckSees(request->name()));
+          ASSIGN_OR_RETURN(const KeyspaceDescriptor* one, FindKeyspace(image, request->name()));
+          EncodeWithCount(*one, image, *response->add_keyspaces());
+          return absl::OkStatus();
+        }
+        for (const auto& [id, keyspace] : image.keyspaces()) {
+          if (!reactor->permit().rights().Sees(keyspace.name)) continue;
+          EncodeWithCount(keyspace, image, *response->add_keyspaces());
+        }
+        return absl::OkStatus();
+      });
 }
 
 grpc::ServerUnaryReactor* DirectoryService::CreateKeyspace(grpc::CallbackServerContext* context,
                                                            const v1::CreateKeyspaceRequest* request,
                                                            v1::CreateKeyspaceResponse* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())))
+    return reactor;
   return Change(
-      context,
+      reactor, context,
       [request](const DirectoryImage& image) -> StatusOr<DirectoryCall> {
         ASSIGN_OR_RETURN(CreateKeyspaceCall call, Decode(*request, image));
         return call;
@@ -248,8 +281,11 @@ grpc::ServerUnaryReactor* DirectoryService::CreateKeyspace(grpc::CallbackServerC
 grpc::ServerUnaryReactor* DirectoryService::AlterKeyspace(grpc::CallbackServerContext* context,
                                                           const v1::AlterKeyspaceRequest* request,
                                                           v1::AlterKeyspaceResponse* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())))
+    return reactor;
   return Change(
-      context,
+      reactor, context,
       [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
         ASSIGN_OR_RETURN(AlterKeyspaceCall call, Decode(*request));
         return call;
@@ -265,8 +301,11 @@ grpc::ServerUnaryReactor* DirectoryService::AlterKeyspace(grpc::CallbackServerCo
 grpc::ServerUnaryReactor* DirectoryService::DropKeyspace(grpc::CallbackServerContext* context,
                                                          const v1::DropKeyspaceRequest* request,
                                                          v1::DropKeyspaceResponse* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())))
+    return reactor;
   return Change(
-      context,
+      reactor, context,
       [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
         return DropKeyspaceCall{.name = request->name()};
       },
@@ -279,28 +318,33 @@ grpc::ServerUnaryReactor* DirectoryService::DropKeyspace(grpc::CallbackServerCon
 grpc::ServerUnaryReactor* DirectoryService::ListShards(grpc::CallbackServerContext* context,
                                                        const v1::ListShardsRequest* request,
                                                        v1::ListShardsResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   const MonoTime deadline = DeadlineOf(*context);
   node_->RefreshDirectory(deadline, [=, this](const Status& refreshed) {
-    if (!refreshed.ok()) return reactor->Finish(ToGrpc(refreshed));
+    if (!refreshed.ok()) return reactor->End(refreshed);
     Survey(deadline, [=, this](const Loads& loads) {
       const View image = node_->DirectoryView();
-      StatusOr<ShardPage> page = PageOf(*image, *request);
-      if (!page.ok()) return reactor->Finish(ToGrpc(page.status()));
+      StatusOr<ShardPage> page = PageOf(*image, *request, reactor->permit());
+      if (!page.ok()) return reactor->End(page.status());
       ResponseBudget budget;
       for (const ShardDescriptor* shard : page->shards) {
         v1::Shard& out = *response->add_shards();
         EncodeNamed(*shard, *image, out);
+        if (!Redact(reactor->permit().rights(), *image, out)) {
+          response->mutable_shards()->RemoveLast();
+          continue;
+        }
         const auto load = loads.find(shard->group);
         if (load != loads.end()) Encode(load->second, *out.mutable_load());
         if (budget.KeepLast(*response->mutable_shards())) continue;
-        page->resume = shard->start;
+        page->resume = shard;
         break;
       }
-      if (!page->resume.empty()) {
-        response->set_next_page_token(EncodePageToken(kShardsListing, page->resume));
+      if (page->resume != nullptr) {
+        response->set_next_page_token(ShardPageToken(*page->resume, reactor->permit().rights()));
       }
-      reactor->Finish(grpc::Status::OK);
+      reactor->End(absl::OkStatus());
     });
   });
   return reactor;
@@ -309,18 +353,24 @@ grpc::ServerUnaryReactor* DirectoryService::ListShards(grpc::CallbackServerConte
 grpc::ServerUnaryReactor* DirectoryService::LocateKey(grpc::CallbackServerContext* context,
                                                       const v1::LocateKeyRequest* request,
                                                       v1::LocateKeyResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused() || reactor->Refuse(reactor->permit().CheckKey(
+                                auth::Permission::kRead, request->keyspace(), request->key())))
+    return reactor;
   const MonoTime deadline = DeadlineOf(*context);
   node_->RefreshDirectory(deadline, [=, this](const Status& refreshed) {
-    if (!refreshed.ok()) return reactor->Finish(ToGrpc(refreshed));
+    if (!refreshed.ok()) return reactor->End(refreshed);
     Survey(deadline, [=, this](const Loads& loads) {
-      const Status status = Locate(*node_->DirectoryView(), *request, *response);
+      const View image = node_->DirectoryView();
+      const Status status = Locate(*image, *request, *response);
+      Redact(reactor->permit().rights(), *image, *response->mutable_shard());
+      if (response->shard().keys_hidden()) response->clear_reasons();
       UseClientAddresses(*node_, *response->mutable_nodes());
       const auto load = loads.find(GroupId(response->shard().group_id()));
       if (status.ok() && load != loads.end()) {
         Encode(load->second, *response->mutable_shard()->mutable_load());
       }
-      reactor->Finish(ToGrpc(status));
+      reactor->End(status);
     });
   });
   return reactor;
@@ -330,7 +380,7 @@ grpc::ServerUnaryReactor* DirectoryService::SplitShard(grpc::CallbackServerConte
                                                        const v1::SplitShardRequest* request,
                                                        v1::JobResponse* response) {
   return Change(
-      context,
+      gate_.Begin(context, request), context,
       [request](const DirectoryImage& image) -> StatusOr<DirectoryCall> {
         ASSIGN_OR_RETURN(SplitCall call, Decode(*request, image));
         return call;
@@ -342,7 +392,7 @@ grpc::ServerUnaryReactor* DirectoryService::MergeShards(grpc::CallbackServerCont
                                                         const v1::MergeShardsRequest* request,
                                                         v1::JobResponse* response) {
   return Change(
-      context,
+      gate_.Begin(context, request), context,
       [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
         return MergeCall{.left = GroupId(request->group_id())};
       },
@@ -353,7 +403,7 @@ grpc::ServerUnaryReactor* DirectoryService::MoveReplica(grpc::CallbackServerCont
                                                         const v1::MoveReplicaRequest* request,
                                                         v1::JobResponse* response) {
   return Change(
-      context,
+      gate_.Begin(context, request), context,
       [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
         ASSIGN_OR_RETURN(const MoveCall call, Decode(*request));
         return call;
@@ -367,17 +417,24 @@ grpc::ServerUnaryReactor* DirectoryService::MoveReplica(grpc::CallbackServerCont
 grpc::ServerUnaryReactor* DirectoryService::ListJobs(grpc::CallbackServerContext* context,
                                                      const v1::ListJobsRequest* request,
                                                      v1::ListJobsResponse* response) {
-  return Read(context, [request, response](const DirectoryImage& image) {
-    return List(image, *request, *response);
-  });
+  return Read(gate_.Begin(context, request), context,
+              [request, response](const DirectoryImage& image) {
+                return List(image, *request, *response);
+              });
 }
 
 grpc::ServerUnaryReactor* DirectoryService::CancelJob(grpc::CallbackServerContext* context,
                                                       const v1::CancelJobRequest* request,
                                                       v1::CancelJobResponse*) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
   return Change(
-      context,
-      [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
+      reactor, context,
+      [request, reactor](const DirectoryImage& image) -> StatusOr<DirectoryCall> {
+        const JobRecord* const job = image.Find(JobId(request->job_id()));
+        if (!reactor->permit().rights().admin() &&
+            (job == nullptr || job->kind != JobKind::kBackup)) {
+          return reactor->permit().Deny("cancel other jobs than backups");
+        }
         return CancelJobCall{.job = JobId(request->job_id())};
       },
       [](const DirectoryAnswer&) {});
@@ -390,7 +447,7 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
   auto told = std::make_shared<std::map<JobId, JobRecord>>();
   auto begun = std::make_shared<bool>(false);
   return DirectoryStream<v1::WatchJobsResponse>::Start(
-      node_, strand_.get(), DeadlineOf(*context),
+      gate_.AdmitStream<v1::WatchJobsRequest>(*context), node_, strand_.get(), DeadlineOf(*context),
       [wanted, told, begun](const View& image, v1::WatchJobsResponse& out) -> StatusOr<StreamStep> {
         if (wanted && image->Find(wanted) == nullptr) {
           if (!told->empty()) return StreamStep::kEnd;  // it ended, and was forgotten
@@ -422,11 +479,17 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
 grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDirectory(
     grpc::CallbackServerContext* context, const v1::WatchDirectoryRequest*) {
   auto told = std::make_shared<View>();
+  Admission admission = gate_.AdmitStream<v1::WatchDirectoryRequest>(*context);
+  const std::shared_ptr<auth::Caller> caller = admission.caller;
   return DirectoryStream<v1::WatchDirectoryResponse>::Start(
-      node_, strand_.get(), DeadlineOf(*context),
-      [told, node = node_](const View& image,
-                           v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
+      std::move(admission), node_, strand_.get(), DeadlineOf(*context),
+      [told, caller, node = node_](const View& image,
+                                   v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
+        const auth::Permit permit = auth::PermitOf(caller);
+        // The user may now see other keyspaces and shards than it was told.
+        if (*told != nullptr && (*told)->access() != image->access()) *told = nullptr;
         EncodeChange(told->get(), *image, out);
+        Redact(permit.rights(), *image, out);
         UseClientAddresses(*node, *out.mutable_nodes());
         *told = image;
         return HasRows(out) ? StreamStep::kSend : StreamStep::kWait;
@@ -439,12 +502,13 @@ grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDir
 grpc::ServerUnaryReactor* DirectoryService::GetTimestamp(grpc::CallbackServerContext* context,
                                                          const v1::GetTimestampRequest* request,
                                                          v1::GetTimestampResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   const std::uint32_t count = std::max(request->count(), 1u);
   if (count > kTimestampsMax) {
-    reactor->Finish(ToGrpc(Error(
-        Reason::kBadRequest, fmt::format("the request is for {} timestamps; at most {} are allowed",
-                                         count, kTimestampsMax))));
+    reactor->End(Error(Reason::kBadRequest,
+                       fmt::format("the request is for {} timestamps; at most {} are allowed",
+                                   count, kTimestampsMax)));
     return reactor;
   }
   node_->TakeTimestamps(count, DeadlineOf(*context),
@@ -453,7 +517,7 @@ grpc::ServerUnaryReactor* DirectoryService::GetTimestamp(grpc::CallbackServerCon
                             response->set_timestamp(first->value());
                             response->set_count(count);
                           }
-                          reactor->Finish(ToGrpc(first.status()));
+                          reactor->End(first.status());
                         });
   return reactor;
 }

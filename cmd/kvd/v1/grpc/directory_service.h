@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "flotilla/v1/directory.grpc.pb.h"
 #include "shard/node/node.h"
 
@@ -20,7 +21,8 @@ class DirectoryService final : public v1::Directory::CallbackService {
     Duration default_timeout = std::chrono::seconds(10);
   };
   // All outlive the service.
-  DirectoryService(const Options& options, Node* node, Executor* executor, const Clock* clock);
+  DirectoryService(const Options& options, Node* node, Executor* executor, const Clock* clock,
+                   CallGate gate = {});
 
   grpc::ServerUnaryReactor* ListKeyspaces(grpc::CallbackServerContext* context,
                                           const v1::ListKeyspacesRequest* request,
@@ -69,11 +71,11 @@ class DirectoryService final : public v1::Directory::CallbackService {
 
   MonoTime DeadlineOf(const grpc::CallbackServerContext& context) const;
   // Answers from the copy of the directory, brought up to date.
-  grpc::ServerUnaryReactor* Read(grpc::CallbackServerContext* context,
+  grpc::ServerUnaryReactor* Read(GuardedCall* reactor, grpc::CallbackServerContext* context,
                                  std::function<Status(const DirectoryImage&)> answer);
   // Brings the copy up to date, makes a change of it and answers with what came of that.
   grpc::ServerUnaryReactor* Change(
-      grpc::CallbackServerContext* context,
+      GuardedCall* reactor, grpc::CallbackServerContext* context,
       std::function<StatusOr<DirectoryCall>(const DirectoryImage&)> plan,
       std::function<void(const DirectoryAnswer&)> answer);
   // What leaders tell of their shards; where that cannot be had, who leads those of this node.
@@ -83,6 +85,7 @@ class DirectoryService final : public v1::Directory::CallbackService {
   Node* const node_;
   const Clock* const clock_;
   const std::unique_ptr<Strand> strand_;  // of the streams
+  const CallGate gate_;
 };
 
 }  // namespace flotilla

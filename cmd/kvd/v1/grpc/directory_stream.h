@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/status.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
 #include "shard/node/node.h"
 
@@ -32,12 +33,22 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
 
   // Lives until gRPC is done with it. Begins once the copy is as new as the call; node and strand
   // outlive it.
-  static DirectoryStream* Start(Node* node, Strand* strand, MonoTime deadline, Next next) {
+  static grpc::ServerWriteReactor<Response>* Start(Admission admission, Node* node, Strand* strand,
+                                                   MonoTime deadline, Next next) {
+    if (!admission.status.ok()) {
+      return new RefusedStream<grpc::ServerWriteReactor<Response>>(admission.status);
+    }
     const std::shared_ptr<DirectoryStream> stream(
         new DirectoryStream(node, strand, std::move(next)));
     stream->self_ = stream;
     stream->watch_ = node->WatchDirectory([weak = stream->weak_from_this()] {
       if (const auto self = weak.lock()) self->Poke();
+    });
+    stream->admission_ = std::move(admission);
+    stream->admission_.EndOnLoss([strand, weak = stream->weak_from_this()](const Status& refusal) {
+      strand->Post([weak, refusal] {
+        if (const auto self = weak.lock()) self->End(refusal);
+      });
     });
     node->RefreshDirectory(deadline, [stream](Status status) {
       stream->strand_->Post([stream, status = std::move(status)] {
@@ -103,6 +114,7 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
   void End(const Status& status) {
     if (std::exchange(ended_, true)) return;
     node_->EndWatch(watch_);
+    admission_.Close();
     this->Finish(ToGrpc(status));
   }
 
@@ -113,6 +125,7 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
   std::atomic<bool> poked_{false};
   // ---- of the strand from here on ----
   Node::WatchId watch_ = 0;
+  Admission admission_;
   bool ready_ = false;
   bool writing_ = false;
   bool ended_ = false;

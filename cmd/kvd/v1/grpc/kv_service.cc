@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "cmd/kvd/v1/codec/authorize.h"
 #include "cmd/kvd/v1/grpc/batch_reactor.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
 #include "cmd/kvd/v1/grpc/scan_reactor.h"
@@ -13,33 +14,41 @@
 namespace flotilla {
 namespace {
 
+// Ends a unary call.
+struct UnaryEnd {
+  grpc::ServerUnaryReactor* reactor = nullptr;
+  RequestTimer timer;
+  auth::Permit permit;
+
+  void operator()(const Status& status) const {
+    timer.Done(status);
+    reactor->Finish(ToGrpc(permit.Redact(status)));
+  }
+};
+
 // Finishes one unary call with its one answer.
 template <class Response>
 class UnarySink final : public AnswerSink {
  public:
-  UnarySink(grpc::ServerUnaryReactor* reactor, Response* response, RequestTimer timer)
-      : reactor_(reactor), response_(response), timer_(timer) {}
+  UnarySink(UnaryEnd end, Response* response) : end_(std::move(end)), response_(response) {}
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     GatewayAnswer& answer = answers.front();
     if (answer.status.ok()) answer.status = CheckAnswer(answer);
-    timer_.Done(answer.status);
     if (answer.status.ok()) EncodeAnswer(answer, *response_);
-    reactor_->Finish(ToGrpc(answer.status));
+    end_(answer.status);
   }
 
  private:
-  grpc::ServerUnaryReactor* const reactor_;
+  const UnaryEnd end_;
   Response* const response_;
-  RequestTimer timer_;
 };
 
 // Finishes a call of Aggregate, page by page: each goes to whoever holds what comes next.
 class Aggregation final : public AnswerSink, public std::enable_shared_from_this<Aggregation> {
  public:
-  Aggregation(Gateway* gateway, const Clock* clock, grpc::ServerUnaryReactor* reactor,
-              v1::AggregateResponse* response, RequestTimer timer)
-      : gateway_(gateway), clock_(clock), reactor_(reactor), response_(response), timer_(timer) {}
+  Aggregation(Gateway* gateway, const Clock* clock, UnaryEnd end, v1::AggregateResponse* response)
+      : gateway_(gateway), clock_(clock), end_(std::move(end)), response_(response) {}
 
   void Ask(GatewayRequest request) {
     request_ = std::move(request);
@@ -48,9 +57,9 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     const GatewayAnswer& answer = answers.front();
-    if (!answer.status.ok()) return End(answer.status);
+    if (!answer.status.ok()) return end_(answer.status);
     const auto& page = std::get<kv::AggregatePage>(answer.result);
-    if (const Status added = kv::AddPage(page, total_); !added.ok()) return End(added);
+    if (const Status added = kv::AddPage(page, total_); !added.ok()) return end_(added);
     Note(answer.origin);
     if (page.more) {
       std::get<AggregateCall>(request_.call).request.resume = page.resume;
@@ -62,7 +71,7 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
     if (several_) origin.group = GroupId();
     if (all_until_) origin.staleness = clock_->Now() - *all_until_;
     EncodeAnswer(origin, total_, *response_);
-    End(absl::OkStatus());
+    end_(absl::OkStatus());
   }
 
  private:
@@ -82,16 +91,11 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
     const MonoTime until = clock_->Now() - *origin.staleness;
     all_until_ = std::min(all_until_.value_or(until), until);
   }
-  void End(const Status& status) {
-    timer_.Done(status);
-    reactor_->Finish(ToGrpc(status));
-  }
 
   Gateway* const gateway_;
   const Clock* const clock_;
-  grpc::ServerUnaryReactor* const reactor_;
+  const UnaryEnd end_;
   v1::AggregateResponse* const response_;
-  const RequestTimer timer_;
   GatewayRequest request_;
   std::atomic<int> to_ask_ = 0;  // pages, with the one that is being submitted
   kv::AggregatePage total_;
@@ -104,8 +108,12 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
 class KvService final : public v1::KV::CallbackService {
  public:
   KvService(const PipelineSession::Options& options, Gateway* gateway, const Clock* clock,
-            RequestMetrics* metrics)
-      : options_(options), gateway_(gateway), clock_(clock), metrics_(metrics) {}
+            RequestMetrics* metrics, CallGate gate)
+      : options_(options),
+        gateway_(gateway),
+        clock_(clock),
+        metrics_(metrics),
+        gate_(std::move(gate)) {}
 
   grpc::ServerUnaryReactor* Get(grpc::CallbackServerContext* context, const v1::GetRequest* request,
                                 v1::GetResponse* response) override {
@@ -157,25 +165,32 @@ class KvService final : public v1::KV::CallbackService {
                                       const v1::AggregateRequest* request,
                                       v1::AggregateResponse* response) override {
     return Serve(Method::kAggregate, context, request,
-                 [this, response](std::vector<GatewayRequest> calls,
-                                  grpc::ServerUnaryReactor* reactor, RequestTimer timer) {
-                   std::make_shared<Aggregation>(gateway_, clock_, reactor, response, timer)
+                 [this, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
+                   std::make_shared<Aggregation>(gateway_, clock_, end, response)
                        ->Ask(std::move(calls.front()));
                  });
   }
 
   grpc::ServerWriteReactor<v1::ScanResponse>* Scan(grpc::CallbackServerContext* context,
                                                    const v1::ScanRequest* request) override {
-    return ScanReactor::Start(gateway_, clock_, *request,
+    Admission admission = gate_.AdmitStream<v1::ScanRequest>(*context);
+    if (!admission.status.ok()) {
+      return new RefusedStream<grpc::ServerWriteReactor<v1::ScanResponse>>(admission.status);
+    }
+    return ScanReactor::Start(gateway_, clock_, *request, std::move(admission),
                               DeadlineOf(*context, *clock_, options_.default_timeout),
                               RequestTimer(metrics_, Method::kScan, clock_));
   }
 
   grpc::ServerBidiReactor<v1::PipelineRequest, v1::PipelineResponse>* Pipeline(
-      grpc::CallbackServerContext*) override {
-    return BatchReactor<PipelineSession>::Start(metrics_, [this](PipelineSession::Send send) {
-      return std::make_shared<PipelineSession>(options_, gateway_, clock_, std::move(send));
-    });
+      grpc::CallbackServerContext* context) override {
+    Admission admission = gate_.AdmitStream<v1::PipelineRequest>(*context);
+    PipelineSession::Options options = options_;
+    options.caller = admission.caller;
+    return BatchReactor<PipelineSession>::Start(
+        metrics_, std::move(admission), [&](PipelineSession::Send send) {
+          return std::make_shared<PipelineSession>(options, gateway_, clock_, std::move(send));
+        });
   }
 
  private:
@@ -183,10 +198,9 @@ class KvService final : public v1::KV::CallbackService {
   grpc::ServerUnaryReactor* Unary(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Response* response) {
     return Serve(method, context, request,
-                 [this, response](std::vector<GatewayRequest> calls,
-                                  grpc::ServerUnaryReactor* reactor, RequestTimer timer) {
-                   gateway_->Submit(std::move(calls), std::make_shared<UnarySink<Response>>(
-                                                          reactor, response, timer));
+                 [this, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
+                   gateway_->Submit(std::move(calls),
+                                    std::make_shared<UnarySink<Response>>(end, response));
                  });
   }
 
@@ -195,7 +209,14 @@ class KvService final : public v1::KV::CallbackService {
   grpc::ServerUnaryReactor* Serve(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Submit submit) {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-    const RequestTimer timer(metrics_, method, clock_);
+    Admission admission = gate_.Admit<Request>(*context);
+    const UnaryEnd end{reactor, RequestTimer(metrics_, method, clock_),
+                       std::move(admission.permit)};
+    if (admission.status.ok()) admission.status = Authorize(*request, end.permit);
+    if (!admission.status.ok()) {
+      end(admission.status);
+      return reactor;
+    }
     const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
     auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
     calls->front().deadline = deadline;
@@ -204,15 +225,9 @@ class KvService final : public v1::KV::CallbackService {
       // The message is this call's own and nobody reads it again: its strings are moved out.
       return DecodeRequest(*const_cast<Request*>(request), names, calls->front());
     };
-    DecodeOrRefresh(*gateway_, deadline, decode,
-                    [calls, reactor, timer, submit](const Status& status) {
-                      if (status.ok()) {
-                        submit(std::move(*calls), reactor, timer);
-                      } else {
-                        timer.Done(status);
-                        reactor->Finish(ToGrpc(status));
-                      }
-                    });
+    DecodeOrRefresh(*gateway_, deadline, decode, [calls, end, submit](const Status& status) {
+      status.ok() ? submit(std::move(*calls), end) : end(status);
+    });
     return reactor;
   }
 
@@ -220,14 +235,15 @@ class KvService final : public v1::KV::CallbackService {
   Gateway* const gateway_;
   const Clock* const clock_;
   RequestMetrics* const metrics_;
+  const CallGate gate_;
 };
 
 }  // namespace
 
 std::unique_ptr<v1::KV::CallbackService> MakeKvService(const PipelineSession::Options& options,
                                                        Gateway* gateway, const Clock* clock,
-                                                       RequestMetrics* metrics) {
-  return std::make_unique<KvService>(options, gateway, clock, metrics);
+                                                       RequestMetrics* metrics, CallGate gate) {
+  return std::make_unique<KvService>(options, gateway, clock, metrics, std::move(gate));
 }
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "cmd/kvd/metrics/metrics.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "cmd/kvd/v1/session/pipeline_session.h"
 #include "flotilla/v1/kv.grpc.pb.h"
 #include "shard/api/gateway.h"
@@ -16,6 +17,6 @@ namespace flotilla {
 // All pointers outlive the service.
 std::unique_ptr<v1::KV::CallbackService> MakeKvService(const PipelineSession::Options& options,
                                                        Gateway* gateway, const Clock* clock,
-                                                       RequestMetrics* metrics);
+                                                       RequestMetrics* metrics, CallGate gate = {});
 
 }  // namespace flotilla

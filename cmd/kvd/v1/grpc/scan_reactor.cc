@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "cmd/kvd/v1/codec/authorize.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
 
 namespace flotilla {
@@ -26,11 +27,12 @@ class ScanReactor::Page final : public AnswerSink {
 };
 
 ScanReactor* ScanReactor::Start(Gateway* gateway, const Clock* clock,
-                                const v1::ScanRequest& request, MonoTime deadline,
-                                RequestTimer timer) {
+                                const v1::ScanRequest& request, Admission admission,
+                                MonoTime deadline, RequestTimer timer) {
   const std::shared_ptr<ScanReactor> reactor(
       new ScanReactor(gateway, clock, request, deadline, timer));
   reactor->self_ = reactor;
+  reactor->admission_ = std::move(admission);
   reactor->AskForPage();
   return reactor.get();
 }
@@ -47,6 +49,11 @@ ScanReactor::ScanReactor(Gateway* gateway, const Clock* clock, const v1::ScanReq
       timer_(timer) {}
 
 void ScanReactor::AskForPage() {
+  const auth::Permit permit = auth::PermitOf(admission_.caller);
+  Status allowed = permit.CountRequest(/*may_borrow=*/!page_.continuation_token().empty());
+  if (allowed.ok()) allowed = permit.CheckCurrent();
+  if (allowed.ok()) allowed = CheckKeys(request_, permit);
+  if (!allowed.ok()) return End(allowed);
   if (limited_) request_.set_limit(rows_left_);
   auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
   calls->front().deadline = deadline_;
@@ -93,7 +100,8 @@ void ScanReactor::OnWriteDone(bool ok) {
 
 void ScanReactor::End(const Status& status) {
   timer_.Done(status);
-  Finish(ToGrpc(status));
+  admission_.Close();
+  Finish(ToGrpc(auth::PermitOf(admission_.caller).Redact(status)));
 }
 
 }  // namespace flotilla

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "cmd/kvd/v1/codec/api_codec.h"
+#include "cmd/kvd/v1/codec/authorize.h"
+#include "cmd/kvd/v1/codec/redact.h"
 #include "cmd/kvd/v1/grpc/batch_reactor.h"
 #include "cmd/kvd/v1/grpc/response_budget.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
@@ -17,12 +19,13 @@ constexpr std::size_t kLocksMax = 1'000;
 
 TransactionsService::TransactionsService(const TransactSession::Options& options, Node* node,
                                          Executor* executor, const Clock* clock,
-                                         RequestMetrics* metrics, std::uint64_t seed)
+                                         RequestMetrics* metrics, std::uint64_t seed, CallGate gate)
     : options_(options),
       node_(node),
       clock_(clock),
       metrics_(metrics),
       timers_(executor->NewStrand("transactions api")),
+      gate_(std::move(gate)),
       random_(seed) {}
 
 Random TransactionsService::NextRandom() {
@@ -31,15 +34,19 @@ Random TransactionsService::NextRandom() {
 }
 
 grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* TransactionsService::Transact(
-    grpc::CallbackServerContext*) {
-  return BatchReactor<TransactSession>::Start(metrics_, [this](TransactSession::Send send) {
-    const auto execute = [this](OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
-                                OneShotRunner::Callback done) {
-      Run(std::move(plan), deadline, std::move(has_room), std::move(done));
-    };
-    return std::make_shared<TransactSession>(options_, &node_->transactions(), &node_->gateway(),
-                                             clock_, execute, std::move(send));
-  });
+    grpc::CallbackServerContext* context) {
+  Admission admission = gate_.AdmitStream<v1::TransactRequest>(*context);
+  TransactSession::Options options = options_;
+  options.caller = admission.caller;
+  return BatchReactor<TransactSession>::Start(
+      metrics_, std::move(admission), [&](TransactSession::Send send) {
+        const auto execute = [this](OneShotTxn plan, MonoTime deadline,
+                                    OneShotRunner::HasRoom has_room, OneShotRunner::Callback done) {
+          Run(std::move(plan), deadline, std::move(has_room), std::move(done));
+        };
+        return std::make_shared<TransactSession>(options, &node_->transactions(), &node_->gateway(),
+                                                 clock_, execute, std::move(send));
+      });
 }
 
 void TransactionsService::Run(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
@@ -58,6 +65,16 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
   const RequestTimer timer(metrics_, Method::kExecute, clock_);
   const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
+  const Admission admission = gate_.Admit<v1::ExecuteRequest>(*context);
+  const Status allowed =
+      admission.status.ok() ? Authorize(*request, admission.permit) : admission.status;
+  StatusOr<auth::Slot> opened = allowed.ok() ? admission.permit.OpenTransaction() : allowed;
+  if (!opened.ok()) {
+    timer.Done(opened.status());
+    reactor->Finish(ToGrpc(opened.status()));
+    return reactor;
+  }
+  const auto slot = std::make_shared<auth::Slot>(*std::move(opened));
   auto plan = std::make_shared<OneShotTxn>();
   const auto decode = [this, request, plan]() -> Status {
     KeyspaceNames names(&node_->gateway());
@@ -65,10 +82,12 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
     ASSIGN_OR_RETURN(*plan, Decode(*const_cast<v1::ExecuteRequest*>(request), names));
     return absl::OkStatus();
   };
-  const auto answer = [reactor, response, timer](StatusOr<OneShotResult> result) {
+  const auto answer = [reactor, response, timer, slot,
+                       permit = admission.permit](StatusOr<OneShotResult> result) {
+    *slot = nullptr;
     timer.Done(result.status());
     if (result.ok()) EncodeExecuted(*result, *response);
-    reactor->Finish(ToGrpc(result.status()));
+    reactor->Finish(ToGrpc(permit.Redact(result.status())));
   };
   DecodeOrRefresh(node_->gateway(), deadline, decode,
                   [this, plan, deadline, answer](const Status& status) {
@@ -79,9 +98,10 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
 }
 
 grpc::ServerUnaryReactor* TransactionsService::List(grpc::CallbackServerContext* context,
-                                                    const v1::ListTransactionsRequest*,
+                                                    const v1::ListTransactionsRequest* request,
                                                     v1::ListTransactionsResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->Info([this, response, reactor](const NodeInfo& info) {
     std::vector<TransactionInfo> open = node_->transactions().List();
     // Ids are the moments of their beginnings.
@@ -94,7 +114,7 @@ grpc::ServerUnaryReactor* TransactionsService::List(grpc::CallbackServerContext*
       response->set_more(!budget.KeepLast(*response->mutable_transactions()));
       if (response->more()) break;
     }
-    reactor->Finish(grpc::Status::OK);
+    reactor->End(absl::OkStatus());
   });
   return reactor;
 }
@@ -102,15 +122,17 @@ grpc::ServerUnaryReactor* TransactionsService::List(grpc::CallbackServerContext*
 grpc::ServerUnaryReactor* TransactionsService::Abort(grpc::CallbackServerContext* context,
                                                      const v1::AbortTransactionRequest* request,
                                                      v1::AbortTransactionResponse*) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-  reactor->Finish(ToGrpc(node_->transactions().Abort(kv::TxnId(request->transaction_id()))));
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
+  reactor->End(node_->transactions().Abort(kv::TxnId(request->transaction_id())));
   return reactor;
 }
 
 grpc::ServerUnaryReactor* TransactionsService::ListLocks(grpc::CallbackServerContext* context,
                                                          const v1::ListLocksRequest* request,
                                                          v1::ListLocksResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   const std::size_t limit =
       request->limit() == 0 ? kLocksMax : std::min<std::size_t>(request->limit(), kLocksMax);
   node_->Info([this, limit, response, reactor](const NodeInfo& info) {
@@ -118,23 +140,29 @@ grpc::ServerUnaryReactor* TransactionsService::ListLocks(grpc::CallbackServerCon
     response->set_node_id(info.node.value());
     response->set_more(locks.size() > limit);
     locks.resize(std::min(locks.size(), limit));
+    const auth::Rights& rights = reactor->permit().rights();
     const auto image = node_->DirectoryView();
     ResponseBudget budget;
     for (const LockInfo& one : locks) {
       Encode(one, *image, *response->add_locks());
+      if (!Redact(rights, *response->mutable_locks()->rbegin())) {
+        response->mutable_locks()->RemoveLast();
+        continue;
+      }
       if (budget.KeepLast(*response->mutable_locks())) continue;
       response->set_more(true);
       break;
     }
-    reactor->Finish(grpc::Status::OK);
+    reactor->End(absl::OkStatus());
   });
   return reactor;
 }
 
-grpc::ServerUnaryReactor* TransactionsService::ListDeadlocks(grpc::CallbackServerContext* context,
-                                                             const v1::ListDeadlocksRequest*,
-                                                             v1::ListDeadlocksResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+grpc::ServerUnaryReactor* TransactionsService::ListDeadlocks(
+    grpc::CallbackServerContext* context, const v1::ListDeadlocksRequest* request,
+    v1::ListDeadlocksResponse* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused()) return reactor;
   node_->Info([this, response, reactor](const NodeInfo& info) {
     std::vector<FoundDeadlock> found = node_->Deadlocks();
     std::reverse(found.begin(), found.end());
@@ -143,10 +171,14 @@ grpc::ServerUnaryReactor* TransactionsService::ListDeadlocks(grpc::CallbackServe
     ResponseBudget budget;
     for (const FoundDeadlock& one : found) {
       Encode(one, *image, *response->add_deadlocks());
+      if (!Redact(reactor->permit().rights(), *response->mutable_deadlocks()->rbegin())) {
+        response->mutable_deadlocks()->RemoveLast();
+        continue;
+      }
       response->set_more(!budget.KeepLast(*response->mutable_deadlocks()));
       if (response->more()) break;
     }
-    reactor->Finish(grpc::Status::OK);
+    reactor->End(absl::OkStatus());
   });
   return reactor;
 }

@@ -10,6 +10,7 @@
 #include "base/executor.h"
 #include "base/random.h"
 #include "cmd/kvd/metrics/metrics.h"
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "cmd/kvd/v1/session/transact_session.h"
 #include "flotilla/v1/transactions.grpc.pb.h"
 #include "shard/node/node.h"
@@ -21,7 +22,8 @@ class TransactionsService final : public v1::Transactions::CallbackService {
  public:
   // All outlive the service. `seed`: of back-offs.
   TransactionsService(const TransactSession::Options& options, Node* node, Executor* executor,
-                      const Clock* clock, RequestMetrics* metrics, std::uint64_t seed);
+                      const Clock* clock, RequestMetrics* metrics, std::uint64_t seed,
+                      CallGate gate = {});
 
   grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transact(
       grpc::CallbackServerContext* context) override;
@@ -52,6 +54,7 @@ class TransactionsService final : public v1::Transactions::CallbackService {
   const Clock* const clock_;
   RequestMetrics* const metrics_;
   const std::unique_ptr<Strand> timers_;
+  const CallGate gate_;
   std::mutex mutex_;
   Random random_;  // guarded by mutex_
 };

@@ -58,7 +58,8 @@ void EncodeVerifyReport(const VerifyReport& report, v1::VerifyShardResponse& res
 class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardResponse>,
                            public std::enable_shared_from_this<VerifyStream> {
  public:
-  void Begin(Verification& verification, const VerifyRequest& request) {
+  void Begin(Verification& verification, const VerifyRequest& request, Admission admission) {
+    admission_ = std::move(admission);
     self_ = shared_from_this();
     const auto on_progress = [self = self_](std::uint64_t bytes_read) {
       v1::VerifyShardResponse message;
@@ -67,10 +68,13 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
     };
     const auto on_end = [self = self_](const StatusOr<VerifyReport>& report) {
       std::optional<v1::VerifyShardResponse> message;
+      const auth::Permit permit = auth::PermitOf(self->admission_.caller);
+      if (!permit.rights().admin()) return self->Send(message, permit.Deny("compare replicas"));
       if (report.ok()) EncodeVerifyReport(*report, message.emplace());
       self->Send(std::move(message), report.status());
     };
     interrupt_ = verification.Verify(request, {on_progress, on_end});
+    admission_.EndOnLoss([this](const Status&) { interrupt_(); });
   }
 
   void OnWriteDone(bool ok) override {
@@ -83,7 +87,10 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
     Pump();
   }
   void OnCancel() override { interrupt_(); }
-  void OnDone() override { const std::shared_ptr<VerifyStream> last = std::move(self_); }
+  void OnDone() override {
+    admission_.Close();
+    const std::shared_ptr<VerifyStream> last = std::move(self_);
+  }
 
  private:
   void Send(std::optional<v1::VerifyShardResponse> message, std::optional<Status> end) {
@@ -112,7 +119,8 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
     finish ? Finish(ToGrpc(*finish)) : StartWrite(&outgoing_);
   }
 
-  // Both are set before gRPC gets the reactor.
+  // These three are set before gRPC gets the reactor.
+  Admission admission_;
   std::shared_ptr<VerifyStream> self_;
   Verification::Interrupt interrupt_;
   // It belongs to the write in flight.
@@ -129,11 +137,15 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
 }  // namespace
 
 grpc::ServerWriteReactor<v1::VerifyShardResponse>* VerifyService::VerifyShard(
-    grpc::CallbackServerContext*, const v1::VerifyShardRequest* request) {
+    grpc::CallbackServerContext* context, const v1::VerifyShardRequest* request) {
+  Admission admission = gate_.AdmitStream<v1::VerifyShardRequest>(*context);
+  if (!admission.status.ok()) {
+    return new RefusedStream<grpc::ServerWriteReactor<v1::VerifyShardResponse>>(admission.status);
+  }
   VerifyRequest decoded{.group = GroupId(request->group_id())};
   if (request->bytes_per_second() != 0) decoded.bytes_per_second = request->bytes_per_second();
   const auto stream = std::make_shared<VerifyStream>();
-  stream->Begin(*verification_, decoded);
+  stream->Begin(*verification_, decoded, std::move(admission));
   return stream.get();
 }
 

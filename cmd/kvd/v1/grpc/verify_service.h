@@ -3,6 +3,9 @@
 
 #include <grpcpp/grpcpp.h>
 
+#include <utility>
+
+#include "cmd/kvd/v1/grpc/call_gate.h"
 #include "flotilla/v1/verify.grpc.pb.h"
 #include "shard/verify/verification.h"
 
@@ -11,13 +14,15 @@ namespace flotilla {
 class VerifyService final : public v1::Verification::CallbackService {
  public:
   // `verification` outlives the service.
-  explicit VerifyService(Verification* verification) : verification_(verification) {}
+  explicit VerifyService(Verification* verification, CallGate gate = {})
+      : verification_(verification), gate_(std::move(gate)) {}
 
   grpc::ServerWriteReactor<v1::VerifyShardResponse>* VerifyShard(
       grpc::CallbackServerContext* context, const v1::VerifyShardRequest* request) override;
 
  private:
   Verification* const verification_;
+  const CallGate gate_;
 };
 
 }  // namespace flotilla

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "cmd/kvd/v1/codec/authorize.h"
 #include "kv/types/limits.h"
 
 namespace flotilla {
@@ -131,13 +132,18 @@ void PipelineSession::OnRequests(v1::PipelineRequest& batch) {
   intake.calls.reserve(static_cast<std::size_t>(batch.requests_size()));
   intake.opened.reserve(static_cast<std::size_t>(batch.requests_size()));
   KeyspaceNames names(gateway_);
+  const auth::Permit permit = auth::PermitOf(options_.caller);
   for (v1::Request& request : *batch.mutable_requests()) {
+    Open open{.id = request.id(), .kind = request.request_case(), .arrived = now};
+    if (const Status allowed = Authorize(request, permit); !allowed.ok()) {
+      Refuse(open, allowed, intake);
+      continue;
+    }
     const MonoTime deadline =
         now + (request.timeout_ms() == 0
                    ? options_.default_timeout
                    : Duration(std::chrono::milliseconds(request.timeout_ms())));
-    TakeIn(request, {.id = request.id(), .kind = request.request_case(), .arrived = now}, deadline,
-           names, intake);
+    TakeIn(request, std::move(open), deadline, names, intake);
   }
   std::vector<Held> unknown = std::move(intake.unknown);
   Admit(std::move(intake));
@@ -224,9 +230,11 @@ void PipelineSession::Release(std::vector<Held>& held, const Status& refreshed) 
   Intake intake;
   intake.now = clock_->Now();
   KeyspaceNames names(gateway_);
+  const auth::Permit permit = auth::PermitOf(options_.caller);
   for (Held& one : held) {
-    if (!refreshed.ok()) {
-      Refuse(one.open, refreshed, intake);
+    const Status status = refreshed.ok() ? CheckKeys(one.request, permit) : refreshed;
+    if (!status.ok()) {
+      Refuse(one.open, status, intake);
     } else {
       TakeIn(one.request, std::move(one.open), one.deadline, names, intake);
     }
@@ -271,7 +279,7 @@ void PipelineSession::OnAnswers(std::vector<GatewayAnswer> answers) {
     if (answer.status.ok()) answer.status = CheckAnswer(answer);
     tally.Add(MethodOf(opened[i].kind), answer.status, opened[i].arrived);
     if (!answer.status.ok()) {
-      EncodeError(answer.status, *response.mutable_error());
+      EncodeError(auth::PermitOf(options_.caller).Redact(answer.status), *response.mutable_error());
       continue;
     }
     switch (opened[i].kind) {
@@ -314,10 +322,13 @@ void PipelineSession::AskAgain() {
     const MonoTime now = clock_->Now();
     std::vector<GatewayAnswer> late;
     std::erase_if(calls, [&](const GatewayRequest& call) {
-      if (call.deadline > now) return false;
+      const bool allowed = call.id >= first_allowed_;
+      if (allowed && call.deadline > now) return false;
       GatewayAnswer& answer = late.emplace_back();
       answer.id = call.id;
-      answer.status = PutOffTooLong();
+      answer.status = allowed ? PutOffTooLong()
+                              : Error(Reason::kPermissionDenied,
+                                      "the user has lost a right while the read waited");
       return true;
     });
     if (!late.empty()) OnAnswers(std::move(late));
@@ -334,6 +345,11 @@ void PipelineSession::Close() {
   SetBehind(true);
   std::lock_guard lock(send_mutex_);
   send_ = nullptr;
+}
+
+void PipelineSession::OnRightsLost() {
+  std::lock_guard lock(mutex_);
+  first_allowed_ = next_;
 }
 
 std::size_t PipelineSession::open() const {

@@ -8,6 +8,7 @@
 // client has taken what there is.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -16,6 +17,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "cmd/kvd/auth/caller.h"
 #include "cmd/kvd/metrics/request_metrics.h"
 #include "cmd/kvd/v1/codec/api_codec.h"
 #include "cmd/kvd/v1/session/put_off_reads.h"
@@ -33,6 +35,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     Duration default_timeout = std::chrono::seconds(10);
     // Unanswered requests of one stream; beyond it OVERLOADED.
     std::size_t open_max = 100'000;
+    // Null if every request is allowed.
+    std::shared_ptr<auth::Caller> caller = nullptr;
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::PipelineResponse)>;
@@ -47,6 +51,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
   // The wire is gone: answers are dropped from here on.
   void Close();
   std::size_t open() const;
+  // The caller has lost a right. Reads that were allowed before are not made again.
+  void OnRightsLost();
 
   // Whether answers pile up at the wire: then nothing is asked again.
   void SetBehind(bool behind) { put_off_.SetBehind(behind); }
@@ -106,6 +112,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
 
   mutable std::mutex mutex_;
   std::uint64_t next_ = 1;
+  // Requests with lower numbers were allowed by rights that the caller may no longer have.
+  std::atomic<std::uint64_t> first_allowed_{0};
   std::unordered_map<std::uint64_t, Open> open_;
   std::size_t held_ = 0;
   PutOffReads<GatewayRequest> put_off_;  // open as well

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "cmd/kvd/v1/codec/api_codec.h"
+#include "cmd/kvd/v1/codec/authorize.h"
 #include "cmd/kvd/v1/session/move_responses.h"
 
 namespace flotilla {
@@ -53,6 +54,11 @@ Status TooMuch() {
   return Error(Reason::kOverloaded,
                "too many requests or transactions are open on this stream: wait for responses or "
                "end transactions, then retry");
+}
+
+Status RightsLost() {
+  return Error(Reason::kTxnAborted,
+               "the transaction was rolled back because its user has lost a right");
 }
 
 v1::TxnResponse Done() {
@@ -252,6 +258,13 @@ void TransactSession::Run(const LanePtr& lane, const std::shared_ptr<Step>& step
     if (!mends) refused = lane->failed;
     if (refused.ok() && step->txn == nullptr) refused = NotOpen(request.transaction());
     if (ends) lane->failed = absl::OkStatus();
+    if (ends) lane->slot = nullptr;
+  }
+  if (step->txn != nullptr) {
+    Status allowed = AuthorizeStep(request, lane->keyspace_name, auth::PermitOf(options_.caller));
+    if (!allowed.ok() && (refused.ok() || ReasonOf(allowed) == Reason::kPermissionDenied)) {
+      refused = std::move(allowed);
+    }
   }
   if (request.has_roll_back()) {
     if (step->txn == nullptr) return Finish(lane, *step, absl::OkStatus());
@@ -330,7 +343,7 @@ void TransactSession::AskAgain() {
     for (const auto& [lane, step] : reads) {
       const bool in_time = step->deadline > now;
       if (lane == nullptr && in_time) {
-        RunPlan(step, *step->plan);
+        step->losses == losses_ ? RunPlan(step, *step->plan) : Executed(*step, RightsLost());
       } else if (lane == nullptr) {
         Executed(*step, PutOffTooLong());
       } else if (in_time) {
@@ -367,7 +380,7 @@ void TransactSession::Finish(const LanePtr& lane, const Step& step, const Status
   Count(step.request, step.arrived, status);
   if (Changes(step.request)) MarkFailed(lane, status);
   v1::TxnResponse response;
-  EncodeError(status, *response.mutable_error());
+  EncodeError(auth::PermitOf(options_.caller).Redact(status), *response.mutable_error());
   Finish(lane, step, std::move(response));
 }
 
@@ -390,7 +403,7 @@ void TransactSession::Refuse(const v1::TxnRequest& request, MonoTime arrived,
   v1::TransactResponse message;
   v1::TxnResponse& response = *message.add_responses();
   response.set_id(request.id());
-  EncodeError(status, *response.mutable_error());
+  EncodeError(auth::PermitOf(options_.caller).Redact(status), *response.mutable_error());
   Emit(std::move(message));
 }
 
@@ -415,6 +428,20 @@ void TransactSession::Close() {
       lane->waiting.clear();
       // One that is being committed has been taken out of its lane.
       if (lane->txn != nullptr) open.push_back(std::exchange(lane->txn, nullptr));
+    }
+  }
+  for (const auto& txn : open) txn->RollBack();
+}
+
+void TransactSession::OnRightsLost() {
+  ++losses_;
+  std::vector<std::shared_ptr<Transaction>> open;
+  {
+    std::lock_guard lock(mutex_);
+    for (const auto& [number, lane] : lanes_) {
+      if (lane->txn == nullptr) continue;
+      lane->failed = RightsLost();
+      open.push_back(lane->txn);
     }
   }
   for (const auto& txn : open) txn->RollBack();

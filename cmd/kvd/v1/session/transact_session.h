@@ -14,6 +14,7 @@
 // The owner brings the messages: cmd/kvd over gRPC, the simulator over its network.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <list>
@@ -23,6 +24,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "cmd/kvd/auth/caller.h"
 #include "cmd/kvd/metrics/request_metrics.h"
 #include "cmd/kvd/v1/codec/txn_codec.h"
 #include "cmd/kvd/v1/session/put_off_reads.h"
@@ -46,6 +48,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     std::size_t bytes_max = 256 << 20;
     // Of the answers to reads that are made again at the same time; a larger one comes alone.
     std::size_t room_bytes = kRoomAgainBytes;
+    // Null if every request is allowed.
+    std::shared_ptr<auth::Caller> caller = nullptr;
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::TransactResponse)>;
@@ -66,6 +70,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   // The wire is gone: rolls back what is open, and answers nothing from here on. Commits that have
   // begun go on.
   void Close();
+  // The caller has lost a right. Rolls back what is open, which may have used it.
+  void OnRightsLost();
 
   // Whether answers pile up at the wire.
   void SetBehind(bool behind) { put_off_.SetBehind(behind); }
@@ -90,6 +96,9 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     // Of a transaction that is one request, if it reads.
     std::unique_ptr<const OneShotTxn> plan = {};
     std::size_t room_wanted = 0;  // in vain
+    // Counts a transaction that is one request, or is about to begin, against the user's limit.
+    auth::Slot slot = {};
+    std::uint64_t losses = 0;  // `losses_` when it was authorized
   };
   // The transactions that have one number, one after the other.
   struct Lane {
@@ -102,6 +111,9 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     bool refusing = false;
     std::shared_ptr<Transaction> txn;  // null: none is open
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
+    std::string keyspace_name;
+    bool locks_reads = false;     // also those that ask for no lock
+    auth::Slot slot;              // that `txn` takes of the user's limit
     Status failed;                // until it is rolled back
     v1::TransactResponse unsent;  // answers
     bool urgent = false;          // one of them says more than that something was taken in
@@ -122,10 +134,12 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   void Run(const LanePtr& lane, const std::shared_ptr<Step>& step);
 
   // transact_steps.cc
+  // Authorizes a step that begins a transaction, and gives it its slot.
+  Status AdmitTransaction(Step& step);
   void RunAlone(const std::shared_ptr<Step>& step);
   void RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan);
   bool TakeRoom(Step& step, std::size_t bytes);
-  void Executed(const Step& step, StatusOr<OneShotResult> result);
+  void Executed(Step& step, StatusOr<OneShotResult> result);
   void Begin(const LanePtr& lane, const std::shared_ptr<Step>& step);
   void Begun(const LanePtr& lane, const std::shared_ptr<Step>& step, const DecodedBegin& decoded,
              const StatusOr<std::shared_ptr<Transaction>>& begun);
@@ -172,6 +186,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   bool taking_in_ = false;        // requests are being taken in, more of any lane's perhaps
   std::vector<LanePtr> settled_;  // meanwhile, with answers that are not urgent
   bool closed_ = false;
+  std::atomic<std::uint64_t> losses_{0};  // calls of OnRightsLost()
 };
 
 }  // namespace flotilla

@@ -7,7 +7,9 @@
 #include <vector>
 
 #include "cmd/kvd/v1/codec/api_codec.h"
+#include "cmd/kvd/v1/codec/authorize.h"
 #include "cmd/kvd/v1/session/transact_session.h"
+#include "kv/format/slots.h"
 
 namespace flotilla {
 
@@ -22,7 +24,18 @@ void TransactSession::Decoded(const std::shared_ptr<Step>& step, Decode decode, 
       std::move(then));
 }
 
+Status TransactSession::AdmitTransaction(Step& step) {
+  step.losses = losses_;
+  const auth::Permit permit = auth::PermitOf(options_.caller);
+  RETURN_IF_ERROR(AuthorizeStep(step.request, "", permit));
+  ASSIGN_OR_RETURN(step.slot, permit.OpenTransaction());
+  return absl::OkStatus();
+}
+
 void TransactSession::RunAlone(const std::shared_ptr<Step>& step) {
+  if (const Status admitted = AdmitTransaction(*step); !admitted.ok()) {
+    return Executed(*step, admitted);
+  }
   Decoded(
       step,
       [step](KeyspaceNames& names) { return Decode(*step->request.mutable_execute(), names); },
@@ -57,7 +70,8 @@ bool TransactSession::TakeRoom(Step& step, std::size_t bytes) {
   return false;
 }
 
-void TransactSession::Executed(const Step& step, StatusOr<OneShotResult> result) {
+void TransactSession::Executed(Step& step, StatusOr<OneShotResult> result) {
+  step.slot = nullptr;
   {
     std::lock_guard lock(mutex_);
     --requests_;
@@ -90,6 +104,9 @@ void TransactSession::Begin(const LanePtr& lane, const std::shared_ptr<Step>& st
                              step->request.transaction())));
     return;
   }
+  if (const Status admitted = AdmitTransaction(*step); !admitted.ok()) {
+    return Finish(lane, *step, admitted);
+  }
   Decoded(
       step, [step](KeyspaceNames& names) { return Decode(step->request.begin(), names); },
       [self = shared_from_this(), lane, step](const StatusOr<DecodedBegin>& decoded) {
@@ -119,6 +136,10 @@ void TransactSession::Begun(const LanePtr& lane, const std::shared_ptr<Step>& st
     if (!closed) lane->txn = *begun;
     lane->failed = absl::OkStatus();
     lane->keyspace = decoded.keyspace;
+    lane->keyspace_name = step->request.begin().keyspace();
+    lane->locks_reads = decoded.options.locking == Locking::kPessimistic &&
+                        decoded.options.isolation == kv::Isolation::kSerializable;
+    lane->slot = std::move(step->slot);
     // At the lower levels each reads as of another moment, which must not run backwards.
     lane->reads_together =
         decoded.options.read_only || decoded.options.isolation >= kv::Isolation::kRepeatableRead;
@@ -167,6 +188,13 @@ void TransactSession::Scan(const LanePtr& lane, const std::shared_ptr<Step>& ste
       },
       [self = shared_from_this(), lane, step](StatusOr<DecodedScan> decoded) {
         if (!decoded.ok()) return self->Finish(lane, *step, decoded.status());
+        const bool locks = decoded->lock ? decoded->lock->patience != LockPatience::kSkipLocked
+                                         : lane->locks_reads;
+        if (locks && kv::IsHashed(decoded->request.keyspace)) {
+          const Status allowed = AuthorizeShardLocks(step->request.scan(), lane->keyspace_name,
+                                                     auth::PermitOf(self->options_.caller));
+          if (!allowed.ok()) return self->Finish(lane, *step, allowed);
+        }
         step->txn->Scan(
             std::move(decoded->request), decoded->lock, step->deadline,
             [self, lane, step, token = std::move(decoded->token)](StatusOr<kv::ScanPage> page) {

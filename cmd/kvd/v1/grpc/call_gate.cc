@@ -1,0 +1,121 @@
+#include "cmd/kvd/v1/grpc/call_gate.h"
+
+#include <fmt/format.h>
+#include <grpc/grpc_security_constants.h>
+
+#include <string_view>
+#include <vector>
+
+#include "absl/strings/str_replace.h"
+#include "cmd/kvd/auth/http_access.h"
+
+namespace flotilla {
+namespace {
+
+std::string OnlyProperty(const grpc::AuthContext& context, const char* name) {
+  const std::vector<grpc::string_ref> values = context.FindPropertyValues(name);
+  return values.size() == 1 ? std::string(values[0].data(), values[0].size()) : "";
+}
+
+auth::Credentials CredentialsOf(const grpc::CallbackServerContext& context) {
+  auth::Credentials credentials{.address = ClientAddressOf(context)};
+  if (const std::shared_ptr<const grpc::AuthContext> peer = context.auth_context()) {
+    const std::string security = OnlyProperty(*peer, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+    credentials.tls = security == "tls" || security == "ssl";
+    credentials.common_name = OnlyProperty(*peer, GRPC_X509_CN_PROPERTY_NAME);
+  }
+  const auto header = context.client_metadata().find("authorization");
+  if (header != context.client_metadata().end()) {
+    const auto given = auth::ParseAuthorization({header->second.data(), header->second.size()});
+    credentials.token = given ? given->token.value_or("") : "";
+  }
+  return credentials;
+}
+
+Status CheckNeed(const auth::Permit& permit, std::string_view method, Need need) {
+  if (need == Need::kNothing) return absl::OkStatus();
+  const bool anonymous = permit.enforced() && permit.standing().account == nullptr;
+  if (!anonymous && Satisfies(permit.rights(), need)) return absl::OkStatus();
+  return permit.Deny(fmt::format("call {}, which needs {}", method, Describe(need)));
+}
+
+}  // namespace
+
+std::string ClientAddressOf(const grpc::CallbackServerContext& context) {
+  // It is a URI, such as ipv6:%5B::1%5D:7101.
+  const std::string peer = context.peer();
+  return absl::StrReplaceAll(peer.substr(peer.find(':') + 1), {{"%5B", "["}, {"%5D", "]"}});
+}
+
+void Admission::Audit(const google::protobuf::Message& request, const Status& outcome) const {
+  if (caller == nullptr) return;
+  caller->control().audit().Record({.kind = auth::AuditEvent::Kind::kChange,
+                                    .user = caller->identity().user,
+                                    .address = caller->address(),
+                                    .action = rule->method,
+                                    .outcome = outcome,
+                                    .request = &request});
+}
+
+void Admission::EndOnLoss(std::function<void(const Status&)> end, Need need) {
+  if (caller == nullptr) return;
+  caller->Monitor(std::move(slot),
+                  [rule = rule, need, end = std::move(end)](const auth::Permit& now) {
+                    Status allowed = CheckNeed(now, rule->method, rule->need);
+                    if (allowed.ok()) allowed = CheckNeed(now, rule->method, need);
+                    if (!allowed.ok()) end(allowed);
+                  });
+}
+
+void Admission::Close() {
+  slot = nullptr;
+  if (caller != nullptr) caller->Close();
+}
+
+GuardedCall::GuardedCall(Admission admission, const google::protobuf::Message* request)
+    : admission_(std::move(admission)), request_(request) {
+  if (refused()) Finish(ToGrpc(admission_.status));
+}
+
+bool GuardedCall::Refuse(const Status& status) {
+  if (!refused() && !status.ok()) End(status);
+  return refused() || !status.ok();
+}
+
+void GuardedCall::End(const Status& status) {
+  if (admission_.rule != nullptr && admission_.rule->kind == AccessRule::Kind::kChange) {
+    admission_.Audit(*request_, status);
+  }
+  Finish(ToGrpc(permit().Redact(status)));
+}
+
+Admission CallGate::Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
+                          bool stream) const {
+  if (rule == nullptr) return {Error(Reason::kPermissionDenied, "this RPC has no access rule")};
+  const bool data = rule->kind == AccessRule::Kind::kData;
+  if (control_ == nullptr || (data && !stream && !control_->enforced())) return {};
+  // A node that is not a member yet has nothing to hide, and operators ask it why it is not.
+  if (rule->method == "Cluster.Status" && !control_->known()) return {};
+
+  auth::Credentials credentials = CredentialsOf(context);
+  Admission admission{.rule = rule, .tls = credentials.tls};
+  admission.caller = control_->Identify(std::move(credentials), rule->method);
+  admission.permit = admission.caller->permit();
+  if (rule->need == Need::kAccount || rule->need == Need::kSecurityAdmin) {
+    auth::Standing standing = admission.permit.standing();
+    standing.enforced = true;
+    admission.permit = auth::Permit(admission.caller, std::move(standing));
+  }
+  const auth::Permit& permit = admission.permit;
+  if (permit.standing().account) on_authenticated_(admission.caller->address());
+  if (!data && rule->need != Need::kNothing) admission.status = permit.CountRequest();
+  if (admission.status.ok()) admission.status = CheckNeed(permit, rule->method, rule->need);
+  if (admission.status.ok() && stream) {
+    StatusOr<auth::Slot> slot = permit.OpenStream();
+    admission.status = slot.status();
+    if (slot.ok()) admission.slot = *std::move(slot);
+  }
+  return admission;
+}
+
+}  // namespace flotilla
