@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <latch>
+#include <optional>
 
 #include "client/errors.h"
 #include "client/grpc_connector.h"
@@ -52,17 +53,31 @@ bool HasLeft(const grpc::ClientContext& context) {
 Admin::Admin(std::vector<std::string> endpoints, Duration timeout)
     : Admin(std::move(endpoints), timeout, nullptr) {}
 
-Admin::Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls)
-    : endpoints_(std::move(endpoints)), timeout_(timeout), tls_(std::move(tls)) {}
+Admin::Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls,
+             std::shared_ptr<Login> login)
+    : endpoints_(std::move(endpoints)),
+      timeout_(timeout),
+      tls_(std::move(tls)),
+      login_(std::move(login)) {}
 
 Admin::~Admin() = default;
+
+std::shared_ptr<grpc::Channel> Admin::ChannelTo(const std::string& address, Duration watch) const {
+  return NewChannel(address, watch, tls_.get(), login_.get());
+}
+
+bool Admin::RefusedToken(const grpc::Status& status) {
+  if (!login_ || status.error_code() != grpc::StatusCode::UNAUTHENTICATED) return false;
+  login_->DiscardToken();
+  return true;
+}
 
 Admin::Stubs& Admin::StubsFor(const std::string& address) {
   std::lock_guard lock(mutex_);
   Stubs& stubs = stubs_[address];
   if (!stubs.cluster) {
-    const auto channel =
-        NewChannel(address, std::clamp(timeout_, kWatchMin, kWatchMax), tls_.get());
+    const auto channel = ChannelTo(address, std::clamp(timeout_, kWatchMin, kWatchMax));
+    stubs.auth = std::make_unique<v1::Auth::Stub>(channel);
     stubs.cluster = std::make_unique<v1::Cluster::Stub>(channel);
     stubs.directory = std::make_unique<v1::Directory::Stub>(channel);
     stubs.kv = std::make_unique<v1::KV::Stub>(channel);
@@ -99,6 +114,7 @@ std::vector<StatusOr<v1::StatusResponse>> Admin::StatusOf(
     if (questions[i].status.ok()) {
       results.emplace_back(std::move(questions[i].response));
     } else {
+      RefusedToken(questions[i].status);
       results.emplace_back(ToStatus(questions[i].status, addresses[i], timeout_));
     }
   }
@@ -133,9 +149,14 @@ Status Admin::Each(
                             endpoint, InSeconds(timeout_));
       continue;
     }
-    grpc::ClientContext context;
-    context.set_deadline(In(timeout_));
-    const grpc::Status status = attempt(endpoint, context);
+    std::optional<grpc::ClientContext> context;
+    const auto send = [&] {
+      context.emplace().set_deadline(In(timeout_));
+      return attempt(endpoint, *context);
+    };
+    grpc::Status status = send();
+    // For SetPassword, the error may be about the current password, and a retry would count twice.
+    if (RefusedToken(status) && request != "SetPasswordRequest") status = send();
     if (status.ok()) return absl::OkStatus();
     Status error = ToStatus(status, endpoint, timeout_);
     // The next one is asked when this endpoint itself cannot be reached (a server's own error has
@@ -146,7 +167,7 @@ Status Admin::Each(
                         reason == Reason::kNotLeader;
     const bool reached = reason != Reason::kUnreachable || !status.error_details().empty();
     const bool late = reason == Reason::kDeadlineExceeded && status.error_details().empty();
-    if (IsChange(request) && (late || (!reached && HasLeft(context)))) perhaps = true;
+    if (IsChange(request) && (late || (!reached && HasLeft(*context)))) perhaps = true;
     errors += (errors.empty() ? "" : "; ") + std::string(MessageOf(error));
     if (reached && !refers) {
       if (perhaps) return in_doubt();
@@ -222,6 +243,7 @@ StatusOr<Response> Admin::At(const std::string& address,
   context.set_deadline(In(timeout_));
   Response response;
   const grpc::Status status = (StubFor<Stub>(address).*method)(&context, request, &response);
+  RefusedToken(status);
   if (!status.ok()) return ToStatus(status, address, timeout_);
   return response;
 }

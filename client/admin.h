@@ -11,11 +11,14 @@
 #include <string>
 #include <string_view>
 #include <type_traits>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/tls.h"
+#include "client/login.h"
+#include "flotilla/v1/auth.grpc.pb.h"
 #include "flotilla/v1/cluster.grpc.pb.h"
 #include "flotilla/v1/directory.grpc.pb.h"
 #include "flotilla/v1/kv.grpc.pb.h"
@@ -31,12 +34,19 @@ class Admin {
   // `timeout`: of each call. What is watched may take longer, but a node that shows no sign of life
   // for about twice as long, or a minute, is given up.
   Admin(std::vector<std::string> endpoints, Duration timeout);
-  // The same over TLS, unless `tls` is null.
-  Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls);
+  // The same over TLS, unless `tls` is null, and with the tokens of `login`, which needs TLS.
+  Admin(std::vector<std::string> endpoints, Duration timeout, std::shared_ptr<Tls> tls,
+        std::shared_ptr<Login> login = nullptr);
   ~Admin();
 
   const std::vector<std::string>& endpoints() const { return endpoints_; }
   const std::shared_ptr<Tls>& tls() const { return tls_; }
+  const std::shared_ptr<Login>& login() const { return login_; }
+  // Another Admin, and a channel (see NewChannel()), with the same TLS and login.
+  Admin With(std::vector<std::string> endpoints, Duration timeout) const {
+    return {std::move(endpoints), timeout, tls_, login_};
+  }
+  std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address, Duration watch) const;
 
   // Asks these nodes at the same time; an answer or an error for each, in their order.
   std::vector<StatusOr<v1::StatusResponse>> StatusOf(const std::vector<std::string>& addresses);
@@ -85,6 +95,13 @@ class Admin {
                              const std::type_identity_t<Request>& request) {
     return AnyEndpoint<v1::Cluster::Stub, Request, Response>(method, request);
   }
+  // The same for users and roles: Auth(&v1::Auth::Stub::CreateUser, request).
+  template <class Request, class Response>
+  StatusOr<Response> Auth(grpc::Status (v1::Auth::Stub::*method)(grpc::ClientContext*,
+                                                                 const Request&, Response*),
+                          const std::type_identity_t<Request>& request) {
+    return AnyEndpoint<v1::Auth::Stub, Request, Response>(method, request);
+  }
   // `news` gets every message until it returns false or the server ends the stream. Without a
   // timeout; tried at another endpoint as long as none has answered.
   Status WatchJobs(const v1::WatchJobsRequest& request,
@@ -92,6 +109,7 @@ class Admin {
 
  private:
   struct Stubs {
+    std::unique_ptr<v1::Auth::Stub> auth;
     std::unique_ptr<v1::Cluster::Stub> cluster;
     std::unique_ptr<v1::Directory::Stub> directory;
     std::unique_ptr<v1::KV::Stub> kv;
@@ -104,6 +122,8 @@ class Admin {
   Stub& StubFor(const std::string& address) {
     if constexpr (std::is_same_v<Stub, v1::Cluster::Stub>) {
       return *StubsFor(address).cluster;
+    } else if constexpr (std::is_same_v<Stub, v1::Auth::Stub>) {
+      return *StubsFor(address).auth;
     } else if constexpr (std::is_same_v<Stub, v1::KV::Stub>) {
       return *StubsFor(address).kv;
     } else if constexpr (std::is_same_v<Stub, v1::Transactions::Stub>) {
@@ -121,6 +141,8 @@ class Admin {
   // False: it is still being connected to when a call's time is over, as where a machine is powered
   // off. The end of a call would not tell that from one that has left and is not answered.
   bool Connects(const std::string& address);
+  // Discards the token if the node has refused it. Returns whether a second attempt may succeed.
+  bool RefusedToken(const grpc::Status& status);
   // One attempt per endpoint, for as long as none can be reached. `request`: its message's name.
   Status Each(const std::string& request,
               const std::function<grpc::Status(const std::string&, grpc::ClientContext&)>& attempt);
@@ -140,6 +162,7 @@ class Admin {
   const std::vector<std::string> endpoints_;
   const Duration timeout_;
   const std::shared_ptr<Tls> tls_;
+  const std::shared_ptr<Login> login_;
   std::mutex mutex_;
   std::map<std::string, Stubs> stubs_;  // guarded by mutex_
 };

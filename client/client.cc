@@ -37,7 +37,7 @@ constexpr auto kAlways = Dispatcher::Admission::kAlways;
 
 StatusOr<std::unique_ptr<Client>> Client::Create(const ClientOptions& options) {
   RETURN_IF_ERROR(ValidateOptions(options));
-  auto own = std::make_unique<OwnWorld>(options.tls);
+  auto own = std::make_unique<OwnWorld>(options.tls, options.login);
   auto client = std::make_unique<Client>(options, ClientWorld{.executor = &own->executor,
                                                               .clock = &own->clock,
                                                               .connector = &own->connector,
@@ -249,6 +249,7 @@ Status ValidateOptions(const ClientOptions& options) {
     if (!mistakes.empty()) mistakes += "; ";
     mistakes += mistake;
   };
+  expect(!options.login || options.tls, "a password needs TLS: set `tls` too");
   expect(!options.endpoints.empty(), "no endpoints: specify at least one node as host:port");
   for (const std::string& endpoint : options.endpoints) {
     const Status parsed = ParseEndpoint(endpoint).status();

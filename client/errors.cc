@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::string_view kDomain = "flotilla";
 constexpr std::string_view kErrorInfoType = "/google.rpc.ErrorInfo";
+constexpr std::string_view kLoginFailure = "the login failed with ";
 
 Reason ReasonOfCode(int code) {
   switch (static_cast<absl::StatusCode>(code)) {
@@ -23,6 +24,8 @@ Reason ReasonOfCode(int code) {
       return Reason::kUnimplemented;
     case absl::StatusCode::kResourceExhausted:
       return Reason::kOverloaded;
+    case absl::StatusCode::kUnauthenticated:
+      return Reason::kUnauthenticated;
     default:
       return Reason::kInternal;
   }
@@ -58,6 +61,12 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
   if (!details.empty() && wire.ParseFromString(details) && wire.details_size() > 0) {
     return FromWire(wire);
   }
+  if (const std::size_t at = message.find(kLoginFailure); at != std::string::npos) {
+    const std::string rest = message.substr(at + kLoginFailure.size());
+    const std::size_t colon = rest.find(": ");
+    const std::optional<Reason> cause = ReasonFromName(rest.substr(0, colon));
+    if (cause && colon != std::string::npos) return Error(*cause, rest.substr(colon + 2));
+  }
   const Reason reason = ReasonOfCode(code);
   // OpenSSL's words for a plaintext response to a TLS handshake.
   if (reason == Reason::kUnreachable && message.find("wrong version number") != std::string::npos) {
@@ -67,6 +76,15 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
     return Error(reason, fmt::format("no connection to {}: {}", address, SystemError(message)));
   }
   return Error(reason, fmt::format("{}: {}", address, message));
+}
+
+std::string DescribeLoginFailure(const Status& error) {
+  return fmt::format("{}{}: {}", kLoginFailure, InfoOf(ReasonOf(error)).name, MessageOf(error));
+}
+
+bool IsAccessRefusal(const Status& error) {
+  const Reason reason = ReasonOf(error);
+  return reason == Reason::kUnauthenticated || reason == Reason::kPermissionDenied;
 }
 
 void ToWire(const Status& status, google::rpc::Status* error) {

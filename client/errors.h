@@ -22,6 +22,12 @@ Status FromWire(const google::rpc::Status& error);
 Status FromGrpc(int code, const std::string& message, const std::string& details,
                 std::string_view address);
 
+// gRPC passes on only the text of a failed login. FromGrpc() turns this text into `error` again.
+std::string DescribeLoginFailure(const Status& error);
+
+// Whether the caller's credentials or roles were refused, which another node would do too.
+bool IsAccessRefusal(const Status& error);
+
 // What a server sends: for fakes and tests, and for whoever serves the API over another network.
 void ToWire(const Status& status, google::rpc::Status* error);
 

@@ -41,13 +41,14 @@ class GrpcStream final : public Stream<Requests>,
                          public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
                          public std::enable_shared_from_this<GrpcStream<Requests, Responses>> {
  public:
-  GrpcStream(const char* method, std::string address, Tls* tls,
+  GrpcStream(const char* method, std::string address, Tls* tls, std::shared_ptr<Login> login,
              std::shared_ptr<StreamObserver<Responses>> observer, std::shared_ptr<Gate> gate)
       : method_(method),
         address_(std::move(address)),
         observer_(std::move(observer)),
         gate_(std::move(gate)),
-        stub_(NewChannel(address_, {}, tls)),
+        login_(std::move(login)),
+        stub_(NewChannel(address_, {}, tls, login_.get())),
         arena_block_(new char[kArenaBlockBytes]),
         arena_(ArenaWith(arena_block_.get())) {}
 
@@ -111,6 +112,11 @@ class GrpcStream final : public Stream<Requests>,
       observer_->OnClosed(Error(Reason::kUnreachable, address_ + " sent a malformed response"));
     } else if (status.ok()) {
       observer_->OnClosed(Error(Reason::kUnreachable, address_ + " closed the connection"));
+    } else if (login_ && status.error_code() == grpc::StatusCode::UNAUTHENTICATED &&
+               !status.error_details().empty()) {
+      // The next connection logs in again, and learns whether the password still holds.
+      login_->DiscardToken();
+      observer_->OnClosed(Error(Reason::kUnreachable, address_ + ": " + status.error_message()));
     } else {
       observer_->OnClosed(FromGrpc(static_cast<int>(status.error_code()), status.error_message(),
                                    status.error_details(), address_));
@@ -143,6 +149,7 @@ class GrpcStream final : public Stream<Requests>,
   const std::string address_;
   std::shared_ptr<StreamObserver<Responses>> observer_;
   const std::shared_ptr<Gate> gate_;
+  const std::shared_ptr<Login> login_;
   ByteStub stub_;
   grpc::ClientContext context_;
   std::shared_ptr<GrpcStream> self_;
@@ -166,12 +173,12 @@ class GrpcDirectoryWatch final : public DirectoryWatch,
                                  public grpc::ClientReadReactor<v1::WatchDirectoryResponse>,
                                  public std::enable_shared_from_this<GrpcDirectoryWatch> {
  public:
-  GrpcDirectoryWatch(std::string address, Tls* tls, std::shared_ptr<DirectoryObserver> observer,
-                     std::shared_ptr<Gate> gate)
+  GrpcDirectoryWatch(std::string address, Tls* tls, Login* login,
+                     std::shared_ptr<DirectoryObserver> observer, std::shared_ptr<Gate> gate)
       : address_(std::move(address)),
         observer_(std::move(observer)),
         gate_(std::move(gate)),
-        stub_(NewChannel(address_, kDirectoryWatch, tls)) {}
+        stub_(NewChannel(address_, kDirectoryWatch, tls, login)) {}
 
   void Start() {
     gate_->Enter();
@@ -232,6 +239,11 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
 }
 
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls) {
+  return NewChannel(address, watch, tls, nullptr);
+}
+
+std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls,
+                                          Login* login) {
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
@@ -249,22 +261,24 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
   arguments.SetMaxReceiveMessageSize(-1);
   // Admin passes its endpoints on as the user wrote them.
   const std::string target = ParseEndpoint(address).value_or(address);
-  return grpc::CreateCustomChannel(
-      target, tls != nullptr ? tls->CredentialsFor(target) : grpc::InsecureChannelCredentials(),
-      arguments);
+  return grpc::CreateCustomChannel(target,
+                                   tls == nullptr     ? grpc::InsecureChannelCredentials()
+                                   : login == nullptr ? tls->CredentialsFor(target)
+                                                      : login->CredentialsFor(target, *tls),
+                                   arguments);
 }
 
 GrpcConnector::GrpcConnector() : GrpcConnector(nullptr) {}
 
-GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls)
-    : gate_(std::make_shared<Gate>()), tls_(std::move(tls)) {}
+GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login)
+    : gate_(std::make_shared<Gate>()), tls_(std::move(tls)), login_(std::move(login)) {}
 
 GrpcConnector::~GrpcConnector() { gate_->WaitUntilEmpty(); }
 
 std::shared_ptr<Connection> GrpcConnector::Connect(const std::string& address,
                                                    std::shared_ptr<ConnectionObserver> observer) {
   auto connection = std::make_shared<GrpcStream<v1::PipelineRequest, v1::PipelineResponse>>(
-      kPipelineMethod, address, tls_.get(), std::move(observer), gate_);
+      kPipelineMethod, address, tls_.get(), login_, std::move(observer), gate_);
   connection->Start();
   return connection;
 }
@@ -272,7 +286,7 @@ std::shared_ptr<Connection> GrpcConnector::Connect(const std::string& address,
 std::shared_ptr<TxnStream> GrpcConnector::ConnectTxns(const std::string& address,
                                                       std::shared_ptr<TxnStreamObserver> observer) {
   auto stream = std::make_shared<GrpcStream<v1::TransactRequest, v1::TransactResponse>>(
-      kTransactMethod, address, tls_.get(), std::move(observer), gate_);
+      kTransactMethod, address, tls_.get(), login_, std::move(observer), gate_);
   stream->Start();
   return stream;
 }
@@ -280,7 +294,7 @@ std::shared_ptr<TxnStream> GrpcConnector::ConnectTxns(const std::string& address
 void GrpcConnector::ListMembers(const std::string& address, Duration timeout,
                                 MembersCallback done) {
   gate_->Enter();
-  auto call = std::make_shared<MembersCall>(NewChannel(address, {}, tls_.get()));
+  auto call = std::make_shared<MembersCall>(NewChannel(address, {}, tls_.get(), login_.get()));
   call->context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                                           gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
   // gRPC wants a copyable function.
@@ -305,8 +319,8 @@ void GrpcConnector::ListMembers(const std::string& address, Duration timeout,
 
 std::shared_ptr<DirectoryWatch> GrpcConnector::WatchDirectory(
     const std::string& address, std::shared_ptr<DirectoryObserver> observer) {
-  auto watch =
-      std::make_shared<GrpcDirectoryWatch>(address, tls_.get(), std::move(observer), gate_);
+  auto watch = std::make_shared<GrpcDirectoryWatch>(address, tls_.get(), login_.get(),
+                                                    std::move(observer), gate_);
   watch->Start();
   return watch;
 }

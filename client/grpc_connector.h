@@ -14,6 +14,7 @@
 #include "base/grpc_threads.h"
 #include "base/tls.h"
 #include "client/connection.h"
+#include "client/login.h"
 
 namespace grpc {
 class Channel;
@@ -31,12 +32,15 @@ namespace flotilla::client {
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch = {});
 // The same over TLS, unless `tls` is null.
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls);
+// The same with the tokens of `login`, unless it is null. Without TLS, no token is sent.
+std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls,
+                                          Login* login);
 
 class GrpcConnector final : public Connector {
  public:
   GrpcConnector();
   // Null means plaintext.
-  explicit GrpcConnector(std::shared_ptr<Tls> tls);
+  explicit GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login = nullptr);
   // Blocks until every stream has ended: close the connections before.
   ~GrpcConnector() override;
 
@@ -65,6 +69,7 @@ class GrpcConnector final : public Connector {
   const GrpcThreads threads_;  // destroyed last
   const std::shared_ptr<Gate> gate_;
   const std::shared_ptr<Tls> tls_;
+  const std::shared_ptr<Login> login_;
 };
 
 }  // namespace flotilla::client

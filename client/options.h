@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/tls.h"
 #include "base/types.h"
+#include "client/login.h"
 
 namespace flotilla::client {
 
@@ -72,6 +73,8 @@ struct ClientOptions {
 
   // From Tls::Open(). Null means plaintext.
   std::shared_ptr<Tls> tls = nullptr;
+  // From Login::WithPassword(). It needs `tls`. Without it, the user is that of the certificate.
+  std::shared_ptr<Login> login = nullptr;
 };
 
 // The last four go to any replica, spread by zone, load and lag, and not to the leader while others

@@ -189,8 +189,9 @@ def check_connections(root: pathlib.Path, report: Callable[[str], None]) -> None
     """The client library's overloads without TLS would make a command fall back to plaintext."""
     for path in sorted(root.glob("cmd/kvctl/**/*.cc")):
         for call in re.findall(r"(?:client::Admin(?:>| \w+)?|NewChannel)\([^;]*;", path.read_text()):
-            if "tls" not in call:
-                report(f"{path.relative_to(root)}: a connection is made without the TLS options")
+            if "tls" not in call or "login" not in call:
+                report(f"{path.relative_to(root)}: a connection is made without the TLS options "
+                       "or the login")
 
 
 def check(root):

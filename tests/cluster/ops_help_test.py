@@ -290,16 +290,19 @@ class Examples(KvctlCluster):
 
     # The tests below run these families; test_the_other_commands() runs all the rest.
     MANUAL_PLACEMENT = ("member", "replica", "group", "leader", "shard", "job", "vacuum")
-    SEPARATE = (*MANUAL_PLACEMENT, "", "txn", "keyspace", "node", "lost-writes", "recover")
+    SECURITY = ("auth", "user", "role")
+    SEPARATE = (*MANUAL_PLACEMENT, *SECURITY, "", "txn", "keyspace", "node", "lost-writes",
+                "recover")
 
-    def run_examples(self, names, real=None):
+    def run_examples(self, names, real=None, **env):
         for name in names:
             script = "\n".join(pages()[name].section("Examples").blocks[0].lines)
             for made_up, value in (real or {}).items():
                 script = re.sub(made_up, value, script)
             self.assertNotRegex(script, r"(?<!127\.0\.0\.1):\d{4}", "a made-up address")
             result = run("bash", "-euo", "pipefail", "-c", script, cwd=self.directory,
-                         env={"KVCTL_ENDPOINTS": self.endpoints(), "HOME": str(self.directory)})
+                         env={"KVCTL_ENDPOINTS": self.endpoints(), "HOME": str(self.directory),
+                              **env})
             self.assertEqual(result.returncode, 0, f"{script}\n{result.stdout}{result.stderr}")
 
     def test_the_other_commands(self):
@@ -307,6 +310,15 @@ class Examples(KvctlCluster):
         self.run_examples([""], {"db1:7101,db2:7101": self.endpoints()})
         self.run_examples([name for name in pages() if name.split(" ")[0] not in self.SEPARATE])
         self.run_examples(commands_of("txn"), {r"\d{18}": self.hold_lock("locked")})
+
+    def test_security(self):
+        certs = self.directory / "tls"
+        harness.run(BINARIES / "kvctl", "cert", "create", "--dir", certs, "--hosts", "127.0.0.1")
+        self.FLAGS = ("--tls-dir", certs)
+        self.wait_ready = lambda *_: wait_for("the node", lambda: self.kvctl(
+            "--tls-dir", certs, "put", "k", "v", check=False).returncode == 0)
+        self.form(1)
+        self.run_examples(commands_of(*self.SECURITY), KVCTL_TLS_DIR=str(certs))
 
     def test_manual_placement(self):
         self.FLAGS = ("--balance", "false")  # The balancer would undo the examples.

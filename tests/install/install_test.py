@@ -18,7 +18,8 @@ from harness import REPOSITORY
 # The client must not look for these.
 SERVER_PACKAGES = ("RocksDB", "GTest", "benchmark", "spdlog", "CLI11", "tomlplusplus",
                    "prometheus-cpp")
-PUBLIC_HEADERS = ("admin", "client", "errors", "one_shot", "options", "scanner", "transaction")
+PUBLIC_HEADERS = ("admin", "client", "errors", "login", "one_shot", "options", "scanner",
+                  "transaction")
 
 run = functools.partial(harness.run, stderr=subprocess.STDOUT)
 

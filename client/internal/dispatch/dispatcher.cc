@@ -197,6 +197,11 @@ void Dispatcher::OnClosed(PooledConnection& connection, const Status& status) {
   connection.stream.reset();
   if (stopping_ || connection.state == PooledConnection::State::kDown) return;
   FailConnection(connection, status);
+  if (IsAccessRefusal(status)) {
+    for (Call* call : calls_.All()) {
+      if (call->connection == nullptr) FailCall(call, status);
+    }
+  }
   Drive();
 }
 

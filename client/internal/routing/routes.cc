@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/check.h"
+#include "client/errors.h"
 #include "client/internal/policy/retry.h"
 
 namespace flotilla::client {
@@ -206,6 +207,7 @@ std::vector<MemberAddress> Routes::Members() const {
 Status Routes::Unreachable() const {
   std::string list;
   for (const Place& place : places_) {
+    if (place.failures > 0 && IsAccessRefusal(place.error)) return place.error;
     if (!list.empty()) list += "; ";
     list += place.failures > 0 ? std::string(MessageOf(place.error)) : place.address;
   }

@@ -8,7 +8,8 @@
 namespace flotilla::client {
 
 struct OwnWorld {
-  explicit OwnWorld(std::shared_ptr<Tls> tls) : connector(std::move(tls)) {}
+  OwnWorld(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login)
+      : connector(std::move(tls), std::move(login)) {}
 
   RealClock clock;
   RealExecutor executor{1};  // timers only

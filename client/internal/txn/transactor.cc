@@ -423,7 +423,7 @@ void Transactor::Lose(TxnLane& lane, const Status& status, MonoTime now) {
   }
   for (std::unique_ptr<TxnCall>& call : std::exchange(lane.queue, {})) {
     TxnSeat& seat = *call->seat;
-    if (seat.aboard || stopping_) {
+    if (seat.aboard || stopping_ || IsAccessRefusal(status)) {
       End(std::move(call), lane.why_down);
       continue;
     }

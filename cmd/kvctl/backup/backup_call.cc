@@ -12,7 +12,6 @@
 #include "base/mutex.h"
 #include "base/real_executor.h"
 #include "client/errors.h"
-#include "client/grpc_connector.h"
 #include "cmd/kvctl/cli/interrupt.h"
 #include "cmd/storage/stores.h"
 #include "flotilla/v1/backup.grpc.pb.h"
@@ -128,10 +127,10 @@ Status InterruptedError(const v1::BackupClientMessage& request, std::uint64_t jo
   return Error(Reason::kCancelled, "interrupted: " + advice);
 }
 
-Status RunBackupStream(const std::string& endpoint, Tls* tls, Location& location,
+Status RunBackupStream(const std::string& endpoint, const client::Admin& admin, Location& location,
                        Interrupt& interrupt, const v1::BackupClientMessage& request,
                        const std::function<void(const v1::BackupProgress&)>& on_progress) {
-  v1::Backups::Stub stub(client::NewChannel(endpoint, kBackupKeepAlive, tls));
+  v1::Backups::Stub stub(admin.ChannelTo(endpoint, kBackupKeepAlive));
   grpc::ClientContext context;
   const CallCanceller canceller(&interrupt, &context);
   const std::unique_ptr<BackupStream> stream = stub.Run(&context);
@@ -183,8 +182,8 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
   std::size_t failures = 0;
   Interrupt interrupt;
   for (std::size_t next = 0;;) {
-    Status ended = RunBackupStream(endpoints[next % endpoints.size()], admin->tls().get(), location,
-                                   interrupt, request, [&](const v1::BackupProgress& progress) {
+    Status ended = RunBackupStream(endpoints[next % endpoints.size()], *admin, location, interrupt,
+                                   request, [&](const v1::BackupProgress& progress) {
                                      if (progress.job_id() != 0) job = progress.job_id();
                                      if (progress.bytes() > 0 || progress.complete()) failures = 0;
                                      on_progress(progress);

@@ -12,6 +12,7 @@
 
 #include "base/certificates.h"
 #include "cmd/kvctl/certificates/issuing.h"
+#include "shard/auth/names.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -97,6 +98,28 @@ StatusOr<std::vector<std::string>> CreateCertificates(const CertificateOrder& or
     written.insert(written.end(), {files->cert, files->key});
   }
   return written;
+}
+
+StatusOr<std::vector<std::string>> CreateUserCertificate(const CertificateOrder& order,
+                                                         const std::string& user) {
+  RETURN_IF_ERROR(auth::CheckName("user", user));
+  if (user == kNodeCommonName || user == "ca") {
+    return Error(Reason::kBadRequest, "the names `node` and `ca` are reserved");
+  }
+  if (order.directory.empty() || !order.hosts.empty()) {
+    return Error(Reason::kBadRequest, "with --user, give --dir and no --hosts");
+  }
+  const TlsFiles files = TlsFiles::InDirectory(order.directory, user);
+  if (!order.renew && (PathExists(files.cert) || PathExists(files.key))) {
+    return Error(Reason::kBadRequest, files.cert + " exists: pass --renew to replace it");
+  }
+  ASSIGN_OR_RETURN(const KeyPair authority,
+                   ReadAuthority(TlsFiles::InDirectory(order.directory, "ca")));
+  ASSIGN_OR_RETURN(const KeyPair pair, IssueCertificate(authority, user, {}, order.lifetime));
+  RETURN_IF_ERROR(ReplacePemFile(files.key, openssl::ToPem(*pair.key), kKeyFileMode));
+  RETURN_IF_ERROR(
+      ReplacePemFile(files.cert, openssl::ToPem(*pair.certificate), kCertificateFileMode));
+  return std::vector{files.cert, files.key};
 }
 
 }  // namespace flotilla::kvctl

@@ -21,4 +21,8 @@ struct CertificateOrder {
 // written.
 StatusOr<std::vector<std::string>> CreateCertificates(const CertificateOrder& order);
 
+// Makes only the files of `user`, with the directory's authority. Otherwise it is the same.
+StatusOr<std::vector<std::string>> CreateUserCertificate(const CertificateOrder& order,
+                                                         const std::string& user);
+
 }  // namespace flotilla::kvctl

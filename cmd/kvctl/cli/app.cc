@@ -61,6 +61,14 @@ void AddGlobalOptions(CLI::App& app, Session& session) {
                  "The client's certificate.");
   add_tls_option("--tls-key PATH", flags.tls_files.key, "KVCTL_TLS_KEY",
                  "The key of that certificate.");
+  CLI::Option* const user =
+      AddOption(app, "--user NAME", flags.user,
+                "Act as this user: with its certificate in --tls-dir, or else with its password.")
+          ->check(
+              [](const std::string& given) { return given.empty() ? "the name is empty" : ""; });
+  if (!session.in_shell) user->envname("KVCTL_USER");
+  add_tls_option("--password-file PATH", flags.password_file, "KVCTL_PASSWORD_FILE",
+                 "Read the user's password from this file, not from KVCTL_PASSWORD or a prompt.");
   AddOption(app, "--keyspace NAME", flags.keyspace,
             "The keyspace to use. Without it, data commands use `default`, and listings and vacuum "
             "cover all keyspaces.");
@@ -130,6 +138,9 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddStatusCommand(*app, session);
   AddBackupCommands(*app, session);
   AddCertCommands(*app, session);
+  AddAuthCommands(*app, session);
+  AddUserCommands(*app, session);
+  AddRoleCommands(*app, session);
   AddRecoverCommand(*app, session);
   AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);

@@ -34,6 +34,9 @@ void AddStatusCommand(CLI::App& app, Session& session);       // status
 void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
 void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune
 void AddCertCommands(CLI::App& app, Session& session);        // cert
+void AddAuthCommands(CLI::App& app, Session& session);        // auth
+void AddUserCommands(CLI::App& app, Session& session);        // user
+void AddRoleCommands(CLI::App& app, Session& session);        // role
 void AddRecoverCommand(CLI::App& app, Session& session);      // recover
 void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot

@@ -15,6 +15,10 @@ std::string UnknownOutcomeHint(const Status& status) {
   const ErrorMetadata metadata = MetadataOf(status);
   const auto request = metadata.find(std::string(client::kRequestMetadata));
   if (request == metadata.end()) return "read the key to see whether the write took effect";
+  for (const char* const word : {"User", "Role", "Password", "Auth"}) {
+    if (request->second.find(word) == std::string::npos) continue;
+    return "`kvctl user list`, `role list` and `auth status` show whether the change took effect";
+  }
   return request->second.find("Keyspace") != std::string::npos
              ? "`kvctl keyspace show` shows whether the change took effect"
              : "`kvctl job list --all` and `kvctl status` show whether the change took effect";
@@ -105,6 +109,10 @@ std::string HintFor(const Status& status) {
       return "free space there, then run the command again to resume";
     case Reason::kVersionMismatch:
       return "`kvctl upgrade status` shows the release of every node";
+    case Reason::kUnauthenticated:
+      return "pass --tls-dir with the user's certificate, or --user with its password";
+    case Reason::kPermissionDenied:
+      return "`kvctl auth status` shows your user and roles; an administrator can grant more";
     case Reason::kInternal:
       return "see the node's log for details";
     default:

@@ -14,9 +14,17 @@
 #include "base/certificates.h"
 #include "base/units.h"
 #include "cmd/kvctl/cli/hints.h"
+#include "cmd/kvctl/cli/password_source.h"
 #include "cmd/kvctl/output/text.h"
 
 namespace flotilla::kvctl {
+namespace {
+
+PasswordSource CurrentPassword(const GlobalFlags& flags) {
+  return {.option = "--password-file", .file = flags.password_file, .variable = "KVCTL_PASSWORD"};
+}
+
+}  // namespace
 
 StatusOr<Duration> DurationOption(std::string_view option, std::string_view text) {
   const StatusOr<Duration> duration = ParseDuration(text);
@@ -31,23 +39,58 @@ StatusOr<Duration> DurationOption(std::string_view option, std::string_view text
 StatusOr<Duration> Session::Timeout() const { return DurationOption("--timeout", flags.timeout); }
 
 std::string Session::ClientKey() const {
-  return fmt::format("{}|{}|{}|{}|{}|{}|{}|{}", fmt::join(flags.endpoints, ","), flags.keyspace,
-                     flags.timeout, flags.session, flags.tls_dir, flags.tls_files.ca,
-                     flags.tls_files.cert, flags.tls_files.key);
+  return fmt::format("{}|{}|{}|{}|{}|{}|{}|{}|{}|{}", fmt::join(flags.endpoints, ","),
+                     flags.keyspace, flags.timeout, flags.session, flags.tls_dir,
+                     flags.tls_files.ca, flags.tls_files.cert, flags.tls_files.key, flags.user,
+                     flags.password_file);
 }
 
 StatusOr<std::shared_ptr<Tls>> Session::OpenTls() const {
   TlsFiles files = flags.tls_files;
   if (!flags.tls_dir.empty()) {
-    const TlsFiles usual = TlsFiles::InDirectory(flags.tls_dir, "root");
+    const TlsFiles usual =
+        TlsFiles::InDirectory(flags.tls_dir, flags.user.empty() ? "root" : flags.user);
     if (files.ca.empty()) files.ca = usual.ca;
-    if (files.cert.empty() && files.key.empty() && access(usual.cert.c_str(), F_OK) == 0) {
+    if (files.cert.empty() && files.key.empty() &&
+        (flags.user.empty() || !CurrentPassword(flags).given()) &&
+        access(usual.cert.c_str(), F_OK) == 0) {
       files.cert = usual.cert;
       files.key = usual.key;
     }
   }
   if (files.ca.empty() && files.cert.empty() && files.key.empty()) return std::shared_ptr<Tls>();
   return Tls::Open(std::move(files));
+}
+
+Status Session::AddCredentials(client::ClientOptions& options) {
+  ASSIGN_OR_RETURN(options.tls, OpenTls());
+  const PasswordSource source = CurrentPassword(flags);
+  if (flags.user.empty()) {
+    // Going on would act as root, if its certificate is there.
+    return source.given() ? Error(Reason::kBadRequest, "a password is given, but no --user")
+                          : absl::OkStatus();
+  }
+  if (!options.tls) {
+    return Error(Reason::kBadRequest, "--user needs TLS: pass --tls-dir or --tls-ca");
+  }
+  if (!source.given() && options.tls->material()->common_name == flags.user) {
+    return absl::OkStatus();
+  }
+  const std::string key = flags.user + "|" + flags.password_file;
+  if (login_key_ != key) {
+    ASSIGN_OR_RETURN(password_, source.Read("Password of " + Escape(flags.user)));
+    login_ = client::Login::WithPassword(flags.user, password_);
+  }
+  // Logging in first keeps its time out of the timeouts of connections.
+  for (const std::string& endpoint : flags.endpoints) {
+    Status status = login_->Token(endpoint, *options.tls).status();
+    if (status.ok()) break;
+    const Reason reason = ReasonOf(status);
+    if (reason == Reason::kUnauthenticated || reason == Reason::kLimitExceeded) return status;
+  }
+  login_key_ = key;
+  options.login = login_;
+  return absl::OkStatus();
 }
 
 StatusOr<client::Client*> Session::Client() {
@@ -59,7 +102,7 @@ StatusOr<client::Client*> Session::Client() {
   options.timeout = timeout;
   options.connection_timeout = std::min<Duration>(timeout, std::chrono::milliseconds(900));
   options.wait_for_ready = false;
-  ASSIGN_OR_RETURN(options.tls, OpenTls());
+  RETURN_IF_ERROR(AddCredentials(options));
   ASSIGN_OR_RETURN(std::unique_ptr<client::Client> made, client::Client::Create(options));
   // The interactive shell carries its session from one client to the next.
   if (!flags.session.empty() || (flags.consistency == "session" && !token_.empty())) {
@@ -78,8 +121,8 @@ StatusOr<client::Admin*> Session::Admin() {
   options.endpoints = flags.endpoints;
   options.keyspace = flags.keyspace;
   RETURN_IF_ERROR(client::ValidateOptions(options));
-  ASSIGN_OR_RETURN(options.tls, OpenTls());
-  admin_ = std::make_unique<client::Admin>(flags.endpoints, timeout, options.tls);
+  RETURN_IF_ERROR(AddCredentials(options));
+  admin_ = std::make_unique<client::Admin>(flags.endpoints, timeout, options.tls, options.login);
   if (client_key_ != ClientKey()) client_.reset();
   client_key_ = ClientKey();
   return admin_.get();

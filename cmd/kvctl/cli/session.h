@@ -40,6 +40,8 @@ struct GlobalFlags {
   std::string tls_dir;
   // They take the place of those in `tls_dir`.
   TlsFiles tls_files;
+  std::string user;
+  std::string password_file;
   std::string keyspace;
   bool keyspace_given = false;   // --keyspace was given, perhaps with an empty value
   std::string consistency;       // empty: as the flags below say, or else the strongest
@@ -71,6 +73,8 @@ class Session {
   // ----------------------
   StatusOr<client::Client*> Client();
   StatusOr<client::Admin*> Admin();
+  // The password that Admin() has logged in with; empty if it has used none.
+  const std::string& password() const { return password_; }
   client::ReadOptions ReadOptions() const;
   // The same for a request of the API.
   void SetConsistency(v1::AggregateRequest& request) const;
@@ -126,6 +130,8 @@ class Session {
   std::string ClientKey() const;
   // Null if no flag asks for TLS.
   StatusOr<std::shared_ptr<Tls>> OpenTls() const;
+  // Sets the options' TLS and login. It asks for a password and logs in once for each user.
+  Status AddCredentials(client::ClientOptions& options);
 
   std::FILE* const out_;
   std::FILE* const err_;
@@ -133,6 +139,9 @@ class Session {
   std::unique_ptr<client::Client> client_;
   std::unique_ptr<client::Admin> admin_;
   std::string token_;
+  std::string login_key_;  // the flags that login_ was made with
+  std::shared_ptr<client::Login> login_;
+  std::string password_;
 };
 
 // Parses the value of an option that needs a duration of at least 1ms. BAD_REQUEST names `option`.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "client/errors.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/cluster/replication.h"
 
@@ -18,7 +19,7 @@ constexpr Duration kStatusTimeoutMax = std::chrono::milliseconds(900);
 StatusOr<ClusterView> AskEveryNode(Session& session) {
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(auto* const regular, session.Admin());  // checks the endpoints
-  client::Admin admin(regular->endpoints(), std::min(timeout, kStatusTimeoutMax), regular->tls());
+  client::Admin admin = regular->With(regular->endpoints(), std::min(timeout, kStatusTimeoutMax));
   std::vector<NodeAnswer> answers;
   const auto ask = [&](const std::vector<std::string>& addresses) {
     auto statuses = admin.StatusOf(addresses);
@@ -33,6 +34,9 @@ StatusOr<ClusterView> AskEveryNode(Session& session) {
   const bool any = std::any_of(view.lines.begin(), view.lines.end(),
                                [](const StatusLine& line) { return line.reachable; });
   if (!any) {
+    for (const NodeAnswer& answer : answers) {
+      if (client::IsAccessRefusal(answer.status.status())) return answer.status.status();
+    }
     return Error(Reason::kUnreachable, fmt::format("{}", fmt::join(view.problems, "; ")));
   }
   return view;

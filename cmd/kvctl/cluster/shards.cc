@@ -18,11 +18,13 @@ StatusOr<std::vector<v1::Shard>> FetchShards(Session& session, v1::ListShardsReq
 
 std::string From(const Session& session, const v1::Shard& shard) {
   if (Hashed(shard)) return fmt::format("slot {}", shard.first_slot());
+  if (shard.keys_hidden()) return "(hidden)";
   return shard.start().empty() ? "-" : session.Show(shard.start());
 }
 
 std::string To(const Session& session, const v1::Shard& shard) {
   if (Hashed(shard)) return fmt::format("slot {}", shard.past_last_slot());
+  if (shard.keys_hidden()) return "(hidden)";
   return shard.end().empty() ? "-" : session.Show(shard.end());
 }
 

@@ -24,6 +24,7 @@ struct BackupFlags {
   std::string into;
   bool ignore_placement = false;
   bool lost = false;
+  bool users = false;
 };
 
 void PrintBackupResult(Session& session, const v1::BackupProgress& result, bool restore) {
@@ -66,6 +67,10 @@ void RunBackupJob(Session& session, const BackupFlags& flags,
         if (progress.job_id() != 0) job = progress.job_id();
         if (progress.complete() || !progress.notice().empty()) session.Progress("");
         if (!progress.notice().empty()) session.Note(Escape(progress.notice()));
+        if (progress.complete() && flags.users && session.ForPeople()) {
+          return session.PrintLine("restored the users and roles of " +
+                                   archive::DescribeTime(Timestamp(progress.timestamp())));
+        }
         if (progress.complete()) return PrintBackupResult(session, progress, restore);
         session.Progress(fmt::format(
             "{} rows, {}; {}", progress.rows(), HumanBytes(progress.bytes()),
@@ -163,6 +168,8 @@ void AddBackupCommands(CLI::App& app, Session& session) {
   restore->add_flag(
       "--lost", flags->lost,
       "Fill only the ranges that `kvctl recover` found without a survivor, in the live keyspaces.");
+  restore->add_flag("--users", flags->users,
+                    "Restore no keyspace, but the users and roles that the cluster lacks.");
   restore->callback([flags, &session] {
     v1::BackupClientMessage request;
     v1::RestoreBackup& message = *request.mutable_restore();
@@ -171,6 +178,7 @@ void AddBackupCommands(CLI::App& app, Session& session) {
     message.set_timestamp(session.flags.at);
     message.set_ignore_placement(flags->ignore_placement);
     message.set_lost(flags->lost);
+    message.set_users(flags->users);
     RunBackupJob(session, *flags, request);
   });
 }

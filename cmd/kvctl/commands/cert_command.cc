@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,7 @@ struct CertFlags {
   std::vector<std::string> hosts;
   std::string lifetime = "365d";
   bool renew = false;
+  std::optional<std::string> user;
 };
 
 StatusOr<std::vector<std::string>> CreateByFlags(const CertFlags& flags) {
@@ -26,6 +28,8 @@ StatusOr<std::vector<std::string>> CreateByFlags(const CertFlags& flags) {
   for (const std::string& list : flags.hosts) {
     for (const std::string& host : SplitCommaList(list)) order.hosts.push_back(host);
   }
+  if (flags.user) return CreateUserCertificate(order, *flags.user);
+  if (flags.hosts.empty()) return Error(Reason::kBadRequest, "--hosts or --user is required");
   return CreateCertificates(order);
 }
 
@@ -43,7 +47,8 @@ void RunCertCreate(Session& session, const CertFlags& flags) {
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject().Raw("files", files.str()).str());
   }
-  session.Note("nodes need ca.crt, node.crt and node.key; keep ca.key away from them");
+  if (!flags.user)
+    session.Note("nodes need ca.crt, node.crt and node.key; keep ca.key away from them");
 }
 
 }  // namespace
@@ -61,14 +66,16 @@ void AddCertCommands(CLI::App& app, Session& session) {
       "authority signs them. If it has none, one is made. This command needs no cluster.",
       {{"Make certificates for three nodes.", "kvctl cert create --dir certs --hosts db1,db2,db3"},
        {"Renew them, and add a host.",
-        "kvctl cert create --dir certs --hosts db1,db2,db3,db4 --renew"}});
+        "kvctl cert create --dir certs --hosts db1,db2,db3,db4 --renew"},
+       {"Make one for a user.", "kvctl cert create --dir certs --user alice"}});
   AddOption(*create, "--dir PATH", flags->directory,
             "The directory of the files. It is created if needed.")
       ->required();
   AddOption(*create, "--hosts HOST,...", flags->hosts,
             "All names and IP addresses at which the nodes are reached. `*.example.org` covers the "
-            "hosts of a domain.")
-      ->required();
+            "hosts of a domain.");
+  AddOptionalText(*create, "--user", flags->user, "Make only a certificate for this user.")
+      ->option_text("NAME");
   AddOption(*create, "--lifetime DURATION", flags->lifetime,
             "How long the certificates are valid. A new authority is valid for ten years.")
       ->default_str(flags->lifetime);

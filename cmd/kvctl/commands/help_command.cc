@@ -25,7 +25,8 @@ std::vector<HelpTopic> HelpTopics() {
         "history", "timestamp"}},
       {"Transaction commands", {"txn", "lock"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
-      {"Cluster commands", {"status", "member", "leader", "node", "job", "cert"}},
+      {"Cluster commands", {"status", "member", "leader", "node", "job"}},
+      {"Security commands", {"cert", "auth", "user", "role"}},
       {"Maintenance commands",
        {"backup", "restore", "recover", "upgrade", "vacuum", "verify", "lost-writes"}},
       {"Tool commands", {"shell", "bench", "completion", "version", "help"}},
@@ -48,6 +49,7 @@ constexpr char kProgramFooter[] =
     "\n"
     "Environment:\n"
     "  KVCTL_ENDPOINTS  The nodes to connect to when --endpoints is not given.\n"
+    "  KVCTL_PASSWORD   The password of --user.\n"
     "  NO_COLOR         If set, results are printed without color.\n"
     "\n"
     "Exit codes:\n"

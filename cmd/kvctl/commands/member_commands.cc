@@ -72,8 +72,8 @@ Status RemoveMember(Session& session, const std::string& name) {
   ASSIGN_OR_RETURN(const std::uint64_t node, FindNode(session, name));
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(const client::Admin* const regular, session.Admin());
-  client::Admin admin(regular->endpoints(), std::max<Duration>(timeout, kEmptyingTimeout),
-                      regular->tls());
+  client::Admin admin =
+      regular->With(regular->endpoints(), std::max<Duration>(timeout, kEmptyingTimeout));
   v1::RemoveReplicaRequest request;
   request.set_node_id(node);
   RETURN_IF_ERROR(admin.RemoveReplica(request).status());

@@ -66,7 +66,7 @@ StatusOr<v1::RecoverResponse> AskSurvivor(Session& session, const v1::RecoverReq
   }
   if (live.empty())
     return Error(Reason::kUnreachable, "no endpoint responds: name a surviving node");
-  return client::Admin(live, std::max(timeout, kRecoverTimeoutMin), admin->tls())
+  return admin->With(live, std::max(timeout, kRecoverTimeoutMin))
       .Cluster(&v1::Cluster::Stub::Recover, request);
 }
 

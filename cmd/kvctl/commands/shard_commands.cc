@@ -49,6 +49,8 @@ JsonObject ToJson(const v1::Shard& shard) {
   if (Hashed(shard)) {
     json.Number64("first_slot", shard.first_slot())
         .Number64("past_last_slot", shard.past_last_slot());
+  } else if (shard.keys_hidden()) {
+    json.Bool("keys_hidden", true);
   } else {
     json.Bytes("start", shard.start()).Bytes("end", shard.end());
   }

@@ -26,7 +26,7 @@ StatusOr<v1::UpgradeStatus> AskUpgradedNode(
   if (ReasonOf(status.status()) != Reason::kUnimplemented) return status;
   while (endpoints.size() > 1) {
     endpoints.erase(endpoints.begin());
-    status = client::Admin(endpoints, timeout, regular->tls()).Cluster(method, Request());
+    status = regular->With(endpoints, timeout).Cluster(method, Request());
     if (ReasonOf(status.status()) == Reason::kUnreachable) break;
     if (ReasonOf(status.status()) != Reason::kUnimplemented) return status;
   }

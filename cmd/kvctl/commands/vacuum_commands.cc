@@ -191,7 +191,7 @@ Status Run(Session& session, const std::vector<std::uint64_t>& groups) {
   ASSIGN_OR_RETURN(const std::vector<Place> places, PlacesOf(session, groups));
   WarnOfRecentStarts(session, places);
   ASSIGN_OR_RETURN(auto* const regular, session.Admin());
-  client::Admin admin(regular->endpoints(), kRunTimeout, regular->tls());
+  client::Admin admin = regular->With(regular->endpoints(), kRunTimeout);
   const Format format = session.FormatFor(true);
   Table table({"node", ">group", ">dropped", ">before", ">after", ">took"});
   JsonArray json;

@@ -14,7 +14,6 @@
 
 #include "base/types.h"
 #include "client/errors.h"
-#include "client/grpc_connector.h"
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cli/option_values.h"
 #include "cmd/kvctl/cluster/shards.h"
@@ -108,7 +107,7 @@ class VerifyRun {
   Status CheckThrough(const std::string& endpoint, const v1::Shard& shard, std::size_t total) {
     std::shared_ptr<grpc::Channel>& channel = channels_[endpoint];
     ASSIGN_OR_RETURN(const client::Admin* const admin, session_.Admin());
-    if (!channel) channel = client::NewChannel(endpoint, kVerifyKeepAlive, admin->tls().get());
+    if (!channel) channel = admin->ChannelTo(endpoint, kVerifyKeepAlive);
     v1::VerifyShardRequest request;
     request.set_group_id(shard.group_id());
     request.set_bytes_per_second(flags_.rate);

@@ -1,0 +1,93 @@
+#include "client/login.h"
+
+#include <grpc/support/time.h>
+#include <grpcpp/grpcpp.h>
+
+#include <map>
+#include <utility>
+
+#include "client/errors.h"
+#include "client/grpc_connector.h"
+#include "flotilla/v1/auth.grpc.pb.h"
+
+namespace flotilla::client {
+namespace {
+
+constexpr int kLoginTimeoutSeconds = 5;
+constexpr Duration kWrongPasswordPause = std::chrono::seconds(5);
+
+// gRPC runs it on a thread of its own, once a call has a connection.
+class TokenPlugin final : public grpc::MetadataCredentialsPlugin {
+ public:
+  TokenPlugin(std::shared_ptr<Login> login, std::shared_ptr<Tls> tls, std::string address)
+      : login_(std::move(login)), tls_(std::move(tls)), address_(std::move(address)) {}
+
+  grpc::Status GetMetadata(grpc::string_ref, grpc::string_ref, const grpc::AuthContext&,
+                           std::multimap<std::string, std::string>* metadata) override {
+    const StatusOr<std::string> token = login_->Token(address_, *tls_);
+    if (!token.ok()) return {grpc::StatusCode::UNAVAILABLE, DescribeLoginFailure(token.status())};
+    metadata->emplace("authorization", "Bearer " + *token);
+    return grpc::Status::OK;
+  }
+
+ private:
+  const std::shared_ptr<Login> login_;
+  const std::shared_ptr<Tls> tls_;
+  const std::string address_;
+};
+
+}  // namespace
+
+Login::Login(std::string user, std::string password)
+    : user_(std::move(user)), password_(std::move(password)) {}
+
+std::shared_ptr<Login> Login::WithPassword(std::string user, std::string password) {
+  return std::shared_ptr<Login>(new Login(std::move(user), std::move(password)));
+}
+
+StatusOr<std::string> Login::Token(const std::string& address, Tls& tls) {
+  const std::lock_guard one_login(login_mutex_);
+  const MonoTime asked = clock_.Now();
+  if (const std::lock_guard lock(mutex_); asked < renew_at_) return token_;
+
+  v1::LoginRequest request;
+  request.set_user(user_);
+  request.set_password(password_);
+  v1::LoginResponse response;
+  grpc::ClientContext context;
+  context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
+                                    gpr_time_from_seconds(kLoginTimeoutSeconds, GPR_TIMESPAN)));
+  const grpc::Status status =
+      v1::Auth::Stub(NewChannel(address, {}, &tls)).Login(&context, request, &response);
+
+  const std::lock_guard lock(mutex_);
+  if (status.ok()) {
+    const Duration lifetime = std::chrono::seconds(response.lifetime().seconds());
+    renew_at_ = asked + lifetime / 2;
+    expires_at_ = asked + lifetime;
+    return token_ = response.token();
+  }
+  Status error = FromGrpc(static_cast<int>(status.error_code()), status.error_message(),
+                          status.error_details(), address);
+  if (ReasonOf(error) != Reason::kUnauthenticated) {
+    return clock_.Now() < expires_at_ ? token_ : error;
+  }
+  renew_at_ = clock_.Now() + kWrongPasswordPause;
+  expires_at_ = MonoTime::min();
+  return token_ = std::move(error);
+}
+
+void Login::DiscardToken() {
+  const std::lock_guard lock(mutex_);
+  if (token_.ok()) renew_at_ = expires_at_ = MonoTime::min();
+}
+
+std::shared_ptr<grpc::ChannelCredentials> Login::CredentialsFor(const std::string& address,
+                                                                Tls& tls) {
+  return grpc::CompositeChannelCredentials(
+      tls.CredentialsFor(address),
+      grpc::MetadataCredentialsFromPlugin(
+          std::make_unique<TokenPlugin>(shared_from_this(), tls.shared_from_this(), address)));
+}
+
+}  // namespace flotilla::client

@@ -1,0 +1,46 @@
+// Login: a user's password, and the token that it is exchanged for (docs/security.md).
+//
+// Clients that share a Login share its token, and renew it when half of its lifetime has passed.
+// Any thread.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "base/clock.h"
+#include "base/status.h"
+#include "base/tls.h"
+
+namespace flotilla::client {
+
+class Login : public std::enable_shared_from_this<Login> {
+ public:
+  static std::shared_ptr<Login> WithPassword(std::string user, std::string password);
+
+  // Returns a valid token. If it needs a new one, it blocks for up to 5 s while it logs in at
+  // `address`. UNAUTHENTICATED means that the user or password is wrong.
+  StatusOr<std::string> Token(const std::string& address, Tls& tls);
+  // Makes the next call log in again, after a node has refused the token.
+  void DiscardToken();
+
+  // For a channel to `address` whose calls carry the token.
+  std::shared_ptr<grpc::ChannelCredentials> CredentialsFor(const std::string& address, Tls& tls);
+
+ private:
+  Login(std::string user, std::string password);
+
+  const std::string user_;
+  const std::string password_;
+  const RealClock clock_{};
+  // Held during a login, so that only one runs.
+  std::mutex login_mutex_;
+  std::mutex mutex_;
+  // All three are guarded by mutex_. A wrong password is kept as an error until `renew_at_`, so
+  // that reconnecting does not run into the node's throttle.
+  StatusOr<std::string> token_;
+  MonoTime renew_at_ = MonoTime::min();
+  MonoTime expires_at_ = MonoTime::min();
+};
+
+}  // namespace flotilla::client
