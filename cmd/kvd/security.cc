@@ -50,7 +50,7 @@ Security::Security(const Config& config, World world)
       audit_path_(config.access.audit_log),
       audit_file_(audit_path_.empty() ? nullptr : std::make_shared<LogQueue>()),
       audit_(world_.clock, AuditWriter(audit_file_, world_)),
-      control_({.tls = world_.tls != nullptr,
+      control_({.tls = world_.tls != nullptr && config.tls.mode == TlsMode::kRequire,
                 .staleness_max = config.access.staleness,
                 .limits = {.requests_per_second = config.access.requests_per_second,
                            .streams = config.access.streams,

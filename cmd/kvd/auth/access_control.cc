@@ -20,14 +20,22 @@ Status NotAuthenticated(std::string_view message) {
   return Error(Reason::kUnauthenticated, message);
 }
 
+// A new node replays the directory's log, and a restarted one may have lost its end. Both can thus
+// see authentication off although it is on. A copy in which it is on is safe, as it goes stale.
+bool CanTrustAtStart(const AccessControl::Options& options, const DirectoryImage& copy) {
+  if (!options.tls) return true;
+  if (copy.shards().empty()) return false;
+  return (copy.access() != nullptr && copy.access()->enabled()) ||
+         copy.cluster_version() < kAccessVersion || options.staleness_max == Duration::zero();
+}
+
 }  // namespace
 
 AccessControl::AccessControl(const Options& options, World world)
     : options_(options),
       world_(std::move(world)),
       strand_(world_.executor->NewStrand("access")),
-      // A new node replays the directory's log, and passes through policies of the past.
-      known_(!options.tls || !world_.directory()->shards().empty()) {}
+      known_(CanTrustAtStart(options, *world_.directory())) {}
 
 void AccessControl::Start() {
   strand_->Post([this] { Tick(); });
@@ -112,8 +120,9 @@ Standing AccessControl::StandingOf(const Caller::Identity& identity) {
   // No change of the policy can take anything from the certificate of `root`.
   const bool irrevocable = identity.user == kRootUser && !identity.salt;
   if (!known_ && !irrevocable) {
-    standing.refusal =
-        Error(Reason::kNotReady, "this node is not a member of a cluster yet: try another node");
+    standing.refusal = Error(Reason::kNotReady,
+                             "this node has not reached the directory's leader since it started, "
+                             "and until then serves only root's certificate: try another node");
     return standing;
   }
   if (identity.user.empty()) return standing;

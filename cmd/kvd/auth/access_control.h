@@ -22,7 +22,7 @@ namespace flotilla::auth {
 class AccessControl {
  public:
   struct Options {
-    // Without TLS, a node cannot join a cluster that has authentication.
+    // The node requires TLS, as every node of a cluster with authentication must.
     bool tls = false;
     // Zero means no bound.
     Duration staleness_max = std::chrono::seconds(1);
@@ -42,7 +42,8 @@ class AccessControl {
   // Begins to confirm the policy. Call it once the node has started.
   void Start();
 
-  // Whether calls need credentials. A new node with TLS assumes so until it knows the policy.
+  // Whether calls need credentials. After its start, a node with TLS assumes so until it knows the
+  // policy.
   bool enforced();
   // False while such a node does not know it.
   bool known();

@@ -20,7 +20,7 @@ class BackupStream final
     : public grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>,
       public std::enable_shared_from_this<BackupStream> {
  public:
-  BackupStream(Backups* backups, Strand* timers, Admission admission)
+  BackupStream(Backups* backups, Strand* timers, CallAdmission admission)
       : backups_(backups), timers_(timers), admission_(std::move(admission)) {}
 
   void Begin() {
@@ -159,7 +159,7 @@ class BackupStream final
 
   Backups* const backups_;
   Strand* const timers_;
-  Admission admission_;
+  CallAdmission admission_;
   std::shared_ptr<BackupStream> self_;
   // Only reads use these three.
   v1::BackupClientMessage incoming_;
@@ -183,7 +183,7 @@ class BackupStream final
 
 grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* BackupService::Run(
     grpc::CallbackServerContext* context) {
-  Admission admission = gate_.AdmitStream<v1::BackupClientMessage>(*context);
+  CallAdmission admission = gate_.AdmitStream<v1::BackupClientMessage>(*context);
   if (!admission.status.ok()) {
     using Reactor = grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>;
     return new RefusedStream<Reactor>(admission.status);

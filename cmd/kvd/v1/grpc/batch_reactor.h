@@ -31,7 +31,7 @@ class BatchReactor final
   // `make` gets the session's way to send, and gives the session. Lives until gRPC is done with it.
   template <class Make>
   static grpc::ServerBidiReactor<Incoming, Outgoing>* Start(RequestMetrics* metrics,
-                                                            Admission admission, Make make) {
+                                                            CallAdmission admission, Make make) {
     if (!admission.status.ok()) {
       return new RefusedStream<grpc::ServerBidiReactor<Incoming, Outgoing>>(admission.status);
     }
@@ -218,7 +218,9 @@ void BatchReactor<Session>::OnLoss(const auth::Permit& now) {
   if (now.standing().account != nullptr || !now.enforced()) return session_->OnRightsLost();
   session_->Close();
   std::lock_guard lock(mutex_);
-  refusal_ = now.Deny("use the stream");
+  now.Deny("use the stream").IgnoreError();
+  // Deny() may return LIMIT_EXCEEDED, which would say that the writes in flight had no effect.
+  refusal_ = now.standing().refusal;
   cancelled_ = true;
   FinishIfDrained();
 }

@@ -47,7 +47,7 @@ std::string ClientAddressOf(const grpc::CallbackServerContext& context) {
   return absl::StrReplaceAll(peer.substr(peer.find(':') + 1), {{"%5B", "["}, {"%5D", "]"}});
 }
 
-void Admission::Audit(const google::protobuf::Message& request, const Status& outcome) const {
+void CallAdmission::Audit(const google::protobuf::Message& request, const Status& outcome) const {
   if (caller == nullptr) return;
   caller->control().audit().Record({.kind = auth::AuditEvent::Kind::kChange,
                                     .user = caller->identity().user,
@@ -57,7 +57,7 @@ void Admission::Audit(const google::protobuf::Message& request, const Status& ou
                                     .request = &request});
 }
 
-void Admission::EndOnLoss(std::function<void(const Status&)> end, Need need) {
+void CallAdmission::EndOnLoss(std::function<void(const Status&)> end, Need need) {
   if (caller == nullptr) return;
   caller->Monitor(std::move(slot),
                   [rule = rule, need, end = std::move(end)](const auth::Permit& now) {
@@ -67,12 +67,12 @@ void Admission::EndOnLoss(std::function<void(const Status&)> end, Need need) {
                   });
 }
 
-void Admission::Close() {
+void CallAdmission::Close() {
   slot = nullptr;
   if (caller != nullptr) caller->Close();
 }
 
-GuardedCall::GuardedCall(Admission admission, const google::protobuf::Message* request)
+GuardedCall::GuardedCall(CallAdmission admission, const google::protobuf::Message* request)
     : admission_(std::move(admission)), request_(request) {
   if (refused()) Finish(ToGrpc(admission_.status));
 }
@@ -89,16 +89,16 @@ void GuardedCall::End(const Status& status) {
   Finish(ToGrpc(permit().Redact(status)));
 }
 
-Admission CallGate::Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
-                          bool stream) const {
+CallAdmission CallGate::Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
+                              bool stream) const {
   if (rule == nullptr) return {Error(Reason::kPermissionDenied, "this RPC has no access rule")};
   const bool data = rule->kind == AccessRule::Kind::kData;
   if (control_ == nullptr || (data && !stream && !control_->enforced())) return {};
-  // A node that is not a member yet has nothing to hide, and operators ask it why it is not.
+  // Operators must be able to ask a node why it is not ready. Its status names no keys.
   if (rule->method == "Cluster.Status" && !control_->known()) return {};
 
   auth::Credentials credentials = CredentialsOf(context);
-  Admission admission{.rule = rule, .tls = credentials.tls};
+  CallAdmission admission{.rule = rule, .tls = credentials.tls};
   admission.caller = control_->Identify(std::move(credentials), rule->method);
   admission.permit = admission.caller->permit();
   if (rule->need == Need::kAccount || rule->need == Need::kSecurityAdmin) {

@@ -22,7 +22,7 @@ namespace flotilla {
 std::string ClientAddressOf(const grpc::CallbackServerContext& context);
 
 // The result of CallGate::Admit().
-struct Admission {
+struct CallAdmission {
   Status status = {};
   // Null if the call needs no checks.
   std::shared_ptr<auth::Caller> caller = nullptr;
@@ -44,10 +44,10 @@ struct Admission {
 class GuardedCall final : public grpc::ServerUnaryReactor {
  public:
   // It finishes at once if the call was refused.
-  GuardedCall(Admission admission, const google::protobuf::Message* request);
+  GuardedCall(CallAdmission admission, const google::protobuf::Message* request);
 
   bool refused() const { return !admission_.status.ok(); }
-  const Admission& admission() const { return admission_; }
+  const CallAdmission& admission() const { return admission_; }
   const auth::Permit& permit() const { return admission_.permit; }
   // Ends the call with the error unless it is OK. Returns whether the call has ended.
   bool Refuse(const Status& status);
@@ -57,7 +57,7 @@ class GuardedCall final : public grpc::ServerUnaryReactor {
   void OnDone() override { delete this; }
 
  private:
-  const Admission admission_;
+  const CallAdmission admission_;
   const google::protobuf::Message* const request_;
 };
 
@@ -78,11 +78,11 @@ class CallGate {
       : control_(control), on_authenticated_(std::move(on_authenticated)) {}
 
   template <class Request>
-  Admission Admit(const grpc::CallbackServerContext& context) const {
+  CallAdmission Admit(const grpc::CallbackServerContext& context) const {
     return Admit(context, RuleFor(Request::descriptor()), /*stream=*/false);
   }
   template <class Request>
-  Admission AdmitStream(const grpc::CallbackServerContext& context) const {
+  CallAdmission AdmitStream(const grpc::CallbackServerContext& context) const {
     return Admit(context, RuleFor(Request::descriptor()), /*stream=*/true);
   }
   // The handler returns the result, and does nothing else if it is refused().
@@ -92,8 +92,8 @@ class CallGate {
   }
 
  private:
-  Admission Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
-                  bool stream) const;
+  CallAdmission Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
+                      bool stream) const;
 
   auth::AccessControl* control_ = nullptr;
   std::function<void(const std::string&)> on_authenticated_;

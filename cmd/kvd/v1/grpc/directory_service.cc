@@ -479,7 +479,7 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
 grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDirectory(
     grpc::CallbackServerContext* context, const v1::WatchDirectoryRequest*) {
   auto told = std::make_shared<View>();
-  Admission admission = gate_.AdmitStream<v1::WatchDirectoryRequest>(*context);
+  CallAdmission admission = gate_.AdmitStream<v1::WatchDirectoryRequest>(*context);
   const std::shared_ptr<auth::Caller> caller = admission.caller;
   return DirectoryStream<v1::WatchDirectoryResponse>::Start(
       std::move(admission), node_, strand_.get(), DeadlineOf(*context),

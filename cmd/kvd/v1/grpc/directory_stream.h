@@ -33,8 +33,8 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
 
   // Lives until gRPC is done with it. Begins once the copy is as new as the call; node and strand
   // outlive it.
-  static grpc::ServerWriteReactor<Response>* Start(Admission admission, Node* node, Strand* strand,
-                                                   MonoTime deadline, Next next) {
+  static grpc::ServerWriteReactor<Response>* Start(CallAdmission admission, Node* node,
+                                                   Strand* strand, MonoTime deadline, Next next) {
     if (!admission.status.ok()) {
       return new RefusedStream<grpc::ServerWriteReactor<Response>>(admission.status);
     }
@@ -125,7 +125,7 @@ class DirectoryStream final : public grpc::ServerWriteReactor<Response>,
   std::atomic<bool> poked_{false};
   // ---- of the strand from here on ----
   Node::WatchId watch_ = 0;
-  Admission admission_;
+  CallAdmission admission_;
   bool ready_ = false;
   bool writing_ = false;
   bool ended_ = false;

@@ -173,7 +173,7 @@ class KvService final : public v1::KV::CallbackService {
 
   grpc::ServerWriteReactor<v1::ScanResponse>* Scan(grpc::CallbackServerContext* context,
                                                    const v1::ScanRequest* request) override {
-    Admission admission = gate_.AdmitStream<v1::ScanRequest>(*context);
+    CallAdmission admission = gate_.AdmitStream<v1::ScanRequest>(*context);
     if (!admission.status.ok()) {
       return new RefusedStream<grpc::ServerWriteReactor<v1::ScanResponse>>(admission.status);
     }
@@ -184,7 +184,7 @@ class KvService final : public v1::KV::CallbackService {
 
   grpc::ServerBidiReactor<v1::PipelineRequest, v1::PipelineResponse>* Pipeline(
       grpc::CallbackServerContext* context) override {
-    Admission admission = gate_.AdmitStream<v1::PipelineRequest>(*context);
+    CallAdmission admission = gate_.AdmitStream<v1::PipelineRequest>(*context);
     PipelineSession::Options options = options_;
     options.caller = admission.caller;
     return BatchReactor<PipelineSession>::Start(
@@ -209,7 +209,7 @@ class KvService final : public v1::KV::CallbackService {
   grpc::ServerUnaryReactor* Serve(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Submit submit) {
     grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
-    Admission admission = gate_.Admit<Request>(*context);
+    CallAdmission admission = gate_.Admit<Request>(*context);
     const UnaryEnd end{reactor, RequestTimer(metrics_, method, clock_),
                        std::move(admission.permit)};
     if (admission.status.ok()) admission.status = Authorize(*request, end.permit);

@@ -27,7 +27,7 @@ class ScanReactor::Page final : public AnswerSink {
 };
 
 ScanReactor* ScanReactor::Start(Gateway* gateway, const Clock* clock,
-                                const v1::ScanRequest& request, Admission admission,
+                                const v1::ScanRequest& request, CallAdmission admission,
                                 MonoTime deadline, RequestTimer timer) {
   const std::shared_ptr<ScanReactor> reactor(
       new ScanReactor(gateway, clock, request, deadline, timer));

@@ -17,7 +17,7 @@ class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
  public:
   // Lives until gRPC is done with it and no page is under way.
   static ScanReactor* Start(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
-                            Admission admission, MonoTime deadline, RequestTimer timer);
+                            CallAdmission admission, MonoTime deadline, RequestTimer timer);
 
   void OnWriteDone(bool ok) override;
   void OnDone() override { self_ = nullptr; }
@@ -40,7 +40,7 @@ class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
   const bool limited_;
   std::uint64_t rows_left_;
   RequestTimer timer_;
-  Admission admission_;
+  CallAdmission admission_;
   ScanToken scan_;
   v1::ScanResponse page_;
   std::shared_ptr<ScanReactor> self_;

@@ -35,7 +35,7 @@ Random TransactionsService::NextRandom() {
 
 grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* TransactionsService::Transact(
     grpc::CallbackServerContext* context) {
-  Admission admission = gate_.AdmitStream<v1::TransactRequest>(*context);
+  CallAdmission admission = gate_.AdmitStream<v1::TransactRequest>(*context);
   TransactSession::Options options = options_;
   options.caller = admission.caller;
   return BatchReactor<TransactSession>::Start(
@@ -65,7 +65,7 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
   const RequestTimer timer(metrics_, Method::kExecute, clock_);
   const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
-  const Admission admission = gate_.Admit<v1::ExecuteRequest>(*context);
+  const CallAdmission admission = gate_.Admit<v1::ExecuteRequest>(*context);
   const Status allowed =
       admission.status.ok() ? Authorize(*request, admission.permit) : admission.status;
   StatusOr<auth::Slot> opened = allowed.ok() ? admission.permit.OpenTransaction() : allowed;

@@ -58,7 +58,7 @@ void EncodeVerifyReport(const VerifyReport& report, v1::VerifyShardResponse& res
 class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardResponse>,
                            public std::enable_shared_from_this<VerifyStream> {
  public:
-  void Begin(Verification& verification, const VerifyRequest& request, Admission admission) {
+  void Begin(Verification& verification, const VerifyRequest& request, CallAdmission admission) {
     admission_ = std::move(admission);
     self_ = shared_from_this();
     const auto on_progress = [self = self_](std::uint64_t bytes_read) {
@@ -120,7 +120,7 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
   }
 
   // These three are set before gRPC gets the reactor.
-  Admission admission_;
+  CallAdmission admission_;
   std::shared_ptr<VerifyStream> self_;
   Verification::Interrupt interrupt_;
   // It belongs to the write in flight.
@@ -138,7 +138,7 @@ class VerifyStream final : public grpc::ServerWriteReactor<v1::VerifyShardRespon
 
 grpc::ServerWriteReactor<v1::VerifyShardResponse>* VerifyService::VerifyShard(
     grpc::CallbackServerContext* context, const v1::VerifyShardRequest* request) {
-  Admission admission = gate_.AdmitStream<v1::VerifyShardRequest>(*context);
+  CallAdmission admission = gate_.AdmitStream<v1::VerifyShardRequest>(*context);
   if (!admission.status.ok()) {
     return new RefusedStream<grpc::ServerWriteReactor<v1::VerifyShardResponse>>(admission.status);
   }
