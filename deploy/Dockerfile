@@ -28,9 +28,11 @@ RUN cmake --preset release -DFLOTILLA_INSTALL=ON \
 FROM debian:bookworm-slim
 COPY --from=build /packages/flotilla_*.deb /tmp/
 # Existing volumes belong to this user id. Existing scripts may call /usr/local/bin/kvd.
+# The health check needs openssl when the node uses TLS.
 RUN useradd --system --uid 7100 --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla \
     && apt-get update \
-    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /tmp/*.deb \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
+        /tmp/*.deb openssl \
     && rm -rf /var/lib/apt/lists/* /tmp/*.deb \
     && ln -s /usr/bin/kvd /usr/bin/kvctl /usr/local/bin/
 COPY deploy/healthcheck /usr/local/bin/flotilla-healthcheck

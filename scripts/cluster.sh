@@ -1,6 +1,10 @@
 # A cluster of kvd processes on loopback, under .flotilla. Sourced by ./dev.
 
 cluster_directory=$PWD/.flotilla
+cluster_certs=$cluster_directory/certs
+
+# A cluster that has certificates is secure until it is wiped.
+cluster_secure() { [[ -f $cluster_certs/ca.crt ]]; }
 
 node_listen() { echo "127.0.0.1:$((7100 + $1))"; }
 node_http() { echo "127.0.0.1:$((7200 + $1))"; }
@@ -20,12 +24,32 @@ cluster_endpoints() {
   echo "${all%,}"
 }
 
+# cluster_kvctl COUNT ARGUMENT...: runs kvctl as root, whichever credentials the shell exports.
+cluster_kvctl() (
+  local endpoints
+  endpoints=$(cluster_endpoints "$1")
+  unset "${!KVCTL_@}"
+  if cluster_secure; then export KVCTL_TLS_DIR=$cluster_certs; fi
+  build/bin/kvctl --endpoints "$endpoints" "${@:2}"
+)
+
+node_ready() {
+  local target=("http://$(node_http "$1")/readyz")
+  if cluster_secure; then
+    target=(--cacert "$cluster_certs/ca.crt" "https://$(node_http "$1")/readyz")
+  fi
+  curl -sf --noproxy '*' "${target[@]}" >/dev/null
+}
+
 node_start() {
-  local i=$1 count=$2 directory=$cluster_directory/n$1
+  local i=$1 count=$2 directory=$cluster_directory/n$1 security=()
+  if cluster_secure; then
+    security=(--tls-dir "$cluster_certs" --audit-log "$directory/audit.log")
+  fi
   mkdir -p "$directory"
   nohup "$PWD/build/bin/kvd" --data-dir "$directory/data" --listen "$(node_listen "$i")" \
     --http-listen "$(node_http "$i")" --join "$(cluster_endpoints "$count")" \
-    --bootstrap-expect "$count" </dev/null >>"$directory/kvd.log" 2>&1 &
+    --bootstrap-expect "$count" "${security[@]}" </dev/null >>"$directory/kvd.log" 2>&1 &
   echo $! >"$directory/pid"
 }
 
@@ -44,7 +68,7 @@ wait_ready() {
   local i try
   for ((i = 1; i <= $1; i++)); do
     for ((try = 0; try < 200; try++)); do
-      curl -sf --noproxy '*' "http://$(node_http "$i")/readyz" >/dev/null && continue 2
+      node_ready "$i" && continue 2
       if ! node_running "$i"; then
         echo "error: node $i exited. Its log ends with:" >&2
         tail -n 5 "$cluster_directory/n$i/kvd.log" >&2
@@ -58,44 +82,99 @@ wait_ready() {
   done
 }
 
-check_cluster_size() {
-  [[ $1 =~ ^[1-9]$ ]] || { echo "error: ./dev up takes a number of nodes, 1 to 9" >&2; return 2; }
+# Sets up_count and up_secure (0 or 1) from the arguments of `./dev up`.
+# shellcheck disable=SC2034  # ./dev reads them.
+read_up_arguments() {
+  local argument
+  up_count='' up_secure=0
+  for argument in "$@"; do
+    if [[ $argument == --secure ]]; then
+      up_secure=1
+    elif [[ $argument =~ ^[1-9]$ && -z $up_count ]]; then
+      up_count=$argument
+    else
+      echo "error: ./dev up takes a number of nodes, 1 to 9, and the option --secure" >&2
+      return 2
+    fi
+  done
+  up_count=${up_count:-3}
 }
 
+# cluster_up COUNT SECURE
 cluster_up() {
-  local count=$1 i endpoints
+  local count=$1 secure=$2 i address
   local known
   if [[ -f $cluster_directory/size ]] && known=$(<"$cluster_directory/size") && ((known != count)); then
     echo "error: there is a cluster of $known nodes in $cluster_directory" >&2
     echo "hint:  \`./dev up $known\` starts it; \`./dev down --wipe\` removes it" >&2
     return 1
   fi
+  if ((secure)) && [[ -f $cluster_directory/size ]] && ! cluster_secure; then
+    echo "error: there is a plaintext cluster in $cluster_directory" >&2
+    echo "hint:  \`./dev down --wipe\` removes it, with its data" >&2
+    return 1
+  fi
   for ((i = 1; i <= count; i++)); do
     node_running "$i" && continue
-    if curl -s --noproxy '*' "http://$(node_http "$i")/healthz" >/dev/null; then
-      echo "error: node $i needs $(node_http "$i"), but another process listens there" >&2
+    address=$(node_http "$i")
+    if (: <>"/dev/tcp/${address/://}") 2>/dev/null; then
+      echo "error: node $i needs $address, but another process listens there" >&2
       echo "hint:  stop that process first; it may be \`kvd --dev\`, a container or another checkout's cluster" >&2
       return 1
     fi
   done
   mkdir -p "$cluster_directory"
+  if ((secure)) && ! cluster_secure; then
+    local said
+    said=$(cluster_kvctl "$count" cert create --dir "$cluster_certs" \
+      --hosts 127.0.0.1,localhost 2>&1) || { echo "$said" >&2; return 1; }
+  fi
   echo "$count" >"$cluster_directory/size"
   for ((i = 1; i <= count; i++)); do
     node_running "$i" || node_start "$i" "$count"
   done
-  endpoints=$(cluster_endpoints "$count")
   wait_ready "$count"
-  build/bin/kvctl --endpoints "$endpoints" put greeting "hello, fleet" >/dev/null
+  if cluster_secure; then cluster_kvctl "$count" auth enable >/dev/null; fi
+  cluster_kvctl "$count" put greeting "hello, fleet" >/dev/null
   local value
-  value=$(build/bin/kvctl --endpoints "$endpoints" get greeting)
+  value=$(cluster_kvctl "$count" get greeting)
+  print_cluster "$count" "$value"
+}
+
+# print_cluster COUNT GREETING
+print_cluster() {
+  local count=$1 value=$2 i endpoints scheme=http
+  endpoints=$(cluster_endpoints "$count")
+  if cluster_secure; then scheme=https; fi
   cat <<TEXT
 
 $count nodes are up. A test write to the key \`greeting\` reads back as: $value
 
   gRPC     $endpoints
-  HTTP     http://$(node_http 1)/metrics for node 1
+  HTTP     $scheme://$(node_http 1)/metrics for node 1
   data     $cluster_directory/n1 and so on; each node's log is kvd.log there
   pids     $(for ((i = 1; i <= count; i++)); do printf 'n%s=%s ' "$i" "$(<"$cluster_directory/n$i/pid")"; done)
+TEXT
+  if cluster_secure; then
+    cat <<TEXT
+  certs    $cluster_certs
+  audit    $cluster_directory/n1/audit.log and so on
+
+TLS and authentication are on. With these variables, kvctl acts as root by its certificate:
+  export KVCTL_ENDPOINTS=$endpoints
+  export KVCTL_TLS_DIR=$(printf %q "$cluster_certs")
+  build/bin/kvctl status
+  build/bin/kvctl role add app && build/bin/kvctl role grant app write default --prefix app/
+  build/bin/kvctl user add alice --role app         # asks for a password
+  build/bin/kvctl --user alice put app/color blue   # allowed
+  build/bin/kvctl --user alice get greeting         # denied
+  curl --cacert .flotilla/certs/ca.crt --cert .flotilla/certs/root.crt \\
+    --key .flotilla/certs/root.key https://$(node_http 1)/metrics
+  ./dev down
+TEXT
+    return
+  fi
+  cat <<TEXT
 
 Try:
   export KVCTL_ENDPOINTS=$endpoints
@@ -111,10 +190,9 @@ TEXT
 # cluster_whole COUNT: every group has a leader and all its replicas, none far behind; within a
 # minute. Before that, the loss of another node could stop a group.
 cluster_whole() {
-  local endpoints try
-  endpoints=$(cluster_endpoints "$1")
+  local try
   for ((try = 0; try < 300; try++)); do
-    build/bin/kvctl --endpoints "$endpoints" group list -o plain 2>/dev/null |
+    cluster_kvctl "$1" group list -o plain 2>/dev/null |
       awk -F'\t' '{ groups++ } $3 == "?" || $6 > 1000 || $7 ~ / \?/ { exit bad = 1 }
                   END { exit bad || !groups }' && return 0
     sleep 0.2
