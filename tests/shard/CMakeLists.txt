@@ -8,6 +8,7 @@ flotilla_test(shard_test
   LABELS unit)
 
 add_subdirectory(placement)
+add_subdirectory(auth)
 add_subdirectory(directory)
 add_subdirectory(gossip)
 add_subdirectory(locking)
