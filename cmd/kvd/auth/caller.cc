@@ -162,8 +162,11 @@ Permit Caller::permit() const {
   const MutexLock lock(seen_mutex_);
   if (Planted(Plant::kStreamKeepsRights) && seen_) return {shared_from_this(), *seen_};
   Standing now = control_->StandingOf(identity_);
-  if (seen_ && (seen_->account != now.account || seen_->enforced != now.enforced)) {
-    lost_ = lost_ || (now.enforced && !now.account) || !RightsOf(now).Includes(RightsOf(*seen_));
+  if (seen_) {
+    const bool changed = seen_->account != now.account || seen_->enforced != now.enforced;
+    const bool lost =
+        changed && ((now.enforced && !now.account) || !RightsOf(now).Includes(RightsOf(*seen_)));
+    now.losses = seen_->losses + (lost ? 1 : 0);
   }
   seen_ = now;
   return {shared_from_this(), std::move(now)};
@@ -186,11 +189,8 @@ void Caller::Close() {
 
 void Caller::Review() {
   const Permit now = permit();
-  {
-    const MutexLock lock(seen_mutex_);
-    if (!std::exchange(lost_, false)) return;
-  }
   const MutexLock lock(mutex_);
+  if (std::exchange(losses_reported_, now.standing().losses) == now.standing().losses) return;
   if (on_loss_) on_loss_(now);
 }
 

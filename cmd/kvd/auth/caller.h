@@ -4,6 +4,7 @@
 // goes to the audit log. Any thread.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -38,6 +39,8 @@ struct Standing {
   Status refusal = {};
   // The node's copy of the policy may be older than --auth-staleness.
   bool stale = false;
+  // How often the caller has lost a right or its credentials so far.
+  std::uint64_t losses = 0;
 };
 
 class Permit {
@@ -119,11 +122,11 @@ class Caller : public std::enable_shared_from_this<Caller> {
   Mutex mutex_;  // held while `on_loss_` runs
   OnLoss on_loss_ ABSL_GUARDED_BY(mutex_);
   Slot stream_ ABSL_GUARDED_BY(mutex_);
+  std::uint64_t losses_reported_ ABSL_GUARDED_BY(mutex_) = 0;
 
   // Each permit is compared with the one before, so a right that came and went is noticed too.
   mutable Mutex seen_mutex_;
   mutable std::optional<Standing> seen_ ABSL_GUARDED_BY(seen_mutex_);
-  mutable bool lost_ ABSL_GUARDED_BY(seen_mutex_) = false;
 };
 
 // A null caller stands for a front end without access control.

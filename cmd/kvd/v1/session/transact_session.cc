@@ -261,7 +261,10 @@ void TransactSession::Run(const LanePtr& lane, const std::shared_ptr<Step>& step
     if (ends) lane->slot = nullptr;
   }
   if (step->txn != nullptr) {
-    Status allowed = AuthorizeStep(request, lane->keyspace_name, auth::PermitOf(options_.caller));
+    const auth::Permit permit = auth::PermitOf(options_.caller);
+    Status allowed = AuthorizeStep(request, lane->keyspace_name, permit);
+    // OnRightsLost() may not have run yet.
+    if (allowed.ok() && permit.standing().losses != lane->losses) allowed = RightsLost();
     if (!allowed.ok() && (refused.ok() || ReasonOf(allowed) == Reason::kPermissionDenied)) {
       refused = std::move(allowed);
     }
@@ -343,7 +346,9 @@ void TransactSession::AskAgain() {
     for (const auto& [lane, step] : reads) {
       const bool in_time = step->deadline > now;
       if (lane == nullptr && in_time) {
-        step->losses == losses_ ? RunPlan(step, *step->plan) : Executed(*step, RightsLost());
+        step->losses == auth::PermitOf(options_.caller).standing().losses
+            ? RunPlan(step, *step->plan)
+            : Executed(*step, RightsLost());
       } else if (lane == nullptr) {
         Executed(*step, PutOffTooLong());
       } else if (in_time) {
@@ -434,12 +439,12 @@ void TransactSession::Close() {
 }
 
 void TransactSession::OnRightsLost() {
-  ++losses_;
+  const std::uint64_t losses = auth::PermitOf(options_.caller).standing().losses;
   std::vector<std::shared_ptr<Transaction>> open;
   {
     std::lock_guard lock(mutex_);
     for (const auto& [number, lane] : lanes_) {
-      if (lane->txn == nullptr) continue;
+      if (lane->txn == nullptr || lane->losses == losses) continue;
       lane->failed = RightsLost();
       open.push_back(lane->txn);
     }

@@ -14,7 +14,6 @@
 // The owner brings the messages: cmd/kvd over gRPC, the simulator over its network.
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <list>
@@ -98,7 +97,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     std::size_t room_wanted = 0;  // in vain
     // Counts a transaction that is one request, or is about to begin, against the user's limit.
     auth::Slot slot = {};
-    std::uint64_t losses = 0;  // `losses_` when it was authorized
+    std::uint64_t losses = 0;  // of its caller, when it was authorized
   };
   // The transactions that have one number, one after the other.
   struct Lane {
@@ -113,6 +112,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
     std::string keyspace_name;
     bool locks_reads = false;     // also those that ask for no lock
+    std::uint64_t losses = 0;     // of the caller, when `txn` began
     auth::Slot slot;              // that `txn` takes of the user's limit
     Status failed;                // until it is rolled back
     v1::TransactResponse unsent;  // answers
@@ -186,7 +186,6 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   bool taking_in_ = false;        // requests are being taken in, more of any lane's perhaps
   std::vector<LanePtr> settled_;  // meanwhile, with answers that are not urgent
   bool closed_ = false;
-  std::atomic<std::uint64_t> losses_{0};  // calls of OnRightsLost()
 };
 
 }  // namespace flotilla

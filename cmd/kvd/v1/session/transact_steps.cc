@@ -25,8 +25,8 @@ void TransactSession::Decoded(const std::shared_ptr<Step>& step, Decode decode, 
 }
 
 Status TransactSession::AdmitTransaction(Step& step) {
-  step.losses = losses_;
   const auth::Permit permit = auth::PermitOf(options_.caller);
+  step.losses = permit.standing().losses;
   RETURN_IF_ERROR(AuthorizeStep(step.request, "", permit));
   ASSIGN_OR_RETURN(step.slot, permit.OpenTransaction());
   return absl::OkStatus();
@@ -139,6 +139,7 @@ void TransactSession::Begun(const LanePtr& lane, const std::shared_ptr<Step>& st
     lane->keyspace_name = step->request.begin().keyspace();
     lane->locks_reads = decoded.options.locking == Locking::kPessimistic &&
                         decoded.options.isolation == kv::Isolation::kSerializable;
+    lane->losses = step->losses;
     lane->slot = std::move(step->slot);
     // At the lower levels each reads as of another moment, which must not run backwards.
     lane->reads_together =
