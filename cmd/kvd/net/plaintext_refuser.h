@@ -3,6 +3,7 @@
 // nothing.
 #pragma once
 
+#include <grpcpp/ext/health_check_service_server_builder_option.h>
 #include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
 
@@ -18,6 +19,8 @@ class PlaintextRefuser {
   explicit PlaintextRefuser(grpc::Status refusal) : service_(std::move(refusal)) {
     grpc::ServerBuilder builder;
     builder.RegisterCallbackGenericService(&service_);
+    // The default health service would say SERVING, whatever the node's state.
+    builder.SetOption(std::make_unique<grpc::HealthCheckServiceServerBuilderOption>(nullptr));
     builder.AddChannelArgument(GRPC_ARG_MAX_CONNECTION_IDLE_MS, kIdleMs);
     acceptor_ = std::make_unique<ConnectionAcceptor>(builder, grpc::InsecureServerCredentials());
     server_ = builder.BuildAndStart();
