@@ -31,6 +31,22 @@ class SingleNode(harness.Cluster):
 
     FLAGS = ("--wal-segment", "1MiB", "--balance", "false")
 
+    def allow_tls(self):
+        """Lets nodes that are made later accept TLS too, which managing users needs."""
+        certs = self.directory / "certs"
+        harness.run(harness.program("kvctl"), "cert", "create", "--dir", certs,
+                    "--hosts", "127.0.0.1")
+        self.tls = ("--tls-dir", certs)
+        self.FLAGS = (*self.FLAGS, *self.tls, "--tls-mode", "allow")
+        self.password = self.directory / "password"
+        self.password.write_text("the fixture's password")
+
+    def access(self):
+        """The users and roles, and the result of a login."""
+        return {**self.json(*self.tls, "user", "list"), **self.json(*self.tls, "role", "list"),
+                **self.json(*self.tls, "--user", "alice", "--password-file", self.password,
+                            "auth", "status")}
+
     def open_copy(self, archive):
         """Replaces the node by one at a new address, on the data directory in `archive`."""
         for node in self.nodes:

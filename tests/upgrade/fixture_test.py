@@ -21,10 +21,14 @@ class OldDataDirectory(fixture.SingleNode):
     def setUp(self):
         super().setUp()
         self.expected = json.loads((FIXTURE / fixture.EXPECTED).read_text())
+        if self.expected.get("access"):
+            self.allow_tls()
         self.open_copy(FIXTURE / fixture.ARCHIVE)
 
     def check_contents(self):
         """Values, versions and expiry times are as the old release read them."""
+        if self.expected.get("access"):
+            self.assertEqual(self.access(), self.expected["access"])
         keyspaces = self.keyspaces()
         self.assertEqual(keyspaces.keys(), self.expected["keyspaces"].keys())
         for name, settings in self.expected["keyspaces"].items():

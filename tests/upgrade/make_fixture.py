@@ -117,8 +117,20 @@ class Generator(fixture.SingleNode, harness.Measurement):
         dead.end()
         return self.json("recover", "--dead", dead.address, "--yes")
 
+    def add_users(self):
+        self.kvctl(*self.tls, "role", "add", "shop")
+        self.kvctl(*self.tls, "role", "grant", "shop", "write", "default", "--prefix", "orders/")
+        self.kvctl(*self.tls, "user", "add", "alice", "--role", "shop,monitor",
+                   "--new-password-file", self.password)
+        self.kvctl(*self.tls, "user", "limit", "alice", "--streams", "7")
+        return self.access()
+
     def fill(self):
+        has_users = "Security commands" in harness.run(harness.program("kvctl"), "--help")
+        if has_users:
+            self.allow_tls()
         self.recovery = self.form_and_recover()
+        self.users = self.add_users() if has_users else None
         for name, options in KEYSPACES.items():
             self.kvctl("keyspace", "create", name, "--replicas", "1", *options)
         for key in [*COMMITTED_KEYS, *ABORTED_KEYS, "a-untouched", "z-untouched"]:
@@ -159,7 +171,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
         for keyspace in DATA_KEYSPACES:
             self.assertEqual(rows[keyspace], before[keyspace])
         expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
-                    "absent": self.absent, "recovery": self.recovery}
+                    "absent": self.absent, "recovery": self.recovery, "access": self.users}
         output.mkdir(exist_ok=True)
         (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
         shutil.copy(archive, output)
