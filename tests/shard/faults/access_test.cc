@@ -182,22 +182,25 @@ TEST_F(Revocation, ALeaderThatIsCutOffStopsServing) {
   EXPECT_TRUE(AllServeTheLastGrant());
 }
 
-// The node has confirmed that authentication is on, but may not have stored that it applied this.
+// The node has applied the change that turns authentication on, but has not stored that it did.
 TEST_F(Revocation, APowerCutDoesNotTurnAuthenticationOff) {
-  world_.RunFor(seconds(30));
-  Change(0);
-  ASSERT_TRUE(AllServeTheLastGrant());
-  for (int node = 0; node < kNodes; ++node) {
-    Crash(node);
-    world_.CutOff(node);
-    Start(node);
-  }
-  for (int step = 0; step < 100; ++step) {
-    for (int node = 0; node < kNodes; ++node) {
-      ASSERT_FALSE(Read(*front(node).NewCaller(), 1).ok()) << "node " << node << ", step " << step;
-    }
-    world_.RunFor(milliseconds(20));
-  }
+  const int leader = world_.AwaitLeader(-1, kDirectoryGroup);
+  const int node = (leader + 1) % kNodes;
+  world_.RunFor(seconds(2));
+  world_.node(node).TriggerSnapshot(kDirectoryGroup, NodeId(), world_.loop().now() + seconds(5),
+                                    [](const auto&) {});
+  world_.RunFor(seconds(2));
+  BeginChange(leader);
+  ASSERT_TRUE(world_.Await([&] { return front(node).control.policy()->enabled(); }));
+  Crash(node);
+  world_.CutOff(node);
+  Start(node);
+  ASSERT_FALSE(world_.node(node).DirectoryView()->shards().empty());
+  world_.RunFor(seconds(2));
+  ASSERT_FALSE(front(node).control.policy()->enabled()) << "the power cut lost nothing";
+  EXPECT_EQ(ReasonOf(Read(*front(node).NewCaller(), 1)), Reason::kNotReady);
+  Heal();
+  EXPECT_TRUE(AllServeTheLastGrant());
 }
 
 class RevocationUnderFaults : public Revocation, public ::testing::WithParamInterface<int> {
