@@ -19,9 +19,9 @@ constexpr std::size_t kGrantPrefixBytesMax = 1024;
 constexpr int kRolesOfUserMax = 32;
 constexpr int kGrantsOfRoleMax = 256;
 
-const std::string& SortKey(const std::string& name) { return name; }
+std::string_view SortKey(const std::string& name) { return name; }
 template <class Entry>
-const std::string& SortKey(const Entry& entry) {
+std::string_view SortKey(const Entry& entry) {
   return entry.name();
 }
 

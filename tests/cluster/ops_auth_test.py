@@ -165,6 +165,13 @@ class Operator(AuthCase):
                           outcome(cluster.login, "grace", OTHER_PASSWORD)],
                          [UNAUTHENTICATED, UNAUTHENTICATED, OK])
 
+    def test_the_administrator_of_a_keyspace_lists_locks(self):
+        cluster.add_user("kim", EVERYTHING)
+        cluster.add_user("lee", (READ, "default"))
+        listing = cluster.kvctl("--user", "kim", "lock", "list", "-o", "json")
+        self.assertIn("locks", json.loads(listing.stdout))
+        self.assertIn("ListLocks", self.refusal(NOT_ALLOWED, "--user", "lee", "lock", "list"))
+
     def test_an_edited_token_is_refused(self):
         cluster.add_user("heidi", EVERYTHING, password=PASSWORD)
         token = cluster.login("heidi", PASSWORD)
@@ -261,7 +268,7 @@ class Audit(AuthCase):
         for fields in ({"event": "login", "user": "mia", "outcome": OK},
                        {"event": "login", "user": "mia", "outcome": UNAUTHENTICATED},
                        {**denial, "action": "KV.Put", "keyspace": "default", "key": "mia/k"},
-                       {**denial, "action": PIPELINE, "key": "piped"},
+                       {**denial, "action": PIPELINE, "key": "piped", "permission": "read"},
                        {**denial, "action": TRANSACT, "key": "stepped"},
                        {**denial, "action": "Auth.DeleteUser"}, {**denial, "action": "/metrics"},
                        {**denial, "action": "KV.History", "user": "", "outcome": UNAUTHENTICATED},

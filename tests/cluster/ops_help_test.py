@@ -198,6 +198,16 @@ class Terminal:
 
 
 class KvctlCluster(harness.Cluster):
+    def form_with_tls(self):
+        """Forms a cluster of one node, and returns the directory of its certificates."""
+        certs = self.directory / "tls"
+        harness.run(BINARIES / "kvctl", "cert", "create", "--dir", certs, "--hosts", "127.0.0.1")
+        self.FLAGS = ("--tls-dir", certs)
+        self.wait_ready = lambda *_: wait_for("the node", lambda: self.kvctl(
+            "--tls-dir", certs, "put", "k", "v", check=False).returncode == 0)
+        self.form(1)
+        return certs
+
     def hold_lock(self, key):
         """Opens a transaction that locks `key`, and returns its ID."""
         holder = self.enterContext(subprocess.Popen(
@@ -221,6 +231,24 @@ class Prompts(KvctlCluster):
     def wait_for_a_waiter(self):
         wait_for("a lock wait", lambda: any(lock["waiting"] != "0"
                                             for lock in self.json("lock", "list")["locks"]))
+
+    def test_the_password_prompt(self):
+        tls = ["--tls-dir", self.form_with_tls()]
+        kvctl = [BINARIES / "kvctl", "--endpoints", self.endpoints(), *tls]
+        with Terminal([*kvctl, "user", "add", "alice"], self.directory) as adding:
+            adding.read_until("New password of alice: ")
+            self.assertNotIn("secret", adding.enter("long secret", "Repeat it: "))
+            adding.enter("long secret", "added user alice")
+        with Terminal([*kvctl, "--user", "alice", "get", "k"], self.directory) as cancelled:
+            cancelled.read_until("Password of alice: ")
+            cancelled.type("half\x03")
+            cancelled.read_until("cancelled")
+            self.assertEqual(cancelled.process.wait(timeout=30), 1)
+        with Terminal([*kvctl, "--user", "alice", "shell"], self.directory) as shell:
+            shell.read_until("Password of alice: ")
+            shell.enter("long secret", "kvctl> ")
+            for _ in range(2):
+                self.assertIn("user\talice", shell.enter("auth status", "kvctl> "))
 
     def test_ctrl_c_in_the_shell(self):
         prompt = "kvctl> "
@@ -312,12 +340,7 @@ class Examples(KvctlCluster):
         self.run_examples(commands_of("txn"), {r"\d{18}": self.hold_lock("locked")})
 
     def test_security(self):
-        certs = self.directory / "tls"
-        harness.run(BINARIES / "kvctl", "cert", "create", "--dir", certs, "--hosts", "127.0.0.1")
-        self.FLAGS = ("--tls-dir", certs)
-        self.wait_ready = lambda *_: wait_for("the node", lambda: self.kvctl(
-            "--tls-dir", certs, "put", "k", "v", check=False).returncode == 0)
-        self.form(1)
+        certs = self.form_with_tls()
         self.run_examples(commands_of(*self.SECURITY), KVCTL_TLS_DIR=str(certs))
 
     def test_manual_placement(self):

@@ -1,9 +1,12 @@
 #include "cmd/kvctl/cli/password_source.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <fstream>
@@ -12,6 +15,7 @@
 #include <sstream>
 
 #include "base/text_input.h"
+#include "cmd/kvctl/cli/ctrl_c.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -37,9 +41,30 @@ StatusOr<std::string> ReadPasswordFile(const std::string& path) {
   return Error(Reason::kBadRequest, path + " must hold only the password, as one line of text");
 }
 
-std::string PromptForPassword(const std::string& prompt) {
-  const char* const typed = getpass((prompt + ": ").c_str());
-  return typed == nullptr ? "" : typed;
+// Standard input may be a pipe of data, so it uses the process's own terminal.
+StatusOr<std::string> PromptForPassword(const std::string& prompt) {
+  int terminal = open("/dev/tty", O_RDWR | O_CLOEXEC);
+  if (terminal < 0) terminal = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0);
+  termios before{};
+  if (tcgetattr(terminal, &before) != 0) {
+    close(terminal);
+    return Error(Reason::kBadRequest, "a password is needed, and there is no terminal to ask on");
+  }
+  const CtrlC ctrl_c;
+  termios silent = before;
+  silent.c_lflag &= ~static_cast<tcflag_t>(ECHO);
+  tcsetattr(terminal, TCSAFLUSH, &silent);
+  dprintf(terminal, "%s: ", prompt.c_str());
+  std::string typed;
+  for (char next = 0;
+       ctrl_c.WaitForInput(terminal) && read(terminal, &next, 1) == 1 && next != '\n';) {
+    typed += next;
+  }
+  tcsetattr(terminal, TCSANOW, &before);
+  dprintf(terminal, "\n");
+  close(terminal);
+  if (ctrl_c.Pressed()) return Error(Reason::kCancelled, "cancelled");
+  return typed;
 }
 
 }  // namespace
@@ -52,16 +77,15 @@ StatusOr<std::string> PasswordSource::Read(const std::string& prompt) const {
     ASSIGN_OR_RETURN(password, ReadPasswordFile(file));
   } else if (const char* const value = std::getenv(variable)) {
     password = value;
-  } else if (isatty(STDIN_FILENO) != 1) {
+  } else if (isatty(STDIN_FILENO) != 1 && isatty(STDERR_FILENO) != 1) {
     return Error(Reason::kBadRequest,
                  fmt::format("a password is needed, and there is no terminal to ask on: pass {}, "
                              "or set {}",
                              option, variable));
   } else {
-    password = PromptForPassword(prompt);
-    if (confirm && password != PromptForPassword("Repeat it")) {
-      return Error(Reason::kBadRequest, "the two passwords differ");
-    }
+    ASSIGN_OR_RETURN(password, PromptForPassword(prompt));
+    ASSIGN_OR_RETURN(const std::string again, confirm ? PromptForPassword("Repeat it") : password);
+    if (again != password) return Error(Reason::kBadRequest, "the two passwords differ");
   }
   if (password.empty()) return Error(Reason::kBadRequest, "the password is empty");
   return password;

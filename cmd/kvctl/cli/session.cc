@@ -62,25 +62,29 @@ StatusOr<std::shared_ptr<Tls>> Session::OpenTls() const {
   return Tls::Open(std::move(files));
 }
 
-Status Session::AddCredentials(client::ClientOptions& options) {
-  ASSIGN_OR_RETURN(options.tls, OpenTls());
+StatusOr<bool> Session::ReadPassword() {
   const PasswordSource source = CurrentPassword(flags);
   if (flags.user.empty()) {
     // Going on would act as root, if its certificate is there.
-    return source.given() ? Error(Reason::kBadRequest, "a password is given, but no --user")
-                          : absl::OkStatus();
+    if (source.given()) return Error(Reason::kBadRequest, "a password is given, but no --user");
+    return false;
   }
-  if (!options.tls) {
-    return Error(Reason::kBadRequest, "--user needs TLS: pass --tls-dir or --tls-ca");
-  }
-  if (!source.given() && options.tls->material()->common_name == flags.user) {
-    return absl::OkStatus();
-  }
+  ASSIGN_OR_RETURN(const std::shared_ptr<Tls> tls, OpenTls());
+  if (!tls) return Error(Reason::kBadRequest, "--user needs TLS: pass --tls-dir or --tls-ca");
+  if (!source.given() && tls->material()->common_name == flags.user) return false;
   const std::string key = flags.user + "|" + flags.password_file;
   if (login_key_ != key) {
     ASSIGN_OR_RETURN(password_, source.Read("Password of " + Escape(flags.user)));
     login_ = client::Login::WithPassword(flags.user, password_);
+    login_key_ = key;
   }
+  return true;
+}
+
+Status Session::AddCredentials(client::ClientOptions& options) {
+  ASSIGN_OR_RETURN(options.tls, OpenTls());
+  ASSIGN_OR_RETURN(const bool has_password, ReadPassword());
+  if (!has_password) return absl::OkStatus();
   // Logging in first keeps its time out of the timeouts of connections.
   for (const std::string& endpoint : flags.endpoints) {
     Status status = login_->Token(endpoint, *options.tls).status();
@@ -88,7 +92,6 @@ Status Session::AddCredentials(client::ClientOptions& options) {
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kUnauthenticated || reason == Reason::kLimitExceeded) return status;
   }
-  login_key_ = key;
   options.login = login_;
   return absl::OkStatus();
 }
@@ -270,6 +273,13 @@ int Session::Fail(const Status& status) {
   if (const auto own = tls ? tls->material() : nullptr; own && !own->chain.empty()) {
     const Status valid = VerifyCertificate(own->authorities, own->chain, TlsRole::kClient).status();
     if (!valid.ok()) return Fail(status, MessageOf(valid));
+  }
+  if (ReasonOf(status) == Reason::kUnauthenticated && !flags.user.empty()) {
+    return Fail(status, CurrentPassword(flags).given()
+                            ? "check --user, and the password in --password-file or "
+                              "KVCTL_PASSWORD, which takes precedence over a certificate"
+                            : "check the name and password; an administrator sees the users with "
+                              "`kvctl user list`");
   }
   return Fail(status, HintFor(status));
 }

@@ -73,6 +73,9 @@ class Session {
   // ----------------------
   StatusOr<client::Client*> Client();
   StatusOr<client::Admin*> Admin();
+  // Reads the password of --user, unless it has it or needs none, and returns whether there is one.
+  // It makes no connection. An interactive command calls it before its own prompt.
+  StatusOr<bool> ReadPassword();
   // The password that Admin() has logged in with; empty if it has used none.
   const std::string& password() const { return password_; }
   client::ReadOptions ReadOptions() const;

@@ -43,9 +43,17 @@ StatusOr<ClusterView> AskEveryNode(Session& session) {
 }
 
 StatusOr<std::set<std::string>> AnsweringNodes(Session& session) {
-  ASSIGN_OR_RETURN(const ClusterView view, AskEveryNode(session));
+  const StatusOr<ClusterView> view = AskEveryNode(session);
   std::set<std::string> addresses;
-  for (const StatusLine& line : view.lines) {
+  // A keyspace's administrator may list its locks, but not see the nodes' status.
+  if (ReasonOf(view.status()) == Reason::kPermissionDenied) {
+    ASSIGN_OR_RETURN(auto* const admin, session.Admin());
+    ASSIGN_OR_RETURN(const v1::ListNodesResponse members, admin->ListNodes());
+    for (const v1::MemberStatus& node : members.nodes()) addresses.insert(node.address());
+    return addresses;
+  }
+  RETURN_IF_ERROR(view.status());
+  for (const StatusLine& line : view->lines) {
     if (line.reachable) {
       addresses.insert(line.address);
     } else {

@@ -21,9 +21,10 @@ Status CheckAllNodesRequireTls(Session& session) {
     const StatusOr<v1::AuthStatus> status =
         admin->With({node.address()}, timeout).Auth(&v1::Auth::Stub::GetAuthStatus, {});
     if (!status.ok()) {
-      return Annotate(status.status(),
-                      fmt::format("cannot check that node {} requires TLS (--force skips this)",
-                                  node.node_id()));
+      return Annotate(
+          status.status(),
+          fmt::format("start node {}, or pass --force to skip the check of its configuration",
+                      node.node_id()));
     }
     if (status->tls_required()) continue;
     return Error(Reason::kBadRequest,
@@ -45,6 +46,9 @@ Status SetAuthEnabled(Session& session, bool enabled, bool force) {
 Status ShowAuthStatus(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::AuthStatus status, admin->Auth(&v1::Auth::Stub::GetAuthStatus, {}));
+  if (!status.has_user() && !session.flags.user.empty()) {
+    session.Warn(fmt::format("there is no user {}", Escape(session.flags.user)));
+  }
   JsonArray roles;
   for (const std::string& role : status.user().roles()) roles.Add(JsonString(role));
   Report(session,
@@ -60,7 +64,10 @@ Status ShowAuthStatus(Session& session) {
 
 Status PrintAuthToken(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
-  if (!admin->login()) return Error(Reason::kBadRequest, "a token needs --user and its password");
+  if (!admin->login())
+    return Error(Reason::kBadRequest,
+                 "a token needs --user with a password, from --password-file or KVCTL_PASSWORD if "
+                 "the user has a certificate");
   ASSIGN_OR_RETURN(const std::string token,
                    admin->login()->Token(admin->endpoints().front(), *admin->tls()));
   Report(session, JsonObject().Text("token", token), token);

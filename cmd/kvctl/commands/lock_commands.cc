@@ -26,6 +26,8 @@ Status OfEveryNode(Session& session, Ask ask, Take take) {
     auto answer = ask(*admin, node);
     if (answer.ok()) {
       take(*answer);
+    } else if (ReasonOf(answer.status()) == Reason::kPermissionDenied) {
+      return answer.status();
     } else {
       session.Warn(fmt::format("the list is incomplete: {}", MessageOf(answer.status())));
     }

@@ -45,6 +45,9 @@ Status SetGrant(Session& session, const RoleFlags& flags, bool granted) {
       fmt::format("role {} {} {} on keyspace {}{}", flags.name, granted ? "has" : "no longer has",
                   flags.permission, grant.keyspace(),
                   flags.prefix ? ", prefix " + session.Show(grant.prefix()) : "")));
+  if (granted && grant.prefix().ends_with('*')) {
+    session.Warn("`*` is no wildcard in a prefix: it matches only keys that have a `*` there");
+  }
   if (!granted || flags.keyspace == "*") return absl::OkStatus();
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::ListKeyspacesRequest lookup;

@@ -45,6 +45,10 @@ bool RunShellCommand(Session& session, const ScriptCommand& command) {
 }
 
 void RunInteractively(Session& session) {
+  if (const Status asked = session.ReadPassword().status(); !asked.ok()) {
+    session.Fail(asked);
+    return;
+  }
   LineEditor editor("kvctl> ", Complete, HistoryFile());
   for (;;) {
     const auto line = editor.Next();

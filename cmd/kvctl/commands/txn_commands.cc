@@ -127,6 +127,7 @@ Status Transact(Session& session, const TxnFlags& flags) {
   }
   ASSIGN_OR_RETURN(const client::TransactionOptions options, OptionsOf(session, flags));
   if (flags.file.empty() && flags.commands.empty() && LineEditor::AtTerminal()) {
+    RETURN_IF_ERROR(session.ReadPassword().status());
     RunInteractively(session, options);
     return absl::OkStatus();
   }

@@ -77,6 +77,7 @@ void AuditLog::Record(const AuditEvent& event) {
   line["address"] = event.address;
   line["action"] = event.action;
   line["outcome"] = event.outcome.ok() ? "OK" : InfoOf(ReasonOf(event.outcome)).name;
+  if (!event.permission.empty()) line["permission"] = event.permission;
   if (!event.keyspace.empty()) line["keyspace"] = AuditText(event.keyspace);
   if (event.key) line["key"] = AuditText(*event.key);
   if (event.request != nullptr) line["request"] = RequestJson(*event.request);

@@ -32,6 +32,8 @@ struct AuditEvent {
   Status outcome = {};
   std::string_view keyspace = {};
   std::optional<std::string_view> key = {};
+  // The permission that a denied request lacked.
+  std::string_view permission = {};
   // It is logged without its secrets.
   const google::protobuf::Message* request = nullptr;
 };

@@ -11,6 +11,7 @@
 namespace flotilla::auth {
 namespace {
 
+constexpr std::string_view kPermissionNames[] = {"read", "write", "admin"};
 constexpr double kBorrowedSecondsMax = 10;
 constexpr std::size_t kDeniedKeyBytesShown = 128;
 
@@ -39,13 +40,14 @@ const Rights& RightsOf(const Standing& standing) {
 const Rights& Permit::rights() const { return RightsOf(standing_); }
 
 Status Permit::Record(Status refusal, std::string_view keyspace,
-                      std::optional<std::string_view> key) const {
+                      std::optional<std::string_view> key, std::string_view permission) const {
   caller_->control().audit().Record({.user = caller_->identity().user,
                                      .address = caller_->address(),
                                      .action = caller_->action(),
                                      .outcome = refusal,
                                      .keyspace = keyspace,
-                                     .key = key});
+                                     .key = key,
+                                     .permission = permission});
   return refusal;
 }
 
@@ -84,7 +86,7 @@ StatusOr<Slot> Permit::Open(std::atomic<std::uint32_t> Usage::* count,
   const std::uint32_t most = account.limits.*limit;
   if (!enforced() || most == 0 || before < most) return slot;
   return Record(Error(Reason::kLimitExceeded,
-                      fmt::format("user {} may have {} open {} on this node: end some first",
+                      fmt::format("user {} has reached its limit of {} for open {} on this node",
                                   account.user.name(), most, what)));
 }
 
@@ -97,7 +99,7 @@ StatusOr<Slot> Permit::OpenTransaction() const {
 }
 
 Status Permit::Deny(std::string_view what, std::string_view keyspace,
-                    std::optional<std::string_view> key) const {
+                    std::optional<std::string_view> key, std::string_view permission) const {
   if (!standing_.account) {
     if (ReasonOf(standing_.refusal) == Reason::kNotReady) return standing_.refusal;
     return Record(caller_->control().CountAnonymous(caller_->address())
@@ -107,7 +109,7 @@ Status Permit::Deny(std::string_view what, std::string_view keyspace,
   }
   return Record(Error(Reason::kPermissionDenied,
                       fmt::format("user {} may not {}", standing_.account->user.name(), what)),
-                keyspace, key);
+                keyspace, key, permission);
 }
 
 Status Permit::CheckKey(Permission permission, std::string_view keyspace,
@@ -115,7 +117,7 @@ Status Permit::CheckKey(Permission permission, std::string_view keyspace,
   if (rights().Keys(keyspace, permission).Contains(key)) return absl::OkStatus();
   return Deny(fmt::format("{} key `{}` in keyspace {}", VerbOf(permission), ShowDenied(key),
                           ShowDenied(OrDefault(keyspace))),
-              OrDefault(keyspace), key);
+              OrDefault(keyspace), key, kPermissionNames[static_cast<std::size_t>(permission)]);
 }
 
 Status Permit::CheckRange(Permission permission, std::string_view keyspace, std::string_view start,
@@ -128,7 +130,7 @@ Status Permit::CheckRange(Permission permission, std::string_view keyspace, std:
                         end.empty() ? "the end" : fmt::format("`{}`", ShowDenied(end)));
   return Deny(
       fmt::format("{} {} keyspace {}", VerbOf(permission), range, ShowDenied(OrDefault(keyspace))),
-      OrDefault(keyspace), start);
+      OrDefault(keyspace), start, kPermissionNames[static_cast<std::size_t>(permission)]);
 }
 
 Status Permit::CheckSees(std::string_view keyspace) const {

@@ -70,7 +70,7 @@ class Permit {
   Status CheckSees(std::string_view keyspace) const;
   // Records and returns PERMISSION_DENIED. `what` continues "user U may not".
   Status Deny(std::string_view what, std::string_view keyspace = {},
-              std::optional<std::string_view> key = {}) const;
+              std::optional<std::string_view> key = {}, std::string_view permission = {}) const;
 
   // Errors about locks and shards name keys of other users. This removes them.
   Status Redact(Status error) const;
@@ -79,7 +79,7 @@ class Permit {
   StatusOr<Slot> Open(std::atomic<std::uint32_t> Usage::* count, std::uint32_t Limits::* limit,
                       std::string_view what) const;
   Status Record(Status refusal, std::string_view keyspace = {},
-                std::optional<std::string_view> key = {}) const;
+                std::optional<std::string_view> key = {}, std::string_view permission = {}) const;
 
   std::shared_ptr<const Caller> caller_;
   Standing standing_;

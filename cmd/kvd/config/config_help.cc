@@ -14,8 +14,8 @@ void DescribeKvd(CLI::App& app) {
       "Run one node of a Flotilla cluster.\n"
       "\n"
       "Flotilla is a replicated, sharded, transactional key-value store. `kvd --dev` starts a "
-      "one-node cluster to try it out, and kvctl is the command-line client. There is "
-      "no authentication, so listen only on networks that you trust.");
+      "one-node cluster to try it out, and kvctl is the command-line client. By default "
+      "there is no TLS and no authentication, so listen only on networks that you trust.");
   UseHelpFormat(
       app,
       {{.comment = "Start a one-node cluster for development.", .command = "kvd --dev"},
