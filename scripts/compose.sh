@@ -49,7 +49,9 @@ compose_check() {
   docker build -q -t flotilla-prometheus deploy/prometheus >/dev/null
   (($#)) || set -- 3 5
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" /usr/bin/docker-compose; done
+  python3 tests/compose/secure_check.py /usr/bin/docker-compose
   # BuildKit has a cache of its own, and would compile everything a second time.
   export DOCKER_BUILDKIT=${DOCKER_BUILDKIT:-0}
   for count in "$@"; do python3 tests/compose/compose_check.py "$count" "$program"; done
+  python3 tests/compose/secure_check.py "$program"
 }
