@@ -61,7 +61,7 @@ class Status(Reporting):
         self.form(1)
         self.wait_healthy()
         node = self.nodes[0]
-        self.assertRegex(self.kvctl("status").stdout, r"cluster version 5; flotilla \S+ on n1")
+        self.assertRegex(self.kvctl("status").stdout, r"cluster version 6; flotilla \S+ on n1")
         status = self.json("status")
         self.assertEqual(status["cluster_version"], 6)
         self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 5")

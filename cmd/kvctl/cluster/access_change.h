@@ -9,6 +9,8 @@
 
 #include "cmd/kvctl/cli/session.h"
 #include "cmd/kvctl/cluster/names.h"
+#include "cmd/kvctl/output/json.h"
+#include "cmd/kvctl/output/text.h"
 #include "shard/auth/names.h"
 
 namespace flotilla::kvctl {

@@ -101,7 +101,7 @@ void AddAuthCommands(CLI::App& app, Session& session) {
   AddCommand(*family, "token", "Log in, and print a token for other gRPC or HTTP clients.",
              {{"",
                "KVCTL_NEW_PASSWORD='long secret' kvctl user add bot\n"
-               "KVCTL_PASSWORD='long secret' kvctl --user bot auth token"}})
+               "KVCTL_PASSWORD='long secret' kvctl auth token --user bot"}})
       ->callback([=, &session] { run(PrintAuthToken(session)); });
 }
 
