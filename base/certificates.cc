@@ -37,19 +37,6 @@ std::string DateOf(const ASN1_TIME* time) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", CalendarTimeOf(time));
 }
 
-std::string CommonNameOf(const X509& certificate) {
-  const X509_NAME* const subject = X509_get_subject_name(&certificate);
-  const int place = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-  unsigned char* text = nullptr;
-  const int size = place < 0
-                       ? -1
-                       : ASN1_STRING_to_UTF8(
-                             &text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, place)));
-  std::string name = size < 0 ? "" : std::string(text, text + size);
-  OPENSSL_free(text);
-  return name;
-}
-
 std::string HostOfAddress(std::string_view address) {
   const std::string_view host = address.substr(0, address.rfind(':'));
   return std::string(host.starts_with('[') ? host.substr(1, host.find_first_of("%]") - 1) : host);
@@ -134,7 +121,7 @@ StatusOr<TlsMaterial> LoadTlsMaterial(const TlsFiles& files) {
   }
   material.chain = JoinedPem(chain);
   material.key = openssl::ToPem(*key);
-  material.common_name = CommonNameOf(*own);
+  material.common_name = openssl::CommonNameOf(*own);
   return material;
 }
 

@@ -44,6 +44,19 @@ Key ParseKey(std::string_view pem) {
   return key;
 }
 
+std::string CommonNameOf(const X509& certificate) {
+  const X509_NAME* const subject = X509_get_subject_name(&certificate);
+  const int place = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
+  unsigned char* text = nullptr;
+  const int size = place < 0
+                       ? -1
+                       : ASN1_STRING_to_UTF8(
+                             &text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, place)));
+  std::string name = size < 0 ? "" : std::string(text, text + size);
+  OPENSSL_free(text);
+  return name;
+}
+
 std::string ToPem(const X509& certificate) {
   return Written([&](BIO* out) { return PEM_write_bio_X509(out, &certificate); });
 }

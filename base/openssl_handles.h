@@ -29,6 +29,9 @@ std::vector<Certificate> ParseCertificates(std::string_view pem);
 // Null if `pem` has no key, or an encrypted one.
 Key ParseKey(std::string_view pem);
 
+// As UTF-8. Empty if the subject has none.
+std::string CommonNameOf(const X509& certificate);
+
 std::string ToPem(const X509& certificate);
 std::string ToPem(const EVP_PKEY& key);
 

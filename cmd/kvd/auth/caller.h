@@ -25,7 +25,7 @@ struct Credentials {
   // HOST:PORT of the client.
   std::string address = {};
   bool tls = false;
-  // Of a client certificate that the handshake has verified.
+  // The common name of the client certificate, which the handshake has verified.
   std::string common_name = {};
   std::optional<std::string> token = {};
 };
@@ -52,6 +52,12 @@ class Permit {
 
   const Standing& standing() const { return standing_; }
   bool enforced() const { return standing_.enforced; }
+  // The permit as it would be with authentication on. Managing users always needs that.
+  Permit Enforced() const {
+    Permit permit = *this;
+    permit.standing_.enforced = true;
+    return permit;
+  }
   // No rights if the credentials are invalid.
   const Rights& rights() const;
 

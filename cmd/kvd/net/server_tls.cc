@@ -93,13 +93,7 @@ Status ServerTls::CheckClient(const std::string& chain) {
 
 std::string ServerTls::CommonNameOfClient(const std::string& chain) {
   if (chain.empty() || !CheckClient(chain).ok()) return "";
-  const std::vector<openssl::Certificate> certificates = openssl::ParseCertificates(chain);
-  const X509_NAME* const subject = X509_get_subject_name(certificates.front().get());
-  const int place = X509_NAME_get_index_by_NID(subject, NID_commonName, -1);
-  if (place < 0) return "";
-  const ASN1_STRING* const name = X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, place));
-  return {reinterpret_cast<const char*>(ASN1_STRING_get0_data(name)),
-          static_cast<std::size_t>(ASN1_STRING_length(name))};
+  return openssl::CommonNameOf(*openssl::ParseCertificates(chain).front());
 }
 
 std::shared_ptr<grpc::ServerCredentials> ServerTls::Credentials() {

@@ -73,9 +73,7 @@ class BackupStream final
     }
     if (incoming_.restore().users() && admission_.caller != nullptr) {
       // Like every change of users, it needs an administrator even while authentication is off.
-      auth::Standing standing = permit.standing();
-      standing.enforced = true;
-      const auth::Permit own(admission_.caller, std::move(standing));
+      const auth::Permit own = permit.Enforced();
       if (!own.rights().admin()) return own.Deny("restore users, which needs the role admin");
     }
     admission_.EndOnLoss([this](const Status& refusal) { Revoke(refusal); },

@@ -102,9 +102,7 @@ CallAdmission CallGate::Admit(const grpc::CallbackServerContext& context, const 
   admission.caller = control_->Identify(std::move(credentials), rule->method);
   admission.permit = admission.caller->permit();
   if (rule->need == Need::kAccount || rule->need == Need::kSecurityAdmin) {
-    auth::Standing standing = admission.permit.standing();
-    standing.enforced = true;
-    admission.permit = auth::Permit(admission.caller, std::move(standing));
+    admission.permit = admission.permit.Enforced();
   }
   const auth::Permit& permit = admission.permit;
   if (permit.standing().account) on_authenticated_(admission.caller->address());

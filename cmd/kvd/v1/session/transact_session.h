@@ -97,7 +97,7 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     std::size_t room_wanted = 0;  // in vain
     // Counts a transaction that is one request, or is about to begin, against the user's limit.
     auth::Slot slot = {};
-    std::uint64_t losses = 0;  // of its caller, when it was authorized
+    std::uint64_t losses = 0;  // The caller's Standing::losses when the step was authorized.
   };
   // The transactions that have one number, one after the other.
   struct Lane {
@@ -111,9 +111,9 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     std::shared_ptr<Transaction> txn;  // null: none is open
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
     std::string keyspace_name;
-    bool locks_reads = false;     // also those that ask for no lock
-    std::uint64_t losses = 0;     // of the caller, when `txn` began
-    auth::Slot slot;              // that `txn` takes of the user's limit
+    bool locks_reads = false;     // Reads lock even without a lock option.
+    std::uint64_t losses = 0;     // The caller's Standing::losses when `txn` began.
+    auth::Slot slot;              // Counts `txn` against the user's limit.
     Status failed;                // until it is rolled back
     v1::TransactResponse unsent;  // answers
     bool urgent = false;          // one of them says more than that something was taken in
