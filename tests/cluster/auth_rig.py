@@ -210,7 +210,7 @@ class SecureCluster(harness.Measurement):
     def form_secure(self, count, flags, audit_file):
         self.certs = self.directory / "certs"
         self.cert("--hosts", "127.0.0.1")
-        self.FLAGS = ("--tls-dir", self.certs, *flags)
+        self.FLAGS = ("--tls-dir", self.certs, *harness.TOLERATE_SLOW_DISK, *flags)
         self.form(count, prepare=lambda node: node.flags.extend(
             ("--audit-log", node.directory / "audit.log") if audit_file else ()))
         self.root = self.connect("root")

@@ -266,9 +266,15 @@ class Measurement(Cluster):
         self.doCleanups()
 
 
+# For tests that send a request only once. A build that runs beside them can block the disk for
+# seconds, and a leader that resigns for that leaves the outcome of its writes unknown.
+TOLERATE_SLOW_DISK = ("--slow-disk-after", "1m")
+
+
 def start_cluster(add_cleanup, count):
     """Forms a cluster for several tests to share. `add_cleanup` registers its removal."""
     cluster = Measurement()
+    cluster.FLAGS = TOLERATE_SLOW_DISK
     cluster.setUp()
     add_cleanup(cluster.doCleanups)
     cluster.form(count)
