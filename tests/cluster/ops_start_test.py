@@ -187,6 +187,18 @@ class Member(StartTest):
         self.assertIn("IDENTITY", self.run_program("kvd", *addresses, code=1).stderr)
 
 
+class Plaintext(StartTest):
+    @needs_default_ports
+    def test_only_a_node_that_listens_beyond_loopback_warns(self):
+        for host, warns in (("127.0.0.1", False), ("0.0.0.0", True)):
+            process, output = self.spawn(
+                "--data-dir", host, "--listen", f"{host}:7101", "--advertise", "127.0.0.1:7101",
+                "--bootstrap-expect", "1")
+            wait_for("the start", lambda: "listening on" in output() or process.poll() is not None)
+            self.stop(process)
+            self.assertEqual("accepts plaintext from other machines" in output(), warns, output())
+
+
 class Notifications(StartTest):
     def listen(self, address):
         self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
