@@ -37,7 +37,7 @@ class Measured(harness.Measurement):
 
     def rate(self, operation: str) -> float:
         result = self.kvctl(*self.client, "bench", "--op", operation, "--outstanding", "256",
-                            "--duration", "2s", "-o", "json")
+                            "--duration", "3s", "-o", "json")
         return float(json.loads(result.stdout)["ops_per_s"])
 
 
@@ -48,7 +48,12 @@ def main() -> None:
         plain.form(3)
         secured.secure()
         for operation in OPERATIONS:
-            rates = [(plain.rate(operation), secured.rate(operation)) for _ in range(rounds)]
+            rates = []
+            for number in range(rounds):
+                # The second run of a round shares the CPU with the compactions of the first.
+                order = (plain, secured) if number % 2 else (secured, plain)
+                rate = {cluster.directory: cluster.rate(operation) for cluster in order}
+                rates.append((rate[plain.directory], rate[secured.directory]))
             ratios = sorted(after / before for before, after in rates)
             print(f"{operation}: secured / plaintext = {statistics.median(ratios):.2f} "
                   f"({ratios[0]:.2f} to {ratios[-1]:.2f}); plaintext "
