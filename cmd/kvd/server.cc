@@ -203,7 +203,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   if (all.security->control().policy()->enabled() &&
       (!all.tls || config.tls.mode != TlsMode::kRequire)) {
     all.logger->error(
-        "authentication is on, but this node accepts plaintext, over which anybody can act as a "
+        "authentication is on, but this node accepts plaintext, so a client could impersonate a "
         "node: restart it with --tls-dir and without --tls-mode");
   }
   RETURN_IF_ERROR(all.Listen(version));

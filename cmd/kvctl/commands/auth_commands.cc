@@ -11,7 +11,7 @@
 namespace flotilla::kvctl {
 namespace {
 
-// One node that accepts plaintext lets anybody act as a node, and so bypass authentication.
+// Over plaintext, any client can impersonate a node and so bypass authentication.
 Status CheckAllNodesRequireTls(Session& session) {
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
@@ -28,7 +28,7 @@ Status CheckAllNodesRequireTls(Session& session) {
     }
     if (status->tls_required()) continue;
     return Error(Reason::kBadRequest,
-                 fmt::format("node {} accepts plaintext, over which anybody can act as a node: "
+                 fmt::format("node {} accepts plaintext, so a client could impersonate a node: "
                              "restart it with --tls-mode require first",
                              node.node_id()));
   }

@@ -63,7 +63,7 @@ class AuthService final : public v1::Auth::CallbackService {
                         options_.tls_required || !request->enabled()
                             ? absl::OkStatus()
                             : Error(Reason::kBadRequest,
-                                    "this node accepts plaintext, over which anybody can act as a "
+                                    "this node accepts plaintext, so a client could impersonate a "
                                     "node: restart all nodes with --tls-mode require first"));
   }
 
