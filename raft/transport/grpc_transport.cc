@@ -145,8 +145,10 @@ std::shared_ptr<grpc::Channel> GrpcTransport::ChannelTo(const std::string& addre
     return static_cast<int>(std::chrono::duration_cast<std::chrono::milliseconds>(time).count());
   };
   arguments.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, ms(options_.reconnect_pause_min));
-  // By its name a pause; it is how long an attempt may take.
-  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, ms(options_.connect_timeout));
+  // By its name a pause; it is how long an attempt may take. A TLS handshake also needs CPU time.
+  // If a busy node gave up on it early, the retries would keep the node too busy for any to finish.
+  const Duration handshake = security_.credentials ? std::chrono::seconds(2) : Duration(0);
+  arguments.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, ms(options_.connect_timeout + handshake));
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, ms(options_.reconnect_pause_max));
   // A node that is paused or cut off is noticed after the sum of both, and of a pulse of the link:
   // groups that are asleep have nothing else to notice it by.

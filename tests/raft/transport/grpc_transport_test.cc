@@ -139,6 +139,17 @@ TEST(GrpcTransport, WhoIsFarIsReachedIfThereIsTimeForIt) {
   b.StopServer();
 }
 
+TEST(GrpcTransport, AHandshakeMayTakeLongerThanTheConnectTimeout) {
+  TransportNode b(kB);
+  LongWay way(b.port(), std::chrono::milliseconds(400));
+  const auto credentials = [](const std::string&) { return grpc::InsecureChannelCredentials(); };
+  TransportNode a({.self = kA, .link = {}, .security = {.credentials = credentials, .admit = {}}});
+  a.Dial(kB, way.address());
+  a.WaitUntil([&] { return a.reachable > 0; });
+  a.StopTransport();
+  b.StopServer();
+}
+
 TEST(GrpcTransport, BothDirectionsAndLargeBodiesWork) {
   TransportNode a(kA);
   TransportNode b(kB);

@@ -26,8 +26,8 @@ class TransportNode::LogSink {
 
 TransportNode::TransportNode(const Options& options)
     : options_(options), self_(options.self), log_(std::make_shared<LogSink>()) {
-  transport_ =
-      std::make_unique<GrpcTransport>(options.link, &executor_, log_->logger(), self_.value());
+  transport_ = std::make_unique<GrpcTransport>(options.link, &executor_, log_->logger(),
+                                               self_.value(), options.security);
   if (options.started) Start();
   grpc::ServerBuilder builder;
   builder.AddListeningPort("127.0.0.1:" + std::to_string(options.port),

@@ -28,6 +28,7 @@ class TransportNode final : public TransportHandler {
     int port = 0;  // 0: a free one
     PeerLinkOptions link;
     bool started = true;
+    PeerSecurity security = {};
   };
 
   explicit TransportNode(const Options& options);
