@@ -85,6 +85,10 @@ class Executor {
   // Runs `closure` on the pool, in no order, never inside this call. Any thread.
   virtual void Post(Closure closure) = 0;
 
+  // The same for short work that waits for reads from a disk. It has threads of its own, so it
+  // holds up no strand and no other closure.
+  virtual void PostDiskRead(Closure closure) { Post(std::move(closure)); }
+
   // The same for long work that may wait for a disk: its threads leave the processor to all others
   // that want it, but for a thirtieth of a core. While the process is busy it is also held back
   // (base/long_work_pace.h), for `patience` at most.

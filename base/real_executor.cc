@@ -1,12 +1,8 @@
 #include "base/real_executor.h"
 
-#include <pthread.h>
-#include <sys/resource.h>
-
 #include <algorithm>
 #include <condition_variable>
 #include <ctime>
-#include <deque>
 #include <map>
 #include <mutex>
 #include <queue>
@@ -18,6 +14,7 @@
 
 #include "base/check.h"
 #include "base/long_work_pace.h"
+#include "base/thread_pool.h"
 #include "base/turn.h"
 
 namespace flotilla {
@@ -38,17 +35,11 @@ Duration CpuTime(clockid_t whose) {
   return std::chrono::seconds(time.tv_sec) + Duration(time.tv_nsec);
 }
 
-void NameThisThread(std::string_view name) {
-  pthread_setname_np(pthread_self(), std::string(name.substr(0, 15)).c_str());
-}
-
 }  // namespace
 
 // The closures and timers of one strand; outlives the strand while they run.
-class RealExecutor::Queue : public std::enable_shared_from_this<Queue> {
+class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_from_this<Queue> {
  public:
-  virtual ~Queue() = default;
-
   void Post(Closure closure) {
     {
       std::lock_guard lock(mutex_);
@@ -87,8 +78,7 @@ class RealExecutor::Queue : public std::enable_shared_from_this<Queue> {
     Schedule();
   }
 
-  // Runs one turn; true when more waits.
-  bool RunTurn() {
+  bool RunTurn() override {
     std::vector<Closure> turn;
     {
       std::lock_guard lock(mutex_);
@@ -205,115 +195,6 @@ class RealExecutor::Queue : public std::enable_shared_from_this<Queue> {
 };
 
 thread_local RealExecutor::Queue* RealExecutor::Queue::current_ = nullptr;
-
-// Threads that take turns of strands. Some are there from the start; more come when all are busy,
-// and stay, asleep.
-class RealExecutor::Pool {
- public:
-  struct Options {
-    std::string name;  // of its threads, before their number
-    std::size_t threads_at_first = 0;
-    std::size_t threads_max = 0;
-    int niceness = 0;
-  };
-
-  explicit Pool(const Options& options) : options_(options) {
-    std::lock_guard lock(mutex_);
-    for (std::size_t i = 0; i < options.threads_at_first; ++i) AddThread();
-  }
-
-  void Add(std::shared_ptr<Queue> queue) { Push({std::move(queue), nullptr}); }
-  void Add(Closure closure) { Push({nullptr, std::move(closure)}); }
-
-  void Stop() {
-    std::vector<std::thread> threads;
-    {
-      std::lock_guard lock(mutex_);
-      stopped_ = true;
-      threads.swap(threads_);
-    }
-    wake_.notify_all();
-    for (std::thread& thread : threads) thread.join();
-    std::deque<Item> items;
-    std::lock_guard lock(mutex_);
-    items.swap(items_);
-  }
-
- private:
-  struct Item {
-    std::shared_ptr<Queue> queue;
-    Closure closure;
-  };
-
-  // With the lock held.
-  void AddThread() {
-    threads_.emplace_back([this, name = options_.name + std::to_string(threads_.size())] {
-      NameThisThread(name);
-      if (options_.niceness != 0) setpriority(PRIO_PROCESS, 0, options_.niceness);  // a thread's
-      Work();
-    });
-  }
-
-  void Push(Item item) {
-    bool wake = false;
-    {
-      std::lock_guard lock(mutex_);
-      if (stopped_) return;
-      // A thread of this pool that is about to come back takes the only item itself.
-      const bool mine = current_ == this && BriefTurn::Active() && items_.empty();
-      items_.push_back(std::move(item));
-      wake = idle_ > 0 && !mine;
-      // Of the idle ones, each has an item waiting for it already.
-      const bool all_taken = items_.size() > idle_;
-      if (!mine && all_taken && threads_.size() < options_.threads_max) {
-        try {
-          AddThread();
-        } catch (const std::system_error&) {  // at the limit of tasks, the existing threads do it
-          wake = true;
-        }
-      }
-    }
-    if (wake) wake_.notify_one();
-  }
-
-  void Work() {
-    current_ = this;
-    std::unique_lock lock(mutex_);
-    while (true) {
-      while (items_.empty() && !stopped_) {
-        ++idle_;
-        wake_.wait(lock);
-        --idle_;
-      }
-      if (stopped_) return;
-      Item item = std::move(items_.front());
-      items_.pop_front();
-      lock.unlock();
-      bool more = false;
-      if (item.queue) {
-        more = item.queue->RunTurn();
-      } else {
-        std::exchange(item.closure, nullptr)();
-      }
-      if (!more) item = {};
-      lock.lock();
-      // This thread takes one in its place, so nobody need be woken for it.
-      if (more) items_.push_back(std::move(item));
-    }
-  }
-
-  static thread_local Pool* current_;  // whose thread this is
-
-  const Options options_;
-  std::mutex mutex_;
-  std::condition_variable wake_;
-  std::deque<Item> items_;
-  std::size_t idle_ = 0;
-  bool stopped_ = false;
-  std::vector<std::thread> threads_;
-};
-
-thread_local RealExecutor::Pool* RealExecutor::Pool::current_ = nullptr;
 
 class RealExecutor::Timers {
  public:
@@ -451,18 +332,18 @@ class StrandFace : public Strand {
 
 class RealExecutor::PoolStrand final : public Queue {
  public:
-  explicit PoolStrand(std::shared_ptr<Pool> pool) : pool_(std::move(pool)) {}
+  explicit PoolStrand(std::shared_ptr<ThreadPool> pool) : pool_(std::move(pool)) {}
 
  private:
   void Schedule() override { pool_->Add(shared_from_this()); }
 
-  const std::shared_ptr<Pool> pool_;
+  const std::shared_ptr<ThreadPool> pool_;
 };
 
 // A queue on the threads that may block.
 class RealExecutor::BlockingStrand final : public Queue {
  public:
-  explicit BlockingStrand(std::shared_ptr<Pool> pool) : pool_(std::move(pool)) {}
+  explicit BlockingStrand(std::shared_ptr<ThreadPool> pool) : pool_(std::move(pool)) {}
 
   void Abandon() override {
     Queue::Abandon();
@@ -472,7 +353,7 @@ class RealExecutor::BlockingStrand final : public Queue {
  private:
   void Schedule() override { pool_->Add(shared_from_this()); }
 
-  const std::shared_ptr<Pool> pool_;
+  const std::shared_ptr<ThreadPool> pool_;
 };
 
 // A queue with a thread of its own.
@@ -538,11 +419,17 @@ class RealExecutor::ThreadStrand final : public Queue {
 RealExecutor::RealExecutor(std::size_t threads)
     : timers_(std::make_shared<Timers>()), registry_(std::make_shared<Registry>()) {
   if (threads == 0) threads = std::max<std::size_t>(1, std::thread::hardware_concurrency());
-  pool_ = std::make_shared<Pool>(
-      Pool::Options{.name = "pool-", .threads_at_first = threads, .threads_max = threads});
-  blocking_pool_ = std::make_shared<Pool>(
-      Pool::Options{.name = "blocking-", .threads_at_first = 1, .threads_max = kBlockingThreads});
-  long_pool_ = std::make_shared<Pool>(Pool::Options{
+  pool_ = std::make_shared<ThreadPool>(
+      ThreadPool::Options{.name = "pool-", .threads_at_first = threads, .threads_max = threads});
+  blocking_pool_ = std::make_shared<ThreadPool>(
+      ThreadPool::Options{.name = "blocking-",
+                          .threads_at_first = 1,
+                          .threads_max = std::max(kBlockingThreads, 2 * threads)});
+  disk_read_pool_ = std::make_shared<ThreadPool>(
+      ThreadPool::Options{.name = "disk-read-",
+                          .threads_at_first = 1,
+                          .threads_max = std::max(kDiskReadThreads, 4 * threads)});
+  long_pool_ = std::make_shared<ThreadPool>(ThreadPool::Options{
       .name = "long-", .threads_at_first = 1, .threads_max = 2 * threads, .niceness = kNiceness});
   long_pace_ =
       std::make_unique<LongWorkPace>(threads, RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID));
@@ -571,6 +458,8 @@ std::unique_ptr<Strand> RealExecutor::NewThreadStrand(std::string_view name) {
 
 void RealExecutor::Post(Closure closure) { pool_->Add(std::move(closure)); }
 
+void RealExecutor::PostDiskRead(Closure closure) { disk_read_pool_->Add(std::move(closure)); }
+
 void RealExecutor::PostLong(Duration patience, Closure closure) {
   Closure work = [this, closure = std::move(closure)]() mutable {
     const Duration before = CpuTime(CLOCK_THREAD_CPUTIME_ID);
@@ -591,6 +480,7 @@ void RealExecutor::Stop() {
     if (auto* thread = dynamic_cast<ThreadStrand*>(queue.get())) thread->Join();
   }
   blocking_pool_->Stop();
+  disk_read_pool_->Stop();
   long_pool_->Stop();
   pool_->Stop();
   for (const std::shared_ptr<Queue>& queue : queues) queue->Close();

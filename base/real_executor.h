@@ -15,6 +15,7 @@
 namespace flotilla {
 
 class LongWorkPace;
+class ThreadPool;
 
 class RealExecutor final : public Executor {
  public:
@@ -23,18 +24,21 @@ class RealExecutor final : public Executor {
   ~RealExecutor() override;
 
   std::unique_ptr<Strand> NewStrand(std::string_view name) override;
-  // Blocking strands hold each other up once so many of them are stuck at one time.
+  // Blocking strands hold each other up once so many of them are stuck at one time, or twice
+  // `threads` if that is more.
   static constexpr std::size_t kBlockingThreads = 16;
   std::unique_ptr<Strand> NewBlockingStrand(std::string_view name) override;
   std::unique_ptr<Strand> NewThreadStrand(std::string_view name) override;
   void Post(Closure closure) override;
+  // So many of these run at one time, or four times `threads` if that is more.
+  static constexpr std::size_t kDiskReadThreads = 16;
+  void PostDiskRead(Closure closure) override;
   void PostLong(Duration patience, Closure closure) override;
 
   // Any thread but the executor's own. Idempotent.
   void Stop();
 
  private:
-  class Pool;
   class Timers;
   class Queue;
   class PoolStrand;
@@ -42,9 +46,10 @@ class RealExecutor final : public Executor {
   class ThreadStrand;
   class Registry;
 
-  std::shared_ptr<Pool> pool_;
-  std::shared_ptr<Pool> blocking_pool_;
-  std::shared_ptr<Pool> long_pool_;
+  std::shared_ptr<ThreadPool> pool_;
+  std::shared_ptr<ThreadPool> blocking_pool_;
+  std::shared_ptr<ThreadPool> disk_read_pool_;
+  std::shared_ptr<ThreadPool> long_pool_;
   std::unique_ptr<LongWorkPace> long_pace_;
   std::shared_ptr<Timers> timers_;
   std::shared_ptr<Registry> registry_;

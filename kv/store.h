@@ -24,6 +24,7 @@
 #include "kv/types/captures.h"
 #include "kv/types/export.h"
 #include "kv/types/limits.h"
+#include "kv/types/memory_only_reads.h"
 #include "kv/types/request.h"
 #include "kv/types/shard_range.h"
 #include "kv/types/store_options.h"
@@ -108,6 +109,8 @@ class Store : public raft::StateMachine {
   // LOCK_TIMEOUT when it depends on a transaction's outcome what is seen; `obstacle` says on whose:
   // ask again when that holds nothing here any more. Without `obstacle` such transactions have not
   // happened, and what is seen is of a moment before them.
+  //
+  // They may wait for the disk, except under MemoryOnlyReads.
 
   using InTheWay = std::optional<Obstacle>*;
   StatusOr<GetResult> Get(KeyspaceId keyspace, std::string_view key, Timestamp as_of = {},
@@ -120,6 +123,9 @@ class Store : public raft::StateMachine {
     bool one_moment = true;
     bool keys_only = false;  // no values
     std::size_t bytes_max = kBatchBytesMax;
+    // Under MemoryOnlyReads, this receives the positions of the keys that need the disk, whose
+    // results stay empty. Without it, one such key fails the whole read.
+    std::vector<std::size_t>* not_in_memory = nullptr;
   };
   virtual StatusOr<std::vector<GetResult>> BatchGet(KeyspaceId keyspace,
                                                     const std::vector<std::string_view>& keys,

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "kv/engine/full_disk.h"
+#include "kv/types/memory_only_reads.h"
 
 namespace flotilla::kv {
 namespace {
@@ -31,6 +32,7 @@ bool IsShortage(const rocksdb::Status& status) {
 
 Status FromRocks(const rocksdb::Status& status, std::string_view where) {
   if (status.ok()) return absl::OkStatus();
+  if (status.IsIncomplete() && MemoryOnlyReads::Active()) return NotInMemory();
   const std::string what = fmt::format("{}: {}", where, status.ToString());
   if (LacksDescriptors(status)) {
     return Error(

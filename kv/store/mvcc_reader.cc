@@ -122,6 +122,7 @@ StatusOr<std::vector<GetResult>> MvccReader::ReadKeys(const std::vector<std::str
   Taker taker(MillisecondsAt(as_of), rules);
   std::vector<GetResult> results(encoded.size());
   std::vector<Missed> missed;
+  if (rules.not_in_memory != nullptr) rules.not_in_memory->clear();
   for (std::size_t i = 0; i < encoded.size(); ++i) {
     bool intact = true;
     bool found = false;
@@ -162,6 +163,10 @@ StatusOr<std::vector<GetResult>> MvccReader::ReadKeys(const std::vector<std::str
       if (taker.full()) return ValuesTooLarge(encoded.size());
       newest = std::max(newest, timestamp);
       if (is_newest) caches_.rows.Keep(*one.encoded, one.token, timestamp, value);
+    }
+    if (rules.not_in_memory != nullptr && rows->status().IsIncomplete()) {
+      rules.not_in_memory->push_back(one.at);
+      continue;
     }
     RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key")));
   }
@@ -241,7 +246,7 @@ StatusOr<std::optional<RowChange>> MvccReader::ReadIntent(const Obstacle& intent
   RETURN_IF_ERROR(ReadKeys({intent.key}, {}, newest).status());
   rocksdb::PinnableSlice row;
   const rocksdb::Status read =
-      engine_.database().db().Get(rocksdb::ReadOptions(), engine_.database().locks(),
+      engine_.database().db().Get(WithReadTier({}), engine_.database().locks(),
                                   LockRowKey(LockTag::kLock, intent.key, intent.holder.txn), &row);
   // The intent is not written yet, or has become a version.
   if (read.IsNotFound()) return std::optional<RowChange>();

@@ -26,6 +26,7 @@
 #include "kv/mvcc/safe_point.h"
 #include "kv/store.h"
 #include "kv/txn/locks.h"
+#include "kv/types/memory_only_reads.h"
 
 namespace flotilla::kv {
 
@@ -72,7 +73,11 @@ class MvccReader {
   }
   std::unique_ptr<rocksdb::Iterator> IterateVersions(const rocksdb::ReadOptions& options) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex()) {
-    return engine_.database().Iterate(options, engine_.database().versions());
+    return engine_.database().Iterate(WithReadTier(options), engine_.database().versions());
+  }
+  static rocksdb::ReadOptions WithReadTier(rocksdb::ReadOptions options) {
+    if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;
+    return options;
   }
 
   // Reads versions and ignores intents. Raises `newest` to the largest timestamp that it has read.

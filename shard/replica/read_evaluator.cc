@@ -39,18 +39,19 @@ LockSpan PageLockSpan(const kv::ScanRequest& request, const kv::ScanPage& page,
 
 }  // namespace
 
-void ReadEvaluator::Evaluate(const std::vector<Ticket>& reads) {
+void ReadEvaluator::Evaluate(const std::vector<Ticket>& reads, std::vector<Ticket>* not_in_memory) {
   AnswerCollector answers;
-  for (const Blocked& blocked : ReadAnswers(store_, reads, Origin(), answers)) {
+  for (const Blocked& blocked :
+       ReadAnswers(store_, reads, Origin(), answers, {.not_in_memory = not_in_memory})) {
     concurrency_.WaitForIntent(blocked.obstacle, blocked.ticket);
   }
   for (const Ticket& read : reads) {
     switch (ExecutionPathOf(read.request())) {
       case ExecutionPath::kLockingGet:
-        LockingGet(read, answers);
+        LockingGet(read, answers, not_in_memory);
         break;
       case ExecutionPath::kLockingScan:
-        LockingScan(read, answers);
+        LockingScan(read, answers, not_in_memory);
         break;
       case ExecutionPath::kTxnRecord:
         TxnRecord(read, answers);
@@ -86,13 +87,18 @@ void ReadEvaluator::TxnRecord(const Ticket& read, AnswerCollector& answers) {
   Respond(read, std::move(answer), answers);
 }
 
-void ReadEvaluator::LockingGet(const Ticket& read, AnswerCollector& answers) {
+void ReadEvaluator::LockingGet(const Ticket& read, AnswerCollector& answers,
+                               std::vector<Ticket>* not_in_memory) {
   const auto& call = std::get<BatchGetCall>(read.request().call);
   const LockRequest& lock = *call.lock;
   const std::vector<std::string_view> keys(call.keys.begin(), call.keys.end());
   std::optional<kv::Obstacle> obstacle;
-  auto results =
-      store_.BatchGet(call.keyspace, keys, {.obstacle = &obstacle, .keys_only = lock.keys_only});
+  auto results = [&] {
+    const kv::MemoryOnlyReads scope(not_in_memory != nullptr);
+    return store_.BatchGet(call.keyspace, keys,
+                           {.obstacle = &obstacle, .keys_only = lock.keys_only});
+  }();
+  if (results.status() == kv::NotInMemory()) return not_in_memory->push_back(read);
   if (obstacle) return OnIntent(read, *obstacle, answers);
   GatewayAnswer answer;
   answer.status = results.status();
@@ -107,7 +113,8 @@ void ReadEvaluator::LockingGet(const Ticket& read, AnswerCollector& answers) {
   Respond(read, std::move(answer), answers);
 }
 
-void ReadEvaluator::LockingScan(const Ticket& read, AnswerCollector& answers) {
+void ReadEvaluator::LockingScan(const Ticket& read, AnswerCollector& answers,
+                                std::vector<Ticket>* not_in_memory) {
   const auto& call = std::get<ScanCall>(read.request().call);
   const LockRequest& lock = *call.lock;
   const bool skips = lock.patience == LockPatience::kSkipLocked;
@@ -119,7 +126,11 @@ void ReadEvaluator::LockingScan(const Ticket& read, AnswerCollector& answers) {
   }
   const Timestamp as_of = store_.last_timestamp();
   std::optional<kv::Obstacle> obstacle;
-  StatusOr<kv::ScanPage> page = store_.Scan(request, &obstacle);
+  StatusOr<kv::ScanPage> page = [&] {
+    const kv::MemoryOnlyReads scope(not_in_memory != nullptr);
+    return store_.Scan(request, &obstacle);
+  }();
+  if (page.status() == kv::NotInMemory()) return not_in_memory->push_back(read);
   if (obstacle) return OnIntent(read, *obstacle, answers);
   GatewayAnswer answer;
   if (!page.ok()) {

@@ -29,11 +29,13 @@ class ReadEvaluator {
         concurrency_(concurrency),
         async_(async) {}
 
-  void Evaluate(const std::vector<Ticket>& reads);
+  // With `not_in_memory`, nothing waits for the disk: the reads that would are added there.
+  void Evaluate(const std::vector<Ticket>& reads, std::vector<Ticket>* not_in_memory = nullptr);
 
  private:
-  void LockingGet(const Ticket& read, AnswerCollector& answers);
-  void LockingScan(const Ticket& read, AnswerCollector& answers);
+  void LockingGet(const Ticket& read, AnswerCollector& answers, std::vector<Ticket>* not_in_memory);
+  void LockingScan(const Ticket& read, AnswerCollector& answers,
+                   std::vector<Ticket>* not_in_memory);
   // Locks the first `limit` free rows of `page` and removes the others. Returns false if the read
   // has failed or was resubmitted.
   bool LockFreeRows(const Ticket& read, std::size_t limit, kv::ScanPage& page,

@@ -7,6 +7,7 @@
 
 #include "base/planted.h"
 #include "shard/request/answers.h"
+#include "shard/request/disk_reads.h"
 #include "shard/request/long_reads.h"
 #include "shard/request/request_kinds.h"
 
@@ -248,7 +249,11 @@ void ReadPath::Serve(std::vector<Ticket> reads) {
     const auto end =
         begin + static_cast<std::ptrdiff_t>(std::min(kReadPortion, reads.size() - next));
     executor_.Post([this, hold = group_.Hold(), portion = std::vector<Ticket>(begin, end)] {
-      evaluator_.Evaluate(portion);
+      std::vector<Ticket> not_in_memory;
+      evaluator_.Evaluate(portion, &not_in_memory);
+      if (not_in_memory.empty()) return;
+      PostDiskReads(executor_, std::move(not_in_memory),
+                    [this, hold](const std::vector<Ticket>& part) { evaluator_.Evaluate(part); });
     });
   }
 }

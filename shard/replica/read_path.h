@@ -1,5 +1,6 @@
 // ReadPath: holds linearizable reads until the replica's state is new enough for them, and then
-// hands them to the executor's pool for evaluation.
+// hands them to the executor's pool for evaluation. Those that miss the caches go on to its threads
+// for disk reads.
 //
 //   locking read ──▶ TakeLocks ───────────┐
 //   snapshot read ─▶ AdmitSnapshotReads ──┼─▶ ready ─▶ ReadIndex round ─▶ applied? ─▶ ReadEvaluator

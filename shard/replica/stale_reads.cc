@@ -6,6 +6,7 @@
 #include "base/timestamp.h"
 #include "shard/replica/moment.h"
 #include "shard/request/answers.h"
+#include "shard/request/disk_reads.h"
 #include "shard/request/long_reads.h"
 
 namespace flotilla {
@@ -26,18 +27,29 @@ bool StaleReads::Defer(const Ticket& ticket) {
   std::shared_ptr<void> hold = group_.Hold();
   if (hold == nullptr) return false;
   executor_.PostLong(PatienceOf(ticket.request(), clock_.Now()),
-                     [this, hold = std::move(hold), ticket] { ServeDeferred(ticket); });
+                     [this, hold = std::move(hold), ticket] { ServeDeferred({ticket}); });
   return true;
 }
 
-// The replica's state may have changed since the read was deferred, so everything is checked again.
-void StaleReads::ServeDeferred(const Ticket& ticket) {
-  if (!inbox_.stopped() && (leadership_.leads() || store_.applied() <= group_.committed())) {
-    const Unread unread = Serve({ticket}, LongReads::kAtOnce);
-    if (unread.behind.empty() && unread.for_leader.empty()) return;
+void StaleReads::DeferToDisk(std::vector<Ticket> tickets, Unread& unread) {
+  if (std::shared_ptr<void> hold = group_.Hold()) {
+    PostDiskReads(executor_, std::move(tickets),
+                  [this, hold](const std::vector<Ticket>& part) { ServeDeferred(part); });
+  } else {
+    unread.for_leader.insert(unread.for_leader.end(), tickets.begin(), tickets.end());
   }
-  if (leadership_.leads()) return inbox_.Submit({ticket});
-  leadership_.RedirectFromAnyThread({ticket});
+}
+
+// The replica's state may have changed since the read was deferred, so everything is checked again.
+void StaleReads::ServeDeferred(std::vector<Ticket> tickets) {
+  if (!inbox_.stopped() && (leadership_.leads() || store_.applied() <= group_.committed())) {
+    Unread unread = Serve(tickets, LongReads::kAtOnce);
+    tickets = std::move(unread.for_leader);
+    tickets.insert(tickets.end(), unread.behind.begin(), unread.behind.end());
+    if (tickets.empty()) return;
+  }
+  if (leadership_.leads()) return inbox_.Submit(std::move(tickets));
+  leadership_.RedirectFromAnyThread(std::move(tickets));
 }
 
 StaleReads::Unread StaleReads::Serve(const std::vector<Ticket>& tickets, LongReads long_reads) {
@@ -76,13 +88,17 @@ StaleReads::Unread StaleReads::Serve(const std::vector<Ticket>& tickets, LongRea
   }
 
   AnswerCollector answers;
+  std::vector<Ticket> not_in_memory;
   AnswerOrigin origin = leadership_.Origin(store_.last_timestamp());
   const auto read = [&](std::vector<Ticket>& some, Timestamp at) {
     if (long_reads == LongReads::kLater) {
       std::erase_if(some, [this](const Ticket& ticket) { return Defer(ticket); });
     }
     if (some.empty()) return;
-    const ReadRules rules{.at = at, .too_old_is_blocked = true};
+    const ReadRules rules{
+        .at = at,
+        .too_old_is_blocked = true,
+        .not_in_memory = long_reads == LongReads::kLater ? &not_in_memory : nullptr};
     for (Blocked& blocked : ReadAnswers(store_, some, origin, answers, rules)) {
       unread.for_leader.push_back(std::move(blocked.ticket));
     }
@@ -95,6 +111,7 @@ StaleReads::Unread StaleReads::Serve(const std::vector<Ticket>& tickets, LongRea
         std::chrono::milliseconds(MillisecondsOf(state.closed) - MillisecondsOf(flexible_at));
   }
   read(flexible, flexible_at);
+  if (!not_in_memory.empty()) DeferToDisk(std::move(not_in_memory), unread);
   return unread;
 }
 

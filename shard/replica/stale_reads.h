@@ -25,7 +25,8 @@ class StaleReads {
     std::vector<Ticket> behind;      // They need entries that it has not applied yet.
     std::vector<Ticket> for_leader;  // They met an intent, or need versions that are gone.
   };
-  // Whether long reads (long_reads.h) are deferred to the executor's threads for long work.
+  // Whether long reads (long_reads.h) and reads from disk are deferred to the executor's threads
+  // for them.
   enum class LongReads : std::uint8_t { kLater, kAtOnce };
 
   StaleReads(kv::Store& store, raft::Group& group, ClosedTimes& closed,
@@ -39,7 +40,8 @@ class StaleReads {
  private:
   // Returns false if the read is to be served inline.
   bool Defer(const Ticket& ticket);
-  void ServeDeferred(const Ticket& ticket);
+  void DeferToDisk(std::vector<Ticket> tickets, Unread& unread);
+  void ServeDeferred(std::vector<Ticket> tickets);
 
   kv::Store& store_;
   raft::Group& group_;

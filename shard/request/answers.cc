@@ -84,7 +84,8 @@ namespace {
 constexpr std::size_t kGatheredBytesMax = 1 << 20;
 
 GatewayAnswer EvaluateRead(const GatewayRequest& request, kv::Store& store,
-                           const EvaluationContext& context) {
+                           const EvaluationContext& context, bool memory_only) {
+  const kv::MemoryOnlyReads scope(memory_only);
   GatewayAnswer answer;
   std::visit(
       [&]<class Call>(const Call& call) {
@@ -125,12 +126,16 @@ class ReadServer {
   };
   void Answer(const Gets& gets) {
     std::optional<kv::Obstacle> obstacle;
-    StatusOr<std::vector<kv::GetResult>> results =
-        store_.BatchGet(gets.keyspace, gets.keys,
-                        {.as_of = gets.as_of,
-                         .obstacle = &obstacle,
-                         .one_moment = false,
-                         .bytes_max = std::min(gets.bytes_max, kv::kBatchBytesMax)});
+    std::vector<std::size_t> missed;
+    StatusOr<std::vector<kv::GetResult>> results = [&] {
+      const kv::MemoryOnlyReads scope(memory_only());
+      return store_.BatchGet(gets.keyspace, gets.keys,
+                             {.as_of = gets.as_of,
+                              .obstacle = &obstacle,
+                              .one_moment = false,
+                              .bytes_max = std::min(gets.bytes_max, kv::kBatchBytesMax),
+                              .not_in_memory = &missed});
+    }();
     const Reason reason = ReasonOf(results.status());
     if (obstacle || TooOld(results.status()) || reason == Reason::kWrongShard ||
         reason == Reason::kBatchTooLarge) {
@@ -140,7 +145,13 @@ class ReadServer {
       return;
     }
     const AnswerOrigin origin = OriginNow(gets.as_of);
+    std::vector<bool> deferred(gets.tickets.size());
+    for (const std::size_t i : missed) {
+      deferred[i] = true;
+      rules_.not_in_memory->push_back(*gets.tickets[i]);
+    }
     for (std::size_t i = 0; i < gets.tickets.size(); ++i) {
+      if (deferred[i]) continue;
       GatewayAnswer answer;
       answer.origin = origin;
       if (results.ok()) {
@@ -159,8 +170,11 @@ class ReadServer {
     GatewayAnswer answer = EvaluateRead(request, store_,
                                         {.as_of = as_of,
                                          .conflict = Eventual(request) ? nullptr : &found,
-                                         .bytes_max = request.answer_bytes_max});
-    if (found) {
+                                         .bytes_max = request.answer_bytes_max},
+                                        memory_only());
+    if (answer.status == kv::NotInMemory()) {
+      rules_.not_in_memory->push_back(ticket);
+    } else if (found) {
       blocked_.push_back({.ticket = ticket, .obstacle = *std::move(found)});
     } else if (TooOld(answer.status)) {
       blocked_.push_back({.ticket = ticket, .obstacle = {}});
@@ -173,6 +187,8 @@ class ReadServer {
   std::vector<Blocked> TakeBlocked() { return std::move(blocked_); }
 
  private:
+  bool memory_only() const { return rules_.not_in_memory != nullptr; }
+
   void Add(const Ticket& ticket, GatewayAnswer answer) {
     gathered_bytes_ += WeightOf(answer);
     answers_.Add(ticket, std::move(answer));

@@ -29,6 +29,8 @@ struct Blocked {
 struct ReadRules {
   Timestamp at = {};                // of reads that name no time; zero: of the newest
   bool too_old_is_blocked = false;  // another replica may have what is gone here
+  // If set, nothing waits for the disk: the reads that would are added here, without an answer.
+  std::vector<Ticket>* not_in_memory = nullptr;
 };
 std::vector<Blocked> ReadAnswers(kv::Store& store, const std::vector<Ticket>& tickets,
                                  const AnswerOrigin& origin, AnswerCollector& answers,

@@ -34,6 +34,9 @@ class SimProcess final : public Executor, public Clock {
   std::unique_ptr<Strand> NewBlockingStrand(std::string_view name) override;
   void Post(Closure closure) override { PostLong(Duration(0), std::move(closure)); }
   // Held back for as long as a real process does at worst.
+  void PostDiskRead(Closure closure) override {
+    PostLong(std::chrono::milliseconds(2), std::move(closure));
+  }
   void PostLong(Duration patience, Closure closure) override;
   void SyncsTakeTheirTime() { syncs_take_their_time_ = true; }
   // What runs waits for a sync, if it is the log's writer and such take their time.
