@@ -70,6 +70,7 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   options.log.cache_bytes = config.storage.wal_cache;
   options.log.live_bytes_soft_max = config.storage.wal_max;
   options.store.memtable_bytes = config.storage.memtable;
+  options.store.direct_reads = config.storage.direct_reads;
   options.admitted_requests_max = config.requests_max;
   options.compact_after_bytes = config.storage.compact_after;
   options.background_bytes_per_second_max = config.storage.compaction_rate;
@@ -186,6 +187,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.env = parts->env.get();
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
+  world.cores = threads;
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor](const archive::S3Location& location) {
     return storage::OpenS3Store(location, executor);

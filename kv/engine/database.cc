@@ -3,10 +3,7 @@
 #include <fmt/format.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/file_system.h>
-#include <rocksdb/filter_policy.h>
-#include <rocksdb/slice_transform.h>
 #include <rocksdb/snapshot.h>
-#include <rocksdb/table.h>
 
 #include <algorithm>
 #include <map>
@@ -14,14 +11,13 @@
 #include <utility>
 
 #include "base/timer_slack.h"
-#include "kv/engine/collector.h"
 #include "kv/engine/damage.h"
 #include "kv/engine/engine_log.h"
 #include "kv/engine/engine_version.h"
+#include "kv/engine/family_options.h"
 #include "kv/engine/full_disk.h"
 #include "kv/engine/inline_env.h"
 #include "kv/engine/lean_env.h"
-#include "kv/engine/memtable.h"
 #include "kv/engine/shortage_guard.h"
 #include "kv/engine/table_profile.h"
 #include "kv/engine/version_counts.h"
@@ -30,112 +26,10 @@
 namespace flotilla::kv {
 namespace {
 
-// A version key without its timestamp: what bloom filters and point reads go by.
-class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
- public:
-  const char* Name() const override { return "flotilla.KeyWithoutTimestamp"; }
-  rocksdb::Slice Transform(const rocksdb::Slice& key) const override {
-    return {key.data(), key.size() - kTimestampBytes};
-  }
-  bool InDomain(const rocksdb::Slice& key) const override {
-    return key.size() > kTimestampBytes + kKeyspaceBytes;
-  }
-};
-
-// Smaller values stay in the tables.
-constexpr std::size_t kBlobBytesMin = 64 << 10;
-
-// Memtables of a family, of which one is written to and the others are flushed.
-constexpr int kWriteBuffers = 4;
-
-// RocksDB's own limit of memtables. Once that stops writes, nobody can request a flush, and a
-// failed one could not be repeated. So with threads it is out of reach, and Database::Write()
-// waits.
-int WriteBuffersMax(const StoreOptions& options) {
-  return options.inline_background_work ? kWriteBuffers : 1024;
-}
-
 constexpr int kFlushPollUs = 1'000;
 
 Status FlushesAreBehind() {
   return Error(Reason::kNotReady, "memtable flushes are waiting for the disk: try again");
-}
-
-// Of memory for a memtable: what an idle group has of each kind of its own is counted in thousands.
-constexpr std::size_t kArenaBlockBytes = 32 << 10;
-
-// The size of a memtable at which RocksDB flushes by itself. What a memtable takes depends on the
-// allocator and on random heights in its skip list: a simulated store flushes by its own count of
-// bytes instead (Engine::NoteWritten), which repeats.
-std::size_t MemtableBytes(const StoreOptions& options) {
-  return options.inline_background_work ? 64 * options.memtable_bytes : options.memtable_bytes;
-}
-
-// Of the oldest blob files so many are emptied by compactions that meet what is alive in them.
-// With all of them, every compaction would write all blobs anew.
-constexpr double kBlobFilesEmptied = 0.25;
-
-// Of a file, and so of most slices of a vacuum. RocksDB's own choice, with memtables of usual size.
-std::uint64_t TableBytesMax(const StoreOptions& options) {
-  return std::max<std::uint64_t>(2 * options.memtable_bytes, 256 << 10);
-}
-
-rocksdb::ColumnFamilyOptions SmallFamily(const StoreOptions& options,
-                                         const StoreResources& resources) {
-  rocksdb::BlockBasedTableOptions table;
-  table.format_version = kTableFormatVersion;
-  table.block_cache = resources.block_cache;
-  rocksdb::ColumnFamilyOptions family;
-  family.arena_block_size = kArenaBlockBytes;
-  family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
-  family.memtable_factory = std::make_shared<MemtableFactory>();
-  family.write_buffer_size = MemtableBytes(options);
-  // All families flush together: this one must not stop writers before the large one would.
-  family.max_write_buffer_number = WriteBuffersMax(options);
-  family.compression = rocksdb::kNoCompression;
-  return family;
-}
-
-rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
-                                            const StoreResources& resources,
-                                            std::shared_ptr<CollectorState> collector) {
-  rocksdb::BlockBasedTableOptions table;
-  table.format_version = kTableFormatVersion;
-  table.block_cache = resources.block_cache;
-  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
-  table.whole_key_filtering = false;
-  table.block_size = 16 << 10;  // versions of a key stand together, and are read together
-  table.cache_index_and_filter_blocks = false;
-  rocksdb::ColumnFamilyOptions family;
-  family.arena_block_size = kArenaBlockBytes;
-  family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
-  family.prefix_extractor = std::make_shared<KeyWithoutTimestamp>();
-  family.memtable_factory = std::make_shared<MemtableFactory>();
-  family.write_buffer_size = MemtableBytes(options);
-  family.level_compaction_dynamic_level_bytes = true;
-  // Writes are amplified by few, large compactions rather than many small ones.
-  family.level0_file_num_compaction_trigger = 8;
-  family.level0_slowdown_writes_trigger = 32;
-  family.level0_stop_writes_trigger = 64;
-  family.max_write_buffer_number = WriteBuffersMax(options);
-  family.max_bytes_for_level_base = 8 * options.memtable_bytes;
-  family.target_file_size_base = TableBytesMax(options);
-  family.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,
-                                  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
-                                  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
-                                  rocksdb::kLZ4Compression};
-  family.enable_blob_files = true;
-  family.min_blob_size = kBlobBytesMin;
-  family.enable_blob_garbage_collection = true;
-  family.blob_garbage_collection_age_cutoff = kBlobFilesEmptied;
-  family.table_properties_collector_factories.push_back(std::make_shared<VersionCounterFactory>());
-  family.table_properties_collector_factories.push_back(std::make_shared<TableProfilerFactory>());
-  // RocksDB would have every file compacted once a month: vacuums do that where there is something
-  // to drop.
-  family.periodic_compaction_seconds = 0;
-  family.ttl = 0;
-  family.compaction_filter_factory = std::make_shared<CollectorFactory>(std::move(collector));
-  return family;
 }
 
 std::string TableName(std::uint64_t number) { return fmt::format("{:06}.sst", number); }
@@ -227,7 +121,10 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   db_options.rate_limiter = resources.rate_limiter;
   db_options.allow_concurrent_memtable_write = false;  // one writer: the apply strand
   db_options.enable_write_thread_adaptive_yield = false;
-  db_options.max_background_jobs = 2;
+  // EngineMonitor needs the flushes of one database to run one at a time. There must be no
+  // subcompactions, because the collector has to see all versions of a key in one compaction.
+  db_options.max_background_flushes = 1;
+  db_options.max_background_compactions = resources.compaction_threads;
   db_options.max_file_opening_threads = 1;            // many databases are opened at one time
   db_options.manifest_preallocation_size = 64 << 10;  // each group has one; RocksDB takes 4 MiB
   // Every start, split and snapshot reads it whole. RocksDB's bound is 1 GiB.
@@ -236,10 +133,9 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   db_options.stats_dump_period_sec = 0;
   db_options.stats_persist_period_sec = 0;
   db_options.max_total_wal_size = 1 << 20;
-  // Past the page cache: copying into pages that are fresh, and forgetting others for them, costs
-  // more than the flush itself. What is read again is in the block cache.
+  // Writes bypass the page cache, because allocating its pages costs more than the flush itself.
   if (!options.inline_background_work && SupportsDirectIo(*resources.env, path)) {
-    db_options.use_direct_reads = true;
+    db_options.use_direct_reads = options.direct_reads;
     db_options.use_direct_io_for_flush_and_compaction = true;
   }
   db_options.info_log = MakeRocksLogger(resources.log, options.group);
@@ -328,6 +224,7 @@ bool Database::IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view 
 Status Database::Write(rocksdb::WriteBatch& batch) {
   RETURN_IF_ERROR(RetryFailedFlush());
   if (monitor_->sealed()) RETURN_IF_ERROR(WaitForMemtableRoom());
+  if (waits_for_space_) monitor_->PaceWrite(batch.GetDataSize());
   rocksdb::WriteOptions options;
   options.disableWAL = true;
   // A write must not wait for compactions that fail.

@@ -71,8 +71,9 @@ class Database {
   // Whether it can be told without a look at the disk what this row is, or that there is none.
   bool IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const;
 
-  // Waits while too many memtables are unflushed. From a flush that found no space until one has
-  // succeeded, it writes nothing and returns DISK_FULL; OVERLOADED likewise, for file descriptors.
+  // Slows down, and at last waits, while flushes are behind. From a flush that found no space until
+  // one has succeeded, it writes nothing and returns DISK_FULL; OVERLOADED likewise, for file
+  // descriptors.
   Status Write(rocksdb::WriteBatch& batch);
   // With inline_background_work: flushes what could not be flushed for want of space.
   Status Resume();

@@ -33,8 +33,22 @@ void EngineMonitor::ChangeStalls(int by) {
   callbacks_.on_stall(stalls_.load() > 0);
 }
 
+void EngineMonitor::PaceWrite(std::uint64_t bytes) {
+  const auto delay =
+      std::chrono::duration_cast<std::chrono::microseconds>(pacer_.OnWrite(bytes, Now()));
+  if (delay.count() == 0) return;
+  if (!pacing_reported_.exchange(true)) ChangeStalls(1);
+  clock_->SleepForMicroseconds(static_cast<int>(delay.count()));
+  ReportEndOfPacing();
+}
+
+void EngineMonitor::ReportEndOfPacing() {
+  if (!pacer_.pacing() && pacing_reported_.exchange(false)) ChangeStalls(-1);
+}
+
 bool EngineMonitor::MayWait() const {
-  return flushing_.load() || sealed_.load() || stalls_.load() > 0 || failed_.load();
+  return flushing_.load() || sealed_.load() || stalls_.load() > 0 || failed_.load() ||
+         pacer_.pacing();
 }
 
 rocksdb::IOStatus EngineMonitor::RetryWhileShort(
@@ -53,8 +67,10 @@ rocksdb::IOStatus EngineMonitor::RetryWhileShort(
   return done;
 }
 
-void EngineMonitor::OnMemTableSealed(const rocksdb::MemTableInfo& /*info*/) {
-  if (hides_shortages_) sealed_ = true;
+void EngineMonitor::OnMemTableSealed(const rocksdb::MemTableInfo& info) {
+  if (!hides_shortages_) return;
+  sealed_ = true;
+  if (info.num_entries > 0) pacer_.OnSealed(info.first_seqno, Now());
 }
 
 void EngineMonitor::OnFlushBegin(rocksdb::DB* /*db*/, const rocksdb::FlushJobInfo& /*info*/) {
@@ -67,6 +83,10 @@ void EngineMonitor::OnFlushCompleted(rocksdb::DB* /*db*/, const rocksdb::FlushJo
   flushing_ = false;
   retry_due_ = false;
   SetFailure(flush_failure_, absl::OkStatus());
+  if (hides_shortages_) {
+    pacer_.OnFlushed(info.largest_seqno, Now());
+    ReportEndOfPacing();
+  }
   callbacks_.on_flushed(info.largest_seqno);
 }
 

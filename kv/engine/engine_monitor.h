@@ -19,6 +19,7 @@
 #include <mutex>
 
 #include "base/status.h"
+#include "kv/engine/write_pacer.h"
 
 namespace flotilla::kv {
 
@@ -60,6 +61,8 @@ class EngineMonitor final : public rocksdb::EventListener {
   void ClearSealed() { sealed_ = false; }
   // Adds 1 or -1 to the number of reasons for which writes stall.
   void ChangeStalls(int by);
+  // Waits for as long as WritePacer asks. For the thread that writes.
+  void PaceWrite(std::uint64_t bytes);
   // A write may have to wait for the disk now.
   bool MayWait() const;
 
@@ -79,6 +82,8 @@ class EngineMonitor final : public rocksdb::EventListener {
  private:
   // Assigns `status` to one of the three failures.
   void SetFailure(Status& failure, Status status);
+  void ReportEndOfPacing();
+  Duration Now() const { return Duration(clock_->NowNanos()); }
 
   const Callbacks callbacks_;
   const bool hides_shortages_;
@@ -96,6 +101,9 @@ class EngineMonitor final : public rocksdb::EventListener {
   std::atomic<bool> sealed_{false};
   // A flush holds a lock while it syncs the directory, and the next full memtable needs that lock.
   std::atomic<bool> flushing_{false};
+  WritePacer pacer_;
+  // It counts as one reason for a stall.
+  std::atomic<bool> pacing_reported_{false};
   std::mutex stall_mutex_;  // orders the calls of on_stall
   std::atomic<int> stalls_{0};
 };

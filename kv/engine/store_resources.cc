@@ -3,9 +3,12 @@
 #include <rocksdb/rate_limiter.h>
 #include <rocksdb/write_buffer_manager.h>
 
+#include <algorithm>
+#include <bit>
 #include <memory>
 
 #include "kv/engine/engine_log.h"
+#include "kv/types/limits.h"
 #include "kv/types/store_options.h"
 
 namespace flotilla::kv {
@@ -13,11 +16,18 @@ namespace flotilla::kv {
 StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& options) {
   StoreResources resources;
   resources.env = env;
-  // Flushes and compactions yield to requests.
-  env->LowerThreadPoolCPUPriority(rocksdb::Env::LOW, rocksdb::CpuPriority::kLow);
-  env->LowerThreadPoolCPUPriority(rocksdb::Env::HIGH, rocksdb::CpuPriority::kLow);
+  if (!options.inline_background_work) {
+    // They run at normal priority. At a lower one, requests would starve them until writes stall.
+    const auto cores = static_cast<int>(options.cores);
+    resources.compaction_threads = std::max(1, cores / 2);
+    env->IncBackgroundThreadsIfNeeded(resources.compaction_threads, rocksdb::Env::LOW);
+    env->IncBackgroundThreadsIfNeeded(1 + cores / 4, rocksdb::Env::HIGH);
+  }
   rocksdb::LRUCacheOptions cache;
   cache.capacity = options.cache_bytes;
+  // Each shard of the cache has room for several of the largest values.
+  const std::size_t shards = options.cache_bytes / (4 * kValueBytesMax);
+  cache.num_shard_bits = std::clamp(static_cast<int>(std::bit_width(shards)) - 1, 0, 6);
   // Blocks are named by random numbers, and which of them share a part of the cache, hence what has
   // to go, is up to those names: undivided, the cache of a simulated store does the same every
   // time.

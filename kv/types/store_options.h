@@ -52,6 +52,8 @@ struct StoreResources {
   std::shared_ptr<UnflushedBytes::Total> unflushed_bytes;
   std::shared_ptr<ReaderHorizon> readers;
   std::shared_ptr<EngineLog> log;
+  // One group may use all of them.
+  int compaction_threads = 1;
 };
 
 // Over all groups.
@@ -61,6 +63,8 @@ struct ResourceOptions {
   std::size_t write_buffer_bytes = 128 << 20;
   // What flushes and compactions write, flushes first. 0: no bound.
   std::uint64_t background_bytes_per_second_max = 0;
+  // It decides the number of threads for flushes and compactions.
+  std::uint32_t cores = 1;
   // As in StoreOptions.
   bool inline_background_work = false;
   // Receives RocksDB's warnings and errors (kv/engine/engine_log.h). Null discards them.
@@ -104,6 +108,8 @@ struct StoreOptions {
   // run inside Store calls and RunBackgroundWork().
   bool inline_background_work = false;
   std::size_t memtable_bytes = 32 << 20;
+  // Reads of tables bypass the page cache.
+  bool direct_reads = false;
   // Results kept per client beyond what it has acknowledged; sessions kept per group; replicated
   // time after which an idle session is forgotten. The same on every node of a cluster: they are
   // part of the evaluation.

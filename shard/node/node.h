@@ -53,6 +53,8 @@ struct World {
   rocksdb::Env* env = nullptr;  // its FileSystem holds the log too
   std::shared_ptr<spdlog::logger> logger;
   std::uint64_t seed = 1;
+  // The CPUs that the node may use.
+  std::uint32_t cores = 1;
   // See kv::StoreOptions.
   bool inline_background_work = false;
   // The simulator has smaller chunks and less memory for backups.

@@ -35,6 +35,7 @@ StatusOr<NodeStorage::Recovered> NodeStorage::Open(Random& random) {
       world_.env, {.cache_bytes = options_.block_cache_bytes,
                    .write_buffer_bytes = options_.write_buffer_bytes,
                    .background_bytes_per_second_max = options_.background_bytes_per_second_max,
+                   .cores = world_.cores,
                    .inline_background_work = world_.inline_background_work,
                    .logger = world_.logger});
   Recovered recovered;

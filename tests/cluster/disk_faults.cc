@@ -4,6 +4,9 @@
 // does, no sync of a directory, and the first one that does not makes a file of that name with
 // ".met" at its end.
 //
+// While the file named by READS_HANG exists, no read of a table or blob file returns. Each one that
+// waits adds a byte to a file of that name with ".met" at its end.
+//
 // While the file named by DISK_SLOW exists, all writes and syncs of the process queue up for one
 // disk as slow as the file says: "MEBIBYTES_PER_SECOND SYNC_MILLISECONDS".
 #include <dlfcn.h>
@@ -18,6 +21,8 @@
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <string>
 #include <thread>
 
@@ -83,6 +88,18 @@ void HangDirectory(int descriptor) {
   while (Exists(hangs)) usleep(5000);
 }
 
+void HangRead(int descriptor) {
+  static const char* const hangs = std::getenv("READS_HANG");
+  if (!Exists(hangs)) return;
+  std::error_code error;
+  const auto kind =
+      std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(descriptor), error)
+          .extension();
+  if (kind != ".sst" && kind != ".blob") return;
+  std::ofstream(std::string(hangs) + ".met", std::ios::app) << '.';
+  while (Exists(hangs)) usleep(5000);
+}
+
 int Sync(const char* name, int descriptor) {
   static const char* const hangs = std::getenv("DISK_HANGS");
   while (Exists(hangs)) usleep(5000);
@@ -95,6 +112,16 @@ int Sync(const char* name, int descriptor) {
 
 extern "C" int fsync(int descriptor) { return Sync("fsync", descriptor); }
 extern "C" int fdatasync(int descriptor) { return Sync("fdatasync", descriptor); }
+
+extern "C" ssize_t pread(int descriptor, void* data, size_t bytes, off_t offset) {
+  HangRead(descriptor);
+  return Next<ssize_t (*)(int, void*, size_t, off_t)>("pread")(descriptor, data, bytes, offset);
+}
+
+extern "C" ssize_t pread64(int descriptor, void* data, size_t bytes, off64_t offset) {
+  HangRead(descriptor);
+  return Next<ssize_t (*)(int, void*, size_t, off64_t)>("pread64")(descriptor, data, bytes, offset);
+}
 
 extern "C" ssize_t write(int descriptor, const void* data, size_t bytes) {
   QueueWrite(descriptor, bytes);

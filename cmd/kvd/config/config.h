@@ -24,6 +24,7 @@ struct PlacementConfig {
 
 struct StorageConfig {
   std::uint64_t block_cache = 0;
+  bool direct_reads = false;
   std::uint64_t write_buffer = 0;
   std::uint64_t memtable = 0;
   std::uint64_t wal_segment = 0;

@@ -352,6 +352,9 @@ std::vector<ConfigOption> StorageTopic() {
        "Size of the block and row cache that all replicas share. 0 uses 1/8 of memory, or up to "
        "1/4 on a small machine.",
        Size(&Config::storage, &StorageConfig::block_cache)},
+      {"direct-reads", "BOOL", "false",
+       "Read tables without the kernel's page cache. Then give --block-cache most of the memory.",
+       Switch(&Config::storage, &StorageConfig::direct_reads)},
       {"write-buffer", "SIZE", "256MiB",
        "Maximum total size of the memtables of all replicas. The default is capped at 1/8 of "
        "memory.",

@@ -1,0 +1,115 @@
+#include "kv/engine/family_options.h"
+
+#include <rocksdb/filter_policy.h>
+#include <rocksdb/slice_transform.h>
+#include <rocksdb/table.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kv/engine/collector.h"
+#include "kv/engine/engine_version.h"
+#include "kv/engine/memtable.h"
+#include "kv/engine/table_profile.h"
+#include "kv/engine/version_counts.h"
+#include "kv/format/key_codec.h"
+
+namespace flotilla::kv {
+namespace {
+
+// Bloom filters and point reads use this prefix of a version's key.
+class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
+ public:
+  const char* Name() const override { return "flotilla.KeyWithoutTimestamp"; }
+  rocksdb::Slice Transform(const rocksdb::Slice& key) const override {
+    return {key.data(), key.size() - kTimestampBytes};
+  }
+  bool InDomain(const rocksdb::Slice& key) const override {
+    return key.size() > kTimestampBytes + kKeyspaceBytes;
+  }
+};
+
+// Index and filter blocks are cached like data, so that memory does not grow with the tables. They
+// come in partitions, of which a read needs one. Only the list of the partitions is pinned.
+rocksdb::BlockBasedTableOptions TableOptions(const StoreResources& resources) {
+  rocksdb::BlockBasedTableOptions table;
+  table.format_version = kTableFormatVersion;
+  table.block_cache = resources.block_cache;
+  table.cache_index_and_filter_blocks = true;
+  table.index_type = rocksdb::BlockBasedTableOptions::kTwoLevelIndexSearch;
+  table.metadata_cache_options.top_level_index_pinning = rocksdb::PinningTier::kAll;
+  table.metadata_cache_options.partition_pinning = rocksdb::PinningTier::kNone;
+  table.metadata_cache_options.unpartitioned_pinning = rocksdb::PinningTier::kNone;
+  return table;
+}
+
+rocksdb::ColumnFamilyOptions CommonOptions(const StoreOptions& options,
+                                           const rocksdb::BlockBasedTableOptions& table) {
+  rocksdb::ColumnFamilyOptions family;
+  // Each family of each idle group holds one such block, and a node has thousands.
+  family.arena_block_size = 32 << 10;
+  family.table_factory.reset(rocksdb::NewBlockBasedTableFactory(table));
+  family.memtable_factory = std::make_shared<MemtableFactory>();
+  if (options.inline_background_work) {
+    // RocksDB's measure of a memtable is not deterministic, so Engine::NoteWritten() flushes first.
+    family.write_buffer_size = 64 * options.memtable_bytes;
+    family.max_write_buffer_number = kWriteBuffers;
+  } else {
+    family.write_buffer_size = options.memtable_bytes;
+    // While RocksDB's own limit stops writes, a failed flush cannot be requested again. So that
+    // limit is out of reach, and Database::Write() waits instead.
+    family.max_write_buffer_number = 1024;
+  }
+  return family;
+}
+
+}  // namespace
+
+std::uint64_t TableBytesMax(const StoreOptions& options) {
+  return std::max<std::uint64_t>(2 * options.memtable_bytes, 256 << 10);
+}
+
+rocksdb::ColumnFamilyOptions SmallFamily(const StoreOptions& options,
+                                         const StoreResources& resources) {
+  rocksdb::ColumnFamilyOptions family = CommonOptions(options, TableOptions(resources));
+  family.compression = rocksdb::kNoCompression;
+  return family;
+}
+
+rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
+                                            const StoreResources& resources,
+                                            std::shared_ptr<CollectorState> collector) {
+  rocksdb::BlockBasedTableOptions table = TableOptions(resources);
+  table.filter_policy.reset(rocksdb::NewBloomFilterPolicy(10));
+  table.partition_filters = true;
+  table.whole_key_filtering = false;
+  table.block_size = 4 << 10;
+  rocksdb::ColumnFamilyOptions family = CommonOptions(options, table);
+  family.prefix_extractor = std::make_shared<KeyWithoutTimestamp>();
+  family.level_compaction_dynamic_level_bytes = true;
+  // Writes are amplified by few, large compactions rather than many small ones.
+  family.level0_file_num_compaction_trigger = 8;
+  family.level0_slowdown_writes_trigger = 20;
+  family.level0_stop_writes_trigger = 64;
+  family.max_bytes_for_level_base = 8 * options.memtable_bytes;
+  family.target_file_size_base = TableBytesMax(options);
+  family.compression_per_level = {rocksdb::kNoCompression,  rocksdb::kNoCompression,
+                                  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
+                                  rocksdb::kLZ4Compression, rocksdb::kLZ4Compression,
+                                  rocksdb::kLZ4Compression};
+  family.enable_blob_files = true;
+  family.min_blob_size = kBlobBytesMin;
+  family.blob_cache = resources.block_cache;
+  family.enable_blob_garbage_collection = true;
+  family.blob_garbage_collection_age_cutoff = kBlobFilesEmptied;
+  family.table_properties_collector_factories.push_back(std::make_shared<VersionCounterFactory>());
+  family.table_properties_collector_factories.push_back(std::make_shared<TableProfilerFactory>());
+  // RocksDB would have every file compacted once a month: vacuums do that where there is something
+  // to drop.
+  family.periodic_compaction_seconds = 0;
+  family.ttl = 0;
+  family.compaction_filter_factory = std::make_shared<CollectorFactory>(std::move(collector));
+  return family;
+}
+
+}  // namespace flotilla::kv
