@@ -17,7 +17,8 @@ target_include_directories(flotilla_bench_etcd SYSTEM PUBLIC ${CMAKE_CURRENT_BIN
 target_link_libraries(flotilla_bench_etcd PUBLIC flotilla_grpc)
 
 flotilla_library(flotilla_bench_lib
-  SOURCES cpu.cc etcd_system.cc flotilla_system.cc load.cc picture.cc report.cc system.cc
+  SOURCES cpu.cc etcd_system.cc flotilla_system.cc load.cc picture.cc report.cc stream_system.cc
+          system.cc workload.cc
   DEPS flotilla_client flotilla_base flotilla_bench_etcd)
 flotilla_binary(flotilla_bench SOURCES main.cc
   DEPS flotilla_bench_lib flotilla_allocator CLI11::CLI11)

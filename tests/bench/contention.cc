@@ -13,7 +13,6 @@
 //   how often one was run.
 //
 // The two loads of a part take turns, so that what the machine does besides meets both.
-#include <absl/hash/hash.h>
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
@@ -34,11 +33,11 @@
 #include "flotilla/v1/kv.grpc.pb.h"
 #include "tests/bench/load.h"
 #include "tests/bench/system.h"
+#include "tests/bench/workload.h"
 
 namespace flotilla::bench {
 namespace {
 
-constexpr double kExponent = 0.99;
 constexpr Duration kPatience = std::chrono::seconds(60);
 constexpr std::chrono::minutes kScanTime{10};
 constexpr Duration kTurn = std::chrono::milliseconds(700);  // of puts, and as long to begin
@@ -208,31 +207,6 @@ Status RunScan(const Flags& flags, auto&& scans, Executor& executor, const Clock
       scans.whole());
   return absl::OkStatus();
 }
-
-// Keys as YCSB asks for them (Cooper et al.: Benchmarking Cloud Serving Systems with YCSB, 2010):
-// one of ten billion items by Zipf's law, scattered over the keys there are. The first item is 3.8
-// % of all. Drawn as by Gray et al.: Quickly Generating Billion-Record Synthetic Databases, 1994.
-class Zipf {
- public:
-  explicit Zipf(std::uint32_t keys) : keys_(keys) {}
-  std::uint32_t Draw(Random& random) const {
-    const double unit = random.Unit();
-    const double second = std::pow(0.5, kExponent);
-    double item = 0;
-    if (unit * kSum >= 1 + second) {
-      const double eta = (1 - std::pow(2 / kItems, 1 - kExponent)) / (1 - (1 + second) / kSum);
-      item = kItems * std::pow(eta * unit - eta + 1, 1 / (1 - kExponent));
-    } else if (unit * kSum >= 1) {
-      item = 1;
-    }
-    return static_cast<std::uint32_t>(absl::HashOf(static_cast<std::uint64_t>(item)) % keys_);
-  }
-
- private:
-  static constexpr double kItems = 1e10;
-  static constexpr double kSum = 26.469;  // of 1 / i^kExponent over all items
-  const std::uint32_t keys_;
-};
 
 // Transactions that lock a key, read it and write it: so many at a time.
 class Payments {

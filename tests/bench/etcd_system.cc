@@ -18,7 +18,7 @@ class Etcd final : public System {
   std::string_view name() const override { return "etcd"; }
   std::string_view api() const override { return "unary"; }
 
-  void Start(OpKind kind, std::uint32_t key, std::uint64_t version,
+  void Start(OpKind kind, std::uint32_t key, std::uint64_t argument,
              Completion* completion) override {
     switch (kind) {
       case OpKind::kPut:
@@ -30,14 +30,14 @@ class Etcd final : public System {
       case OpKind::kSessionGet:
       case OpKind::kAnyGet:
         return Range(all_.Next(), key, 1, false, completion);
-      case OpKind::kScan100:
-        return Range(leader_.Next(), key, kScanRows, false, completion);
+      case OpKind::kScan:
+        return Range(leader_.Next(), key, static_cast<std::uint32_t>(argument), false, completion);
       case OpKind::kCas:
       case OpKind::kTxnIf:
       case OpKind::kTxn:
       case OpKind::kTxnOne:
       case OpKind::kTxnTwo:
-        return Cas(key, version, completion);
+        return Cas(key, argument, completion);
     }
   }
 

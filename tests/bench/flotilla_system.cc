@@ -15,7 +15,7 @@ class FlotillaBatch final : public System {
   std::string_view name() const override { return "flotilla"; }
   std::string_view api() const override { return "batch"; }
 
-  void Start(OpKind kind, std::uint32_t key, std::uint64_t version,
+  void Start(OpKind kind, std::uint32_t key, std::uint64_t argument,
              Completion* completion) override {
     switch (kind) {
       case OpKind::kPut:
@@ -31,22 +31,23 @@ class FlotillaBatch final : public System {
         return Get(key, client::ReadConsistency::kSession, completion);
       case OpKind::kAnyGet:
         return Get(key, client::ReadConsistency::kLinearizable, completion, true);
-      case OpKind::kScan100:
-        client_->ScanPageAsync(
-            {.start = KeyOf(key), .end = KeyOf(key + kScanRows), .limit = kScanRows}, {},
-            [completion](auto page) {
-              completion->Done(page.ok() && page->rows.size() == kScanRows, 0);
-            });
+      case OpKind::kScan: {
+        const auto rows = static_cast<std::uint32_t>(argument);
+        client_->ScanPageAsync({.start = KeyOf(key), .end = KeyOf(key + rows), .limit = rows}, {},
+                               [completion, rows](auto page) {
+                                 completion->Done(page.ok() && page->rows.size() == rows, 0);
+                               });
         return;
+      }
       case OpKind::kCas:
-        client_->CompareAndSetAsync(KeyOf(key), client::Condition::VersionIs(Timestamp(version)),
+        client_->CompareAndSetAsync(KeyOf(key), client::Condition::VersionIs(Timestamp(argument)),
                                     ValueOf(key), {}, [completion](auto result) {
                                       completion->Done(result.ok(),
                                                        result.ok() ? result->version.value() : 0);
                                     });
         return;
       case OpKind::kTxnIf:
-        return PutIf(KeyOf(key), version, ValueOf(key), completion);
+        return PutIf(KeyOf(key), argument, ValueOf(key), completion);
       case OpKind::kTxn:
         return ReadAndWrite(KeyOf(key), ValueOf(key), completion);
       case OpKind::kTxnOne:
@@ -108,12 +109,12 @@ class FlotillaBatch final : public System {
 // Reads the pages of a scan; deletes itself at the end.
 class ScanReader final : public grpc::ClientReadReactor<v1::ScanResponse> {
  public:
-  ScanReader(v1::KV::StubInterface::async_interface* async, std::uint32_t key,
+  ScanReader(v1::KV::StubInterface::async_interface* async, std::uint32_t key, std::uint32_t rows,
              Completion* completion)
       : completion_(completion) {
     request_.set_start(KeyOf(key));
-    request_.set_end(KeyOf(key + kScanRows));
-    request_.set_limit(kScanRows);
+    request_.set_end(KeyOf(key + rows));
+    request_.set_limit(rows);
     async->Scan(&context_, &request_, this);
     StartRead(&page_);
     StartCall();
@@ -126,7 +127,7 @@ class ScanReader final : public grpc::ClientReadReactor<v1::ScanResponse> {
   }
 
   void OnDone(const grpc::Status& status) override {
-    completion_->Done(status.ok() && rows_ == kScanRows, 0);
+    completion_->Done(status.ok() && rows_ == request_.limit(), 0);
     delete this;
   }
 
@@ -147,7 +148,7 @@ class FlotillaUnary final : public System {
   std::string_view name() const override { return "flotilla"; }
   std::string_view api() const override { return "unary"; }
 
-  void Start(OpKind kind, std::uint32_t key, std::uint64_t version,
+  void Start(OpKind kind, std::uint32_t key, std::uint64_t argument,
              Completion* completion) override {
     switch (kind) {
       case OpKind::kPut: {
@@ -166,15 +167,15 @@ class FlotillaUnary final : public System {
         return Get(all_.Next(), key, v1::CONSISTENCY_SESSION, completion);
       case OpKind::kAnyGet:
         return Get(all_.Next(), key, v1::CONSISTENCY_LINEARIZABLE, completion);
-      case OpKind::kScan100:
-        new ScanReader(leader_.Next(), key, completion);
+      case OpKind::kScan:
+        new ScanReader(leader_.Next(), key, static_cast<std::uint32_t>(argument), completion);
         return;
       case OpKind::kCas: {
         auto call =
             std::make_unique<UnaryCall<v1::CompareAndSetRequest, v1::CompareAndSetResponse>>();
         call->request.set_key(KeyOf(key));
         call->request.set_value(ValueOf(key));
-        call->request.mutable_condition()->set_version(version);
+        call->request.mutable_condition()->set_version(argument);
         Call(leader_.Next(), &Async::CompareAndSet, std::move(call), completion,
              [](const v1::CompareAndSetResponse& response) { return response.version(); });
         return;
@@ -215,20 +216,23 @@ StatusOr<std::unique_ptr<System>> OpenFlotillaBatch(const std::vector<std::strin
   return std::unique_ptr<System>(new FlotillaBatch(std::move(client)));
 }
 
+StatusOr<std::string> FindFlotillaLeader(const std::vector<std::string>& endpoints) {
+  constexpr std::uint64_t kFirstShardOfDefault = 2;
+  return FindLeader(endpoints, [](const std::shared_ptr<grpc::Channel>& channel, const auto&) {
+    grpc::ClientContext context;
+    v1::StatusResponse status;
+    if (!v1::Cluster::NewStub(channel)->Status(&context, v1::StatusRequest(), &status).ok()) {
+      return false;
+    }
+    return std::ranges::any_of(status.groups(), [](const v1::GroupStatus& group) {
+      return group.group_id() == kFirstShardOfDefault && group.role() == v1::ROLE_LEADER;
+    });
+  });
+}
+
 StatusOr<std::unique_ptr<System>> OpenFlotillaUnary(const std::vector<std::string>& endpoints,
                                                     int connections) {
-  ASSIGN_OR_RETURN(
-      const std::string leader,
-      FindLeader(endpoints, [](const std::shared_ptr<grpc::Channel>& channel, const auto&) {
-        const auto stub = v1::Cluster::NewStub(channel);
-        grpc::ClientContext context;
-        v1::StatusResponse status;
-        if (!stub->Status(&context, v1::StatusRequest(), &status).ok()) return false;
-        for (const v1::GroupStatus& group : status.groups()) {
-          if (group.role() == v1::ROLE_LEADER) return true;
-        }
-        return false;
-      }));
+  ASSIGN_OR_RETURN(const std::string leader, FindFlotillaLeader(endpoints));
   return std::unique_ptr<System>(new FlotillaUnary(leader, endpoints, connections));
 }
 

@@ -2,78 +2,60 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <atomic>
 #include <condition_variable>
 #include <memory>
 #include <mutex>
+#include <thread>
 
 #include "base/random.h"
 #include "cmd/kvctl/output/histogram.h"
+#include "tests/bench/workload.h"
 
 namespace flotilla::bench {
 namespace {
+
+class Worker;
 
 // What the workers of one load share.
 struct Shared {
   System* system = nullptr;
   Executor* executor = nullptr;
   const Clock* clock = nullptr;
-  std::string op;
-  OpKind of_own_key = OpKind::kCas;
+  // Null: put each key once.
+  Workload* workload = nullptr;
   std::uint32_t keys = 0;
+  bool open_loop = false;
   std::atomic<bool> stop = false;
   std::atomic<std::uint64_t> errors = 0;
   std::atomic<std::uint32_t> preload_next = 0;
-  kvctl::Histogram latencies;
+  kvctl::Histogram latencies = {};
 
-  std::mutex mutex;
-  std::condition_variable ended;
-  std::uint32_t running = 0;  // guarded by mutex
+  std::mutex mutex = {};
+  std::condition_variable ended = {};
+  std::vector<Worker*> idle = {};  // guarded by mutex
 };
 
-// One operation in flight; the next starts when it ends.
+// One operation in flight. In a closed loop, the next starts when it ends.
 class Worker final : public Completion {
  public:
   Worker(Shared* shared, std::uint32_t number, std::uint32_t of, std::uint64_t seed)
       : shared_(shared),
         random_(seed + number),
-        own_keys_(shared->keys / of),
+        own_keys_(std::max(1u, shared->keys / of)),
         own_key_(number * own_keys_) {}
 
-  void Next() {
-    if (shared_->stop.load(std::memory_order_relaxed)) return End();
-    started_ = shared_->clock->Now();
-    const auto key = static_cast<std::uint32_t>(random_.Below(shared_->keys));
-    const std::string& op = shared_->op;
-    if (op == "preload") {
-      const std::uint32_t next = shared_->preload_next.fetch_add(1, std::memory_order_relaxed);
-      if (next >= shared_->keys) return End();
-      shared_->system->Start(OpKind::kPut, next, 0, this);
-    } else if (op == "put") {
-      shared_->system->Start(OpKind::kPut, key, 0, this);
-    } else if (op == "get") {
-      shared_->system->Start(OpKind::kGet, key, 0, this);
-    } else if (op == "stale_get") {
-      shared_->system->Start(OpKind::kStaleGet, key, 0, this);
-    } else if (op == "session_get") {
-      shared_->system->Start(OpKind::kSessionGet, key, 0, this);
-    } else if (op == "any_get") {
-      shared_->system->Start(OpKind::kAnyGet, key, 0, this);
-    } else if (op == "mixed") {
-      shared_->system->Start(random_.Chance(0.5) ? OpKind::kPut : OpKind::kGet, key, 0, this);
-    } else if (op == "scan100") {
-      const auto first = static_cast<std::uint32_t>(random_.Below(shared_->keys - kScanRows));
-      shared_->system->Start(OpKind::kScan100, first, 0, this);
+  void Begin(MonoTime arrival) {
+    started_ = arrival;
+    if (shared_->workload == nullptr) {
+      operation_ = {.kind = OpKind::kPut, .key = shared_->preload_next.fetch_add(1)};
+      if (operation_.key >= shared_->keys) return Rest();
     } else {
-      // Each worker has keys of its own. Of the one that it compares and sets it knows the version
-      // after a first read; transactions take one after the other.
-      const bool chained =
-          shared_->op == "cas" || shared_->op == "txn_if" || shared_->system->name() == "etcd";
-      counts_ = version_ != 0 || !chained;
-      if (!chained) round_ = (round_ + 1) % own_keys_;
-      shared_->system->Start(counts_ ? shared_->of_own_key : OpKind::kGet, own_key_ + round_,
-                             version_, this);
+      operation_ = shared_->workload->Next(random_);
+      if (shared_->workload->needs_own_keys()) UseOwnKey();
     }
+    shared_->system->Start(operation_.kind, operation_.key, operation_.argument, this);
   }
 
   void Done(bool ok, std::uint64_t version) override {
@@ -81,21 +63,40 @@ class Worker final : public Completion {
       shared_->errors.fetch_add(1, std::memory_order_relaxed);
       version_ = 0;
       // Elsewhere: a refused call completes inside Start().
-      shared_->executor->Post([this] { Next(); });
+      shared_->executor->Post([this] { Next(shared_->clock->Now()); });
       return;
     }
-    version_ = version;
-    if (counts_) {
-      shared_->latencies.Add(
-          static_cast<std::uint64_t>((shared_->clock->Now() - started_).count()));
+    if (std::exchange(operation_.then_put, false)) {
+      return shared_->system->Start(OpKind::kPut, operation_.key, 0, this);
     }
-    Next();
+    version_ = version;
+    const MonoTime now = shared_->clock->Now();
+    if (counts_) shared_->latencies.Add(static_cast<std::uint64_t>((now - started_).count()));
+    Next(now);
   }
 
  private:
-  void End() {
-    std::lock_guard lock(shared_->mutex);
-    if (--shared_->running == 0) shared_->ended.notify_all();
+  // A worker that compares and sets stays on one key, whose version it learns from a first read.
+  // Transactions take its keys one after the other.
+  void UseOwnKey() {
+    const bool chained = operation_.kind == OpKind::kCas || operation_.kind == OpKind::kTxnIf ||
+                         shared_->system->name() == "etcd";
+    counts_ = version_ != 0 || !chained;
+    if (!chained) round_ = (round_ + 1) % own_keys_;
+    operation_ = {.kind = counts_ ? operation_.kind : OpKind::kGet,
+                  .key = own_key_ + round_,
+                  .argument = version_};
+  }
+
+  void Next(MonoTime now) {
+    if (shared_->open_loop || shared_->stop.load(std::memory_order_relaxed)) return Rest();
+    Begin(now);
+  }
+
+  void Rest() {
+    const std::lock_guard lock(shared_->mutex);
+    shared_->idle.push_back(this);
+    shared_->ended.notify_all();
   }
 
   Shared* const shared_;
@@ -105,27 +106,64 @@ class Worker final : public Completion {
   std::uint32_t round_ = 0;
   std::uint64_t version_ = 0;
   bool counts_ = true;
+  Operation operation_;
   MonoTime started_;
 };
 
+// Runs the load until `stop` is set. The destructor waits for the operations in flight.
 class Workers {
  public:
-  Workers(Shared* shared, std::uint32_t count, std::uint64_t seed) : shared_(shared) {
-    shared_->running = count;
+  Workers(Shared* shared, std::uint32_t count, std::uint64_t seed, std::uint32_t rate = 0)
+      : shared_(shared) {
+    shared_->open_loop = rate > 0;
     for (std::uint32_t i = 0; i < count; ++i) {
       workers_.push_back(std::make_unique<Worker>(shared, i, count, seed));
     }
-    for (const auto& worker : workers_) worker->Next();
+    if (shared_->open_loop) {
+      for (const auto& worker : workers_) shared_->idle.push_back(worker.get());
+      arrivals_ = std::thread([this, rate] { Offer(Duration(std::chrono::seconds(1)) / rate); });
+    } else {
+      for (const auto& worker : workers_) worker->Begin(shared_->clock->Now());
+    }
   }
   ~Workers() {
+    if (arrivals_.joinable()) arrivals_.join();
     std::unique_lock lock(shared_->mutex);
-    shared_->ended.wait(lock, [&] { return shared_->running == 0; });
+    shared_->ended.wait(lock, [&] { return shared_->idle.size() == workers_.size(); });
   }
 
  private:
+  void Offer(Duration interval) {
+    for (MonoTime arrival = shared_->clock->Now(); !shared_->stop; arrival += interval) {
+      std::this_thread::sleep_for(arrival - shared_->clock->Now());
+      std::unique_lock lock(shared_->mutex);
+      if (shared_->idle.empty()) continue;
+      Worker* const worker = shared_->idle.back();
+      shared_->idle.pop_back();
+      lock.unlock();
+      worker->Begin(arrival);
+    }
+  }
+
   Shared* const shared_;
   std::vector<std::unique_ptr<Worker>> workers_;
+  std::thread arrivals_;
 };
+
+// Lets `duration` pass, and returns the lowest throughput of its seconds.
+double WatchSeconds(const Shared& shared, Duration duration) {
+  const auto slices = std::max<std::int64_t>(1, duration / std::chrono::seconds(1));
+  double lowest = 0;
+  for (std::int64_t slice = 0; slice < slices; ++slice) {
+    const MonoTime began = shared.clock->Now();
+    const std::uint64_t before = shared.latencies.Count();
+    Pass(*shared.executor, duration / slices);
+    const std::chrono::duration<double> elapsed = shared.clock->Now() - began;
+    const double rate = static_cast<double>(shared.latencies.Count() - before) / elapsed.count();
+    lowest = slice == 0 ? rate : std::min(lowest, rate);
+  }
+  return lowest;
+}
 
 }  // namespace
 
@@ -145,29 +183,26 @@ void Pass(Executor& executor, Duration duration) {
 
 StatusOr<Row> RunLoad(System& system, const LoadOptions& options, Executor& executor,
                       const Clock& clock) {
-  Shared shared;
-  shared.system = &system;
-  shared.executor = &executor;
-  shared.clock = &clock;
-  shared.op = options.op;
-  if (options.op == "txn_if") shared.of_own_key = OpKind::kTxnIf;
-  if (options.op == "txn") shared.of_own_key = OpKind::kTxn;
-  if (options.op == "txn_one") shared.of_own_key = OpKind::kTxnOne;
-  if (options.op == "txn_two") shared.of_own_key = OpKind::kTxnTwo;
-  shared.keys = options.keys;
+  Workload workload(options.op, options.keys, options.outstanding);
+  Shared shared{.system = &system,
+                .executor = &executor,
+                .clock = &clock,
+                .workload = &workload,
+                .keys = options.keys};
   Row row{.system = std::string(system.name()),
           .api = std::string(system.api()),
           .op = options.op,
-          .outstanding = options.outstanding};
+          .outstanding = options.outstanding,
+          .rate = options.rate};
   std::uint64_t count = 0;
   {
-    Workers workers(&shared, options.outstanding, options.seed);
+    Workers workers(&shared, options.outstanding, options.seed, options.rate);
     Pass(executor, options.warm_up);
     std::vector<double> cpu;
     for (const int pid : options.server_pids) cpu.push_back(CpuMicros({pid}));
     const MonoTime before = clock.Now();
     shared.latencies.Clear();
-    Pass(executor, options.duration);
+    row.ops_per_s_min = WatchSeconds(shared, options.duration);
     count = shared.latencies.Count();
     const std::chrono::duration<double> elapsed = clock.Now() - before;
     row.ops_per_s = static_cast<double>(count) / elapsed.count();
@@ -179,6 +214,7 @@ StatusOr<Row> RunLoad(System& system, const LoadOptions& options, Executor& exec
     row.p50_us = shared.latencies.QuantileMicros(0.5);
     row.p99_us = shared.latencies.QuantileMicros(0.99);
     row.p999_us = shared.latencies.QuantileMicros(0.999);
+    row.max_us = shared.latencies.QuantileMicros(1);
     shared.stop = true;
   }
   row.errors = shared.errors;
@@ -191,14 +227,12 @@ StatusOr<Row> RunLoad(System& system, const LoadOptions& options, Executor& exec
 }
 
 Status Preload(System& system, std::uint32_t keys, Executor& executor, const Clock& clock) {
-  Shared shared;
-  shared.system = &system;
-  shared.executor = &executor;
-  shared.clock = &clock;
-  shared.op = "preload";
-  shared.keys = keys;
+  Shared shared{.system = &system, .executor = &executor, .clock = &clock, .keys = keys};
   {
-    Workers workers(&shared, 256, 1);
+    constexpr std::size_t kBytesInFlight = 8 << 20;
+    const std::size_t outstanding = std::clamp<std::size_t>(kBytesInFlight / ValueOf(0).size(), 1,
+                                                            system.api() == "batch" ? 2048 : 256);
+    Workers workers(&shared, static_cast<std::uint32_t>(outstanding), 1);
   }
   if (shared.errors > 0) {
     return Error(Reason::kInternal,

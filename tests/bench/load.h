@@ -1,4 +1,4 @@
-// Load: a closed loop of operations against one system, and what was measured.
+// Load: a closed or open loop of operations against one system, and what was measured.
 #pragma once
 
 #include <cstdint>
@@ -27,13 +27,20 @@ struct Row {
   double server_cpu_us_per_op = 0;
   std::vector<double> cpu_us_per_op = {};
   std::uint64_t errors = 0;
+  // The offered load of an open loop.
+  std::uint32_t rate = 0;
+  double max_us = 0;
+  // The throughput of the slowest second.
+  double ops_per_s_min = 0;
 };
 
 struct LoadOptions {
-  // "put", "get", "stale_get", "session_get", "any_get", "mixed" (half puts, half gets), "scan100",
-  // "cas", "txn_if", "txn", "txn_one", "txn_two".
+  // One of Workload::Names().
   std::string op;
   std::uint32_t outstanding = 1;
+  // If set, operations arrive at this steady rate per second, and their latency counts from their
+  // arrival. One that arrives while `outstanding` are in flight is dropped.
+  std::uint32_t rate = 0;
   std::uint32_t keys = 100'000;
   Duration warm_up = std::chrono::milliseconds(300);
   Duration duration = std::chrono::seconds(4);

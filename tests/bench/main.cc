@@ -7,9 +7,11 @@
 #include <functional>
 #include <memory>
 
+#include "base/random.h"
 #include "base/real_executor.h"
 #include "tests/bench/load.h"
 #include "tests/bench/report.h"
+#include "tests/bench/workload.h"
 
 namespace flotilla::bench {
 namespace {
@@ -25,6 +27,9 @@ struct Flags {
   double seconds = 4;
   double warm_up = 0.5;
   std::uint32_t keys = 100'000;
+  std::size_t value_bytes = 256;
+  bool load = true;
+  std::uint32_t rate = 0;
   int rounds = 1;
   int connections = 4;
   bool quick = false;
@@ -51,6 +56,10 @@ Status OpenAll(const Flags& flags, std::vector<Contender>& contenders) {
     ASSIGN_OR_RETURN(auto system, OpenFlotillaBatch(flags.flotilla, flags.keyspace));
     contenders.push_back({std::move(system), flags.flotilla_pids});
   }
+  if (!flags.flotilla.empty() && wants("stream")) {
+    ASSIGN_OR_RETURN(auto system, OpenFlotillaStream(flags.flotilla, flags.keyspace));
+    contenders.push_back({std::move(system), flags.flotilla_pids});
+  }
   if (!flags.flotilla.empty() && wants("unary")) {
     ASSIGN_OR_RETURN(auto system, OpenFlotillaUnary(flags.flotilla, flags.connections));
     contenders.push_back({std::move(system), flags.flotilla_pids});
@@ -62,14 +71,20 @@ Status OpenAll(const Flags& flags, std::vector<Contender>& contenders) {
   return absl::OkStatus();
 }
 
+bool Supports(const System& system, const std::string& op) {
+  if (system.api() == "stream") return op == "put" || op == "get" || op == "mixed";
+  return !op.starts_with("txn") || system.api() == "batch" || system.name() == "etcd";
+}
+
 Status Run(const Flags& flags) {
   RealClock clock;
   RealExecutor executor(1);
+  SetValueBytes(flags.value_bytes);
   std::vector<Contender> contenders;
   RETURN_IF_ERROR(OpenAll(flags, contenders));
   std::string_view loaded;
   for (const Contender& contender : contenders) {
-    if (contender.system->name() == loaded) continue;
+    if (!flags.load || contender.system->name() == loaded) continue;
     loaded = contender.system->name();
     fmt::print(stderr, "loading {} keys into {}\n", flags.keys, loaded);
     RETURN_IF_ERROR(Preload(*contender.system, flags.keys, executor, clock));
@@ -84,18 +99,17 @@ Status Run(const Flags& flags) {
   for (const std::string& op : ops) {
     for (const std::uint32_t outstanding : flags.outstanding) {
       for (const Contender& contender : contenders) {
-        if (op.starts_with("txn") && contender.system->api() == "unary" &&
-            contender.system->name() == "flotilla") {
-          continue;
-        }
+        if (!Supports(*contender.system, op)) continue;
         LoadOptions load;
         load.op = op;
         load.outstanding = outstanding;
+        load.rate = flags.rate;
         load.keys = flags.keys;
         load.warm_up = Seconds(flags.warm_up);
         load.duration = Seconds(flags.seconds);
         load.server_pids = contender.pids;
-        load.seed = outstanding;
+        // Another round must not repeat the keys that an earlier one has brought into the caches.
+        load.seed = SeedFromSystem();
         auto row = RunLoad(*contender.system, load, executor, clock);
         if (!row.ok()) {
           fmt::print(stderr, "error: {}\n", MessageOf(row.status()));
@@ -134,21 +148,26 @@ int main(int argc, char** argv) {
   app.add_option("--etcd", flags.etcd, "endpoints of etcd's members")->delimiter(',');
   app.add_option("--flotilla-pids", flags.flotilla_pids, "their processes")->delimiter(',');
   app.add_option("--etcd-pids", flags.etcd_pids, "their processes")->delimiter(',');
-  app.add_option("--ops", flags.ops,
-                 "put,get,stale_get,session_get,any_get,mixed,scan100,cas; of Flotilla by batch "
-                 "and etcd: txn_if,txn,txn_one,txn_two")
+  app.add_option("--ops", flags.ops, "the workloads, which README.md describes")
       ->delimiter(',')
-      ->check(CLI::IsMember({"put", "get", "stale_get", "session_get", "any_get", "mixed",
-                             "scan100", "cas", "txn_if", "txn", "txn_one", "txn_two"}));
+      ->check(CLI::IsMember(flotilla::bench::Workload::Names()));
   const auto* outstanding =
       app.add_option("--outstanding", flags.outstanding, "requests in flight")->delimiter(',');
-  app.add_option("--apis", flags.apis, "of Flotilla: batch,unary")->delimiter(',');
+  app.add_option("--apis", flags.apis, "of Flotilla")
+      ->delimiter(',')
+      ->check(CLI::IsMember({"batch", "stream", "unary"}));
   const auto* seconds = app.add_option("--seconds", flags.seconds, "measured, per row");
   const auto* warm_up = app.add_option("--warm-up", flags.warm_up, "seconds before, per row");
   app.add_option("--rounds", flags.rounds, "of all rows in turn; each one's median counts")
       ->check(CLI::Range(1, 100));
-  app.add_option("--keyspace", flags.keyspace, "of Flotilla, by batch; default: default");
-  app.add_option("--keys", flags.keys, "loaded before")->check(CLI::Range(1001, 10'000'000));
+  app.add_option("--keyspace", flags.keyspace, "of Flotilla, by batch or stream; default: default");
+  app.add_option("--keys", flags.keys, "loaded before")->check(CLI::Range(100, 1'000'000'000));
+  app.add_flag("!--no-load", flags.load, "the keys were loaded by an earlier run");
+  app.add_option("--value-bytes", flags.value_bytes, "the size of each value")
+      ->check(CLI::Range(1, 1 << 20));
+  app.add_option("--rate", flags.rate,
+                 "an open loop of this many operations a second, up to --outstanding in flight")
+      ->check(CLI::Range(1, 10'000'000));
   app.add_option("--connections", flags.connections, "of unary calls, to the leader");
   app.add_flag("--quick", flags.quick, "fewer and shorter rows: under three minutes in all");
   app.add_option("--json", flags.json, "write one object per row to this file");

@@ -24,6 +24,7 @@ struct Series {
   std::string_view color;
 };
 constexpr Series kSeries[] = {{"flotilla", "batch", "#0b6e99"},
+                              {"flotilla", "stream", "#2ca02c"},
                               {"flotilla", "unary", "#e08a00"},
                               {"etcd", "unary", "#777777"}};
 

@@ -43,9 +43,11 @@ std::vector<Row> MedianRows(const std::vector<Row>& rows) {
 std::string ToJson(const Row& row) {
   return fmt::format(
       R"({{"system":"{}","api":"{}","op":"{}","outstanding":{},"ops_per_s":{:.1f},"p50_us":{:.1f},)"
-      R"("p99_us":{:.1f},"p999_us":{:.1f},"server_cpu_us_per_op":{:.2f},"cpu_us_per_op":[{:.2f}]}})",
+      R"("p99_us":{:.1f},"p999_us":{:.1f},"server_cpu_us_per_op":{:.2f},"cpu_us_per_op":[{:.2f}],)"
+      R"("rate":{},"max_us":{:.1f},"ops_per_s_min":{:.1f}}})",
       row.system, row.api, row.op, row.outstanding, row.ops_per_s, row.p50_us, row.p99_us,
-      row.p999_us, row.server_cpu_us_per_op, fmt::join(row.cpu_us_per_op, ","));
+      row.p999_us, row.server_cpu_us_per_op, fmt::join(row.cpu_us_per_op, ","), row.rate,
+      row.max_us, row.ops_per_s_min);
 }
 
 std::string ToTable(const std::vector<Row>& rows) {

@@ -27,12 +27,12 @@ def require_program(name):
 class Servers(BenchCluster):
     """Each start_* method returns the options that point flotilla_bench at its servers."""
 
-    def __init__(self):
+    def __init__(self, *flags):
         os.chdir(harness.REPOSITORY)
         if os.environ.get("BENCH_PORT_BASE"):
             os.environ["BASE_PORT"] = os.environ["BENCH_PORT_BASE"]
         # The balancer would undo the placement of leaders.
-        flags = ("--balance", "false") if os.environ.get("BENCH_LEADER") else ()
+        flags += ("--balance", "false") if os.environ.get("BENCH_LEADER") else ()
         super().__init__(os.environ.get("BENCH_BIN") or "build/bin", flags)
 
     def setUp(self):
@@ -56,10 +56,10 @@ class Servers(BenchCluster):
         self.addCleanup(process.kill)
         return process
 
-    def start_flotilla(self):
+    def start_flotilla(self, count=3):
         require_program("kvd")
         try:
-            self.form(3)
+            self.form(count)
         except AssertionError as error:
             fail(error, f"look at {WORK}/n*/kvd.log")
         self.kvctl("keyspace", "create", "pairs", "--split-at", "m")

@@ -17,7 +17,7 @@ enum class OpKind : std::uint8_t {
   kStaleGet,
   kSessionGet,  // in etcd as the next
   kAnyGet,      // linearizable, of any replica
-  kScan100,
+  kScan,
   kCas,
   kTxnIf,   // a transaction in one request: writes a key if its version is as expected
   kTxn,     // a transaction reads a key, and writes it
@@ -37,21 +37,23 @@ class System {
  public:
   virtual ~System() = default;
 
-  // "flotilla" or "etcd"; "batch" or "unary".
+  // "flotilla" or "etcd"; "batch", "stream" or "unary".
   virtual std::string_view name() const = 0;
   virtual std::string_view api() const = 0;
 
   // Starts one operation on key number `key`. kCas, kTxnIf: a put under the condition that the
-  // key's version is `version`; etcd does the same in place of the others' transactions. Never
-  // blocks; may complete inside the call when it is refused.
-  virtual void Start(OpKind kind, std::uint32_t key, std::uint64_t version,
+  // key's version is `argument`; etcd does the same in place of the others' transactions. kScan:
+  // `argument` rows. Never blocks; may complete inside the call when it is refused.
+  virtual void Start(OpKind kind, std::uint32_t key, std::uint64_t argument,
                      Completion* completion) = 0;
 };
 
 // 16 bytes, in the order of the numbers.
 std::string KeyOf(std::uint32_t number);
-// 256 bytes that do not compress well; one of a few.
+// One of a few values that do not compress. They have 256 bytes, unless SetValueBytes() was called
+// before the load began.
 const std::string& ValueOf(std::uint32_t number);
+void SetValueBytes(std::size_t bytes);
 
 inline constexpr std::uint32_t kScanRows = 100;
 
@@ -61,6 +63,11 @@ inline constexpr char kPairsKeyspace[] = "pairs";
 // Flotilla by the C++ client library.
 StatusOr<std::unique_ptr<System>> OpenFlotillaBatch(const std::vector<std::string>& endpoints,
                                                     const std::string& keyspace);
+// Flotilla by one Pipeline stream to one node, with no client library. Only puts and gets.
+StatusOr<std::unique_ptr<System>> OpenFlotillaStream(const std::vector<std::string>& endpoints,
+                                                     const std::string& keyspace);
+// The node that leads the first shard of the keyspace `default`.
+StatusOr<std::string> FindFlotillaLeader(const std::vector<std::string>& endpoints);
 // Flotilla by plain unary calls to the leader, over that many connections.
 StatusOr<std::unique_ptr<System>> OpenFlotillaUnary(const std::vector<std::string>& endpoints,
                                                     int connections);

@@ -1,0 +1,114 @@
+"""The tools of the suite's parts: loads on fresh clusters, and a table of medians."""
+
+import contextlib
+import json
+import statistics
+import time
+
+from servers import WORK, Servers, harness
+
+
+class Table:
+    """Collects one sample of each row in each round."""
+
+    def __init__(self):
+        self.rows = {}
+
+    def add(self, case, measured, against="", reference=None, aim=""):
+        self.rows.setdefault((case, against, aim), []).append((measured, reference))
+        beside = f"; {against}: {number(reference)}" if against else ""
+        print(f"{case}: {number(measured)}{beside}", flush=True)
+
+    def markdown(self):
+        lines = ["| case | Flotilla | reference | ratio (range) | aim |", "| --- " * 5 + "|"]
+        for (case, against, aim), samples in self.rows.items():
+            measured, references = zip(*samples)
+            cells = [case, number(statistics.median(measured)), "", "", aim]
+            if against:
+                ratios = sorted(ours / theirs for ours, theirs in samples)
+                cells[2] = f"{against}: {number(statistics.median(references))}"
+                cells[3] = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
+            lines.append("| " + " | ".join(cells) + " |")
+        return "\n".join(lines)
+
+
+def number(value):
+    """With three significant digits."""
+    return f"{float(f'{value:.3g}'):,.0f}" if value >= 100 else f"{value:.3g}"
+
+
+class Target:
+    """A running system, and the options of flotilla_bench that describe its data."""
+
+    def __init__(self, run, options):
+        self.run, self.options = run, options
+
+    def having(self, keys, *options):
+        """Loads that many keys, and returns the target that uses them."""
+        target = Target(self.run, [*self.options, "--keys", keys, *options])
+        target.call("--ops", "get", "--apis", "batch", "--outstanding", 1, "--seconds", 0.2,
+                    "--warm-up", 0)
+        return target
+
+    def call(self, *options):
+        report = WORK / "rows.json"
+        harness.run(harness.program("flotilla_bench"),
+                    *map(str, (*self.options, *options, "--json", report)), timeout=7200)
+        return json.loads(report.read_text())
+
+    def measure(self, op, outstanding=256, api="batch", rate=None, seconds=None):
+        return self.call("--no-load", "--ops", op, "--outstanding", outstanding, "--apis", api,
+                         "--seconds", seconds or self.run.seconds,
+                         "--warm-up", self.run.seconds / 3, *(("--rate", rate) if rate else ()))
+
+    def rate(self, *arguments, **options):
+        return self.measure(*arguments, **options)["ops_per_s"]
+
+
+class Bench(Servers):
+    def __init__(self, run, flags):
+        super().__init__(*map(str, flags), *run.kvd_flags)
+        self.run = run
+
+    def flotilla(self, count=3):
+        return Target(self.run, self.start_flotilla(count))
+
+    def etcd(self):
+        return Target(self.run, self.start_etcd())
+
+    def hash_keyspace(self, shards):
+        """Creates it, and returns the options that select it."""
+        name = f"of{shards}"
+        self.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", str(shards))
+        return "--keyspace", name
+
+    def settle(self):
+        """Waits until the splits, compactions and vacuums that a load has caused are over."""
+        def idle():
+            before = sum(node.cpu_seconds() for node in self.nodes)
+            time.sleep(self.run.seconds)
+            return sum(node.cpu_seconds() for node in self.nodes) - before < self.run.seconds / 8
+
+        harness.wait_for("the nodes to become idle", idle, 1800)
+
+    def resident_mib(self, field="VmRSS"):
+        """Of the largest node."""
+        return max(node.process_status(field) for node in self.nodes) / 1024
+
+
+class Run:
+    """The settings and the results of one run of the suite."""
+
+    def __init__(self, rounds, seconds, scale, kvd_flags):
+        self.rounds, self.seconds = range(rounds), seconds
+        self.scale, self.kvd_flags = scale, kvd_flags
+        self.table = Table()
+        self.pictures = {}
+
+    def scaled(self, keys):
+        return max(1000, round(keys * self.scale))
+
+    @contextlib.contextmanager
+    def servers(self, *flags):
+        with Bench(self, flags) as bench:
+            yield bench
