@@ -41,3 +41,7 @@ set_tests_properties(compare_bench_test PROPERTIES LABELS cluster TIMEOUT 120 RU
 add_test(NAME shards_bench_test
          COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/shards_test.py)
 set_tests_properties(shards_bench_test PROPERTIES LABELS unit TIMEOUT 60)
+
+add_test(NAME suite_bench_test
+         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/suite_test.py)
+set_tests_properties(suite_bench_test PROPERTIES LABELS unit TIMEOUT 60)

@@ -5,7 +5,7 @@ import statistics
 import cpu_quota
 import curve
 import references
-from servers import WORK, harness
+from servers import WORK
 
 KEYS = 100_000
 LARGE_KEYS = 5_000_000
@@ -85,18 +85,11 @@ def stream(run):
 
 
 def nodes(run):
-    """Three and nine nodes, each with 0.15 of a core and the leader of one shard."""
+    """Three and nine nodes, each with 0.15 of a core, and two shards for each node."""
     def rate(count):
-        with run.servers("--election-timeout", "1s", "--threads", "1") as bench:
+        with run.servers("--election-timeout", "1s", "--threads", 1, *FIXED_PLACEMENT) as bench:
             cluster = bench.flotilla(count)
-            keyspace = bench.hash_keyspace(count)
-
-            def balanced():
-                listed = bench.json("shard", "list", *keyspace)["shards"]
-                return len({shard["leader_id"] for shard in listed} - {0}) == count
-
-            target = cluster.having(run.scaled(KEYS), *keyspace)
-            harness.wait_for("a leader on each node", balanced, 120, 0.5)
+            target = cluster.having(run.scaled(KEYS), *bench.hash_keyspace(2 * count))
             for node in bench.nodes:
                 bench.addCleanup(cpu_quota.limit(node.process, 0.15))
             return target.rate("put", 256 * count)

@@ -1,5 +1,6 @@
 """The tools of the suite's parts: loads on fresh clusters, and a table of medians."""
 
+import collections
 import contextlib
 import json
 import statistics
@@ -77,9 +78,14 @@ class Bench(Servers):
         return Target(self.run, self.start_etcd())
 
     def hash_keyspace(self, shards):
-        """Creates it, and returns the options that select it."""
+        """Creates it with its leaders spread over the nodes. Returns the options that select it."""
         name = f"of{shards}"
         self.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", str(shards))
+        leads = collections.Counter()
+        for shard in self.json("shard", "list", "--keyspace", name)["shards"]:
+            leader = min(shard["voters"], key=leads.__getitem__)
+            leads[leader] += 1
+            self.kvctl("leader", "transfer", "--group", shard["group_id"], leader)
         return "--keyspace", name
 
     def settle(self):
