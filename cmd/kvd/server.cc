@@ -155,9 +155,9 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
                                                 UniqueFunction<void(Status)> on_fatal) {
   auto parts = std::make_unique<Parts>();
   parts->config = config;
-  parts->logger = MakeLogger("kvd", config.log_format, spdlog::level::from_str(config.log_level),
+  parts->logger = MakeLogger("kvd", config.log.format, spdlog::level::from_str(config.log.level),
                              parts->log_queue);
-  if (!config.log_file.empty()) RETURN_IF_ERROR(parts->log_queue->OpenFile(config.log_file));
+  if (!config.log.file.empty()) RETURN_IF_ERROR(parts->log_queue->OpenFile(config.log.file));
   CaptureProcessOutput(parts->log_queue);
   for (const std::string& warning : config.warnings) parts->logger->warn("{}", warning);
   parts->env = NewHostEnv(parts->logger);
@@ -176,6 +176,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   parts->health = parts->executor->NewStrand("health");
   raft::PeerLinkOptions links;
   links.queue_bytes_max = std::min(links.queue_bytes_max, options.admitted_bytes_max);
+  links.direct = config.direct_peers;
   // Who is far from the others has longer elections.
   links.connect_timeout = std::max(links.connect_timeout, config.election_timeout);
   parts->transport = std::make_unique<raft::GrpcTransport>(
@@ -285,13 +286,18 @@ Status Server::Parts::Listen(const std::string& version) {
     plaintext = Error(Reason::kUnreachable,
                       config.advertise + " needs TLS, and the connection is plaintext");
   }
+  std::function<bool(int)> accept_direct;
+  if (config.direct_peers) {
+    accept_direct = std::bind_front(&raft::GrpcTransport::AcceptDirect, transport.get());
+  }
   ports = std::make_unique<Ports>(
       Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
       Ports::World{.executor = executor.get(),
                    .clock = &clock,
                    .tls = tls.get(),
                    .logger = logger,
-                   .on_connection = std::bind_front(&Security::OnConnection, security.get())});
+                   .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+                   .accept_direct = std::move(accept_direct)});
   RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
@@ -377,13 +383,13 @@ void Server::ReopenLog() {
   if (const Status opened = parts_->security->OpenAuditLog(); !opened.ok()) {
     parts_->logger->error("{}; the audit log continues in the old file", MessageOf(opened));
   }
-  if (parts_->config.log_file.empty()) return;
-  const Status opened = parts_->log_queue->OpenFile(parts_->config.log_file);
+  if (parts_->config.log.file.empty()) return;
+  const Status opened = parts_->log_queue->OpenFile(parts_->config.log.file);
   if (!opened.ok()) {
     parts_->logger->error("{}; logging continues in the old file until the next SIGHUP",
                           MessageOf(opened));
   } else {
-    parts_->logger->info("reopened the log file {}", parts_->config.log_file);
+    parts_->logger->info("reopened the log file {}", parts_->config.log.file);
   }
 }
 

@@ -53,7 +53,8 @@ GrpcTransport::GrpcTransport(const PeerLinkOptions& options, Executor* executor,
       strand_(executor->NewStrand("transport")),
       service_(NewService(this)),
       process_(Random(seed).Next() | 1),
-      next_seed_(seed) {}
+      next_seed_(seed),
+      direct_threads_(executor) {}
 
 GrpcTransport::~GrpcTransport() {
   Stop();
@@ -105,15 +106,18 @@ PeerLink::World::OnTrouble GrpcTransport::Trouble(const std::string& address) {
 }
 
 std::shared_ptr<PeerLink> GrpcTransport::MakeLink(NodeId node, const std::string& address,
-                                                  Duration watch,
-                                                  PeerLink::World::OnTrouble on_trouble) {
+                                                  bool bulk) {
+  const Duration watch = bulk ? kBulkWatch : kWatch;
   internal::Hello hello;
   hello.set_cluster_id(cluster_.value());
   hello.set_from(self_.value());
   hello.set_to(node.value());
   hello.set_version(kPeerProtocolVersion);
   hello.set_process(process_);
+  hello.set_direct(options_.direct && !bulk);
   PeerLink::World world;
+  world.direct_threads = &direct_threads_;
+  world.encrypted = security_.credentials != nullptr;
   world.strand = strand_.get();
   world.seed = ++next_seed_;
   world.pulse = watch;
@@ -122,7 +126,7 @@ std::shared_ptr<PeerLink> GrpcTransport::MakeLink(NodeId node, const std::string
     std::shared_lock lock(handler_mutex_);
     if (handler_ != nullptr) handler_->OnReachable(peer);
   };
-  world.on_trouble = std::move(on_trouble);
+  if (!bulk) world.on_trouble = Trouble(address);
   if (RenewsChannels(address)) {
     world.new_channel = [this, address, watch] { return ChannelTo(address, watch); };
   }
@@ -187,8 +191,8 @@ void GrpcTransport::SetPeers(const std::vector<PeerAddress>& peers) {
     for (const auto& [node, address] : wanted) {
       Peer& peer = peers_[node];
       peer.address = address;
-      peer.link = MakeLink(node, address, kWatch, Trouble(address));
-      peer.bulk = MakeLink(node, address, kBulkWatch, nullptr);
+      peer.link = MakeLink(node, address, /*bulk=*/false);
+      peer.bulk = MakeLink(node, address, /*bulk=*/true);
       opening.push_back(peer.link);
       opening.push_back(peer.bulk);
     }
@@ -297,6 +301,7 @@ void GrpcTransport::Stop() {
     handler_ = nullptr;
     address_calls_ = nullptr;
   }
+  receivers_.Stop();
   // Streams end by themselves, each keeping its link alive; whoever destroys the transport waits
   // for the last of them.
   for (const std::shared_ptr<PeerLink>& link : closing) link->Close();

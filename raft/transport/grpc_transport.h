@@ -26,6 +26,8 @@
 #include "base/executor.h"
 #include "base/grpc_threads.h"
 #include "flotilla/internal/peer.grpc.pb.h"
+#include "raft/transport/direct/receivers.h"
+#include "raft/transport/direct/threads.h"
 #include "raft/transport/peer_link.h"
 #include "raft/transport/transport.h"
 
@@ -48,6 +50,8 @@ class GrpcTransport final : public Transport {
 
   // To be registered on the node's server; lives as long as the transport.
   grpc::Service* service();
+  // See DirectReceivers::Accept().
+  bool AcceptDirect(int descriptor) { return receivers_.Accept(descriptor); }
 
   void Start(ClusterId cluster, NodeId self, TransportHandler* handler) override;
   void SetPeers(const std::vector<PeerAddress>& peers) override;
@@ -75,9 +79,7 @@ class GrpcTransport final : public Transport {
   static const std::shared_ptr<PeerLink>& Route(const PeerMessage& message, Peer& peer);
 
   static std::unique_ptr<grpc::Service> NewService(GrpcTransport* transport);
-  // `watch`: how often it is seen to that the other end still answers.
-  std::shared_ptr<PeerLink> MakeLink(NodeId node, const std::string& address, Duration watch,
-                                     PeerLink::World::OnTrouble on_trouble);
+  std::shared_ptr<PeerLink> MakeLink(NodeId node, const std::string& address, bool bulk);
   // Logs why there is no stream to the address.
   PeerLink::World::OnTrouble Trouble(const std::string& address);
   // Returns whether TLS has caused the failure, which it then logs once a minute.
@@ -86,8 +88,8 @@ class GrpcTransport final : public Transport {
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address, Duration watch) const;
   // A stream to or from the node has ended, and what was under way on it.
   void Lost(NodeId node);
-  // Not OK when the batch is malformed: nothing of it was delivered.
-  Status Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from);
+  // Drops a malformed batch, and logs that unless `complained` is set already.
+  void Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from, bool& complained);
   grpc::Status Admit(const grpc::CallbackServerContext& context) const;
   // Whether a new channel may succeed where the old one fails: the host name may have a new
   // address, or this node a new certificate.
@@ -124,6 +126,9 @@ class GrpcTransport final : public Transport {
   // Links and calls that exist; the destructor waits for their ends.
   int open_ = 0;
   std::condition_variable all_ended_;
+
+  DirectReceivers receivers_{&direct_threads_, kPeerMessageBytesMax};
+  DirectThreads direct_threads_;  // last: they use the others
 };
 
 }  // namespace flotilla::raft

@@ -1,4 +1,5 @@
 // GrpcTransport's receiving side: the service that peers call.
+#include <grpc/grpc_security_constants.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <utility>
@@ -8,6 +9,13 @@
 
 namespace flotilla::raft {
 namespace {
+
+bool HasTls(const grpc::CallbackServerContext& context) {
+  const std::shared_ptr<const grpc::AuthContext> caller = context.auth_context();
+  if (caller == nullptr) return false;
+  const auto types = caller->FindPropertyValues(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+  return !types.empty() && types.front() != "insecure";
+}
 
 // Answers one CallAddress(). Dropped without an answer (the node stops), it says so.
 class AddressReply {
@@ -68,23 +76,31 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
       from_ = NodeId(batch_->hello().from());
       transport_->NoteProcess(batch_->hello());
       context_->AddInitialMetadata(kPeerAcceptedKey, std::to_string(transport_->process_));
+      if (batch_->hello().direct() && transport_->options_.direct) OfferDirect();
       StartSendInitialMetadata();
     }
-    const Status delivered = transport_->Deliver(std::move(batch_), from_);
-    if (!delivered.ok() && !std::exchange(complained_, true)) {
-      transport_->logger_->warn(
-          "node {}: {}; further such messages on this stream are dropped without logging",
-          from_.value(), MessageOf(delivered));
-    }
+    transport_->Deliver(std::move(batch_), from_, complained_);
     Next();
   }
   void OnDone() override {
+    transport_->receivers_.Revoke(ticket_id_);
     // Answers of the peer may have been on their way.
     if (from_) transport_->Lost(from_);
     delete this;
   }
 
  private:
+  void OfferDirect() {
+    const std::optional<DirectTicket> ticket = transport_->receivers_.Issue(
+        HasTls(*context_), [transport = transport_, from = from_, complained = false](
+                               std::shared_ptr<const internal::PeerBatch> batch) mutable {
+          transport->Deliver(std::move(batch), from, complained);
+        });
+    if (!ticket) return;
+    ticket_id_ = ticket->id;
+    context_->AddInitialMetadata(kPeerTicketKey, ticket->Encode());
+  }
+
   void Next() {
     batch_ = std::make_shared<internal::PeerBatch>();
     StartRead(batch_.get());
@@ -94,6 +110,7 @@ class GrpcTransport::ExchangeReader : public grpc::ServerReadReactor<internal::P
   grpc::CallbackServerContext* const context_;
   NodeId from_;
   bool complained_ = false;
+  std::string ticket_id_;
   std::shared_ptr<internal::PeerBatch> batch_;
 };
 
@@ -192,18 +209,21 @@ void GrpcTransport::Lost(NodeId node) {
   if (handler_ != nullptr) handler_->OnUnreachable(node);
 }
 
-Status GrpcTransport::Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from) {
+void GrpcTransport::Deliver(std::shared_ptr<const internal::PeerBatch> batch, NodeId from,
+                            bool& complained) {
   NodeId self;
   {
     std::lock_guard lock(mutex_);
     self = self_;
   }
   StatusOr<std::vector<PeerMessage>> messages = DecodeBatch(std::move(batch), from, self);
-  if (!messages.ok()) return messages.status();
-  if (messages->empty()) return absl::OkStatus();
+  if (!messages.ok() && !std::exchange(complained, true)) {
+    logger_->warn("node {}: {}; further such messages on this stream are dropped without logging",
+                  from.value(), MessageOf(messages.status()));
+  }
+  if (!messages.ok() || messages->empty()) return;
   std::shared_lock lock(handler_mutex_);
   if (handler_ != nullptr) handler_->OnMessages(*std::move(messages));
-  return absl::OkStatus();
 }
 
 }  // namespace flotilla::raft

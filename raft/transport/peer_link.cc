@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <iterator>
 #include <utility>
 
 #include "base/turn.h"
@@ -53,6 +52,12 @@ class PeerLink::Stream : public grpc::ClientWriteReactor<internal::PeerBatch> {
     if (accepted == metadata.end()) return link_->OnAnswered(false, process);
     std::from_chars(accepted->second.begin(), accepted->second.end(), process);
     link_->OnAnswered(true, process);
+    const auto offered = metadata.find(kPeerTicketKey);
+    if (offered == metadata.end()) return;
+    if (const auto ticket =
+            DirectTicket::Decode({offered->second.data(), offered->second.size()})) {
+      link_->StartDirect(context_.peer(), *ticket);
+    }
   }
   void OnWriteDone(bool ok) override { link_->OnWritten(ok); }
   void OnDone(const grpc::Status& status) override {
@@ -77,6 +82,10 @@ PeerLink::PeerLink(const PeerLinkOptions& options, const World& world, internal:
       peer_(hello_.to()),
       stub_(internal::Peer::NewStub(std::move(channel))),
       random_(world.seed),
+      queue_({.bytes_max = options.queue_bytes_max,
+              .messages_max = options.queue_messages_max,
+              .batch_bytes_max = options.batch_bytes_max,
+              .message_bytes_max = options.message_bytes_max}),
       pause_(options.reconnect_pause_min) {}
 
 void PeerLink::Connect() {
@@ -184,21 +193,16 @@ void PeerLink::Send(std::vector<PeerMessage> messages) {
     }
     return;
   }
-  for (PeerMessage& message : messages) {
-    const std::size_t bytes = WireBytes(message);
-    if (bytes > options_.message_bytes_max) {
-      ++dropped_;
-      continue;
+  if (direct_connected_) {
+    const std::shared_ptr<DirectSender> direct = direct_;
+    lock.unlock();
+    if (const std::size_t dropped = direct->Send(std::move(messages)); dropped > 0) {
+      lock.lock();
+      dropped_ += dropped;
     }
-    const bool fits = queue_.empty() || (queue_bytes_ + bytes <= options_.queue_bytes_max &&
-                                         queue_.size() < options_.queue_messages_max);
-    if (!fits) {
-      ++dropped_;
-      continue;
-    }
-    queue_bytes_ += bytes;
-    queue_.push_back(std::move(message));
+    return;
   }
+  dropped_ += queue_.Push(std::move(messages));
   if (writing_ || queue_.empty() || std::exchange(gathering_, true)) return;
   lock.unlock();
   GatheringTurn::AtEnd([self = shared_from_this()] { self->WriteGathered(); });
@@ -208,8 +212,9 @@ void PeerLink::WriteGathered() {
   std::unique_lock lock(mutex_);
   gathering_ = false;
   if (closed_ || !stream_ || writing_ || queue_.empty()) return;
-  std::size_t bytes = 0;
-  std::vector<PeerMessage> batch = TakeBatch(bytes);
+  const std::size_t queued_bytes = queue_.bytes();
+  std::vector<PeerMessage> batch = queue_.TakeBatch();
+  const std::size_t bytes = queued_bytes - queue_.bytes();
   const std::shared_ptr<Stream> stream = stream_;
   writing_ = true;
   lock.unlock();
@@ -220,23 +225,6 @@ void PeerLink::WriteGathered() {
   // Encoding megabytes would hold the sender up, who may be about to send heartbeats.
   auto write = std::make_unique<DeferredWrite>(stream, std::move(batch));
   world_.strand->Post([write = std::move(write)]() mutable { write = nullptr; });
-}
-
-std::vector<PeerMessage> PeerLink::TakeBatch(std::size_t& bytes) {
-  std::size_t taken = 0;
-  while (taken < queue_.size()) {
-    const std::size_t size = WireBytes(queue_[taken]);
-    if (taken > 0 && bytes + size > options_.batch_bytes_max) break;
-    bytes += size;
-    ++taken;
-  }
-  queue_bytes_ -= std::min(queue_bytes_, bytes);
-  if (taken == queue_.size()) return std::exchange(queue_, {});
-  const auto end = queue_.begin() + static_cast<std::ptrdiff_t>(taken);
-  std::vector<PeerMessage> batch(std::make_move_iterator(queue_.begin()),
-                                 std::make_move_iterator(end));
-  queue_.erase(queue_.begin(), end);
-  return batch;
 }
 
 void PeerLink::Write(Stream& stream, const std::vector<PeerMessage>& messages) {
@@ -274,6 +262,40 @@ void PeerLink::OnAnswered(bool accepted, std::uint64_t process) {
   world_.on_reachable(peer_);
 }
 
+void PeerLink::StartDirect(const std::string& address, const DirectTicket& ticket) {
+  if (!hello_.direct() || (world_.encrypted && ticket.key.empty())) return;
+  std::shared_ptr<DirectSender> sender;
+  {
+    const std::lock_guard lock(mutex_);
+    if (closed_) return;
+    direct_ = sender = std::make_shared<DirectSender>(queue_.limits(), address, ticket);
+  }
+  world_.direct_threads->Run("peer-send", [weak = weak_from_this(), sender] {
+    if (!sender->Connect()) return sender->Close();
+    if (const auto link = weak.lock()) link->OnDirectConnected(sender);
+    sender->Run();
+    if (const auto link = weak.lock()) link->OnDirectEnded(sender);
+  });
+}
+
+void PeerLink::OnDirectConnected(const std::shared_ptr<DirectSender>& sender) {
+  const std::lock_guard lock(mutex_);
+  if (direct_ == sender) direct_connected_ = true;
+}
+
+// Messages may have been lost, which the end of the stream reports.
+void PeerLink::OnDirectEnded(const std::shared_ptr<DirectSender>& sender) {
+  std::unique_lock lock(mutex_);
+  if (closed_ || direct_ != sender) return;
+  const std::shared_ptr<Stream> stream = stream_;
+  const bool idle = !std::exchange(writing_, true);
+  refused_ = true;
+  lock.unlock();
+  stream->Cancel();
+  // With a write in flight, its completion releases the hold.
+  if (idle) stream->Release();
+}
+
 void PeerLink::Pulse(const std::weak_ptr<Stream>& beating) {
   world_.strand->After(world_.pulse, [weak = weak_from_this(), beating] {
     const std::shared_ptr<PeerLink> link = weak.lock();
@@ -304,8 +326,7 @@ void PeerLink::OnWritten(bool ok) {
       over = true;
       cancel = !refused_;
     } else {
-      std::size_t bytes = 0;
-      next = TakeBatch(bytes);
+      next = queue_.TakeBatch();
       writing_ = !next.empty();
     }
   }
@@ -332,8 +353,9 @@ void PeerLink::OnEnded(const grpc::Status& status) {
     std::lock_guard lock(mutex_);
     stream_ = nullptr;
     writing_ = false;
-    queue_.clear();
-    queue_bytes_ = 0;
+    queue_.Clear();
+    if (direct_) std::exchange(direct_, nullptr)->Close();
+    direct_connected_ = false;
     reachable_ = false;
     if (world_.new_channel) ++failures_;
     // Every time: what was sent while this attempt was under way is lost, too.
@@ -359,6 +381,7 @@ void PeerLink::Close() {
   {
     std::lock_guard lock(mutex_);
     closed_ = true;
+    if (direct_) direct_->Close();
     stream = stream_;
     idle = !writing_;
     writing_ = true;

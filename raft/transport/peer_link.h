@@ -4,6 +4,7 @@
 // for nothing. The queue is bounded: what does not fit is dropped, as the network might have done.
 // A broken stream drops its queue, is reported, and is made again after a pause. The peer accepts a
 // stream by its initial metadata; until then the link is not reachable, however much was written.
+// If the peer offers a direct connection (direct/README.md), the messages move there.
 //
 // Internal to raft/transport. All methods: any thread.
 #pragma once
@@ -20,6 +21,9 @@
 #include "base/executor.h"
 #include "base/random.h"
 #include "flotilla/internal/peer.grpc.pb.h"
+#include "raft/transport/direct/sender.h"
+#include "raft/transport/direct/threads.h"
+#include "raft/transport/message_queue.h"
 #include "raft/transport/transport.h"
 
 namespace flotilla::raft {
@@ -28,6 +32,8 @@ namespace flotilla::raft {
 inline constexpr int kPeerMessageBytesMax = 96 << 20;
 // On the initial metadata of an accepted stream. The value is the peer's Hello.process in decimal.
 inline constexpr char kPeerAcceptedKey[] = "flotilla-peer-accepted";
+// Beside it, if the hello has asked for one. The value is a DirectTicket.
+inline constexpr char kPeerTicketKey[] = "flotilla-peer-ticket-bin";
 
 struct PeerLinkOptions {
   std::size_t queue_bytes_max = 128 << 20;
@@ -42,6 +48,9 @@ struct PeerLinkOptions {
   Duration reconnect_pause_min = std::chrono::milliseconds(50);
   // Sooner than a node that is back campaigns: its leader may have gone on without it.
   Duration reconnect_pause_max = std::chrono::milliseconds(100);
+  // Whether to make and offer direct connections. The owner of the port must then pass its new
+  // connections to GrpcTransport::AcceptDirect().
+  bool direct = false;
 };
 
 class PeerLink : public std::enable_shared_from_this<PeerLink> {
@@ -56,6 +65,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
     // Makes another channel to the peer, which resolves its name at once; on the present channel
     // gRPC waits up to two minutes for that. Empty for a numeric address.
     std::function<std::shared_ptr<grpc::Channel>()> new_channel;
+    // Needed if the hello asks for a direct connection. It outlives the link.
+    DirectThreads* direct_threads = nullptr;
+    // The stream has TLS, so a plaintext direct connection is not acceptable.
+    bool encrypted = false;
     std::uint64_t seed = 1;
     Duration pulse = std::chrono::seconds(1);
   };
@@ -91,6 +104,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Begins to write what has gathered, unless a write is under way already.
   void WriteGathered();
   void OnAnswered(bool accepted, std::uint64_t process);
+  void StartDirect(const std::string& address, const DirectTicket& ticket);
+  // Both do nothing unless `sender` belongs to the current stream.
+  void OnDirectConnected(const std::shared_ptr<DirectSender>& sender);
+  void OnDirectEnded(const std::shared_ptr<DirectSender>& sender);
   // Writes a batch of nothing now and then: gRPC says that a stream has ended, as one does whose
   // peer no longer answers keep-alives, only to who writes.
   void Pulse(const std::weak_ptr<Stream>& beating);
@@ -98,8 +115,6 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void OnEnded(const grpc::Status& status);
   // With the lock held: whether the code is news.
   bool News(grpc::StatusCode code);
-  // With the lock held: what goes into the next write, nothing when nothing waits.
-  std::vector<PeerMessage> TakeBatch(std::size_t& bytes);
   // Without the lock: encoding takes its time.
   static void Write(Stream& stream, const std::vector<PeerMessage>& messages);
 
@@ -112,8 +127,10 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   mutable std::mutex mutex_;
   Random random_;
   std::shared_ptr<Stream> stream_;
-  std::vector<PeerMessage> queue_;
-  std::size_t queue_bytes_ = 0;
+  MessageQueue queue_;
+  // It ends with the stream, and takes all messages once it is connected.
+  std::shared_ptr<DirectSender> direct_;
+  bool direct_connected_ = false;
   std::uint64_t dropped_ = 0;
   std::uint64_t large_sent_ = 0;
   std::uint64_t large_ = 0;  // the newest one's number, while it counts

@@ -7,6 +7,7 @@ find_path(FLOTILLA_XXHASH_INCLUDE_DIR xxhash.h REQUIRED)
 
 if(FLOTILLA_PROGRAMS)
   find_package(PkgConfig REQUIRED)
+  find_package(OpenSSL 3 REQUIRED COMPONENTS SSL)
   find_package(RocksDB CONFIG REQUIRED)
   find_package(spdlog CONFIG REQUIRED)
   find_package(CLI11 CONFIG REQUIRED)

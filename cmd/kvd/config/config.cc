@@ -282,7 +282,7 @@ class Loader {
     Require(
         access.staleness == Duration::zero() || access.staleness >= std::chrono::milliseconds(500),
         {"auth-staleness"}, "must be 0 or at least 500ms");
-    Require(access.audit_log.empty() || access.audit_log != config.log_file, {"audit-log"},
+    Require(access.audit_log.empty() || access.audit_log != config.log.file, {"audit-log"},
             "must differ from --log-file");
   }
 

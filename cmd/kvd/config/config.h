@@ -77,6 +77,12 @@ struct AccessConfig {
   std::uint32_t unauthenticated_connections = 0;
 };
 
+struct LoggingConfig {
+  std::string level;
+  LogFormat format = LogFormat::kText;
+  std::string file;
+};
+
 struct Config {
   // --dev was given: the node is a one-node cluster, and prints how to use it.
   bool dev = false;
@@ -94,10 +100,7 @@ struct Config {
   PlacementConfig placement;
   TlsConfig tls;
   AccessConfig access;
-
-  std::string log_level;
-  LogFormat log_format = LogFormat::kText;
-  std::string log_file;
+  LoggingConfig log;
 
   Duration request_timeout{};
   Duration election_timeout{};
@@ -106,6 +109,7 @@ struct Config {
   Duration shutdown_grace{};
   Duration slow_disk_after{};
   bool leases = false;
+  bool direct_peers = true;
 
   StorageConfig storage;
   VacuumConfig vacuum;

@@ -135,7 +135,7 @@ Status AssignLevel(Config& config, const std::string& text) {
   const std::string word = Keyword(text) == "warn" ? "warning" : Keyword(text);
   for (const char* level : {"trace", "debug", "info", "warning", "error", "critical", "off"}) {
     if (word == level) {
-      config.log_level = word;
+      config.log.level = word;
       return absl::OkStatus();
     }
   }
@@ -151,7 +151,7 @@ Status AssignFormat(Config& config, const std::string& text) {
   if (word != "text" && word != "json") {
     return Error(Reason::kBadRequest, fmt::format("`{}` is neither text nor json", text));
   }
-  config.log_format = word == "json" ? LogFormat::kJson : LogFormat::kText;
+  config.log.format = word == "json" ? LogFormat::kJson : LogFormat::kText;
   return absl::OkStatus();
 }
 
@@ -315,7 +315,7 @@ std::vector<ConfigOption> LoggingTopic() {
       {"log-format", "FORMAT", "text", "Format of log lines: text or json.", AssignFormat},
       {"log-file", "PATH", "",
        "Append the log to this file instead of standard error. SIGHUP reopens it.",
-       LogPath(&Config::log_file)},
+       LogPath(&Config::log, &LoggingConfig::file)},
   };
 }
 
@@ -332,6 +332,10 @@ std::vector<ConfigOption> TimingTopic() {
       {"quiesce-after", "DURATION", "3s",
        "Stop the heartbeats of a Raft group that has been idle for this long. 0 never stops them.",
        Time(&Config::quiesce_after)},
+      {"direct-peers", "BOOL", "true",
+       "Send messages to other nodes over a second connection to their gRPC port, with less "
+       "overhead than gRPC. Where that fails, as through an HTTP/2 proxy, gRPC is used.",
+       Switch(&Config::direct_peers)},
       {"leases", "BOOL", "false",
        "Serve linearizable reads under a leader lease, without a round trip to a quorum. Safe only "
        "if clock rates differ by less than 10%.",

@@ -12,8 +12,9 @@ constexpr int kTlsHandshakeTimeoutMs = 10'000;
 
 Ports::Ports(Options options, World world)
     : options_(std::move(options)), world_(std::move(world)) {
-  if (world_.tls != nullptr)
+  if (world_.tls != nullptr || world_.accept_direct) {
     sniffer_ = std::make_unique<ProtocolSniffer>(*world_.executor, world_.clock);
+  }
   if (RequiresTls()) refuser_ = std::make_unique<PlaintextRefuser>(options_.plaintext_refusal);
 }
 
@@ -39,6 +40,7 @@ void Ports::AcceptGrpc() {
 }
 
 void Ports::HandOverGrpc(int descriptor, bool tls) {
+  if (!tls && world_.accept_direct && world_.accept_direct(descriptor)) return;
   world_.on_connection(descriptor);
   const Status accepted = tls          ? encrypted_->Accept(descriptor)
                           : plaintext_ ? plaintext_->Accept(descriptor)

@@ -38,6 +38,9 @@ class Ports {
     std::shared_ptr<spdlog::logger> logger;
     // Sees each gRPC connection before the server takes over its descriptor. Any thread.
     std::function<void(int descriptor)> on_connection = [](int) {};
+    // If set, it sees each connection to the gRPC port that does not begin with TLS, and returns
+    // whether it has taken over the descriptor.
+    std::function<bool(int descriptor)> accept_direct = nullptr;
   };
   Ports(Options options, World world);
   // Stop the executor first.

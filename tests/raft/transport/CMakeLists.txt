@@ -3,6 +3,6 @@ flotilla_test(raft_transport_codec_test
   DEPS flotilla_raft_transport_codec
   LABELS unit)
 flotilla_test(raft_transport_test
-  SOURCES grpc_transport_test.cc strangers_test.cc stop_test.cc transport_node.cc
+  SOURCES direct_test.cc grpc_transport_test.cc strangers_test.cc stop_test.cc transport_node.cc
   DEPS flotilla_raft_transport
   LABELS unit)

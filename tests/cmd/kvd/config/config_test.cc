@@ -59,7 +59,7 @@ TEST_F(ConfigTest, DefaultsHoldWhenNothingIsSaid) {
   EXPECT_EQ(got.config.quiesce_after, std::chrono::seconds(3));
   EXPECT_EQ(got.config.storage.block_cache, 0u);
   EXPECT_EQ(got.config.requests_max, 100'000u);
-  EXPECT_EQ(got.config.log_format, LogFormat::kText);
+  EXPECT_EQ(got.config.log.format, LogFormat::kText);
 }
 
 TEST_F(ConfigTest, VariablesWinOverTheFileAndFlagsOverBoth) {
@@ -68,7 +68,7 @@ TEST_F(ConfigTest, VariablesWinOverTheFileAndFlagsOverBoth) {
                                                                 {"FLOTILLA_REPLACE_AFTER", "2m"}});
   ASSERT_THAT(got.mistakes, IsEmpty());
   EXPECT_EQ(got.config.data_dir, "file");
-  EXPECT_EQ(got.config.log_level, "warning");
+  EXPECT_EQ(got.config.log.level, "warning");
   EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(3));
 }
 
@@ -89,7 +89,7 @@ TEST_F(ConfigTest, EveryKindOfValueIsReadFromTheFile) {
   EXPECT_EQ(got.config.storage.wal_segment, 2u << 20);
   EXPECT_TRUE(got.config.leases);
   EXPECT_EQ(got.config.threads, 7u);
-  EXPECT_EQ(got.config.log_format, LogFormat::kJson);
+  EXPECT_EQ(got.config.log.format, LogFormat::kJson);
   EXPECT_THAT(got.config.join, ElementsAre("a:1", "b:2"));
   EXPECT_EQ(got.config.election_timeout, std::chrono::seconds(1));
   EXPECT_EQ(got.config.storage.block_cache, 4096u);
@@ -280,8 +280,8 @@ TEST_F(ConfigTest, ValuesMayBeSpelledAsPeopleSpellThem) {
   EXPECT_EQ(got.config.request_timeout, std::chrono::milliseconds(1500));
   EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(90));
   EXPECT_EQ(got.config.storage.block_cache, 64'000'000u);
-  EXPECT_EQ(got.config.log_level, "warning");
-  EXPECT_EQ(got.config.log_format, LogFormat::kJson);
+  EXPECT_EQ(got.config.log.level, "warning");
+  EXPECT_EQ(got.config.log.format, LogFormat::kJson);
   EXPECT_TRUE(got.config.leases);
   EXPECT_FALSE(got.config.placement.balance);
   EXPECT_EQ(got.config.labels, (Variables{{"zone", "a"}}));
@@ -369,7 +369,7 @@ TEST_F(ConfigTest, DevChangesOnlyDefaults) {
   WriteFile("log_level = \"debug\"\n");
   const ConfigResult got = LoadFile({"--listen=[::1]:1", "--dev"}, {{"FLOTILLA_DATA_DIR", "here"}});
   EXPECT_THAT(got.mistakes, IsEmpty());
-  EXPECT_EQ(got.config.log_level, "debug");
+  EXPECT_EQ(got.config.log.level, "debug");
   EXPECT_EQ(got.config.data_dir, "here");
   EXPECT_EQ(got.config.advertise, "[::1]:1");
 }
