@@ -42,9 +42,9 @@ void Ports::AcceptGrpc() {
 void Ports::HandOverGrpc(int descriptor, bool tls) {
   if (!tls && world_.accept_direct && world_.accept_direct(descriptor)) return;
   world_.on_connection(descriptor);
-  const Status accepted = tls          ? encrypted_->Accept(descriptor)
-                          : plaintext_ ? plaintext_->Accept(descriptor)
-                                       : refuser_->Accept(descriptor);
+  const Status accepted = tls && encrypted_ ? encrypted_->Accept(descriptor)
+                          : plaintext_      ? plaintext_->Accept(descriptor)
+                                            : refuser_->Accept(descriptor);
   if (!accepted.ok()) world_.logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
 }
 
