@@ -357,7 +357,8 @@ class Simulation {
       return;
     }
     verify_.End();
-    if (!Await("every group to be verified", [this] { return verify_.idle(); }, kOrderWithin))
+    const Duration caught_up_within = kOrderWithin + SnapshotTimeMax();
+    if (!Await("every group to be verified", [this] { return verify_.idle(); }, caught_up_within))
       return;
     if (!Await("replicas to agree", [this] { return ReplicasAgree(); }, kOrderWithin)) return;
     if (loose()) {
@@ -366,6 +367,14 @@ class Simulation {
     }
     CountVacuums();
     if (options_.faults) RunDrills();
+  }
+
+  // How long the climate's rate limit makes one snapshot for each of a minority of nodes take.
+  Duration SnapshotTimeMax() const {
+    std::uint64_t bytes = 0;
+    for (const int node : Running()) bytes = std::max(bytes, cluster_.disk(node).used_bytes());
+    return std::chrono::seconds(bytes * (Running().size() / 2) /
+                                climate_.snapshot_bytes_per_second_max);
   }
 
   std::vector<int> Running() const {
