@@ -269,7 +269,9 @@ void SimProcess::SetDrift(std::int64_t parts_per_million) {
 }
 
 Duration SimProcess::ToVirtual(Duration local) const {
-  return drift_ppm_ == 0 ? local : local * kMillion / (kMillion + drift_ppm_);
+  // In two parts, because the product would overflow for a delay of three hours.
+  const std::int64_t divisor = kMillion + drift_ppm_;
+  return local / divisor * kMillion + local % divisor * kMillion / divisor;
 }
 
 std::chrono::microseconds SimProcess::WallNow() const {
