@@ -150,6 +150,19 @@ TEST(GrpcTransport, AHandshakeMayTakeLongerThanTheConnectTimeout) {
   b.StopServer();
 }
 
+TEST(GrpcTransport, MessagesStayOnTheStreamIfThePortTakesNoDirectConnection) {
+  TransportNode a({.self = kA, .link = {.direct = true}});
+  TransportNode b({.self = kB, .link = {.direct = true}});
+  a.Dial(b);
+  a.WaitUntil([&] { return a.reachable == 2; });
+  for (std::uint64_t number = 1; number <= 500; ++number) {
+    a.Send(kB, number);
+    b.WaitForNumber(number);
+  }
+  // One for each of the two streams: neither was made again.
+  a.WaitUntil([&] { return a.reachable == 2; });
+}
+
 TEST(GrpcTransport, BothDirectionsAndLargeBodiesWork) {
   TransportNode a(kA);
   TransportNode b(kB);
