@@ -44,7 +44,7 @@ constexpr int kDescriptorsFew = 16'384;
 // Only server reflection is synchronous: each of its open streams holds one of these threads.
 constexpr int kGrpcSyncThreadsMax = 16;
 
-NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
+NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uint32_t threads) {
   NodeOptions options;
   options.data_directory = config.data_dir;
   options.advertise_address = config.advertise;
@@ -65,7 +65,6 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   options.quiesce_after = config.quiesce_after;
   options.slow_disk_after = config.slow_disk_after;
   options.block_cache_bytes = config.storage.block_cache;
-  options.write_buffer_bytes = config.storage.write_buffer;
   options.log.segment_bytes = config.storage.wal_segment;
   options.log.cache_bytes = config.storage.wal_cache;
   options.log.live_bytes_soft_max = config.storage.wal_max;
@@ -73,7 +72,8 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   options.store.direct_reads = config.storage.direct_reads;
   options.admitted_requests_max = config.requests_max;
   options.compact_after_bytes = config.storage.compact_after;
-  options.background_bytes_per_second_max = config.storage.compaction_rate;
+  options.background_bytes_per_second_max =
+      config.storage.compaction_rate.value_or(AutoCompactionRate(threads));
   options.snapshot_bytes_per_second_max = config.storage.snapshot_rate;
   options.disk_reserve_bytes = config.storage.disk_reserve;
   options.vacuum.automatic = config.vacuum.automatic;
@@ -84,6 +84,8 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host) {
   options.log.stamp_file = StampHostFile;
   options.capacity = CapacityOfHost(host.memory_bytes);
   FitToMemory(host.memory_bytes, options);
+  options.write_buffer_bytes = config.storage.write_buffer.value_or(
+      AutoWriteBuffer(threads, host.memory_bytes, options.block_cache_bytes));
   return options;
 }
 
@@ -169,7 +171,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   RaiseDescriptorLimit();
   const HostLimits host = DetectHostLimits();
   const std::uint32_t threads = config.threads != 0 ? config.threads : host.cpus;
-  const NodeOptions options = ToNodeOptions(config, host);
+  const NodeOptions options = ToNodeOptions(config, host, threads);
   LogLimits(*parts->logger, host, threads, options);
   ASSIGN_OR_RETURN(raft::PeerSecurity security, parts->LoadTls());
   parts->executor = std::make_unique<RealExecutor>(threads);

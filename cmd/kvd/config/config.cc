@@ -332,7 +332,8 @@ class Loader {
     Require(config.placement.replace_after >= std::chrono::seconds(10), {"replace-after"},
             "must be at least 10s, because a node is considered dead after this time");
     Require(config.placement.split_size >= (1 << 20), {"split-size"}, "must be at least 1MiB");
-    Require(config.storage.compaction_rate == 0 || config.storage.compaction_rate >= (1 << 20),
+    Require(config.storage.compaction_rate.value_or(0) == 0 ||
+                config.storage.compaction_rate >= (1 << 20),
             {"compaction-rate"}, "must be 0, or at least 1MiB");
     Require(config.storage.snapshot_rate >= (1 << 20), {"snapshot-rate"}, "must be at least 1MiB");
     Require(config.placement.split_load >= 100, {"split-load"}, "must be at least 100");

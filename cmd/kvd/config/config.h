@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,13 +26,13 @@ struct PlacementConfig {
 struct StorageConfig {
   std::uint64_t block_cache = 0;
   bool direct_reads = false;
-  std::uint64_t write_buffer = 0;
+  std::optional<std::uint64_t> write_buffer;  // empty: auto
   std::uint64_t memtable = 0;
   std::uint64_t wal_segment = 0;
   std::uint64_t wal_cache = 0;
   std::uint64_t wal_max = 0;
   std::uint64_t compact_after = 0;
-  std::uint64_t compaction_rate = 0;
+  std::optional<std::uint64_t> compaction_rate;  // empty: auto
   std::uint64_t snapshot_rate = 0;
   std::uint64_t disk_reserve = 0;
 };

@@ -47,6 +47,14 @@ Assign Size(Members... path) {
 }
 
 template <class... Members>
+Assign SizeOrAuto(Members... path) {
+  return [path...](Config& config, const std::string& text) -> Status {
+    FieldOf(config, path...) = std::nullopt;
+    return text == "auto" ? absl::OkStatus() : Size(path...)(config, text);
+  };
+}
+
+template <class... Members>
 Assign Time(Members... path) {
   return [path...](Config& config, const std::string& text) -> Status {
     ASSIGN_OR_RETURN(FieldOf(config, path...), ParseDuration(text));
@@ -359,10 +367,10 @@ std::vector<ConfigOption> StorageTopic() {
       {"direct-reads", "BOOL", "false",
        "Read tables without the kernel's page cache. Then give --block-cache most of the memory.",
        Switch(&Config::storage, &StorageConfig::direct_reads)},
-      {"write-buffer", "SIZE", "256MiB",
-       "Maximum total size of the memtables of all replicas. The default is capped at 1/8 of "
-       "memory.",
-       Size(&Config::storage, &StorageConfig::write_buffer)},
+      {"write-buffer", "SIZE", "auto",
+       "Maximum total size of the memtables of all replicas. auto is 64MiB for each thread and at "
+       "least 256MiB, as far as memory allows.",
+       SizeOrAuto(&Config::storage, &StorageConfig::write_buffer)},
       {"memtable", "SIZE", "32MiB",
        "Size of one memtable. The default is capped at 1/32 of memory.",
        Size(&Config::storage, &StorageConfig::memtable)},
@@ -379,10 +387,10 @@ std::vector<ConfigOption> StorageTopic() {
       {"compact-after", "SIZE", "128MiB",
        "Truncate a group's Raft log when it grows beyond this size.",
        Size(&Config::storage, &StorageConfig::compact_after)},
-      {"compaction-rate", "SIZE", "256MiB",
+      {"compaction-rate", "SIZE", "auto",
        "Maximum total rate of flushes and compactions, in bytes per second. At least 1MiB, or 0 "
-       "for no limit.",
-       Size(&Config::storage, &StorageConfig::compaction_rate)},
+       "for no limit. auto is 64MiB for each thread and at least 256MiB.",
+       SizeOrAuto(&Config::storage, &StorageConfig::compaction_rate)},
       {"snapshot-rate", "SIZE", "32MiB",
        "Maximum total rate of outgoing snapshots, in bytes per second. At least 1MiB.",
        Size(&Config::storage, &StorageConfig::snapshot_rate)},

@@ -16,8 +16,7 @@ namespace flotilla {
 namespace {
 
 constexpr std::uint64_t kMebibyte = 1 << 20;
-// The defaults of --write-buffer, --memtable and --wal-cache.
-constexpr std::uint64_t kDefaultWriteBufferBytes = 256 * kMebibyte;
+// The defaults of --memtable and --wal-cache.
 constexpr std::uint64_t kDefaultMemtableBytes = 32 * kMebibyte;
 constexpr std::uint64_t kDefaultWalCacheBytes = 64 * kMebibyte;
 constexpr std::uint64_t kBlockCacheBytesWanted = 256 * kMebibyte;
@@ -165,12 +164,23 @@ void FitToMemory(std::uint64_t memory_bytes, NodeOptions& options) {
   const auto fit = [](std::size_t& bytes, std::uint64_t default_bytes, std::uint64_t share) {
     if (bytes == default_bytes) bytes = std::clamp(share, kMebibyte, default_bytes);
   };
-  fit(options.write_buffer_bytes, kDefaultWriteBufferBytes, memory_bytes / 8);
   fit(options.store.memtable_bytes, kDefaultMemtableBytes, memory_bytes / 32);
   fit(options.log.cache_bytes, kDefaultWalCacheBytes, memory_bytes / 32);
   const std::uint64_t queue_bytes = std::max(memory_bytes / 8, kRequestQueueBytesMin);
   options.admitted_bytes_max = std::min(options.admitted_bytes_max, queue_bytes);
   options.log.pending_bytes_max = std::min(options.log.pending_bytes_max, queue_bytes);
+}
+
+std::uint64_t AutoWriteBuffer(std::uint32_t threads, std::uint64_t memory_bytes,
+                              std::uint64_t block_cache_bytes) {
+  // Each thread can keep one shard busy, which fills one memtable while another is flushed.
+  // Memtables are charged to the block cache, and leave half of it to reads.
+  const std::uint64_t busy = std::min(2 * kDefaultMemtableBytes * threads, block_cache_bytes / 2);
+  return std::clamp(memory_bytes / 8, kMebibyte, std::max(busy, 256 * kMebibyte));
+}
+
+std::uint64_t AutoCompactionRate(std::uint32_t threads) {
+  return 64 * kMebibyte * std::max(threads, 4U);
 }
 
 ReplicaCapacity CapacityOfHost(std::uint64_t memory_bytes) {

@@ -25,6 +25,11 @@ HostLimits ApplyCgroupLimits(HostLimits limits, const std::string& root = "");
 // and the request queues to fit into `memory_bytes`. Sizes that the user has changed are kept.
 void FitToMemory(std::uint64_t memory_bytes, NodeOptions& options);
 
+// The values of --write-buffer and --compaction-rate for `auto`.
+std::uint64_t AutoWriteBuffer(std::uint32_t threads, std::uint64_t memory_bytes,
+                              std::uint64_t block_cache_bytes);
+std::uint64_t AutoCompactionRate(std::uint32_t threads);
+
 // The replica limits of a node with this much memory and the process's limit of open files.
 ReplicaCapacity CapacityOfHost(std::uint64_t memory_bytes);
 

@@ -85,7 +85,6 @@ NodeOptions DefaultSizes() {
   const Config config = LoadConfig({"--bootstrap-expect", "1"}, {}, "").config;
   NodeOptions options;
   options.block_cache_bytes = config.storage.block_cache;
-  options.write_buffer_bytes = config.storage.write_buffer;
   options.store.memtable_bytes = config.storage.memtable;
   options.log.cache_bytes = config.storage.wal_cache;
   return options;
@@ -95,7 +94,6 @@ TEST(FitToMemory, ShrinksDefaultsOnASmallHostOnly) {
   NodeOptions small = DefaultSizes();
   FitToMemory(256 * kHostMiB, small);
   EXPECT_EQ(small.block_cache_bytes, 64 * kHostMiB);
-  EXPECT_EQ(small.write_buffer_bytes, 32 * kHostMiB);
   EXPECT_EQ(small.store.memtable_bytes, 8 * kHostMiB);
   EXPECT_EQ(small.log.cache_bytes, 8 * kHostMiB);
   EXPECT_EQ(small.admitted_bytes_max, 96 * kHostMiB);
@@ -103,16 +101,31 @@ TEST(FitToMemory, ShrinksDefaultsOnASmallHostOnly) {
   NodeOptions large = DefaultSizes();
   FitToMemory(16384 * kHostMiB, large);
   EXPECT_EQ(large.block_cache_bytes, 2048 * kHostMiB);
-  EXPECT_EQ(large.write_buffer_bytes, DefaultSizes().write_buffer_bytes);
   EXPECT_EQ(large.admitted_bytes_max, DefaultSizes().admitted_bytes_max);
 }
 
 TEST(FitToMemory, KeepsWhatTheUserChose) {
   NodeOptions options = DefaultSizes();
-  options.block_cache_bytes = options.write_buffer_bytes = 200 * kHostMiB;
+  options.block_cache_bytes = options.store.memtable_bytes = 200 * kHostMiB;
   FitToMemory(256 * kHostMiB, options);
   EXPECT_EQ(options.block_cache_bytes, 200 * kHostMiB);
-  EXPECT_EQ(options.write_buffer_bytes, 200 * kHostMiB);
+  EXPECT_EQ(options.store.memtable_bytes, 200 * kHostMiB);
+}
+
+TEST(AutoSizes, GrowWithTheThreadsAsFarAsMemoryAllows) {
+  EXPECT_EQ(AutoWriteBuffer(2, 256 * kHostMiB, 64 * kHostMiB), 32 * kHostMiB);
+  EXPECT_EQ(AutoWriteBuffer(2, 16384 * kHostMiB, 2048 * kHostMiB), 256 * kHostMiB);
+  EXPECT_EQ(AutoWriteBuffer(32, 65536 * kHostMiB, 8192 * kHostMiB), 2048 * kHostMiB);
+  EXPECT_EQ(AutoWriteBuffer(32, 8192 * kHostMiB, 1024 * kHostMiB), 512 * kHostMiB);
+  EXPECT_EQ(AutoCompactionRate(2), 256 * kHostMiB);
+  EXPECT_EQ(AutoCompactionRate(32), 2048 * kHostMiB);
+}
+
+TEST(AutoSizes, AreTheDefaultAndGiveWayToANumber) {
+  const StorageConfig storage =
+      LoadConfig({"--bootstrap-expect", "1", "--write-buffer", "256MiB"}, {}, "").config.storage;
+  EXPECT_EQ(storage.write_buffer, 256 * kHostMiB);
+  EXPECT_EQ(storage.compaction_rate, std::nullopt);
 }
 
 TEST(CapacityOfHost, MemoryLimitsReplicas) {
