@@ -286,3 +286,5 @@ FLOTILLA_PLANT(kStaleAccessServed, "stale-access-served",
                "a node that is cut off from the directory keeps honouring its old grants")
 FLOTILLA_PLANT(kStreamKeepsRights, "stream-keeps-rights",
                "an open stream keeps the rights that its user had when it began")
+FLOTILLA_PLANT(kHeadSupersedesBody, "head-supersedes-body",
+               "a compaction takes the value of a large version for an older version")

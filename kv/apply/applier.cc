@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <span>
 
 #include "base/check.h"
 #include "base/coding.h"
@@ -11,6 +12,7 @@
 #include "base/planted.h"
 #include "kv/apply/at_once.h"
 #include "kv/apply/evaluator.h"
+#include "kv/apply/point_reader.h"
 #include "kv/format/key_codec.h"
 #include "kv/mvcc/expiry_index.h"
 #include "kv/mvcc/visible_rows.h"
@@ -78,7 +80,7 @@ Status Applier::ReportAllRows() {
   const Database& database = engine_.strand_database();
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.versions());
+  const std::unique_ptr<VersionIterator> rows = database.IterateVersions(options);
   ASSIGN_OR_RETURN(std::vector<RowChange> all, followed_.ReadAll(*rows));
   listener_->OnAllRows(std::move(all), applied_.last_timestamp());
   return absl::OkStatus();
@@ -107,7 +109,9 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     std::size_t next = committed;
     Timestamp timestamp = applied_.last_timestamp();
     ShardRange range = engine_.strand_range();
-    Evaluator evaluator(database, {caches_.rows, caches_.ranges, changes_, intents_},
+    PointReader points(database, {caches_.rows, changes_}, engine_.resources().post_disk_read,
+                       std::span(entries).subspan(committed, end - committed));
+    Evaluator evaluator(database, points, {caches_.rows, caches_.ranges, changes_, intents_},
                         engine_.strand_range(), sessions_, locks_,
                         listener_ != nullptr ? &followed_ : nullptr);
     evaluator.Reserve(bytes);
@@ -229,22 +233,22 @@ StatusOr<std::uint64_t> Applier::StateHash() const {
   const std::uint64_t now_ms = MillisecondsOf(applied_.last_timestamp());
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.versions());
+  const std::unique_ptr<VersionIterator> rows = database.IterateVersions(options);
   VisibleRows newest(*rows);
   for (rows->Seek(range.start); rows->Valid(); newest.Next()) {
     const std::string_view key(rows->key().data(), rows->key().size());
-    const std::string_view value(rows->value().data(), rows->value().size());
     std::string_view encoded;
     Timestamp timestamp;
     VersionView version;
-    if (!SplitVersionKey(key, encoded, timestamp) || !DecodeVersion(value, version)) {
+    if (!SplitVersionKey(key, encoded, timestamp) || !rows->Decode(version)) {
       return Error(Reason::kDataDamaged, fmt::format("{}: a version is malformed", engine_.path()));
     }
     // An interrupted merge may have left rows beyond the range.
     if (!range.Contains(encoded)) break;
     if (!version.Exists(now_ms)) continue;
     ++rows_count;
-    crc = ExtendCrc32c(ExtendCrc32c(crc, key), value);
+    RETURN_IF_ERROR(rows->ReadValue(version));
+    crc = ExtendCrc32c(ExtendCrc32c(crc, key), rows->stored());
   }
   RETURN_IF_ERROR(FromRocks(rows->status(), engine_.path()));
   std::string rest;

@@ -58,9 +58,11 @@ bool ExpiryIsDue(const CommandBatchReader& batch, std::uint64_t next_expiry_ms) 
   return next_expiry_ms != 0 && next_expiry_ms <= MillisecondsOf(batch.first());
 }
 
-Evaluator::Evaluator(const Database& database, const Caches& caches, const ShardRange& range,
-                     Sessions& sessions, Locks& locks, FollowedRows* followed)
+Evaluator::Evaluator(const Database& database, PointReader& points, const Caches& caches,
+                     const ShardRange& range, Sessions& sessions, Locks& locks,
+                     FollowedRows* followed)
     : database_(database),
+      points_(points),
       cache_(caches.rows),
       ranges_(caches.ranges),
       changes_(caches.changes),
@@ -101,6 +103,12 @@ Status Evaluator::Finish() {
     const int order = VersionKeyOf(a).compare(VersionKeyOf(b));
     return order != 0 ? order < 0 : a.key_offset < b.key_offset;
   });
+  const auto put = [this](std::string_view row_key, std::string_view first,
+                          std::string_view second) {
+    const rocksdb::Slice key = ToSlice(row_key);
+    const std::array<rocksdb::Slice, 2> row{ToSlice(first), ToSlice(second)};
+    Check(batch_.Put(database_.versions(), {&key, 1}, {row.data(), 2}), "building a write batch");
+  };
   const bool ranges_want_it = ranges_.wants_writes();
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
     const Row& row = rows_to_write_[i];
@@ -112,11 +120,7 @@ Status Evaluator::Finish() {
     cache_.BeginWrite(encoded, row.timestamp, header, row.value);
     if (followed_ != nullptr) followed_->Note(encoded, header, row.value);
     if (ranges_want_it) range_writes_.push_back({encoded, row.timestamp, header, row.value});
-    const rocksdb::Slice key = ToSlice(version_key);
-    const std::array<rocksdb::Slice, 2> value{ToSlice(header), ToSlice(row.value)};
-    Check(batch_.Put(database_.versions(), rocksdb::SliceParts(&key, 1),
-                     rocksdb::SliceParts(value.data(), 2)),
-          "building a write batch");
+    ForEachRow(version_key, header, row.value, database_.IsLarge(row.value), put);
   }
   ranges_.BeginWrites(ranges_want_it ? &range_writes_ : nullptr);
   return failure_;
@@ -126,20 +130,13 @@ void Evaluator::Check(const rocksdb::Status& status, std::string_view what) {
   if (!status.ok() && failure_.ok()) failure_ = FromRocks(status, what);
 }
 
-rocksdb::Iterator& Evaluator::Rows() {
+VersionIterator& Evaluator::Rows() {
   if (!rows_) {
     rocksdb::ReadOptions options;
     options.total_order_seek = true;
-    rows_ = database_.Iterate(options, database_.versions());
+    rows_ = database_.IterateVersions(options);
   }
   return *rows_;
-}
-
-rocksdb::Iterator& Evaluator::Points() {
-  if (!points_) {
-    points_ = database_.Iterate(PointReads(), database_.versions());
-  }
-  return *points_;
 }
 
 StatusOr<bool> Evaluator::MustStartAfresh(std::string_view payload, std::uint64_t next_expiry_ms) {
@@ -387,7 +384,7 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
     const bool counts = changed > limit && place_of(one->first) == UserRange::Place::kInside;
     if (counts) return std::pair(one->first, changed);
   }
-  rocksdb::Iterator& rows = Rows();
+  VersionIterator& rows = Rows();
   VisibleRows newest_rows(rows);
   newest_rows.Seek(ToSlice(start));
   while (rows.Valid() && rows.key().compare(ToSlice(end)) < 0) {
@@ -470,29 +467,32 @@ Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
   });
   if (cached) return newest;
   const RowCache::Token token = cache_.Begin(encoded);
-  rocksdb::Iterator& rows = Points();
-  if (SeekVersion(rows, encoded)) {
-    ReadAt(rows, newest, want_value);
-    cache_.Keep(encoded, token, newest.timestamp, {rows.value().data(), rows.value().size()});
+  if (VersionIterator* const rows = points_.SeekNewest(encoded, want_value)) {
+    ReadAt(*rows, newest, want_value);
+    if (!rows->stored().empty()) cache_.Keep(encoded, token, newest.timestamp, rows->stored());
   }
-  Check(rows.status(), "reading the state machine");
+  Check(points_.status(), "reading the state machine");
   return newest;
 }
 
-void Evaluator::ReadAt(rocksdb::Iterator& rows, Newest& newest, bool want_value) {
+void Evaluator::ReadAt(VersionIterator& rows, Newest& newest, bool want_value) {
   std::string_view encoded;
   Timestamp timestamp;
   if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp)) {
     Check(rocksdb::Status::Corruption("a version key is malformed"), "reading the state machine");
     return;
   }
-  Take(timestamp, {rows.value().data(), rows.value().size()}, newest, want_value);
+  if (VersionView version; want_value && rows.Decode(version)) {
+    failure_.Update(rows.ReadValue(version));
+  }
+  Take(timestamp, rows.stored().empty() ? rows.value().ToStringView() : rows.stored(), newest,
+       want_value);
 }
 
 void Evaluator::Take(Timestamp timestamp, std::string_view stored, Newest& newest,
                      bool want_value) {
   VersionView version;
-  if (!DecodeVersion(stored, version)) {
+  if (!DecodeVersionOrHead(stored, version)) {
     Check(rocksdb::Status::Corruption("a version is malformed"), "reading the state machine");
     return;
   }
@@ -513,7 +513,7 @@ void Evaluator::AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t 
     const bool inside = range.PlaceOf(one->first) == UserRange::Place::kInside;
     if (inside && ReadWritten(one->second, false).Exists(now_ms)) doomed.push_back(one->first);
   }
-  rocksdb::Iterator& rows = Rows();
+  VersionIterator& rows = Rows();
   VisibleRows newest_rows(rows);
   rows.Seek(range.first());
   while (rows.Valid() && rows.key().compare(range.past_last()) < 0 && doomed.size() <= doomed_max) {

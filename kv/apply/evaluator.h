@@ -19,6 +19,7 @@
 
 #include "base/timestamp.h"
 #include "kv/apply/followed_rows.h"
+#include "kv/apply/point_reader.h"
 #include "kv/apply/sessions.h"
 #include "kv/cache/change_table.h"
 #include "kv/cache/range_cache.h"
@@ -47,8 +48,8 @@ class Evaluator {
   };
   // A command some of whose keys are not in `range` is refused as a whole, and leaves no trace.
   // `followed`: null when nobody listens.
-  Evaluator(const Database& database, const Caches& caches, const ShardRange& range,
-            Sessions& sessions, Locks& locks, FollowedRows* followed);
+  Evaluator(const Database& database, PointReader& points, const Caches& caches,
+            const ShardRange& range, Sessions& sessions, Locks& locks, FollowedRows* followed);
   ~Evaluator();
 
   // Reserves memory for an entry's payload; a hint.
@@ -178,11 +179,10 @@ class Evaluator {
   void AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t now_ms,
                  std::vector<std::string>& doomed, std::size_t doomed_max);
   Newest Read(std::string_view encoded, bool want_value);
-  void ReadAt(rocksdb::Iterator& rows, Newest& newest, bool want_value);
+  void ReadAt(VersionIterator& rows, Newest& newest, bool want_value);
   void Take(Timestamp timestamp, std::string_view stored, Newest& newest, bool want_value);
-  // Over all rows, and over the versions of one key at a time, which looks into fewer files.
-  rocksdb::Iterator& Rows();
-  rocksdb::Iterator& Points();
+  // For ranges of keys.
+  VersionIterator& Rows();
   void AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
               std::string_view value);
   void Check(const rocksdb::Status& status, std::string_view what);
@@ -193,6 +193,7 @@ class Evaluator {
               std::string_view value);
 
   const Database& database_;
+  PointReader& points_;
   RowCache& cache_;
   RangeCache& ranges_;
   ChangeTable& changes_;
@@ -207,8 +208,7 @@ class Evaluator {
   std::string keys_;
   std::string headers_;
   std::size_t gathered_bytes_ = 0;  // of rows_to_write_, with keys and values
-  std::unique_ptr<rocksdb::Iterator> rows_;
-  std::unique_ptr<rocksdb::Iterator> points_;
+  std::unique_ptr<VersionIterator> rows_;
   RowsByKey written_;
   std::size_t rows_in_written_ = 0;  // the first so many of rows_to_write_
   bool expiry_due_ = false;

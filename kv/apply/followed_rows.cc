@@ -1,7 +1,5 @@
 #include "kv/apply/followed_rows.h"
 
-#include <rocksdb/iterator.h>
-
 #include <optional>
 #include <utility>
 
@@ -33,7 +31,7 @@ std::vector<RowChange> FollowedRows::Take() {
   return std::exchange(changes_, {});
 }
 
-StatusOr<std::vector<RowChange>> FollowedRows::ReadAll(rocksdb::Iterator& rows) const {
+StatusOr<std::vector<RowChange>> FollowedRows::ReadAll(VersionIterator& rows) const {
   std::vector<RowChange> all;
   VisibleRows newest(rows);
   for (rows.Seek(start_); rows.Valid() && rows.key().compare(end_) < 0; newest.Next()) {
@@ -43,11 +41,11 @@ StatusOr<std::vector<RowChange>> FollowedRows::ReadAll(rocksdb::Iterator& rows) 
     KeyspaceId keyspace;
     RowChange change;
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp) ||
-        !DecodeVersion({rows.value().data(), rows.value().size()}, version) ||
-        !DecodeKey(encoded, keyspace, change.key)) {
+        !rows.Decode(version) || !DecodeKey(encoded, keyspace, change.key)) {
       return Error(Reason::kDataDamaged, "a stored version is malformed");
     }
     if (version.tombstone) continue;
+    RETURN_IF_ERROR(rows.ReadValue(version));
     change.value = std::string(version.value);
     all.push_back(std::move(change));
   }

@@ -8,11 +8,9 @@
 #include "base/status.h"
 #include "kv/types/request.h"
 
-namespace rocksdb {
-class Iterator;
-}
-
 namespace flotilla::kv {
+
+class VersionIterator;
 
 class FollowedRows {
  public:
@@ -24,7 +22,7 @@ class FollowedRows {
   std::vector<RowChange> Take();
 
   // All that the keyspace has.
-  StatusOr<std::vector<RowChange>> ReadAll(rocksdb::Iterator& rows) const;
+  StatusOr<std::vector<RowChange>> ReadAll(VersionIterator& rows) const;
 
  private:
   const std::string start_;

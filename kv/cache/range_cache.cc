@@ -176,7 +176,7 @@ void RangeCache::Fill::BoundBy(const std::vector<Write>& writes) {
 
 void RangeCache::Fill::Add(std::string_view key, Timestamp timestamp, std::string_view stored) {
   if (cache_.cache_ == nullptr) return;
-  if (stored.size() > kCachedRowBytesMax) {
+  if (stored.empty() || stored.size() > kCachedRowBytesMax) {
     const std::lock_guard lock(cache_.mutex_);
     Bound(key);
     return;

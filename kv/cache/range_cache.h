@@ -81,6 +81,7 @@ class RangeCache {
     Fill& operator=(const Fill&) = delete;
 
     // The newest versions of the keys, in the order of the scan; of those that were deleted, none.
+    // `stored` is empty for a large version that was not read.
     void Add(std::string_view key, Timestamp timestamp, std::string_view stored);
     // There are no other rows from the start of the scan up to this key, without it; backwards,
     // from its end down to this key, with it. Once.

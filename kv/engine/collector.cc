@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/large_version.h"
 #include "kv/format/version_codec.h"
 
 namespace flotilla::kv {
@@ -41,8 +43,14 @@ class Collector final : public rocksdb::CompactionFilter {
   Decision Judge(const rocksdb::Slice& key, const rocksdb::Slice* value) const {
     std::string_view encoded;
     Timestamp timestamp;
-    if (!SplitVersionKey({key.data(), key.size()}, encoded, timestamp)) return Decision::kKeep;
+    const std::string_view version_key = VersionKeyOfRow(key.ToStringView());
+    if (!SplitVersionKey(version_key, encoded, timestamp)) return Decision::kKeep;
     const bool older = encoded == key_;
+    // The rows of a large version share one decision. A body or tail whose head is in another table
+    // counts as the version itself.
+    if (older && timestamp.value() == newer_ && !Planted(Plant::kHeadSupersedesBody)) {
+      return dropped_ ? Decision::kRemove : Decision::kKeep;
+    }
     const bool superseded = older && newer_ <= safe_point_;
     key_ = encoded;
     newer_ = timestamp.value();
@@ -51,8 +59,9 @@ class Collector final : public rocksdb::CompactionFilter {
       VersionView version;
       drop = DecodeVersion({value->data(), value->size()}, version) && version.tombstone;
     }
+    dropped_ = drop;
     if (!drop) return Decision::kKeep;
-    state_->collected.fetch_add(1, std::memory_order_relaxed);
+    if (version_key.size() == key.size()) state_->collected.fetch_add(1, std::memory_order_relaxed);
     return Decision::kRemove;
   }
 
@@ -62,6 +71,7 @@ class Collector final : public rocksdb::CompactionFilter {
   // A filter sees one compaction's keys in order, on one thread.
   mutable std::string key_;
   mutable std::uint64_t newer_ = 0;
+  mutable bool dropped_ = false;
 };
 
 }  // namespace

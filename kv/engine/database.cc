@@ -58,14 +58,16 @@ std::optional<VersionFiles> Describe(const rocksdb::ColumnFamilyMetaData& family
       VersionTable& table = files.tables.emplace_back();
       table.number = file.file_number;
       table.level = level.level;
-      const std::size_t suffix = std::min(file.smallestkey.size(), kTimestampBytes);
-      table.first = file.smallestkey.substr(0, file.smallestkey.size() - suffix);
+      const std::string_view first = VersionKeyOfRow(file.smallestkey);
+      table.first = first.substr(0, first.size() - std::min(first.size(), kTimestampBytes));
       table.last = file.largestkey;
       table.bytes = file.size;
       table.busy = file.being_compacted;
       table.counts = CountsOf(*found);
       table.profile = ProfileOf(*found);
       table.raw_bytes = found->raw_key_size + found->raw_value_size;
+      table.part_rows = found->num_entries -
+                        std::min(found->num_entries, found->num_deletions + table.counts.versions);
       table.range_deletions = found->num_range_deletions > 0;
       table.blobs_unknown = !table.profile.recorded && file.oldest_blob_file_number != 0;
     }
@@ -156,6 +158,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   }
   db_options.env = database->env_.get();
   database->table_bytes_max_ = TableBytesMax(options);
+  database->large_value_bytes_ = options.large_value_bytes;
+  database->separate_values_ = resources.separate_values;
   const std::vector<rocksdb::ColumnFamilyDescriptor> families{
       // Unused; but RocksDB resumes after a full disk only once the largest memtable would fit.
       {rocksdb::kDefaultColumnFamilyName, SmallFamily(options, resources)},

@@ -19,6 +19,7 @@
 #include "kv/engine/engine_monitor.h"
 #include "kv/engine/space.h"
 #include "kv/engine/vacuum_plan.h"
+#include "kv/engine/version_iterator.h"
 #include "kv/types/store_options.h"
 
 namespace flotilla::kv {
@@ -62,6 +63,13 @@ class Database {
   // have dropped them: see RemoveOutside().
   std::unique_ptr<rocksdb::Iterator> Iterate(rocksdb::ReadOptions options,
                                              rocksdb::ColumnFamilyHandle* family) const;
+  std::unique_ptr<VersionIterator> IterateVersions(const rocksdb::ReadOptions& options) const {
+    return std::make_unique<VersionIterator>(Iterate(options, versions_));
+  }
+  // Whether a new version with this value is written as a large one (kv/format/large_version.h).
+  bool IsLarge(std::string_view value) const {
+    return value.size() >= large_value_bytes_ && separate_values_->load();
+  }
   rocksdb::ColumnFamilyHandle* versions() const { return versions_; }
   rocksdb::ColumnFamilyHandle* locks() const { return locks_; }
   rocksdb::ColumnFamilyHandle* meta() const { return meta_; }
@@ -125,6 +133,8 @@ class Database {
 
   std::unique_ptr<rocksdb::Env> env_;
   std::uint64_t table_bytes_max_ = 0;
+  std::size_t large_value_bytes_ = 0;
+  std::shared_ptr<const std::atomic<bool>> separate_values_;
   std::shared_ptr<EngineMonitor> monitor_;
   std::shared_ptr<EngineLog> log_;
   GroupId group_;

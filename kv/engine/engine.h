@@ -41,6 +41,7 @@ class Engine {
   // ---- any thread ------------------------------------------------------------------------------
 
   rocksdb::Env& env() const { return *resources_.env; }
+  const StoreResources& resources() const { return resources_; }
   const StoreDirectory& directory() const { return directory_; }
   // The database's directory, which error messages name.
   const std::string& path() const { return directory_.db(); }

@@ -1,6 +1,7 @@
 #include "kv/engine/family_options.h"
 
 #include <rocksdb/filter_policy.h>
+#include <rocksdb/flush_block_policy.h>
 #include <rocksdb/slice_transform.h>
 #include <rocksdb/table.h>
 
@@ -13,6 +14,7 @@
 #include "kv/engine/table_profile.h"
 #include "kv/engine/version_counts.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/large_version.h"
 
 namespace flotilla::kv {
 namespace {
@@ -22,11 +24,37 @@ class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
  public:
   const char* Name() const override { return "flotilla.KeyWithoutTimestamp"; }
   rocksdb::Slice Transform(const rocksdb::Slice& key) const override {
-    return {key.data(), key.size() - kTimestampBytes};
+    return {key.data(), VersionKeyOfRow(key.ToStringView()).size() - kTimestampBytes};
   }
   bool InDomain(const rocksdb::Slice& key) const override {
     return key.size() > kTimestampBytes + kKeyspaceBytes;
   }
+};
+
+// The tables of a restore or a merge have no blob files. This keeps each of their large values out
+// of the block that holds its head.
+class LargeRowsBeginBlocks final : public rocksdb::FlushBlockPolicyFactory {
+ public:
+  const char* Name() const override { return "flotilla.LargeRowsBeginBlocks"; }
+  rocksdb::FlushBlockPolicy* NewFlushBlockPolicy(
+      const rocksdb::BlockBasedTableOptions& table,
+      const rocksdb::BlockBuilder& block) const override {
+    return new Policy(rocksdb::FlushBlockBySizePolicyFactory().NewFlushBlockPolicy(table, block));
+  }
+
+ private:
+  class Policy final : public rocksdb::FlushBlockPolicy {
+   public:
+    explicit Policy(rocksdb::FlushBlockPolicy* by_size) : by_size_(by_size) {}
+    bool Update(const rocksdb::Slice& key, const rocksdb::Slice& value) override {
+      const bool first = std::exchange(first_, false);
+      return by_size_->Update(key, value) || (!first && value.size() >= kBlobBytesMin);
+    }
+
+   private:
+    const std::unique_ptr<rocksdb::FlushBlockPolicy> by_size_;
+    bool first_ = true;
+  };
 };
 
 // Index and filter blocks are cached like data, so that memory does not grow with the tables. They
@@ -84,6 +112,7 @@ rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
   table.partition_filters = true;
   table.whole_key_filtering = false;
   table.block_size = 4 << 10;
+  table.flush_block_policy_factory = std::make_shared<LargeRowsBeginBlocks>();
   rocksdb::ColumnFamilyOptions family = CommonOptions(options, table);
   family.prefix_extractor = std::make_shared<KeyWithoutTimestamp>();
   family.level_compaction_dynamic_level_bytes = true;

@@ -104,7 +104,7 @@ StatusOr<std::string> FindMiddleKey(const Database& database, const ShardRange& 
   options.fill_cache = false;
   const rocksdb::Slice end(range.end);
   if (!range.end.empty()) options.iterate_upper_bound = &end;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.versions());
+  const std::unique_ptr<rocksdb::Iterator> rows = database.IterateVersions(options);
   std::vector<std::string> keys;
   std::size_t read = 0;
   for (rows->Seek(range.start); rows->Valid() && read < kRowsRead; rows->Next(), ++read) {

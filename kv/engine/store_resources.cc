@@ -36,6 +36,7 @@ StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& opti
   resources.write_buffer = std::make_shared<rocksdb::WriteBufferManager>(options.write_buffer_bytes,
                                                                          resources.block_cache);
   resources.unflushed_bytes = std::make_shared<UnflushedBytes::Total>(0);
+  resources.separate_values = std::make_shared<std::atomic<bool>>(false);
   resources.readers = std::make_shared<ReaderHorizon>();
   resources.log = std::make_shared<EngineLog>(options.logger, env->GetSystemClock());
   if (options.background_bytes_per_second_max > 0) {

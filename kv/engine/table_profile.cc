@@ -7,6 +7,7 @@
 #include "base/coding.h"
 #include "kv/engine/version_counts.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/large_version.h"
 
 namespace flotilla::kv {
 namespace {
@@ -34,7 +35,7 @@ class TableProfiler final : public rocksdb::TablePropertiesCollector {
     std::string_view encoded;
     Timestamp timestamp;
     if (type == rocksdb::kEntryRangeDeletion ||
-        !SplitVersionKey({key.data(), key.size()}, encoded, timestamp)) {
+        !SplitVersionKey(VersionKeyOfRow(key.ToStringView()), encoded, timestamp)) {
       return rocksdb::Status::OK();
     }
     oldest_ = std::min(oldest_, timestamp.value());
@@ -42,7 +43,7 @@ class TableProfiler final : public rocksdb::TablePropertiesCollector {
     const bool full = filled_bytes_ >= bucket_bytes_;
     if (buckets_.empty() || (full && encoded != last_key_)) BeginBucket(encoded);
     const std::uint64_t bytes = key.size() + ValueBytes(value, type);
-    ++buckets_.back().rows;
+    if (!IsPartKey(key.ToStringView())) ++buckets_.back().rows;
     if (type == rocksdb::kEntryBlobIndex) {
       ++blobs_;
       buckets_.back().blob_bytes += kBlobRecordHeaderBytes + bytes;

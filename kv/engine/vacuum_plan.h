@@ -27,6 +27,7 @@ struct VersionTable {
   VersionCounts counts;
   TableProfile profile;
   std::uint64_t raw_bytes = 0;  // of keys and values before compression, without blobs
+  std::uint64_t part_rows = 0;  // bodies and tails of large versions
   bool range_deletions = false;
   // The table refers to blobs and has no profile. Rewriting it records one.
   bool blobs_unknown = false;

@@ -4,6 +4,7 @@
 
 #include "base/coding.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/large_version.h"
 #include "kv/format/version_codec.h"
 
 namespace flotilla::kv {
@@ -22,11 +23,16 @@ class VersionCounter final : public rocksdb::TablePropertiesCollector {
     std::string_view encoded;
     Timestamp timestamp;
     if ((type != rocksdb::kEntryPut && type != rocksdb::kEntryBlobIndex) ||
-        !SplitVersionKey({key.data(), key.size()}, encoded, timestamp)) {
+        !SplitVersionKey(VersionKeyOfRow(key.ToStringView()), encoded, timestamp)) {
+      return rocksdb::Status::OK();
+    }
+    if (encoded == key_ && timestamp == newer_) {  // a further row of a large version
+      if (dead_) counts_.dead_bytes += key.size() + ValueBytes(value, type);
       return rocksdb::Status::OK();
     }
     ++counts_.versions;
-    if (encoded == key_) {
+    dead_ = encoded == key_;
+    if (dead_) {
       counts_.dead.Add(newer_);
       counts_.dead_bytes += key.size() + ValueBytes(value, type);
     } else {
@@ -51,6 +57,7 @@ class VersionCounter final : public rocksdb::TablePropertiesCollector {
   VersionCounts counts_;
   std::string key_;
   Timestamp newer_;
+  bool dead_ = false;
 };
 
 void Append(std::string& out, const Spread& spread) {

@@ -21,6 +21,8 @@ struct VersionView {
   std::uint64_t expires_at_ms = 0;  // 0: never
   std::uint64_t transaction = 0;    // 0: none
   std::string_view value;
+  // The size of the value, even if it was not read (kv/format/large_version.h).
+  std::size_t value_bytes = 0;
 
   // Visible at this replicated time.
   bool Exists(std::uint64_t now_ms) const {
@@ -58,6 +60,7 @@ inline bool DecodeVersion(std::string_view bytes, VersionView& version) {
   version.transaction = 0;
   if ((head & kVersionHasTransaction) != 0 && !reader.Fixed64(version.transaction)) return false;
   version.value = reader.rest();
+  version.value_bytes = version.value.size();
   return true;
 }
 

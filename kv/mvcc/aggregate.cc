@@ -34,10 +34,11 @@ bool Passes(const AggregateRequest& request, std::string_view value) {
   return false;
 }
 
-Status Count(const AggregateRequest& request, std::size_t key_bytes, std::string_view value,
+Status Count(const AggregateRequest& request, std::size_t key_bytes, const VersionView& version,
              AggregatePage& page) {
+  const std::string_view value = version.value;
   ++page.keys;
-  page.bytes += key_bytes + value.size();
+  page.bytes += key_bytes + version.value_bytes;
   if (!request.sum) return absl::OkStatus();
   std::int64_t number = 0;
   const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), number);
@@ -64,10 +65,11 @@ class Allowance {
 
 }  // namespace
 
-Status CountRows(rocksdb::Iterator& rows, const UserRange& range, const AggregateRequest& request,
+Status CountRows(VersionIterator& rows, const UserRange& range, const AggregateRequest& request,
                  std::uint64_t now_ms, AggregatePage& page) {
   VisibleRows visible(rows, request.as_of);
   visible.Settle();
+  const bool needs_values = request.sum || request.filter != ValueFilter::kAll;
   Allowance allowance;
   KeyspaceId keyspace;
   std::string key;
@@ -82,17 +84,18 @@ Status CountRows(rocksdb::Iterator& rows, const UserRange& range, const Aggregat
       page.resume = encoded;
       return absl::OkStatus();
     }
-    allowance.Use(encoded.size() + rows.value().size());
+    VersionView version;
+    if (!rows.Decode(version)) return Malformed();
+    allowance.Use(encoded.size() + (needs_values ? version.value_bytes : rows.value().size()));
     if (const auto place = range.PlaceOf(encoded); place != UserRange::Place::kInside) {
       range.SkipForward(rows, encoded, place);
       visible.Settle();
       continue;
     }
-    VersionView version;
-    if (!DecodeVersion({rows.value().data(), rows.value().size()}, version)) return Malformed();
+    if (needs_values && version.Exists(now_ms)) RETURN_IF_ERROR(rows.ReadValue(version));
     if (version.Exists(now_ms) && Passes(request, version.value)) {
       if (!DecodeKey(encoded, keyspace, key)) return Malformed();
-      RETURN_IF_ERROR(Count(request, key.size(), version.value, page));
+      RETURN_IF_ERROR(Count(request, key.size(), version, page));
     }
     visible.Next();
   }

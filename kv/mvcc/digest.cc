@@ -23,16 +23,16 @@ bool IsFull(const DigestPage& page, const DigestRequest& request) {
   return page.bytes_read >= std::max<std::uint64_t>(request.bytes_max, 1);
 }
 
-void AddToDigest(const rocksdb::Iterator& rows, const DigestRequest& request, DigestPage& page) {
-  const std::string_view key = rows.key().ToStringView();
-  const std::uint64_t digest = StableHash(rows.value().ToStringView(), StableHash(key));
+void AddToDigest(std::string_view key, std::string_view row, const DigestRequest& request,
+                 DigestPage& page) {
+  const std::uint64_t digest = StableHash(row, StableHash(key));
   page.digest += digest;
   if (request.list_rows) page.rows.push_back({.key = std::string(key), .digest = digest});
 }
 
 }  // namespace
 
-StatusOr<DigestPage> DigestVersions(rocksdb::Iterator& rows, const ShardRange& range,
+StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& range,
                                     const DigestRequest& request) {
   DigestPage page;
   VisibleRows keys(rows);
@@ -48,14 +48,18 @@ StatusOr<DigestPage> DigestVersions(rocksdb::Iterator& rows, const ShardRange& r
       AppendVersionSuffix(page.resume, std::max(timestamp, request.horizon));
       break;
     }
-    if (!DecodeVersion(rows.value().ToStringView(), version)) return Malformed();
-    page.bytes_read += rows.key().size() + rows.value().size();
-    if (timestamp > request.horizon) {
-      const bool expiry = version.tombstone && version.expires_at_ms != 0;
-      if (!expiry || Planted(Plant::kVerifyCountsExpiries)) AddToDigest(rows, request, page);
+    if (!rows.Decode(version)) return Malformed();
+    const bool recent = timestamp > request.horizon;
+    const bool expiry = version.tombstone && version.expires_at_ms != 0;
+    if (recent ? !expiry || Planted(Plant::kVerifyCountsExpiries)
+               : version.Exists(MillisecondsOf(request.horizon))) {
+      RETURN_IF_ERROR(rows.ReadValue(version));
+      AddToDigest(rows.key().ToStringView(), rows.stored(), request, page);
+    }
+    page.bytes_read += rows.key().size() + rows.stored().size();
+    if (recent) {
       rows.Next();
     } else {
-      if (version.Exists(MillisecondsOf(request.horizon))) AddToDigest(rows, request, page);
       keys.NextKey();
     }
   }
@@ -70,7 +74,7 @@ DigestPage DigestLocks(rocksdb::Iterator& rows, const DigestRequest& request) {
       break;
     }
     page.bytes_read += rows.key().size() + rows.value().size();
-    AddToDigest(rows, request, page);
+    AddToDigest(rows.key().ToStringView(), rows.value().ToStringView(), request, page);
   }
   return page;
 }

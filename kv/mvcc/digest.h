@@ -10,6 +10,7 @@
 #include <rocksdb/iterator.h>
 
 #include "base/status.h"
+#include "kv/engine/version_iterator.h"
 #include "kv/types/captures.h"
 #include "kv/types/shard_range.h"
 
@@ -17,7 +18,7 @@ namespace flotilla::kv {
 
 // Ignores versions outside `range`, which splits and interrupted merges leave behind. The caller
 // checks the iterator's status.
-StatusOr<DigestPage> DigestVersions(rocksdb::Iterator& rows, const ShardRange& range,
+StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& range,
                                     const DigestRequest& request);
 // Covers every row.
 DigestPage DigestLocks(rocksdb::Iterator& rows, const DigestRequest& request);

@@ -27,14 +27,22 @@ bool IsExported(const ExportRequest& request, const VersionView& version) {
   return !version.tombstone || version.expires_at_ms == 0;
 }
 
+// Only the version that is visible at the export's timestamp is safe from garbage collection.
+StatusOr<bool> ReadExportedValue(VersionIterator& rows, bool visible, VersionView& version) {
+  if (!visible) return rows.ReadValueIfKept(version);
+  RETURN_IF_ERROR(rows.ReadValue(version));
+  return true;
+}
+
 }  // namespace
 
-Status ExportPageOf(rocksdb::Iterator& rows, const ExportRequest& request, ExportPage& page) {
+Status ExportPageOf(VersionIterator& rows, const ExportRequest& request, ExportPage& page) {
   const std::size_t page_bytes = std::min<std::uint64_t>(request.page_bytes, kRowBlockBytes);
   std::string current;
   std::size_t keys = 0;
   int steps = 0;
   bool key_done = false;
+  bool first_of_key = false;
   for (rows.Seek(request.start); rows.Valid();) {
     const std::string_view version_key(rows.key().data(), rows.key().size());
     std::string_view key;
@@ -47,6 +55,7 @@ Status ExportPageOf(rocksdb::Iterator& rows, const ExportRequest& request, Expor
       }
       current = key;
       key_done = false;
+      first_of_key = request.start <= key;
       steps = 0;
     }
     key_done = key_done || timestamp <= request.since;
@@ -67,8 +76,12 @@ Status ExportPageOf(rocksdb::Iterator& rows, const ExportRequest& request, Expor
       break;
     }
     VersionView version;
-    if (!DecodeVersion({rows.value().data(), rows.value().size()}, version)) return Malformed();
-    if (IsExported(request, version)) {
+    if (!rows.Decode(version)) return Malformed();
+    bool exported = IsExported(request, version);
+    if (exported && !request.keys_only) {
+      ASSIGN_OR_RETURN(exported, ReadExportedValue(rows, first_of_key, version));
+    }
+    if (exported) {
       AppendBlockRow(page.block, {.key = key.substr(kKeyspaceBytes),
                                   .timestamp = timestamp,
                                   .deleted = version.tombstone,
@@ -76,6 +89,7 @@ Status ExportPageOf(rocksdb::Iterator& rows, const ExportRequest& request, Expor
                                   .value = request.keys_only ? "" : version.value});
       ++page.rows;
     }
+    first_of_key = false;
     key_done = !request.history;
     rows.Next();
   }

@@ -19,7 +19,7 @@ VersionKind KindOf(const VersionView& version) {
 
 }  // namespace
 
-Status ReadHistory(rocksdb::Iterator& rows, std::string_view encoded, const HistoryRequest& request,
+Status ReadHistory(VersionIterator& rows, std::string_view encoded, const HistoryRequest& request,
                    HistoryPage& page) {
   const std::uint32_t limit = request.limit == 0 ? kHistoryVersionsDefault : request.limit;
   std::optional<Successor> successor;
@@ -34,16 +34,18 @@ Status ReadHistory(rocksdb::Iterator& rows, std::string_view encoded, const Hist
     }
     if (key != encoded) break;
     VersionView version;
-    if (!DecodeVersion({rows.value().data(), rows.value().size()}, version)) return Malformed();
+    if (!rows.Decode(version)) return Malformed();
     const Successor self{
         .timestamp = timestamp, .kind = KindOf(version), .transaction = TxnId(version.transaction)};
     // The one that the page before ended with.
     if (!request.before || timestamp < request.before) {
-      bytes += encoded.size() + version.value.size();
+      bytes += encoded.size() + version.value_bytes;
       if (page.versions.size() == limit || (bytes > kScanBytesMax && !page.versions.empty())) {
         page.more = true;
         break;
       }
+      ASSIGN_OR_RETURN(const bool kept, rows.ReadValueIfKept(version));
+      if (!kept) continue;
       page.versions.push_back({.timestamp = timestamp,
                                .kind = self.kind,
                                .transaction = self.transaction,

@@ -4,14 +4,13 @@
 #include <algorithm>
 #include <string_view>
 
+#include "kv/engine/version_iterator.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/version_codec.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
 
 namespace flotilla::kv {
-
-inline Status Malformed() { return Error(Reason::kDataDamaged, "a stored version is malformed"); }
 
 inline std::size_t LimitOf(const ScanRequest& request) {
   return request.limit == 0 ? kScanRowsDefault : std::min(request.limit, kScanRowsMax);
@@ -27,10 +26,12 @@ class PageBuilder {
     page_.rows.reserve(std::min<std::size_t>(limit_, kRowsReservedMax));
   }
 
+  bool keys_only() const { return keys_only_; }
+
   // Whether the page has room for this row. An empty page has room for any.
   bool Fits(std::string_view encoded, const VersionView& version) const {
     const std::size_t bytes =
-        encoded.size() + (keys_only_ ? 0 : version.value.size()) + kRowOverheadBytes;
+        encoded.size() + (keys_only_ ? 0 : version.value_bytes) + kRowOverheadBytes;
     return page_.rows.empty() || (page_.rows.size() < limit_ && bytes_ + bytes <= kScanBytesMax);
   }
 

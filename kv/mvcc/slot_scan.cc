@@ -30,12 +30,16 @@ class FirstRows {
     return true;
   }
 
-  void Add(std::string_view encoded, Timestamp timestamp, const VersionView& version) {
+  // `rows` is at this version.
+  Status Add(VersionIterator& rows, std::string_view encoded, Timestamp timestamp,
+             VersionView& version) {
+    if (!keys_only_) RETURN_IF_ERROR(rows.ReadValue(version));
     Add({.encoded = std::string(encoded),
          .shown = true,
          .row = {.value = keys_only_ ? std::string() : std::string(version.value),
                  .version = timestamp,
                  .expires_at_ms = version.expires_at_ms}});
+    return absl::OkStatus();
   }
   // It was looked at, and has nothing to show.
   void Pass(std::string_view encoded) { Add({.encoded = std::string(encoded)}); }
@@ -115,7 +119,7 @@ class FirstRows {
 
 using Place = UserRange::Place;
 
-Status WalkForward(rocksdb::Iterator& rows, const UserRange& range, Timestamp as_of,
+Status WalkForward(VersionIterator& rows, const UserRange& range, Timestamp as_of,
                    std::uint64_t now_ms, FirstRows& first) {
   VisibleRows visible(rows, as_of);
   rows.Seek(range.first());
@@ -137,11 +141,11 @@ Status WalkForward(rocksdb::Iterator& rows, const UserRange& range, Timestamp as
     }
     VersionView version;
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp) ||
-        !DecodeVersion({rows.value().data(), rows.value().size()}, version)) {
+        !rows.Decode(version)) {
       return Malformed();
     }
     if (version.Exists(now_ms)) {
-      first.Add(encoded, timestamp, version);
+      RETURN_IF_ERROR(first.Add(rows, encoded, timestamp, version));
     } else {
       first.Pass(encoded);
     }
@@ -151,7 +155,7 @@ Status WalkForward(rocksdb::Iterator& rows, const UserRange& range, Timestamp as
 }
 
 // Backwards the oldest version of a key comes first.
-Status WalkBackward(rocksdb::Iterator& rows, const UserRange& range, Timestamp as_of,
+Status WalkBackward(VersionIterator& rows, const UserRange& range, Timestamp as_of,
                     std::uint64_t now_ms, FirstRows& first) {
   std::string found;
   rows.SeekForPrev(range.past_last());
@@ -172,7 +176,7 @@ Status WalkBackward(rocksdb::Iterator& rows, const UserRange& range, Timestamp a
     VersionView version;
     ASSIGN_OR_RETURN(const bool visible, ReadVisible(rows, found, as_of, timestamp, version));
     if (visible && version.Exists(now_ms)) {
-      first.Add(found, timestamp, version);
+      RETURN_IF_ERROR(first.Add(rows, found, timestamp, version));
     } else {
       first.Pass(found);
     }
@@ -183,7 +187,7 @@ Status WalkBackward(rocksdb::Iterator& rows, const UserRange& range, Timestamp a
 
 }  // namespace
 
-StatusOr<ScanPage> ScanEachSlot(rocksdb::Iterator& rows, const UserRange& range,
+StatusOr<ScanPage> ScanEachSlot(VersionIterator& rows, const UserRange& range,
                                 const ScanRequest& request, std::uint64_t now_ms) {
   FirstRows first(request, range);
   const auto walk = request.reverse ? WalkBackward : WalkForward;

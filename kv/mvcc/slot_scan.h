@@ -6,15 +6,14 @@
 // deleted ones above all, count among n and k, but a page ends after kRowsLookedAtMax.
 #pragma once
 
-#include <rocksdb/iterator.h>
-
+#include "kv/engine/version_iterator.h"
 #include "kv/format/user_range.h"
 #include "kv/types/request.h"
 
 namespace flotilla::kv {
 
 // `rows` goes over `versions`, and not beyond the range.
-StatusOr<ScanPage> ScanEachSlot(rocksdb::Iterator& rows, const UserRange& range,
+StatusOr<ScanPage> ScanEachSlot(VersionIterator& rows, const UserRange& range,
                                 const ScanRequest& request, std::uint64_t now_ms);
 
 }  // namespace flotilla::kv

@@ -5,12 +5,12 @@
 
 namespace flotilla::kv {
 
-StatusOr<bool> ReadVisible(rocksdb::Iterator& rows, const std::string& encoded, Timestamp as_of,
+StatusOr<bool> ReadVisible(VersionIterator& rows, const std::string& encoded, Timestamp as_of,
                            Timestamp& timestamp, VersionView& version) {
   if (SeekVersion(rows, encoded, as_of)) {
     std::string_view found;
     const bool good = SplitVersionKey({rows.key().data(), rows.key().size()}, found, timestamp) &&
-                      DecodeVersion({rows.value().data(), rows.value().size()}, version);
+                      rows.Decode(version);
     return good ? StatusOr<bool>(true) : Malformed();
   }
   RETURN_IF_ERROR(FromRocks(rows.status(), "scanning"));

@@ -5,12 +5,11 @@
 // stepped over; past many, as a counter has them, a seek is cheaper.
 #pragma once
 
-#include <rocksdb/iterator.h>
-
 #include <string>
 #include <string_view>
 
 #include "base/status.h"
+#include "kv/engine/version_iterator.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/version_codec.h"
 #include "kv/types/limits.h"
@@ -23,8 +22,7 @@ inline constexpr std::size_t kRowsLookedAtMax = kAggregateRowsMax;
 class VisibleRows {
  public:
   // `rows` outlives this. Zero: as of now.
-  explicit VisibleRows(rocksdb::Iterator& rows, Timestamp as_of = {})
-      : rows_(rows), as_of_(as_of) {}
+  explicit VisibleRows(VersionIterator& rows, Timestamp as_of = {}) : rows_(rows), as_of_(as_of) {}
 
   // To the first key from `target` on that has a version.
   void Seek(const rocksdb::Slice& target) {
@@ -93,15 +91,15 @@ class VisibleRows {
     return key.size() == last_.size() + kTimestampBytes && key.starts_with(last_);
   }
 
-  rocksdb::Iterator& rows_;
+  VersionIterator& rows_;
   const Timestamp as_of_;
   std::string last_;
   std::size_t keys_ = 0;
 };
 
 // A walk backwards meets the oldest version of a key first. From there to the one that is visible,
-// which is read; views into the row. False: none is, and `rows` stands before the key.
-StatusOr<bool> ReadVisible(rocksdb::Iterator& rows, const std::string& encoded, Timestamp as_of,
+// which is decoded; views into the row. False: none is, and `rows` stands before the key.
+StatusOr<bool> ReadVisible(VersionIterator& rows, const std::string& encoded, Timestamp as_of,
                            Timestamp& timestamp, VersionView& version);
 
 }  // namespace flotilla::kv

@@ -61,7 +61,7 @@ std::unique_ptr<CaptureTable::View> CaptureTable::TakeView(raft::Index index) co
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
   options.fill_cache = false;
-  view->versions = database.Iterate(options, database.versions());
+  view->versions = database.IterateVersions(options);
   view->locks = database.Iterate(options, database.locks());
   return view;
 }
@@ -88,7 +88,7 @@ StatusOr<DigestPage> CaptureTable::Digest(CaptureId id, const DigestRequest& req
   rocksdb::Iterator& rows = locks ? *view->locks : *view->versions;
   if (Planted(Plant::kVerifyReadsLatest)) rows.Refresh().PermitUncheckedError();
   StatusOr<DigestPage> page =
-      locks ? DigestLocks(rows, request) : DigestVersions(rows, view->range, request);
+      locks ? DigestLocks(rows, request) : DigestVersions(*view->versions, view->range, request);
   RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows.status(), engine_.path())));
   if (!page.ok()) return Annotate(page.status(), engine_.path());
   return page;

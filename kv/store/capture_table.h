@@ -45,7 +45,7 @@ class CaptureTable final : public Captures {
   struct View {
     CaptureSummary summary;
     ShardRange range;
-    std::unique_ptr<rocksdb::Iterator> versions;
+    std::unique_ptr<VersionIterator> versions;
     std::unique_ptr<rocksdb::Iterator> locks;
   };
 

@@ -25,7 +25,7 @@ enum class KeyState : std::uint8_t { kFree, kTaken, kIngestedByThisEntry };
 
 // `rows` is at or before the key's newest version. The result is the same on every replica, whether
 // or not it has replaced an expired version with a tombstone.
-StatusOr<KeyState> StateOfKey(rocksdb::Iterator& rows, std::string_view key, Timestamp since,
+StatusOr<KeyState> StateOfKey(VersionIterator& rows, std::string_view key, Timestamp since,
                               Timestamp at) {
   if (rows.Valid() && rows.key().compare(key) < 0) rows.Seek(key);
   RETURN_IF_ERROR(FromRocks(rows.status(), "reading the keys to restore"));
@@ -34,7 +34,7 @@ StatusOr<KeyState> StateOfKey(rocksdb::Iterator& rows, std::string_view key, Tim
   Timestamp changed;
   VersionView version;
   if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, changed) ||
-      !DecodeVersion({rows.value().data(), rows.value().size()}, version)) {
+      !rows.Decode(version)) {
     return Malformed();
   }
   if (changed == at) return KeyState::kIngestedByThisEntry;
@@ -43,6 +43,20 @@ StatusOr<KeyState> StateOfKey(rocksdb::Iterator& rows, std::string_view key, Tim
   if (version.expires_at_ms != 0)
     changed = Timestamp(version.expires_at_ms << kTimestampCounterBits);
   return changed > since ? KeyState::kTaken : KeyState::kFree;
+}
+
+// Adds the row as a put if it `exists`, and otherwise as a tombstone.
+rocksdb::Status PutVersion(const Database& database, std::string_view version_key,
+                           const BlockRow& row, bool exists, rocksdb::SstFileWriter& table) {
+  const std::string header = VersionHeader(exists ? kPutVersion : kTombstoneVersion,
+                                           exists ? row.expires_at_ms : 0, /*transaction=*/0);
+  const std::string_view value = exists ? row.value : std::string_view();
+  rocksdb::Status status;
+  ForEachRow(version_key, header, value, database.IsLarge(value),
+             [&](std::string_view key, std::string_view first, std::string_view second) {
+               if (status.ok()) status = table.Put(key, std::string(first).append(second));
+             });
+  return status;
 }
 
 bool IsIngestible(std::string_view block, std::string_view prefix) {
@@ -131,7 +145,7 @@ Status Ingester::BuildTable(const TxnCommand& command, std::string_view block,
   rocksdb::ReadOptions reads;
   reads.total_order_seek = true;
   reads.fill_cache = false;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(reads, database.versions());
+  const std::unique_ptr<VersionIterator> rows = database.IterateVersions(reads);
   rows->Seek(command.key);
   rocksdb::SstFileWriter table(rocksdb::EnvOptions(),
                                database.db().GetOptions(database.versions()));
@@ -157,11 +171,8 @@ Status Ingester::BuildTable(const TxnCommand& command, std::string_view block,
     }
     if (state == KeyState::kIngestedByThisEntry) continue;
     if (result.affected++ == 0) RETURN_IF_ERROR(FromRocks(table.Open(path), path));
-    stored = VersionHeader(exists ? kPutVersion : kTombstoneVersion, exists ? row.expires_at_ms : 0,
-                           /*transaction=*/0);
-    if (exists) stored += row.value;
     AppendVersionSuffix(key, at);
-    RETURN_IF_ERROR(FromRocks(table.Put(key, stored), path));
+    RETURN_IF_ERROR(FromRocks(PutVersion(database, key, row, exists, table), path));
   }
   return result.affected > 0 ? FromRocks(table.Finish(), path) : absl::OkStatus();
 }

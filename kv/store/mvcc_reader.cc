@@ -28,21 +28,34 @@ class Taker {
   bool Take(Timestamp timestamp, std::string_view stored, GetResult& result) {
     VersionView version;
     if (!DecodeVersion(stored, version)) return false;
-    if (!version.Exists(now_ms_)) return true;
-    result.found = true;
-    result.version = timestamp;
-    result.expires_at_ms = version.expires_at_ms;
-    if (keys_only_) return true;
-    full_ = full_ || version.value.size() > room_;
-    if (full_) return true;
-    room_ -= version.value.size();
-    result.value = version.value;
+    if (Describe(timestamp, version, result)) result.value = version.value;
     return true;
+  }
+  // The same for the version that `rows` is at.
+  Status Take(Timestamp timestamp, VersionIterator& rows, GetResult& result) {
+    VersionView version;
+    if (!rows.Decode(version)) return Malformed();
+    if (!Describe(timestamp, version, result)) return absl::OkStatus();
+    RETURN_IF_ERROR(rows.ReadValue(version));
+    result.value = version.value;
+    return absl::OkStatus();
   }
   // A value has found no room.
   bool full() const { return full_; }
 
  private:
+  // Sets all of the result but its value, and returns whether that is to be set.
+  bool Describe(Timestamp timestamp, const VersionView& version, GetResult& result) {
+    if (!version.Exists(now_ms_)) return false;
+    result.found = true;
+    result.version = timestamp;
+    result.expires_at_ms = version.expires_at_ms;
+    if (keys_only_) return false;
+    full_ = full_ || version.value_bytes > room_;
+    if (!full_) room_ -= version.value_bytes;
+    return !full_;
+  }
+
   const std::uint64_t now_ms_;
   const bool keys_only_;
   std::size_t room_;
@@ -141,7 +154,7 @@ StatusOr<std::vector<GetResult>> MvccReader::ReadKeys(const std::vector<std::str
   // Neighbouring keys share blocks, so they are read in key order.
   std::sort(missed.begin(), missed.end(),
             [](const Missed& a, const Missed& b) { return *a.encoded < *b.encoded; });
-  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(PointReads());
+  const std::unique_ptr<VersionIterator> rows = IterateVersions(PointReads());
   RETURN_IF_ERROR(safe_point_.CheckReadable(as_of));
   for (const Missed& one : missed) {
     std::string_view key;
@@ -157,18 +170,20 @@ StatusOr<std::vector<GetResult>> MvccReader::ReadKeys(const std::vector<std::str
     if (found && !is_newest) {
       ASSIGN_OR_RETURN(found, seek(as_of));
     }
-    if (found) {
-      const std::string_view value(rows->value().data(), rows->value().size());
-      if (!taker.Take(timestamp, value, results[one.at])) return Malformed();
-      if (taker.full()) return ValuesTooLarge(encoded.size());
-      newest = std::max(newest, timestamp);
-      if (is_newest) caches_.rows.Keep(*one.encoded, one.token, timestamp, value);
-    }
+    const Status read = found ? taker.Take(timestamp, *rows, results[one.at])
+                              : FromRocks(rows->status(), "reading a key");
     if (rules.not_in_memory != nullptr && rows->status().IsIncomplete()) {
+      results[one.at] = GetResult();
       rules.not_in_memory->push_back(one.at);
       continue;
     }
-    RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key")));
+    RETURN_IF_ERROR(engine_.LocateCorruption(read));
+    if (taker.full()) return ValuesTooLarge(encoded.size());
+    if (!found) continue;
+    newest = std::max(newest, timestamp);
+    if (is_newest && !rows->stored().empty()) {
+      caches_.rows.Keep(*one.encoded, one.token, timestamp, rows->stored());
+    }
   }
   return results;
 }
@@ -189,11 +204,11 @@ StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::
     *obstacle = locks_.IntentOn(encoded, {});
     if (*obstacle) return Locked(**obstacle);
   }
-  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(PointReads());
+  const std::unique_ptr<VersionIterator> rows = IterateVersions(PointReads());
   HistoryPage page;
   // The iterator already exists, so it still sees what is collected from now on.
   page.complete_since = safe_point_.value();
-  RETURN_IF_ERROR(ReadHistory(*rows, encoded, request, page));
+  RETURN_IF_ERROR(engine_.LocateCorruption(ReadHistory(*rows, encoded, request, page)));
   RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows->status(), "reading a key's history")));
   return page;
 }
@@ -232,7 +247,7 @@ StatusOr<ExportPage> MvccReader::ExportRows(const ExportRequest& request,
     const TableProfile profile = ProfileOf(table);
     return !profile.recorded || profile.newest > since || table.num_deletions > 0;
   };
-  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  const std::unique_ptr<VersionIterator> rows = IterateVersions(options);
   ExportPage page{.resume = end, .complete_since = safe_point_.value()};
   RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   RETURN_IF_ERROR(engine_.LocateCorruption(ExportPageOf(*rows, request, page)));
@@ -243,7 +258,7 @@ StatusOr<std::optional<RowChange>> MvccReader::ReadIntent(const Obstacle& intent
                                                           Store::InTheWay obstacle) {
   // The version is read first, so that it cannot be the one that this intent becomes.
   Timestamp newest;
-  RETURN_IF_ERROR(ReadKeys({intent.key}, {}, newest).status());
+  RETURN_IF_ERROR(ReadKeys({intent.key}, {.keys_only = true}, newest).status());
   rocksdb::PinnableSlice row;
   const rocksdb::Status read =
       engine_.database().db().Get(WithReadTier({}), engine_.database().locks(),

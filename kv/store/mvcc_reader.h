@@ -71,9 +71,9 @@ class MvccReader {
   Status NotOwned() const ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex()) {
     return WrongShard(engine_.group(), engine_.range());
   }
-  std::unique_ptr<rocksdb::Iterator> IterateVersions(const rocksdb::ReadOptions& options) const
+  std::unique_ptr<VersionIterator> IterateVersions(const rocksdb::ReadOptions& options) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex()) {
-    return engine_.database().Iterate(WithReadTier(options), engine_.database().versions());
+    return engine_.database().IterateVersions(WithReadTier(options));
   }
   static rocksdb::ReadOptions WithReadTier(rocksdb::ReadOptions options) {
     if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;

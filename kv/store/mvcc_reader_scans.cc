@@ -93,7 +93,7 @@ class Filling {
 
 // What a scan goes over.
 struct Walk {
-  rocksdb::Iterator& rows;
+  VersionIterator& rows;
   const std::string& start;
   const std::string& end;
   Timestamp as_of;
@@ -101,8 +101,16 @@ struct Walk {
   Filling& fill;
 };
 
+// Adds the version that the iterator is at.
+Status AddRow(const Walk& walk, std::string_view encoded, Timestamp timestamp, VersionView& version,
+              PageBuilder& builder) {
+  if (!builder.keys_only()) RETURN_IF_ERROR(walk.rows.ReadValue(version));
+  walk.fill.Add(encoded, timestamp, walk.rows.stored());
+  return builder.Add(encoded, timestamp, version);
+}
+
 Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
-  rocksdb::Iterator& rows = walk.rows;
+  VersionIterator& rows = walk.rows;
   VisibleRows visible(rows, walk.as_of);
   for (visible.Seek(walk.start); rows.Valid() && rows.key().compare(walk.end) < 0; visible.Next()) {
     std::string_view encoded;
@@ -111,15 +119,13 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp)) {
       return Malformed();
     }
-    const std::string_view stored(rows.value().data(), rows.value().size());
-    if (!DecodeVersion(stored, version)) return Malformed();
+    if (!rows.Decode(version)) return Malformed();
     if (!visible.tired() && !version.Exists(walk.now_ms)) continue;
     if (visible.tired() || !builder.Fits(encoded, version)) {
       walk.fill.Keep(encoded);
       return EndPage(encoded, page);
     }
-    RETURN_IF_ERROR(builder.Add(encoded, timestamp, version));
-    walk.fill.Add(encoded, timestamp, stored);
+    RETURN_IF_ERROR(AddRow(walk, encoded, timestamp, version, builder));
   }
   RETURN_IF_ERROR(FromRocks(rows.status(), "scanning"));
   walk.fill.Keep(walk.end);
@@ -127,7 +133,7 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
 }
 
 Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
-  rocksdb::Iterator& rows = walk.rows;
+  VersionIterator& rows = walk.rows;
   std::string last;  // that was looked at
   std::size_t looked_at = 0;
   rows.SeekForPrev(walk.end);
@@ -148,10 +154,7 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
       walk.fill.Keep(last);
       return EndPage(last, page);
     }
-    if (exists) {
-      RETURN_IF_ERROR(builder.Add(encoded, timestamp, version));
-      walk.fill.Add(encoded, timestamp, {rows.value().data(), rows.value().size()});
-    }
+    if (exists) RETURN_IF_ERROR(AddRow(walk, encoded, timestamp, version, builder));
     StepBackBefore(rows, encoded);
     last = std::move(encoded);
   }
@@ -255,7 +258,7 @@ StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   const rocksdb::Slice upper(end);
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  const std::unique_ptr<VersionIterator> rows = IterateVersions(options);
   RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   ScanPage page;
   PageBuilder builder(request, page);
@@ -288,7 +291,7 @@ StatusOr<ScanPage> MvccReader::ScanSlots(const ScanRequest& request) {
   const rocksdb::Slice upper(range.past_last());
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  const std::unique_ptr<rocksdb::Iterator> rows = IterateVersions(options);
+  const std::unique_ptr<VersionIterator> rows = IterateVersions(options);
   RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   StatusOr<ScanPage> page = ScanEachSlot(*rows, range, request, MillisecondsAt(request.as_of));
   RETURN_IF_ERROR(engine_.LocateCorruption(page.status()));
@@ -343,7 +346,7 @@ StatusOr<AggregatePage> MvccReader::Aggregate(const AggregateRequest& asked,
   rocksdb::Slice upper;
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  std::unique_ptr<rocksdb::Iterator> rows;
+  std::unique_ptr<VersionIterator> rows;
   for (int round = 0; rows == nullptr; ++round) {
     // While there are transactions, a fixed timestamp keeps the count consistent.
     request.as_of = asked.as_of;

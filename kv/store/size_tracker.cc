@@ -1,5 +1,6 @@
 #include "kv/store/size_tracker.h"
 
+#include <algorithm>
 #include <cmath>
 #include <utility>
 
@@ -64,8 +65,10 @@ void SizeTracker::Measure(const Database& database, const ShardRange& range) {
   if (!files.ok()) return;
   const RangeShare share = ShareOf(*files, range, database.TableShare(range));
   StoreSizes sizes;
-  sizes.keys_estimate = static_cast<std::uint64_t>(
-      std::llround(share.rows * static_cast<double>(property("rocksdb.estimate-num-keys"))));
+  std::uint64_t rows = property("rocksdb.estimate-num-keys");
+  for (const VersionTable& table : files->tables) rows -= std::min(rows, table.part_rows);
+  sizes.keys_estimate =
+      static_cast<std::uint64_t>(std::llround(share.rows * static_cast<double>(rows)));
   sizes.disk_bytes = share.bytes;
   // RocksDB's figure is not deterministic: see MemtableBytes() in kv/engine/database.cc.
   sizes.memtable_bytes = engine_.inline_background_work()

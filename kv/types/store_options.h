@@ -54,6 +54,10 @@ struct StoreResources {
   std::shared_ptr<EngineLog> log;
   // One group may use all of them.
   int compaction_threads = 1;
+  // Set once the cluster version allows kv/format/large_version.h.
+  std::shared_ptr<std::atomic<bool>> separate_values;
+  // Runs a function on a thread that may wait for the disk. It may be empty.
+  std::function<void(std::function<void()>)> post_disk_read;
 };
 
 // Over all groups.
@@ -110,6 +114,8 @@ struct StoreOptions {
   std::size_t memtable_bytes = 32 << 20;
   // Reads of tables bypass the page cache.
   bool direct_reads = false;
+  // A value of this size or more gets a row of its own. It is at least 1.
+  std::size_t large_value_bytes = 64 << 10;
   // Results kept per client beyond what it has acknowledged; sessions kept per group; replicated
   // time after which an idle session is forgotten. The same on every node of a cluster: they are
   // part of the evaluation.

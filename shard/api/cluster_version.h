@@ -26,10 +26,13 @@ inline constexpr ClusterVersion kBackupVersion{4};
 inline constexpr ClusterVersion kRecoveryVersion{5};
 // Users and roles.
 inline constexpr ClusterVersion kAccessVersion{6};
-inline constexpr ClusterVersion kNewestClusterVersion = kAccessVersion;
+// Large values are stored in rows of their own.
+inline constexpr ClusterVersion kSeparateValuesVersion{7};
+inline constexpr ClusterVersion kNewestClusterVersion = kSeparateValuesVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kSeparateValuesVersion) return "0.7.0";
   if (version >= kAccessVersion) return "0.6.0";
   if (version >= kRecoveryVersion) return "0.5.0";
   if (version >= kBackupVersion) return "0.4.0";

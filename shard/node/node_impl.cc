@@ -216,6 +216,10 @@ void NodeImpl::OnPeers(const std::vector<raft::PeerAddress>& peers) {
 void NodeImpl::OnClusterVersion(ClusterVersion active) {
   translator_.SetClusterVersion(active);
   peer_transport_.SetStrict(active >= kVerifiedPeersVersion);
+  // The identity must already refuse older binaries.
+  if (std::min(active, storage_.identity()->Get().data_version) >= kSeparateValuesVersion) {
+    storage_.resources()->separate_values->store(true);
+  }
 }
 
 void NodeImpl::OnDirectoryChange() {

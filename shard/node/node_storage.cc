@@ -38,6 +38,11 @@ StatusOr<NodeStorage::Recovered> NodeStorage::Open(Random& random) {
                    .cores = world_.cores,
                    .inline_background_work = world_.inline_background_work,
                    .logger = world_.logger});
+  if (!world_.inline_background_work) {
+    resources_.post_disk_read = [executor = world_.executor](std::function<void()> read) {
+      executor->PostDiskRead(std::move(read));
+    };
+  }
   Recovered recovered;
   RETURN_IF_ERROR(OpenLog(recovered.log));
   // A founder's log is older than its identity. A node that joined may have received nothing yet.

@@ -73,6 +73,7 @@ Status Machine::PowerOn() {
   resources_ = MakeStoreResources(
       env_.get(),
       {.cache_bytes = 1 << 20, .write_buffer_bytes = 1 << 20, .inline_background_work = true});
+  *resources_.separate_values = separate_values_;
   return OpenAll();
 }
 

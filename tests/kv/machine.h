@@ -61,6 +61,8 @@ class Machine {
   bool Has(GroupId group) const { return stores_.contains(group); }
   sim::SimFileSystem& disk() { return *disk_; }
   ReaderHorizon& readers() { return *resources_.readers; }
+  // Without it, large values are stored as before cluster version 7.
+  void SeparateValues(bool on) { *resources_.separate_values = separate_values_ = on; }
   std::vector<GroupId> groups() const;
   // The one whose range has the key; there is one.
   GroupId Holder(std::string_view key);
@@ -136,6 +138,7 @@ class Machine {
   StoreOptions options_;
   std::unique_ptr<InlineEnv> env_;
   StoreResources resources_;
+  bool separate_values_ = true;
   std::map<GroupId, std::shared_ptr<Store>> stores_;
   std::map<GroupId, std::vector<raft::Entry>> logs_;
   std::map<GroupId, int> births_;

@@ -130,6 +130,7 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   climate.copy_drill = apart.Chance(0.5);
   climate.old_binary = ClusterVersion(static_cast<std::uint32_t>(
       apart.Between(kFirstClusterVersion.value(), kNewestClusterVersion.value() - 1)));
+  if (apart.Chance(0.4)) climate.large_value_bytes = OneOf<std::size_t>(apart, {1, 8, 100});
   return climate;
 }
 
@@ -155,6 +156,7 @@ void Apply(const Climate& climate, NodeOptions& options) {
   options.append_bytes_max = climate.append_bytes_max;
   options.compact_after_bytes = climate.compact_after_bytes;
   options.store.memtable_bytes = climate.memtable_bytes;
+  options.store.large_value_bytes = climate.large_value_bytes;
   options.store.session_idle_ms_max = climate.session_idle_ms_max;
   options.vacuum = climate.vacuum;
   options.log.segment_bytes = 64 << 10;

@@ -82,6 +82,7 @@ struct Climate {
   std::uint64_t snapshot_bytes_per_second_max = 256 << 20;
   std::uint64_t log_bytes_soft_max = 1 << 30;
   std::size_t memtable_bytes = 0;
+  std::size_t large_value_bytes = kv::StoreOptions().large_value_bytes;
   std::uint64_t session_idle_ms_max = 0;
   std::uint64_t retention_ms = 0;
   VacuumOptions vacuum;

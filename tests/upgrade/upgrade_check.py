@@ -22,7 +22,8 @@ import harness
 from harness import Load, Writer, wait_for
 
 # The newest cluster version that each release supports.
-CLUSTER_VERSIONS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 5, "0.6.0": 6}
+CLUSTER_VERSIONS = {"0.1.0": 1, "0.2.0": 2, "0.3.0": 3, "0.4.0": 4, "0.5.0": 5, "0.6.0": 6,
+                    "0.7.0": 7}
 ACCOUNTS_TOTAL = 60_000
 
 

@@ -33,7 +33,7 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      UserExistsError, UserNotFoundError, ValueTooLargeError, VersionMismatchError,
                      WrongClusterError, WrongShardError)
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncTransaction", "BackupBusyError",
