@@ -11,11 +11,13 @@
 #include <string>
 
 #include "base/crc32c.h"
+#include "kv/engine/inline_env.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/version_codec.h"
 #include "shard/datadir/identity.h"
 #include "shard/directory/legacy_row_reader.h"
 #include "shard/directory/proto_rows.h"
+#include "tests/kv/closed_replica.h"
 #include "tests/shard/system/node_world.h"
 #include "tests/shard/system/transacting_by_hand.h"
 
@@ -101,6 +103,32 @@ TEST(Versions, ANewClusterStartsAtTheNewest) {
   ASSERT_EQ(status->nodes.size(), 3U);
   for (const NodeVersions& node : status->nodes) EXPECT_EQ(node.data, kNewestClusterVersion);
   EXPECT_THAT(StoredFormats(world), ElementsAre(kProtoRowFormat));
+}
+
+TEST(Versions, LargeValuesGetRowsOfTheirOwnOnlyAfterFinalizing) {
+  ClusterFoundedAt world(kAccessVersion);
+  for (int i = 0; i < 3; ++i) Install(world, i, kNewestClusterVersion);
+  const std::string value(70'000, 'v');
+  ASSERT_TRUE(world.Put(0, "before", value).status.ok());
+  world.RunFor(seconds(1));
+  ASSERT_TRUE(Upgrade(world, 0, /*finalize=*/true).ok());
+  ASSERT_TRUE(world.Put(0, "after", value).status.ok());
+  world.RunFor(seconds(1));
+  bool flushed = false;
+  world.node(0).TriggerSnapshot(kFirstDataGroup, world.IdentityOf(0),
+                                world.loop().now() + seconds(5),
+                                [&](const auto& taken) { flushed = taken.ok(); });
+  ASSERT_TRUE(world.Await([&] { return flushed; }));
+  world.cluster().Kill(0);
+
+  kv::InlineEnv env(std::shared_ptr<rocksdb::FileSystem>(&world.cluster().disk(0), [](auto*) {}),
+                    world.cluster().process(1));
+  kv::ClosedReplica replica(&env, "/data/groups/2", /*simulated=*/true);
+  const auto rows = replica.database().IterateVersions(kv::PointReads());
+  for (const std::string_view key : {"before", "after"}) {
+    ASSERT_TRUE(kv::SeekVersion(*rows, kv::EncodeKey(kv::kDefaultKeyspace, key)));
+    EXPECT_EQ(kv::IsHead(rows->value().ToStringView()), key == "after");
+  }
 }
 
 TEST(Versions, ANodeThatGoesBackDuringFinalizeNeverSeesTheNewVersion) {
