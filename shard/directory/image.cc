@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <iterator>
+#include <type_traits>
 #include <utility>
 
 #include "kv/format/key_codec.h"
@@ -52,12 +53,29 @@ Status DirectoryImage::Apply(const std::vector<kv::RowChange>& batch, Timestamp 
     rows.push_back(*std::move(row));
   }
   if (counters != nullptr) stored_counters_ = *counters;
+  std::shared_ptr<ShardTable> copy;
+  const auto own_shards = [&]() -> ShardTable& {
+    if (!copy) shards_ = copy = std::make_shared<ShardTable>(*shards_);
+    return *copy;
+  };
   for (const kv::RowChange& change : batch) {
-    if (!change.value) Erase(change.key);
+    if (change.value) continue;
+    const StatusOr<RowId> id = ParseRowKey(change.key);
+    if (!id.ok()) continue;
+    if (id->kind == RowKind::kShard) {
+      own_shards().Erase(id->group());
+    } else {
+      Erase(*id);
+    }
   }
-  for (DirectoryRow& row : rows) {
-    std::visit([this](auto&& one) { Put(std::move(one)); }, std::move(row));
-  }
+  const auto put = [&]<class Row>(Row one) {
+    if constexpr (std::is_same_v<Row, ShardDescriptor>) {
+      own_shards().Put(std::move(one));
+    } else {
+      Put(std::move(one));
+    }
+  };
+  for (DirectoryRow& row : rows) std::visit(put, std::move(row));
   version_ = at;
   return absl::OkStatus();
 }
@@ -69,11 +87,11 @@ void DirectoryImage::Put(KeyspaceDescriptor row) {
   keyspaces_[id] = std::move(row);
 }
 
-void DirectoryImage::Put(ShardDescriptor row) {
-  if (const ShardDescriptor* old = Find(row.group)) Unlink(*old);
-  shards_by_start_[row.start] = row.group;
+void DirectoryImage::ShardTable::Put(ShardDescriptor row) {
   const GroupId group = row.group;
-  shards_[group] = std::move(row);
+  Erase(group);
+  by_start[row.start] = group;
+  by_group[group] = std::move(row);
 }
 
 void DirectoryImage::Put(NodeRecord row) {
@@ -86,35 +104,30 @@ void DirectoryImage::Put(JobRecord row) {
   jobs_[job] = std::move(row);
 }
 
-// Another shard of the same batch may begin there by now.
-void DirectoryImage::Unlink(const ShardDescriptor& shard) {
-  const auto found = shards_by_start_.find(shard.start);
-  if (found != shards_by_start_.end() && found->second == shard.group) {
-    shards_by_start_.erase(found);
-  }
+void DirectoryImage::ShardTable::Erase(GroupId group) {
+  const auto old = by_group.find(group);
+  if (old == by_group.end()) return;
+  // Another shard of the same batch may begin there by now.
+  const auto start = by_start.find(old->second.start);
+  if (start != by_start.end() && start->second == group) by_start.erase(start);
+  by_group.erase(old);
 }
 
-void DirectoryImage::Erase(std::string_view key) {
-  const StatusOr<RowId> id = ParseRowKey(key);
-  if (!id.ok()) return;
-  switch (id->kind) {
+void DirectoryImage::Erase(const RowId& id) {
+  switch (id.kind) {
     case RowKind::kKeyspace:
-      if (const KeyspaceDescriptor* old = Find(id->keyspace())) {
+      if (const KeyspaceDescriptor* old = Find(id.keyspace())) {
         keyspaces_by_name_.erase(old->name);
-        keyspaces_.erase(id->keyspace());
+        keyspaces_.erase(id.keyspace());
       }
       return;
     case RowKind::kShard:
-      if (const ShardDescriptor* old = Find(id->group())) {
-        Unlink(*old);
-        shards_.erase(id->group());
-      }
-      return;
+      return;  // Apply() erases it from its copy of the table.
     case RowKind::kNode:
-      nodes_.erase(id->node());
+      nodes_.erase(id.node());
       return;
     case RowKind::kJob:
-      jobs_.erase(id->job());
+      jobs_.erase(id.job());
       return;
     case RowKind::kCounters:
     case RowKind::kWindow:
@@ -134,20 +147,20 @@ const KeyspaceDescriptor* DirectoryImage::FindKeyspace(std::string_view name) co
   return found == keyspaces_by_name_.end() ? nullptr : Find(found->second);
 }
 
-const ShardDescriptor* DirectoryImage::Find(GroupId group) const { return FindIn(shards_, group); }
+const ShardDescriptor* DirectoryImage::Find(GroupId group) const { return FindIn(shards(), group); }
 const NodeRecord* DirectoryImage::Find(NodeId node) const { return FindIn(nodes_, node); }
 const JobRecord* DirectoryImage::Find(JobId job) const { return FindIn(jobs_, job); }
 
 const ShardDescriptor* DirectoryImage::Locate(std::string_view encoded_key) const {
-  auto after = shards_by_start_.upper_bound(encoded_key);
-  if (after == shards_by_start_.begin()) return nullptr;
+  auto after = shards_->by_start.upper_bound(encoded_key);
+  if (after == shards_->by_start.begin()) return nullptr;
   const ShardDescriptor* shard = Find(std::prev(after)->second);
   return shard->Contains(encoded_key) ? shard : nullptr;
 }
 
 const ShardDescriptor* DirectoryImage::LocateBelow(std::string_view encoded_key) const {
-  const auto after = shards_by_start_.lower_bound(encoded_key);
-  if (after == shards_by_start_.begin()) return nullptr;
+  const auto after = shards_->by_start.lower_bound(encoded_key);
+  if (after == shards_->by_start.begin()) return nullptr;
   const ShardDescriptor* shard = Find(std::prev(after)->second);
   return shard->end >= encoded_key ? shard : nullptr;
 }
@@ -155,9 +168,9 @@ const ShardDescriptor* DirectoryImage::LocateBelow(std::string_view encoded_key)
 std::vector<const ShardDescriptor*> DirectoryImage::Overlapping(std::string_view start,
                                                                 std::string_view end) const {
   std::vector<const ShardDescriptor*> found;
-  auto it = shards_by_start_.upper_bound(start);
-  if (it != shards_by_start_.begin()) --it;
-  for (; it != shards_by_start_.end() && it->first < end; ++it) {
+  auto it = shards_->by_start.upper_bound(start);
+  if (it != shards_->by_start.begin()) --it;
+  for (; it != shards_->by_start.end() && it->first < end; ++it) {
     const ShardDescriptor* shard = Find(it->second);
     if (shard->end > start) found.push_back(shard);
   }
@@ -186,7 +199,7 @@ Status DirectoryImage::CheckTiling() const {
     }
     if (reached != end) return NotTiled(keyspace, "do not reach the end of the keyspace");
   }
-  for (const auto& [group, shard] : shards_) {
+  for (const auto& [group, shard] : shards()) {
     if (keyspaces_.contains(shard.keyspace)) continue;
     return Error(Reason::kInternal,
                  fmt::format("shard {} belongs to keyspace {}, which does not exist", group.value(),

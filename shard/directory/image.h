@@ -3,11 +3,15 @@
 // Purpose: every node and client routes by one, the directory's leader plans by one. It is made of
 // the directory's rows and follows them batch by batch; a batch is whole or absent.
 //
+// Copies share their shards until a batch changes one. The oracle moves its window several times a
+// second, and the copy that every node then makes must not cost more with more shards.
+//
 // Pure data; the owner locks.
 #pragma once
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -23,7 +27,7 @@ class DirectoryImage {
  public:
   // One atomic batch. DATA_DAMAGED names a row that cannot be read; the error is VERSION_MISMATCH
   // instead if the batch also sets a cluster version that this binary does not support. Nothing has
-  // changed after an error.
+  // changed after an error. A batch with a shard's row invalidates all pointers to shards.
   Status Apply(const std::vector<kv::RowChange>& batch, Timestamp at);
 
   // Of the newest batch.
@@ -44,7 +48,7 @@ class DirectoryImage {
                                                   std::string_view end) const;
 
   const std::map<kv::KeyspaceId, KeyspaceDescriptor>& keyspaces() const { return keyspaces_; }
-  const std::map<GroupId, ShardDescriptor>& shards() const { return shards_; }
+  const std::map<GroupId, ShardDescriptor>& shards() const { return shards_->by_group; }
   const std::map<NodeId, NodeRecord>& nodes() const { return nodes_; }
   const std::map<JobId, JobRecord>& jobs() const { return jobs_; }
   const Counters& counters() const { return counters_; }
@@ -56,6 +60,10 @@ class DirectoryImage {
   // Null until the first change of users or roles.
   const std::shared_ptr<const internal::AccessPolicy>& access() const { return access_; }
 
+  // True if both images refer to the very same shard descriptors. It takes constant time, and may
+  // be false although the descriptors are equal.
+  bool SharesShardsWith(const DirectoryImage& other) const { return shards_ == other.shards_; }
+
   // The group's own, or its keyspace's. kSync: of the directory's group, and of one that is not
   // known, or not yet.
   ReplicationPolicy ReplicationOf(GroupId group) const;
@@ -64,8 +72,15 @@ class DirectoryImage {
   Status CheckTiling() const;
 
  private:
+  struct ShardTable {
+    void Put(ShardDescriptor row);
+    void Erase(GroupId group);
+
+    std::map<GroupId, ShardDescriptor> by_group;
+    std::map<std::string, GroupId, std::less<>> by_start;
+  };
+
   void Put(KeyspaceDescriptor row);
-  void Put(ShardDescriptor row);
   void Put(NodeRecord row);
   void Put(JobRecord row);
   void Put(Counters row) { counters_ = row; }
@@ -73,14 +88,12 @@ class DirectoryImage {
   void Put(ActiveVersion row) { active_ = row; }
   void Put(RecoveryRecord row) { recovery_ = std::move(row); }
   void Put(AccessRecord row) { access_ = std::move(row.policy); }
-  void Erase(std::string_view key);
-  void Unlink(const ShardDescriptor& shard);
+  void Erase(const RowId& id);
 
   Timestamp version_;
   std::map<kv::KeyspaceId, KeyspaceDescriptor> keyspaces_;
   std::map<std::string, kv::KeyspaceId, std::less<>> keyspaces_by_name_;
-  std::map<GroupId, ShardDescriptor> shards_;
-  std::map<std::string, GroupId, std::less<>> shards_by_start_;
+  std::shared_ptr<const ShardTable> shards_ = std::make_shared<const ShardTable>();
   std::map<NodeId, NodeRecord> nodes_;
   std::map<JobId, JobRecord> jobs_;
   Counters counters_;

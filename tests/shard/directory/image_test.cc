@@ -130,6 +130,25 @@ TEST(DirectoryCodec, RefusesWhatItDoesNotKnow) {
   EXPECT_FALSE(DecodeRow(RowKey(row), value).ok()) << "a newer format";
 }
 
+TEST(DirectoryImage, CopiesShareTheirShardsUntilOneChanges) {
+  DirectoryImage first;
+  ASSERT_TRUE(
+      first.Apply({Now(Space()), Now(Shard(10, "", "g")), Now(Shard(11, "g", ""))}, Timestamp(1))
+          .ok());
+  DirectoryImage second = first;
+  ASSERT_TRUE(
+      second.Apply({Now(TimestampWindow{Timestamp(9)}), Now(Counters())}, Timestamp(2)).ok());
+  EXPECT_EQ(second.Find(GroupId(10)), first.Find(GroupId(10)));
+  EXPECT_TRUE(second.SharesShardsWith(first));
+  EXPECT_EQ(first.window().end, Timestamp());
+
+  ASSERT_TRUE(second.Apply({Gone(RowKey(GroupId(11))), Now(Shard(10, "", ""))}, Timestamp(3)).ok());
+  EXPECT_FALSE(second.SharesShardsWith(first));
+  EXPECT_EQ(Holder(second, "x"), GroupId(10));
+  EXPECT_EQ(Holder(first, "x"), GroupId(11));
+  EXPECT_TRUE(first.CheckTiling().ok());
+}
+
 TEST(DirectoryImage, KnowsWhereAKeyIs) {
   DirectoryImage image;
   ASSERT_TRUE(image
