@@ -171,9 +171,22 @@ void HealthMonitor::CheckPeers(NodeHealth& health) const {
   health.identity_refusals = view_.identity_refusals;
 }
 
+// Searches all shards of the cluster only if they have changed.
+void HealthMonitor::SetView(View view) {
+  const bool same_shards = view.self == view_.self && view.directory && view_.directory &&
+                           view.directory->SharesShardsWith(*view_.directory);
+  view_ = std::move(view);
+  if (same_shards) return;
+  own_shards_.clear();
+  if (!view_.directory) return;
+  for (const auto& [group, shard] : view_.directory->shards()) {
+    if (shard.Has(view_.self)) own_shards_.push_back(&shard);
+  }
+}
+
 StalledReplicas HealthMonitor::Evaluate(View view) {
   const MutexLock lock(mutex_);
-  view_ = std::move(view);
+  SetView(std::move(view));
   std::erase_if(progress_, [&](const auto& one) {
     mutex_.AssertHeld();
     return !view_.active_groups.contains(one.first);
@@ -202,11 +215,12 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
     }
     CheckGroup(kDirectoryGroup, health, stalled);
     // Replicas that the directory no longer lists are about to be removed, and have no leader.
-    for (const auto& [group, shard] : view_.directory->shards()) {
-      const KeyspaceDescriptor* keyspace = view_.directory->Find(shard.keyspace);
-      if (!shard.Has(view_.self) || keyspace == nullptr || keyspace->dropping) continue;
-      CheckGroup(group, health, stalled);
-      const std::size_t live = shard.voters.size() - Unreachable(shard.voters, Duration(0)).size();
+    for (const ShardDescriptor* shard : own_shards_) {
+      const KeyspaceDescriptor* keyspace = view_.directory->Find(shard->keyspace);
+      if (keyspace == nullptr || keyspace->dropping) continue;
+      CheckGroup(shard->group, health, stalled);
+      const std::size_t live =
+          shard->voters.size() - Unreachable(shard->voters, Duration(0)).size();
       if (live < keyspace->replicas) ++health.under_replicated_shards;
     }
     CheckPeers(health);

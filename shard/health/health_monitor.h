@@ -92,6 +92,7 @@ class HealthMonitor {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SetView(View view) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CheckPeers(NodeHealth& health) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void LogChanges(const NodeHealth& health) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -100,6 +101,8 @@ class HealthMonitor {
 
   mutable Mutex mutex_;
   View view_ ABSL_GUARDED_BY(mutex_);
+  // The shards of `view_.directory` that have a replica on this node.
+  std::vector<const ShardDescriptor*> own_shards_ ABSL_GUARDED_BY(mutex_);
   // For each unreachable member, how long it has been so.
   std::map<NodeId, Duration> unreachable_ ABSL_GUARDED_BY(mutex_);
   std::map<GroupId, Progress> progress_ ABSL_GUARDED_BY(mutex_);
