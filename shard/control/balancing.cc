@@ -1,6 +1,7 @@
 #include "shard/control/balancing.h"
 
 #include <utility>
+#include <vector>
 
 #include "base/timestamp.h"
 #include "shard/directory/job_edits.h"
@@ -48,14 +49,18 @@ ClusterView Balancing::View() const {
 
 void Balancing::Look() {
   if (under_way_ || !world_.leads() || world_.scope->stopping()) return;
-  Plan plan = MakePlan(View(), options_);
-  if (plan.actions.empty()) return;
   under_way_ = true;
-  world_.scope->Spawn(Start(std::move(plan)));
+  world_.scope->Spawn(PlanAndStart());
 }
 
-Task<> Balancing::Start(Plan plan) {
-  for (Action& action : plan.actions) {
+Task<> Balancing::PlanAndStart() {
+  std::vector<Action> actions =
+      co_await AwaitCallback<std::vector<Action>>([this](Completion<std::vector<Action>> done) {
+        world_.planner->Post([view = View(), options = options_, done = std::move(done)]() mutable {
+          done(MakePlan(view, options).actions);
+        });
+      });
+  for (Action& action : actions) {
     if (world_.scope->stopping() || !world_.leads()) break;
     co_await Start(std::move(action));
   }

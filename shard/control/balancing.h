@@ -26,6 +26,8 @@ class Balancing {
     ClusterWatch* watch = nullptr;
     const Clock* clock = nullptr;
     TaskScope* scope = nullptr;
+    // Runs the planner, which takes too long for the strand that ticks all groups.
+    Strand* planner = nullptr;
     std::function<bool()> leads;
     std::function<std::set<NodeId>()> registered;  // the cluster's nodes
     std::function<DirectoryMembers()> members;     // of whom, who votes on the directory
@@ -43,7 +45,7 @@ class Balancing {
 
  private:
   ClusterView View() const;
-  Task<> Start(Plan plan);
+  Task<> PlanAndStart();
   Task<> Start(Action action);
 
   const BalancerOptions options_;

@@ -29,6 +29,7 @@ DirectoryMembers DirectoryMembersOf(const ReplicaRegistry& replicas) {
 ControlPlane::ControlPlane(const Options& options, const World& world)
     : balance_(options.balance),
       world_(world),
+      planner_(world.executor->NewBlockingStrand("planner")),
       jobs_({.directory = world.directory,
              .editor = world.editor,
              .admin = world.admin,
@@ -42,6 +43,7 @@ ControlPlane::ControlPlane(const Options& options, const World& world)
                   .watch = &cluster_,
                   .clock = world.clock,
                   .scope = world.scope,
+                  .planner = planner_.get(),
                   .leads = [this] { return leads() && !world_.paused(); },
                   .registered = [this] { return world_.addresses->MemberIds(); },
                   .members = [this] { return DirectoryMembersOf(*world_.replicas); },
@@ -83,16 +85,21 @@ bool ControlPlane::Step(const NodeStats& stats) {
   const MonoTime now = world_.clock->Now();
   if (!was_leading) cluster_.Begin(now);
   cluster_.Note(world_.identity->node(), stats, now);
+  const std::uint64_t edition = world_.directory->image()->counters().edition;
   if (balance_ && !world_.paused() && BalancerIsDue()) balancing_.Look();
+  seen_edition_ = edition;
   return true;
+}
+
+bool ControlPlane::HasUnseenEdits() const {
+  return world_.directory->image()->counters().edition != seen_edition_;
 }
 
 bool ControlPlane::busy() const { return leading_ && quiet_steps_ <= kEagerSteps; }
 
 // The passing of time alone can make the balancer act too, but that is not urgent.
 bool ControlPlane::BalancerIsDue() {
-  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  if (cluster_.TakeNews() || std::exchange(last_image_, image) != image) quiet_steps_ = 0;
+  if (cluster_.TakeNews() || HasUnseenEdits()) quiet_steps_ = 0;
   ++quiet_steps_;
   return quiet_steps_ <= kEagerSteps || quiet_steps_ % kQuietStepsPerRun == 0;
 }

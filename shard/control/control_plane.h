@@ -33,6 +33,7 @@ class ControlPlane {
   };
   // The pointers outlive the control plane.
   struct World {
+    Executor* executor = nullptr;
     const Clock* clock = nullptr;
     TaskScope* scope = nullptr;
     raft::PeerCalls* calls = nullptr;
@@ -58,6 +59,9 @@ class ControlPlane {
   bool Step(const NodeStats& stats);
   // Something has changed that the balancer may have to act on.
   void OnActivity() { quiet_steps_ = 0; }
+  // Whether the directory was edited since the last step as its leader. A move of the oracle's
+  // window is no edit.
+  bool HasUnseenEdits() const;
   // Whether this node leads and the balancer has had news lately.
   bool busy() const;
 
@@ -75,12 +79,13 @@ class ControlPlane {
 
   const bool balance_;
   const World world_;
+  const std::unique_ptr<Strand> planner_;
   ClusterWatch cluster_;
   JobRunner jobs_;
   Balancing balancing_;
   bool leading_ = false;  // at the last step
   int quiet_steps_ = 0;   // since the last news
-  std::shared_ptr<const DirectoryImage> last_image_;
+  std::uint64_t seen_edition_ = 0;
 };
 
 }  // namespace flotilla

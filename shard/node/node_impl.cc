@@ -233,7 +233,9 @@ void NodeImpl::OnDirectoryChange() {
   management_.reporter->ReportNode(management_.sampler->node_load().capacity_bytes);
   management_.control_plane->RunJobs();
   management_.replication->LookAtAll();
-  if (replicas_.Leads(kDirectoryGroup)) management_.load->ReportSoon();
+  if (replicas_.Leads(kDirectoryGroup) && management_.control_plane->HasUnseenEdits()) {
+    management_.load->ReportSoon();
+  }
 }
 
 void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {

@@ -406,7 +406,8 @@ void NodeImpl::MakeManagement() {
   BalancerOptions balancer = options_.balancer;
   balancer.disk_reserve_bytes = options_.disk_reserve_bytes;
   MakePart(management_.control_plane, {.balance = options_.balance, .balancer = balancer},
-           {.clock = world_.clock,
+           {.executor = world_.executor,
+            .clock = world_.clock,
             .scope = tasks_.get(),
             .calls = calls_.get(),
             .identity = storage_.identity(),

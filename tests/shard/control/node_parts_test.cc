@@ -36,7 +36,8 @@ class ControlPartsTest : public ReplicaBench {
   }
 
   ControlPlane plane_{{.balance = false, .balancer = {}},
-                      {.clock = &process_,
+                      {.executor = &process_,
+                       .clock = &process_,
                        .scope = &scope_,
                        .calls = &calls_,
                        .identity = storage_.identity(),
