@@ -24,6 +24,11 @@ flotilla_library(flotilla_sim_list_check
 
 flotilla_test(list_check_test SOURCES list_check_test.cc DEPS flotilla_sim_list_check LABELS unit)
 
+# Whole nodes on a simulated network.
+flotilla_library(flotilla_sim_cluster
+  SOURCES sim_bucket.cc sim_cluster.cc sim_network.cc
+  DEPS flotilla_sim_executor flotilla_sim_fs flotilla_shard flotilla_client flotilla_raft_transport_codec)
+
 # Whole nodes and clients in one simulated world.
 flotilla_library(flotilla_sim_lib
   SOURCES
@@ -52,10 +57,7 @@ flotilla_library(flotilla_sim_lib
     register_check.cc
     roamer.cc
     shards_check.cc
-    sim_bucket.cc
-    sim_cluster.cc
     sim_connector.cc
-    sim_network.cc
     simulation.cc
     snapshot_watch.cc
     timestamp_watch.cc
@@ -64,7 +66,7 @@ flotilla_library(flotilla_sim_lib
     verify_watch.cc
     workload.cc
   DEPS
-    flotilla_sim_executor flotilla_sim_fs flotilla_sim_list_check flotilla_kvd_api flotilla_shard flotilla_client flotilla_raft_transport_codec)
+    flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api)
 
 flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)

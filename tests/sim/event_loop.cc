@@ -40,6 +40,7 @@ void EventLoop::RunUntil(MonoTime time) {
     charged_ = Duration(0);
     event.closure();
     event.closure = nullptr;
+    if (meter_) meter_(event.process, std::exchange(strand_, {}));
     charged_ = Duration(0);
   }
   now_ = std::max(now_, time);

@@ -7,8 +7,11 @@
 #include <algorithm>
 #include <cstdint>
 #include <cstdio>
+#include <functional>
 #include <map>
 #include <set>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "base/clock.h"
@@ -60,6 +63,14 @@ class EventLoop {
   // The latest time that any process can have read, charges included.
   MonoTime horizon() const { return std::max(horizon_, now_); }
 
+  // Is called after each event. `strand` is empty unless the event ran a closure of a strand.
+  using EventMeter = std::function<void(ProcessId process, std::string_view strand)>;
+  void SetMeter(EventMeter meter) { meter_ = std::move(meter); }
+  // The running event runs on this strand.
+  void NoteStrand(std::string_view name) {
+    if (meter_) strand_ = name;
+  }
+
   // Of everything that happened: equal seeds, equal hashes.
   std::uint64_t trace_hash() const { return trace_; }
   void Trace(std::uint64_t value);
@@ -85,6 +96,8 @@ class EventLoop {
   std::set<ProcessId> paused_;
   std::uint64_t trace_ = 0x9e3779b97f4a7c15ull;
   std::uint64_t events_ = 0;
+  EventMeter meter_;
+  std::string strand_;
 };
 
 }  // namespace flotilla::sim

@@ -23,6 +23,7 @@ constexpr Duration kStallMax = std::chrono::milliseconds(100);
 
 struct SimProcess::StrandState {
   SimProcess* process = nullptr;
+  std::string name;
   std::shared_ptr<const Duration> sync_time;  // null: does not wait for the disk
   std::unique_ptr<Fiber> fiber;               // what waits in the midst of a closure runs here
   MonoTime synced_at{};                       // of the sync that the fiber waits for
@@ -147,6 +148,7 @@ class SimProcess::SimStrand final : public Strand {
   static void RunOn(const std::shared_ptr<StrandState>& state, Step step) {
     EventLoop& loop = state->process->loop();
     state->running = true;
+    loop.NoteStrand(state->name);
     if (state->fiber) state->process->on_fiber_ = state;
     // A strand that waits for its disk does so by itself.
     loop.SetCharging(!state->sync_time);
@@ -194,10 +196,12 @@ class SimProcess::SimStrand final : public Strand {
 
 SimProcess::~SimProcess() { Stop(); }
 
-std::unique_ptr<Strand> SimProcess::NewStrand(std::string_view) { return MakeStrand(nullptr); }
+std::unique_ptr<Strand> SimProcess::NewStrand(std::string_view name) {
+  return MakeStrand(name, nullptr);
+}
 
 std::unique_ptr<Strand> SimProcess::NewBlockingStrand(std::string_view name) {
-  auto strand = MakeStrand(name == "log" ? sync_time_ : nullptr);
+  auto strand = MakeStrand(name, name == "log" ? sync_time_ : nullptr);
   strands_.back().lock()->stalls = name == "apply" && stall_chance_ > 0;
   if (name == "log" && syncs_take_their_time_) {
     strands_.back().lock()->fiber = std::make_unique<Fiber>();
@@ -205,10 +209,12 @@ std::unique_ptr<Strand> SimProcess::NewBlockingStrand(std::string_view name) {
   return strand;
 }
 
-std::unique_ptr<Strand> SimProcess::MakeStrand(std::shared_ptr<const Duration> sync_time) {
+std::unique_ptr<Strand> SimProcess::MakeStrand(std::string_view name,
+                                               std::shared_ptr<const Duration> sync_time) {
   std::erase_if(strands_, [](const std::weak_ptr<StrandState>& one) { return one.expired(); });
   auto state = std::make_shared<StrandState>();
   state->process = this;
+  state->name = name;
   state->sync_time = std::move(sync_time);
   strands_.push_back(state);
   return std::make_unique<SimStrand>(std::move(state));

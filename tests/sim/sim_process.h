@@ -63,7 +63,8 @@ class SimProcess final : public Executor, public Clock {
   class SimStrand;
   struct StrandState;
 
-  std::unique_ptr<Strand> MakeStrand(std::shared_ptr<const Duration> sync_time);
+  std::unique_ptr<Strand> MakeStrand(std::string_view name,
+                                     std::shared_ptr<const Duration> sync_time);
   Duration DrawStall();
   // What a delay by the process's clock is in virtual time.
   Duration ToVirtual(Duration local) const;
