@@ -54,12 +54,21 @@ void Balancing::Look() {
 }
 
 Task<> Balancing::PlanAndStart() {
-  std::vector<Action> actions =
-      co_await AwaitCallback<std::vector<Action>>([this](Completion<std::vector<Action>> done) {
-        world_.planner->Post([view = View(), options = options_, done = std::move(done)]() mutable {
-          done(MakePlan(view, options).actions);
+  // A plan for so few shards takes less time than waking another thread.
+  constexpr std::size_t kShardsPlannedInline = 8;
+  ClusterView view = View();
+  std::vector<Action> actions;
+  if (view.shards.size() <= kShardsPlannedInline) {
+    actions = MakePlan(view, options_).actions;
+  } else {
+    actions =
+        co_await AwaitCallback<std::vector<Action>>([&](Completion<std::vector<Action>> done) {
+          world_.planner->Post(
+              [view = std::move(view), options = options_, done = std::move(done)]() mutable {
+                done(MakePlan(view, options).actions);
+              });
         });
-      });
+  }
   for (Action& action : actions) {
     if (world_.scope->stopping() || !world_.leads()) break;
     co_await Start(std::move(action));

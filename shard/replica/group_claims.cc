@@ -11,7 +11,7 @@ void GroupClaims::NoteHosted(GroupId group) {
 
 bool GroupClaims::BeginSearch(const std::shared_ptr<const DirectoryImage>& image) {
   const MutexLock lock(mutex_);
-  if (BackingOff() || image == searched_) return false;
+  if (BackingOff() || (searched_ && image->SharesShardsWith(*searched_))) return false;
   searched_ = image;
   return true;
 }

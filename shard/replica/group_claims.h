@@ -29,7 +29,7 @@ class GroupClaims {
 
   // Records that the group has, or once had, a replica on this node.
   void NoteHosted(GroupId group);
-  // Whether to search `image` for groups to found: false during a back-off, and if the image has
+  // Whether to search `image` for groups to found: false during a back-off, and if its shards have
   // been searched and nothing has to be retried.
   bool BeginSearch(const std::shared_ptr<const DirectoryImage>& image);
 

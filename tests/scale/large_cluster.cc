@@ -58,6 +58,8 @@ Status LargeCluster::Create() {
   }
   RETURN_IF_ERROR(
       Await("all nodes", [&] { return std::ssize(Image()->nodes()) == options_.nodes; }));
+  // A node gets no new shards until gossip has spread the news that it is alive.
+  loop_.RunFor(seconds(20));
   const std::shared_ptr<const DirectoryImage> image = Image();
   for (const auto& [node, record] : image->nodes()) {
     machines_[node] = cluster_.MachineAt(record.address);
