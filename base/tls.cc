@@ -1,6 +1,7 @@
 #include "base/tls.h"
 
 #include <grpcpp/security/credentials.h>
+#include <openssl/crypto.h>
 
 #include <utility>
 #include <vector>
@@ -9,6 +10,14 @@
 #include "base/tls_verifier.h"
 
 namespace flotilla {
+namespace {
+
+// gRPC's threads may still be ending when main() returns. OpenSSL's exit handler would free their
+// state while they do so too (gRPC issue 38539). This must precede every other use of OpenSSL.
+[[maybe_unused]] const int kOpenSslOutlivesMain =
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+
+}  // namespace
 
 TlsFiles TlsFiles::InDirectory(const std::string& directory, const std::string& name) {
   const std::string prefix = directory.ends_with('/') ? directory : directory + "/";
