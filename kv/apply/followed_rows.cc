@@ -42,7 +42,7 @@ StatusOr<std::vector<RowChange>> FollowedRows::ReadAll(VersionIterator& rows) co
     RowChange change;
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp) ||
         !rows.Decode(version) || !DecodeKey(encoded, keyspace, change.key)) {
-      return Error(Reason::kDataDamaged, "a stored version is malformed");
+      return Malformed();
     }
     if (version.tombstone) continue;
     RETURN_IF_ERROR(rows.ReadValue(version));

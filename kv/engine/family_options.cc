@@ -31,8 +31,8 @@ class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
   }
 };
 
-// The tables of a restore or a merge have no blob files. This keeps each of their large values out
-// of the block that holds its head.
+// Starts a new data block before each large value, so that reading a head row does not read the
+// value too. Tables from a restore or a merge need this, because they have no blob files.
 class LargeRowsBeginBlocks final : public rocksdb::FlushBlockPolicyFactory {
  public:
   const char* Name() const override { return "flotilla.LargeRowsBeginBlocks"; }

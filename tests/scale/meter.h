@@ -20,7 +20,8 @@ std::uint64_t ResidentBytes();
 
 struct Usage {
   Duration cpu{0};
-  // Of the control strand, which ticks all groups: their heartbeats are late by up to this much.
+  // The CPU time of the longest event on the control strand. That strand ticks all groups, so the
+  // event delays their heartbeats by this much.
   Duration longest_event{0};
   // Runs of the balancer's planner.
   std::uint64_t plans = 0;
