@@ -228,6 +228,14 @@ class Cluster(unittest.TestCase):
         """The parsed output of a kvctl command that must succeed."""
         return json.loads(self.kvctl(*arguments, "-o", "json", **options).stdout)
 
+    def healthy_status(self):
+        """Waits until `kvctl status` reports no problem, and returns that report."""
+        def report():
+            result = self.kvctl("status", "-o", "json", check=False)
+            return result.returncode == 0 and json.loads(result.stdout)
+
+        return wait_for("a healthy cluster", report)
+
     def shell(self, *arguments, nodes=None):
         """The command of a shell that a Writer can write through."""
         return [program("kvctl"), "--endpoints", self.endpoints(nodes), *arguments, "shell"]

@@ -21,7 +21,7 @@ import subprocess
 import unittest
 
 import harness
-from harness import REPOSITORY, wait_for
+from harness import REPOSITORY
 
 harness.start()
 DOCS = sorted((REPOSITORY / "docs").glob("*.md"))
@@ -100,7 +100,7 @@ class Examples(harness.Cluster):
     def check_page(self, page):
         steps = examples(page.read_text())
         self.form(NODES.get(page.name, 3))
-        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
+        self.healthy_status()
         commands = [command for command, _ in steps]
         results, errors = self.run_in_one_shell(commands)
         next_commands = [*commands[1:], ""]

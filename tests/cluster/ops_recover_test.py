@@ -63,7 +63,7 @@ class Recover(harness.Cluster):
             sum(replica["role"] != "learner" for replica in group["replicas"]) == 3
             for group in self.json("group", "list")["groups"]), 90)
         wait_for("the jobs to end", lambda: not self.json("job", "list")["jobs"])
-        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
+        self.healthy_status()
         survivor.end()
         self.assertEqual(self.kvctl("--timeout", "20s", "get", "after").stdout.strip(), "1")
         self.check_writers(writer)

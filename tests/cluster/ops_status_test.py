@@ -52,14 +52,11 @@ class Reporting(harness.Cluster):
         self.assertRegex(status.stdout, text)
         self.assertIn(metric, (harness.REPOSITORY / "deploy/prometheus/alerts.yml").read_text())
 
-    def wait_healthy(self):
-        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
-
 
 class Status(Reporting):
     def test_versions_and_every_metric_of_the_alert_rules_are_shown(self):
         self.form(1)
-        self.wait_healthy()
+        self.healthy_status()
         node = self.nodes[0]
         self.assertRegex(self.kvctl("status").stdout, r"cluster version 7; flotilla \S+ on n1")
         status = self.json("status")
@@ -90,7 +87,7 @@ class Status(Reporting):
         self.assertEqual(survivor.metric("flotilla_shards_under_replicated"), 1)
         for node in lost:
             self.start(node)
-        self.wait_healthy()
+        self.healthy_status()
 
     def test_a_replica_that_does_not_advance_is_shown(self):
         self.form(3, env=lambda node: {"LD_PRELOAD": str(harness.library("disk_faults")),
@@ -127,7 +124,7 @@ class BrokenLink(Reporting):
         self.assertLess(time.monotonic() - cut_at, 5)
         self.assert_reported(shard, "flotilla_links_broken", "link between .* is broken", 200)
         subprocess.run(["nft", "delete", "table", "inet", "cut"], check=True)
-        self.wait_healthy()
+        self.healthy_status()
 
 
 if __name__ == "__main__":

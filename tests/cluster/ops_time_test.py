@@ -132,7 +132,7 @@ class Clocks(TimeCluster):
 
         wait_for("the vacuum to collect", collected, 45, 1)
         self.seconds_ahead()
-        wait_for("a healthy status", lambda: self.kvctl("status", check=False).returncode == 0)
+        self.healthy_status()
 
 
 class Forwarder:

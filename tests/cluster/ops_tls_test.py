@@ -97,7 +97,7 @@ class Procedures(TlsCase):
         self.kvctl("backup", "create", self.directory / "backups")
         self.kvctl("verify")
         self.kvctl("vacuum", "run")
-        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
+        self.healthy_status()
         anonymous = ("--tls-ca", self.certs / "ca.crt")
         self.assertEqual(self.kvctl("get", "k", client=anonymous).stdout, "v")
         for tls in (flotilla.Tls.from_directory(self.certs), flotilla.Tls(self.certs / "ca.crt")):

@@ -41,7 +41,7 @@ class VerifyCase(harness.Cluster):
         return next(node for node in self.nodes if node.address == address)
 
     def wait_until_healthy(self):
-        wait_for("a healthy cluster", lambda: self.kvctl("status", check=False).returncode == 0)
+        self.healthy_status()
 
     def flush_and_stop(self, number, *groups):
         node = self.node_with_id(number)

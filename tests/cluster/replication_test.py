@@ -101,7 +101,8 @@ class ReplicationTest(harness.Cluster):
         name, count = lost[0]["name"], int(lost[0]["writes"])
         there = len(self.rows(writer.prefix, keyspace="a"))
         self.assertEqual(there + count, len(writer.acknowledged))
-        self.assertEqual(self.json("status")["lost_writes"], str(count))
+        # The status reports the restarted node's absence for a moment after it is ready.
+        self.assertEqual(self.healthy_status()["lost_writes"], str(count))
         self.assertEqual(len(self.kvctl("lost-writes", "show", name).stdout.splitlines()), count)
 
         # Somebody has been quicker with one of them.
