@@ -2,12 +2,26 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "base/planted.h"
 #include "shard/request/answers.h"
 
 namespace flotilla {
+namespace {
+
+constexpr auto kTransferRetryPeriod = std::chrono::seconds(2);
+constexpr int kMaxTransferRetries = 2;
+
+Status TransferTimedOut() {
+  return Error(Reason::kNoQuorum,
+               "the leader transfer did not complete in time: the target may be down or "
+               "lagging; see `kvctl status`");
+}
+
+}  // namespace
 
 bool LeaderAndAskerAreMajority(const raft::Configuration& members, NodeId leader, NodeId asker) {
   const bool few = members.voters.size() <= 3 || Planted(Plant::kOracleAskerSuffices);
@@ -67,7 +81,26 @@ void Leadership::Transfer(NodeId target, MonoTime deadline, TransferDone done) {
                                     id_.value())));
     return;
   }
-  transfers_.push_back({.deadline = deadline, .done = std::move(done)});
+  FailTransfers(TransferTimedOut());  // those that waited for a retry
+  const MonoTime now = clock_.Now();
+  // Half of the caller's time is left for the error to reach it.
+  const auto period = std::min<Duration>(kTransferRetryPeriod, (deadline - now) / 2);
+  transfers_.push_back({.target = target,
+                        .deadline = deadline,
+                        .retry_until = target ? now + period : now,
+                        .done = std::move(done)});
+}
+
+bool Leadership::RetryTransfer(PendingTransfer& transfer, MonoTime now) {
+  if (now >= transfer.retry_until || transfer.retries >= kMaxTransferRetries) return false;
+  const raft::CoreStatus status = group_.core().Status();
+  const auto target =
+      std::ranges::find(status.followers, transfer.target, &raft::FollowerProgress::node);
+  if (target == status.followers.end()) return false;
+  const bool answers = target->recently_active && !target->activity_assumed;
+  if (!answers || target->state != raft::FollowerProgress::State::kReplicate) return true;
+  ++transfer.retries;
+  return group_.TransferLeadership(transfer.target);
 }
 
 void Leadership::PollTransfers() {
@@ -80,10 +113,8 @@ void Leadership::PollTransfers() {
   for (PendingTransfer& transfer : transfers_) {
     if (moved) {
       transfer.done(core.leader());
-    } else if (given_up || now >= transfer.deadline) {
-      transfer.done(Error(Reason::kNoQuorum,
-                          "the leader transfer did not complete in time: the target may be down or "
-                          "lagging; see `kvctl status`"));
+    } else if (now >= transfer.deadline || (given_up && !RetryTransfer(transfer, now))) {
+      transfer.done(TransferTimedOut());
     } else {
       waiting.push_back(std::move(transfer));
     }

@@ -72,9 +72,16 @@ class Leadership {
 
  private:
   struct PendingTransfer {
+    NodeId target;  // zero for the best voter
     MonoTime deadline;
+    MonoTime retry_until;
+    int retries = 0;
     TransferDone done;
   };
+
+  // The Raft core abandons a transfer after one election timeout, because writes wait for it. That
+  // is too short for a target that is starting. Returns whether `transfer` is still pending.
+  bool RetryTransfer(PendingTransfer& transfer, MonoTime now);
 
   const GroupId id_;
   const NodeId self_;
