@@ -18,7 +18,7 @@ constexpr int kMaxTransferRetries = 2;
 Status TransferTimedOut() {
   return Error(Reason::kNoQuorum,
                "the leader transfer did not complete in time: the target may be down or "
-               "lagging; see `kvctl status`");
+               "lagging (see `kvctl status`); a paused target may still take over when it resumes");
 }
 
 }  // namespace

@@ -47,7 +47,7 @@ void DescribeKvd(CLI::App& app) {
       "Separate the items of a list with commas, or repeat the flag.\n"
       "\n"
       "Signals:\n"
-      "  SIGTERM, SIGINT  Transfer leadership to other nodes, flush and exit.\n"
+      "  SIGTERM, SIGINT  Transfer leadership to other nodes, finish open commits and exit.\n"
       "  SIGHUP           Reopen --log-file and --audit-log.\n"
       "\n"
       "Exit codes:\n"

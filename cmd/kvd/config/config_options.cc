@@ -365,7 +365,8 @@ std::vector<ConfigOption> StorageTopic() {
        "1/4 on a small machine.",
        Size(&Config::storage, &StorageConfig::block_cache)},
       {"direct-reads", "BOOL", "false",
-       "Read tables without the kernel's page cache. Then give --block-cache most of the memory.",
+       "Read tables without the kernel's page cache. Then give --block-cache about two thirds of "
+       "the memory.",
        Switch(&Config::storage, &StorageConfig::direct_reads)},
       {"write-buffer", "SIZE", "auto",
        "Maximum total size of the memtables of all replicas. auto is 64MiB for each thread and at "
@@ -439,7 +440,9 @@ std::vector<ConfigOption> LimitsTopic() {
        "Disk space to keep free. Below it, the node transfers leadership, or refuses writes with "
        "DISK_FULL. 0 disables the reserve.",
        Size(&Config::storage, &StorageConfig::disk_reserve)},
-      {"threads", "N", "0", "Number of worker threads. 0 uses one for each available CPU.",
+      {"threads", "N", "0",
+       "Number of worker threads. The threads for flushes, compactions and disk reads follow it. 0 "
+       "uses one for each available CPU.",
        Number(&Config::threads)},
       {"requests-max", "N", "100000",
        "Maximum number of requests in flight. Further requests fail with OVERLOADED.",

@@ -184,6 +184,11 @@ TEST_F(ConfigTest, BadValuesNameWhereTheyStandAndWhatIsAccepted) {
           AllOf(StartsWith("--memtable: "), HasSubstr("is not a size"))));
 }
 
+TEST_F(ConfigTest, AMemtableOfNoSizeIsRefused) {
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--memtable", "0"}).mistakes,
+              ElementsAre(AllOf(StartsWith("--memtable: "), HasSubstr("must be above 0"))));
+}
+
 TEST_F(ConfigTest, ValuesOfTheWrongShapeAreRefusedWithTheirPlace) {
   WriteFile("threads = 1.5\n[replace_after]\nx = 1\n");
   EXPECT_THAT(LoadFile().mistakes,
