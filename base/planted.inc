@@ -288,3 +288,29 @@ FLOTILLA_PLANT(kStreamKeepsRights, "stream-keeps-rights",
                "an open stream keeps the rights that its user had when it began")
 FLOTILLA_PLANT(kHeadSupersedesBody, "head-supersedes-body",
                "a compaction takes the value of a large version for an older version")
+FLOTILLA_PLANT(kFeedPassesIntents, "feed-passes-intents",
+               "a feed advances past the intent of a transaction that may still commit")
+FLOTILLA_PLANT(kFeedSkipsExpiries, "feed-skips-expiries",
+               "a feed misses the expiry of a key that is not written again")
+FLOTILLA_PLANT(kFeedIndexSurvivesMerge, "feed-index-survives-merge",
+               "the index of recent changes counts as complete after a merge")
+FLOTILLA_PLANT(kFeedUncommitted, "feed-uncommitted",
+               "an asynchronous leader reports changes that are not committed")
+FLOTILLA_PLANT(kFeedEndsAtShard, "feed-ends-at-shard",
+               "a read of changes ends where a shard that has split now ends")
+FLOTILLA_PLANT(kFeedFastestShard, "feed-fastest-shard",
+               "a watch advances with the fastest of its shards, not the slowest")
+FLOTILLA_PLANT(kFeedJoinsWithGap, "feed-joins-with-gap",
+               "a resumed watch joins the live feed without catching up")
+FLOTILLA_PLANT(kLeaseRenewalIgnored, "lease-renewal-ignored",
+               "a lease is expired without a check that it was not renewed meanwhile")
+FLOTILLA_PLANT(kLeaseByWallClock, "lease-by-wall-clock",
+               "leases are timed by the wall clock")
+FLOTILLA_PLANT(kLeaseAttachUnchecked, "lease-attach-unchecked",
+               "a key is attached to a lease that ends before the commit")
+FLOTILLA_PLANT(kLeaseDeletesDetached, "lease-deletes-detached",
+               "the end of a lease deletes a key that was overwritten since")
+FLOTILLA_PLANT(kFenceUnchecked, "fence-unchecked",
+               "a fence is checked when it is read, but not at the commit")
+FLOTILLA_PLANT(kLockByLeaseOrder, "lock-by-lease-order",
+               "the contender with the smallest key holds a lock, not the oldest")

@@ -108,3 +108,7 @@ FLOTILLA_REASON(kRoleNotFound, "ROLE_NOT_FOUND", kNotFound, kNever, 1,
                 "no role with that name exists")
 FLOTILLA_REASON(kRoleExists, "ROLE_EXISTS", kAlreadyExists, kNever, 1,
                 "a role with that name already exists")
+FLOTILLA_REASON(kLeaseNotFound, "LEASE_NOT_FOUND", kNotFound, kNever, 1,
+                "the lease has expired, was revoked, or never existed")
+FLOTILLA_REASON(kLockLost, "LOCK_LOST", kFailedPrecondition, kNever, 4,
+                "the lock is no longer held with this fencing token; nothing was written")

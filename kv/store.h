@@ -22,6 +22,7 @@
 #include "kv/format/control.h"
 #include "kv/txn/locks.h"
 #include "kv/types/captures.h"
+#include "kv/types/changes.h"
 #include "kv/types/export.h"
 #include "kv/types/limits.h"
 #include "kv/types/memory_only_reads.h"
@@ -142,6 +143,8 @@ class Store : public raft::StateMachine {
                                             InTheWay obstacle = nullptr) = 0;
   // A page ends before an intent, if anything lies before that.
   virtual StatusOr<ExportPage> Export(const ExportRequest& request, InTheWay obstacle) = 0;
+  // TIMESTAMP_TOO_OLD if `request.after` is. A tail read needs no `obstacle`; any other does.
+  virtual StatusOr<ChangesPage> Changes(const ChangesRequest& request, InTheWay obstacle) = 0;
   // All versions of a key that are there.
   virtual StatusOr<HistoryPage> History(const HistoryRequest& request,
                                         InTheWay obstacle = nullptr) = 0;

@@ -14,8 +14,8 @@ from pathlib import PurePosixPath
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
     "shard": "api archive oracle gossip request wire directory auth placement locking bootstrap "
-             "datadir lost_writes peers health replica admin vacuum routing txn upgrade control "
-             "backup recovery verify wire_v1 node",
+             "datadir lost_writes peers health replica admin vacuum routing txn feed lease upgrade "
+             "control backup recovery verify wire_v1 node",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
     "cmd/kvd": "host net config metrics auth v1/codec v1/session v1/grpc *",

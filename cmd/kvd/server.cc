@@ -28,9 +28,11 @@
 #include "cmd/kvd/v1/grpc/directory_service.h"
 #include "cmd/kvd/v1/grpc/health_reporter.h"
 #include "cmd/kvd/v1/grpc/kv_service.h"
+#include "cmd/kvd/v1/grpc/lease_service.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
 #include "cmd/kvd/v1/grpc/transactions_service.h"
 #include "cmd/kvd/v1/grpc/verify_service.h"
+#include "cmd/kvd/v1/grpc/watch_service.h"
 #include "cmd/storage/stores.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node/node.h"
@@ -68,7 +70,8 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uin
   options.log.segment_bytes = config.storage.wal_segment;
   options.log.cache_bytes = config.storage.wal_cache;
   options.log.live_bytes_soft_max = config.storage.wal_max;
-  options.store.memtable_bytes = config.storage.memtable;
+  // RocksDB raises a smaller memtable to this, but the sizes of its levels would stay too small.
+  options.store.memtable_bytes = std::max<std::uint64_t>(config.storage.memtable, 64 << 10);
   options.store.direct_reads = config.storage.direct_reads;
   options.admitted_requests_max = config.requests_max;
   options.compact_after_bytes = config.storage.compact_after;
@@ -136,6 +139,8 @@ struct Server::Parts {
   std::unique_ptr<DirectoryService> directory;
   std::unique_ptr<BackupService> backups;
   std::unique_ptr<VerifyService> verify;
+  // Watches, leases and locks.
+  std::vector<std::unique_ptr<grpc::Service>> coordination;
   std::unique_ptr<v1::Auth::CallbackService> auth;
   std::unique_ptr<Ports> ports;
   std::unique_ptr<grpc::Server> grpc;
@@ -263,6 +268,11 @@ Status Server::Parts::Listen(const std::string& version) {
       executor.get(), &clock, gate);
   backups = std::make_unique<BackupService>(&node->backups(), executor.get(), gate);
   verify = std::make_unique<VerifyService>(&node->verification(), gate);
+  const LeaseServiceWorld leases{
+      .node = node.get(), .clock = &clock, .default_timeout = config.request_timeout, .gate = gate};
+  coordination.push_back(MakeWatchService(&node->feeds(), &node->gateway(), &clock, gate));
+  coordination.push_back(MakeLeaseService(leases));
+  coordination.push_back(MakeLockService(leases));
   auth = MakeAuthService({.default_timeout = config.request_timeout,
                           .tls_required = tls && config.tls.mode == TlsMode::kRequire,
                           .node_name = config.tls.node_name},
@@ -281,6 +291,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(directory.get());
   builder.RegisterService(backups.get());
   builder.RegisterService(verify.get());
+  for (const auto& service : coordination) builder.RegisterService(service.get());
   builder.RegisterService(auth.get());
   builder.RegisterService(transport->service());
   Status plaintext;
@@ -310,7 +321,8 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
                                v1::Backups::service_full_name(),
                                v1::Verification::service_full_name(),
-                               v1::Auth::service_full_name()});
+                               v1::Watches::service_full_name(), v1::Leases::service_full_name(),
+                               v1::Locks::service_full_name(), v1::Auth::service_full_name()});
   ports->AcceptGrpc();
   return absl::OkStatus();
 }
@@ -419,6 +431,7 @@ void Server::Stop() {
   parts.directory = nullptr;
   parts.backups = nullptr;
   parts.verify = nullptr;
+  parts.coordination.clear();
   parts.auth = nullptr;
   parts.node = nullptr;
   parts.security = nullptr;

@@ -37,7 +37,8 @@ Applier::Applier(const StoreOptions& options, Engine& engine, ReadCaches& caches
       followed_(options.followed),
       sessions_({.results_max = options.session_results_max,
                  .sessions_max = options.sessions_max,
-                 .idle_ms_max = options.session_idle_ms_max}) {}
+                 .idle_ms_max = options.session_idle_ms_max}),
+      change_index_(options.change_index_bytes, [this] { return applied_.last_timestamp(); }) {}
 
 Status Applier::Start() {
   RETURN_IF_ERROR(Reload());
@@ -51,7 +52,7 @@ Status Applier::Start() {
 Status Applier::Reload() {
   const Database& database = engine_.strand_database();
   ASSIGN_OR_RETURN(const AppliedRecord record, ReadAppliedRecord(database, engine_.path()));
-  changes_.Reset();
+  ForgetRecentChanges(record.last_timestamp);
   if (!Planted(Plant::kSessionsForgotten)) RETURN_IF_ERROR(sessions_.Load(database));
   session_count_.store(sessions_.size());
   applied_.Reset(record);
@@ -156,6 +157,7 @@ Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft
     written = FromRocks(evaluator.batch().Put(database.meta(), kRangeKey, EncodeShardRange(range)),
                         "commit");
   }
+  if (change_index_.active()) change_index_.Add(evaluator.ChangedKeys());
   if (written.ok()) written = Write(evaluator.batch(), last);
   caches_.EndWrites(written.ok());
   std::vector<RowChange> followed = followed_.Take();
@@ -211,6 +213,7 @@ Status Applier::MergeFrom(const Engine& right, Timestamp last_timestamp, Timesta
                           rocksdb::WriteBatch& batch) {
   const Database& database = engine_.strand_database();
   changes_.Reset();  // it has not seen the ingested versions
+  if (!Planted(Plant::kFeedIndexSurvivesMerge)) change_index_.RaiseFloor(last_timestamp);
   if (!Planted(Plant::kLocksNotMerged)) {
     RETURN_IF_ERROR(CopyLocks(right.database(), right.path(), database, batch));
   }

@@ -6,7 +6,7 @@
 // memory before the batch is written, so Reload() must follow a failed write. Control entries are
 // applied by RangeOps, which writes through this class.
 //
-// Apply strand, except for the three counters.
+// Apply strand, unless a method says otherwise.
 #pragma once
 
 #include <atomic>
@@ -18,6 +18,7 @@
 #include "kv/apply/applied_state.h"
 #include "kv/apply/followed_rows.h"
 #include "kv/apply/sessions.h"
+#include "kv/cache/change_index.h"
 #include "kv/cache/change_table.h"
 #include "kv/cache/read_caches.h"
 #include "kv/cache/recent_intents.h"
@@ -41,6 +42,8 @@ class Applier {
   std::uint64_t next_expiry_ms() const { return next_expiry_ms_.load(); }
   std::uint64_t applied_commands() const { return applied_commands_.load(); }
   std::uint64_t session_count() const { return session_count_.load(); }
+  // Any thread.
+  ChangeIndex& change_index() { return change_index_; }
 
   // `listener` is called for each transaction that has released its last lock in this group.
   void OnUnlocked(std::function<void(TxnId)> listener) { on_unlocked_ = std::move(listener); }
@@ -66,8 +69,11 @@ class Applier {
   // These two follow a change of the range.
   Status ReloadLocks();
   Status ReloadNextExpiry();
-  // Versions were added to the database without passing through this class.
-  void ForgetRecentChanges() { changes_.Reset(); }
+  // Versions at `timestamp` were added to the database without passing through this class.
+  void ForgetRecentChanges(Timestamp timestamp) {
+    changes_.Reset();
+    change_index_.RaiseFloor(timestamp);
+  }
   // Adds a merged group's locks, expiries and sessions to the batch, and adopts its time and safe
   // point where they are later. Its versions must have been ingested.
   Status MergeFrom(const Engine& right, Timestamp last_timestamp, Timestamp safe_point,
@@ -97,6 +103,7 @@ class Applier {
   Sessions sessions_;
   ChangeTable changes_;
   RecentIntents intents_;
+  ChangeIndex change_index_;
 
   // No row of the expiry index lies before it. Zero: the index is empty, or the group is frozen.
   std::atomic<std::uint64_t> next_expiry_ms_{0};

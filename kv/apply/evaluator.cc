@@ -126,6 +126,15 @@ Status Evaluator::Finish() {
   return failure_;
 }
 
+ChangeIndex::Batch Evaluator::ChangedKeys() const {
+  ChangeIndex::Batch batch{.written = {}, .expired = expired_};
+  batch.written.reserve(rows_to_write_.size());
+  for (const Row& row : rows_to_write_) {
+    batch.written.push_back({.timestamp = row.timestamp, .key = std::string(EncodedKeyOf(row))});
+  }
+  return batch;
+}
+
 void Evaluator::Check(const rocksdb::Status& status, std::string_view what) {
   if (!status.ok() && failure_.ok()) failure_ = FromRocks(status, what);
 }
@@ -565,7 +574,7 @@ Status Evaluator::ExpireDue(Timestamp now, std::size_t slice_max) {
       Tombstone(encoded, now, TxnId(), newest.expires_at_ms);
     }
     Check(batch_.Delete(database_.meta(), due->key()), "building a write batch");
-    expired_some_ = true;
+    expired_.push_back({.timestamp = now, .key = encoded});
   }
   Check(due->status(), "reading the index of expiring keys");
   return failure_;

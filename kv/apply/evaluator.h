@@ -21,6 +21,7 @@
 #include "kv/apply/followed_rows.h"
 #include "kv/apply/point_reader.h"
 #include "kv/apply/sessions.h"
+#include "kv/cache/change_index.h"
 #include "kv/cache/change_table.h"
 #include "kv/cache/range_cache.h"
 #include "kv/cache/recent_intents.h"
@@ -75,7 +76,9 @@ class Evaluator {
   rocksdb::WriteBatch& batch() { return batch_; }
   // The earliest expiry among the keys written; 0: none had one.
   std::uint64_t earliest_expiry_ms() const { return earliest_expiry_ms_; }
-  bool expired_some() const { return expired_some_; }
+  bool expired_some() const { return !expired_.empty(); }
+  // The keys that the batch changes.
+  ChangeIndex::Batch ChangedKeys() const;
 
   // ---- for the steps of transactions (kv/apply/txn_steps.h)
   // ------------------------------------------
@@ -214,7 +217,7 @@ class Evaluator {
   bool expiry_due_ = false;
   std::uint64_t next_expiry_ms_ = 0;  // before the entry
   std::uint64_t earliest_expiry_ms_ = 0;
-  bool expired_some_ = false;
+  std::vector<ChangeIndex::Entry> expired_;  // keys that have left the expiry index
   Status failure_;
   std::string key_;  // reused
   CommandView command_;

@@ -14,6 +14,9 @@ namespace {
 
 constexpr std::uint8_t kTxnVersion = 2;
 
+// From cluster version 8 on, the largest numbers of a failed operation stand for failed guards.
+constexpr std::uint64_t kFirstGuardFailure = 0xfffffffd;
+
 enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline, kIngest };
 
 constexpr std::uint8_t kDeletes = 1;
@@ -227,7 +230,7 @@ bool Read(Reader& reader, TxnDecline& decline) {
   std::uint64_t failed_op = 0;
   if (!ReadSession(reader, decline.session) || !reader.Byte(outcome) ||
       !ReadTimestamp(reader, decline.seen_at) || !reader.Varint(failed_op) ||
-      failed_op >= kBatchOpsMax) {
+      (failed_op >= kBatchOpsMax && (failed_op < kFirstGuardFailure || failed_op > UINT32_MAX))) {
     return false;
   }
   decline.outcome = static_cast<WriteOutcome>(outcome);

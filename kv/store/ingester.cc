@@ -132,7 +132,7 @@ StatusOr<WriteResult> Ingester::Evaluate(const TxnCommand& command, Timestamp at
   const Status removed = RemoveTree(engine_.env(), directory);
   RETURN_IF_ERROR(engine_.LocateCorruption(status));
   RETURN_IF_ERROR(removed);
-  applier_.ForgetRecentChanges();
+  applier_.ForgetRecentChanges(result.timestamp);
   return result;
 }
 

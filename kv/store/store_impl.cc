@@ -14,6 +14,7 @@
 #include "kv/engine/middle_key.h"
 #include "kv/store.h"
 #include "kv/store/capture_table.h"
+#include "kv/store/change_reader.h"
 #include "kv/store/checkpoints.h"
 #include "kv/store/flusher.h"
 #include "kv/store/ingester.h"
@@ -100,6 +101,9 @@ class StoreImpl final : public Store {
   StatusOr<ExportPage> Export(const ExportRequest& request, InTheWay obstacle) override {
     return reader_.Export(request, obstacle);
   }
+  StatusOr<ChangesPage> Changes(const ChangesRequest& request, InTheWay obstacle) override {
+    return change_reader_.Read(request, obstacle);
+  }
   StatusOr<HistoryPage> History(const HistoryRequest& request, InTheWay obstacle) override {
     return reader_.History(request, obstacle);
   }
@@ -173,6 +177,7 @@ class StoreImpl final : public Store {
   SafePoint safe_point_{options_.group, *resources_.readers, options_.retention_ms};
   MvccReader reader_{engine_, caches_, locks_, applied_, safe_point_};
   Applier applier_{options_, engine_, caches_, locks_, applied_, safe_point_};
+  ChangeReader change_reader_{engine_, locks_, applied_, safe_point_, applier_};
   SizeTracker sizes_{engine_, applied_};
   Flusher flusher_{engine_, applied_, sizes_};
   Checkpoints checkpoints_{engine_, applied_, flusher_};

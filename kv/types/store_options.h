@@ -116,6 +116,8 @@ struct StoreOptions {
   bool direct_reads = false;
   // A value of this size or more gets a row of its own. It is at least 1.
   std::size_t large_value_bytes = 64 << 10;
+  // The most memory of the index of recent changes, which exists only while there are watches.
+  std::size_t change_index_bytes = 8 << 20;
   // Results kept per client beyond what it has acknowledged; sessions kept per group; replicated
   // time after which an idle session is forgotten. The same on every node of a cluster: they are
   // part of the evaluation.

@@ -28,10 +28,13 @@ inline constexpr ClusterVersion kRecoveryVersion{5};
 inline constexpr ClusterVersion kAccessVersion{6};
 // Large values are stored in rows of their own.
 inline constexpr ClusterVersion kSeparateValuesVersion{7};
-inline constexpr ClusterVersion kNewestClusterVersion = kSeparateValuesVersion;
+// Watches, leases and locks.
+inline constexpr ClusterVersion kFeedVersion{8};
+inline constexpr ClusterVersion kNewestClusterVersion = kFeedVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kFeedVersion) return "0.8.0";
   if (version >= kSeparateValuesVersion) return "0.7.0";
   if (version >= kAccessVersion) return "0.6.0";
   if (version >= kRecoveryVersion) return "0.5.0";

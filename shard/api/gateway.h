@@ -21,11 +21,13 @@
 #include "base/function.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "kv/types/changes.h"
 #include "kv/types/export.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
 #include "kv/types/txn_types.h"
 #include "shard/api/lock_request.h"
+#include "shard/api/write_guards.h"
 
 namespace flotilla {
 
@@ -33,6 +35,8 @@ namespace flotilla {
 // kv::EncodeTxnCommand; validated.
 struct WriteCall {
   Bytes command;
+  // With guards, the gateway runs the write as a transaction. They never leave the node.
+  std::shared_ptr<const WriteGuards> guards = nullptr;
 };
 
 // `reader` of a read without a lock: the transaction whose it is, if that has locked something. The
@@ -81,6 +85,12 @@ struct ExportCall {
   kv::ExportRequest request;
 };
 
+// Needs cluster version 8. A tail read gets its response only once it has changes or is blocked, so
+// it normally ends with DEADLINE_EXCEEDED.
+struct ChangesCall {
+  kv::ChangesRequest request;
+};
+
 // What the anchor, an encoded key, has of a transaction (kv/txn).
 struct TxnRecordCall {
   std::string anchor;
@@ -101,11 +111,12 @@ struct UnlockCall {
 //
 // Each alternative has a description in shard/request/request_kinds.h.
 using GatewayCall = std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall,
-                                 TxnRecordCall, UnlockCall, HistoryCall, ExportCall>;
+                                 TxnRecordCall, UnlockCall, HistoryCall, ExportCall, ChangesCall>;
 
 using GatewayResult =
     std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
-                 kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage, kv::ExportPage>;
+                 kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage, kv::ExportPage,
+                 kv::ChangesPage>;
 
 // Who may answer a read.
 enum class ReadBy : std::uint8_t {

@@ -53,6 +53,8 @@ struct TxnOptions {
   Timestamp read_timestamp = {};
   // It is rolled back unless it has ended by then.
   Duration timeout = std::chrono::seconds(60);
+  // A commit with writes fails with LOCK_LOST unless it holds.
+  std::optional<Fence> fence = {};
 };
 
 struct TxnMutation {
@@ -61,6 +63,8 @@ struct TxnMutation {
   std::string key = {};
   std::string value = {};
   std::uint64_t ttl_ms = 0;  // 0: never expires; from the commit on
+  // The put attaches the key to this lease, or the commit fails with LEASE_NOT_FOUND.
+  LeaseId lease = {};
 };
 
 // How a read locks what it reads, until the end.

@@ -8,6 +8,7 @@
 
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
+#include "shard/api/leases.h"
 #include "shard/archive/run_merger.h"
 #include "shard/backup/deletion_finder.h"
 
@@ -21,7 +22,7 @@ constexpr Duration kProgressFilePeriod = std::chrono::seconds(2);
 constexpr std::uint64_t kThrottledChunkBytesMin = 64 << 10;
 
 bool IsBackedUp(const KeyspaceDescriptor& keyspace, const std::vector<std::string>& names) {
-  return !keyspace.dropping && !keyspace.restoring &&
+  return !keyspace.dropping && !keyspace.restoring && keyspace.name != kLeaseKeyspaceName &&
          (names.empty() || std::ranges::find(names, keyspace.name) != names.end());
 }
 

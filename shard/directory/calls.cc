@@ -31,6 +31,10 @@ StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
   ShardDescriptor shard = *known;
   shard.replication.reset();
   if (call.change) call.change->ApplyTo(shard.replication.emplace(image.ReplicationOf(call.group)));
+  if (const KeyspaceDescriptor* keyspace = image.Find(shard.keyspace);
+      keyspace && shard.replication) {
+    RETURN_IF_ERROR(CheckReplicationOf(*keyspace, *shard.replication));
+  }
   DirectoryEdit edit;
   if (shard != *known) edit.put.emplace_back(std::move(shard));
   return edit;

@@ -9,6 +9,7 @@
 #include "base/planted.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
+#include "shard/api/leases.h"
 #include "shard/directory/slots.h"
 
 namespace flotilla {
@@ -39,7 +40,7 @@ Status CheckLearners(std::uint32_t learners) {
 
 Status CheckSpec(const KeyspaceSpec& spec) {
   if (spec.name.empty() || spec.name.size() > kNameBytesMax ||
-      !std::all_of(spec.name.begin(), spec.name.end(), IsNameByte)) {
+      (!spec.system && !std::all_of(spec.name.begin(), spec.name.end(), IsNameByte))) {
     return Error(
         Reason::kBadRequest,
         fmt::format("a keyspace name must have 1 to {} characters from a-z, 0-9, '_', '-' and '.'",
@@ -233,6 +234,12 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
   return edit;
 }
 
+Status CheckReplicationOf(const KeyspaceDescriptor& keyspace, const ReplicationPolicy& policy) {
+  if (keyspace.name != kLeaseKeyspaceName || !policy.asynchronous()) return absl::OkStatus();
+  return Error(Reason::kBadRequest,
+               "the keyspace @leases must replicate synchronously, or it could lose a renewal");
+}
+
 StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_view name,
                                       const std::function<void(KeyspaceDescriptor&)>& change) {
   const KeyspaceDescriptor* found = image.FindKeyspace(name);
@@ -242,6 +249,7 @@ StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_v
   if (altered.replicas == 0 || altered.replicas > kReplicasMax)
     return BadReplicas(altered.replicas);
   RETURN_IF_ERROR(CheckLearners(altered.learners));
+  RETURN_IF_ERROR(CheckReplicationOf(altered, altered.replication));
   DirectoryEdit edit;
   if (altered != *found) edit.put.emplace_back(std::move(altered));
   return edit;
@@ -253,6 +261,10 @@ StatusOr<DirectoryEdit> BeginDropKeyspace(const DirectoryImage& image, std::stri
   if (found->id == kv::kDefaultKeyspace) {
     return Error(Reason::kBadRequest,
                  "the default keyspace cannot be dropped: delete its keys instead");
+  }
+  if (found->name == kLeaseKeyspaceName) {
+    return Error(Reason::kBadRequest,
+                 "the keyspace @leases cannot be dropped: revoke its leases instead");
   }
   DirectoryEdit edit;
   if (found->dropping) return edit;

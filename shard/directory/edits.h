@@ -36,6 +36,8 @@ struct KeyspaceSpec {
   std::vector<std::string> split_keys = {};  // kRange: user keys
   ReplicationPolicy replication = {};
   std::uint32_t learners = 0;
+  // The cluster itself creates it, with a name that users cannot choose.
+  bool system = false;
 };
 
 // Which nodes a new shard begins on, best first; fewer than asked for where there are not enough.
@@ -50,6 +52,8 @@ DirectoryEdit FoundDirectory(const std::vector<NodeRecord>& nodes, NodeId next_n
 // no nodes to place a shard on.
 StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const KeyspaceSpec& spec,
                                        const Placement& placement);
+// BAD_REQUEST if the keyspace, or a shard of it, must not have this policy.
+Status CheckReplicationOf(const KeyspaceDescriptor& keyspace, const ReplicationPolicy& policy);
 // KEYSPACE_NOT_FOUND; BAD_REQUEST when it cannot be as asked for. Its name and partitioning stay.
 StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_view name,
                                       const std::function<void(KeyspaceDescriptor&)>& change);

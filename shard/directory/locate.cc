@@ -47,6 +47,7 @@ class Locator {
   explicit Locator(const DirectoryImage& image) : image_(image) {}
 
   Location operator()(const CommandTarget& target) const {
+    if (target.guarded) return Scattered();
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
     std::string_view key;
     // The coordinator has parted it; where that is out of date the group says so.
@@ -144,6 +145,10 @@ Status CheckClusterVersion(const DirectoryImage& image, ClusterVersion version,
 
 Status CheckBackupVersion(const DirectoryImage& image) {
   return CheckClusterVersion(image, kBackupVersion, "backup and restore need");
+}
+
+Status CheckFeedVersion(const DirectoryImage& image) {
+  return CheckClusterVersion(image, kFeedVersion, "watches, leases and locks need");
 }
 
 Location Locate(const DirectoryImage& image, const GatewayRequest& request) {

@@ -19,5 +19,7 @@ Location Locate(const DirectoryImage& image, const GatewayRequest& request);
 
 // VERSION_MISMATCH unless the cluster version allows backup and restore.
 Status CheckBackupVersion(const DirectoryImage& image);
+// The same for watches, leases and locks.
+Status CheckFeedVersion(const DirectoryImage& image);
 
 }  // namespace flotilla

@@ -23,7 +23,9 @@
 #include "raft/log/log.h"
 #include "raft/transport/transport.h"
 #include "shard/api/cluster_version.h"
+#include "shard/api/feeds.h"
 #include "shard/api/gateway.h"
+#include "shard/api/leases.h"
 #include "shard/api/member_info.h"
 #include "shard/api/node_lifecycle.h"
 #include "shard/api/recover_request.h"
@@ -61,6 +63,7 @@ struct World {
   BackupOptions backup;
   // Automatic comparison of replicas. The simulator has smaller pages.
   VerifyOptions verify = {};
+  FeedOptions feeds = {};
   // Opens the S3 locations of backups. Any thread.
   archive::StoreOpener open_store = [](const archive::S3Location&) {
     return Error(Reason::kUnimplemented, "this node cannot access S3");
@@ -170,6 +173,8 @@ struct NodeInfo {
   NodeHealth health;
   std::vector<BackupLag> backups;
   VerifyStats verify;
+  FeedStats feeds;
+  LeaseStats leases;
 };
 
 class Node {
@@ -188,6 +193,9 @@ class Node {
   virtual Transactions& transactions() = 0;
   virtual Backups& backups() = 0;
   virtual Verification& verification() = 0;
+  virtual Feeds& feeds() = 0;
+  virtual Leases& leases() = 0;
+  virtual NamedLocks& named_locks() = 0;
   // Of transactions, in the groups that this node leads; any thread.
   virtual std::vector<LockInfo> Locks(std::size_t count) const = 0;
   // The last ones whose victims waited here, oldest first; any thread.

@@ -154,6 +154,13 @@ void NodeImpl::StopParts(Closure done) {
   calls_->Stop();
   world_.transport->Stop();
   editor_->Stop();
+  coordination_.feeds->Stop([this, done = std::move(done)]() mutable {
+    coordination_.leases->Stop(
+        [this, done = std::move(done)]() mutable { StopServices(std::move(done)); });
+  });
+}
+
+void NodeImpl::StopServices(Closure done) {
   // The tasks of transactions end when their requests have responses, which they now have.
   txns_->registry().Stop([this, done = std::move(done)]() mutable {
     backups_->Stop([this, done = std::move(done)]() mutable {
@@ -227,6 +234,8 @@ void NodeImpl::OnDirectoryChange() {
   peer_transport_.Fence(directory_.image()->recovery().fenced);
   editor_->OnChange();
   backups_->OnDirectoryChange();
+  coordination_.feeds->OnDirectoryChange();
+  coordination_.leases->Poll();
   router_->OnDirectoryChange();
   hosting_.provisioner->FoundNewShards();
   hosting_.remover->RemoveStale(/*force=*/false);
@@ -280,6 +289,7 @@ void NodeImpl::Housekeep(bool full) {
   txns_->Sweep();
   backups_->Poll();
   verify_->Poll();
+  coordination_.leases->Poll();
   hosting_.resources->RelieveLog();
 }
 
@@ -323,6 +333,8 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   if (identity.member()) info.cluster_version = membership_.versions->active();
   info.health = Health();
   info.verify = verify_->stats();
+  info.feeds = coordination_.feeds->stats();
+  info.leases = coordination_.leases->stats();
   info.backups = BackupLagsOf(*directory_.image(), oracle_->store_clock().WallNow());
   const auto complete = [this](GroupInfo& group) {
     const NodeId leader = group.core.leader;

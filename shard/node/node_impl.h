@@ -39,7 +39,9 @@
 #include "shard/control/load_sampler.h"
 #include "shard/control/replication_watch.h"
 #include "shard/directory/editor.h"
+#include "shard/feed/feed_hub.h"
 #include "shard/health/health_monitor.h"
+#include "shard/lease/lease_host.h"
 #include "shard/node/node.h"
 #include "shard/node/node_storage.h"
 #include "shard/peers/address_book.h"
@@ -83,6 +85,9 @@ class NodeImpl final : public Node, private ReplicaHost {
   Transactions& transactions() override { return txns_->registry(); }
   Backups& backups() override { return *backups_; }
   Verification& verification() override { return *verify_; }
+  Feeds& feeds() override { return *coordination_.feeds; }
+  Leases& leases() override { return *coordination_.leases; }
+  NamedLocks& named_locks() override { return *coordination_.leases; }
   std::vector<LockInfo> Locks(std::size_t count) const override { return txns_->Locks(count); }
   std::vector<FoundDeadlock> Deadlocks() const override { return txns_->lock_watch().Deadlocks(); }
   bool Ready() const override;
@@ -170,6 +175,12 @@ class NodeImpl final : public Node, private ReplicaHost {
     std::unique_ptr<LoadSampler> sampler;
     std::unique_ptr<LoadReporter> load;
   };
+  // Watches, leases and named locks.
+  struct CoordinationParts {
+    std::unique_ptr<ClusterCalls> calls;
+    std::unique_ptr<FeedHub> feeds;
+    std::unique_ptr<LeaseHost> leases;
+  };
 
   // Construction, in this order.
   void MakeRequestPath();
@@ -182,6 +193,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void MakeBackups();
   void MakeRecovery();
   void MakeVerification();
+  void MakeCoordination();
 
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
@@ -217,9 +229,10 @@ class NodeImpl final : public Node, private ReplicaHost {
 
   void StartBootstrap();
   void AnnounceNodeId();
-  // The phases of Stop(), in this order, on the control strand.
+  // The phases of Stop(), in this order. All but StopServices() run on the control strand.
   void Drain(Duration grace, Closure done);
   void StopParts(Closure done);
+  void StopServices(Closure done);
   void JoinTasks(Closure done);
 
   // Runs `start` on the control strand. Its argument is OK if it may spawn a task in `tasks_`, and
@@ -260,6 +273,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   std::unique_ptr<BackupHost> backups_;
   std::unique_ptr<Recovery> recovery_;
   std::unique_ptr<VerifyHost> verify_;
+  CoordinationParts coordination_;
 };
 
 }  // namespace flotilla

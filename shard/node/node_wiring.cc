@@ -93,6 +93,7 @@ Status NodeImpl::OpenData() {
   MakeBackups();
   MakeRecovery();
   MakeVerification();
+  MakeCoordination();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -521,6 +522,31 @@ void NodeImpl::MakeVerification() {
             .logger = world_.logger,
             .seed = world_.seed + 1,
             .self = [this] { return self(); }});
+}
+
+void NodeImpl::MakeCoordination() {
+  MakePart(coordination_.calls,
+           {.clock = world_.clock,
+            .gateway = router_.get(),
+            .directory = directory_.copy(),
+            .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, router_.get())});
+  coordination_.feeds =
+      std::make_unique<FeedHub>(world_.feeds, world_.executor, coordination_.calls.get());
+  const auto duty = [this] {
+    const std::shared_ptr<Replica> directory = replicas_.Find(kDirectoryGroup);
+    if (directory && directory->leads()) return LeaseMonitor::Duty::kActive;
+    const bool votes = directory && directory->configuration().IsVoter(router_->self());
+    return votes ? LeaseMonitor::Duty::kStandby : LeaseMonitor::Duty::kNone;
+  };
+  MakePart(coordination_.leases,
+           {.executor = world_.executor,
+            .calls = coordination_.calls.get(),
+            .gateway = router_.get(),
+            .transactions = &txns_->registry(),
+            .feeds = coordination_.feeds.get(),
+            .change_directory = std::bind_front(&NodeImpl::ChangeDirectory, this),
+            .duty = duty,
+            .seed = world_.seed + 2});
 }
 
 void NodeImpl::MakeGc(MonoTime start) {

@@ -57,7 +57,8 @@ void ReadEvaluator::Evaluate(const std::vector<Ticket>& reads, std::vector<Ticke
         TxnRecord(read, answers);
         break;
       case ExecutionPath::kRead:   // ReadAnswers() has evaluated it.
-      case ExecutionPath::kWrite:  // These two are not reads.
+      case ExecutionPath::kWrite:  // These never come here.
+      case ExecutionPath::kTail:
       case ExecutionPath::kUnlock:
         break;
     }

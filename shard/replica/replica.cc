@@ -60,6 +60,7 @@ Replica::Replica(const raft::GroupOptions& options, const World& world,
                    clock_),
       read_path_(group_, leadership_, concurrency_, early_reads_, evaluator_, *world.executor,
                  clock_),
+      tail_reads_(*store_, group_, leadership_, async_, *world.executor),
       responder_(*store_, leadership_, inbox_, concurrency_, async_, evaluator_),
       queue_(options.group, group_, sequencer_, concurrency_, early_reads_, async_, responder_),
       ttl_(*store_, clock_),
@@ -84,6 +85,7 @@ void Replica::OnRun() {
   DropAnswered();
   membership_.Progress();
   leadership_.PollTransfers();
+  tail_reads_.Run();
   if (!leadership_.core_leads()) {
     RunAsFollower();
   } else if (leadership_.serving()) {
@@ -103,6 +105,8 @@ void Replica::Dispatch(Ticket&& ticket) {
     case ExecutionPath::kLockingGet:
     case ExecutionPath::kLockingScan:
       return read_path_.AddLockingRead(std::move(ticket));
+    case ExecutionPath::kTail:
+      return tail_reads_.Add(std::move(ticket));
     case ExecutionPath::kUnlock: {
       Unlock(std::get<UnlockCall>(ticket.request().call).txn);
       GatewayAnswer answer;
@@ -149,6 +153,7 @@ void Replica::RunAsLeader(const std::optional<TimestampSequencer::Grant>& grant)
 void Replica::OnApplied(raft::Index index) {
   read_path_.OnApplied(index);
   if (leadership_.ReadyToServe(index)) StartServing();
+  tail_reads_.Run();
 }
 
 void Replica::StartServing() {
@@ -281,6 +286,7 @@ void Replica::Stop() {
     read_path_.FailQueued(status, answers);
     concurrency_.Stop(status, answers);
     read_path_.Stop(status, answers);
+    tail_reads_.Stop(status);
     sequencer_.Stop();
     leadership_.FailTransfers(status);
     membership_.OnDeposed();

@@ -38,6 +38,7 @@
 #include "shard/replica/replica_host.h"
 #include "shard/replica/replica_inbox.h"
 #include "shard/replica/stale_reads.h"
+#include "shard/replica/tail_reads.h"
 #include "shard/replica/timestamp_sequencer.h"
 #include "shard/replica/ttl_ticker.h"
 #include "shard/replica/write_path.h"
@@ -204,6 +205,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   ReadEvaluator evaluator_;
   StaleReads stale_reads_;
   ReadPath read_path_;
+  TailReads tail_reads_;
   WriteResponder responder_;
   ProposalQueue queue_;
   TtlTicker ttl_;

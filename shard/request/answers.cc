@@ -12,12 +12,39 @@
 
 namespace flotilla {
 
+Status GuardError(GuardFailure failure) {
+  switch (failure) {
+    case GuardFailure::kLeaseFull:
+      return Error(Reason::kBatchTooLarge,
+                   "the lease has too many keys (it holds at least 10,000): use another lease");
+    case GuardFailure::kLeaseNotFound:
+      return Error(Reason::kLeaseNotFound,
+                   "the lease has expired, was revoked, or never existed: grant a new one");
+    case GuardFailure::kLockLost:
+      break;
+  }
+  return Error(Reason::kLockLost,
+               "the lock is no longer held with this fencing token, and nothing was written: "
+               "acquire the lock again");
+}
+
+std::optional<GuardFailure> GuardFailureOf(const Status& status) {
+  for (const GuardFailure failure :
+       {GuardFailure::kLeaseFull, GuardFailure::kLeaseNotFound, GuardFailure::kLockLost}) {
+    if (status == GuardError(failure)) return failure;
+  }
+  return std::nullopt;
+}
+
 Status Declined(const kv::WriteResult& result) {
   if (result.outcome == kv::WriteOutcome::kTooLarge) {
     return Error(Reason::kBatchTooLarge,
                  fmt::format("the write is too large (at most {} keys, and {} MiB if it spans "
                              "shards): split it, or delete smaller ranges",
                              kv::kBatchOpsMax, kv::kBatchBytesMax >> 20));
+  }
+  if (result.failed_op >= static_cast<std::uint32_t>(GuardFailure::kLeaseFull)) {
+    return GuardError(static_cast<GuardFailure>(result.failed_op));
   }
   const std::string found =
       result.actual_version ? fmt::format("the key has version {}", result.actual_version.value())

@@ -11,6 +11,16 @@
 
 namespace flotilla {
 
+// Why the guards of a write have refused it. A session stores the number in place of that of the
+// operation whose condition failed.
+enum class GuardFailure : std::uint32_t {
+  kLeaseFull = 0xfffffffd,
+  kLeaseNotFound = 0xfffffffe,
+  kLockLost = 0xffffffff,
+};
+Status GuardError(GuardFailure failure);
+std::optional<GuardFailure> GuardFailureOf(const Status& status);
+
 // What a write gets whose outcome is kConditionFailed or kTooLarge.
 Status Declined(const kv::WriteResult& result);
 // A condition that failed, an expired session and keys that `store` does not hold become error

@@ -32,7 +32,9 @@ struct RequestTraits<WriteCall> {
   static constexpr ClusterVersion kSinceVersion = kFirstClusterVersion;
 
   static ExecutionPath Path(const WriteCall&) { return ExecutionPath::kWrite; }
-  static CommandTarget Target(const WriteCall& call) { return {call.command.view()}; }
+  static CommandTarget Target(const WriteCall& call) {
+    return {call.command.view(), call.guards != nullptr};
+  }
   static std::size_t Weight(const WriteCall& call) { return call.command.size(); }
   static std::size_t BulkWeight(const WriteCall& call) { return call.command.size(); }
   // The state machine recognizes a repeated transaction step, and a repeated write of a session.
@@ -300,6 +302,49 @@ struct RequestTraits<ExportCall> {
   static StatusOr<Result> Evaluate(const ExportCall& call, kv::Store& store,
                                    const EvaluationContext& context) {
     return store.Export(call.request, context.conflict);
+  }
+};
+
+template <>
+struct RequestTraits<ChangesCall> {
+  using Result = kv::ChangesPage;
+  static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kFeedVersion;
+
+  static ExecutionPath Path(const ChangesCall& call) {
+    return call.request.as_of ? ExecutionPath::kRead : ExecutionPath::kTail;
+  }
+  static EncodedKeyTarget<std::string_view> Target(const ChangesCall& call) {
+    return {call.request.start};
+  }
+  static std::size_t Weight(const ChangesCall& call) {
+    const kv::ChangesRequest& request = call.request;
+    return request.start.size() + request.end.size() + request.user_start.size() +
+           request.user_end.size();
+  }
+  static std::size_t BulkWeight(const ChangesCall&) { return 0; }
+  static bool IsIdempotent(const ChangesCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const ChangesCall&) { return std::nullopt; }
+  static std::string SampleKey(const ChangesCall&) { return {}; }
+  static std::size_t ResultWeight(const Result& page) {
+    std::size_t bytes = 0;
+    for (const kv::Change& change : page.changes) bytes += change.bytes();
+    return bytes;
+  }
+  static bool Matches(const ChangesCall& call, const Result& page) {
+    return page.end > call.request.start && page.end <= call.request.end &&
+           page.through >= call.request.after;
+  }
+
+  static ReadView View(const ChangesCall& call) {
+    return {kv::Consistency::kLinearizable, call.request.as_of, nullptr};
+  }
+  static ReadLength Length(const ChangesCall& call) {
+    return call.request.bulk ? ReadLength::kLong : ReadLength::kShort;
+  }
+  static StatusOr<Result> Evaluate(const ChangesCall& call, kv::Store& store,
+                                   const EvaluationContext& context) {
+    return store.Changes(call.request, context.conflict);
   }
 };
 

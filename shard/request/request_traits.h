@@ -27,6 +27,7 @@ enum class ExecutionPath : std::uint8_t {
   kLockingScan,  // A ScanCall that acquires locks first.
   kTxnRecord,    // Evaluated by the replica itself, because it needs Raft state.
   kUnlock,       // Changes only the leader's in-memory lock table.
+  kTail,         // A ChangesCall that waits at the leader for a change.
 };
 
 // The transaction that waits while a request is blocked, and the first encoded key of the request.
@@ -74,6 +75,8 @@ struct RangeTarget {
 struct CommandTarget {
   static constexpr bool kMaySpanShards = true;
   std::string_view command;
+  // It also depends on keys that the command does not name.
+  bool guarded = false;
 };
 
 // Which version of the data a read sees.

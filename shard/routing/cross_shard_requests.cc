@@ -37,8 +37,8 @@ void CrossShardRequests::Serve(const Ticket& ticket) {
   }
   const GatewayRequest& request = ticket.request();
   auto respond = [ticket](GatewayAnswer answer) { RespondToTicket(ticket, std::move(answer)); };
-  if (const Bytes* const command = WriteCommandOf(request)) {
-    spanning_writes_(*command, request.deadline, std::move(respond));
+  if (const auto* const write = std::get_if<WriteCall>(&request.call)) {
+    spanning_writes_(*write, request.deadline, std::move(respond));
     return;
   }
   // A locking read needs no snapshot: its keys cannot change until all parts have been read. An

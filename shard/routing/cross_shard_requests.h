@@ -27,7 +27,7 @@ class CrossShardRequests {
   using SubmitParts = std::function<void(std::vector<GatewayRequest>, std::shared_ptr<AnswerSink>)>;
   // Executes an atomic write whose keys are in several shards.
   using SpanningWrites =
-      std::function<void(Bytes command, MonoTime deadline, UniqueFunction<void(GatewayAnswer)>)>;
+      std::function<void(WriteCall write, MonoTime deadline, UniqueFunction<void(GatewayAnswer)>)>;
 
   // `strand` runs retries. All pointers outlive this object.
   CrossShardRequests(const Directory* directory, Strand* strand, AsOfGate* timestamps,

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/planted.h"
+#include "shard/api/leases.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
@@ -200,6 +201,7 @@ Timestamp RequestRouter::Newest() const {
 }
 
 std::optional<kv::KeyspaceId> RequestRouter::FindKeyspace(std::string_view name) const {
+  if (name == kLeaseKeyspaceName) return std::nullopt;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
   const KeyspaceDescriptor* found =
       name.empty() ? image->Find(kv::kDefaultKeyspace) : image->FindKeyspace(name);

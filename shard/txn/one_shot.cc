@@ -29,12 +29,12 @@ bool OneShotTxn::Reads() const {
 }
 
 std::optional<Bytes> AsOneWrite(const OneShotTxn& txn) {
-  if (txn.success.empty() || txn.compare.size() > kComparisonsMax) return std::nullopt;
+  if (txn.fence || txn.success.empty() || txn.compare.size() > kComparisonsMax) return std::nullopt;
   kv::CommandView command;
   command.ops.reserve(txn.success.size());
   for (const OneShotTxn::Operation& operation : txn.success) {
     const auto* write = std::get_if<TxnMutation>(&operation);
-    if (write == nullptr) return std::nullopt;
+    if (write == nullptr || write->lease) return std::nullopt;
     if (command.ops.empty()) command.keyspace = write->keyspace;
     if (write->keyspace != command.keyspace) return std::nullopt;
     command.ops.push_back({.kind = write->deletes ? kv::WriteKind::kDelete : kv::WriteKind::kPut,

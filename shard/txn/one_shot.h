@@ -37,6 +37,8 @@ struct OneShotTxn {
   std::vector<Operation> success;
   // Runs otherwise.
   std::vector<Operation> failure;
+  // See TxnOptions.
+  std::optional<Fence> fence;
 
   // Whether either list has a Get.
   bool Reads() const;
@@ -56,9 +58,9 @@ struct OneShotResult {
 //
 //   compare a, b; put a, delete b, put c  ──▶  a batch of three writes, two of them conditional
 //
-// Returns nothing if `success` reads or spans keyspaces, or if the comparisons are many, repeat a
-// key or name a key that is not written. `failure` is ignored. The write may span shards; see
-// spanning_write.h.
+// Returns nothing if there is a fence or a lease, if `success` reads or spans keyspaces, or if the
+// comparisons are many, repeat a key or name a key that is not written. `failure` is ignored. The
+// write may span shards; see spanning_write.h.
 std::optional<Bytes> AsOneWrite(const OneShotTxn& txn);
 
 }  // namespace flotilla

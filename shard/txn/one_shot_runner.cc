@@ -60,6 +60,7 @@ void OneShotRunner::Written(const GatewayAnswer& answer) {
 void OneShotRunner::Transact() {
   result_ = {.succeeded = true};
   TxnOptions options;
+  options.fence = plan_.fence;
   options.timeout = std::clamp<Duration>(deadline_ - world_.clock->Now(),
                                          std::chrono::milliseconds(1), std::chrono::minutes(10));
   world_.transactions->Begin(

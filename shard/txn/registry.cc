@@ -52,6 +52,7 @@ TxnRegistry::TxnRegistry(World world)
     mine.timestamp = world_.timestamp;
     mine.directory = world_.calls.directory;
     mine.self = world_.self;
+    mine.calls = &calls_;
     mine.spawn = [this, &lane](UniqueFunction<Task<>(Coordinator&)> begin) {
       if (stopping_.load()) return false;
       ++commits_in_flight_;
@@ -181,19 +182,19 @@ Status TxnRegistry::Abort(kv::TxnId id) {
 
 namespace {
 
-Task<> Answer(SpanningWrite* writes, Bytes command, MonoTime deadline,
+Task<> Answer(SpanningWrite* writes, WriteCall write, MonoTime deadline,
               UniqueFunction<void(GatewayAnswer)> done) {
-  GatewayAnswer answer = co_await writes->Run(std::move(command), deadline);
+  GatewayAnswer answer = co_await writes->Run(std::move(write), deadline);
   done(std::move(answer));
 }
 
 }  // namespace
 
-void TxnRegistry::Write(Bytes command, MonoTime deadline,
+void TxnRegistry::Write(WriteCall write, MonoTime deadline,
                         UniqueFunction<void(GatewayAnswer)> done) {
   Lane& lane = lanes_[next_write_++ % kLanes];
   lane.strand->Post(
-      [this, &lane, command = std::move(command), deadline, done = std::move(done)]() mutable {
+      [this, &lane, write = std::move(write), deadline, done = std::move(done)]() mutable {
         if (stopping_.load()) {
           GatewayAnswer answer;
           answer.status = StoppingError();
@@ -202,7 +203,7 @@ void TxnRegistry::Write(Bytes command, MonoTime deadline,
         }
         ++commits_in_flight_;
         lane.scope->Spawn(
-            Counted(Answer(lane.writes.get(), std::move(command), deadline, std::move(done))));
+            Counted(Answer(lane.writes.get(), std::move(write), deadline, std::move(done))));
       });
 }
 

@@ -47,7 +47,7 @@ class TxnRegistry final : public Transactions {
 
   // An atomic write whose keys lie in several shards (shard/txn/spanning_write.h); `done` on any
   // thread.
-  void Write(Bytes command, MonoTime deadline, UniqueFunction<void(GatewayAnswer)> done);
+  void Write(WriteCall write, MonoTime deadline, UniqueFunction<void(GatewayAnswer)> done);
   // Of those that are open for so long, the one that reads as of the earliest time; its node is not
   // filled in.
   std::optional<OldestReader> FindOldestReader(Duration age_min) const;

@@ -12,6 +12,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/types/limits.h"
 #include "shard/request/answers.h"
+#include "shard/txn/commit_guards.h"
 #include "shard/txn/condition.h"
 
 namespace flotilla {
@@ -58,11 +59,12 @@ class Effects {
  public:
   explicit Effects(const kv::CommandView& command) : command_(command) {}
 
-  Status Put(const kv::WriteOp& op) {
+  Status Put(const kv::WriteOp& op, LeaseId lease) {
     return writes_.Add({{.keyspace = command_.keyspace,
                          .key = std::string(op.key),
                          .value = std::string(op.value),
-                         .ttl_ms = op.ttl_ms}});
+                         .ttl_ms = op.ttl_ms,
+                         .lease = lease}});
   }
   // `was_there`: before the command.
   Status Delete(const std::string& key, bool was_there) {
@@ -94,7 +96,7 @@ class Effects {
 
 }  // namespace
 
-Task<GatewayAnswer> SpanningWrite::Run(Bytes encoded, MonoTime deadline) {
+Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   Duration pause = kFirstPause;
   for (;;) {
     const StatusOr<Timestamp> start = co_await AwaitCallback<StatusOr<Timestamp>>(
@@ -103,7 +105,9 @@ Task<GatewayAnswer> SpanningWrite::Run(Bytes encoded, MonoTime deadline) {
     auto attempt = std::make_shared<Attempt>();
     attempt->start = *start;
     attempt->begun = calls_->world().clock->Now();
-    const Status decoded = kv::DecodeCommand(encoded.view(), attempt->command);
+    const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
+    if (write.guards != nullptr) attempt->guards = *write.guards;
+    attempt->guards.leases.resize(attempt->command.ops.size());
     if (!decoded.ok()) co_return FailedWrite(decoded);
     GatewayAnswer answer = co_await Try(std::move(attempt), deadline);
     if (!RunsAgain(answer.status)) co_return answer;
@@ -144,9 +148,10 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   Effects effects(command);
   std::size_t ranges = 0;
   Status added;
-  for (const kv::WriteOp& op : command.ops) {
+  for (std::size_t i = 0; i < command.ops.size(); ++i) {
+    const kv::WriteOp& op = command.ops[i];
     if (op.kind == kv::WriteKind::kPut) {
-      added = effects.Put(op);
+      added = effects.Put(op, attempt->guards.leases[i]);
     } else if (op.kind == kv::WriteKind::kDelete) {
       added = effects.Delete(std::string(op.key), attempt->found.find(op.key)->second.found);
     } else {
@@ -175,6 +180,24 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   request.reads = std::move(attempt->reads);
   request.anchor = kv::EncodeKey(command.keyspace, anchor);
   request.session = {.session = command.session, .affected = effects.affected()};
+  GatewayAnswer answer = co_await Commit(std::move(attempt), std::move(request), deadline);
+  co_return answer;
+}
+
+Task<GatewayAnswer> SpanningWrite::Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
+                                          MonoTime deadline) {
+  if (CommitGuards::AreNeeded(attempt->guards.fence, request)) {
+    CommitGuards guards(calls_, &request, attempt->start, deadline);
+    const Status added = co_await guards.Add(attempt->guards.fence);
+    if (const std::optional<GuardFailure> failure = GuardFailureOf(added)) {
+      const kv::TxnDecline decline{.session = attempt->command.session,
+                                   .seen_at = attempt->start,
+                                   .failed_op = static_cast<std::uint32_t>(*failure)};
+      GatewayAnswer declined = co_await Decline(std::move(attempt), decline, deadline);
+      co_return declined;
+    }
+    if (!added.ok()) co_return FailedWrite(added);
+  }
   const StatusOr<kv::WriteResult> end =
       co_await coordinator_->CommitWrite(std::move(request), deadline);
   if (!end.ok()) co_return FailedWrite(end.status());

@@ -1,4 +1,5 @@
-// SpanningWrite: atomic writes whose keys lie in several shards, each as a transaction.
+// SpanningWrite: atomic writes whose keys lie in several shards or that have guards, each as a
+// transaction.
 //
 //   command ──▶ what it must know, as of a fresh timestamp ──▶ conditions hold? ──▶ Coordinator
 //                  ▲                                                │ no
@@ -40,9 +41,10 @@ class SpanningWrite {
   SpanningWrite(TxnCalls* calls, Coordinator* coordinator, Take timestamp)
       : calls_(calls), coordinator_(coordinator), timestamp_(std::move(timestamp)) {}
 
-  // An encoded kv::CommandView. Answers as a group does whose are all of its keys. TXN_CONFLICT: it
-  // was refused until its time was up; nothing happened, but for what earlier tries may have done.
-  Task<GatewayAnswer> Run(Bytes encoded, MonoTime deadline);
+  // Its command is a kv::CommandView. Answers as a group does whose are all of its keys.
+  // TXN_CONFLICT: it was refused until its time was up; nothing happened, but for what earlier
+  // tries may have done.
+  Task<GatewayAnswer> Run(WriteCall write, MonoTime deadline);
 
  private:
   // One try.
@@ -50,12 +52,15 @@ class SpanningWrite {
     Timestamp start;
     MonoTime begun;
     kv::CommandView command;  // views into the encoded one
+    WriteGuards guards;
     std::map<std::string, kv::GetResult, std::less<>> found;
     // The keys of range i of the command.
     std::vector<std::vector<std::string>> ranges;
     ReadSet reads;
   };
   Task<GatewayAnswer> Try(std::shared_ptr<Attempt> attempt, MonoTime deadline);
+  Task<GatewayAnswer> Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
+                             MonoTime deadline);
   Task<Status> ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<Status> ReadRanges(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Decline(std::shared_ptr<Attempt> attempt, kv::TxnDecline decline,

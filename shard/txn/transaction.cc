@@ -11,6 +11,7 @@
 #include "kv/mvcc/page_overlay.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
+#include "shard/txn/commit_guards.h"
 
 namespace flotilla {
 TransactionImpl::TransactionImpl(const World* world, std::shared_ptr<Open> open,
@@ -331,7 +332,12 @@ Task<> TransactionImpl::Commit(std::shared_ptr<TransactionImpl> self, Coordinato
                                CommitRequest request, MonoTime deadline,
                                UniqueFunction<void(StatusOr<Timestamp>)> done) {
   AnswerOrigin origin;
-  StatusOr<Timestamp> end = co_await coordinator->Commit(std::move(request), deadline, &origin);
+  Status guarded;
+  if (CommitGuards::AreNeeded(self->options_.fence, request)) {
+    guarded = co_await self->AddGuards(&request, deadline);
+  }
+  StatusOr<Timestamp> end = guarded.ok() ? StatusOr<Timestamp>(Timestamp()) : guarded;
+  if (end.ok()) end = co_await coordinator->Commit(std::move(request), deadline, &origin);
   Locked locked;
   {
     std::lock_guard lock(self->mutex_);
@@ -344,6 +350,15 @@ Task<> TransactionImpl::Commit(std::shared_ptr<TransactionImpl> self, Coordinato
   }
   self->LetGo(locked);
   done(std::move(end));
+}
+
+Task<Status> TransactionImpl::AddGuards(CommitRequest* request, MonoTime deadline) const {
+  const StatusOr<Timestamp> now = co_await AwaitCallback<StatusOr<Timestamp>>(
+      [&](Completion<StatusOr<Timestamp>> done) { world_->timestamp(deadline, std::move(done)); });
+  if (!now.ok()) co_return now.status();
+  CommitGuards guards(world_->calls, request, *now, deadline);
+  Status added = co_await guards.Add(options_.fence);
+  co_return added;
 }
 
 void TransactionImpl::RollBack() { Abort(absl::OkStatus()); }

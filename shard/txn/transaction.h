@@ -32,6 +32,7 @@ class TransactionImpl final : public Transaction,
     Take timestamp;  // a fresh one of the oracle
     const Directory* directory = nullptr;
     std::function<NodeId()> self;
+    TxnCalls* calls = nullptr;
     // Begins a flow; false: the node is stopping.
     std::function<bool(UniqueFunction<Task<>(Coordinator&)>)> spawn;
   };
@@ -73,6 +74,9 @@ class TransactionImpl final : public Transaction,
 
  private:
   using Got = std::vector<kv::GetResult>;
+
+  // Adds the fence and the attachments to leases.
+  Task<Status> AddGuards(CommitRequest* request, MonoTime deadline) const;
   // Groups in which it may have locks, each with one of their keys.
   using Locked = std::map<GroupId, std::string>;
 

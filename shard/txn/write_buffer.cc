@@ -66,7 +66,10 @@ Status WriteBuffer::Add(std::vector<TxnMutation> mutations) {
                          before == writes_.end() ? std::nullopt : std::optional(before->second));
       undo_bytes_ += UndoWeight(undo_.back());
     }
-    Set(key, Write{.deletes = one.deletes, .value = std::move(one.value), .ttl_ms = one.ttl_ms});
+    Set(key, Write{.deletes = one.deletes,
+                   .value = std::move(one.value),
+                   .ttl_ms = one.ttl_ms,
+                   .lease = one.deletes ? LeaseId() : one.lease});
   }
   return absl::OkStatus();
 }

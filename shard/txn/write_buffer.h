@@ -21,6 +21,7 @@ class WriteBuffer {
     bool deletes = false;
     std::string value = {};
     std::uint64_t ttl_ms = 0;
+    LeaseId lease = {};
   };
   using Key = std::pair<kv::KeyspaceId, std::string>;
   using Writes = std::map<Key, Write>;

@@ -8,6 +8,7 @@
 #include "kv/format/txn_rows.h"
 #include "kv/txn/locks.h"
 #include "kv/types/limits.h"
+#include "shard/wire/changes_codec.h"
 #include "shard/wire/codec_parts.h"
 #include "shard/wire/export_codec.h"
 #include "shard/wire/framed_message.h"
@@ -72,6 +73,9 @@ struct CallWriter {
   }
   void operator()(const ExportCall& call) const {
     ToMessage(call.request, *out.mutable_export_span());
+  }
+  void operator()(const ChangesCall& call) const {
+    ToMessage(call.request, *out.mutable_changes_span());
   }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
@@ -139,6 +143,8 @@ struct CallReader {
       case RequestMessage::kExportSpan:
         out.call = ExportCall{.request = FromMessage(in.export_span())};
         return in.export_span().as_of() != 0 && in.export_span().start() < in.export_span().end();
+      case RequestMessage::kChangesSpan:
+        return FromMessage(in.changes_span(), out.call.emplace<ChangesCall>().request);
       case RequestMessage::kHistory:
         return Read(in.history(), out.call.emplace<HistoryCall>());
       case RequestMessage::CALL_NOT_SET:
@@ -299,6 +305,9 @@ struct ResultWriter {
     ToMessage(page, *out.mutable_exported_page());
     frame.AddPayload(page.block);
   }
+  void operator()(const kv::ChangesPage& page) const {
+    ToMessage(page, *out.mutable_changed_page());
+  }
   void operator()(const kv::HistoryPage& page) const {
     ResponseMessage::History& history = *out.mutable_history();
     for (const kv::HistoryVersion& version : page.versions) {
@@ -375,6 +384,8 @@ struct ResultReader {
         kv::ExportPage& page = result.emplace<kv::ExportPage>(FromMessage(in.exported_page()));
         return frame.TakePayload(in.exported_page().block_bytes(), page.block);
       }
+      case ResponseMessage::kChangedPage:
+        return FromMessage(in.changed_page(), result.emplace<kv::ChangesPage>());
       case ResponseMessage::kHistory: {
         kv::HistoryPage& page = result.emplace<kv::HistoryPage>();
         page.more = in.history().more();

@@ -86,8 +86,9 @@ class DenyByDefault(AccessCase):
         cls.paths = cluster.connect().reflect()
 
     def probe(self, caller, path):
-        # An empty request would turn authentication off, or wait for a job.
-        requests = {"Auth/SetAuthEnabled": b"\x08\x01", "Directory/WatchJobs": b"\x08\x7f"}
+        # An empty request would turn authentication off, or wait for a job or a watch.
+        requests = {"Auth/SetAuthEnabled": b"\x08\x01", "Directory/WatchJobs": b"\x08\x7f",
+                    "Watches/Watch": b"\x12\x00"}
         return caller.probe(path, requests.get(short_name(path), b""))
 
     def admitted(self, caller, reason):
@@ -140,16 +141,21 @@ class DenyByDefault(AccessCase):
         routing = {"Cluster/ListNodes", "Directory/ListKeyspaces", "Directory/ListShards",
                    "Directory/WatchDirectory", "Directory/GetTimestamp"}
         # These check each of the requests inside, of which the empty message has none.
-        containers = {"KV/Pipeline", "Transactions/Transact", "Transactions/Execute"}
-        anybody = PUBLIC_RPCS | routing | containers
+        containers = {"KV/Pipeline", "Transactions/Transact", "Transactions/Execute",
+                      "Watches/Watch"}
+        # These show only the caller's own leases.
+        anybody = PUBLIC_RPCS | routing | containers | {"Leases/Inspect", "Leases/List"}
+        leasing = {"Leases/Grant", "Leases/KeepAlive", "Leases/Revoke"}
         listings = {"Transactions/ListLocks", "Transactions/ListDeadlocks", "Directory/ListJobs",
                     "Directory/WatchJobs", "Cluster/ListLostWrites"}
         monitor = anybody | listings | {"Cluster/Status", "Cluster/VacuumStatus", "KV/Batch",
                                         "Cluster/GetUpgradeStatus", "Transactions/List",
                                         "KV/BatchGet"}
-        reads = {"KV/Get", "KV/Scan", "KV/Aggregate", "KV/History", "Directory/LocateKey"}
-        for user, expected in (("editor", anybody), ("watcher", monitor),
-                               ("keeper", anybody | listings | {"Cluster/ReadLostWrites"}),
+        reads = {"KV/Get", "KV/Scan", "KV/Aggregate", "KV/History", "Directory/LocateKey",
+                 "Locks/Describe"}
+        for user, expected in (("editor", anybody | leasing), ("watcher", monitor),
+                               ("keeper", anybody | leasing | listings |
+                                {"Cluster/ReadLostWrites"}),
                                ("saver", monitor | reads | {"Backups/Run"})):
             with self.subTest(user):
                 self.assertEqual(self.admitted(cluster.connect(user), DENIED), expected)

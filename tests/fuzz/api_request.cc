@@ -33,6 +33,7 @@ struct Inspector {
     CHECK_LE(call.request.filter_value.size(), kv::kValueBytesMax);
   }
   void operator()(const ExportCall&) const { CHECK(false) << "no API request is an export"; }
+  void operator()(const ChangesCall&) const { CHECK(false) << "no API request reads changes"; }
   void operator()(const HistoryCall& call) const {
     ExpectKey(call.request.key);
     CHECK_LE(call.request.limit, kv::kHistoryVersionsMax);

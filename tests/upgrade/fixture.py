@@ -9,7 +9,7 @@ import harness
 
 ARCHIVE = "data.tar.xz"
 EXPECTED = "expected.json"
-NEWEST_CLUSTER_VERSION = 7
+NEWEST_CLUSTER_VERSION = 8
 # Values above this size appear in expected.json as a hash.
 LITERAL_BYTES_MAX = 64
 

@@ -285,6 +285,34 @@ void AddVerification(Families& out, const NodeInfo& node) {
             static_cast<double>(node.verify.captures));
 }
 
+void AddWatches(Families& out, const FeedStats& feeds) {
+  out.Gauge("flotilla_watches", "Watches that this node serves; each part counts",
+            static_cast<double>(feeds.watches));
+  out.Gauge("flotilla_watches_catching_up", "Watches that read a snapshot or are behind the feed",
+            static_cast<double>(feeds.catching_up));
+  out.Counter("flotilla_watch_events_total", "Events that this node has sent to watches",
+              static_cast<double>(feeds.events));
+  out.Counter("flotilla_watch_overflows_total", "How often a watch fell behind the feed",
+              static_cast<double>(feeds.fell_behind));
+  out.Gauge("flotilla_feed_shards", "Shards whose changes this node follows",
+            static_cast<double>(feeds.shards));
+  out.Gauge("flotilla_feed_queued_bytes", "Memory of the changes that wait for watches",
+            static_cast<double>(feeds.queued_bytes));
+  out.Gauge("flotilla_feed_lag_seconds", "How long this node has waited for the slowest shard",
+            InSeconds(feeds.lag));
+  out.Gauge("flotilla_feed_blocking_shard", "The id of that shard; 0 if there is no lag",
+            static_cast<double>(feeds.blocking_group.value()));
+}
+
+void AddLeases(Families& out, const LeaseStats& leases) {
+  out.Gauge("flotilla_leases", "Leases that this node times; each directory voter times all",
+            static_cast<double>(leases.timed));
+  out.Counter("flotilla_lease_renewals_total", "Renewals of leases through this node",
+              static_cast<double>(leases.renewed));
+  out.Counter("flotilla_leases_expired_total", "Leases that this node has expired",
+              static_cast<double>(leases.expired));
+}
+
 // When this process began, in seconds since the epoch.
 double StartSeconds() {
   std::ifstream stat("/proc/self/stat");
@@ -428,6 +456,8 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
   AddVersions(out, node);
   AddHealth(out, node.health);
   AddVerification(out, node);
+  AddWatches(out, node.feeds);
+  AddLeases(out, node.leases);
   if (!disk.directory.empty()) AddDisk(out, disk);
   LastingCounts first;
   AddSums(out, node.groups, (lasting == nullptr ? first : *lasting).Sum(node.groups));

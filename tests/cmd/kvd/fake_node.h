@@ -123,6 +123,9 @@ class FakeNode final : public Node {
   // No test of a fake node takes a backup.
   Backups& backups() override { std::abort(); }
   Verification& verification() override { std::abort(); }
+  Feeds& feeds() override { std::abort(); }
+  Leases& leases() override { std::abort(); }
+  NamedLocks& named_locks() override { std::abort(); }
   Transactions& transactions() override { return transactions_; }
   std::vector<LockInfo> Locks(std::size_t) const override { return {}; }
   std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }

@@ -58,6 +58,8 @@ void EncodeAnswer(GatewayAnswer& answer, v1::HistoryResponse& response);
 void EncodeAnswer(const AnswerOrigin& origin, const kv::AggregatePage& total,
                   v1::AggregateResponse& response);
 
+// `ms` counts from the Unix epoch.
+void EncodeExpiry(std::uint64_t ms, google::protobuf::Timestamp& out);
 // Both move the values out.
 void EncodeResult(kv::GetResult& result, v1::GetResult& out);
 void EncodeRows(std::vector<kv::ScanRow>& rows, google::protobuf::RepeatedPtrField<v1::Row>& out);

@@ -23,6 +23,13 @@ Status CheckEachKey(const google::protobuf::RepeatedPtrField<std::string>& keys,
   return absl::OkStatus();
 }
 
+// `holder` is a request's header, or a transaction's first request.
+template <class Holder>
+Status CheckFence(const Holder& holder, const Permit& permit) {
+  if (!holder.has_fence()) return absl::OkStatus();
+  return permit.CheckKey(Permission::kRead, holder.fence().keyspace(), holder.fence().key());
+}
+
 template <class Operation>
 Status CheckConditionalWrite(const Operation& write, std::string_view keyspace,
                              const Permit& permit) {
@@ -106,23 +113,28 @@ Status CheckKeys(const v1::BatchGetRequest& request, const Permit& permit) {
 }
 
 Status CheckKeys(const v1::PutRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request.header(), permit));
   return permit.CheckKey(Permission::kWrite, request.header().keyspace(), request.key());
 }
 
 Status CheckKeys(const v1::DeleteRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request.header(), permit));
   return permit.CheckKey(Permission::kWrite, request.header().keyspace(), request.key());
 }
 
 Status CheckKeys(const v1::DeleteRangeRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request.header(), permit));
   return permit.CheckRange(Permission::kWrite, request.header().keyspace(), request.start(),
                            request.end());
 }
 
 Status CheckKeys(const v1::CompareAndSetRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request.header(), permit));
   return CheckConditionalWrite(request, request.header().keyspace(), permit);
 }
 
 Status CheckKeys(const v1::BatchRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request.header(), permit));
   RETURN_IF_ERROR(permit.CheckSees(request.header().keyspace()));
   for (const v1::WriteOperation& operation : request.operations()) {
     RETURN_IF_ERROR(CheckBatchOperation(operation, request.header().keyspace(), permit));
@@ -163,6 +175,7 @@ Status CheckKeys(const v1::Request& request, const Permit& permit) {
 }
 
 Status CheckKeys(const v1::ExecuteRequest& request, const Permit& permit) {
+  RETURN_IF_ERROR(CheckFence(request, permit));
   RETURN_IF_ERROR(CheckFallback(request.keyspace(), permit));
   for (const v1::Comparison& comparison : request.compare()) {
     RETURN_IF_ERROR(CheckStepKey(comparison, Permission::kRead, request.keyspace(), permit));
@@ -185,6 +198,7 @@ Status AuthorizeStep(const v1::TxnRequest& request, std::string_view fallback,
   RETURN_IF_ERROR(permit.CheckCurrent());
   switch (request.request_case()) {
     case v1::TxnRequest::kBegin:
+      RETURN_IF_ERROR(CheckFence(request.begin(), permit));
       return CheckFallback(request.begin().keyspace(), permit);
     case v1::TxnRequest::kGet:
       return CheckTxnGet(request.get(), fallback, permit);

@@ -40,6 +40,25 @@ Status DecodeTtl(const google::protobuf::Duration& ttl, kv::WriteOp& op) {
   return absl::OkStatus();
 }
 
+std::optional<Duration> DecodeDuration(const google::protobuf::Duration& time) {
+  constexpr std::int64_t kLongestSeconds = std::int64_t{100} * 365 * 24 * 3600;
+  if (time.seconds() < 0 || time.seconds() > kLongestSeconds || time.nanos() < 0 ||
+      time.nanos() >= 1'000'000'000) {
+    return std::nullopt;
+  }
+  return std::chrono::seconds(time.seconds()) + Duration(time.nanos());
+}
+
+StatusOr<Fence> DecodeFence(const v1::Fence& fence, KeyspaceNames& names) {
+  ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(fence.keyspace()));
+  if (fence.key().empty() || fence.token() == 0) {
+    return Error(Reason::kBadRequest,
+                 "a fence needs a key and a token: use the one that acquiring the lock returned");
+  }
+  RETURN_IF_ERROR(CheckReadKey(fence.key()));
+  return Fence{.keyspace = keyspace, .key = fence.key(), .token = Timestamp(fence.token())};
+}
+
 Status DecodeCondition(const v1::Condition& condition, kv::WriteOp& op) {
   switch (condition.condition_case()) {
     case v1::Condition::kVersion:

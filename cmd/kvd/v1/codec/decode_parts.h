@@ -4,9 +4,11 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <optional>
 #include <string>
 
 #include "base/status.h"
+#include "cmd/kvd/v1/codec/keyspace_names.h"
 #include "cmd/kvd/v1/codec/scan_token.h"
 #include "flotilla/v1/kv.pb.h"
 #include "google/protobuf/duration.pb.h"
@@ -24,6 +26,11 @@ Status CheckReadKeys(const google::protobuf::RepeatedPtrField<std::string>& keys
 // Each fills in its part of `op`, with views into what it reads from. BAD_REQUEST.
 Status DecodeTtl(const google::protobuf::Duration& ttl, kv::WriteOp& op);
 Status DecodeCondition(const v1::Condition& condition, kv::WriteOp& op);
+
+// Nothing if it is negative, malformed, or longer than 100 years.
+std::optional<Duration> DecodeDuration(const google::protobuf::Duration& time);
+// KEYSPACE_NOT_FOUND, BAD_REQUEST, KEY_TOO_LARGE.
+StatusOr<Fence> DecodeFence(const v1::Fence& fence, KeyspaceNames& names);
 
 // A prefix becomes a range. KEY_TOO_LARGE, BAD_REQUEST, BAD_RANGE.
 template <class Request>

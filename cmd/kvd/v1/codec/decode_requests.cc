@@ -82,10 +82,35 @@ Status DecodeConsistency(const Request& request, GatewayRequest& call, kv::Consi
   }
 }
 
-Status Finish(const kv::CommandView& command, GatewayRequest& call) {
+// `leases` has one for each operation, or none.
+Status Finish(const kv::CommandView& command, const v1::RequestHeader& header,
+              std::vector<LeaseId> leases, KeyspaceNames& names, GatewayRequest& call) {
   RETURN_IF_ERROR(kv::ValidateCommand(command));
-  call.call = WriteCall{.command = Bytes(kv::EncodeCommand(command))};
+  WriteCall write{.command = Bytes(kv::EncodeCommand(command))};
+  if (header.has_fence() || !leases.empty()) {
+    WriteGuards guards{.leases = std::move(leases)};
+    if (header.has_fence()) {
+      ASSIGN_OR_RETURN(guards.fence, DecodeFence(header.fence(), names));
+    }
+    write.guards = std::make_shared<const WriteGuards>(std::move(guards));
+  }
+  call.call = std::move(write);
   return absl::OkStatus();
+}
+
+std::vector<LeaseId> LeasesOf(std::uint64_t id) {
+  return id == 0 ? std::vector<LeaseId>() : std::vector{LeaseId(id)};
+}
+
+std::vector<LeaseId> LeasesOf(const v1::BatchRequest& batch) {
+  std::vector<LeaseId> leases;
+  for (int i = 0; i < batch.operations_size(); ++i) {
+    const std::uint64_t id = batch.operations(i).put().lease_id();
+    if (id == 0) continue;
+    leases.resize(static_cast<std::size_t>(batch.operations_size()));
+    leases[static_cast<std::size_t>(i)] = LeaseId(id);
+  }
+  return leases;
 }
 
 template <class Operation>
@@ -205,7 +230,7 @@ Status DecodeRequest(v1::PutRequest& request, KeyspaceNames& names, GatewayReque
   kv::CommandView command;
   RETURN_IF_ERROR(DecodeHead(request, names, command, call));
   RETURN_IF_ERROR(DecodePut(request, command.ops.emplace_back()));
-  return Finish(command, call);
+  return Finish(command, request.header(), LeasesOf(request.lease_id()), names, call);
 }
 
 Status DecodeRequest(v1::DeleteRequest& request, KeyspaceNames& names, GatewayRequest& call) {
@@ -214,7 +239,7 @@ Status DecodeRequest(v1::DeleteRequest& request, KeyspaceNames& names, GatewayRe
   kv::WriteOp& op = command.ops.emplace_back();
   op.kind = kv::WriteKind::kDelete;
   op.key = request.key();
-  return Finish(command, call);
+  return Finish(command, request.header(), {}, names, call);
 }
 
 Status DecodeRequest(v1::DeleteRangeRequest& request, KeyspaceNames& names, GatewayRequest& call) {
@@ -224,7 +249,7 @@ Status DecodeRequest(v1::DeleteRangeRequest& request, KeyspaceNames& names, Gate
   op.kind = kv::WriteKind::kDeleteRange;
   op.key = request.start();
   op.end = request.end();
-  return Finish(command, call);
+  return Finish(command, request.header(), {}, names, call);
 }
 
 Status DecodeRequest(v1::CompareAndSetRequest& request, KeyspaceNames& names,
@@ -243,9 +268,13 @@ Status DecodeRequest(v1::CompareAndSetRequest& request, KeyspaceNames& names,
       return Error(Reason::kBadRequest,
                    "a time to live needs a value: a request without a value deletes the key");
     }
+    if (request.lease_id() != 0) {
+      return Error(Reason::kBadRequest,
+                   "a lease needs a value: a request without a value deletes the key");
+    }
   }
   RETURN_IF_ERROR(DecodeCondition(request.condition(), op));
-  return Finish(command, call);
+  return Finish(command, request.header(), LeasesOf(request.lease_id()), names, call);
 }
 
 Status DecodeRequest(v1::BatchRequest& request, KeyspaceNames& names, GatewayRequest& call) {
@@ -255,7 +284,7 @@ Status DecodeRequest(v1::BatchRequest& request, KeyspaceNames& names, GatewayReq
   for (const v1::WriteOperation& operation : request.operations()) {
     RETURN_IF_ERROR(DecodeOperation(operation, command.ops.emplace_back()));
   }
-  return Finish(command, call);
+  return Finish(command, request.header(), LeasesOf(request), names, call);
 }
 
 Status DecodeRequest(v1::ScanRequest& request, KeyspaceNames& names, GatewayRequest& call) {

@@ -28,11 +28,6 @@ void EncodeOrigin(const AnswerOrigin& origin, Response& response) {
       static_cast<std::int32_t>((*origin.staleness - seconds).count()));
 }
 
-void EncodeExpiry(std::uint64_t ms, google::protobuf::Timestamp& out) {
-  out.set_seconds(static_cast<std::int64_t>(ms / 1000));
-  out.set_nanos(static_cast<std::int32_t>(ms % 1000 * 1'000'000));
-}
-
 template <class Message>
 void EncodeGet(kv::GetResult& result, Message& out) {
   out.set_found(result.found);
@@ -109,9 +104,15 @@ struct ResultSizeCheck {
   Status operator()(const kv::HistoryPage&) const { return absl::OkStatus(); }
   Status operator()(const TxnRecordResult&) const { return absl::OkStatus(); }
   Status operator()(const kv::ExportPage&) const { return absl::OkStatus(); }
+  Status operator()(const kv::ChangesPage&) const { return absl::OkStatus(); }
 };
 
 }  // namespace
+
+void EncodeExpiry(std::uint64_t ms, google::protobuf::Timestamp& out) {
+  out.set_seconds(static_cast<std::int64_t>(ms / 1000));
+  out.set_nanos(static_cast<std::int32_t>(ms % 1000 * 1'000'000));
+}
 
 Status CheckAnswer(const GatewayAnswer& answer) {
   return std::visit(ResultSizeCheck(), answer.result);

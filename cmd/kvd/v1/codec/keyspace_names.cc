@@ -4,6 +4,8 @@
 
 #include <optional>
 
+#include "shard/api/leases.h"
+
 namespace flotilla {
 
 StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
@@ -13,6 +15,10 @@ StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
     name_ = name;
     id_ = *found;
     return id_;
+  }
+  if (name == kLeaseKeyspaceName) {
+    return Error(Reason::kBadRequest,
+                 "the keys of @leases belong to the cluster: see `kvctl lease list` instead");
   }
   // Only a restore hides `default`, also if its job has ended since the lookup above.
   if (const std::uint64_t job = gateway_->FindRestoreJob(name);

@@ -209,6 +209,9 @@ StatusOr<DecodedBegin> Decode(const v1::TxnBegin& begin, KeyspaceNames& names) {
   }
   out.options.first_try = kv::TxnId(begin.first_transaction_id());
   out.options.early_reads = begin.early_reads();
+  if (begin.has_fence()) {
+    ASSIGN_OR_RETURN(out.options.fence, DecodeFence(begin.fence(), names));
+  }
   return out;
 }
 
@@ -255,6 +258,7 @@ StatusOr<TxnMutation> Decode(v1::TxnPut& put, kv::KeyspaceId fallback, KeyspaceN
     RETURN_IF_ERROR(DecodeTtl(put.ttl(), op));
     out.ttl_ms = op.ttl_ms;
   }
+  out.lease = LeaseId(put.lease_id());
   out.key = std::move(*put.mutable_key());
   out.value = std::move(*put.mutable_value());
   return out;
@@ -279,6 +283,9 @@ StatusOr<OneShotTxn> Decode(v1::ExecuteRequest& request, KeyspaceNames& names) {
   OneShotTxn out;
   const auto name_of = [](const auto& item) { return NameOf(item); };
   ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(request.keyspace()));
+  if (request.has_fence()) {
+    ASSIGN_OR_RETURN(out.fence, DecodeFence(request.fence(), names));
+  }
   RETURN_IF_ERROR(FindAll(request.compare(), names, name_of));
   RETURN_IF_ERROR(FindAll(request.success(), names, name_of));
   RETURN_IF_ERROR(FindAll(request.failure(), names, name_of));

@@ -30,6 +30,16 @@ constexpr AccessRule kAccessRules[] = {
     {"Transactions.ListLocks", Need::kMonitorOrAdminGrant},
     {"Transactions.ListDeadlocks", Need::kMonitorOrAdminGrant},
 
+    {"Watches.Watch", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Leases.Grant", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Leases.KeepAlive", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Leases.Revoke", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Leases.Inspect", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Leases.List", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Locks.Acquire", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Locks.Release", Need::kAnyRight, AccessRule::Kind::kData},
+    {"Locks.Describe", Need::kAnyRight, AccessRule::Kind::kData},
+
     {"Cluster.Status", Need::kMonitor},
     {"Cluster.ListNodes", Need::kAnyRight},
     {"Cluster.VacuumStatus", Need::kMonitor},

@@ -1,0 +1,165 @@
+#include "cmd/kvd/v1/codec/watch_codec.h"
+
+#include <algorithm>
+#include <chrono>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "cmd/kvd/v1/codec/api_codec.h"
+#include "cmd/kvd/v1/codec/decode_parts.h"
+
+namespace flotilla {
+namespace {
+
+constexpr int kWatchPartsMax = 10'000;
+constexpr std::size_t kWatchUpdateBytesMax = 2 << 20;
+
+static_assert(static_cast<int>(kv::ChangeKind::kPut) == v1::WATCH_EVENT_KIND_PUT &&
+              static_cast<int>(kv::ChangeKind::kDeleted) == v1::WATCH_EVENT_KIND_DELETED &&
+              static_cast<int>(kv::ChangeKind::kExpired) == v1::WATCH_EVENT_KIND_EXPIRED);
+
+// `spec` has the whole watched range, to which the part is clipped.
+Status DecodeWatchPart(const v1::WatchPart& part, WatchSpec& spec) {
+  for (const std::string* key : {&part.start(), &part.end(), &part.snapshot_from()}) {
+    if (key->size() <= kv::kKeyBytesMax + 1) continue;
+    return Error(Reason::kKeyTooLarge, "a bound of a watch's part exceeds the limit of 16 KiB");
+  }
+  WatchRange& range = spec.range;
+  range.start = std::max(range.start, part.start());
+  if (!part.end().empty() && (range.end.empty() || part.end() < range.end)) range.end = part.end();
+  if (!range.end.empty() && range.end <= range.start) {
+    return Error(Reason::kBadRange,
+                 "a part lies outside the watched range: resume a watch with its own parts");
+  }
+  const bool has_slots = part.first_slot() != 0 || part.past_last_slot() != 0;
+  if (has_slots) {
+    range.first_slot = part.first_slot();
+    range.past_last_slot = part.past_last_slot();
+  }
+  if (part.checkpoint() == 0 || (has_slots && !kv::IsHashed(range.keyspace)) ||
+      range.first_slot >= range.past_last_slot || range.past_last_slot > kv::kSlots) {
+    return Error(Reason::kBadRequest,
+                 "a part has no checkpoint, or slots that its keyspace does not have: resume a "
+                 "watch with its own parts");
+  }
+  spec.after = Timestamp(part.checkpoint());
+  spec.snapshot_from =
+      part.has_snapshot_from() ? std::optional(part.snapshot_from()) : std::nullopt;
+  return absl::OkStatus();
+}
+
+void EncodeWatchEvent(const kv::Change& change, bool previous_values, v1::WatchEvent& out) {
+  out.set_kind(static_cast<v1::WatchEventKind>(change.kind));
+  out.set_key(change.key);
+  if (!change.value.empty()) out.set_value(change.value);
+  out.set_timestamp(change.timestamp.value());
+  if (change.expires_at_ms != 0) EncodeExpiry(change.expires_at_ms, *out.mutable_expires_at());
+  if (!previous_values || !change.previous_version) return;
+  out.set_previous_value(change.previous_value);
+  out.set_previous_version(change.previous_version.value());
+}
+
+// Where the piece ends that begins at `first`. It divides a timestamp only if that fills it alone.
+std::size_t EndOfPiece(const WatchUpdate& update, std::size_t first) {
+  const auto& changes = update.changes;
+  if (update.kind == WatchUpdate::Kind::kSnapshot) return changes.size();
+  std::size_t bytes = 0;
+  std::size_t whole = first;
+  for (std::size_t next = first; next < changes.size(); ++next) {
+    if (next > first && changes[next]->timestamp != changes[next - 1]->timestamp) whole = next;
+    bytes += changes[next]->bytes();
+    if (bytes > kWatchUpdateBytesMax && next > first) return whole > first ? whole : next;
+  }
+  return changes.size();
+}
+
+}  // namespace
+
+Status NormalizeWatchBounds(v1::WatchCreate& create) {
+  if (create.key().empty()) return DecodeBounds(create);
+  if (!create.prefix().empty() || !create.start().empty() || !create.end().empty()) {
+    return Error(Reason::kBadRequest, "watch a key, a prefix or a range, but only one of them");
+  }
+  RETURN_IF_ERROR(CheckReadKey(create.key()));
+  create.set_start(create.key());
+  create.set_end(create.key() + '\0');
+  create.clear_key();
+  return absl::OkStatus();
+}
+
+StatusOr<std::vector<WatchSpec>> DecodeWatch(const v1::WatchCreate& create, kv::KeyspaceId keyspace,
+                                             const Feeds& feeds) {
+  WatchSpec whole{.range = {.keyspace = keyspace, .start = create.start(), .end = create.end()},
+                  .after = Timestamp(create.after_timestamp()),
+                  .previous_values = create.previous_values()};
+  if (create.snapshot()) whole.snapshot_from = "";
+  if (create.has_checkpoint_interval()) {
+    whole.checkpoint_interval = DecodeDuration(create.checkpoint_interval()).value_or(Duration(0));
+    if (whole.checkpoint_interval < std::chrono::seconds(1) ||
+        whole.checkpoint_interval > std::chrono::hours(1)) {
+      return Error(Reason::kBadRequest, "the checkpoint interval must be between 1 s and 1 hour");
+    }
+  }
+  if (create.parts_size() > kWatchPartsMax) {
+    return Error(Reason::kBadRequest, "a watch has at most 10,000 parts");
+  }
+  std::vector<WatchSpec> specs;
+  for (const v1::WatchPart& part : create.parts()) {
+    RETURN_IF_ERROR(DecodeWatchPart(part, specs.emplace_back(whole)));
+  }
+  if (!specs.empty()) return specs;
+  if (!create.per_shard()) return std::vector{std::move(whole)};
+  for (WatchRange& range : feeds.Partition(whole.range)) {
+    specs.emplace_back(whole).range = std::move(range);
+  }
+  return specs;
+}
+
+void EncodeWatchPart(const WatchSpec& spec, v1::WatchPart& out) {
+  if (!spec.range.start.empty()) out.set_start(spec.range.start);
+  if (!spec.range.end.empty()) out.set_end(spec.range.end);
+  if (kv::IsHashed(spec.range.keyspace)) {
+    out.set_first_slot(spec.range.first_slot);
+    out.set_past_last_slot(spec.range.past_last_slot);
+  }
+  out.set_checkpoint(spec.after.value());
+  if (spec.snapshot_from) out.set_snapshot_from(*spec.snapshot_from);
+}
+
+v1::WatchUpdate& WatchResponses::Add(std::uint64_t watch_id, std::size_t bytes) {
+  bytes += sizeof(v1::WatchUpdate);
+  if (messages_.empty() || messages_.back().bytes + bytes > kMessageBytes) messages_.emplace_back();
+  messages_.back().bytes += bytes;
+  v1::WatchUpdate& update = *messages_.back().response.add_updates();
+  update.set_watch_id(watch_id);
+  return update;
+}
+
+void WatchResponses::AddEvents(std::uint64_t watch_id, std::uint32_t part,
+                               const WatchUpdate& update, bool previous_values) {
+  const auto& changes = update.changes;
+  std::size_t first = 0;
+  do {
+    const std::size_t end = EndOfPiece(update, first);
+    std::size_t bytes = 0;
+    for (std::size_t i = first; i < end; ++i) bytes += changes[i]->bytes();
+    v1::WatchEvents& events = *Add(watch_id, bytes).mutable_events();
+    events.set_part(part);
+    events.mutable_events()->Reserve(static_cast<int>(end - first));
+    for (; first < end; ++first) {
+      EncodeWatchEvent(*changes[first], previous_values, *events.add_events());
+    }
+    if (end == changes.size()) {
+      events.set_checkpoint(update.checkpoint.value());
+    } else if (changes[end]->timestamp != changes[end - 1]->timestamp) {
+      events.set_checkpoint(changes[end - 1]->timestamp.value());
+    } else {
+      events.set_fragment(true);
+    }
+    events.set_snapshot(update.kind == WatchUpdate::Kind::kSnapshot);
+    if (update.snapshot_from) events.set_snapshot_from(*update.snapshot_from);
+  } while (first < changes.size());
+}
+
+}  // namespace flotilla

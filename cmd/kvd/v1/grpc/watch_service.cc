@@ -1,0 +1,168 @@
+#include "cmd/kvd/v1/grpc/watch_service.h"
+
+#include <cstddef>
+#include <deque>
+#include <utility>
+#include <vector>
+
+#include "base/mutex.h"
+#include "cmd/kvd/v1/grpc/rpc.h"
+#include "cmd/kvd/v1/session/watch_session.h"
+
+namespace flotilla {
+namespace {
+
+using WatchReactorBase = grpc::ServerBidiReactor<v1::WatchRequest, v1::WatchResponse>;
+
+// One stream. Updates that arrive during a write go out together in the next.
+class WatchReactor final : public WatchReactorBase,
+                           public std::enable_shared_from_this<WatchReactor>,
+                           private WatchSession::Wire {
+ public:
+  void Begin(WatchSession::World world, CallAdmission admission) {
+    self_ = shared_from_this();
+    admission_ = std::move(admission);
+    session_ = std::make_shared<WatchSession>(std::move(world), static_cast<Wire*>(this));
+    StartRead(&request_);
+    if (admission_.caller == nullptr) return;
+    admission_.caller->Monitor(std::move(admission_.slot),
+                               [this](const auth::Permit&) { session_->ReviewRights(); });
+  }
+
+  void OnReadDone(bool ok) override {
+    if (!ok) return;
+    session_->OnRequest(std::exchange(request_, {}), [self = shared_from_this()] {
+      const MutexLock lock(self->mutex_);
+      self->wants_request_ = true;
+      self->Pump();
+    });
+  }
+
+  void OnWriteDone(bool ok) override {
+    const std::shared_ptr<WatchSession> session = session_;
+    std::size_t credit = 0;
+    {
+      const MutexLock lock(mutex_);
+      writing_ = false;
+      credit = outgoing_.front().credit;
+      unwritten_bytes_ -= outgoing_.front().message.bytes;
+      outgoing_.pop_front();
+      broken_ = broken_ || !ok;
+      Pump();
+    }
+    if (credit > 0) session->Consumed(credit);
+  }
+
+  void OnCancel() override {
+    const MutexLock lock(mutex_);
+    broken_ = true;
+    Pump();
+  }
+
+  void OnDone() override {
+    admission_.Close();
+    session_->Close();
+    {
+      const MutexLock wait(mutex_);  // for the thread that has called Finish()
+    }
+    const std::shared_ptr<WatchReactor> last = std::move(self_);
+  }
+
+ private:
+  // A client that leaves this much unread is not read from either.
+  static constexpr std::size_t kUnwrittenBytesMax = 32 << 20;
+
+  struct Outgoing {
+    WatchResponses::Message message;
+    std::size_t credit = 0;
+  };
+
+  void Send(std::vector<WatchResponses::Message> messages, std::size_t credit) override {
+    const MutexLock lock(mutex_);
+    for (WatchResponses::Message& message : messages) {
+      unwritten_bytes_ += message.bytes;
+      const bool open = outgoing_.size() > (writing_ ? 1 : 0);
+      if (!open || outgoing_.back().message.bytes + message.bytes > WatchResponses::kMessageBytes) {
+        outgoing_.push_back({.message = std::move(message)});
+        continue;
+      }
+      WatchResponses::Message& last = outgoing_.back().message;
+      last.bytes += message.bytes;
+      for (v1::WatchUpdate& update : *message.response.mutable_updates()) {
+        last.response.add_updates()->Swap(&update);
+      }
+    }
+    outgoing_.back().credit += credit;
+    Pump();
+  }
+
+  void End(const Status& error) override {
+    const MutexLock lock(mutex_);
+    end_ = error;
+    Pump();
+  }
+
+  // Starts the read, the write or the end that is due.
+  void Pump() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    if (finished_) return;
+    if (wants_request_ && unwritten_bytes_ <= kUnwrittenBytesMax && !broken_ && end_.ok()) {
+      wants_request_ = false;
+      StartRead(&request_);
+    }
+    if (writing_) return;
+    if (!broken_ && !outgoing_.empty()) {
+      writing_ = true;
+      StartWrite(&outgoing_.front().message.response);
+    } else if (broken_ || !end_.ok()) {
+      finished_ = true;
+      Finish(ToGrpc(broken_ ? Error(Reason::kCancelled, "the client has disconnected") : end_));
+    }
+  }
+
+  // These three are set before gRPC gets the reactor.
+  std::shared_ptr<WatchReactor> self_;
+  CallAdmission admission_;
+  std::shared_ptr<WatchSession> session_;
+  // It belongs to the read in flight.
+  v1::WatchRequest request_;
+
+  Mutex mutex_;
+  // While `writing_` is set, the first belongs to gRPC.
+  std::deque<Outgoing> outgoing_ ABSL_GUARDED_BY(mutex_);
+  std::size_t unwritten_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  Status end_ ABSL_GUARDED_BY(mutex_);
+  bool wants_request_ ABSL_GUARDED_BY(mutex_) = false;
+  bool writing_ ABSL_GUARDED_BY(mutex_) = false;
+  bool broken_ ABSL_GUARDED_BY(mutex_) = false;
+  bool finished_ ABSL_GUARDED_BY(mutex_) = false;
+};
+
+class WatchService final : public v1::Watches::CallbackService {
+ public:
+  WatchService(WatchSession::World world, CallGate gate)
+      : world_(std::move(world)), gate_(std::move(gate)) {}
+
+  WatchReactorBase* Watch(grpc::CallbackServerContext* context) override {
+    CallAdmission admission = gate_.AdmitStream<v1::WatchRequest>(*context);
+    if (!admission.status.ok()) return new RefusedStream<WatchReactorBase>(admission.status);
+    WatchSession::World world = world_;
+    world.caller = admission.caller;
+    const auto reactor = std::make_shared<WatchReactor>();
+    reactor->Begin(std::move(world), std::move(admission));
+    return reactor.get();
+  }
+
+ private:
+  const WatchSession::World world_;
+  const CallGate gate_;
+};
+
+}  // namespace
+
+std::unique_ptr<v1::Watches::CallbackService> MakeWatchService(Feeds* feeds, Gateway* gateway,
+                                                               const Clock* clock, CallGate gate) {
+  return std::make_unique<WatchService>(
+      WatchSession::World{.feeds = feeds, .gateway = gateway, .clock = clock}, std::move(gate));
+}
+
+}  // namespace flotilla

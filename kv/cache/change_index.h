@@ -1,0 +1,77 @@
+// ChangeIndex: which keys a group has changed lately, by timestamp. It spares watches a scan.
+//
+// Its entries are only hints, because a reader takes the changes themselves from the versions. So
+// it may name a key that has not changed, but never omits one that changed after its floor. It is
+// empty and costs writes nothing until a reader uses it, and again soon after the last one has.
+//
+// Any thread.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/mutex.h"
+#include "base/types.h"
+
+namespace flotilla::kv {
+
+class ChangeIndex {
+ public:
+  struct Entry {
+    Timestamp timestamp;
+    // Encoded.
+    std::string key;
+  };
+  // What one write batch changes.
+  struct Batch {
+    std::vector<Entry> written;
+    // Keys that have left the expiry index, with the time of that. They expired no later, if at
+    // all.
+    std::vector<Entry> expired;
+  };
+  struct Found {
+    // Encoded, and in no order. A key may be repeated.
+    std::vector<std::string> keys;
+    // They are all keys that changed up to this timestamp.
+    Timestamp through;
+  };
+
+  // `time` returns the largest timestamp of any batch for which active() has been called.
+  ChangeIndex(std::size_t bytes_max, std::function<Timestamp()> time)
+      : bytes_max_(bytes_max), time_(std::move(time)) {}
+
+  // Whether Add() wants the next batch.
+  bool active() const { return active_.load(); }
+  // Call it before the batch is written.
+  void Add(Batch batch);
+  // Keys have changed up to `timestamp` without a call of Add().
+  void RaiseFloor(Timestamp timestamp);
+
+  // The keys that `wanted` accepts and that changed in (after, as_of], or in a first part of that.
+  // It returns nothing if the index does not reach back to `after`.
+  std::optional<Found> Find(Timestamp after, Timestamp as_of,
+                            const std::function<bool(std::string_view)>& wanted);
+
+ private:
+  void Trim(Timestamp now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  const std::size_t bytes_max_;
+  const std::function<Timestamp()> time_;
+  std::atomic<bool> active_{false};
+
+  Mutex mutex_;
+  // Both are ordered by timestamp.
+  std::deque<Entry> written_ ABSL_GUARDED_BY(mutex_);
+  std::deque<Entry> expired_ ABSL_GUARDED_BY(mutex_);
+  std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  Timestamp floor_ ABSL_GUARDED_BY(mutex_);
+  Timestamp last_read_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla::kv

@@ -1,0 +1,161 @@
+#include "kv/store/change_reader.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/planted.h"
+#include "base/timestamp.h"
+#include "kv/engine/table_profile.h"
+#include "kv/format/key_codec.h"
+#include "kv/mvcc/expiry_index.h"
+#include "kv/mvcc/visible_rows.h"
+
+namespace flotilla::kv {
+namespace {
+
+// With more due rows in the expiry index, every key of the span is examined instead.
+constexpr std::size_t kDueExpiriesMax = 20'000;
+// These bound the time and the memory of one page's scan.
+constexpr std::size_t kScannedKeysMax = 500'000;
+constexpr std::size_t kFoundKeyBytesMax = 8 << 20;
+
+rocksdb::ReadOptions InReadTier(rocksdb::ReadOptions options) {
+  if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;
+  return options;
+}
+
+}  // namespace
+
+StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::InTheWay obstacle) {
+  if (!request.after || request.start >= request.end || (request.as_of && obstacle == nullptr)) {
+    return Error(Reason::kBadRequest,
+                 "a read of changes needs a timestamp and a span that is not empty");
+  }
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  const ShardRange& range = engine_.range();
+  if (range.frozen || !range.Contains(request.start)) return WrongShard(engine_.group(), range);
+  const Span span{.start = request.start,
+                  .end = range.end.empty() ? request.end : std::min(request.end, range.end),
+                  .user = {KeyspaceOf(request.start), request.user_start, request.user_end}};
+  ChangesPage page{.end = span.end,
+                   .through = request.as_of ? request.as_of : applied_.visible_timestamp()};
+  if (page.through > request.after) {
+    if (std::optional<Obstacle> intent = FindIntent(span, page.through)) {
+      if (request.as_of) {
+        *obstacle = std::move(intent);
+        return Locked(**obstacle);
+      }
+      page.blocked_until = page.through;
+      page.through = std::min(page.through, locks_.CompleteUpTo());
+    }
+  }
+  page.through = std::max(page.through, request.after);
+
+  ASSIGN_OR_RETURN(std::optional<Keys> expiring, FindExpiring(span, page.through));
+  std::optional<ChangeIndex::Found> indexed = applier_.change_index().Find(
+      request.after, page.through, [&](std::string_view key) { return span.Contains(key); });
+  if (page.through == request.after) return page;
+  Keys keys;
+  if (indexed && expiring) {
+    keys = std::move(indexed->keys);
+    page.through = indexed->through;
+  } else {
+    if (MemoryOnlyReads::Active()) return NotInMemory();
+    // A key that has expired has a later version, or still has its row in the expiry index.
+    RETURN_IF_ERROR(engine_.LocateCorruption(
+        ScanForKeys(span, expiring ? request.after : Timestamp(), keys, page.end)));
+  }
+  if (expiring) keys.insert(keys.end(), expiring->begin(), expiring->end());
+  RETURN_IF_ERROR(engine_.LocateCorruption(Collect(request, std::move(keys), page)));
+  return page;
+}
+
+std::optional<Obstacle> ChangeReader::FindIntent(const Span& span, Timestamp as_of) const {
+  if (locks_.empty() || Planted(Plant::kFeedPassesIntents)) return std::nullopt;
+  if (!IsHashed(KeyspaceOf(span.start))) return locks_.IntentIn(span.start, span.end, as_of);
+  for (Obstacle& intent : locks_.IntentsIn(span.start, span.end, as_of)) {
+    if (span.Contains(intent.key)) return std::move(intent);
+  }
+  return std::nullopt;
+}
+
+StatusOr<std::optional<ChangeReader::Keys>> ChangeReader::FindExpiring(const Span& span,
+                                                                       Timestamp as_of) const {
+  std::optional<Keys> keys(std::in_place);
+  const std::uint64_t first_ms = applier_.next_expiry_ms();
+  if (first_ms == 0 || first_ms > MillisecondsOf(as_of) || Planted(Plant::kFeedSkipsExpiries)) {
+    return keys;
+  }
+  const std::string end = ExpiryKey(MillisecondsOf(as_of) + 1, "");
+  const rocksdb::Slice upper(end);
+  rocksdb::ReadOptions options = InReadTier({});
+  options.iterate_upper_bound = &upper;
+  const Database& database = engine_.database();
+  const std::unique_ptr<rocksdb::Iterator> due = database.Iterate(options, database.meta());
+  std::size_t rows = 0;
+  for (due->Seek(ExpiryKey(first_ms, "")); due->Valid(); due->Next()) {
+    if (++rows > kDueExpiriesMax) return std::optional<Keys>();
+    const std::string_view row = due->key().ToStringView();
+    const std::string_view key = row.substr(std::min(row.size(), end.size()));
+    if (span.Contains(key)) keys->emplace_back(key);
+  }
+  RETURN_IF_ERROR(
+      engine_.LocateCorruption(FromRocks(due->status(), "reading the index of expiring keys")));
+  return keys;
+}
+
+Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
+                                 std::string& end) const {
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  options.fill_cache = false;
+  const rocksdb::Slice upper(span.end);
+  options.iterate_upper_bound = &upper;
+  options.table_filter = [after](const rocksdb::TableProperties& table) {
+    const TableProfile profile = ProfileOf(table);
+    return !profile.recorded || profile.newest > after;
+  };
+  const std::unique_ptr<VersionIterator> rows = engine_.database().IterateVersions(options);
+  VisibleRows newest(*rows);
+  std::size_t scanned = 0;
+  std::size_t bytes = 0;
+  for (rows->Seek(span.start); rows->Valid();) {
+    std::string_view key;
+    Timestamp timestamp;
+    if (!SplitVersionKey(rows->key().ToStringView(), key, timestamp)) return Malformed();
+    if (++scanned > kScannedKeysMax || bytes > kFoundKeyBytesMax) {
+      end = key;
+      break;
+    }
+    if (const auto place = span.user.PlaceOf(key); place != UserRange::Place::kInside) {
+      span.user.SkipForward(*rows, key, place);
+      continue;
+    }
+    if (timestamp > after) bytes += sizeof(std::string) + keys.emplace_back(key).size();
+    newest.NextKey();
+  }
+  return FromRocks(rows->status(), "scanning for changes");
+}
+
+Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, ChangesPage& page) const {
+  if (keys.empty()) return safe_point_.CheckReadable(request.after);
+  std::ranges::sort(keys);
+  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  const std::unique_ptr<VersionIterator> rows =
+      engine_.database().IterateVersions(InReadTier(PointReads()));
+  RETURN_IF_ERROR(safe_point_.CheckReadable(request.after));
+  ChangeCollector collector(request, page.through, *rows);
+  for (const std::string& key : keys) {
+    if (collector.full()) page.end = std::min(page.end, key);
+    if (key >= page.end) break;
+    RETURN_IF_ERROR(collector.AddKey(key));
+  }
+  collector.Finish(page);
+  return absl::OkStatus();
+}
+
+}  // namespace flotilla::kv

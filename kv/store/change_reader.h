@@ -1,0 +1,76 @@
+// ChangeReader: serves Store::Changes().
+//
+// It first finds the keys that may have changed, and ChangeCollector then reads their versions. The
+// keys come from the change index, or else from a scan of the tables with recent versions, and from
+// the rows of the expiry index that are due.
+//
+// The apply strand keeps writing meanwhile. That is safe because each step looks at a place that a
+// change passes before the place of the next step: the applied time, intents, the expiry index, the
+// change index, and then the versions.
+//
+// Any thread. It has no state of its own.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "kv/apply/applied_state.h"
+#include "kv/apply/applier.h"
+#include "kv/cache/change_index.h"
+#include "kv/engine/engine.h"
+#include "kv/format/user_range.h"
+#include "kv/mvcc/change_collector.h"
+#include "kv/mvcc/safe_point.h"
+#include "kv/store.h"
+#include "kv/txn/locks.h"
+
+namespace flotilla::kv {
+
+class ChangeReader {
+ public:
+  ChangeReader(Engine& engine, const Locks& locks, const AppliedState& applied,
+               const SafePoint& safe_point, Applier& applier)
+      : engine_(engine),
+        locks_(locks),
+        applied_(applied),
+        safe_point_(safe_point),
+        applier_(applier) {}
+
+  StatusOr<ChangesPage> Read(const ChangesRequest& request, Store::InTheWay obstacle)
+      ABSL_LOCKS_EXCLUDED(engine_.mutex());
+
+ private:
+  // The keys of a request that this group holds.
+  struct Span {
+    const std::string& start;
+    const std::string end;
+    const UserRange user;
+
+    bool Contains(std::string_view encoded_key) const {
+      return encoded_key >= start && encoded_key < end &&
+             user.PlaceOf(encoded_key) == UserRange::Place::kInside;
+    }
+  };
+  using Keys = std::vector<std::string>;
+
+  // An intent in the span that may be committed at `as_of` or before.
+  std::optional<Obstacle> FindIntent(const Span& span, Timestamp as_of) const;
+  // The keys of the expiry index that may expire up to `as_of`, or nothing if they are too many.
+  StatusOr<std::optional<Keys>> FindExpiring(const Span& span, Timestamp as_of) const
+      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  // Adds the keys that have a version after `after`. It lowers `end` if they are too many.
+  Status ScanForKeys(const Span& span, Timestamp after, Keys& keys, std::string& end) const
+      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  // Fills the page with the changes of `keys`. It may lower the page's `end` and `through`.
+  Status Collect(const ChangesRequest& request, Keys keys, ChangesPage& page) const
+      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+
+  Engine& engine_;
+  const Locks& locks_;
+  const AppliedState& applied_;
+  const SafePoint& safe_point_;
+  Applier& applier_;
+};
+
+}  // namespace flotilla::kv

@@ -1,0 +1,70 @@
+#include "shard/txn/attachments.h"
+
+#include <algorithm>
+#include <optional>
+#include <tuple>
+#include <utility>
+
+#include "base/planted.h"
+#include "shard/wire/lease_rows.h"
+
+namespace flotilla {
+
+Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start, std::string end,
+                                                               std::size_t limit) const {
+  std::vector<Attachment> attachments;
+  kv::ScanRequest request{.keyspace = leases_,
+                          .start = std::move(start),
+                          .end = std::move(end),
+                          .as_of = as_of_,
+                          .keys_only = true};
+  for (bool more = true; more;) {
+    GatewayCall call = ScanCall{.request = request};
+    GatewayAnswer answer = co_await ask_(std::move(call));
+    if (!answer.status.ok()) co_return answer.status;
+    auto& page = std::get<kv::ScanPage>(answer.result);
+    for (kv::ScanRow& row : page.rows) {
+      if (attachments.size() == limit) co_return attachments;
+      std::optional<LeasedKey> target = ParseAttachmentKey(row.key);
+      if (!target) co_return Error(Reason::kDataDamaged, "an attachment of a lease is malformed");
+      attachments.push_back(
+          {.row = std::move(row.key), .version = row.version, .target = *std::move(target)});
+    }
+    more = page.more;
+    request.start = std::move(page.resume_key);
+  }
+  co_return attachments;
+}
+
+Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) const {
+  std::ranges::sort(*attachments, [](const Attachment& a, const Attachment& b) {
+    return std::tie(a.target.keyspace, a.target.key) < std::tie(b.target.keyspace, b.target.key);
+  });
+  std::size_t at_once = kv::kScanRowsDefault;
+  for (auto next = attachments->begin(); next != attachments->end();) {
+    BatchGetCall get{.keyspace = next->target.keyspace, .keys = {}, .as_of = as_of_};
+    for (auto one = next; one != attachments->end() && one->target.keyspace == get.keyspace &&
+                          get.keys.size() < at_once;
+         ++one) {
+      get.keys.push_back(one->target.key);
+    }
+    const std::size_t count = get.keys.size();
+    GatewayCall call = std::move(get);
+    const GatewayAnswer answer = co_await ask_(std::move(call));
+    const Reason reason = ReasonOf(answer.status);
+    if (reason == Reason::kBatchTooLarge && count > 1) {
+      at_once = count / 2;
+      continue;
+    }
+    if (!answer.status.ok() && reason != Reason::kKeyspaceNotFound) co_return answer.status;
+    const auto* const results = std::get_if<std::vector<kv::GetResult>>(&answer.result);
+    for (std::size_t i = 0; i < count; ++i, ++next) {
+      const bool found = results != nullptr && (*results)[i].found;
+      if (found && Planted(Plant::kLeaseDeletesDetached)) next->version = (*results)[i].version;
+      next->stale = !found || (*results)[i].version != next->version;
+    }
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace flotilla

@@ -1,0 +1,44 @@
+// Reads the attachments of a lease.
+//
+// One transaction writes a key and its attachment row, so the key is attached exactly as long as
+// both have the same version. Any later write of the key leaves a stale row.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "base/task.h"
+#include "shard/api/gateway.h"
+#include "shard/api/leases.h"
+
+namespace flotilla {
+
+struct Attachment {
+  std::string row;
+  Timestamp version;
+  LeasedKey target;
+  // Set by FindStale().
+  bool stale = false;
+};
+
+class AttachmentReader {
+ public:
+  using Ask = std::function<Task<GatewayAnswer>(GatewayCall)>;
+  AttachmentReader(Ask ask, kv::KeyspaceId leases, Timestamp as_of)
+      : ask_(std::move(ask)), leases_(leases), as_of_(as_of) {}
+
+  // The rows in [start, end), or the first `limit` of them.
+  Task<StatusOr<std::vector<Attachment>>> Read(std::string start, std::string end,
+                                               std::size_t limit) const;
+  // Reads the attached keys, and marks the stale rows. It reorders them by keyspace and key.
+  Task<Status> FindStale(std::vector<Attachment>* attachments) const;
+
+ private:
+  const Ask ask_;
+  const kv::KeyspaceId leases_;
+  const Timestamp as_of_;
+};
+
+}  // namespace flotilla

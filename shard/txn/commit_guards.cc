@@ -1,0 +1,156 @@
+#include "shard/txn/commit_guards.h"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "base/planted.h"
+#include "kv/format/key_codec.h"
+#include "shard/directory/locate.h"
+#include "shard/request/answers.h"
+#include "shard/wire/lease_rows.h"
+
+namespace flotilla {
+namespace {
+
+constexpr std::size_t kLeasesPerCommitMax = 100;
+
+Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& write,
+                     const DirectoryImage& image) {
+  if (key.second.size() > kLeasedKeyBytesMax) {
+    return Error(Reason::kKeyTooLarge,
+                 fmt::format("a key with a lease has {} bytes; the limit is {}", key.second.size(),
+                             kLeasedKeyBytesMax));
+  }
+  if (write.ttl_ms != 0) {
+    return Error(Reason::kBadRequest, "a put can have a TTL or a lease, but not both");
+  }
+  const ShardDescriptor* const shard = image.Locate(kv::EncodeKey(key.first, key.second));
+  if (shard == nullptr || !image.ReplicationOf(shard->group).asynchronous()) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest,
+               "leases and locks need a keyspace that replicates synchronously, because an "
+               "asynchronous one can lose writes");
+}
+
+}  // namespace
+
+bool CommitGuards::AreNeeded(const std::optional<Fence>& fence, const CommitRequest& request) {
+  return std::ranges::any_of(request.writes,
+                             [&](const auto& write) { return fence || write.second.lease; });
+}
+
+Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
+  const TxnCalls::World& world = calls_->world();
+  // The lease was granted or the lock acquired before, but perhaps through another node.
+  if (world.directory->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    const Status refreshed = co_await AwaitCallback<Status>([&](Completion<Status> done) {
+      world.gateway->RefreshKeyspaces(deadline_, std::move(done));
+    });
+    if (!refreshed.ok()) co_return refreshed;
+  }
+  const std::shared_ptr<const DirectoryImage> image = world.directory->image();
+  if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
+  StatusOr<std::map<LeaseId, Buckets>> attachments = NewAttachments();
+  if (!attachments.ok()) co_return attachments.status();
+  if (fence) {
+    const Status held = co_await AddFence(*std::move(fence));
+    if (!held.ok()) co_return held;
+  }
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  for (auto& [lease, buckets] : *attachments) {
+    if (leases == nullptr) co_return GuardError(GuardFailure::kLeaseNotFound);
+    const Status attached = co_await Attach(leases->id, lease, std::move(buckets));
+    if (!attached.ok()) co_return attached;
+  }
+  co_return absl::OkStatus();
+}
+
+StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments() const {
+  const std::shared_ptr<const DirectoryImage> image = calls_->world().directory->image();
+  std::map<LeaseId, Buckets> attachments;
+  for (const auto& [key, write] : request_->writes) {
+    if (!write.lease) continue;
+    RETURN_IF_ERROR(CheckLeasable(key, write, *image));
+    attachments[write.lease][AttachmentBucketOf(key.second)].insert(
+        AttachmentKey(write.lease, key.first, key.second));
+  }
+  if (attachments.size() <= kLeasesPerCommitMax) return attachments;
+  return Error(Reason::kBadRequest,
+               fmt::format("one write may name at most {} leases: split it", kLeasesPerCommitMax));
+}
+
+Task<StatusOr<Timestamp>> CommitGuards::ReadVersion(kv::KeyspaceId keyspace, std::string key) {
+  GatewayCall call = GetCall{.keyspace = keyspace, .key = std::move(key), .as_of = now_};
+  const GatewayAnswer answer = co_await calls_->Ask(std::move(call), deadline_);
+  if (!answer.status.ok()) co_return answer.status;
+  const auto& result = std::get<kv::GetResult>(answer.result);
+  co_return result.found ? result.version : Timestamp();
+}
+
+Task<Status> CommitGuards::AddFence(Fence fence) {
+  const StatusOr<Timestamp> version = co_await ReadVersion(fence.keyspace, fence.key);
+  if (!version.ok()) co_return version.status();
+  if (!*version || *version != fence.token) co_return GuardError(GuardFailure::kLockLost);
+  if (Planted(Plant::kFenceUnchecked)) co_return absl::OkStatus();
+  co_return request_->reads.AddLocked(kv::EncodeKey(fence.keyspace, fence.key), *version);
+}
+
+Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets) {
+  const std::string state = LeaseRowKey(lease, LeaseRow::kState);
+  const StatusOr<Timestamp> version = co_await ReadVersion(leases, state);
+  if (!version.ok()) co_return version.status();
+  if (!*version) co_return GuardError(GuardFailure::kLeaseNotFound);
+  if (!Planted(Plant::kLeaseAttachUnchecked)) {
+    const Status noted = request_->reads.AddLocked(kv::EncodeKey(leases, state), *version);
+    if (!noted.ok()) co_return noted;
+  }
+  const AttachmentReader reader = ReaderOf(leases);
+  for (auto& [bucket, added] : buckets) {
+    const std::string start = AttachmentBucketStart(lease, bucket);
+    const std::string end = AttachmentBucketStart(lease, bucket + 1);
+    StatusOr<std::vector<Attachment>> rows = co_await reader.Read(start, end, SIZE_MAX);
+    if (!rows.ok()) co_return rows.status();
+    std::erase_if(*rows, [&](const Attachment& one) { return added.contains(one.row); });
+    // Single keys enter a bucket that is less than half full without conflicts among them.
+    if (added.size() > 1 || rows->size() >= kBucketAttachmentsMax / 2) {
+      const Status noted =
+          request_->reads.AddRange(kv::EncodeKey(leases, start), kv::EncodeKey(leases, end), now_);
+      if (!noted.ok()) co_return noted;
+    }
+    for (const std::string& row : added) request_->writes[{leases, row}] = {};
+    if (rows->size() + added.size() <= kBucketAttachmentsMax) continue;
+    const Status made = co_await MakeRoom(leases, *std::move(rows), added.size());
+    if (!made.ok()) co_return made;
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, std::vector<Attachment> rows,
+                                    std::size_t added) {
+  const AttachmentReader reader = ReaderOf(leases);
+  const Status read = co_await reader.FindStale(&rows);
+  if (!read.ok()) co_return read;
+  std::size_t kept = added;
+  for (Attachment& one : rows) {
+    if (!one.stale) {
+      ++kept;
+      continue;
+    }
+    const Status noted = request_->reads.AddLocked(kv::EncodeKey(leases, one.row), one.version);
+    if (!noted.ok()) co_return noted;
+    request_->writes[{leases, std::move(one.row)}] = {.deletes = true};
+  }
+  co_return kept <= kBucketAttachmentsMax ? Status() : GuardError(GuardFailure::kLeaseFull);
+}
+
+AttachmentReader CommitGuards::ReaderOf(kv::KeyspaceId leases) const {
+  return {[this](GatewayCall call) { return calls_->Ask(std::move(call), deadline_); }, leases,
+          now_};
+}
+
+}  // namespace flotilla

@@ -1,0 +1,54 @@
+// CommitGuards: adds a fence and the attachments to leases (shard/api/write_guards.h) to a commit.
+//
+// It reads the fence's key and the leases' state rows, and has the commit check their versions at
+// any isolation level. If one changes meanwhile, the commit conflicts, and its next attempt fails
+// here.
+//
+// On the strand of its scope.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "base/task.h"
+#include "shard/api/write_guards.h"
+#include "shard/txn/attachments.h"
+#include "shard/txn/calls.h"
+#include "shard/txn/plan.h"
+
+namespace flotilla {
+
+class CommitGuards {
+ public:
+  static bool AreNeeded(const std::optional<Fence>& fence, const CommitRequest& request);
+
+  // It reads as of `now`, a fresh timestamp. The pointers outlive its tasks.
+  CommitGuards(TxnCalls* calls, CommitRequest* request, Timestamp now, MonoTime deadline)
+      : calls_(calls), request_(request), now_(now), deadline_(deadline) {}
+
+  // LOCK_LOST, LEASE_NOT_FOUND, BATCH_TOO_LARGE, BAD_REQUEST, KEY_TOO_LARGE, or a read's error.
+  Task<Status> Add(std::optional<Fence> fence);
+
+ private:
+  // The keys of attachment rows, by bucket.
+  using Buckets = std::map<std::uint32_t, std::set<std::string>>;
+
+  StatusOr<std::map<LeaseId, Buckets>> NewAttachments() const;
+  // The key's version, or zero if it does not exist.
+  Task<StatusOr<Timestamp>> ReadVersion(kv::KeyspaceId keyspace, std::string key);
+  Task<Status> AddFence(Fence fence);
+  Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets);
+  // Removes the stale rows of a bucket that has no room for `added` more.
+  Task<Status> MakeRoom(kv::KeyspaceId leases, std::vector<Attachment> rows, std::size_t added);
+  AttachmentReader ReaderOf(kv::KeyspaceId leases) const;
+
+  TxnCalls* const calls_;
+  CommitRequest* const request_;
+  const Timestamp now_;
+  const MonoTime deadline_;
+};
+
+}  // namespace flotilla

@@ -1,0 +1,65 @@
+// The keys of the rows in the keyspace @leases (docs/formats.md#leases). Pure functions.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/stable_hash.h"
+#include "shard/api/leases.h"
+
+namespace flotilla {
+
+enum class LeaseRow : char { kRenewal = 'r', kState = 's', kEnding = 'x' };
+
+// The bounds of all rows but the attachments.
+inline constexpr std::string_view kLeaseRowsStart = "l";
+inline constexpr std::string_view kLeaseRowsEnd = "m";
+
+inline std::string LeaseRowKey(LeaseId lease, LeaseRow row) {
+  std::string key(kLeaseRowsStart);
+  AppendOrdered64(key, lease.value());
+  key.push_back(static_cast<char>(row));
+  return key;
+}
+
+inline std::optional<std::pair<LeaseId, LeaseRow>> ParseLeaseRowKey(std::string_view key) {
+  if (key.size() != 10 || !key.starts_with(kLeaseRowsStart)) return std::nullopt;
+  return std::pair(LeaseId(LoadOrdered64(&key[1])), static_cast<LeaseRow>(key.back()));
+}
+
+// A lease's attachments are spread over buckets of bounded size. That bounds their number without a
+// counter, at which all attaching writes would conflict.
+inline constexpr std::uint32_t kAttachmentBuckets = 64;
+inline constexpr std::size_t kBucketAttachmentsMax = 256;
+
+inline std::uint32_t AttachmentBucketOf(std::string_view key) {
+  return static_cast<std::uint32_t>(StableHash(key) % kAttachmentBuckets);
+}
+
+// The key before all rows of a bucket. `bucket` may be kAttachmentBuckets.
+inline std::string AttachmentBucketStart(LeaseId lease, std::uint32_t bucket) {
+  std::string key = "a";
+  AppendOrdered64(key, lease.value());
+  key.push_back(static_cast<char>(bucket));
+  return key;
+}
+
+inline std::string AttachmentKey(LeaseId lease, kv::KeyspaceId keyspace, std::string_view key) {
+  std::string row = AttachmentBucketStart(lease, AttachmentBucketOf(key));
+  AppendFixed32(row, keyspace.value());
+  return row.append(key);
+}
+
+inline std::optional<LeasedKey> ParseAttachmentKey(std::string_view row) {
+  constexpr std::size_t kBucketEnd = 10;
+  constexpr std::size_t kKeyStart = kBucketEnd + 4;
+  if (row.size() <= kKeyStart) return std::nullopt;
+  return LeasedKey{.keyspace = kv::KeyspaceId(LoadFixed32(&row[kBucketEnd])),
+                   .key = std::string(row.substr(kKeyStart))};
+}
+
+}  // namespace flotilla
