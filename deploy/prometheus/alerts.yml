@@ -61,6 +61,11 @@ groups:
         for: 5m
         annotations:
           summary: "a continuous backup is {{ $value }} seconds behind"
+      - alert: FlotillaFeedLagging
+        expr: flotilla_feed_lag_seconds > 10
+        for: 1m
+        annotations:
+          summary: "watches on {{ $labels.instance }} have waited {{ $value }} seconds for a shard"
       - alert: FlotillaCertificateExpiring
         expr: (flotilla_tls_expiry_timestamp_seconds > 0) - time() < 14 * 86400
         annotations:
