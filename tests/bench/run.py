@@ -3,7 +3,7 @@
 
 usage: run.py [--quick] [--json FILE] [--picture FILE] [any option of flotilla_bench]
 
-README.md lists the environment variables.
+tests/bench/README.md lists the environment variables.
 """
 
 import os

@@ -25,13 +25,16 @@ def main():
         formatter_class=argparse.RawDescriptionHelpFormatter,
         epilog="parts:" + "".join(f"\n  {name:10} {part.__doc__}" for name, part in PARTS.items()))
     parser.add_argument("parts", nargs="*", metavar="PART", help="default: all")
-    parser.add_argument("--rounds", type=positive(int), default=3)
-    parser.add_argument("--seconds", type=positive(float), default=3, help="of one measurement")
+    parser.add_argument("--rounds", type=positive(int), default=3, help="default: 3")
+    parser.add_argument("--seconds", type=positive(float), default=3,
+                        help="of one measurement; default: 3")
     parser.add_argument("--scale", type=positive(float), default=1,
-                        help="a factor for the data sets, and for the length of `sustained`")
+                        help="a factor for the data sets, which keep at least 1,000 keys, and for "
+                             "the length of `sustained`; default: 1")
     parser.add_argument("--kvd", action="append", default=[], metavar="FLAG",
                         help="a further flag of kvd, as in --kvd=--threads=4")
-    parser.add_argument("--pictures", type=pathlib.Path, default=WORK, metavar="DIR")
+    parser.add_argument("--pictures", type=pathlib.Path, default=WORK, metavar="DIR",
+                        help="where the plots go; default: build/bench, with the data and logs")
     args = parser.parse_args()
     if unknown := set(args.parts) - set(PARTS):
         parser.error(f"there is no part {min(unknown)}; choose from {', '.join(PARTS)}")

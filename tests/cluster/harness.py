@@ -207,7 +207,10 @@ class Cluster(unittest.TestCase):
 
     def wait_ready(self, nodes=None, seconds=60.0):
         for node in nodes or self.nodes:
-            wait_for(f"node {node.number} to be ready", node.ready, seconds)
+            wait_for(f"node {node.number} to be ready",
+                     lambda node=node: node.ready() or not node.running(), seconds)
+            if not node.running():
+                raise AssertionError(f"node {node.number} has ended:\n{node.log()[-2000:]}")
 
     def others(self, *nodes):
         return [node for node in self.nodes if node not in nodes]
