@@ -35,19 +35,26 @@ flotilla_library(flotilla_sim_lib
     administrator.cc
     backup_totals.cc
     backup_watch.cc
+    checked_lease.cc
     climate.cc
     disaster.cc
     disk_faults.cc
     drills.cc
+    feed_client.cc
+    feed_load.cc
+    feed_mirror.cc
     history.cc
     hunt.cc
     kept_writes.cc
+    lease_load.cc
     ledger.cc
     list_load.cc
+    lock_load.cc
     long_reader.cc
     loss_watch.cc
     marker_watch.cc
     nemesis.cc
+    node_caller.cc
     node_copy.cc
     operator.cc
     ownership_watch.cc
@@ -55,6 +62,7 @@ flotilla_library(flotilla_sim_lib
     rare_events.cc
     read_watch.cc
     register_check.cc
+    replicas_check.cc
     roamer.cc
     shards_check.cc
     sim_connector.cc
@@ -72,6 +80,7 @@ flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)
 set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 
+flotilla_test(feed_mirror_test SOURCES feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(history_test SOURCES history_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(ownership_watch_test SOURCES ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)

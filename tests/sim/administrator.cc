@@ -15,6 +15,7 @@ namespace {
 constexpr std::uint32_t kAdminister = 52;
 constexpr Duration kPatience = std::chrono::seconds(5);
 constexpr Duration kChangesMindWithin = std::chrono::milliseconds(300);
+constexpr Duration kFirstRetention = std::chrono::minutes(10);
 // More cost more than they tell.
 constexpr std::size_t kShardsMax = 18;
 constexpr std::size_t kReplicasMin = 3;
@@ -27,14 +28,18 @@ constexpr char kSide[] = "side";
 KeyspaceSpec SpecOf(std::string name) {
   KeyspaceSpec spec;
   spec.name = std::move(name);
-  spec.retention = std::chrono::minutes(10);
+  spec.retention = kFirstRetention;
   return spec;
 }
 
 }  // namespace
 
 Administrator::Administrator(const Options& options, EventLoop* loop, SimCluster* cluster)
-    : options_(options), loop_(loop), cluster_(cluster), random_(options.seed) {}
+    : options_(options),
+      loop_(loop),
+      cluster_(cluster),
+      random_(options.seed),
+      retention_min_(kFirstRetention) {}
 
 std::vector<KeyspaceSpec> Administrator::FirstKeyspaces() {
   KeyspaceSpec ranged = SpecOf(kRanged);
@@ -246,6 +251,7 @@ void Administrator::Alter() {
   AlterKeyspaceCall call;
   call.name = random_.Chance(0.5) ? kRanged : kHashed;
   call.retention = std::chrono::seconds(random_.Between(1, 600));
+  retention_min_ = std::min(retention_min_, *call.retention);
   Ask(std::move(call));
 }
 

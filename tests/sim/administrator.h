@@ -42,6 +42,8 @@ class Administrator {
   std::shared_ptr<const DirectoryImage> View() const;
   // Jobs that have ended well, by now.
   std::uint64_t JobsDone() const;
+  // The shortest retention that it has requested for any keyspace.
+  Duration retention_min() const { return retention_min_; }
 
  private:
   void MakeKeyspace(const KeyspaceSpec& spec);
@@ -65,6 +67,7 @@ class Administrator {
   SimCluster* const cluster_;
   Random random_;
   bool ended_ = false;
+  Duration retention_min_;
 };
 
 }  // namespace flotilla::sim

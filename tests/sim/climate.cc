@@ -49,6 +49,19 @@ void DrawShards(Random& random, Climate& climate) {
   }
 }
 
+// Small limits make watches fall behind, read in pages, and scan for changes.
+void DrawFeedLimits(Random& random, Climate& climate) {
+  FeedOptions& feeds = climate.feeds;
+  if (random.Chance(0.6)) feeds.window_bytes = OneOf<std::size_t>(random, {500, 8 << 10});
+  if (random.Chance(0.6)) feeds.queue_bytes = OneOf<std::size_t>(random, {1 << 10, 16 << 10});
+  if (random.Chance(0.5)) feeds.live_page_bytes = OneOf<std::uint64_t>(random, {600, 16 << 10});
+  if (random.Chance(0.5)) {
+    feeds.catch_up_page_bytes = OneOf<std::uint64_t>(random, {8 << 10, 64 << 10});
+  }
+  if (random.Chance(0.6)) feeds.snapshot_page_rows = OneOf<std::uint32_t>(random, {10, 100});
+  if (random.Chance(0.4)) climate.change_index_bytes = OneOf<std::size_t>(random, {1, 8}) << 10;
+}
+
 }  // namespace
 
 Climate DrawClimate(Random& random, int nodes, bool sharded) {
@@ -131,6 +144,7 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   climate.old_binary = ClusterVersion(static_cast<std::uint32_t>(
       apart.Between(kFirstClusterVersion.value(), kNewestClusterVersion.value() - 1)));
   if (apart.Chance(0.4)) climate.large_value_bytes = OneOf<std::size_t>(apart, {1, 8, 100});
+  DrawFeedLimits(apart, climate);
   return climate;
 }
 
@@ -144,6 +158,7 @@ SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOp
   options.old_binary = climate.old_binary;
   options.apply_stalls = climate.apply_stalls;
   options.syncs_take_their_time = climate.syncs_take_their_time;
+  options.feeds = climate.feeds;
   options.logger =
       run.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
   Apply(climate, options.node);
@@ -157,6 +172,7 @@ void Apply(const Climate& climate, NodeOptions& options) {
   options.compact_after_bytes = climate.compact_after_bytes;
   options.store.memtable_bytes = climate.memtable_bytes;
   options.store.large_value_bytes = climate.large_value_bytes;
+  options.store.change_index_bytes = climate.change_index_bytes;
   options.store.session_idle_ms_max = climate.session_idle_ms_max;
   options.vacuum = climate.vacuum;
   options.log.segment_bytes = 64 << 10;

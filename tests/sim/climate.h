@@ -86,6 +86,8 @@ struct Climate {
   std::uint64_t session_idle_ms_max = 0;
   std::uint64_t retention_ms = 0;
   VacuumOptions vacuum;
+  FeedOptions feeds;
+  std::size_t change_index_bytes = kv::StoreOptions().change_index_bytes;
 };
 
 Climate DrawClimate(Random& random, int nodes, bool sharded);

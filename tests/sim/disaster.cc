@@ -9,6 +9,7 @@
 
 #include "tests/sim/administrator.h"
 #include "tests/sim/climate.h"
+#include "tests/sim/coordination_loads.h"
 #include "tests/sim/ledger.h"
 #include "tests/sim/nemesis.h"
 #include "tests/sim/shards_check.h"
@@ -51,7 +52,8 @@ class Disaster {
             &snapshots_),
         transactions_(&loop_, &cluster_, DisasterKeyspaces(), random_.Next()),
         ledger_(&loop_, &cluster_, random_.Next()),
-        verify_(&loop_, &cluster_, options.seed) {
+        verify_(&loop_, &cluster_, options.seed),
+        coordination_(&loop_, &cluster_, options.seed) {
     if (climate_.quiesce_after > Duration(0)) network_.SetKeepAlive(milliseconds(500));
   }
 
@@ -74,6 +76,7 @@ class Disaster {
     result_.rare.rebuilt_shards = static_cast<std::uint64_t>(report_.shards_size());
     result_.rare.cut_transactions = static_cast<std::uint64_t>(report_.transactions_size());
     result_.rare.reported_losses = ledger_.lost();
+    coordination_.Count(result_.rare);
     return result_;
   }
 
@@ -119,7 +122,7 @@ class Disaster {
       loop_.RunFor(kDisasterSlice);
       for (const std::string& failure :
            {cluster_.failure(), timestamps_.failure(), snapshots_.failure(),
-            transactions_.failure(), verify_.failure()}) {
+            transactions_.failure(), verify_.failure(), coordination_.failure()}) {
         Fail(failure);
       }
     }
@@ -158,6 +161,14 @@ class Disaster {
     });
   }
 
+  Duration RetentionMin() const {
+    Duration least = Duration::max();
+    for (const auto& period : periods_) {
+      least = std::min(least, period->administrator.retention_min());
+    }
+    return least;
+  }
+
   void Form() {
     Period& period = NewPeriod();
     for (int node = 0; node < options_.nodes; ++node) cluster_.Start(node);
@@ -165,7 +176,10 @@ class Disaster {
     period.administrator.MakeKeyspaces();
     if (!Await("keyspaces", [&] { return period.administrator.ready(); })) return;
     if (!RunFor(seconds(1))) return;
-    ledger_.Start(period.administrator.keyspaces());
+    keyspaces_ = period.administrator.keyspaces();
+    ledger_.Start(keyspaces_);
+    coordination_.feeds.Start({.keyspaces = keyspaces_,
+                               .retention_min = [this](kv::KeyspaceId) { return RetentionMin(); }});
     if (options_.faults) period.nemesis.Start();
     period.administrator.Start();
     RunFor(seconds(1) + UpTo(options_.time / 4));
@@ -190,6 +204,7 @@ class Disaster {
     }
     for (const int victim : victims_) cluster_.Abandon(victim);
     ledger_.NoteDisaster();
+    coordination_.feeds.NoteDisaster();
     network_.HealAll();
     RunFor(UpTo(seconds(5)));
   }
@@ -259,11 +274,16 @@ class Disaster {
     timestamps_.Start();
     snapshots_.Start();
     transactions_.Start();
+    coordination_.feeds.NoteRecovery(Timestamp(report_.finished_timestamp()));
+    // A recovery may lose renewals and locks, so these begin only now.
+    coordination_.leases.Start({.keyspaces = keyspaces_, .drift_ppm_max = climate_.drift_ppm_max});
+    coordination_.locks.Start(keyspaces_, climate_.drift_ppm_max);
     if (options_.faults) period.nemesis.Start();
     period.administrator.Start();
     RunFor(options_.time / 6);
     period.nemesis.Heal();
     period.administrator.End();
+    coordination_.End();
     const std::uint64_t answered = workload_.answered();
     const std::uint64_t committed = transactions_.committed();
     Await("operations to succeed", [&] {
@@ -274,6 +294,10 @@ class Disaster {
     snapshots_.End();
     transactions_.End();
     Await("transactions to end", [this] { return transactions_.idle(); });
+    Await("watches, leases and locks to finish", [this] {
+      obstacle_ = coordination_.Describe();
+      return coordination_.idle();
+    });
     verify_.End();
     verify_.Start(/*ttls=*/false);
     Await("the replicas to be compared", [this] {
@@ -332,6 +356,8 @@ class Disaster {
   TxnLoad transactions_;
   Ledger ledger_;
   VerifyWatch verify_;
+  CoordinationLoads coordination_;
+  std::vector<kv::KeyspaceId> keyspaces_;
   // Those that have ended still have events in the loop.
   std::vector<std::unique_ptr<Period>> periods_;
   std::vector<int> victims_;

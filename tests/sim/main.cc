@@ -150,6 +150,11 @@ int main(int argc, char** argv) {
   }
   fmt::print("{} complete and {} partial comparisons of replicas\n", rare.complete_checks,
              rare.partial_checks);
+  fmt::print(
+      "{} events of watches, {} resumptions, {} mirrors compared, {} leases expired, {} revoked, "
+      "{} fenced writes, {} refused with LOCK_LOST\n",
+      rare.feed_events, rare.feed_resumptions, rare.feed_comparisons, rare.expired_leases,
+      rare.revoked_leases, rare.fenced_writes, rare.fenced_off);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

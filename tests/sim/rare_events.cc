@@ -31,6 +31,13 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   partial_checks += other.partial_checks;
   long_reads += other.long_reads;
   follower_reads += other.follower_reads;
+  feed_events += other.feed_events;
+  feed_resumptions += other.feed_resumptions;
+  feed_comparisons += other.feed_comparisons;
+  expired_leases += other.expired_leases;
+  revoked_leases += other.revoked_leases;
+  fenced_writes += other.fenced_writes;
+  fenced_off += other.fenced_off;
   return *this;
 }
 

@@ -116,6 +116,7 @@ bool SimCluster::Start(int node) {
   world.inline_background_work = true;
   world.backup = options_.backup;
   world.verify = verify_;
+  world.feeds = options_.feeds;
   world.open_store = [this](const archive::S3Location&) { return bucket_.Open(); };
   auto opened = Node::Open(OptionsOf(node), world);
   if (ReasonOf(opened.status()) == Reason::kVersionMismatch &&
@@ -250,7 +251,18 @@ void SimCluster::LoseDisk(int node) {
   member.binary = kNewestClusterVersion;
 }
 
+SimCluster::EndHook SimCluster::BeforeEnd(int node, Closure hook) {
+  std::vector<std::weak_ptr<Closure>>& hooks = members_[Slot(node)].end_hooks;
+  std::erase_if(hooks, [](const std::weak_ptr<Closure>& one) { return one.expired(); });
+  EndHook kept = std::make_shared<Closure>(std::move(hook));
+  hooks.push_back(kept);
+  return kept;
+}
+
 void SimCluster::Destroy(Member& member, ProcessId id) {
+  for (const std::weak_ptr<Closure>& one : std::exchange(member.end_hooks, {})) {
+    if (const EndHook hook = one.lock()) (*hook)();
+  }
   if (member.node && options_.on_end) options_.on_end(static_cast<int>(id) - 1);
   member.process->Stop();
   member.before_gateway = nullptr;

@@ -37,6 +37,7 @@ class SimCluster {
     ClusterVersion old_binary = kFirstClusterVersion;
     NodeOptions node;  // addresses, directories and joining are filled in
     BackupOptions backup{.chunk_bytes = 512, .merge_memory_bytes = 1};
+    FeedOptions feeds = {};
     std::shared_ptr<spdlog::logger> logger;
     // What stands between clients and a node; null: nothing.
     std::function<std::unique_ptr<Gateway>(Gateway* gateway)> before_gateway;
@@ -82,6 +83,10 @@ class SimCluster {
   void Abandon(int node);
   // Starts an abandoned machine once. Its node may stop itself.
   void Revive(int node);
+  // Runs `hook` just before the node's current process ends, unless the result was destroyed. It is
+  // for objects that must not outlive the node.
+  using EndHook = std::shared_ptr<Closure>;
+  [[nodiscard]] EndHook BeforeEnd(int node, Closure hook);
 
   // ---- the machine ---------------------------------------------------------------------------
 
@@ -142,6 +147,7 @@ class SimCluster {
     std::unique_ptr<SimTransport> transport;
     std::unique_ptr<Node> node;
     std::unique_ptr<Gateway> before_gateway;
+    std::vector<std::weak_ptr<Closure>> end_hooks;
     std::uint64_t life = 0;
     ClusterVersion binary = kNewestClusterVersion;
     bool in_use = false;

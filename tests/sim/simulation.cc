@@ -5,7 +5,6 @@
 #include <spdlog/sinks/stdout_sinks.h>
 
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -13,6 +12,7 @@
 #include "tests/sim/administrator.h"
 #include "tests/sim/backup_watch.h"
 #include "tests/sim/climate.h"
+#include "tests/sim/coordination_loads.h"
 #include "tests/sim/disaster.h"
 #include "tests/sim/drills.h"
 #include "tests/sim/list_load.h"
@@ -24,6 +24,7 @@
 #include "tests/sim/ownership_watch.h"
 #include "tests/sim/raft_watch.h"
 #include "tests/sim/read_watch.h"
+#include "tests/sim/replicas_check.h"
 #include "tests/sim/shards_check.h"
 #include "tests/sim/sim_cluster.h"
 #include "tests/sim/timestamp_watch.h"
@@ -88,7 +89,8 @@ class Simulation {
                 .seed = random_.Next()},
                &loop_, &cluster_),
         backups_(&loop_, &cluster_, Keyspaces(), options.seed + 2),
-        verify_(&loop_, &cluster_, options.seed + 7) {
+        verify_(&loop_, &cluster_, options.seed + 7),
+        coordination_(&loop_, &cluster_, options.seed) {
     if (verifies()) {
       // Each page costs two round trips, and a long retention leaves megabytes of versions.
       cluster_.SetVerifyOptions({.interval = std::chrono::seconds(20),
@@ -127,6 +129,7 @@ class Simulation {
     if (backs_up()) backups_.Start();
     // A restore leaves out keys that have expired since the backup.
     if (verifies()) verify_.Start(/*ttls=*/!backs_up());
+    StartCoordination();
     operator_.Start();
     if (options_.faults) nemesis_.Start();
     if (climate_.sharded) administrator_.Start();
@@ -199,6 +202,8 @@ class Simulation {
     return options_.seed % 3 == 0 && climate_.snapshot_bytes_per_second_max >= kAmple;
   }
 
+  // That keyspace is synchronous at times.
+  bool switches() const { return options_.seed % 9 == 0; }
   bool backs_up() const { return options_.seed % 4 == 1; }
   bool verifies() const { return options_.seed % 7 < 4; }
 
@@ -219,8 +224,27 @@ class Simulation {
                                       loop_.now() + kProgressWithin,
                                       [&](DirectoryAnswer answer) { made = std::move(answer); });
     if (!Await("an asynchronous keyspace", [&] { return made && made->status.ok(); })) return false;
-    losses_.Start(made->keyspace, {.switches = options_.seed % 9 == 0, .merges = climate_.sharded});
+    loose_keyspace_ = made->keyspace;
+    losses_.Start(made->keyspace, {.switches = switches(), .merges = climate_.sharded});
     return true;
+  }
+
+  void StartCoordination() {
+    const std::vector<kv::KeyspaceId> keyspaces =
+        climate_.sharded ? administrator_.keyspaces() : std::vector{kv::kDefaultKeyspace};
+    const auto retention_min = [this](kv::KeyspaceId keyspace) -> Duration {
+      if (keyspace == loose_keyspace_) return LossWatch::Spec(/*refuse=*/false).retention;
+      if (keyspace != kv::kDefaultKeyspace) return administrator_.retention_min();
+      return std::chrono::milliseconds(climate_.retention_ms);
+    };
+    coordination_.feeds.Start({.keyspaces = keyspaces,
+                               .async_keyspace = loose_keyspace_,
+                               .retention_min = retention_min});
+    const std::int64_t drift_ppm_max = cluster_.clocks_sane() ? 0 : climate_.drift_ppm_max;
+    coordination_.leases.Start({.keyspaces = keyspaces,
+                                .async_keyspace = switches() ? kv::KeyspaceId() : loose_keyspace_,
+                                .drift_ppm_max = drift_ppm_max});
+    coordination_.locks.Start(keyspaces, drift_ppm_max);
   }
 
   // What is there before anything goes wrong.
@@ -253,6 +277,7 @@ class Simulation {
     if (failure_.empty()) failure_ = reads_.failure();
     if (failure_.empty()) failure_ = backups_.failure();
     if (failure_.empty()) failure_ = verify_.failure();
+    if (failure_.empty()) failure_ = coordination_.failure();
   }
 
   // Nodes hear of a transaction before anything goes that it reads, and it may hold that up.
@@ -266,10 +291,10 @@ class Simulation {
     const MonoTime end = loop_.now() + within;
     while (failure_.empty() && !condition()) {
       if (loop_.now() >= end) {
-        failure_ = fmt::format("no progress: waited {} s for {}{}",
-                               static_cast<double>(within.count()) / 1e9, what,
-                               administrator_.Describe() + disorder_ + operator_.Describe() +
-                                   backups_.Describe() + verify_.Describe());
+        failure_ = fmt::format(
+            "no progress: waited {} s for {}{}", static_cast<double>(within.count()) / 1e9, what,
+            administrator_.Describe() + disorder_ + operator_.Describe() + backups_.Describe() +
+                verify_.Describe() + coordination_.Describe());
       }
       loop_.RunFor(kSlice);
       NoteFailure();
@@ -304,6 +329,7 @@ class Simulation {
       return;
     }
     if (!Finalize()) return;
+    coordination_.End();
     const std::uint64_t taken = timestamps_.answers();
     if (!Await("timestamps after healing", [&] { return timestamps_.answers() > taken + 20; })) {
       return;
@@ -351,7 +377,10 @@ class Simulation {
                [this] { return workload_.under_way() == 0 && losses_.idle(); })) {
       return;
     }
-    if (!Await("locks to go", [this] { return NoLocks(); })) return;
+    if (!Await("watches, leases and locks to finish", [this] { return coordination_.idle(); })) {
+      return;
+    }
+    if (!Await("locks to go", [this] { return CountLocks(loop_, cluster_) == 0; })) return;
     markers_.End();
     if (!Await("shards to be in order", [this] { return ShardsInOrder(); }, kOrderWithin)) {
       return;
@@ -360,7 +389,10 @@ class Simulation {
     const Duration caught_up_within = kOrderWithin + SnapshotTimeMax();
     if (!Await("every group to be verified", [this] { return verify_.idle(); }, caught_up_within))
       return;
-    if (!Await("replicas to agree", [this] { return ReplicasAgree(); }, kOrderWithin)) return;
+    const auto agree = [this] {
+      return ReplicasAgree(*administrator_.View(), loop_, cluster_, failure_);
+    };
+    if (!Await("replicas to agree", agree, kOrderWithin)) return;
     if (loose()) {
       losses_.ReadAll();
       if (!Await("all to be read that may be lost", [this] { return losses_.done(); })) return;
@@ -444,58 +476,9 @@ class Simulation {
     loop_.RunFor(kSlice);
   }
 
-  // Nothing of a transaction is left with those who lead; the others will agree with them.
-  bool NoLocks() {
-    auto locks = std::make_shared<std::uint64_t>(0);
-    for (int node = 0; node < cluster_.size(); ++node) {
-      if (!cluster_.running(node)) continue;
-      cluster_.node(node)->Info([locks](const NodeInfo& info) {
-        for (const GroupInfo& group : info.groups) {
-          if (group.core.role == raft::Role::kLeader) *locks += group.counts.locks;
-        }
-      });
-    }
-    loop_.RunFor(kSlice);
-    return *locks == 0;
-  }
-
   bool ShardsInOrder() {
     disorder_ = FindDisorder(*administrator_.View(), loop_, cluster_);
     return disorder_.empty();
-  }
-
-  // Asks all for their state; true when all are at one index. Equal indexes with different states
-  // are the failure that this looks for.
-  bool ReplicasAgree() {
-    bool agree = ReplicasAgree(kDirectoryGroup);
-    const std::shared_ptr<const DirectoryImage> image = administrator_.View();
-    for (const auto& [group, shard] : image->shards()) agree &= ReplicasAgree(group);
-    return agree;
-  }
-
-  bool ReplicasAgree(GroupId group) {
-    auto hashes = std::make_shared<std::map<int, std::pair<raft::Index, std::uint64_t>>>();
-    auto away = std::make_shared<std::size_t>(0);
-    std::size_t asked = 0;
-    for (int node = 0; node < cluster_.size(); ++node) {
-      if (!cluster_.running(node)) continue;
-      ++asked;
-      cluster_.node(node)->StateHash(
-          group, [hashes, away, node](StatusOr<std::pair<raft::Index, std::uint64_t>> state) {
-            if (state.ok()) (*hashes)[node] = *state;
-            *away += ReasonOf(state.status()) == Reason::kGroupNotFound;
-          });
-    }
-    loop_.RunFor(kSlice);
-    std::map<raft::Index, std::uint64_t> by_index;
-    for (const auto& [node, state] : *hashes) {
-      const auto [known, inserted] = by_index.emplace(state);
-      if (known->second != state.second) {
-        failure_ = fmt::format("replicas of group {} differ at applied index {}", group.value(),
-                               state.first.value());
-      }
-    }
-    return hashes->size() + *away == asked && by_index.size() == 1;
   }
 
   void CheckHistory() {
@@ -553,6 +536,7 @@ class Simulation {
     result.rare.collected = counts_->collected;
     result.rare.long_reads = long_reader_.looks();
     result.rare.follower_reads = reads_.by_followers();
+    coordination_.Count(result.rare);
     return result;
   }
 
@@ -578,6 +562,8 @@ class Simulation {
   ReadWatch reads_;
   BackupWatch backups_;
   VerifyWatch verify_;
+  CoordinationLoads coordination_;
+  kv::KeyspaceId loose_keyspace_;
   const std::shared_ptr<RareEvents> counts_ = std::make_shared<RareEvents>();
   std::string disorder_;
   std::string failure_;

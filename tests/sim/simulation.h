@@ -54,6 +54,13 @@ struct RareEvents {
   std::uint64_t backup_totals = 0;       // backups in which the bank was checked
   std::uint64_t complete_checks = 0;     // of all replicas of a group
   std::uint64_t partial_checks = 0;      // of some of them
+  std::uint64_t feed_events = 0;         // changes and snapshot rows that watches received
+  std::uint64_t feed_resumptions = 0;    // watches that resumed on a new stream
+  std::uint64_t feed_comparisons = 0;    // mirrors compared with a snapshot
+  std::uint64_t expired_leases = 0;      // leases that were left to expire
+  std::uint64_t revoked_leases = 0;      // leases that were revoked
+  std::uint64_t fenced_writes = 0;       // fenced writes that committed
+  std::uint64_t fenced_off = 0;          // fenced writes that failed with LOCK_LOST
 
   RareEvents& operator+=(const RareEvents& other);
 };
