@@ -16,7 +16,8 @@ HERE = Path(__file__).resolve().parent
 OUTPUT = HERE / "src/flotilla/_descriptors.py"
 PROTOS = HERE.parents[1] / "proto"
 SOURCES = ["flotilla/v1/kv.proto", "flotilla/v1/transactions.proto", "flotilla/v1/directory.proto",
-           "flotilla/v1/cluster.proto", "flotilla/v1/auth.proto", "google/rpc/error_details.proto"]
+           "flotilla/v1/cluster.proto", "flotilla/v1/auth.proto", "flotilla/v1/watch.proto",
+           "flotilla/v1/lease.proto", "google/rpc/error_details.proto"]
 
 
 def drop_json_names(messages: Any) -> None:

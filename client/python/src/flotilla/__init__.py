@@ -7,14 +7,16 @@
 AsyncClient has the same methods for asyncio.
 """
 
-from ._asyncio import AsyncClient, AsyncTransaction
-from ._blocking import Client, Transaction
+from ._asyncio import (AsyncClient, AsyncHeldLock, AsyncLease, AsyncLockObserver, AsyncTransaction,
+                       AsyncWatch)
+from ._blocking import Client, HeldLock, Lease, LockObserver, Transaction, Watch
 from ._search_path import SearchPath as _SearchPath
 from ._tls import Tls
 from ._transaction import Savepoint
-from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Data, Delete,
-                     DeleteRange, Duration, Entry, ExecuteResult, Get, GroupStatus, Isolation,
-                     KeyVersion, Keyspace, Lock, Put, Status)
+from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Contender, Data,
+                     Delete, DeleteRange, Duration, Entry, ExecuteResult, Fence, Get, GroupStatus,
+                     HolderChange, Isolation, KeyVersion, Keyspace, LeaseInfo, LeaseLike, LeasedKey,
+                     Lock, LockInfo, Put, Status, WatchBatch, WatchEvent)
 from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNotFoundError,
                      BadRangeError, BadRequestError, BadTokenError, BatchTooLargeError,
                      ConditionFailedError, ConsistencyUnavailableError, DataDamagedError,
@@ -22,39 +24,42 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      DestinationUnavailableError, DiskFullError, FailedPreconditionError,
                      FlotillaError, GroupNotFoundError, IdentityConflictError, InternalError,
                      InvalidArgumentError, JobNotFoundError, KeyTooLargeError, KeyspaceExistsError,
-                     KeyspaceNotFoundError, LagBoundReachedError, LimitExceededError,
-                     LockTimeoutError, MembershipRefusedError, NoQuorumError, NodeNotFoundError,
-                     NodeStoppingError, NotFoundError, NotLeaderError, NotReadyError,
-                     OutcomeUnknownError, OverloadedError, PermissionDeniedError,
-                     RequestCancelledError, ResourceExhaustedError, Retry, RoleExistsError,
-                     RoleNotFoundError, SessionExpiredError, ShardBusyError, ShardNotFoundError,
-                     TimestampTooOldError, TxnAbortedError, TxnConflictError, TxnNotFoundError,
-                     UnauthenticatedError, UnavailableError, UnimplementedError, UnreachableError,
-                     UserExistsError, UserNotFoundError, ValueTooLargeError, VersionMismatchError,
-                     WrongClusterError, WrongShardError)
+                     KeyspaceNotFoundError, LagBoundReachedError, LeaseNotFoundError,
+                     LimitExceededError, LockLostError, LockTimeoutError, MembershipRefusedError,
+                     NoQuorumError, NodeNotFoundError, NodeStoppingError, NotFoundError,
+                     NotLeaderError, NotReadyError, OutcomeUnknownError, OverloadedError,
+                     PermissionDeniedError, RequestCancelledError, ResourceExhaustedError, Retry,
+                     RoleExistsError, RoleNotFoundError, SessionExpiredError, ShardBusyError,
+                     ShardNotFoundError, TimestampTooOldError, TxnAbortedError, TxnConflictError,
+                     TxnNotFoundError, UnauthenticatedError, UnavailableError, UnimplementedError,
+                     UnreachableError, UserExistsError, UserNotFoundError, ValueTooLargeError,
+                     VersionMismatchError, WrongClusterError, WrongShardError)
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"
 
 __all__ = [
-    "AbortedError", "Aggregate", "AsyncClient", "AsyncTransaction", "BackupBusyError",
-    "BackupDamagedError", "BackupNotFoundError", "BadRangeError", "BadRequestError",
-    "BadTokenError", "BatchResult", "BatchTooLargeError", "Client", "Compare", "Condition",
-    "ConditionFailedError", "Consistency", "ConsistencyUnavailableError", "Data",
-    "DataDamagedError", "DeadlineExceededError", "DeadlockError", "Delete", "DeleteRange",
-    "DestinationFullError", "DestinationUnavailableError", "DiskFullError", "Duration", "Entry",
-    "ExecuteResult", "FailedPreconditionError", "FlotillaError", "Get", "GroupNotFoundError",
-    "GroupStatus", "IdentityConflictError", "InternalError", "InvalidArgumentError", "Isolation",
+    "AbortedError", "Aggregate", "AsyncClient", "AsyncHeldLock", "AsyncLease", "AsyncLockObserver",
+    "AsyncTransaction", "AsyncWatch", "BackupBusyError", "BackupDamagedError",
+    "BackupNotFoundError", "BadRangeError", "BadRequestError", "BadTokenError", "BatchResult",
+    "BatchTooLargeError", "Client", "Compare", "Condition", "ConditionFailedError", "Consistency",
+    "ConsistencyUnavailableError", "Contender", "Data", "DataDamagedError", "DeadlineExceededError",
+    "DeadlockError", "Delete", "DeleteRange", "DestinationFullError", "DestinationUnavailableError",
+    "DiskFullError", "Duration", "Entry", "ExecuteResult", "FailedPreconditionError", "Fence",
+    "FlotillaError", "Get", "GroupNotFoundError", "GroupStatus", "HeldLock", "HolderChange",
+    "IdentityConflictError", "InternalError", "InvalidArgumentError", "Isolation",
     "JobNotFoundError", "KeyTooLargeError", "KeyVersion", "Keyspace", "KeyspaceExistsError",
-    "KeyspaceNotFoundError", "LagBoundReachedError", "LimitExceededError", "Lock",
-    "LockTimeoutError", "MembershipRefusedError", "NoQuorumError", "NodeNotFoundError",
-    "NodeStoppingError", "NotFoundError", "NotLeaderError", "NotReadyError", "OutcomeUnknownError",
-    "OverloadedError", "PermissionDeniedError", "Put", "RequestCancelledError",
-    "ResourceExhaustedError", "Retry", "RoleExistsError", "RoleNotFoundError", "Savepoint",
-    "SessionExpiredError", "ShardBusyError", "ShardNotFoundError", "Status", "TimestampTooOldError",
-    "Tls", "Transaction", "TxnAbortedError", "TxnConflictError", "TxnNotFoundError",
-    "UnauthenticatedError", "UnavailableError", "UnimplementedError", "UnreachableError",
-    "UserExistsError", "UserNotFoundError", "ValueTooLargeError", "VersionMismatchError",
-    "WrongClusterError", "WrongShardError",
+    "KeyspaceNotFoundError", "LagBoundReachedError", "Lease", "LeaseInfo", "LeaseLike",
+    "LeaseNotFoundError", "LeasedKey", "LimitExceededError", "Lock", "LockInfo", "LockLostError",
+    "LockObserver", "LockTimeoutError", "MembershipRefusedError", "NoQuorumError",
+    "NodeNotFoundError", "NodeStoppingError", "NotFoundError", "NotLeaderError", "NotReadyError",
+    "OutcomeUnknownError", "OverloadedError", "PermissionDeniedError", "Put",
+    "RequestCancelledError", "ResourceExhaustedError", "Retry", "RoleExistsError",
+    "RoleNotFoundError", "Savepoint", "SessionExpiredError", "ShardBusyError", "ShardNotFoundError",
+    "Status", "TimestampTooOldError", "Tls", "Transaction", "TxnAbortedError", "TxnConflictError",
+    "TxnNotFoundError", "UnauthenticatedError", "UnavailableError", "UnimplementedError",
+    "UnreachableError", "UserExistsError", "UserNotFoundError", "ValueTooLargeError",
+    "VersionMismatchError", "Watch", "WatchBatch", "WatchEvent", "WrongClusterError",
+    "WrongShardError",
 ]
 
 __path__ = _SearchPath(__path__, __name__)  # type: ignore[assignment]

@@ -4,22 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import functools
 import os
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import grpc  # type: ignore
 
+from . import _leases as leases
+from . import _locks as locks
 from . import _operations as operations
-from ._base import BaseClient, BaseTransaction
+from . import _watch as watches
+from ._base import BaseClient, BaseHeldLock, BaseLease, BaseTransaction, BaseWatch
 from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
-from ._transport import (CHANNEL_OPTIONS, CLOSED, Call, Channel, Ended, Event, Metadata, Op, Pages,
-                         Stream)
-from ._types import Duration, Isolation
+from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Channel, Ended, Event, Metadata,
+                         Op, Pages, Signal, Stream)
+from ._types import Duration, Fence, HolderChange, Isolation, WatchBatch
 
 if TYPE_CHECKING:
     from typing_extensions import Concatenate, ParamSpec
@@ -27,6 +31,7 @@ if TYPE_CHECKING:
     P = ParamSpec("P")
 
 T = TypeVar("T")
+StateT = TypeVar("StateT")
 
 IN_FLIGHT_MAX = 128
 
@@ -45,7 +50,7 @@ class _Tasks:
         task.add_done_callback(self._running.discard)
 
     async def join(self) -> None:
-        if self._running:
+        while self._running:
             await asyncio.wait(self._running)
 
 
@@ -68,6 +73,15 @@ class _Inbox:
             finally:
                 timer.cancel()
         return self._incoming.popleft() if self._incoming else None
+
+
+class _Signal(_Inbox):
+    def notify(self) -> None:
+        if not self._incoming:
+            self._deliver(b"")
+
+    def cancel(self) -> None:
+        pass
 
 
 class _Gate:
@@ -171,6 +185,30 @@ class _Stream(_Call):
         self._outgoing.put_nowait(None)
 
 
+class _Subscription(_Call):
+    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
+        self._room = asyncio.Event()
+        self._cancelled = False
+        super().__init__(tasks, start)
+
+    async def _read_messages(self) -> None:
+        async for message in self._rpc:
+            self._deliver(message)
+            while len(self._incoming) >= READ_AHEAD and not self._cancelled:
+                self._room.clear()
+                await self._room.wait()
+
+    async def receive(self, timeout: float) -> Event:
+        event = await super().receive(timeout)
+        self._room.set()
+        return event
+
+    def cancel(self) -> None:
+        super().cancel()
+        self._cancelled = True
+        self._room.set()
+
+
 class _Channel:
     def __init__(self, address: str, tls: Tls | None, tasks: _Tasks) -> None:
         self._channel = (grpc.aio.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
@@ -189,6 +227,12 @@ class _Channel:
             timeout=timeout, metadata=metadata))
         self._calls.add(stream)
         return stream
+
+    def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
+        call = _Subscription(self._tasks, lambda: self._channel.unary_stream(method)(
+            request, metadata=metadata))
+        self._calls.add(call)
+        return call
 
     def close(self) -> None:
         # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
@@ -254,6 +298,152 @@ def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
     return method
 
 
+class _Opening(Coroutine[Any, Any, T]):
+    """A coroutine whose result is a context manager, so that `async with` needs no `await`."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, T]) -> None:
+        self._coroutine = coroutine
+        self._opened: Any = None
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self._coroutine.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._coroutine.throw(*error)
+
+    def close(self) -> None:
+        self._coroutine.close()
+
+    async def __aenter__(self) -> T:
+        self._opened = opened = await self._coroutine
+        return opened
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self._opened.__aexit__(kind, error, traceback)
+
+
+def _maker(operation: Callable[Concatenate[Any, P], Op[StateT]],
+           wrap: Callable[[StateT, AsyncClient], T]
+           ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
+    @functools.wraps(operation)
+    async def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return wrap(await self._run(operation(self._state, *args, **kwargs)), self)
+
+    return method
+
+
+def _opener(operation: Callable[Concatenate[Any, P], Op[StateT]],
+            wrap: Callable[[StateT, AsyncClient], T]) -> Callable[Concatenate[Any, P], _Opening[T]]:
+    make = _maker(operation, wrap)
+
+    @functools.wraps(operation)
+    def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> _Opening[T]:
+        return _Opening(make(self, *args, **kwargs))
+
+    return method
+
+
+def _call_on(loop: asyncio.AbstractEventLoop, function: Callable[[], None]) -> None:
+    with contextlib.suppress(RuntimeError):  # The loop is closed, and has ended its tasks.
+        loop.call_soon_threadsafe(function)
+
+
+class _Feed(AsyncIterator[T]):
+    def __init__(self, feed: watches.Feed[T], client: AsyncClient) -> None:
+        self._feed = feed
+        self._client = client
+        weakref.finalize(self, _call_on, asyncio.get_running_loop(), feed.close).atexit = False
+
+    async def __anext__(self) -> T:
+        item = await self._client._run(self._feed.take(None))
+        if item is None:
+            raise StopAsyncIteration
+        return item
+
+    async def poll(self, timeout: Duration = 0) -> T | None:
+        """Returns the next item, or None if there is none within `timeout`."""
+        return await self._client._run(self._feed.poll(timeout))
+
+    async def close(self) -> None:
+        """Releases the stream and ends the iteration. Any task may call it."""
+        self._client._own_tasks()
+        self._feed.close()
+
+    async def __aenter__(self: FeedT) -> FeedT:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self.close()
+
+
+FeedT = TypeVar("FeedT", bound=_Feed[Any])
+
+
+class AsyncWatch(BaseWatch, _Feed[WatchBatch]):
+    """An iterator over batches of changes, for one task at a time; see AsyncClient.watch().
+
+    Cancelling a task that waits for a batch loses no events.
+    """
+
+    def __init__(self, state: watches.WatchState, client: AsyncClient) -> None:
+        super().__init__(state, client)
+        self._state = state
+
+
+class AsyncLockObserver(_Feed[HolderChange]):
+    """An iterator over the holders of a lock; see AsyncClient.observe_lock()."""
+
+
+class AsyncLease(BaseLease):
+    """A lease that renews itself while the event loop runs; see AsyncClient.lease()."""
+
+    def __init__(self, state: leases.LeaseState, client: AsyncClient) -> None:
+        super().__init__(state)
+        self._run = client._run
+
+    async def __aenter__(self) -> AsyncLease:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self._run(self._state.leave(error))
+
+    wait_lost = _method(leases.LeaseState.wait_lost)
+    revoke = _method(leases.LeaseState.revoke)
+
+
+class AsyncHeldLock(BaseHeldLock):
+    """A lock that has been acquired; see AsyncClient.lock().
+
+    Attributes:
+        lease: The lease that the lock depends on. Keys can be attached to it.
+    """
+
+    def __init__(self, state: locks.LockState, client: AsyncClient) -> None:
+        self._state = state
+        self._run = client._run
+        self.lease = AsyncLease(state.lease, client)
+
+    async def __aenter__(self) -> AsyncHeldLock:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                        traceback: TracebackType | None) -> None:
+        await self._run(self._state.leave(error))
+
+    wait_lost = _method(locks.LockState.wait_lost)
+    release = _method(locks.LockState.release)
+
+
+def _held_or_none(state: locks.LockState | None, client: AsyncClient) -> AsyncHeldLock | None:
+    return None if state is None else AsyncHeldLock(state, client)
+
+
 class AsyncTransaction(BaseTransaction):
     """An interactive transaction; see AsyncClient.transaction() and AsyncClient.transact().
 
@@ -311,6 +501,14 @@ class AsyncClient(BaseClient[AsyncTransaction]):
     def _connect(self, address: str) -> Channel:
         return _Channel(address, self._tls, self._own_tasks())
 
+    def _spawn(self, operation: Op[None]) -> None:
+        # The garbage collector may interrupt an operation after its loop has been closed.
+        if self._tasks is not None and not self._tasks.loop.is_closed():
+            self._tasks.start(_run(operation))
+
+    def _signal(self) -> Signal:
+        return _Signal()
+
     def _admit(self) -> Call:
         return self._gate.enter()
 
@@ -322,9 +520,15 @@ class AsyncClient(BaseClient[AsyncTransaction]):
         return await _run(operation)
 
     async def close(self) -> None:
-        """Closes the connections, which ends calls in flight and rolls back open transactions."""
+        """Closes the connections, which ends calls in flight and rolls back open transactions.
+
+        Watches fail. Leases that were not revoked are no longer renewed, and expire.
+        """
         tasks = self._own_tasks()
-        self._state.close()
+        try:
+            await _run(self._state.background.drain(self._state.stall_timeout))
+        finally:
+            self._state.close()
         await tasks.join()
 
     async def __aenter__(self) -> AsyncClient:
@@ -337,8 +541,8 @@ class AsyncClient(BaseClient[AsyncTransaction]):
     async def transact(self, function: Callable[[AsyncTransaction], Awaitable[T]], *,
                        isolation: Isolation = Isolation.SERIALIZABLE, pessimistic: bool = False,
                        lock_timeout: Duration | None = None, read_only: bool = False,
-                       read_timestamp: int | None = None, keyspace: str | None = None,
-                       timeout: Duration | None = None) -> T:
+                       read_timestamp: int | None = None, fence: Fence | None = None,
+                       keyspace: str | None = None, timeout: Duration | None = None) -> T:
         """Awaits `function` in a transaction, commits, and returns the function's result.
 
         After a conflict or a node failure it calls the function again in a new transaction, until
@@ -346,8 +550,8 @@ class AsyncClient(BaseClient[AsyncTransaction]):
         it raises OutcomeUnknownError. The other options are those of transaction().
         """
         attempts = Transact(self._state, begin_fields(
-            self._state, isolation, pessimistic, lock_timeout, read_only, read_timestamp, keyspace),
-            timeout)
+            self._state, isolation, pessimistic, lock_timeout, read_only, read_timestamp, fence,
+            keyspace), timeout)
         while True:
             state = attempts.next_attempt()
             transaction = AsyncTransaction(state, self)
@@ -379,3 +583,14 @@ class AsyncClient(BaseClient[AsyncTransaction]):
     list_keyspaces = _method(operations.list_keyspaces)
     drop_keyspace = _method(operations.drop_keyspace)
     status = _method(operations.status)
+    watch = _opener(watches.watch, AsyncWatch)
+    lease = _opener(leases.lease, AsyncLease)
+    grant_lease = _method(leases.grant_lease)
+    keep_alive = _method(leases.keep_alive)
+    revoke_lease = _method(leases.revoke_lease)
+    inspect_lease = _method(leases.inspect_lease)
+    list_leases = _iterator(leases.list_leases)
+    lock = _opener(locks.lock, AsyncHeldLock)
+    try_lock = _maker(locks.try_lock, _held_or_none)
+    describe_lock = _method(locks.describe_lock)
+    observe_lock = _opener(locks.observe_lock, AsyncLockObserver)

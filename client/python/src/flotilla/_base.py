@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import timedelta
 from typing import Generic, TypeVar
 
 from . import _encode as encode
+from ._background import Background
 from ._core import Core
+from ._leases import LeaseState
+from ._locks import LockState
 from ._login import Password
 from ._sessions import decode_token, encode_token
 from ._tls import Tls
 from ._transaction import LIFETIME_MAX, TransactionState, begin_fields
-from ._transport import Call, Channel
-from ._types import Duration, Isolation
+from ._transport import Call, Channel, Op, Signal
+from ._types import Duration, Fence, Isolation, LeaseReference
+from ._watch import WatchState
 
 
 class BaseTransaction:
@@ -32,6 +37,71 @@ class BaseTransaction:
     def commit_timestamp(self) -> int | None:
         """The version of everything it wrote, or None unless it is known to have committed."""
         return self._state.commit_timestamp
+
+
+class BaseWatch:
+    _state: WatchState
+
+    @property
+    def position(self) -> str:
+        """The place after the last batch that was returned, for watch(position=...)."""
+        return self._state.position
+
+    @property
+    def checkpoint(self) -> int:
+        """All changes up to this timestamp have been returned, in all parts."""
+        return min(part.checkpoint for part in self._state.returned)
+
+    @property
+    def in_snapshot(self) -> bool:
+        """Whether further batches of the snapshot will follow."""
+        return any(part.snapshot_from is not None for part in self._state.returned)
+
+    @property
+    def parts(self) -> int:
+        """The number of independently ordered parts: 1, unless the watch is per shard."""
+        return len(self._state.returned)
+
+
+class BaseLease(LeaseReference):
+    def __init__(self, state: LeaseState) -> None:
+        self._state = state
+        self.id = state.id
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}(id={self.id:#018x}, alive={self.alive})"
+
+    @property
+    def ttl(self) -> timedelta:
+        return timedelta(seconds=self._state.ttl)
+
+    @property
+    def remaining(self) -> timedelta:
+        """The TTL less the time since the last successful renewal was sent, or 0 if it is lost."""
+        return timedelta(seconds=self._state.remaining())
+
+    @property
+    def alive(self) -> bool:
+        """False, for good, once the lease has ended or was not renewed within its TTL."""
+        return self._state.remaining() > 0
+
+
+class BaseHeldLock:
+    _state: LockState
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.fence}, held={self.held})"
+
+    @property
+    def fence(self) -> Fence:
+        """Pass it as `fence` to make a write or transaction conditional on holding the lock."""
+        assert self._state.fence is not None
+        return self._state.fence
+
+    @property
+    def held(self) -> bool:
+        """False, for good, once the lock is released or may be lost. Only a fence is exact."""
+        return self._state.held()
 
 
 TransactionT = TypeVar("TransactionT", bound=BaseTransaction)
@@ -57,10 +127,18 @@ class BaseClient(Generic[TransactionT]):
         if tls is not None and not isinstance(tls, Tls):
             raise TypeError("tls must be a flotilla.Tls, such as flotilla.Tls('ca.crt')")
         self._tls = tls
-        self._state = Core(endpoints, self._connect, self._admit, keyspace, timeout, stall_timeout,
-                           Password.of(user, password, tls=tls is not None))
+        self._state = Core(endpoints, self._connect, self._admit,
+                           lambda: Background(self._spawn, self._signal), keyspace, timeout,
+                           stall_timeout, Password.of(user, password, tls=tls is not None))
 
     def _connect(self, address: str) -> Channel:
+        raise NotImplementedError
+
+    def _spawn(self, operation: Op[None]) -> None:
+        """Runs an operation in a thread or task of its own."""
+        raise NotImplementedError
+
+    def _signal(self) -> Signal:
         raise NotImplementedError
 
     def _admit(self) -> Call | None:
@@ -85,7 +163,8 @@ class BaseClient(Generic[TransactionT]):
     def transaction(self, *, isolation: Isolation = Isolation.SERIALIZABLE,
                     pessimistic: bool = False, lock_timeout: Duration | None = None,
                     read_only: bool = False, read_timestamp: int | None = None,
-                    keyspace: str | None = None, timeout: Duration = 60) -> TransactionT:
+                    fence: Fence | None = None, keyspace: str | None = None,
+                    timeout: Duration = 60) -> TransactionT:
         """Returns a transaction that is not retried; transact() is the one that retries.
 
         It begins on entering a `with` block or on first use. The block commits at its end, and
@@ -97,9 +176,10 @@ class BaseClient(Generic[TransactionT]):
             lock_timeout: How long to wait for a lock. Default: the request's timeout.
             read_only: Never conflicts with other transactions.
             read_timestamp: Read as of this timestamp. Implies `read_only`.
+            fence: Commit the writes only if this lock is still held, or raise LockLostError.
             timeout: The transaction is aborted after this long. At most 10 minutes.
         """
         begin = begin_fields(self._state, isolation, pessimistic, lock_timeout, read_only,
-                             read_timestamp, keyspace)
+                             read_timestamp, fence, keyspace)
         lifetime = encode.seconds("timeout", timeout, high=LIFETIME_MAX)
         return self._wrap(TransactionState(self._state, begin, lifetime))

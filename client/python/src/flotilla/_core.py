@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import math
 import os
 import time
 from collections.abc import Callable, Iterable
@@ -14,13 +15,14 @@ from google.protobuf.message import DecodeError
 from . import _decode as decode
 from . import _encode as encode
 from . import errors
+from ._background import Background
 from ._endpoints import Connection, Endpoints, parse_endpoints
 from ._login import Login, Password
 from ._proto import Fields, Message, message_class
 from ._retry import Effect, RequestAttempts, leaves_in_doubt
 from ._sessions import RequestId, Sessions, encode_token
 from ._transport import Call, Channel, Ended, Metadata, Op, Wait
-from ._types import Consistency, Duration
+from ._types import Consistency, Duration, Fence
 
 T = TypeVar("T")
 
@@ -29,6 +31,12 @@ TRANSACT = "/flotilla.v1.Transactions/Transact"
 _GET_TIMESTAMP = "/flotilla.v1.Directory/GetTimestamp"
 _LOGIN = "/flotilla.v1.Auth/Login"
 _GET_AUTH_STATUS = "/flotilla.v1.Auth/GetAuthStatus"
+# The methods whose messages are not named METHODRequest and METHODResponse.
+_MESSAGE_STEMS = {
+    ("Leases", "Grant"): "GrantLease", ("Leases", "Revoke"): "RevokeLease",
+    ("Leases", "Inspect"): "InspectLease", ("Leases", "List"): "ListLeases",
+    ("Locks", "Acquire"): "AcquireLock", ("Locks", "Release"): "ReleaseLock",
+    ("Locks", "Describe"): "DescribeLock"}
 
 TIMEOUT_MAX = 30 * 86_400
 # A large request gets time to cross a network this slow before it counts as stalled.
@@ -66,10 +74,18 @@ class _Process:
     endpoints: Endpoints
     sessions: Sessions
     login: Login | None
+    background: Background
 
 
 def closed_error() -> errors.FlotillaError:
     return errors.RequestCancelledError("the client is closed")
+
+
+def wait_deadline(timeout: Duration | None) -> float:
+    """Returns the end of a wait for which 0 means not at all, and None means without limit."""
+    if timeout is None:
+        return math.inf
+    return time.monotonic() + encode.seconds("timeout", timeout, 0, TIMEOUT_MAX)
 
 
 def parse(response: str, payload: bytes) -> Message:
@@ -83,14 +99,16 @@ class Core:
     """The state of one client. Thread-safe."""
 
     def __init__(self, endpoints: str | Iterable[str], connect: Callable[[str], Channel],
-                 admit: Callable[[], Call | None], keyspace: str, timeout: Duration,
-                 stall_timeout: Duration, password: Password | None) -> None:
+                 admit: Callable[[], Call | None], background: Callable[[], Background],
+                 keyspace: str, timeout: Duration, stall_timeout: Duration,
+                 password: Password | None) -> None:
         self.addresses = parse_endpoints(endpoints)
         self.keyspace = encode.text("keyspace", keyspace)
         self.timeout = encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
         self.stall_timeout = encode.seconds("stall_timeout", stall_timeout, high=TIMEOUT_MAX)
         self._connect = connect
         self._admit = admit
+        self._background = background
         self._password = password
         self._closed = False
         # By process id. A child keeps its parent's entry, whose channels it must not even close.
@@ -98,7 +116,7 @@ class Core:
 
     def _new_process(self, seen: int) -> _Process:
         return _Process(Endpoints(self.addresses, self._connect), Sessions(seen),
-                        Login(self._password) if self._password else None)
+                        Login(self._password) if self._password else None, self._background())
 
     def _process(self) -> _Process:
         pid = os.getpid()
@@ -116,6 +134,10 @@ class Core:
         return self._process().sessions
 
     @property
+    def background(self) -> Background:
+        return self._process().background
+
+    @property
     def metadata(self) -> Metadata:
         """The headers of a new call, with the latest token."""
         login = self._process().login
@@ -123,6 +145,7 @@ class Core:
 
     def close(self) -> None:
         self._closed = True
+        self.background.stop()
         self.endpoints.close()
 
     def seconds(self, timeout: Duration | None) -> float:
@@ -156,13 +179,16 @@ class Core:
 
     def unary(self, service: str, method: str, fields: Fields, deadline: float,
               effect: Effect = Effect.NONE) -> Op[Message]:
-        payload = message_class(f"{method}Request")(**fields).SerializeToString()
+        return (yield from self.retry(
+            lambda attempt: self.send_unary(attempt, service, method, fields), effect, deadline))
 
-        def send(attempt: Attempt) -> Op[Message]:
-            response = yield from self._call(attempt, f"/flotilla.v1.{service}/{method}", payload)
-            return parse(f"{method}Response", response)
-
-        return (yield from self.retry(send, effect, deadline))
+    def send_unary(self, attempt: Attempt, service: str, method: str,
+                   fields: Fields) -> Op[Message]:
+        """Makes one attempt of a unary request."""
+        stem = _MESSAGE_STEMS.get((service, method), method)
+        payload = message_class(f"{stem}Request")(**fields).SerializeToString()
+        response = yield from self._call(attempt, f"/flotilla.v1.{service}/{method}", payload)
+        return parse(f"{stem}Response", response)
 
     def read(self, kind: str, fields: Fields, deadline: float) -> Op[Message]:
         """Sends the read that is field `kind` of flotilla.v1.Request."""
@@ -173,9 +199,10 @@ class Core:
         self.observe(response.header.timestamp)
         return response
 
-    def write(self, kind: str, fields: Fields, keyspace: str | None,
+    def write(self, kind: str, fields: Fields, keyspace: str | None, fence: Fence | None,
               deadline: float) -> Op[Message]:
         """Sends the write that is field `kind` of flotilla.v1.Request, exactly once."""
+        fields = {**fields, "header": {"fence": encode.fence(fence)}}
         batch = message_class("PipelineRequest")(requests=[{kind: fields}])
         header = getattr(batch.requests[0], kind).header
         header.keyspace = self.keyspace_or_default(keyspace)
@@ -248,11 +275,11 @@ class Core:
             while (event := (yield Wait(min(patience, deadline - time.monotonic()), call))) is None:
                 if (yield from self._probe(connection, _GET_AUTH_STATUS, patience,
                                            deadline)) is None:
-                    raise self._stalled(connection)
+                    raise self.stalled(connection)
         finally:
             call.cancel()
         if isinstance(event, Ended):
-            failure = self._ended(connection, event)
+            failure = self.ended(connection, event)
             raise failure if isinstance(failure, NoResponse) else login.failed(failure)
         login.accepted(parse("LoginResponse", event), sent_at)
 
@@ -270,8 +297,13 @@ class Core:
             if admission:
                 admission.cancel()
 
+    def retry_urgently(self, send: Callable[[Attempt], Op[T]], deadline: float,
+                       attempt_timeout: float) -> Op[T]:
+        """Like retry() for a read, but skips the queue and leaves a node after a short time."""
+        return self._attempts(send, Effect.NONE, deadline, attempt_timeout=attempt_timeout)
+
     def _attempts(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float,
-                  anonymous: bool = False) -> Op[T]:
+                  anonymous: bool = False, attempt_timeout: float = math.inf) -> Op[T]:
         attempts = RequestAttempts(effect)
         # Doubling the stall timeout for each endpoint lets a slow network succeed in the end.
         silences: collections.Counter[str] = collections.Counter()
@@ -290,7 +322,8 @@ class Core:
             if connection is None:
                 raise attempts.final(closed_error())
             patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
-            attempt = Attempt(connection, deadline, patience if repeatable else None)
+            attempt = Attempt(connection, min(deadline, time.monotonic() + attempt_timeout),
+                              patience if repeatable else None)
             try:
                 if not anonymous:
                     yield from self._greet(attempt, 2 * patience)
@@ -344,7 +377,7 @@ class Core:
         finally:
             call.cancel()
         if isinstance(event, Ended):
-            failure = self._ended(connection, event)
+            failure = self.ended(connection, event)
             if isinstance(failure, NoResponse):
                 raise failure
             raise (_ProbeDenied(failure) if failure.reason in _DENIALS
@@ -364,7 +397,7 @@ class Core:
                 raise self._refused(connection, failure.error) from None
             connection.heard(served=False)
         elif connection.heard_at < started:
-            raise self._stalled(connection)
+            raise self.stalled(connection)
 
     def _check_quorum(self, connection: Connection, timeout: float, deadline: float) -> Op[None]:
         """Raises NoResponse if the node appears to be partitioned from the cluster."""
@@ -424,14 +457,14 @@ class Core:
                     if event is None:
                         raise
             if isinstance(event, Ended):
-                raise self._ended(connection, event)
+                raise self.ended(connection, event)
             if event is not None:
                 connection.heard(served=True)
                 return event
 
     # Failures of a connection. Each method steers later attempts away and returns the exception.
 
-    def _ended(self, connection: Connection, event: Ended) -> NoResponse | errors.FlotillaError:
+    def ended(self, connection: Connection, event: Ended) -> NoResponse | errors.FlotillaError:
         if self._closed:
             return NoResponse(closed_error())
         error = decode.trailer_error(event.trailer)
@@ -448,7 +481,7 @@ class Core:
         return NoResponse(errors.UnreachableError(f"{connection.address} is not serving ({error})")
                           if error.retry is errors.Retry.CHECK_OUTCOME else error)
 
-    def _stalled(self, connection: Connection) -> NoResponse:
+    def stalled(self, connection: Connection) -> NoResponse:
         self.endpoints.avoid(connection, reconnect=True, penalty=self.stall_timeout)
         return NoResponse(errors.UnreachableError(f"{connection.address} does not respond"))
 

@@ -9,7 +9,8 @@ from google.protobuf.message import DecodeError
 
 from . import errors
 from ._proto import Message, enum_name, message_class
-from ._types import Entry, GroupStatus, Keyspace, KeyVersion, Status
+from ._types import (Contender, Entry, GroupStatus, Keyspace, KeyVersion, LeasedKey, LeaseInfo,
+                     LockInfo, Status, WatchEvent)
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -65,9 +66,9 @@ def transport_error(code: int, message: str) -> errors.FlotillaError:
     return _WITHOUT_REASON.get(code, errors.UnreachableError)(message)
 
 
-def body(response: Message, expected: str) -> Message:
-    """Returns the result in a Response or TxnResponse, or raises its error."""
-    kind = response.WhichOneof("response")
+def body(response: Message, expected: str, oneof: str = "response") -> Message:
+    """Returns the result in a Response, TxnResponse or WatchUpdate, or raises its error."""
+    kind = response.WhichOneof(oneof)
     if kind == "error":
         raise server_error(response.error) or errors.InternalError(response.error.message)
     if kind != expected:
@@ -100,6 +101,24 @@ def rows(page: Message) -> list[Entry]:
 def key_version(message: Message) -> KeyVersion:
     return KeyVersion(message.timestamp, enum_name(message, "kind", "VERSION_KIND_"),
                       message.value, _expiry(message), message.transaction_id)
+
+
+def watch_event(message: Message) -> WatchEvent:
+    kind = enum_name(message, "kind", "WATCH_EVENT_KIND_")
+    previous = message.previous_value if message.HasField("previous_value") else None
+    return WatchEvent(kind, message.key, message.value if kind == "put" else None,
+                      message.timestamp, _expiry(message), previous, message.previous_version)
+
+
+def lease(message: Message, keys: Sequence[Message] = ()) -> LeaseInfo:
+    return LeaseInfo(message.lease_id, _span(message.ttl), _span(message.remaining), message.owner,
+                     [LeasedKey(one.keyspace, one.key) for one in keys])
+
+
+def lock(message: Message) -> LockInfo:
+    queue = [Contender(one.lease_id, one.token, one.value) for one in message.contenders]
+    return LockInfo(queue[0] if queue else None, queue[1:], max(message.count - 1, 0),
+                    message.timestamp)
 
 
 def keyspace(message: Message) -> Keyspace:

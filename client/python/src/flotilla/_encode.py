@@ -11,8 +11,8 @@ from typing import TypeVar
 from . import errors
 from ._proto import Fields
 from ._retry import SERVER_MARGIN
-from ._types import (Compare, Condition, Consistency, Data, Delete, DeleteRange, Duration, Get,
-                     Lock, Put)
+from ._types import (Compare, Condition, Consistency, Data, Delete, DeleteRange, Duration, Fence,
+                     Get, LeaseLike, LeaseReference, Lock, Put)
 
 # The limits of the store (kv/types/limits.h). Checking them here avoids a useless upload.
 KEY_BYTES_MAX = 16 << 10
@@ -189,8 +189,32 @@ def read_options(consistency: Consistency | None, read_timestamp: int | None,
             "header": {"max_staleness": duration("max_staleness", max_staleness, 0)}}
 
 
-def put(key_: Data, value_: Data, ttl: Duration | None) -> Fields:
-    return {"key": key(key_), "value": value(value_), "ttl": duration("ttl", ttl)}
+def lease_id(given: object) -> int:
+    if isinstance(given, LeaseReference):
+        return given.id
+    if not isinstance(given, int):
+        raise wrong_type("lease", "a Lease, a LeaseInfo or a lease's id", given)
+    return integer("the lease's id", given, 1)
+
+
+def fence(given: Fence | None) -> Fields | None:
+    if given is None:
+        return None
+    if not isinstance(given, Fence):
+        raise wrong_type("fence", "a Fence, such as the `fence` of a held lock", given)
+    return {"keyspace": text("the fence's keyspace", given.keyspace), "key": key(given.key),
+            "token": integer("the fence's token", given.token, 1)}
+
+
+def lifetime(ttl: Duration | None, lease: LeaseLike | None) -> Fields:
+    """Returns the fields of a put that say when the key disappears."""
+    if ttl is not None and lease is not None:
+        raise errors.BadRequestError("give either ttl or lease, not both")
+    return {"ttl": duration("ttl", ttl), "lease_id": None if lease is None else lease_id(lease)}
+
+
+def put(key_: Data, value_: Data, ttl: Duration | None, lease: LeaseLike | None) -> Fields:
+    return {"key": key(key_), "value": value(value_), **lifetime(ttl, lease)}
 
 
 def batch_operation(given: Put | Delete | DeleteRange) -> Fields:
@@ -204,7 +228,7 @@ def batch_operation(given: Put | Delete | DeleteRange) -> Fields:
             "a batch writes to one keyspace; pass it to batch(), or use execute()")
     check = None if given.condition is None else condition(given.condition)
     if isinstance(given, Put):
-        return {"put": {**put(given.key, given.value, given.ttl), "condition": check}}
+        return {"put": {**put(given.key, given.value, given.ttl, given.lease), "condition": check}}
     return {"delete": {"key": key(given.key), "condition": check}}
 
 
@@ -217,7 +241,7 @@ def execute_operation(given: Put | Delete | Get) -> Fields:
     if given.condition is not None:
         raise errors.BadRequestError("execute() takes conditions in `compare`, not in operations")
     if isinstance(given, Put):
-        return {"put": {**where, **put(given.key, given.value, given.ttl)}}
+        return {"put": {**where, **put(given.key, given.value, given.ttl, given.lease)}}
     return {"delete": where}
 
 

@@ -1,7 +1,8 @@
 """The operations of Client and AsyncClient, whose methods take signature and docstring from here.
 
 All take `timeout`, which covers every attempt and defaults to the client's. Those on keys also take
-`keyspace`, which defaults to the client's.
+`keyspace`, which defaults to the client's. A write with `fence` raises LockLostError unless that
+lock is still held.
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ from ._proto import Fields, Message
 from ._retry import Attempts, Effect
 from ._transport import Op, Pages, Wait
 from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Data, Delete,
-                     DeleteRange, Duration, Entry, ExecuteResult, Get, Keyspace, KeyVersion, Put,
-                     Status)
+                     DeleteRange, Duration, Entry, ExecuteResult, Fence, Get, Keyspace, KeyVersion,
+                     LeaseLike, Put, Status)
 
 _EXECUTE_OPERATIONS_MAX = 1000
 _INT64_MIN, _INT64_MAX = -2**63, 2**63 - 1
@@ -158,52 +159,59 @@ def history(core: Core, key: Data, *, keyspace: str | None = None,
 
 
 def put(core: Core, key: Data, value: Data, *, ttl: Duration | None = None,
-        condition: Condition | None = None, keyspace: str | None = None,
+        condition: Condition | None = None, lease: LeaseLike | None = None,
+        fence: Fence | None = None, keyspace: str | None = None,
         timeout: Duration | None = None) -> Op[int]:
-    """Writes a key and returns its new version. Raises ConditionFailedError."""
-    kind, fields = "put", encode.put(key, value, ttl)
+    """Writes a key and returns its new version. Raises ConditionFailedError.
+
+    With `lease`, the key is deleted when that lease ends, unless it is written again without it.
+    With `fence`, this and every other write raises LockLostError unless that lock is still held.
+    """
+    kind, fields = "put", encode.put(key, value, ttl, lease)
     if condition is not None:
         kind, fields["condition"] = "compare_and_set", encode.condition(condition)
-    response = yield from core.write(kind, fields, keyspace, core.deadline(timeout))
+    response = yield from core.write(kind, fields, keyspace, fence, core.deadline(timeout))
     return int(response.version)
 
 
-def delete(core: Core, key: Data, *, condition: Condition | None = None,
+def delete(core: Core, key: Data, *, condition: Condition | None = None, fence: Fence | None = None,
            keyspace: str | None = None, timeout: Duration | None = None) -> Op[bool]:
     """Deletes a key and returns whether it existed. Raises ConditionFailedError."""
     if condition is not None:
-        result = yield from batch(core, [Delete(key, condition)], keyspace=keyspace,
+        result = yield from batch(core, [Delete(key, condition)], fence=fence, keyspace=keyspace,
                                   timeout=timeout)
         return result.deleted > 0
-    response = yield from core.write("delete", {"key": encode.key(key)}, keyspace,
+    response = yield from core.write("delete", {"key": encode.key(key)}, keyspace, fence,
                                      core.deadline(timeout))
     return bool(response.existed)
 
 
-def delete_range(core: Core, start: Data, end: Data, *, keyspace: str | None = None,
-                 timeout: Duration | None = None) -> Op[int]:
+def delete_range(core: Core, start: Data, end: Data, *, fence: Fence | None = None,
+                 keyspace: str | None = None, timeout: Duration | None = None) -> Op[int]:
     """Atomically deletes up to 100,000 keys in [start, end) and returns their number.
 
     An empty bound is unbounded.
     """
     fields = {"start": encode.bound("start", start), "end": encode.bound("end", end)}
-    response = yield from core.write("delete_range", fields, keyspace, core.deadline(timeout))
+    response = yield from core.write("delete_range", fields, keyspace, fence,
+                                     core.deadline(timeout))
     return int(response.deleted)
 
 
-def delete_prefix(core: Core, prefix: Data, *, keyspace: str | None = None,
-                  timeout: Duration | None = None) -> Op[int]:
+def delete_prefix(core: Core, prefix: Data, *, fence: Fence | None = None,
+                  keyspace: str | None = None, timeout: Duration | None = None) -> Op[int]:
     """Atomically deletes up to 100,000 keys with a non-empty prefix and returns their number."""
     start = encode.bound("prefix", prefix)
     if not start:
         raise errors.BadRequestError(
             'prefix must not be empty; delete_range(b"", b"") deletes all keys')
-    return (yield from delete_range(core, start, encode.prefix_end(start), keyspace=keyspace,
-                                    timeout=timeout))
+    return (yield from delete_range(core, start, encode.prefix_end(start), fence=fence,
+                                    keyspace=keyspace, timeout=timeout))
 
 
 def compare_and_swap(core: Core, key: Data, expected: Data | None, value: Data | None, *,
-                     ttl: Duration | None = None, keyspace: str | None = None,
+                     ttl: Duration | None = None, lease: LeaseLike | None = None,
+                     fence: Fence | None = None, keyspace: str | None = None,
                      timeout: Duration | None = None) -> Op[bool]:
     """Replaces the value `expected` with `value`, and returns whether it did.
 
@@ -212,23 +220,24 @@ def compare_and_swap(core: Core, key: Data, expected: Data | None, value: Data |
     condition = Condition.absent() if expected is None else Condition.value_is(expected)
     fields = {"key": encode.key(key), "condition": encode.condition(condition),
               "value": None if value is None else encode.value(value),
-              "ttl": encode.duration("ttl", ttl)}
+              **encode.lifetime(ttl, lease)}
     try:
-        yield from core.write("compare_and_set", fields, keyspace, core.deadline(timeout))
+        yield from core.write("compare_and_set", fields, keyspace, fence, core.deadline(timeout))
     except errors.ConditionFailedError:
         return False
     return True
 
 
 def increment(core: Core, key: Data, delta: int = 1, *, ttl: Duration | None = None,
+              lease: LeaseLike | None = None, fence: Fence | None = None,
               keyspace: str | None = None, timeout: Duration | None = None) -> Op[int]:
     """Atomically adds to a 64-bit decimal counter and returns the result. A missing key is 0.
 
     This is a read and a conditional write, repeated under contention. Like put(), it replaces the
-    key's TTL with `ttl`.
+    key's TTL and lease with `ttl` and `lease`.
     """
     encode.integer("delta", delta, _INT64_MIN, _INT64_MAX)
-    write = encode.put(key, b"", ttl)
+    write = encode.put(key, b"", ttl, lease)
     read = {**_read_fields(core, keyspace), "key": write["key"]}
     deadline = core.deadline(timeout)
     attempts = Attempts()
@@ -241,7 +250,7 @@ def increment(core: Core, key: Data, delta: int = 1, *, ttl: Duration | None = N
         write.update(value=b"%d" % total,
                      condition={"version": current.version} if current.found else {"absent": True})
         try:
-            yield from core.write("compare_and_set", write, keyspace, deadline)
+            yield from core.write("compare_and_set", write, keyspace, fence, deadline)
             return total
         except errors.ConditionFailedError as error:
             pause = attempts.pause(deadline - time.monotonic())
@@ -252,20 +261,22 @@ def increment(core: Core, key: Data, delta: int = 1, *, ttl: Duration | None = N
 
 
 def batch(core: Core, operations: Iterable[Put | Delete | DeleteRange], *,
-          keyspace: str | None = None, timeout: Duration | None = None) -> Op[BatchResult]:
+          fence: Fence | None = None, keyspace: str | None = None,
+          timeout: Duration | None = None) -> Op[BatchResult]:
     """Applies all operations atomically, in any shards, or none if a condition fails.
 
     Conditions refer to the state before the batch. Raises ConditionFailedError.
     """
     encoded = [encode.batch_operation(one) for one in encode.items("operations", operations)]
     response = yield from core.write("batch", {"operations": encode.within_batch_limit(encoded)},
-                                     keyspace, core.deadline(timeout))
+                                     keyspace, fence, core.deadline(timeout))
     return BatchResult(response.version, response.deleted)
 
 
 def execute(core: Core, *, compare: Iterable[Compare] = (),
             success: Iterable[Put | Delete | Get] = (), failure: Iterable[Put | Delete | Get] = (),
-            keyspace: str | None = None, timeout: Duration | None = None) -> Op[ExecuteResult]:
+            fence: Fence | None = None, keyspace: str | None = None,
+            timeout: Duration | None = None) -> Op[ExecuteResult]:
     """Runs `success` if all comparisons hold and `failure` otherwise, as one transaction.
 
     Unlike batch(), it has no request id: a lost response raises OutcomeUnknownError.
@@ -277,7 +288,8 @@ def execute(core: Core, *, compare: Iterable[Compare] = (),
     branches = {"success": branch("success", success), "failure": branch("failure", failure)}
     comparisons = [encode.comparison(one)
                    for one in encode.items("compare", compare, _EXECUTE_OPERATIONS_MAX)]
-    fields = {"keyspace": core.keyspace_or_default(keyspace), "compare": comparisons, **branches}
+    fields = {"keyspace": core.keyspace_or_default(keyspace), "compare": comparisons, **branches,
+              "fence": encode.fence(fence)}
     writes = any("get" not in one for operations in branches.values() for one in operations)
     response = yield from core.execute(encode.within_batch_limit(fields),
                                        Effect.UNREPEATABLE if writes else Effect.NONE,

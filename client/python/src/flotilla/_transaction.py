@@ -20,7 +20,7 @@ from ._operations import ScanPages
 from ._proto import Fields, Message, message_class
 from ._retry import Attempts, Effect, leaves_in_doubt, may_run_again, outcome_unknown
 from ._transport import Op, Pages, Stream, Wait
-from ._types import Data, Duration, Entry, Isolation, Lock
+from ._types import Data, Duration, Entry, Fence, Isolation, LeaseLike, Lock
 
 LIFETIME_MAX = 600
 # An optimistic transaction buffers writes up to these limits, or until its next request.
@@ -38,7 +38,7 @@ class Savepoint:
 
 def begin_fields(core: Core, isolation: Isolation, pessimistic: bool,
                  lock_timeout: Duration | None, read_only: bool, read_timestamp: int | None,
-                 keyspace: str | None) -> Fields:
+                 fence: Fence | None, keyspace: str | None) -> Fields:
     if read_timestamp is not None:
         encode.integer("read_timestamp", read_timestamp, 1)
     return {"keyspace": core.keyspace_or_default(keyspace),
@@ -46,7 +46,7 @@ def begin_fields(core: Core, isolation: Isolation, pessimistic: bool,
             "locking": "LOCKING_PESSIMISTIC" if pessimistic else None,
             "lock_timeout": encode.duration("lock_timeout", lock_timeout),
             "read_only": bool(read_only) or read_timestamp is not None,
-            "read_timestamp": read_timestamp}
+            "read_timestamp": read_timestamp, "fence": encode.fence(fence)}
 
 
 class TransactionState:
@@ -117,10 +117,13 @@ class TransactionState:
         return ScanPages(fetch_page, limit, page_size)
 
     def put(self, key: Data, value: Data, *, ttl: Duration | None = None,
-            keyspace: str | None = None) -> Op[None]:
-        """Writes a key at commit. A pessimistic transaction locks it now."""
+            lease: LeaseLike | None = None, keyspace: str | None = None) -> Op[None]:
+        """Writes a key at commit. A pessimistic transaction locks it now.
+
+        If `lease` has ended, the commit raises LeaseNotFoundError.
+        """
         yield from self._write(
-            {"put": {**encode.put(key, value, ttl), "keyspace": encode.keyspace(keyspace)}})
+            {"put": {**encode.put(key, value, ttl, lease), "keyspace": encode.keyspace(keyspace)}})
 
     def delete(self, key: Data, *, keyspace: str | None = None) -> Op[None]:
         """Deletes a key at commit. A pessimistic transaction locks it now."""

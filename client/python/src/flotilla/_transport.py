@@ -16,6 +16,8 @@ T = TypeVar("T")
 # The headers of a call.
 Metadata = tuple[tuple[str, str], ...]
 
+READ_AHEAD = 2
+
 CHANNEL_OPTIONS = (
     ("grpc.max_send_message_length", -1),
     ("grpc.max_receive_message_length", -1),
@@ -61,6 +63,13 @@ class Stream(Call, Protocol):
         """Queues a message."""
 
 
+class Signal(Call, Protocol):
+    """Wakes the one operation that waits on it. A notification is kept until the next wait."""
+
+    def notify(self) -> None:
+        """Never blocks. A waiter may also wake without cause, so it must check its condition."""
+
+
 class Channel(Protocol):
     """A connection to one node. No method blocks or raises; failures arrive as Ended."""
 
@@ -69,6 +78,13 @@ class Channel(Protocol):
 
     def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
         """Starts a bidirectional stream."""
+
+    def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
+        """Starts a call with one request message, any number of responses, and no deadline.
+
+        It reads at most READ_AHEAD responses before they are waited for. Beyond that, gRPC's flow
+        control makes the server wait.
+        """
 
     def close(self) -> None:
         """Ends all calls and releases the connection."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import itertools
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, Union
@@ -64,6 +65,25 @@ class Condition:
         return Condition("exists")
 
 
+class LeaseReference:
+    """An object that stands for a lease in arguments."""
+
+    id: int
+
+
+# A Lease, an AsyncLease, a LeaseInfo, or a lease's id.
+LeaseLike = Union[LeaseReference, int]
+
+
+@dataclass(frozen=True)
+class Fence:
+    """Proof of holding a lock. A write with it takes effect only while the lock is still held."""
+
+    keyspace: str
+    key: bytes
+    token: int  # Each holder of a lock has a larger token than all earlier ones.
+
+
 @dataclass(frozen=True)
 class Put:
     """A write. Only batch() supports `condition`, and only execute() supports `keyspace`."""
@@ -73,6 +93,7 @@ class Put:
     ttl: Duration | None = None
     condition: Condition | None = None
     keyspace: str | None = None
+    lease: LeaseLike | None = None
 
 
 @dataclass(frozen=True)
@@ -149,6 +170,72 @@ class Aggregate:
     size: int  # Of the keys and values, in bytes.
     sum: int  # Of the values that are decimal integers; 0 unless requested.
     not_integers: int  # The number of values left out of the sum.
+
+
+@dataclass(frozen=True)
+class WatchEvent:
+    """A change of one key, or a row of a watch's snapshot."""
+
+    kind: str  # "put", "deleted" or "expired".
+    key: bytes
+    value: bytes | None  # None unless it is a put.
+    timestamp: int  # The commit timestamp, which is the key's version after a put.
+    expires_at: datetime | None = None
+    previous_value: bytes | None = None  # With `previous_values`, if the key existed.
+    previous_version: int = 0
+
+
+@dataclass(frozen=True)
+class WatchBatch:
+    """The events of any number of whole transactions in commit order, or rows of the snapshot."""
+
+    events: list[WatchEvent]
+    checkpoint: int  # Every later change of this part has a larger timestamp.
+    snapshot: bool  # Whether the events are rows of the snapshot at `checkpoint`.
+    part: int  # Which part of a per-shard watch it belongs to; otherwise 0.
+
+    def transactions(self) -> list[list[WatchEvent]]:
+        """Returns the events grouped by commit. The rows of a snapshot are one group."""
+        groups = itertools.groupby(self.events, lambda event: self.snapshot or event.timestamp)
+        return [list(events) for _, events in groups]
+
+
+@dataclass(frozen=True)
+class LeasedKey:
+    keyspace: str
+    key: bytes
+
+
+@dataclass(frozen=True)
+class LeaseInfo(LeaseReference):
+    id: int
+    ttl: timedelta
+    remaining: timedelta  # The server's estimate.
+    owner: str  # Empty if it was granted with authentication off.
+    keys: list[LeasedKey]  # Empty unless inspect_lease() was asked for them.
+
+
+@dataclass(frozen=True)
+class Contender:
+    """The holder of a lock, or a waiter."""
+
+    lease_id: int
+    token: int
+    value: bytes
+
+
+@dataclass(frozen=True)
+class LockInfo:
+    holder: Contender | None
+    waiters: list[Contender]  # The first 500, in order.
+    waiting: int  # The number of all waiters.
+    timestamp: int
+
+
+@dataclass(frozen=True)
+class HolderChange:
+    holder: Contender | None  # None if the lock is free.
+    timestamp: int
 
 
 @dataclass(frozen=True)

@@ -196,9 +196,21 @@ class DeadlockError(AbortedError):
 
 
 class LockTimeoutError(AbortedError):
-    """Another transaction held a lock for longer than the request could wait."""
+    """Another transaction, or a named lock's holder, kept a lock for longer than the wait."""
 
     reason = "LOCK_TIMEOUT"
+
+
+class LockLostError(FailedPreconditionError):
+    """The lock is no longer held with this fencing token, or the waiter has lost its place."""
+
+    reason = "LOCK_LOST"
+
+
+class LeaseNotFoundError(NotFoundError):
+    """The lease has expired, was revoked, or never existed."""
+
+    reason = "LEASE_NOT_FOUND"
 
 
 class TxnNotFoundError(NotFoundError):
