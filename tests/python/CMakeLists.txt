@@ -6,7 +6,7 @@ foreach(name policy package)
 endforeach()
 
 # These start real nodes.
-foreach(name api failure)
+foreach(name api failure watch lease)
   add_test(NAME python_${name}_test
            COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py
                    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

@@ -27,7 +27,7 @@ def run(awaitable):
 
 
 class Awaited:
-    """Gives an asyncio client, transaction or iterator the interface of the blocking one."""
+    """Gives an asyncio client, or an object that it made, the interface of the blocking one."""
 
     def __init__(self, target):
         self.target = target
@@ -38,9 +38,11 @@ class Awaited:
             return attribute
 
         def call(*args, **kwargs):
+            args = [unwrapped(one) for one in args]
+            kwargs = {name: unwrapped(one) for name, one in kwargs.items()}
             result = attribute(*args, **kwargs)
             if inspect.isawaitable(result):
-                return run(result)
+                result = run(result)
             wrap = hasattr(result, "__anext__") or hasattr(result, "__aenter__")
             return Awaited(result) if wrap else result
         return call
@@ -63,6 +65,10 @@ class Awaited:
 
     def __exit__(self, *error):
         return run(self.target.__aexit__(*error))
+
+
+def unwrapped(given):
+    return given.target if isinstance(given, Awaited) else given
 
 
 def async_client(*args, **options):
