@@ -33,6 +33,8 @@ class OldDataDirectory(fixture.SingleNode):
         self.assertEqual(keyspaces.keys(), self.expected["keyspaces"].keys())
         for name, settings in self.expected["keyspaces"].items():
             self.assertEqual({key: keyspaces[name][key] for key in settings}, settings)
+            if name == "@leases":
+                continue
             rows = self.expected["rows"][name]
             self.assertEqual(self.scan(name), rows, name)
             got = self.kvctl("--keyspace", name, "-o", "json", "get", *rows,
@@ -77,6 +79,10 @@ class OldDataDirectory(fixture.SingleNode):
         self.expected["absent"]["later"] = ["absent"]
         self.restart()
         self.check_contents()
+        if lease := self.expected.get("lease"):
+            self.kvctl("lease", "revoke", lease)
+            del self.expected["rows"]["ranged"]["leased"]
+            self.check_contents()
 
 
 if __name__ == "__main__":

@@ -125,6 +125,17 @@ class Generator(fixture.SingleNode, harness.Measurement):
         self.kvctl(*self.tls, "user", "limit", "alice", "--streams", "7")
         return self.access()
 
+    def add_lease(self):
+        """From release 0.8.0 on: a lease with a key, and a session that holds a refused write."""
+        if "keep-alive" not in self.kvctl("lease", "--help", check=False).stdout:
+            return None
+        lease = self.kvctl("lease", "grant", "8760h").stdout.strip()
+        self.put("ranged", "leased", b"attached", "--lease", lease)
+        refused = self.kvctl("put", "refused", "1", "--lease", "1", check=False)
+        self.assertIn("never existed", refused.stderr)
+        self.absent["default"].append("refused")
+        return lease
+
     def fill(self):
         has_users = "Security commands" in harness.run(harness.program("kvctl"), "--help")
         if has_users:
@@ -137,6 +148,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.put("txn", key, b"before")
         for keyspace in DATA_KEYSPACES:
             self.write(keyspace, "flushed", 0)
+        self.lease = self.add_lease()
         for group in self.json("group", "list")["groups"]:
             self.kvctl("group", "snapshot", group["group_id"])
         flushed = self.tables()
@@ -171,7 +183,8 @@ class Generator(fixture.SingleNode, harness.Measurement):
         for keyspace in DATA_KEYSPACES:
             self.assertEqual(rows[keyspace], before[keyspace])
         expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
-                    "absent": self.absent, "recovery": self.recovery, "access": self.users}
+                    "absent": self.absent, "recovery": self.recovery, "access": self.users,
+                    "lease": self.lease}
         output.mkdir(exist_ok=True)
         (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
         shutil.copy(archive, output)
