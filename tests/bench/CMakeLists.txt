@@ -29,6 +29,9 @@ flotilla_binary(flotilla_timeline SOURCES timeline.cc
 flotilla_binary(flotilla_contention SOURCES contention.cc
   DEPS flotilla_bench_lib flotilla_allocator CLI11::CLI11)
 
+flotilla_binary(flotilla_feed_bench SOURCES feed_bench.cc
+  DEPS flotilla_client flotilla_base flotilla_bench_etcd flotilla_allocator CLI11::CLI11)
+
 flotilla_test(bench_test SOURCES bench_test.cc DEPS flotilla_bench_lib)
 
 add_test(NAME compare_bench_test

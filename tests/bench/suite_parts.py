@@ -6,12 +6,12 @@ import cpu_quota
 import curve
 import references
 from servers import WORK
+from suite_feeds import leases, watches
+from suite_run import FIXED_PLACEMENT
 
 KEYS = 100_000
 LARGE_KEYS = 5_000_000
 CACHE_BYTES = 256 << 20
-# The balancer would move leaders and split busy shards in the middle of a measurement.
-FIXED_PLACEMENT = ("--balance", "false")
 
 
 def disk(run):
@@ -47,7 +47,7 @@ def sustained(run):
 
 
 def light(run):
-    """The cost and the latency of puts that come alone."""
+    """The cost and the latency of puts at a low rate."""
     with run.servers(*FIXED_PLACEMENT) as bench:
         systems = [one.having(run.scaled(10_000)) for one in (bench.flotilla(), bench.etcd())]
         for _ in run.rounds:
@@ -157,4 +157,4 @@ def growth(run):
 
 
 PARTS = {part.__name__: part for part in (disk, sustained, light, shards, stream, nodes, ycsb,
-                                          values, latency, growth)}
+                                          values, latency, growth, watches, leases)}

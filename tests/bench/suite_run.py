@@ -8,6 +8,9 @@ import time
 
 from servers import WORK, Servers, harness
 
+# The balancer would move leaders and split busy shards in the middle of a measurement.
+FIXED_PLACEMENT = ("--balance", "false")
+
 
 class Table:
     """Collects one sample of each row in each round."""
