@@ -45,6 +45,7 @@ Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
 Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
   std::vector<GatewayRequest> requests(1);
   requests[0].deadline = Now() + kBackupCallTimeout;
+  const bool exports = std::holds_alternative<ExportCall>(call);
   requests[0].call = std::move(call);
   const GroupId group = Locate(*image(), requests[0]).group;
   GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
@@ -53,6 +54,12 @@ Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
   const Reason reason = ReasonOf(answer.status);
   if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
     answer.status = co_await ExplainTimeout(group, answer.status);
+  }
+  // The fault of one disk may pass, or another replica may take over.
+  if (exports && reason == Reason::kInternal) {
+    answer.status =
+        Error(Reason::kNotReady, fmt::format("the leader of shard {} cannot read its data: {}",
+                                             group.value(), MessageOf(answer.status)));
   }
   co_return answer;
 }

@@ -135,6 +135,31 @@ class BackupWorld : public NodeWorld {
   int copies_ = 0;
 };
 
+TEST(Backup, OutlastsAReadErrorOfOneDisk) {
+  BackupWorld world;
+  const Rows rows = world.Fill(20);
+  for (int node = 0; node < 3; ++node) {
+    world.TruncateLog(node);
+    world.cluster().Kill(node);  // It forgets the blocks that it has cached.
+    ASSERT_TRUE(world.cluster().Start(node));
+    ASSERT_TRUE(world.Await([&] { return world.AllReady(); }));
+  }
+  world.RunFor(seconds(2));
+  int failures = 0;
+  const int leader = world.AwaitLeader();
+  world.cluster().disk(leader).SetCallHook([&failures](const sim::DiskCall& call) {
+    const bool fails = call.operation == sim::DiskOperation::kRead && failures == 0 &&
+                       call.path.ends_with(".sst") &&
+                       call.path.find("/groups/2/") != std::string_view::npos;
+    failures += fails ? 1 : 0;
+    return fails ? rocksdb::IOStatus::IOError("injected") : rocksdb::IOStatus::OK();
+  });
+  world.BackUp();
+  world.cluster().disk(leader).SetCallHook(nullptr);
+  EXPECT_EQ(failures, 1);
+  EXPECT_EQ(world.Restored(), rows);
+}
+
 TEST(Backup, RestoresEveryTimestampBetweenTwoBackups) {
   BackupWorld world;
   std::map<Timestamp, Rows> states;
