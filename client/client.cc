@@ -135,29 +135,31 @@ void Client::PutAsync(std::string key, std::string value, const WriteOptions& op
 
 StatusOr<DeleteResult> Client::Delete(std::string key, const WriteOptions& options) {
   Waiter<DeleteResult> waiter;
-  dispatcher_->Submit(DeleteCall(keyspace_, std::move(key), waiter.Done()), options.timeout,
-                      kAlways);
+  dispatcher_->Submit(DeleteCall(keyspace_, std::move(key), options, waiter.Done()),
+                      options.timeout, kAlways);
   return waiter.Wait();
 }
 
 void Client::DeleteAsync(std::string key, const WriteOptions& options,
                          Callback<DeleteResult> done) {
-  dispatcher_->Submit(DeleteCall(keyspace_, std::move(key), std::move(done)), options.timeout,
-                      kBounded);
+  dispatcher_->Submit(DeleteCall(keyspace_, std::move(key), options, std::move(done)),
+                      options.timeout, kBounded);
 }
 
 StatusOr<DeleteRangeResult> Client::DeleteRange(std::string start, std::string end,
                                                 const WriteOptions& options) {
   Waiter<DeleteRangeResult> waiter;
-  dispatcher_->Submit(DeleteRangeCall(keyspace_, std::move(start), std::move(end), waiter.Done()),
-                      options.timeout, kAlways);
+  dispatcher_->Submit(
+      DeleteRangeCall(keyspace_, std::move(start), std::move(end), options, waiter.Done()),
+      options.timeout, kAlways);
   return waiter.Wait();
 }
 
 void Client::DeleteRangeAsync(std::string start, std::string end, const WriteOptions& options,
                               Callback<DeleteRangeResult> done) {
-  dispatcher_->Submit(DeleteRangeCall(keyspace_, std::move(start), std::move(end), std::move(done)),
-                      options.timeout, kBounded);
+  dispatcher_->Submit(
+      DeleteRangeCall(keyspace_, std::move(start), std::move(end), options, std::move(done)),
+      options.timeout, kBounded);
 }
 
 StatusOr<CompareAndSetResult> Client::CompareAndSet(std::string key, Condition condition,
@@ -180,13 +182,15 @@ void Client::CompareAndSetAsync(std::string key, Condition condition,
 
 StatusOr<BatchResult> Client::Write(const WriteBatch& batch, const WriteOptions& options) {
   Waiter<BatchResult> waiter;
-  dispatcher_->Submit(BatchCall(keyspace_, batch, waiter.Done()), options.timeout, kAlways);
+  dispatcher_->Submit(BatchCall(keyspace_, batch, options, waiter.Done()), options.timeout,
+                      kAlways);
   return waiter.Wait();
 }
 
 void Client::WriteAsync(const WriteBatch& batch, const WriteOptions& options,
                         Callback<BatchResult> done) {
-  dispatcher_->Submit(BatchCall(keyspace_, batch, std::move(done)), options.timeout, kBounded);
+  dispatcher_->Submit(BatchCall(keyspace_, batch, options, std::move(done)), options.timeout,
+                      kBounded);
 }
 
 std::unique_ptr<Transaction> Client::Begin(const TransactionOptions& options) {

@@ -110,8 +110,8 @@ class Client {
   void CompareAndSetAsync(std::string key, Condition condition, std::optional<std::string> value,
                           const WriteOptions& options, Callback<CompareAndSetResult> done);
 
-  // All or nothing, over any shards. Up to 100,000 operations and 64 MiB; WriteOptions::ttl does
-  // not apply.
+  // All or nothing, over any shards. Up to 100,000 operations and 64 MiB; WriteOptions::ttl and
+  // WriteOptions::lease_id do not apply.
   StatusOr<BatchResult> Write(const WriteBatch& batch, const WriteOptions& options = {});
   void WriteAsync(const WriteBatch& batch, const WriteOptions& options, Callback<BatchResult> done);
 

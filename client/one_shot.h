@@ -34,12 +34,18 @@ struct TxnOperation {
     keyspace = std::move(name);
     return std::move(*this);
   }
+  // Attaches the key of a put to a lease.
+  TxnOperation WithLease(std::uint64_t id) && {
+    lease_id = id;
+    return std::move(*this);
+  }
 
   Kind kind = Kind::kGet;
   std::string key = {};
   std::string value = {};                    // kPut
   std::chrono::milliseconds ttl{0};          // kPut; from the commit on; zero: never
   std::optional<std::string> keyspace = {};  // nothing: the client's
+  std::uint64_t lease_id = 0;                // kPut; zero: none
 };
 
 // Up to 1,000 comparisons, and as many operations on each side.
@@ -66,7 +72,13 @@ class OneShot {
     failure_.push_back(std::move(operation));
     return *this;
   }
+  // The writes are committed only if this lock is still held; LOCK_LOST otherwise.
+  OneShot& FencedBy(Fence fence) {
+    fence_ = std::move(fence);
+    return *this;
+  }
 
+  const std::optional<Fence>& fence() const { return fence_; }
   const std::vector<Comparison>& compare() const { return compare_; }
   const std::vector<TxnOperation>& success() const { return success_; }
   const std::vector<TxnOperation>& failure() const { return failure_; }
@@ -75,6 +87,7 @@ class OneShot {
   std::vector<Comparison> compare_;
   std::vector<TxnOperation> success_;
   std::vector<TxnOperation> failure_;
+  std::optional<Fence> fence_;
 };
 
 struct OneShotResult {

@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/tls.h"
 #include "base/types.h"
+#include "client/fence.h"
 #include "client/login.h"
 
 namespace flotilla::client {
@@ -110,6 +111,11 @@ struct WriteOptions {
   Duration timeout{0};
   // Puts: the key disappears this long after the write. Zero: never; else at least a millisecond.
   std::chrono::milliseconds ttl{0};
+  // Put() and CompareAndSet(): attaches the key to this lease (client/leases.h). Zero: to none. A
+  // key cannot have both a lease and a TTL. A batch names its leases with PutWithLease().
+  std::uint64_t lease_id = 0;
+  // The write takes effect only if this lock is still held, and fails with LOCK_LOST otherwise.
+  std::optional<Fence> fence = {};
 };
 
 // What must hold for a write to take effect.
@@ -138,12 +144,20 @@ class WriteBatch {
     std::string value = {};  // or the range's end, exclusive; empty: to the last key
     std::chrono::milliseconds ttl{0};
     Condition condition = {};
+    std::uint64_t lease_id = 0;
   };
 
   WriteBatch& Put(std::string key, std::string value, std::chrono::milliseconds ttl = {},
                   Condition condition = {}) {
     operations_.push_back(
         {Kind::kPut, std::move(key), std::move(value), ttl, std::move(condition)});
+    return *this;
+  }
+  // Also attaches the key to a lease.
+  WriteBatch& PutWithLease(std::string key, std::string value, std::uint64_t lease_id,
+                           Condition condition = {}) {
+    operations_.push_back(
+        {Kind::kPut, std::move(key), std::move(value), {}, std::move(condition), lease_id});
     return *this;
   }
   WriteBatch& Delete(std::string key, Condition condition = {}) {
@@ -223,6 +237,8 @@ struct TransactionOptions {
   std::string keyspace = {};
   // From Begin() on; then it is rolled back, and every call ends. Up to 10 minutes.
   Duration timeout = std::chrono::seconds(60);
+  // The writes are committed only if this lock is still held; LOCK_LOST otherwise.
+  std::optional<Fence> fence = {};
 };
 
 // Of one read or write of a transaction.
@@ -235,6 +251,8 @@ struct TxnCallOptions {
   std::optional<TxnLock> lock = {};
   // Of puts, from the commit on. Zero: never; else at least a millisecond.
   std::chrono::milliseconds ttl{0};
+  // Of puts: attaches the key to this lease. Zero: to none. The commit reports LEASE_NOT_FOUND.
+  std::uint64_t lease_id = 0;
 };
 
 struct TransactOptions {

@@ -64,6 +64,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
     }
     begin.set_first_transaction_id(options.first_try);
     begin.set_early_reads(early_reads_);
+    if (options.fence) SetFence(*options.fence, begin.mutable_fence());
     unfit_ = CheckKeyspace(options.keyspace);
   }
 

@@ -59,6 +59,7 @@ v1::ExecuteOperation ToWire(const TxnOperation& from) {
     case TxnOperation::Kind::kPut:
       name(*to.mutable_put());
       to.mutable_put()->set_value(from.value);
+      to.mutable_put()->set_lease_id(from.lease_id);
       if (from.ttl.count() != 0) SetDuration(from.ttl, to.mutable_put()->mutable_ttl());
       break;
     case TxnOperation::Kind::kDelete:
@@ -74,6 +75,7 @@ v1::ExecuteOperation ToWire(const TxnOperation& from) {
 v1::ExecuteRequest ToWire(const OneShot& from, const std::string& keyspace) {
   v1::ExecuteRequest to;
   to.set_keyspace(keyspace);
+  if (from.fence()) SetFence(*from.fence(), to.mutable_fence());
   for (const OneShot::Comparison& one : from.compare()) {
     v1::Comparison& comparison = *to.add_compare();
     comparison.set_key(one.key);

@@ -96,6 +96,7 @@ v1::TxnRequest PutOf(std::string key, std::string value, const TxnCallOptions& o
   put.set_value(std::move(value));
   SetKeyspace(options, put);
   if (options.ttl.count() != 0) SetDuration(options.ttl, put.mutable_ttl());
+  put.set_lease_id(options.lease_id);
   return request;
 }
 

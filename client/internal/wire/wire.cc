@@ -86,6 +86,12 @@ std::unique_ptr<Call> Ready(std::unique_ptr<Call> call, const std::string& keysp
   return call;
 }
 
+std::unique_ptr<Call> ReadyWrite(std::unique_ptr<Call> call, const std::string& keyspace,
+                                 const WriteOptions& options) {
+  if (options.fence) SetFence(*options.fence, MutableHeader(call->request)->mutable_fence());
+  return Ready(std::move(call), keyspace);
+}
+
 // Get results and rows have the same shape: found or not, value, version, expiry.
 template <class Message>
 Expiry ExpiryOf(const Message& message) {
@@ -196,6 +202,14 @@ void SetCondition(const Condition& from, v1::Condition* to) {
   }
 }
 
+void SetFence(const Fence& from, v1::Fence* to) {
+  // Invalid UTF-8 would break the stream that other calls share. No keyspace has the substitute as
+  // its name, so the node refuses only this request.
+  to->set_keyspace(IsUtf8(from.keyspace) ? from.keyspace : "(invalid UTF-8)");
+  to->set_key(from.key);
+  to->set_token(from.token);
+}
+
 std::unique_ptr<Call> GetCall(const std::string& keyspace, std::string key,
                               const ReadOptions& options, Callback<GetResult> done) {
   auto call = NewRead(std::move(done), options);
@@ -222,23 +236,25 @@ std::unique_ptr<Call> PutCall(const std::string& keyspace, std::string key, std:
   put.set_key(std::move(key));
   put.set_value(std::move(value));
   if (options.ttl.count() != 0) SetDuration(options.ttl, put.mutable_ttl());
-  return Ready(std::move(call), keyspace);
+  put.set_lease_id(options.lease_id);
+  return ReadyWrite(std::move(call), keyspace, options);
 }
 
 std::unique_ptr<Call> DeleteCall(const std::string& keyspace, std::string key,
-                                 Callback<DeleteResult> done) {
+                                 const WriteOptions& options, Callback<DeleteResult> done) {
   auto call = NewWrite(std::move(done));
   call->request.mutable_delete_()->set_key(std::move(key));
-  return Ready(std::move(call), keyspace);
+  return ReadyWrite(std::move(call), keyspace, options);
 }
 
 std::unique_ptr<Call> DeleteRangeCall(const std::string& keyspace, std::string start,
-                                      std::string end, Callback<DeleteRangeResult> done) {
+                                      std::string end, const WriteOptions& options,
+                                      Callback<DeleteRangeResult> done) {
   auto call = NewWrite(std::move(done));
   v1::DeleteRangeRequest& range = *call->request.mutable_delete_range();
   range.set_start(std::move(start));
   range.set_end(std::move(end));
-  return Ready(std::move(call), keyspace);
+  return ReadyWrite(std::move(call), keyspace, options);
 }
 
 std::unique_ptr<Call> CompareAndSetCall(const std::string& keyspace, std::string key,
@@ -251,11 +267,12 @@ std::unique_ptr<Call> CompareAndSetCall(const std::string& keyspace, std::string
   SetCondition(condition, cas.mutable_condition());
   if (value) cas.set_value(std::move(*value));
   if (options.ttl.count() != 0) SetDuration(options.ttl, cas.mutable_ttl());
-  return Ready(std::move(call), keyspace);
+  cas.set_lease_id(options.lease_id);
+  return ReadyWrite(std::move(call), keyspace, options);
 }
 
 std::unique_ptr<Call> BatchCall(const std::string& keyspace, const WriteBatch& batch,
-                                Callback<BatchResult> done) {
+                                const WriteOptions& options, Callback<BatchResult> done) {
   auto call = NewWrite(std::move(done));
   v1::BatchRequest& request = *call->request.mutable_batch();
   for (const WriteBatch::Operation& from : batch.operations()) {
@@ -264,6 +281,7 @@ std::unique_ptr<Call> BatchCall(const std::string& keyspace, const WriteBatch& b
       case WriteBatch::Kind::kPut:
         to.mutable_put()->set_key(from.key);
         to.mutable_put()->set_value(from.value);
+        to.mutable_put()->set_lease_id(from.lease_id);
         if (from.ttl.count() != 0) SetDuration(from.ttl, to.mutable_put()->mutable_ttl());
         if (from.condition.kind != Condition::Kind::kNone) {
           SetCondition(from.condition, to.mutable_put()->mutable_condition());
@@ -281,7 +299,7 @@ std::unique_ptr<Call> BatchCall(const std::string& keyspace, const WriteBatch& b
         break;
     }
   }
-  return Ready(std::move(call), keyspace);
+  return ReadyWrite(std::move(call), keyspace, options);
 }
 
 std::unique_ptr<Call> ScanCall(const std::string& keyspace, const ScanOptions& options,

@@ -23,16 +23,17 @@ std::unique_ptr<Call> BatchGetCall(const std::string& keyspace, std::vector<std:
 std::unique_ptr<Call> PutCall(const std::string& keyspace, std::string key, std::string value,
                               const WriteOptions& options, Callback<PutResult> done);
 std::unique_ptr<Call> DeleteCall(const std::string& keyspace, std::string key,
-                                 Callback<DeleteResult> done);
+                                 const WriteOptions& options, Callback<DeleteResult> done);
 std::unique_ptr<Call> DeleteRangeCall(const std::string& keyspace, std::string start,
-                                      std::string end, Callback<DeleteRangeResult> done);
+                                      std::string end, const WriteOptions& options,
+                                      Callback<DeleteRangeResult> done);
 // `value` nothing: the key is deleted when the condition holds.
 std::unique_ptr<Call> CompareAndSetCall(const std::string& keyspace, std::string key,
                                         Condition condition, std::optional<std::string> value,
                                         const WriteOptions& options,
                                         Callback<CompareAndSetResult> done);
 std::unique_ptr<Call> BatchCall(const std::string& keyspace, const WriteBatch& batch,
-                                Callback<BatchResult> done);
+                                const WriteOptions& options, Callback<BatchResult> done);
 // One page of at most `rows` rows.
 std::unique_ptr<Call> ScanCall(const std::string& keyspace, const ScanOptions& options,
                                std::uint64_t rows, const std::string& token,
@@ -62,6 +63,7 @@ Status CheckKeyspace(const std::optional<std::string>& name);
 
 void SetDuration(Duration from, google::protobuf::Duration* to);
 void SetCondition(const Condition& from, v1::Condition* to);
+void SetFence(const Fence& from, v1::Fence* to);
 
 // Gives the call's outcome, or its decoded response, to its callback. What that throws ends the
 // process: the network's threads would swallow it, and the client would stand still.

@@ -1,0 +1,76 @@
+#include "client/internal/transport/watch_stream.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace flotilla::client {
+namespace {
+
+// A stream that has ended has its status at hand. This only bounds the wait for it.
+constexpr Duration kWatchStatusTimeout = std::chrono::seconds(1);
+
+}  // namespace
+
+WatchStream::WatchStream(EndpointRotation::Endpoint endpoint, const std::stop_token& stop)
+    : endpoint_(std::move(endpoint)), cancel_on_stop_(stop, [this] { context_.TryCancel(); }) {}
+
+WatchStream::~WatchStream() {
+  if (call_ && !finished_) {
+    context_.TryCancel();
+    Finish().IgnoreError();
+  }
+  queue_.Shutdown();
+  void* tag = nullptr;
+  bool ok = false;
+  while (queue_.Next(&tag, &ok)) {
+  }
+}
+
+Status WatchStream::Start(const v1::WatchCreate& create, MonoTime deadline) {
+  call_ = v1::Watches::Stub(endpoint_.channel).PrepareAsyncWatch(&context_, &queue_);
+  call_->StartCall(this);
+  if (!Await(deadline)) return Finish();
+  v1::WatchRequest request;
+  *request.add_create() = create;
+  call_->Write(request, this);
+  return Await(deadline) ? absl::OkStatus() : Finish();
+}
+
+StatusOr<v1::WatchUpdate*> WatchStream::Read(MonoTime deadline) {
+  while (next_update_ == response_.updates_size()) {
+    next_update_ = 0;
+    call_->Read(&response_, this);
+    if (!Await(deadline)) return Finish();
+  }
+  return response_.mutable_updates(next_update_++);
+}
+
+bool WatchStream::Await(MonoTime deadline) {
+  void* tag = nullptr;
+  bool ok = false;
+  if (queue_.AsyncNext(&tag, &ok, ToGrpcDeadline(deadline)) == grpc::CompletionQueue::GOT_EVENT) {
+    return ok;
+  }
+  timed_out_ = true;
+  context_.TryCancel();
+  queue_.Next(&tag, &ok);
+  return false;
+}
+
+Status WatchStream::Finish() {
+  finished_ = true;
+  grpc::Status status;
+  call_->Finish(&status, this);
+  Await(MonotonicNow() + kWatchStatusTimeout);
+  if (timed_out_) {
+    return Error(Reason::kDeadlineExceeded,
+                 fmt::format("{} did not respond in time", endpoint_.address));
+  }
+  if (status.ok()) {
+    return Error(Reason::kUnreachable, fmt::format("{} has closed the watch", endpoint_.address));
+  }
+  return EndpointRotation::Explain(status, endpoint_.address);
+}
+
+}  // namespace flotilla::client
