@@ -133,7 +133,10 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddExportCommand(*app, session);
   AddImportCommand(*app, session);
   AddTxnCommands(*app, session);
+  AddWatchCommand(*app, session);
+  AddLeaseCommands(*app, session);
   AddLockCommands(*app, session);
+  AddElectCommand(*app, session);
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
   AddBackupCommands(*app, session);

@@ -27,6 +27,10 @@ void AddExportCommand(CLI::App& app, Session& session);       // export
 void AddImportCommand(CLI::App& app, Session& session);       // import
 void AddTxnCommands(CLI::App& app, Session& session);         // txn
 void AddLockCommands(CLI::App& app, Session& session);        // lock
+void AddNamedLockCommands(CLI::App& lock, Session& session);  // lock run, show
+void AddWatchCommand(CLI::App& app, Session& session);        // watch
+void AddLeaseCommands(CLI::App& app, Session& session);       // lease
+void AddElectCommand(CLI::App& app, Session& session);        // elect
 void AddHistoryCommand(CLI::App& app, Session& session);      // history
 void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
 void AddVerifyCommand(CLI::App& app, Session& session);       // verify

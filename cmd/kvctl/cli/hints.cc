@@ -113,6 +113,10 @@ std::string HintFor(const Status& status) {
       return "pass --tls-dir with the user's certificate, or --user with its password";
     case Reason::kPermissionDenied:
       return "`kvctl auth status` shows your user and roles; an administrator can grant more";
+    case Reason::kLeaseNotFound:
+      return "`kvctl lease list` shows the leases, and `kvctl lease grant` creates a new one";
+    case Reason::kLockLost:
+      return "stop the work that the lock protects; `kvctl lock show` shows its current holder";
     case Reason::kInternal:
       return "see the node's log for details";
     default:

@@ -14,7 +14,6 @@ namespace {
 // What to use instead of a command of etcdctl; empty for any other word.
 std::string_view EtcdctlAdvice(std::string_view word) {
   if (word == "del") return "use `kvctl delete KEY` or `kvctl delete --prefix PREFIX`";
-  if (word == "watch") return "Flotilla has no watches yet: poll with `kvctl get` or `kvctl scan`";
   if (word == "endpoint" || word == "health") return "use `kvctl status`";
   return "";
 }

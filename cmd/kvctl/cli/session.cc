@@ -96,8 +96,7 @@ Status Session::AddCredentials(client::ClientOptions& options) {
   return absl::OkStatus();
 }
 
-StatusOr<client::Client*> Session::Client() {
-  if (client_ && client_key_ == ClientKey()) return client_.get();
+StatusOr<client::ClientOptions> Session::ClientOptions() {
   ASSIGN_OR_RETURN(const Duration timeout, Timeout());
   client::ClientOptions options;
   options.endpoints = flags.endpoints;
@@ -106,6 +105,12 @@ StatusOr<client::Client*> Session::Client() {
   options.connection_timeout = std::min<Duration>(timeout, std::chrono::milliseconds(900));
   options.wait_for_ready = false;
   RETURN_IF_ERROR(AddCredentials(options));
+  return options;
+}
+
+StatusOr<client::Client*> Session::Client() {
+  if (client_ && client_key_ == ClientKey()) return client_.get();
+  ASSIGN_OR_RETURN(const client::ClientOptions options, ClientOptions());
   ASSIGN_OR_RETURN(std::unique_ptr<client::Client> made, client::Client::Create(options));
   // The interactive shell carries its session from one client to the next.
   if (!flags.session.empty() || (flags.consistency == "session" && !token_.empty())) {
@@ -230,6 +235,8 @@ void Session::PrintLine(std::string_view text) {
   Print(text);
   std::fputc('\n', out_);
 }
+
+bool Session::Flush() { return std::fflush(out_) == 0 && std::ferror(out_) == 0; }
 
 std::string Session::Show(std::string_view bytes) const {
   return flags.hex ? ToHex(bytes) : Escape(bytes);

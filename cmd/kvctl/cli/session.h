@@ -73,6 +73,8 @@ class Session {
   // ----------------------
   StatusOr<client::Client*> Client();
   StatusOr<client::Admin*> Admin();
+  // The options that Client() uses, for watches, leases and locks. It logs in if necessary.
+  StatusOr<client::ClientOptions> ClientOptions();
   // Reads the password of --user, unless it has it or needs none, and returns whether there is one.
   // It makes no connection. An interactive command calls it before its own prompt.
   StatusOr<bool> ReadPassword();
@@ -110,6 +112,8 @@ class Session {
   bool ForPeople() const { return flags.output.empty() ? IsTerminal() : flags.output == "table"; }
   void Print(std::string_view text);      // as it is
   void PrintLine(std::string_view text);  // and a newline
+  // Writes out what was printed. Returns false if any output could not be written.
+  bool Flush();
   // As people should see it: escaped, or hexadecimal with --hex.
   std::string Show(std::string_view bytes) const;
   // To standard error.

@@ -4,6 +4,7 @@
 #include <sstream>
 
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cli/write_guards.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/text.h"
 #include "cmd/kvctl/script/script_reader.h"
@@ -73,12 +74,12 @@ StatusOr<client::WriteBatch> Parse(const Session& session, const std::string& fi
   return batch;
 }
 
-Status Batch(Session& session, const std::string& file) {
+Status Batch(Session& session, const std::string& file, const client::WriteOptions& options) {
   ASSIGN_OR_RETURN(const std::string text, Session::ReadFile(file));
   ASSIGN_OR_RETURN(const client::WriteBatch batch,
                    Parse(session, file == "-" ? "standard input" : file, text));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
-  ASSIGN_OR_RETURN(const client::BatchResult result, client->Write(batch));
+  ASSIGN_OR_RETURN(const client::BatchResult result, client->Write(batch, options));
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject()
                           .Number64("operations", batch.size())
@@ -104,9 +105,11 @@ void AddBatchCommand(CLI::App& app, Session& session) {
       {{"", "printf 'put account/alice 100\\nput account/bob 50\\n' | kvctl batch -f -"}});
   AddOption(*command, "-f,--file PATH", *file, "The file of operations. `-` reads standard input.")
       ->required();
+  auto options = std::make_shared<client::WriteOptions>();
+  AddFenceOption(*command, options->fence);
   command->footer(kFormat);
   command->callback([=, &session] {
-    const Status status = Batch(session, *file);
+    const Status status = Batch(session, *file, *options);
     if (!status.ok()) session.Fail(status);
   });
 }

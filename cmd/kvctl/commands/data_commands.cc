@@ -6,6 +6,7 @@
 
 #include "base/text_input.h"
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cli/write_guards.h"
 #include "cmd/kvctl/cluster/delete_all.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/rows.h"
@@ -48,9 +49,11 @@ struct ValueArgument {
   }
 };
 
-StatusOr<client::WriteOptions> TtlOption(const std::string& ttl) {
-  client::WriteOptions options;
+StatusOr<client::WriteOptions> WithTtl(client::WriteOptions options, const std::string& ttl) {
   if (ttl.empty()) return options;
+  if (options.lease_id != 0) {
+    return Error(Reason::kBadRequest, "give either --ttl or --lease, not both");
+  }
   ASSIGN_OR_RETURN(const Duration duration, DurationOption("--ttl", ttl));
   options.ttl = std::chrono::ceil<std::chrono::milliseconds>(duration);
   return options;
@@ -72,12 +75,13 @@ struct PutFlags {
   std::string key;
   ValueArgument value;
   std::string ttl;
+  client::WriteOptions write;
 };
 
 Status Put(Session& session, const PutFlags& flags) {
   ASSIGN_OR_RETURN(const std::string key, session.Argument(flags.key));
   ASSIGN_OR_RETURN(std::string value, flags.value.Read(session));
-  ASSIGN_OR_RETURN(const client::WriteOptions options, TtlOption(flags.ttl));
+  ASSIGN_OR_RETURN(const client::WriteOptions options, WithTtl(flags.write, flags.ttl));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
   ASSIGN_OR_RETURN(const client::PutResult put, client->Put(key, std::move(value), options));
   PrintVersion(session, put.version);
@@ -158,6 +162,7 @@ struct DeleteFlags {
   std::string prefix;
   std::string from;
   std::string to;
+  client::WriteOptions write;
 };
 
 Status DeleteRange(Session& session, const DeleteFlags& flags) {
@@ -172,7 +177,7 @@ Status DeleteRange(Session& session, const DeleteFlags& flags) {
     to = PrefixEnd(prefix);
   }
   ASSIGN_OR_RETURN(auto* const client, session.Client());
-  ASSIGN_OR_RETURN(const std::uint64_t deleted, DeleteAll(*client, from, to));
+  ASSIGN_OR_RETURN(const std::uint64_t deleted, DeleteAll(*client, from, to, flags.write));
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject().Number64("deleted", deleted).str());
   } else {
@@ -189,7 +194,7 @@ Status Delete(Session& session, const DeleteFlags& flags) {
   }
   ASSIGN_OR_RETURN(const std::string key, session.Argument(flags.key));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
-  ASSIGN_OR_RETURN(const client::DeleteResult result, client->Delete(key));
+  ASSIGN_OR_RETURN(const client::DeleteResult result, client->Delete(key, flags.write));
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject().Bool("existed", result.existed).str());
   } else if (result.existed) {
@@ -214,6 +219,7 @@ struct CasFlags {
   bool if_exists = false;
   bool remove = false;
   std::string ttl;
+  client::WriteOptions write;
 };
 
 StatusOr<client::Condition> ConditionOf(const Session& session, const CasFlags& flags) {
@@ -239,7 +245,7 @@ Status Cas(Session& session, const CasFlags& flags) {
   } else if (flags.value.text || !flags.value.file.empty()) {
     return Error(Reason::kBadRequest, "give either a value or --delete, not both");
   }
-  ASSIGN_OR_RETURN(const client::WriteOptions options, TtlOption(flags.ttl));
+  ASSIGN_OR_RETURN(const client::WriteOptions options, WithTtl(flags.write, flags.ttl));
   ASSIGN_OR_RETURN(auto* const client, session.Client());
   ASSIGN_OR_RETURN(const client::CompareAndSetResult result,
                    client->CompareAndSet(key, std::move(condition), std::move(value), options));
@@ -269,6 +275,8 @@ void AddDataCommands(CLI::App& app, Session& session) {
        {"Take the value from standard input.", "echo hello | kvctl put greeting -"}});
   command->add_option("KEY", put->key, "The key, up to 16 KiB.")->required();
   add_value(*command, put->value, put->ttl);
+  AddLeaseOption(*command, put->write.lease_id);
+  AddFenceOption(*command, put->write.fence);
   command->callback([=, &session] { run(Put(session, *put)); });
 
   auto keys = std::make_shared<std::vector<std::string>>();
@@ -299,6 +307,7 @@ void AddDataCommands(CLI::App& app, Session& session) {
             "Start of the range, inclusive. The default is the first key.");
   AddOption(*command, "--to KEY", removal->to,
             "End of the range, exclusive. By default the range has no end.");
+  AddFenceOption(*command, removal->write.fence);
   command->callback([=, &session] { run(Delete(session, *removal)); });
 
   auto cas = std::make_shared<CasFlags>();
@@ -318,6 +327,8 @@ void AddDataCommands(CLI::App& app, Session& session) {
   command->add_flag("--if-exists", cas->if_exists, "Require that the key exists.");
   command->add_flag("--delete", cas->remove, "Delete the key instead of writing it.");
   add_value(*command, cas->value, cas->ttl);
+  AddLeaseOption(*command, cas->write.lease_id);
+  AddFenceOption(*command, cas->write.fence);
   command->callback([=, &session] {
     const Status status = Cas(session, *cas);
     if (!cas->if_absent || ReasonOf(status) != Reason::kConditionFailed) return run(status);

@@ -23,7 +23,7 @@ std::vector<HelpTopic> HelpTopics() {
       {"Data commands",
        {"put", "get", "delete", "cas", "scan", "count", "sum", "batch", "export", "import",
         "history", "timestamp"}},
-      {"Transaction commands", {"txn", "lock"}},
+      {"Transaction and coordination commands", {"txn", "watch", "lease", "lock", "elect"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
       {"Cluster commands", {"status", "member", "leader", "node", "job"}},
       {"Security commands", {"cert", "auth", "user", "role"}},
@@ -57,7 +57,7 @@ constexpr char kProgramFooter[] =
     "  1  An error that no other code describes.\n"
     "  2  Invalid command, option or argument.\n"
     "  3  The key does not exist.\n"
-    "  4  A condition failed, or the transaction conflicted with another.\n"
+    "  4  A condition failed, the transaction conflicted with another, or a lock is not held.\n"
     "  5  The cluster is unavailable, or the request timed out.\n"
     "  6  The request was refused: too large, over a limit, or the disk is full.\n"
     "  7  The outcome is unknown: the write or change may or may not have taken effect.\n"

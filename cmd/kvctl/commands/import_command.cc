@@ -12,6 +12,7 @@
 #include "base/timestamp.h"
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cli/hints.h"
+#include "cmd/kvctl/cli/write_guards.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/text.h"
 #include "cmd/kvctl/transfer/batch_loader.h"
@@ -27,6 +28,7 @@ struct ImportFlags {
   std::string encoding;
   bool header = true;
   bool dry_run = false;
+  client::WriteOptions write;
 };
 
 constexpr std::size_t kImportMistakesMax = 10;
@@ -130,7 +132,7 @@ class Importer {
   Status Load() {
     ASSIGN_OR_RETURN(auto* const client, session_.Client());
     ASSIGN_OR_RETURN(const Timestamp now, FetchClusterTimestamp(session_));
-    BatchLoader loader(*client, std::chrono::milliseconds(MillisecondsOf(now)));
+    BatchLoader loader(*client, std::chrono::milliseconds(MillisecondsOf(now)), flags_.write);
     std::uint64_t last_line = 0;
     Status read = ForEachRecord(Pass::kLoad, [&](Record record) {
       last_line = record.line;
@@ -262,6 +264,7 @@ void AddImportCommand(CLI::App& app, Session& session) {
                     "Read CSV that has no header: each row is a key and a value.");
   command->add_flag("--dry-run", flags->dry_run,
                     "Check the input and the keyspace, and count the rows. Write nothing.");
+  AddFenceOption(*command, flags->write.fence);
   command->footer(kImportFields);
   command->callback([flags, &session] { Importer(session, *flags).Run(); });
 }

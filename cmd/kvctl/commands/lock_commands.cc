@@ -166,9 +166,12 @@ void AddLockCommands(CLI::App& app, Session& session) {
   const auto run = [&session](const Status& status) {
     if (!status.ok()) session.Fail(status);
   };
-  CLI::App* lock = AddCommand(app, "lock", "Inspect transaction locks and deadlocks.",
-                              {{"", "kvctl lock list"}});
+  CLI::App* lock = AddCommand(
+      app, "lock", "Hold and show named locks, or inspect transaction locks and deadlocks.",
+      {{"", "kvctl lock run nightly-report -- echo 'only one of us runs'"},
+       {"", "kvctl lock list"}});
   lock->require_subcommand(1);
+  AddNamedLockCommands(*lock, session);
   CLI::App* command = AddCommand(
       *lock, "list", "List the locks that transactions hold, and how many others wait for each.",
       {{"", "kvctl lock list -o table"}});

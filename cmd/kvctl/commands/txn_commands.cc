@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cli/write_guards.h"
 #include "cmd/kvctl/cluster/asking.h"
 #include "cmd/kvctl/cluster/locks.h"
 #include "cmd/kvctl/cluster/names.h"
@@ -30,11 +31,12 @@ struct TxnFlags {
   bool pessimistic = false;
   std::string lifetime = "60s";
   std::string lock_timeout;
+  std::optional<client::Fence> fence;
   OneShotText one_shot;
 };
 
 StatusOr<client::TransactionOptions> OptionsOf(const Session& session, const TxnFlags& flags) {
-  client::TransactionOptions options;
+  client::TransactionOptions options{.fence = flags.fence};
   ASSIGN_OR_RETURN(options.isolation, IsolationNamed(flags.isolation));
   options.read_only = flags.read_only || session.flags.at != 0;
   options.read_timestamp = Timestamp(session.flags.at);
@@ -123,7 +125,7 @@ Status Transact(Session& session, const TxnFlags& flags) {
                    "--if, --then and --else cannot be combined with --read-only, --at, --isolation "
                    "or --pessimistic");
     }
-    return RunOneShot(session, flags.one_shot);
+    return RunOneShot(session, flags.one_shot, flags.fence);
   }
   ASSIGN_OR_RETURN(const client::TransactionOptions options, OptionsOf(session, flags));
   if (flags.file.empty() && flags.commands.empty() && LineEditor::AtTerminal()) {
@@ -289,6 +291,7 @@ void AddTxnCommands(CLI::App& app, Session& session) {
   AddOption(*txn, "--lifetime DURATION", flags->lifetime,
             "Abort a transaction that is open for longer than this, at most 10m.")
       ->default_str(flags->lifetime);
+  AddFenceOption(*txn, flags->fence);
   txn->callback([=, &session] {
     if (txn->get_subcommands().empty()) run(Transact(session, *flags));
   });

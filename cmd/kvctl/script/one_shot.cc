@@ -94,8 +94,10 @@ StatusOr<client::OneShot> ParseOneShot(const Session& session, const OneShotText
   return one_shot;
 }
 
-Status RunOneShot(Session& session, const OneShotText& text) {
-  ASSIGN_OR_RETURN(const client::OneShot one_shot, ParseOneShot(session, text));
+Status RunOneShot(Session& session, const OneShotText& text,
+                  const std::optional<client::Fence>& fence) {
+  ASSIGN_OR_RETURN(client::OneShot one_shot, ParseOneShot(session, text));
+  if (fence) one_shot.FencedBy(*fence);
   ASSIGN_OR_RETURN(auto* const client, session.Client());
   ASSIGN_OR_RETURN(const client::OneShotResult done, client->Execute(one_shot));
   std::vector<std::string> keys;

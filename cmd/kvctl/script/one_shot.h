@@ -1,6 +1,7 @@
 // `kvctl txn --if ... --then ... --else ...`: a transaction in one request.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,7 @@ struct OneShotText {
 StatusOr<client::OneShot> ParseOneShot(const Session& session, const OneShotText& text);
 
 // Exits with kConflict when a condition does not hold.
-Status RunOneShot(Session& session, const OneShotText& text);
+Status RunOneShot(Session& session, const OneShotText& text,
+                  const std::optional<client::Fence>& fence);
 
 }  // namespace flotilla::kvctl

@@ -12,8 +12,12 @@ constexpr std::size_t kLoadBatchBytes = 1 << 20;
 
 }  // namespace
 
-BatchLoader::BatchLoader(client::Client& client, std::chrono::milliseconds now)
-    : client_(client), started_(clock_.Now()), cluster_time_at_start_(now) {}
+BatchLoader::BatchLoader(client::Client& client, std::chrono::milliseconds now,
+                         client::WriteOptions options)
+    : client_(client),
+      options_(std::move(options)),
+      started_(clock_.Now()),
+      cluster_time_at_start_(now) {}
 
 Status BatchLoader::Add(Record record) {
   pending_bytes_ += record.key.size() + record.value.size();
@@ -50,7 +54,7 @@ Status BatchLoader::Send() {
   if (batch.empty()) {
     done.set_value(absl::OkStatus());
   } else {
-    client_.WriteAsync(batch, {},
+    client_.WriteAsync(batch, options_,
                        [done = std::move(done)](StatusOr<client::BatchResult> result) mutable {
                          done.set_value(result.status());
                        });

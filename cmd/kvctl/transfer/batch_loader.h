@@ -24,7 +24,8 @@ struct LoadCounts {
 class BatchLoader {
  public:
   // `client` must outlive the loader. `now` is the cluster's time, since the Unix epoch.
-  BatchLoader(client::Client& client, std::chrono::milliseconds now);
+  BatchLoader(client::Client& client, std::chrono::milliseconds now,
+              client::WriteOptions options = {});
 
   // These return the error of a failed batch. After that they write nothing and repeat the error.
   Status Add(Record record);
@@ -41,6 +42,7 @@ class BatchLoader {
   Status AwaitSent();
 
   client::Client& client_;
+  const client::WriteOptions options_;
   RealClock clock_;
   const MonoTime started_;
   const std::chrono::milliseconds cluster_time_at_start_;

@@ -125,7 +125,6 @@ TEST_F(KvctlCommands, HabitsFromEtcdctlGetAdvice) {
       {{"del", "k"}, "`kvctl delete KEY`"},
       {{"del", "k", "--prefix"}, "`kvctl delete --prefix PREFIX`"},
       {{"get", "k", "--prefix"}, "`kvctl scan --prefix PREFIX`"},
-      {{"watch", "k"}, "no watches"},
       {{"endpoint", "status"}, "use `kvctl status`"},
       {{"endpoint", "health", "--cluster"}, "use `kvctl status`"},
       {{"health"}, "use `kvctl status`"},

@@ -1,0 +1,46 @@
+#include "cmd/kvctl/cluster/contender.h"
+
+#include <fmt/format.h>
+
+namespace flotilla::kvctl {
+
+Contender::~Contender() {
+  // A lost lease has ended or is about to, and the cluster may be unreachable.
+  if (!keeper_ || !keeper_->status().ok()) return;
+  keeper_.reset();
+  const Status revoked = leases_->Revoke(lease_id_);
+  if (revoked.ok()) return;
+  session_.Warn(fmt::format("{}: {}",
+                            ReasonOf(revoked) == Reason::kLeaseNotFound
+                                ? "the lock was lost before its release"
+                                : "the lock is held until its lease expires",
+                            MessageOf(revoked)));
+}
+
+StatusOr<client::AcquireResult> Contender::Acquire(const client::ClientOptions& client,
+                                                   const std::string& name, Duration ttl,
+                                                   client::AcquireOptions options,
+                                                   StopOnInterrupt& stop) {
+  ASSIGN_OR_RETURN(const auto locks, client::Locks::Create(client));
+  ASSIGN_OR_RETURN(leases_, client::Leases::Create(client));
+  ASSIGN_OR_RETURN(const client::Lease lease, leases_->Grant(ttl));
+  lease_id_ = lease.id;
+  keeper_ = std::make_unique<client::LeaseKeeper>(*leases_, lease);
+  session_.Detail(fmt::format("waiting for {} with lease {}", session_.Show(name), lease.id));
+
+  const std::stop_callback on_loss(keeper_->lost(), [&stop] { stop.RequestStop(); });
+  options.stop = stop.token();
+  StatusOr<client::AcquireResult> result = locks->Acquire(name, lease.id, options);
+  RETURN_IF_ERROR(keeper_->status());
+  return result;
+}
+
+JsonObject ContenderJson(const client::LockContender& contender) {
+  JsonObject json;
+  json.Number64("lease_id", contender.lease_id)
+      .Number64("token", contender.token)
+      .Bytes("value", contender.value);
+  return json;
+}
+
+}  // namespace flotilla::kvctl
