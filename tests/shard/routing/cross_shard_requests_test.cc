@@ -64,8 +64,8 @@ TEST_F(CrossShardRequestsTest, ALockingReadGetsNoTimestamp) {
 
 TEST_F(CrossShardRequestsTest, AWriteBecomesASpanningWrite) {
   cross_shard_.SetSpanningWrites(
-      [](Bytes command, MonoTime, UniqueFunction<void(GatewayAnswer)> done) {
-        EXPECT_EQ(command.view(), PutBy(ClientId()).command.view());
+      [](const WriteCall& write, MonoTime, UniqueFunction<void(GatewayAnswer)> done) {
+        EXPECT_EQ(write.command.view(), PutBy(ClientId()).command.view());
         done({});
       });
   cross_shard_.Serve(TicketsFor({PutBy(ClientId())})[0]);
