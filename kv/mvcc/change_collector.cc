@@ -57,12 +57,12 @@ Status ChangeCollector::AddKey(std::string_view encoded_key) {
     // A restore may write a key that has already expired.
     const bool was_visible = version.Exists(MillisecondsOf(timestamp));
     const Timestamp expiry = was_visible ? ExpiryOf(version) : kEndOfTime;
-    if (newer && was_visible && expiry >= replaced_at) {
-      RETURN_IF_ERROR(AddReplacing(*std::move(newer), timestamp, version));
-    } else if (newer) {
-      AddFirst(*std::move(newer));
+    std::optional<Change> successor = std::exchange(newer, std::nullopt);
+    if (successor && was_visible && expiry >= replaced_at) {
+      RETURN_IF_ERROR(AddReplacing(*std::move(successor), timestamp, version));
+    } else if (successor) {
+      AddFirst(*std::move(successor));
     }
-    newer.reset();
     if (expiry < replaced_at && InWindow(expiry)) {
       RETURN_IF_ERROR(AddReplacing({.kind = ChangeKind::kExpired, .timestamp = expiry, .key = key},
                                    timestamp, version));

@@ -1,4 +1,4 @@
-"""The parts of `./dev bench suite` for watches and leases. docs/performance.md has their methods."""
+"""The parts of `./dev bench suite` for watches and leases. docs/performance.md has the method."""
 
 import contextlib
 import json

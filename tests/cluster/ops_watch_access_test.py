@@ -120,7 +120,8 @@ class LeasesAndLocks(Case):
         self.assertEqual(list(ann.call("Leases.KeepAlive", lease_ids=[lease]).ttl_ms), [60000])
         shown = ann.call("Leases.Inspect", lease_id=lease, keys=True)
         self.assertEqual((shown.lease.owner, [one.key for one in shown.keys]), ("ann", [b"m/own"]))
-        self.assertEqual(outcome(cluster.connect("reader").call, "Leases.Grant", ttl=MINUTE), DENIED)
+        self.assertEqual(outcome(cluster.connect("reader").call, "Leases.Grant", ttl=MINUTE),
+                         DENIED)
         cluster.root.call("Leases.Revoke", lease_id=lease)
         self.assertFalse(ann.call("KV.Get", key=b"m/own").found)
 

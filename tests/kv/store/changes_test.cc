@@ -21,6 +21,12 @@ class StoreChanges : public ::testing::Test {
  protected:
   Timestamp Now() { return Timestamp(machine_.Begin().value()); }
 
+  // The change index is lost.
+  void Restart() {
+    machine_.Kill();
+    ASSERT_TRUE(machine_.Replay(kParent).ok());
+  }
+
   static ChangesRequest Request(Timestamp after, Timestamp as_of) {
     return {.start = KeyspaceStart(kDefaultKeyspace),
             .end = KeyspaceEnd(kDefaultKeyspace),
@@ -80,7 +86,7 @@ TEST_F(StoreChanges, AnExpiryIsReportedBeforeAndAfterItsTombstoneIsWritten) {
     EXPECT_THAT(Describe(put, expiry), ElementsAre("expired a 1>"));
     EXPECT_THAT(Describe(expiry, expiry + 5), IsEmpty());
     if (round == 0) machine_.Write(kParent, {{.ops = {Put("b", "2")}}}, 100);
-    if (round == 1) machine_.Kill();
+    if (round == 1) Restart();
   }
 }
 
@@ -132,7 +138,7 @@ TEST_F(StoreChanges, TheChangesLeadFromEachSnapshotToTheNext) {
     const Timestamp now = Now();
     ASSERT_NO_FATAL_FAILURE(Follow(std::exchange(followed, now), now, live));
   }
-  machine_.Kill();  // The index is lost.
+  Restart();
   std::map<std::string, std::string> scanned;
   Follow(start, followed, scanned);
   EXPECT_EQ(scanned, live);
