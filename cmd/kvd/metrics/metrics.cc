@@ -291,9 +291,9 @@ void AddWatches(Families& out, const FeedStats& feeds) {
             static_cast<double>(feeds.watches));
   out.Gauge("flotilla_feed_lag_seconds", "How long this node has waited for the slowest shard",
             InSeconds(feeds.lag));
-  out.Gauge("flotilla_feed_blocking_shard", "The id of that shard; 0 if there is no lag",
-            static_cast<double>(feeds.blocking_group.value()));
   if (feeds.watches == 0 && feeds.events == 0) return;
+  out.Gauge("flotilla_feed_blocking_shard", "The id of the slowest shard; 0 if there is no lag",
+            static_cast<double>(feeds.blocking_group.value()));
   out.Gauge("flotilla_watches_catching_up", "Watches that read a snapshot or are behind the feed",
             static_cast<double>(feeds.catching_up));
   out.Counter("flotilla_watch_events_total", "Events that this node has sent to watches",
@@ -307,9 +307,9 @@ void AddWatches(Families& out, const FeedStats& feeds) {
 }
 
 void AddLeases(Families& out, const LeaseStats& leases) {
+  if (leases.timed == 0 && leases.renewed == 0 && leases.expired == 0) return;
   out.Gauge("flotilla_leases", "Leases that this node times; each directory voter times all",
             static_cast<double>(leases.timed));
-  if (leases.timed == 0 && leases.renewed == 0 && leases.expired == 0) return;
   out.Counter("flotilla_lease_renewals_total", "Renewals of leases through this node",
               static_cast<double>(leases.renewed));
   out.Counter("flotilla_leases_expired_total", "Leases that this node has expired",
