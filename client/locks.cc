@@ -90,7 +90,7 @@ StatusOr<AcquireResult> Locks::Acquire(const std::string& name, std::uint64_t le
     return v1::Locks::Stub(channel).Acquire(&context, request, &response);
   });
   if (!status.ok()) {
-    // A broken call keeps its place, and would hold the lock without anybody knowing.
+    // The contender stays queued after a failed call, and could acquire the lock unnoticed.
     Release(name, lease_id).IgnoreError();
     return status;
   }

@@ -63,7 +63,7 @@ struct ChangesPage {
   std::string end = {};
   // It lies before `as_of` if the page is full. A tail read may return `after`.
   Timestamp through = {};
-  // Of a tail read: an intent keeps `through` below this timestamp. Otherwise it is zero.
+  // If an intent blocks a tail read, `through` stays below this timestamp. Otherwise it is zero.
   Timestamp blocked_until = {};
 };
 

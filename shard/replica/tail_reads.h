@@ -2,7 +2,7 @@
 // change of their keys.
 //
 // A tail read needs no ReadIndex. Entry timestamps increase, so committed state is complete up to
-// its last timestamp, except for intents, whoever leads by now.
+// its last timestamp, except for intents, even if this node is no longer the leader.
 //
 // Raft strand. The reads are evaluated on the pool.
 #pragma once
