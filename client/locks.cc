@@ -33,9 +33,11 @@ class ContenderQueue {
   void Apply(const WatchEvent& event) {
     // Other keys under the prefix, such as those of the lock NAME/other, are not contenders.
     if (event.key.size() != prefix_size_ + kLeaseIdDigits) return;
+    const std::string_view digits = std::string_view(event.key).substr(prefix_size_);
+    if (digits.find_first_not_of("0123456789abcdef") != std::string_view::npos) return;
     std::uint64_t lease_id = 0;
-    const char* const end = event.key.data() + event.key.size();
-    if (std::from_chars(end - kLeaseIdDigits, end, lease_id, 16).ptr != end) return;
+    std::from_chars(digits.data(), digits.data() + digits.size(), lease_id, 16);
+    if (lease_id == 0 || lease_id > INT64_MAX) return;
     if (event.kind == WatchEvent::Kind::kPut) {
       by_lease_[lease_id] = {lease_id, event.timestamp.value(), event.value};
     } else {

@@ -20,6 +20,7 @@
 #include "kv/engine/space.h"
 #include "kv/engine/vacuum_plan.h"
 #include "kv/engine/version_iterator.h"
+#include "kv/types/memory_only_reads.h"
 #include "kv/types/store_options.h"
 
 namespace flotilla::kv {
@@ -41,6 +42,11 @@ Status CheckRoom(rocksdb::Env& env, const std::string& path, std::uint64_t bytes
 // For iterators over the versions of one key at a time: bloom filters tell which files to leave
 // out.
 rocksdb::ReadOptions PointReads();
+// Restricts a read to memory if this thread is within MemoryOnlyReads.
+inline rocksdb::ReadOptions WithReadTier(rocksdb::ReadOptions options) {
+  if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;
+  return options;
+}
 // Puts such an iterator on the version of a key that is visible as of a timestamp; zero: on the
 // newest. False: there is none, or the iterator's status says what went wrong.
 bool SeekVersion(rocksdb::Iterator& rows, std::string_view encoded_key, Timestamp as_of = {});

@@ -14,9 +14,6 @@ namespace {
 
 constexpr std::uint8_t kTxnVersion = 2;
 
-// From cluster version 8 on, the largest numbers of a failed operation stand for failed guards.
-constexpr std::uint64_t kFirstGuardFailure = 0xfffffffd;
-
 enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline, kIngest };
 
 constexpr std::uint8_t kDeletes = 1;

@@ -119,6 +119,9 @@ struct TxnForget {
   bool operator==(const TxnForget&) const = default;
 };
 
+// From cluster version 8 on, the largest numbers of a failed operation stand for failed guards.
+inline constexpr std::uint32_t kFirstGuardFailure = 0xfffffffd;
+
 // A session's write is not carried out; the routing key is the anchor that it would have had. The
 // outcome, which is remembered as its answer; unless it has one: then that, as a prepare has it.
 // kLocked: another try may be about to commit.

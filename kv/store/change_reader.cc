@@ -22,11 +22,6 @@ constexpr std::size_t kDueExpiriesMax = 20'000;
 constexpr std::size_t kScannedKeysMax = 500'000;
 constexpr std::size_t kFoundKeyBytesMax = 8 << 20;
 
-rocksdb::ReadOptions InReadTier(rocksdb::ReadOptions options) {
-  if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;
-  return options;
-}
-
 }  // namespace
 
 StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::InTheWay obstacle) {
@@ -92,7 +87,7 @@ StatusOr<std::optional<ChangeReader::Keys>> ChangeReader::FindExpiring(const Spa
   }
   const std::string end = ExpiryKey(MillisecondsOf(as_of) + 1, "");
   const rocksdb::Slice upper(end);
-  rocksdb::ReadOptions options = InReadTier({});
+  rocksdb::ReadOptions options = WithReadTier({});
   options.iterate_upper_bound = &upper;
   const Database& database = engine_.database();
   const std::unique_ptr<rocksdb::Iterator> due = database.Iterate(options, database.meta());
@@ -146,7 +141,7 @@ Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, ChangesPa
   std::ranges::sort(keys);
   keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
   const std::unique_ptr<VersionIterator> rows =
-      engine_.database().IterateVersions(InReadTier(PointReads()));
+      engine_.database().IterateVersions(WithReadTier(PointReads()));
   RETURN_IF_ERROR(safe_point_.CheckReadable(request.after));
   ChangeCollector collector(request, page.through, *rows);
   for (const std::string& key : keys) {

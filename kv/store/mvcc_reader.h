@@ -75,10 +75,6 @@ class MvccReader {
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex()) {
     return engine_.database().IterateVersions(WithReadTier(options));
   }
-  static rocksdb::ReadOptions WithReadTier(rocksdb::ReadOptions options) {
-    if (MemoryOnlyReads::Active()) options.read_tier = rocksdb::kBlockCacheTier;
-    return options;
-  }
 
   // Reads versions and ignores intents. Raises `newest` to the largest timestamp that it has read.
   StatusOr<std::vector<GetResult>> ReadKeys(const std::vector<std::string>& encoded,

@@ -2,6 +2,7 @@
 // that its keys are attached to.
 #pragma once
 
+#include <cstddef>
 #include <optional>
 #include <string>
 #include <vector>
@@ -26,6 +27,8 @@ struct WriteGuards {
   std::optional<Fence> fence = {};
   // One for each operation of the command, or none.
   std::vector<LeaseId> leases = {};
+
+  LeaseId LeaseOf(std::size_t op) const { return op < leases.size() ? leases[op] : LeaseId(); }
 };
 
 }  // namespace flotilla

@@ -1,7 +1,6 @@
 #include "shard/feed/cluster_calls.h"
 
 #include <algorithm>
-#include <atomic>
 #include <chrono>
 #include <iterator>
 
@@ -14,27 +13,6 @@ namespace {
 constexpr Duration kChangesTimeout = std::chrono::seconds(5);
 constexpr Duration kBulkChangesTimeout = std::chrono::seconds(30);
 constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
-
-// Collects the responses to the requests 0, 1, and so on.
-class OrderedAnswers final : public AnswerSink {
- public:
-  OrderedAnswers(std::size_t count, Completion<std::vector<GatewayAnswer>> done)
-      : answers_(count), open_(count), done_(std::move(done)) {}
-
-  void OnAnswers(std::vector<GatewayAnswer> answers) override {
-    if (answers.empty()) return;
-    for (GatewayAnswer& answer : answers) {
-      const std::size_t place = answer.id;
-      answers_[place] = std::move(answer);
-    }
-    if (open_.fetch_sub(answers.size()) == answers.size()) done_(std::move(answers_));
-  }
-
- private:
-  std::vector<GatewayAnswer> answers_;
-  std::atomic<std::size_t> open_;
-  Completion<std::vector<GatewayAnswer>> done_;
-};
 
 }  // namespace
 
@@ -49,29 +27,6 @@ Task<Status> ClusterCalls::RefreshDirectory(MonoTime deadline) const {
     world_.gateway->RefreshKeyspaces(deadline, std::move(done));
   });
   co_return refreshed;
-}
-
-Task<GatewayAnswer> ClusterCalls::Ask(GatewayCall call, MonoTime deadline) const {
-  std::vector<GatewayCall> calls;
-  calls.push_back(std::move(call));
-  std::vector<GatewayAnswer> answers = co_await AskAll(std::move(calls), deadline);
-  co_return std::move(answers.front());
-}
-
-Task<std::vector<GatewayAnswer>> ClusterCalls::AskAll(std::vector<GatewayCall> calls,
-                                                      MonoTime deadline) const {
-  if (calls.empty()) co_return std::vector<GatewayAnswer>();
-  std::vector<GatewayRequest> requests;
-  requests.reserve(calls.size());
-  for (GatewayCall& call : calls) {
-    requests.push_back({.id = requests.size(), .deadline = deadline, .call = std::move(call)});
-  }
-  std::vector<GatewayAnswer> answers = co_await AwaitCallback<std::vector<GatewayAnswer>>(
-      [&](Completion<std::vector<GatewayAnswer>> done) {
-        world_.gateway->Submit(std::move(requests),
-                               std::make_shared<OrderedAnswers>(calls.size(), std::move(done)));
-      });
-  co_return answers;
 }
 
 Task<StatusOr<kv::ChangesPage>> ClusterCalls::ReadChanges(kv::ChangesRequest request) const {

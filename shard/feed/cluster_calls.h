@@ -6,11 +6,10 @@
 #include <functional>
 #include <memory>
 #include <utility>
-#include <vector>
 
 #include "base/clock.h"
 #include "base/task.h"
-#include "shard/api/gateway.h"
+#include "shard/api/gateway_calls.h"
 #include "shard/directory/directory.h"
 
 namespace flotilla {
@@ -28,15 +27,16 @@ class ClusterCalls {
   explicit ClusterCalls(World world) : world_(std::move(world)) {}
 
   MonoTime Now() const { return world_.clock->Now(); }
+  Gateway* gateway() const { return world_.gateway; }
   const Clock& clock() const { return *world_.clock; }
   std::shared_ptr<const DirectoryImage> image() const { return world_.directory->image(); }
 
   Task<StatusOr<Timestamp>> FreshTimestamp(MonoTime deadline) const;
   // Waits until image() has everything that was committed before the call.
   Task<Status> RefreshDirectory(MonoTime deadline) const;
-  Task<GatewayAnswer> Ask(GatewayCall call, MonoTime deadline) const;
-  // Submits the calls together. The responses are in their order.
-  Task<std::vector<GatewayAnswer>> AskAll(std::vector<GatewayCall> calls, MonoTime deadline) const;
+  Task<GatewayAnswer> Ask(GatewayCall call, MonoTime deadline) const {
+    return AskGateway(world_.gateway, std::move(call), deadline);
+  }
   // Reads the request's whole span, shard by shard, up to `as_of` or an earlier timestamp that
   // keeps the page near its size. BATCH_TOO_LARGE if one timestamp has more than 256 MiB of
   // changes.

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "kv/format/key_codec.h"
 #include "kv/format/slots.h"
+#include "shard/auth/key_set.h"
 
 namespace flotilla {
 namespace {
@@ -44,11 +46,8 @@ WatchRange EnclosingRange(const WatchRange& a, const WatchRange& b) {
   if (RangeCovers(b, a)) return b;
   WatchRange both{.keyspace = a.keyspace, .start = std::min(a.start, b.start)};
   if (!a.end.empty() && !b.end.empty()) both.end = std::max(a.end, b.end);
-  both.start.resize(CommonPrefixOf(both).size());
-  both.end = both.start;
-  while (!both.end.empty() && both.end.back() == '\xff') both.end.pop_back();
-  if (!both.end.empty()) ++both.end.back();
-  return both;
+  auth::KeyRange whole = auth::KeyRange::OfPrefix(CommonPrefixOf(both));
+  return {.keyspace = a.keyspace, .start = std::move(whole.start), .end = std::move(whole.end)};
 }
 
 kv::ChangesRequest ChangesRequestFor(const WatchRange& range) {

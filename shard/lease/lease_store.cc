@@ -197,7 +197,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
                                                  .condition = kv::ConditionKind::kExists}}));
     }
     const std::vector<GatewayAnswer> answers =
-        co_await world_.calls->AskAll(std::move(calls), caller.deadline);
+        co_await AskGatewayAll(world_.calls->gateway(), std::move(calls), caller.deadline);
     std::vector<std::size_t> unknown;
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const Reason reason = ReasonOf(answers[i].status);
@@ -270,9 +270,7 @@ Task<Status> LeaseStore::RecordRemaining(LeaseId id, Timestamp renewal, Duration
 Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::KeyspaceId keyspace,
                                                                     LeaseId id, Timestamp as_of,
                                                                     MonoTime deadline) const {
-  const AttachmentReader reader(
-      [this, deadline](GatewayCall call) { return world_.calls->Ask(std::move(call), deadline); },
-      keyspace, as_of);
+  const AttachmentReader reader(world_.calls->gateway(), keyspace, as_of, deadline);
   std::string start = AttachmentBucketStart(id, 0);
   std::string end = AttachmentBucketStart(id, kAttachmentBuckets);
   StatusOr<std::vector<Attachment>> attachments =
@@ -347,12 +345,10 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
   Duration remaining{0};
   std::uint32_t examined = 0;
   LeaseId last;
-  for (bool more = true; more;) {
-    GatewayCall call = ScanCall{.request = request};
-    GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), caller.deadline);
-    if (!answer.status.ok()) co_return answer.status;
-    auto& page = std::get<kv::ScanPage>(answer.result);
-    for (const kv::ScanRow& row : page.rows) {
+  for (PagedScan scan(world_.calls->gateway(), std::move(request), caller.deadline); scan.more();) {
+    const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+    if (!rows.ok()) co_return rows.status();
+    for (const kv::ScanRow& row : *rows) {
       const auto [id, kind] =
           ParseLeaseRowKey(row.key).value_or(std::pair(last, LeaseRow::kEnding));
       // A lease's renewal row comes just before its state row.
@@ -367,8 +363,6 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
         listed.leases.emplace_back(*std::move(lease)).remaining = remaining;
       }
     }
-    more = page.more;
-    request.start = std::move(page.resume_key);
   }
   co_return listed;
 }

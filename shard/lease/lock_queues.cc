@@ -172,17 +172,13 @@ Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, MonoTime deadline
                           .end = lock.name + "/8",
                           .as_of = *now,
                           .keys_only = true};
-  for (bool more = true; more;) {
-    GatewayCall call = ScanCall{.request = request};
-    GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
-    if (!answer.status.ok()) co_return answer.status;
-    auto& page = std::get<kv::ScanPage>(answer.result);
-    for (const kv::ScanRow& row : page.rows) {
+  for (PagedScan scan(world_.calls->gateway(), std::move(request), deadline); scan.more();) {
+    const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+    if (!rows.ok()) co_return rows.status();
+    for (const kv::ScanRow& row : *rows) {
       const LeaseId lease = ContenderOf(lock, row.key);
       if (lease) queue.contenders.push_back({.lease = lease, .token = row.version});
     }
-    more = page.more;
-    request.start = std::move(page.resume_key);
   }
   std::ranges::sort(queue.contenders, [](const LockContender& a, const LockContender& b) {
     if (Planted(Plant::kLockByLeaseOrder)) return a.lease < b.lease;

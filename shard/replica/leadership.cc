@@ -81,14 +81,14 @@ void Leadership::Transfer(NodeId target, MonoTime deadline, TransferDone done) {
                                     id_.value())));
     return;
   }
-  FailTransfers(TransferTimedOut());  // those that waited for a retry
+  FailTransfers(TransferTimedOut());  // One may have waited for a retry.
   const MonoTime now = clock_.Now();
   // Half of the caller's time is left for the error to reach it.
   const auto period = std::min<Duration>(kTransferRetryPeriod, (deadline - now) / 2);
-  transfers_.push_back({.target = target,
-                        .deadline = deadline,
-                        .retry_until = target ? now + period : now,
-                        .done = std::move(done)});
+  transfer_ = PendingTransfer{.target = target,
+                              .deadline = deadline,
+                              .retry_until = target ? now + period : now,
+                              .done = std::move(done)};
 }
 
 bool Leadership::RetryTransfer(PendingTransfer& transfer, MonoTime now) {
@@ -104,27 +104,19 @@ bool Leadership::RetryTransfer(PendingTransfer& transfer, MonoTime now) {
 }
 
 void Leadership::PollTransfers() {
-  if (transfers_.empty()) return;
+  if (!transfer_) return;
   const raft::Core& core = group_.core();
   const bool moved = !core_leads() && core.leader();
   const bool given_up = core_leads() && !core.Status().transfer_target;
   const MonoTime now = clock_.Now();
-  std::vector<PendingTransfer> waiting;
-  for (PendingTransfer& transfer : transfers_) {
-    if (moved) {
-      transfer.done(core.leader());
-    } else if (now >= transfer.deadline || (given_up && !RetryTransfer(transfer, now))) {
-      transfer.done(TransferTimedOut());
-    } else {
-      waiting.push_back(std::move(transfer));
-    }
-  }
-  transfers_ = std::move(waiting);
+  if (!moved && now < transfer_->deadline && (!given_up || RetryTransfer(*transfer_, now))) return;
+  TransferDone done = std::move(transfer_->done);
+  transfer_.reset();
+  done(moved ? StatusOr<NodeId>(core.leader()) : TransferTimedOut());
 }
 
 void Leadership::FailTransfers(const Status& status) {
-  for (PendingTransfer& transfer : transfers_) transfer.done(status);
-  transfers_.clear();
+  if (auto transfer = std::exchange(transfer_, std::nullopt)) transfer->done(status);
 }
 
 void Leadership::Resign() {

@@ -11,6 +11,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "base/clock.h"
@@ -60,10 +61,10 @@ class Leadership {
 
   // See Replica::TransferLeadership().
   void Transfer(NodeId target, MonoTime deadline, TransferDone done);
-  // Responds to the transfers that have succeeded, failed or timed out. Call it in every run.
+  // Responds to the transfer if it has succeeded, failed or timed out. Call it in every run.
   void PollTransfers();
   void FailTransfers(const Status& status);
-  bool transferring() const { return !transfers_.empty(); }
+  bool transferring() const { return transfer_.has_value(); }
 
   // See Replica::GiveLeadershipAway().
   void Resign();
@@ -95,7 +96,7 @@ class Leadership {
   std::atomic<bool> serving_{false};
 
   raft::Index term_start_;
-  std::vector<PendingTransfer> transfers_;
+  std::optional<PendingTransfer> transfer_;
   bool resigned_ = false;
 };
 

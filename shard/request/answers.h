@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "base/status.h"
+#include "kv/format/txn_command.h"
 #include "kv/store.h"
 #include "shard/api/gateway.h"
 #include "shard/request/pending_batch.h"
@@ -14,9 +15,9 @@ namespace flotilla {
 // Why the guards of a write have refused it. A session stores the number in place of that of the
 // operation whose condition failed.
 enum class GuardFailure : std::uint32_t {
-  kLeaseFull = 0xfffffffd,
-  kLeaseNotFound = 0xfffffffe,
-  kLockLost = 0xffffffff,
+  kLeaseFull = kv::kFirstGuardFailure,
+  kLeaseNotFound = kv::kFirstGuardFailure + 1,
+  kLockLost = kv::kFirstGuardFailure + 2,
 };
 Status GuardError(GuardFailure failure);
 std::optional<GuardFailure> GuardFailureOf(const Status& status);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "shard/api/gateway_calls.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -18,20 +19,16 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
                           .end = std::move(end),
                           .as_of = as_of_,
                           .keys_only = true};
-  for (bool more = true; more;) {
-    GatewayCall call = ScanCall{.request = request};
-    GatewayAnswer answer = co_await ask_(std::move(call));
-    if (!answer.status.ok()) co_return answer.status;
-    auto& page = std::get<kv::ScanPage>(answer.result);
-    for (kv::ScanRow& row : page.rows) {
+  for (PagedScan scan(gateway_, std::move(request), deadline_); scan.more();) {
+    StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+    if (!rows.ok()) co_return rows.status();
+    for (kv::ScanRow& row : *rows) {
       if (attachments.size() == limit) co_return attachments;
       std::optional<LeasedKey> target = ParseAttachmentKey(row.key);
       if (!target) co_return Error(Reason::kDataDamaged, "an attachment of a lease is malformed");
       attachments.push_back(
           {.row = std::move(row.key), .version = row.version, .target = *std::move(target)});
     }
-    more = page.more;
-    request.start = std::move(page.resume_key);
   }
   co_return attachments;
 }
@@ -50,7 +47,7 @@ Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) c
     }
     const std::size_t count = get.keys.size();
     GatewayCall call = std::move(get);
-    const GatewayAnswer answer = co_await ask_(std::move(call));
+    const GatewayAnswer answer = co_await AskGateway(gateway_, std::move(call), deadline_);
     const Reason reason = ReasonOf(answer.status);
     if (reason == Reason::kBatchTooLarge && count > 1) {
       at_once = count / 2;

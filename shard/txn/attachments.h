@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -25,9 +24,8 @@ struct Attachment {
 
 class AttachmentReader {
  public:
-  using Ask = std::function<Task<GatewayAnswer>(GatewayCall)>;
-  AttachmentReader(Ask ask, kv::KeyspaceId leases, Timestamp as_of)
-      : ask_(std::move(ask)), leases_(leases), as_of_(as_of) {}
+  AttachmentReader(Gateway* gateway, kv::KeyspaceId leases, Timestamp as_of, MonoTime deadline)
+      : gateway_(gateway), leases_(leases), as_of_(as_of), deadline_(deadline) {}
 
   // The rows in [start, end), or the first `limit` of them.
   Task<StatusOr<std::vector<Attachment>>> Read(std::string start, std::string end,
@@ -36,9 +34,10 @@ class AttachmentReader {
   Task<Status> FindStale(std::vector<Attachment>* attachments) const;
 
  private:
-  const Ask ask_;
+  Gateway* const gateway_;
   const kv::KeyspaceId leases_;
   const Timestamp as_of_;
+  const MonoTime deadline_;
 };
 
 }  // namespace flotilla

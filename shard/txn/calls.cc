@@ -5,8 +5,6 @@
 #include <mutex>
 #include <utility>
 
-#include "shard/api/one_answer.h"
-
 namespace flotilla {
 namespace {
 
@@ -22,66 +20,17 @@ StatusOr<Timestamp> TimestampOf(const GatewayAnswer& answer) {
 
 }  // namespace
 
-// Gathers the answers to requests 0, 1, ... until all are there.
-class TxnCalls::AllAnswers final : public AnswerSink {
- public:
-  using Done = Completion<std::vector<GatewayAnswer>>;
-  AllAnswers(std::size_t count, Done done)
-      : answers_(count), answered_(count), open_(count), done_(std::move(done)) {}
-
-  void OnAnswers(std::vector<GatewayAnswer> answers) override {
-    {
-      std::lock_guard lock(mutex_);
-      if (open_ == 0) return;  // abandoned
-      for (GatewayAnswer& answer : answers) {
-        const std::size_t place = answer.id;
-        answers_[place] = std::move(answer);
-        answered_[place] = true;
-        --open_;
-      }
-      if (open_ > 0) return;
-    }
-    done_(std::move(answers_));
-  }
-
-  // Completes now, with OUTCOME_UNKNOWN for the requests that have no answer yet.
-  void Abandon() {
-    {
-      std::lock_guard lock(mutex_);
-      if (std::exchange(open_, 0) == 0) return;
-    }
-    for (std::size_t i = 0; i < answers_.size(); ++i) {
-      if (!answered_[i])
-        answers_[i].status = Error(Reason::kOutcomeUnknown, "the node is stopping");
-    }
-    done_(std::move(answers_));
-  }
-
- private:
-  std::mutex mutex_;
-  std::vector<GatewayAnswer> answers_;
-  std::vector<bool> answered_;
-  std::size_t open_;
-  Done done_;
-};
-
 void TxnCalls::AbandonPrepares() {
   std::unique_lock lock(preparing_mutex_);
-  const std::list<std::shared_ptr<AllAnswers>> preparing = preparing_;
+  const std::list<std::shared_ptr<OrderedAnswers>> preparing = preparing_;
   lock.unlock();
-  for (const std::shared_ptr<AllAnswers>& answers : preparing) answers->Abandon();
+  for (const std::shared_ptr<OrderedAnswers>& answers : preparing) answers->Abandon();
 }
 
 MonoTime TxnCalls::Soon() const { return world_.clock->Now() + kStepWithin; }
 
 Task<GatewayAnswer> TxnCalls::Ask(GatewayCall call, MonoTime deadline) {
-  GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
-    std::vector<GatewayRequest> requests(1);
-    requests[0].deadline = deadline;
-    requests[0].call = std::move(call);
-    world_.gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
-  });
-  co_return answer;
+  return AskGateway(world_.gateway, std::move(call), deadline);
 }
 
 Task<GatewayAnswer> TxnCalls::Step(kv::TxnId txn, std::string key,
@@ -93,21 +42,10 @@ Task<GatewayAnswer> TxnCalls::Step(kv::TxnId txn, std::string key,
 }
 
 Task<std::vector<GatewayAnswer>> TxnCalls::Steps(std::vector<Bytes> commands) {
-  std::vector<GatewayAnswer> answers;
-  if (commands.empty()) co_return answers;
-  answers = co_await AwaitCallback<std::vector<GatewayAnswer>>(
-      [&](Completion<std::vector<GatewayAnswer>> done) {
-        const std::size_t count = commands.size();
-        std::vector<GatewayRequest> requests(count);
-        for (std::size_t i = 0; i < count; ++i) {
-          requests[i].id = i;
-          requests[i].deadline = Soon();
-          requests[i].call = WriteCall{.command = std::move(commands[i])};
-        }
-        world_.gateway->Submit(std::move(requests),
-                               std::make_shared<AllAnswers>(count, std::move(done)));
-      });
-  co_return answers;
+  std::vector<GatewayCall> calls;
+  calls.reserve(commands.size());
+  for (Bytes& command : commands) calls.emplace_back(WriteCall{.command = std::move(command)});
+  return AskGatewayAll(world_.gateway, std::move(calls), Soon());
 }
 
 Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part> parts,
@@ -116,7 +54,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
   std::vector<std::size_t> open(parts.size());
   for (std::size_t i = 0; i < open.size(); ++i) open[i] = i;
   while (!open.empty()) {
-    std::list<std::shared_ptr<AllAnswers>>::iterator listed;
+    std::list<std::shared_ptr<OrderedAnswers>>::iterator listed;
     std::vector<GatewayAnswer> got = co_await AwaitCallback<std::vector<GatewayAnswer>>(
         [&](Completion<std::vector<GatewayAnswer>> done) {
           std::vector<GatewayRequest> requests(open.size());
@@ -125,7 +63,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
             requests[i].deadline = deadline;
             requests[i].call = WriteCall{.command = parts[open[i]].prepare};
           }
-          auto sink = std::make_shared<AllAnswers>(requests.size(), std::move(done));
+          auto sink = std::make_shared<OrderedAnswers>(requests.size(), std::move(done));
           {
             const std::lock_guard lock(preparing_mutex_);
             listed = preparing_.insert(preparing_.end(), sink);

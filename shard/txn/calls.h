@@ -18,6 +18,7 @@
 #include "base/timestamp.h"
 #include "kv/format/txn_command.h"
 #include "shard/api/gateway.h"
+#include "shard/api/gateway_calls.h"
 #include "shard/directory/directory.h"
 #include "shard/txn/plan.h"
 
@@ -93,13 +94,11 @@ class TxnCalls {
   const World& world() const { return world_; }
 
  private:
-  class AllAnswers;
-
   MonoTime Soon() const;
 
   const World world_;
   std::mutex preparing_mutex_;
-  std::list<std::shared_ptr<AllAnswers>> preparing_;  // guarded by preparing_mutex_
+  std::list<std::shared_ptr<OrderedAnswers>> preparing_;  // guarded by preparing_mutex_
 };
 
 }  // namespace flotilla

@@ -149,8 +149,7 @@ Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, std::vector<Attachmen
 }
 
 AttachmentReader CommitGuards::ReaderOf(kv::KeyspaceId leases) const {
-  return {[this](GatewayCall call) { return calls_->Ask(std::move(call), deadline_); }, leases,
-          now_};
+  return {calls_->world().gateway, leases, now_, deadline_};
 }
 
 }  // namespace flotilla

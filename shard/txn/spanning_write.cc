@@ -97,6 +97,7 @@ class Effects {
 }  // namespace
 
 Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
+  const WriteGuards no_guards;
   Duration pause = kFirstPause;
   for (;;) {
     const StatusOr<Timestamp> start = co_await AwaitCallback<StatusOr<Timestamp>>(
@@ -106,8 +107,7 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
     attempt->start = *start;
     attempt->begun = calls_->world().clock->Now();
     const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
-    if (write.guards != nullptr) attempt->guards = *write.guards;
-    attempt->guards.leases.resize(attempt->command.ops.size());
+    attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
     if (!decoded.ok()) co_return FailedWrite(decoded);
     GatewayAnswer answer = co_await Try(std::move(attempt), deadline);
     if (!RunsAgain(answer.status)) co_return answer;
@@ -151,7 +151,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   for (std::size_t i = 0; i < command.ops.size(); ++i) {
     const kv::WriteOp& op = command.ops[i];
     if (op.kind == kv::WriteKind::kPut) {
-      added = effects.Put(op, attempt->guards.leases[i]);
+      added = effects.Put(op, attempt->guards->LeaseOf(i));
     } else if (op.kind == kv::WriteKind::kDelete) {
       added = effects.Delete(std::string(op.key), attempt->found.find(op.key)->second.found);
     } else {
@@ -186,9 +186,9 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
 
 Task<GatewayAnswer> SpanningWrite::Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
                                           MonoTime deadline) {
-  if (CommitGuards::AreNeeded(attempt->guards.fence, request)) {
+  if (CommitGuards::AreNeeded(attempt->guards->fence, request)) {
     CommitGuards guards(calls_, &request, attempt->start, deadline);
-    const Status added = co_await guards.Add(attempt->guards.fence);
+    const Status added = co_await guards.Add(attempt->guards->fence);
     if (const std::optional<GuardFailure> failure = GuardFailureOf(added)) {
       const kv::TxnDecline decline{.session = attempt->command.session,
                                    .seen_at = attempt->start,

@@ -51,8 +51,8 @@ class SpanningWrite {
   struct Attempt {
     Timestamp start;
     MonoTime begun;
-    kv::CommandView command;  // views into the encoded one
-    WriteGuards guards;
+    kv::CommandView command;              // views into the encoded one
+    const WriteGuards* guards = nullptr;  // Run() owns them.
     std::map<std::string, kv::GetResult, std::less<>> found;
     // The keys of range i of the command.
     std::vector<std::vector<std::string>> ranges;

@@ -130,6 +130,12 @@ class OneNode(unittest.TestCase):
         tokens = [int(started[name].lines()[0]) for name in "abd"]
         self.assertEqual(tokens, sorted(set(tokens)))
 
+    def test_other_keys_under_a_locks_name_are_no_contenders(self):
+        for suffix in ("000000000000000A", "0" * 16, "8" + "0" * 15, "x"):
+            self.kvctl("put", f"strays/{suffix}", "stray")
+        self.background("elect", "strays", "real").lines()
+        self.assertEqual(self.kvctl("elect", "strays", "--observe", "--count", "1").stdout, "real\n")
+
     def test_a_paused_holder_cannot_write_and_its_command_is_killed(self):
         holder = self.background(
             "lock", "run", "a b:c", "--ttl", "2s", "--kill-after", "100ms", "--", "sh", "-c",

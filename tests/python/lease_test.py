@@ -110,7 +110,8 @@ class AsyncLeases(Leases):
 class Locks(ClientTest):
     def test_waiters_are_served_in_order_and_observed(self):
         client = self.client
-        client.put("l/not-a-contender", "v")
+        for stray in ("not-a-contender", "0" * 16, "8" + "0" * 15):
+            client.put(f"l/{stray}", "v")
 
         def hold(name):
             with client.lock("l", value=name) as lock:

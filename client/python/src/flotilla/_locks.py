@@ -262,7 +262,7 @@ class ObserverState(Feed[HolderChange]):
 
     def __init__(self, keys: WatchState, prefix: bytes) -> None:
         self._keys = keys
-        self._contender_key = re.compile(re.escape(prefix) + b"([0-9a-f]{16})")
+        self._contender_key = re.compile(re.escape(prefix) + b"(?!0{16})([0-7][0-9a-f]{15})")
         self._contenders: dict[bytes, Contender] = {}
         self._changes: collections.deque[HolderChange] = collections.deque()
         self._latest: HolderChange | None = None

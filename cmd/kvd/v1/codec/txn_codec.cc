@@ -68,11 +68,8 @@ v1::TransactionPhase EncodePhase(TxnPhase phase) {
 
 // From 1 ms to 10 minutes.
 Status DecodeTime(const google::protobuf::Duration& time, const char* what, Duration& out) {
-  constexpr std::int64_t kSecondsMax = 600;
-  const bool sane = time.seconds() >= 0 && time.seconds() <= kSecondsMax && time.nanos() >= 0 &&
-                    time.nanos() < 1'000'000'000;
-  out = sane ? std::chrono::seconds(time.seconds()) + Duration(time.nanos()) : Duration(0);
-  if (out >= std::chrono::milliseconds(1) && out <= std::chrono::seconds(kSecondsMax)) {
+  out = DecodeDuration(time).value_or(Duration(0));
+  if (out >= std::chrono::milliseconds(1) && out <= std::chrono::minutes(10)) {
     return absl::OkStatus();
   }
   return Error(Reason::kBadRequest, fmt::format("{} must be between 1 ms and 10 minutes", what));
