@@ -157,7 +157,7 @@ Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft
     written = FromRocks(evaluator.batch().Put(database.meta(), kRangeKey, EncodeShardRange(range)),
                         "commit");
   }
-  if (change_index_.active()) change_index_.Add(evaluator.ChangedKeys());
+  if (written.ok() && change_index_.active()) change_index_.Add(evaluator.ChangedKeys());
   if (written.ok()) written = Write(evaluator.batch(), last);
   caches_.EndWrites(written.ok());
   std::vector<RowChange> followed = followed_.Take();

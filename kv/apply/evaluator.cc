@@ -111,10 +111,9 @@ Status Evaluator::Finish() {
   };
   const bool ranges_want_it = ranges_.wants_writes();
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
+    if (IsOverwritten(i)) continue;
     const Row& row = rows_to_write_[i];
     const std::string_view version_key = VersionKeyOf(row);
-    if (i + 1 < rows_to_write_.size() && VersionKeyOf(rows_to_write_[i + 1]) == version_key)
-      continue;
     const std::string_view header = HeaderOf(row);
     const std::string_view encoded = EncodedKeyOf(row);
     cache_.BeginWrite(encoded, row.timestamp, header, row.value);
@@ -129,8 +128,16 @@ Status Evaluator::Finish() {
 ChangeIndex::Batch Evaluator::ChangedKeys() const {
   ChangeIndex::Batch batch{.written = {}, .expired = expired_};
   batch.written.reserve(rows_to_write_.size());
-  for (const Row& row : rows_to_write_) {
+  for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
+    if (IsOverwritten(i)) continue;
+    const Row& row = rows_to_write_[i];
     batch.written.push_back({.timestamp = row.timestamp, .key = std::string(EncodedKeyOf(row))});
+    VersionView version;
+    if (row.value.size() <= ChangeIndex::kValueBytesMax &&
+        DecodeVersionOrHead(HeaderOf(row), version) && !version.tombstone &&
+        version.expires_at_ms == 0) {
+      batch.written.back().value = row.value;
+    }
   }
   return batch;
 }

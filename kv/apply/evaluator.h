@@ -77,7 +77,7 @@ class Evaluator {
   // The earliest expiry among the keys written; 0: none had one.
   std::uint64_t earliest_expiry_ms() const { return earliest_expiry_ms_; }
   bool expired_some() const { return !expired_.empty(); }
-  // The keys that the batch changes.
+  // The keys that the batch changes. Call it after Finish().
   ChangeIndex::Batch ChangedKeys() const;
 
   // ---- for the steps of transactions (kv/apply/txn_steps.h)
@@ -156,6 +156,11 @@ class Evaluator {
   }
   std::string_view HeaderOf(const Row& row) const {
     return {headers_.data() + row.header_offset, row.header_size};
+  }
+  // Whether the next of the sorted rows has the same key and timestamp.
+  bool IsOverwritten(std::size_t row) const {
+    return row + 1 < rows_to_write_.size() &&
+           VersionKeyOf(rows_to_write_[row + 1]) == VersionKeyOf(rows_to_write_[row]);
   }
   // What this batch has written. It is put in order when somebody reads, which in most nobody does.
   const RowsByKey& Written();

@@ -11,10 +11,15 @@ namespace {
 
 // How long entries are kept, and how long the index stays active without a reader.
 constexpr std::uint64_t kChangeIndexKeptMs = 10'000;
+// Values are for readers that keep up.
+constexpr std::uint64_t kChangedValuesKeptMs = 500;
 // Find() ends with the timestamp at which it has found this many keys.
 constexpr std::size_t kChangedKeysMax = 4096;
 
 std::size_t BytesOf(const ChangeIndex::Entry& entry) { return sizeof(entry) + entry.key.size(); }
+std::size_t ValueBytesOf(const ChangeIndex::Entry& entry) {
+  return entry.value ? entry.value->size() : 0;
+}
 
 bool IsLongBefore(Timestamp timestamp, Timestamp now) {
   return MillisecondsOf(timestamp) + kChangeIndexKeptMs < MillisecondsOf(now);
@@ -35,6 +40,7 @@ void ChangeIndex::Add(Batch batch) {
     written_ = std::deque<Entry>();
     expired_ = std::deque<Entry>();
     bytes_ = 0;
+    value_bytes_ = 0;
     return;
   }
   const auto add = [](std::deque<Entry>& to, Entry& entry) {
@@ -43,12 +49,17 @@ void ChangeIndex::Add(Batch batch) {
     const auto place = late ? FirstAfter(to, entry.timestamp) : to.end();
     return BytesOf(*to.insert(place, std::move(entry)));
   };
-  for (Entry& entry : batch.written) bytes_ += add(written_, entry);
+  for (Entry& entry : batch.written) {
+    if (entry.timestamp <= values_floor_) entry.value.reset();
+    value_bytes_ += ValueBytesOf(entry);
+    bytes_ += add(written_, entry);
+  }
   for (Entry& entry : batch.expired) bytes_ += add(expired_, entry);
   Trim(now);
 }
 
 void ChangeIndex::Trim(Timestamp now) {
+  TrimValues(now, bytes_max_ / 2);
   while (!written_.empty() || !expired_.empty()) {
     const bool write_is_older =
         expired_.empty() ||
@@ -57,29 +68,47 @@ void ChangeIndex::Trim(Timestamp now) {
     if (bytes_ <= bytes_max_ && !IsLongBefore(oldest.front().timestamp, now)) return;
     floor_ = std::max(floor_, oldest.front().timestamp);
     bytes_ -= BytesOf(oldest.front());
+    value_bytes_ -= ValueBytesOf(oldest.front());
     oldest.pop_front();
+  }
+}
+
+void ChangeIndex::TrimValues(Timestamp now, std::size_t bytes_max) {
+  for (auto one = FirstAfter(written_, values_floor_); one != written_.end(); ++one) {
+    const bool recent =
+        MillisecondsOf(one->timestamp) + kChangedValuesKeptMs >= MillisecondsOf(now);
+    if (one->timestamp > values_floor_ && recent && value_bytes_ <= bytes_max) return;
+    values_floor_ = one->timestamp;
+    value_bytes_ -= ValueBytesOf(*one);
+    one->value.reset();
   }
 }
 
 void ChangeIndex::RaiseFloor(Timestamp timestamp) {
   const MutexLock lock(mutex_);
   floor_ = std::max(floor_, timestamp);
+  TrimValues(Timestamp(UINT64_MAX), 0);
 }
 
 std::optional<ChangeIndex::Found> ChangeIndex::Find(
-    Timestamp after, Timestamp as_of, const std::function<bool(std::string_view)>& wanted) {
+    Timestamp after, Timestamp as_of, bool with_values,
+    const std::function<bool(std::string_view)>& wanted) {
   const MutexLock lock(mutex_);
   // A batch that has found the index inactive has already advanced the time.
   if (!active_.exchange(true)) floor_ = std::max(floor_, time_());
   last_read_ = std::max({last_read_, after, as_of, time_()});
   Trim(last_read_);
   if (after < floor_) return std::nullopt;
-  Found found{.keys = {}, .through = as_of};
+  Found found{.keys = {}, .puts = {}, .through = as_of};
   for (auto one = FirstAfter(written_, after);
        one != written_.end() && one->timestamp <= found.through; ++one) {
     if (!wanted(one->key)) continue;
-    found.keys.push_back(one->key);
-    if (found.keys.size() == kChangedKeysMax) found.through = one->timestamp;
+    if (with_values && one->value) {
+      found.puts.push_back(*one);
+    } else {
+      found.keys.push_back(one->key);
+    }
+    if (found.keys.size() + found.puts.size() == kChangedKeysMax) found.through = one->timestamp;
   }
   for (auto one = FirstAfter(expired_, after); one != expired_.end(); ++one) {
     if (wanted(one->key)) found.keys.push_back(one->key);

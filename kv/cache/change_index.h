@@ -1,8 +1,9 @@
 // ChangeIndex: which keys a group has changed lately, by timestamp. It spares watches a scan.
 //
-// Its entries are only hints, because a reader takes the changes themselves from the versions. So
-// it may name a key that has not changed, but never omits one that changed after its floor. It is
-// empty and costs writes nothing until a reader uses it, and again soon after the last one has.
+// It may name a key that has not changed, but never omits one that changed after its floor. A
+// reader takes the changes themselves from the versions, except for the latest puts without a TTL,
+// whose values are here. It is empty and costs writes nothing until a reader uses it, and again
+// soon after the last one has.
 //
 // Any thread.
 #pragma once
@@ -27,7 +28,10 @@ class ChangeIndex {
     Timestamp timestamp;
     // Encoded.
     std::string key;
+    // Only a put without a TTL may have one.
+    std::optional<std::string> value = {};
   };
+  static constexpr std::size_t kValueBytesMax = 64 << 10;
   // What one write batch changes.
   struct Batch {
     std::vector<Entry> written;
@@ -38,11 +42,14 @@ class ChangeIndex {
   struct Found {
     // Encoded, and in no order. A key may be repeated.
     std::vector<std::string> keys;
-    // They are all keys that changed up to this timestamp.
+    // The entries with values, if they were requested. Their keys need not be in `keys`.
+    std::vector<Entry> puts;
+    // Both together have all keys that changed up to this timestamp.
     Timestamp through;
   };
 
-  // `time` returns the largest timestamp of any batch for which active() has been called.
+  // Values take up to half of `bytes_max` in addition. `time` returns the largest timestamp of any
+  // batch for which active() has been called.
   ChangeIndex(std::size_t bytes_max, std::function<Timestamp()> time)
       : bytes_max_(bytes_max), time_(std::move(time)) {}
 
@@ -50,16 +57,17 @@ class ChangeIndex {
   bool active() const { return active_.load(); }
   // Call it before the batch is written.
   void Add(Batch batch);
-  // Keys have changed up to `timestamp` without a call of Add().
+  // Keys have changed up to `timestamp` without a call of Add(), or added batches were undone.
   void RaiseFloor(Timestamp timestamp);
 
   // The keys that `wanted` accepts and that changed in (after, as_of], or in a first part of that.
   // It returns nothing if the index does not reach back to `after`.
-  std::optional<Found> Find(Timestamp after, Timestamp as_of,
+  std::optional<Found> Find(Timestamp after, Timestamp as_of, bool with_values,
                             const std::function<bool(std::string_view)>& wanted);
 
  private:
   void Trim(Timestamp now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void TrimValues(Timestamp now, std::size_t bytes_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::size_t bytes_max_;
   const std::function<Timestamp()> time_;
@@ -71,6 +79,9 @@ class ChangeIndex {
   std::deque<Entry> expired_ ABSL_GUARDED_BY(mutex_);
   std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   Timestamp floor_ ABSL_GUARDED_BY(mutex_);
+  // No entry up to this timestamp has a value.
+  Timestamp values_floor_ ABSL_GUARDED_BY(mutex_);
+  std::size_t value_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   Timestamp last_read_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -41,31 +41,31 @@ std::size_t FitChanges(ChangesPage& page, std::size_t bytes_max) {
 
 // Versions are visited from the newest to the oldest, so a change is added one step after its own
 // version, when it is known what it has replaced.
-Status ChangeCollector::AddKey(std::string_view encoded_key) {
+Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& rows) {
   KeyspaceId keyspace;
   std::string key;
   if (!DecodeKey(encoded_key, keyspace, key)) return Malformed();
   std::optional<Change> newer;
   Timestamp replaced_at = kEndOfTime;
-  for (SeekVersion(rows_, encoded_key, page_.through); rows_.Valid(); rows_.Next()) {
+  for (SeekVersion(rows, encoded_key, page_.through); rows.Valid(); rows.Next()) {
     std::string_view current;
     Timestamp timestamp;
     VersionView version;
-    if (!SplitVersionKey(rows_.key().ToStringView(), current, timestamp)) return Malformed();
+    if (!SplitVersionKey(rows.key().ToStringView(), current, timestamp)) return Malformed();
     if (current != encoded_key) break;
-    if (!rows_.Decode(version)) return Malformed();
+    if (!rows.Decode(version)) return Malformed();
     // A restore may write a key that has already expired.
     const bool was_visible = version.Exists(MillisecondsOf(timestamp));
     const Timestamp expiry = was_visible ? ExpiryOf(version) : kEndOfTime;
     std::optional<Change> successor = std::exchange(newer, std::nullopt);
     if (successor && was_visible && expiry >= replaced_at) {
-      RETURN_IF_ERROR(AddReplacing(*std::move(successor), timestamp, version));
+      RETURN_IF_ERROR(AddReplacing(*std::move(successor), timestamp, version, rows));
     } else if (successor) {
       AddFirst(*std::move(successor));
     }
     if (expiry < replaced_at && InWindow(expiry)) {
       RETURN_IF_ERROR(AddReplacing({.kind = ChangeKind::kExpired, .timestamp = expiry, .key = key},
-                                   timestamp, version));
+                                   timestamp, version, rows));
     }
     if (timestamp <= request_.after) break;
     const bool marks_expiry = version.tombstone && version.expires_at_ms != 0;
@@ -73,19 +73,28 @@ Status ChangeCollector::AddKey(std::string_view encoded_key) {
     if (marks_expiry || !InWindow(timestamp)) continue;
     newer = Change{.kind = ChangeKind::kDeleted, .timestamp = timestamp, .key = key};
     if (!was_visible) continue;
-    RETURN_IF_ERROR(rows_.ReadValue(version));
+    RETURN_IF_ERROR(rows.ReadValue(version));
     newer->kind = ChangeKind::kPut;
     newer->value = version.value;
     newer->expires_at_ms = version.expires_at_ms;
   }
-  RETURN_IF_ERROR(FromRocks(rows_.status(), "reading changes"));
+  RETURN_IF_ERROR(FromRocks(rows.status(), "reading changes"));
   if (newer) AddFirst(*std::move(newer));
   return absl::OkStatus();
 }
 
-Status ChangeCollector::AddReplacing(Change change, Timestamp timestamp, VersionView& version) {
+Status ChangeCollector::AddPut(std::string_view encoded_key, Timestamp timestamp,
+                               std::string value) {
+  Change change{.timestamp = timestamp, .value = std::move(value)};
+  if (KeyspaceId keyspace; !DecodeKey(encoded_key, keyspace, change.key)) return Malformed();
+  Add(std::move(change));
+  return absl::OkStatus();
+}
+
+Status ChangeCollector::AddReplacing(Change change, Timestamp timestamp, VersionView& version,
+                                     VersionIterator& rows) {
   if (request_.previous_values) {
-    RETURN_IF_ERROR(rows_.ReadValue(version));
+    RETURN_IF_ERROR(rows.ReadValue(version));
     change.previous_version = timestamp;
     change.previous_value = version.value;
   }

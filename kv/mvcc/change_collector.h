@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <string_view>
 
 #include "base/status.h"
@@ -22,13 +23,16 @@ std::size_t FitChanges(ChangesPage& page, std::size_t bytes_max);
 
 class ChangeCollector {
  public:
-  // It collects the changes in (request.after, through]. `rows` must keep every version that is
-  // visible at `request.after` or later. Both outlive the collector.
-  ChangeCollector(const ChangesRequest& request, Timestamp through, VersionIterator& rows)
-      : request_(request), rows_(rows), page_{.through = through} {}
+  // It collects the changes in (request.after, through]. The request outlives the collector.
+  ChangeCollector(const ChangesRequest& request, Timestamp through)
+      : request_(request), page_{.through = through} {}
 
-  // Keys must be added in ascending order.
-  Status AddKey(std::string_view encoded_key);
+  // Keys must be added in ascending order, each by one of these two. `rows` must keep every version
+  // that is visible at `request.after` or later.
+  Status AddKey(std::string_view encoded_key, VersionIterator& rows);
+  // Adds one change of a key that has had nothing but puts without a TTL. The request must not ask
+  // for previous values.
+  Status AddPut(std::string_view encoded_key, Timestamp timestamp, std::string value);
   // One timestamp has filled the page, so no further key should be added.
   bool full() const { return full_; }
   // Sets the page's changes and `through`.
@@ -39,13 +43,13 @@ class ChangeCollector {
     return timestamp > request_.after && timestamp <= page_.through;
   }
   // Adds the change, which replaces the version that the iterator is at.
-  Status AddReplacing(Change change, Timestamp timestamp, VersionView& version);
+  Status AddReplacing(Change change, Timestamp timestamp, VersionView& version,
+                      VersionIterator& rows);
   // Adds the change of a key that did not exist.
   void AddFirst(Change change);
   void Add(Change change);
 
   const ChangesRequest& request_;
-  VersionIterator& rows_;
   ChangesPage page_;
   std::size_t bytes_ = 0;
   bool full_ = false;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <tuple>
 #include <utility>
 
 #include "base/coding.h"
@@ -52,11 +53,14 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
 
   ASSIGN_OR_RETURN(std::optional<Keys> expiring, FindExpiring(span, page.through));
   std::optional<ChangeIndex::Found> indexed = applier_.change_index().Find(
-      request.after, page.through, [&](std::string_view key) { return span.Contains(key); });
+      request.after, page.through, /*with_values=*/!request.previous_values,
+      [&](std::string_view key) { return span.Contains(key); });
   if (page.through == request.after) return page;
   Keys keys;
+  Puts puts;
   if (indexed && expiring) {
     keys = std::move(indexed->keys);
+    puts = std::move(indexed->puts);
     page.through = indexed->through;
   } else {
     if (MemoryOnlyReads::Active()) return NotInMemory();
@@ -65,7 +69,8 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
         ScanForKeys(span, expiring ? request.after : Timestamp(), keys, page.end)));
   }
   if (expiring) keys.insert(keys.end(), expiring->begin(), expiring->end());
-  RETURN_IF_ERROR(engine_.LocateCorruption(Collect(request, std::move(keys), page)));
+  RETURN_IF_ERROR(
+      engine_.LocateCorruption(Collect(request, std::move(keys), std::move(puts), page)));
   return page;
 }
 
@@ -136,18 +141,32 @@ Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
   return FromRocks(rows->status(), "scanning for changes");
 }
 
-Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, ChangesPage& page) const {
-  if (keys.empty()) return safe_point_.CheckReadable(request.after);
+Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, Puts puts,
+                             ChangesPage& page) const {
   std::ranges::sort(keys);
   keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+  std::erase_if(puts, [&](const auto& put) { return std::ranges::binary_search(keys, put.key); });
+  // A transaction may be resolved twice.
+  const auto identity = [](const ChangeIndex::Entry& put) {
+    return std::tie(put.key, put.timestamp);
+  };
+  std::ranges::sort(puts, {}, identity);
+  puts.erase(std::ranges::unique(puts, {}, identity).begin(), puts.end());
+
   const std::unique_ptr<VersionIterator> rows =
-      engine_.database().IterateVersions(WithReadTier(PointReads()));
+      keys.empty() ? nullptr : engine_.database().IterateVersions(WithReadTier(PointReads()));
   RETURN_IF_ERROR(safe_point_.CheckReadable(request.after));
-  ChangeCollector collector(request, page.through, *rows);
-  for (const std::string& key : keys) {
+  ChangeCollector collector(request, page.through);
+  auto put = puts.begin();
+  for (auto read = keys.begin(); read != keys.end() || put != puts.end();) {
+    const bool is_put = read == keys.end() || (put != puts.end() && put->key < *read);
+    const std::string& key = is_put ? put->key : *read++;
     if (collector.full()) page.end = std::min(page.end, key);
     if (key >= page.end) break;
-    RETURN_IF_ERROR(collector.AddKey(key));
+    if (!is_put) RETURN_IF_ERROR(collector.AddKey(key, *rows));
+    for (; put != puts.end() && put->key == key; ++put) {
+      RETURN_IF_ERROR(collector.AddPut(key, put->timestamp, std::move(put->value).value_or("")));
+    }
   }
   collector.Finish(page);
   return absl::OkStatus();

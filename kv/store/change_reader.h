@@ -2,7 +2,8 @@
 //
 // It first finds the keys that may have changed, and ChangeCollector then reads their versions. The
 // keys come from the change index, or else from a scan of the tables with recent versions, and from
-// the rows of the expiry index that are due.
+// the rows of the expiry index that are due. If the change index has all of a key's new values, its
+// versions are not read.
 //
 // The apply strand keeps writing meanwhile. That is safe because each step looks at a place that a
 // change passes before the place of the next step: the applied time, intents, the expiry index, the
@@ -53,6 +54,7 @@ class ChangeReader {
     }
   };
   using Keys = std::vector<std::string>;
+  using Puts = std::vector<ChangeIndex::Entry>;
 
   // An intent in the span that may be committed at `as_of` or before.
   std::optional<Obstacle> FindIntent(const Span& span, Timestamp as_of) const;
@@ -62,8 +64,9 @@ class ChangeReader {
   // Adds the keys that have a version after `after`. It lowers `end` if they are too many.
   Status ScanForKeys(const Span& span, Timestamp after, Keys& keys, std::string& end) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
-  // Fills the page with the changes of `keys`. It may lower the page's `end` and `through`.
-  Status Collect(const ChangesRequest& request, Keys keys, ChangesPage& page) const
+  // Fills the page with the changes of `keys`, and the `puts` of other keys. It may lower the
+  // page's `end` and `through`.
+  Status Collect(const ChangesRequest& request, Keys keys, Puts puts, ChangesPage& page) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
 
   Engine& engine_;

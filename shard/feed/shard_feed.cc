@@ -12,11 +12,19 @@ namespace {
 // A tail read that was lost on its way is replaced after this long.
 constexpr Duration kTailTimeout = std::chrono::seconds(3);
 constexpr Duration kFeedRetryPause = std::chrono::milliseconds(50);
-// A busy feed pauses between reads, so that its pages grow and writers pay less for it.
-constexpr Duration kBusyFeedPause = std::chrono::milliseconds(1);
-constexpr std::size_t kBusyPageChanges = 8;
+constexpr Duration kClosingPause = std::chrono::milliseconds(1);
+// A page with more events than this, over all watchers, is not distributed on the thread that has
+// received it, which also receives Raft's messages.
+constexpr std::size_t kInlineEventsMax = 256;
 // Narrow() looks at no more watchers than this.
 constexpr std::size_t kNarrowedWatchersMax = 256;
+
+// A busy feed pauses after a page, so that its pages grow and writers pay less for each event.
+Duration PauseAfterPage(std::size_t changes, std::size_t watchers) {
+  using std::chrono::microseconds;
+  const microseconds pause(100 * changes + 10 * watchers);
+  return pause < microseconds(800) ? Duration(0) : std::min<Duration>(pause, microseconds(5'000));
+}
 
 }  // namespace
 
@@ -100,6 +108,11 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
     const MonoTime deadline = world_.calls->Now() + kTailTimeout;
     GatewayCall call = ChangesCall{std::move(request)};
     GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    if (const auto* page = std::get_if<kv::ChangesPage>(&answer.result);
+        page != nullptr && page->changes.size() * watchers_.size() > kInlineEventsMax) {
+      const bool go_on = co_await SleepFor(Duration(0));
+      if (!go_on) break;
+    }
     if (retired_ || generation != generation_) break;
     // Close() reports a lasting error.
     Duration pause = world_.calls->Now() < deadline ? kFeedRetryPause : Duration(0);
@@ -107,8 +120,8 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
       auto& page = std::get<kv::ChangesPage>(answer.result);
       const Timestamp unread = std::max(page.through, page.blocked_until);
       if (page.end == end) {
-        pause = page.changes.size() >= kBusyPageChanges ? kBusyFeedPause : Duration(0);
-        Accept(std::move(page));
+        const std::size_t changes = page.changes.size();
+        pause = PauseAfterPage(changes, Accept(std::move(page)));
       }
       if (unread > resolved_ && !retired_ && generation == generation_) {
         tail_blocked_ = true;
@@ -140,14 +153,14 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
     if (retired_) break;
     if (tail_blocked_ && read) StartTail();
     if (wanted_ <= resolved_) break;
-    const bool go_on = co_await SleepFor(read ? kBusyFeedPause : kFeedRetryPause);
+    const bool go_on = co_await SleepFor(read ? kClosingPause : kFeedRetryPause);
     if (!go_on) break;
   }
   closing_ = false;
 }
 
-void ShardFeed::Accept(kv::ChangesPage page) {
-  if (page.through <= resolved_) return;
+std::size_t ShardFeed::Accept(kv::ChangesPage page) {
+  if (page.through <= resolved_) return 0;
   std::erase_if(page.changes, [this](const kv::Change& one) { return one.timestamp <= resolved_; });
   resolved_ = page.through;
   confirmed_ = true;
@@ -160,10 +173,12 @@ void ShardFeed::Accept(kv::ChangesPage page) {
     if (!std::exchange(watcher.touched, true)) touched.push_back(watcher.shared_from_this());
   };
   for (const auto& [serial, watcher] : std::exchange(waiting_, {})) touch(*watcher);
+  const std::size_t expected = std::min<std::size_t>(page.changes.size(), 32);
   for (const auto& change : world_.shared->Share(std::move(page.changes))) {
     const std::size_t bytes = change->bytes();
     watchers_.ForEachWatcherOf(change->key, [&](Watcher& watcher) {
       if (change->timestamp <= watcher.joined) return;
+      if (watcher.queue.empty()) watcher.queue.reserve(expected);
       watcher.queue.push_back(change);
       watcher.queue_bytes += bytes;
       touch(watcher);
@@ -173,6 +188,7 @@ void ShardFeed::Accept(kv::ChangesPage page) {
     watcher->touched = false;
     world_.listener->OnProgress(*watcher);
   }
+  return touched.size();
 }
 
 }  // namespace flotilla

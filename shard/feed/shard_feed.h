@@ -85,8 +85,8 @@ class ShardFeed : public std::enable_shared_from_this<ShardFeed> {
   void StartTail();
   Task<> Tail(std::shared_ptr<ShardFeed> self, std::uint64_t generation);
   Task<> Close(std::shared_ptr<ShardFeed> self);
-  // The page must begin at or before resolved().
-  void Accept(kv::ChangesPage page);
+  // The page must begin at or before resolved(). Returns how many watchers it concerns.
+  std::size_t Accept(kv::ChangesPage page);
 
   const World world_;
   const GroupId group_;

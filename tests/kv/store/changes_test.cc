@@ -54,12 +54,24 @@ class StoreChanges : public ::testing::Test {
     return rows;
   }
 
+  // Such a read may take values from the change index.
+  void CompareWithoutPreviousValues(Timestamp after, ChangesPage expected) {
+    for (Change& change : expected.changes) {
+      change.previous_version = {};
+      change.previous_value.clear();
+    }
+    ChangesRequest request = Request(after, expected.through);
+    request.previous_values = false;
+    ASSERT_EQ(Read(request).changes, expected.changes);
+  }
+
   // Reads pages from `after` to `as_of`, and compares the mirror with the store after each.
   void Follow(Timestamp after, Timestamp as_of, std::map<std::string, std::string>& mirror) {
     while (after < as_of) {
       ChangesRequest request = Request(after, as_of);
       request.page_bytes = 1000;
       const ChangesPage page = Read(request);
+      ASSERT_NO_FATAL_FAILURE(CompareWithoutPreviousValues(after, page));
       ASSERT_EQ(page.end, request.end);
       ASSERT_GT(page.through, after);
       for (const Change& change : page.changes) {
@@ -111,6 +123,16 @@ TEST_F(StoreChanges, ATimestampThatFillsAPageContinuesAtAKey) {
   EXPECT_EQ(page.changes.size(), 2U);
   EXPECT_EQ(page.through, at);
   EXPECT_EQ(page.end, Encoded("c"));
+}
+
+TEST_F(StoreChanges, OnlyTheLastWriteOfAKeyInABatchIsAChange) {
+  const Timestamp start = Now();
+  Read(Request(start, start));  // This activates the change index.
+  machine_.Write(kParent, {{.ops = {Put("a", "1"), Put("a", "2"), Put("b", "1"), Delete("b")}}});
+  machine_.Write(kParent, {{.ops = {Delete("a"), Put("a", "")}}});
+  const Timestamp end = Now();
+  EXPECT_THAT(Describe(start, end), ElementsAre("put a >2", "put a 2>"));
+  CompareWithoutPreviousValues(start, Read(Request(start, end)));
 }
 
 TEST_F(StoreChanges, AMergedShardsChangesAreFound) {

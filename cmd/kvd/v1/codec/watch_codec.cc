@@ -13,11 +13,6 @@ namespace flotilla {
 namespace {
 
 constexpr int kWatchPartsMax = 10'000;
-constexpr std::size_t kWatchUpdateBytesMax = 2 << 20;
-
-static_assert(static_cast<int>(kv::ChangeKind::kPut) == v1::WATCH_EVENT_KIND_PUT &&
-              static_cast<int>(kv::ChangeKind::kDeleted) == v1::WATCH_EVENT_KIND_DELETED &&
-              static_cast<int>(kv::ChangeKind::kExpired) == v1::WATCH_EVENT_KIND_EXPIRED);
 
 // `spec` has the whole watched range, to which the part is clipped.
 Status DecodeWatchPart(const v1::WatchPart& part, WatchSpec& spec) {
@@ -47,31 +42,6 @@ Status DecodeWatchPart(const v1::WatchPart& part, WatchSpec& spec) {
   spec.snapshot_from =
       part.has_snapshot_from() ? std::optional(part.snapshot_from()) : std::nullopt;
   return absl::OkStatus();
-}
-
-void EncodeWatchEvent(const kv::Change& change, bool previous_values, v1::WatchEvent& out) {
-  out.set_kind(static_cast<v1::WatchEventKind>(change.kind));
-  out.set_key(change.key);
-  if (!change.value.empty()) out.set_value(change.value);
-  out.set_timestamp(change.timestamp.value());
-  if (change.expires_at_ms != 0) EncodeExpiry(change.expires_at_ms, *out.mutable_expires_at());
-  if (!previous_values || !change.previous_version) return;
-  out.set_previous_value(change.previous_value);
-  out.set_previous_version(change.previous_version.value());
-}
-
-// Where the piece ends that begins at `first`. It divides a timestamp only if that fills it alone.
-std::size_t EndOfPiece(const WatchUpdate& update, std::size_t first) {
-  const auto& changes = update.changes;
-  if (update.kind == WatchUpdate::Kind::kSnapshot) return changes.size();
-  std::size_t bytes = 0;
-  std::size_t whole = first;
-  for (std::size_t next = first; next < changes.size(); ++next) {
-    if (next > first && changes[next]->timestamp != changes[next - 1]->timestamp) whole = next;
-    bytes += changes[next]->bytes();
-    if (bytes > kWatchUpdateBytesMax && next > first) return whole > first ? whole : next;
-  }
-  return changes.size();
 }
 
 }  // namespace
@@ -125,41 +95,6 @@ void EncodeWatchPart(const WatchSpec& spec, v1::WatchPart& out) {
   }
   out.set_checkpoint(spec.after.value());
   if (spec.snapshot_from) out.set_snapshot_from(*spec.snapshot_from);
-}
-
-v1::WatchUpdate& WatchResponses::Add(std::uint64_t watch_id, std::size_t bytes) {
-  bytes += sizeof(v1::WatchUpdate);
-  if (messages_.empty() || messages_.back().bytes + bytes > kMessageBytes) messages_.emplace_back();
-  messages_.back().bytes += bytes;
-  v1::WatchUpdate& update = *messages_.back().response.add_updates();
-  update.set_watch_id(watch_id);
-  return update;
-}
-
-void WatchResponses::AddEvents(std::uint64_t watch_id, std::uint32_t part,
-                               const WatchUpdate& update, bool previous_values) {
-  const auto& changes = update.changes;
-  std::size_t first = 0;
-  do {
-    const std::size_t end = EndOfPiece(update, first);
-    std::size_t bytes = 0;
-    for (std::size_t i = first; i < end; ++i) bytes += changes[i]->bytes();
-    v1::WatchEvents& events = *Add(watch_id, bytes).mutable_events();
-    events.set_part(part);
-    events.mutable_events()->Reserve(static_cast<int>(end - first));
-    for (; first < end; ++first) {
-      EncodeWatchEvent(*changes[first], previous_values, *events.add_events());
-    }
-    if (end == changes.size()) {
-      events.set_checkpoint(update.checkpoint.value());
-    } else if (changes[end]->timestamp != changes[end - 1]->timestamp) {
-      events.set_checkpoint(changes[end - 1]->timestamp.value());
-    } else {
-      events.set_fragment(true);
-    }
-    events.set_snapshot(update.kind == WatchUpdate::Kind::kSnapshot);
-    if (update.snapshot_from) events.set_snapshot_from(*update.snapshot_from);
-  } while (first < changes.size());
 }
 
 }  // namespace flotilla

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -12,7 +13,14 @@
 namespace flotilla {
 namespace {
 
-using WatchReactorBase = grpc::ServerBidiReactor<v1::WatchRequest, v1::WatchResponse>;
+// The session serializes its responses itself.
+using WatchReactorBase = grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>;
+
+grpc::Slice SliceOwning(std::string bytes) {
+  auto* const owned = new std::string(std::move(bytes));
+  return {owned->data(), owned->size(), [](void* text) { delete static_cast<std::string*>(text); },
+          owned};
+}
 
 // One stream. Updates that arrive during a write go out together in the next.
 class WatchReactor final : public WatchReactorBase,
@@ -31,7 +39,11 @@ class WatchReactor final : public WatchReactorBase,
 
   void OnReadDone(bool ok) override {
     if (!ok) return;
-    session_->OnRequest(std::exchange(request_, {}), [self = shared_from_this()] {
+    v1::WatchRequest request;
+    if (!grpc::SerializationTraits<v1::WatchRequest>::Deserialize(&request_, &request).ok()) {
+      return End(Error(Reason::kBadRequest, "the message is not a WatchRequest"));
+    }
+    session_->OnRequest(std::move(request), [self = shared_from_this()] {
       const MutexLock lock(self->mutex_);
       self->wants_request_ = true;
       self->Pump();
@@ -44,9 +56,8 @@ class WatchReactor final : public WatchReactorBase,
     {
       const MutexLock lock(mutex_);
       writing_ = false;
-      credit = outgoing_.front().credit;
-      unwritten_bytes_ -= outgoing_.front().message.bytes;
-      outgoing_.pop_front();
+      credit = std::exchange(written_credit_, 0);
+      written_.Clear();
       broken_ = broken_ || !ok;
       Pump();
     }
@@ -73,32 +84,23 @@ class WatchReactor final : public WatchReactorBase,
   static constexpr std::size_t kUnwrittenBytesMax = 32 << 20;
 
   struct Outgoing {
-    WatchResponses::Message message;
+    std::string message;
     std::size_t credit = 0;
   };
 
-  void Send(std::vector<WatchResponses::Message> messages, std::size_t credit) override {
+  void Send(std::vector<std::string> messages, std::size_t credit) override {
     const MutexLock lock(mutex_);
-    for (WatchResponses::Message& message : messages) {
-      unwritten_bytes_ += message.bytes;
-      const bool open = outgoing_.size() > (writing_ ? 1 : 0);
-      if (!open || outgoing_.back().message.bytes + message.bytes > WatchResponses::kMessageBytes) {
-        outgoing_.push_back({.message = std::move(message)});
-        continue;
-      }
-      WatchResponses::Message& last = outgoing_.back().message;
-      last.bytes += message.bytes;
-      for (v1::WatchUpdate& update : *message.response.mutable_updates()) {
-        last.response.add_updates()->Swap(&update);
-      }
+    for (std::string& message : messages) {
+      unwritten_bytes_ += message.size();
+      outgoing_.push_back({.message = std::move(message)});
     }
-    outgoing_.back().credit += credit;
+    outgoing_.back().credit = credit;
     Pump();
   }
 
   void End(const Status& error) override {
     const MutexLock lock(mutex_);
-    end_ = error;
+    end_.Update(error);
     Pump();
   }
 
@@ -111,12 +113,28 @@ class WatchReactor final : public WatchReactorBase,
     }
     if (writing_) return;
     if (!broken_ && !outgoing_.empty()) {
-      writing_ = true;
-      StartWrite(&outgoing_.front().message.response);
+      WriteOutgoing();
     } else if (broken_ || !end_.ok()) {
       finished_ = true;
       Finish(ToGrpc(broken_ ? Error(Reason::kCancelled, "the client has disconnected") : end_));
     }
+  }
+
+  void WriteOutgoing() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+    std::vector<grpc::Slice> slices;
+    std::size_t bytes = 0;
+    do {
+      bytes += outgoing_.front().message.size();
+      written_credit_ += outgoing_.front().credit;
+      slices.push_back(SliceOwning(std::move(outgoing_.front().message)));
+      outgoing_.pop_front();
+    } while (!outgoing_.empty() &&
+             bytes + outgoing_.front().message.size() <= WatchResponses::kMessageBytes);
+    unwritten_bytes_ -= bytes;
+    grpc::ByteBuffer message(slices.data(), slices.size());
+    written_.Swap(&message);
+    writing_ = true;
+    StartWrite(&written_);
   }
 
   // These three are set before gRPC gets the reactor.
@@ -124,12 +142,14 @@ class WatchReactor final : public WatchReactorBase,
   CallAdmission admission_;
   std::shared_ptr<WatchSession> session_;
   // It belongs to the read in flight.
-  v1::WatchRequest request_;
+  grpc::ByteBuffer request_;
 
   Mutex mutex_;
-  // While `writing_` is set, the first belongs to gRPC.
   std::deque<Outgoing> outgoing_ ABSL_GUARDED_BY(mutex_);
   std::size_t unwritten_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The write in flight, while `writing_` is set.
+  grpc::ByteBuffer written_ ABSL_GUARDED_BY(mutex_);
+  std::size_t written_credit_ ABSL_GUARDED_BY(mutex_) = 0;
   Status end_ ABSL_GUARDED_BY(mutex_);
   bool wants_request_ ABSL_GUARDED_BY(mutex_) = false;
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
@@ -137,7 +157,7 @@ class WatchReactor final : public WatchReactorBase,
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-class WatchService final : public v1::Watches::CallbackService {
+class WatchService final : public v1::Watches::WithRawCallbackMethod_Watch<v1::Watches::Service> {
  public:
   WatchService(WatchSession::World world, CallGate gate)
       : world_(std::move(world)), gate_(std::move(gate)) {}
@@ -159,8 +179,8 @@ class WatchService final : public v1::Watches::CallbackService {
 
 }  // namespace
 
-std::unique_ptr<v1::Watches::CallbackService> MakeWatchService(Feeds* feeds, Gateway* gateway,
-                                                               const Clock* clock, CallGate gate) {
+std::unique_ptr<grpc::Service> MakeWatchService(Feeds* feeds, Gateway* gateway, const Clock* clock,
+                                                CallGate gate) {
   return std::make_unique<WatchService>(
       WatchSession::World{.feeds = feeds, .gateway = gateway, .clock = clock}, std::move(gate));
 }

@@ -14,7 +14,7 @@
 namespace flotilla {
 
 // The pointers outlive the service.
-std::unique_ptr<v1::Watches::CallbackService> MakeWatchService(Feeds* feeds, Gateway* gateway,
-                                                               const Clock* clock, CallGate gate);
+std::unique_ptr<grpc::Service> MakeWatchService(Feeds* feeds, Gateway* gateway, const Clock* clock,
+                                                CallGate gate);
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "cmd/kvd/v1/codec/api_codec.h"
+#include "cmd/kvd/v1/codec/watch_codec.h"
 
 namespace flotilla {
 namespace {
@@ -15,7 +16,9 @@ constexpr Duration kWatchRefreshTimeout = std::chrono::seconds(10);
 constexpr std::size_t kStreamPartsMax = 1'000'000;
 
 void AddWatchError(std::uint64_t watch_id, const Status& error, WatchResponses& out) {
-  EncodeError(error, *out.Add(watch_id, 2 * error.message().size()).mutable_error());
+  v1::WatchUpdate update;
+  EncodeError(error, *update.mutable_error());
+  out.Add(watch_id, update);
 }
 
 }  // namespace
@@ -134,8 +137,9 @@ void WatchSession::NoteStart(Watch& watch, std::uint32_t part, const WatchUpdate
   for (v1::WatchPart& other : *watch.created->mutable_parts()) {
     if (other.checkpoint() == 0) other.set_checkpoint(update.checkpoint.value());
   }
-  const std::size_t bytes = watch.created->ByteSizeLong();
-  out.Add(watch.id, bytes).set_allocated_created(watch.created.release());
+  v1::WatchUpdate created;
+  created.set_allocated_created(watch.created.release());
+  out.Add(watch.id, created);
 }
 
 void WatchSession::ReviewRights() { OnUpdates({}, 0); }
@@ -165,7 +169,7 @@ void WatchSession::Remove(Watches::iterator watch) {
 
 void WatchSession::Flush(WatchResponses& out, std::size_t credit) {
   if (!removed_.empty()) stream_->Remove(std::exchange(removed_, {}));
-  if (std::vector<WatchResponses::Message> messages = out.Take(); !messages.empty()) {
+  if (std::vector<std::string> messages = out.Take(); !messages.empty()) {
     wire_->Send(std::move(messages), credit);
   } else if (credit > 0) {
     stream_->Consumed(credit);

@@ -16,7 +16,7 @@
 #include "base/mutex.h"
 #include "cmd/kvd/auth/caller.h"
 #include "cmd/kvd/v1/codec/keyspace_names.h"
-#include "cmd/kvd/v1/codec/watch_codec.h"
+#include "cmd/kvd/v1/codec/watch_responses.h"
 #include "shard/api/feeds.h"
 #include "shard/api/gateway.h"
 
@@ -29,8 +29,9 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   class Wire {
    public:
     virtual ~Wire() = default;
-    // Pass `credit` to Consumed() once the messages are written.
-    virtual void Send(std::vector<WatchResponses::Message> messages, std::size_t credit) = 0;
+    // The messages are from WatchResponses::Take(). Pass `credit` to Consumed() once the messages
+    // are written.
+    virtual void Send(std::vector<std::string> messages, std::size_t credit) = 0;
     // Ends the stream after the messages that were sent.
     virtual void End(const Status& error) = 0;
   };
