@@ -42,8 +42,10 @@ StatusOr<Lease> RenewLease(EndpointRotation& endpoints, const EndpointRotation::
     return Error(Reason::kInternal, "the node's response does not match the renewal");
   }
   if (response.ttl_ms(0) == 0) {
-    return Error(Reason::kLeaseNotFound,
-                 fmt::format("lease {} has expired, was revoked, or never existed", lease_id));
+    return Error(
+        Reason::kLeaseNotFound,
+        fmt::format("lease {} has expired, was revoked, never existed, or belongs to another user",
+                    lease_id));
   }
   return Lease{
       .id = lease_id, .ttl = std::chrono::milliseconds(response.ttl_ms(0)), .renewed_at = sent};

@@ -1,9 +1,6 @@
 #include "client/locks.h"
 
 #include <algorithm>
-#include <charconv>
-#include <map>
-#include <string_view>
 #include <utility>
 
 #include "client/client.h"
@@ -25,37 +22,36 @@ LockContender ContenderFromWire(const v1::LockContender& from) {
   return {.lease_id = from.lease_id(), .token = from.token(), .value = from.value()};
 }
 
-// The contenders of one lock, as the events of its prefix describe them.
-class ContenderQueue {
- public:
-  explicit ContenderQueue(std::size_t prefix_size) : prefix_size_(prefix_size) {}
+// Errors after which a call without a time limit tries again.
+bool IsTransient(const Status& error) {
+  return !error.ok() && InfoOf(ReasonOf(error)).retry != Retry::kNever;
+}
 
-  void Apply(const WatchEvent& event) {
-    // Other keys under the prefix, such as those of the lock NAME/other, are not contenders.
-    if (event.key.size() != prefix_size_ + kLeaseIdDigits) return;
-    const std::string_view digits = std::string_view(event.key).substr(prefix_size_);
-    if (digits.find_first_not_of("0123456789abcdef") != std::string_view::npos) return;
-    std::uint64_t lease_id = 0;
-    std::from_chars(digits.data(), digits.data() + digits.size(), lease_id, 16);
-    if (lease_id == 0 || lease_id > INT64_MAX) return;
-    if (event.kind == WatchEvent::Kind::kPut) {
-      by_lease_[lease_id] = {lease_id, event.timestamp.value(), event.value};
-    } else {
-      by_lease_.erase(lease_id);
-    }
+StatusOr<LockState> DescribeLock(EndpointRotation& endpoints, const EndpointRotation::Plan& plan,
+                                 const std::string& name, Timestamp as_of) {
+  v1::DescribeLockRequest request;
+  request.set_keyspace(endpoints.options().keyspace);
+  request.set_name(name);
+  request.set_read_timestamp(as_of.value());
+  v1::DescribeLockResponse response;
+  RETURN_IF_ERROR(endpoints.Call(plan, [&](const auto& channel, grpc::ClientContext& context) {
+    return v1::Locks::Stub(channel).Describe(&context, request, &response);
+  }));
+  LockState state{.count = response.count(), .timestamp = Timestamp(response.timestamp())};
+  for (const auto& one : response.contenders()) state.contenders.push_back(ContenderFromWire(one));
+  return state;
+}
+
+// Returns OK once the fence's key is gone or has another version.
+Status WatchFence(const ClientOptions& options, const Fence& fence, const std::stop_token& stop) {
+  ASSIGN_OR_RETURN(const std::unique_ptr<Watch> watch,
+                   Watch::Open(options, {.key = fence.key, .snapshot = true, .stop = stop}));
+  for (bool held = false;;) {
+    ASSIGN_OR_RETURN(const WatchBatch batch, watch->Next());
+    for (const WatchEvent& event : batch.events) held = event.timestamp.value() == fence.token;
+    if (!held && (!batch.snapshot || batch.snapshot_complete)) return absl::OkStatus();
   }
-
-  std::optional<LockContender> Holder() const {
-    const auto oldest =
-        std::ranges::min_element(by_lease_, {}, [](const auto& one) { return one.second.token; });
-    if (oldest == by_lease_.end()) return std::nullopt;
-    return oldest->second;
-  }
-
- private:
-  const std::size_t prefix_size_;
-  std::map<std::uint64_t, LockContender> by_lease_;
-};
+}
 
 }  // namespace
 
@@ -119,44 +115,55 @@ StatusOr<bool> Locks::Release(const std::string& name, std::uint64_t lease_id,
 }
 
 StatusOr<LockState> Locks::Describe(const std::string& name) {
-  v1::DescribeLockRequest request;
-  request.set_keyspace(endpoints_->options().keyspace);
-  request.set_name(name);
-  v1::DescribeLockResponse response;
-  RETURN_IF_ERROR(endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        return v1::Locks::Stub(channel).Describe(&context, request, &response);
-      }));
-  LockState state{.count = response.count(), .timestamp = Timestamp(response.timestamp())};
-  for (const auto& one : response.contenders()) state.contenders.push_back(ContenderFromWire(one));
-  return state;
+  return DescribeLock(*endpoints_, endpoints_->DefaultPlan(), name, Timestamp());
 }
 
 Status Locks::Observe(const std::string& name,
                       const std::function<bool(const std::optional<LockContender>&)>& on_change,
                       std::stop_token stop) {
   if (name.empty()) return Error(Reason::kBadRequest, "the lock's name is empty");
-  const std::string prefix = name + "/";
   ASSIGN_OR_RETURN(const std::unique_ptr<Watch> watch,
-                   Watch::Open(endpoints_->options(),
-                               {.prefix = prefix, .snapshot = true, .stop = std::move(stop)}));
-  ContenderQueue queue(prefix.size());
+                   Watch::Open(endpoints_->options(), {.prefix = name + "/", .stop = stop}));
+  EndpointRotation::Plan plan = endpoints_->DefaultPlan();
+  plan.deadline = MonoTime::max();
+  plan.wait_for_ready = true;
+  plan.stop = std::move(stop);
+  // Only the server can tell a contender from another key, so each change is a reason to ask.
+  std::vector<Timestamp> changes{watch->position().front().checkpoint};
+  Timestamp described;
   std::optional<std::uint64_t> reported_token;  // 0 for a free lock
-  const auto report = [&] {
-    const std::optional<LockContender> holder = queue.Holder();
-    const std::uint64_t token = holder ? holder->token : 0;
-    return std::exchange(reported_token, token) == token || on_change(holder);
-  };
   for (;;) {
-    ASSIGN_OR_RETURN(const WatchBatch batch, watch->Next());
-    const std::vector<WatchEvent>& events = batch.events;
-    for (std::size_t i = 0; i < events.size(); ++i) {
-      queue.Apply(events[i]);
-      const bool ends_commit =
-          i + 1 == events.size() || events[i + 1].timestamp != events[i].timestamp;
-      if (!batch.snapshot && ends_commit && !report()) return absl::OkStatus();
+    for (const Timestamp change : std::exchange(changes, {})) {
+      if (change <= described) continue;
+      StatusOr<LockState> state = DescribeLock(*endpoints_, plan, name, change);
+      if (ReasonOf(state.status()) == Reason::kTimestampTooOld) {
+        state = DescribeLock(*endpoints_, plan, name, Timestamp());
+      }
+      RETURN_IF_ERROR(state.status());
+      described = state->timestamp;
+      std::optional<LockContender> holder;
+      if (!state->contenders.empty()) holder = std::move(state->contenders.front());
+      const std::uint64_t token = holder ? holder->token : 0;
+      if (std::exchange(reported_token, token) != token && !on_change(holder)) {
+        return absl::OkStatus();
+      }
     }
-    if (batch.snapshot_complete && !report()) return absl::OkStatus();
+    ASSIGN_OR_RETURN(const WatchBatch batch, watch->Next());
+    for (const WatchEvent& event : batch.events) {
+      if (event.key.size() == name.size() + 1 + kLeaseIdDigits) changes.push_back(event.timestamp);
+    }
+  }
+}
+
+Status Locks::AwaitLoss(const Fence& fence, const std::stop_token& stop) {
+  ClientOptions options = endpoints_->options();
+  options.keyspace = fence.keyspace;
+  for (;;) {
+    Status status = WatchFence(options, fence, stop);
+    const Reason reason = ReasonOf(status);
+    if (reason == Reason::kKeyspaceNotFound) return absl::OkStatus();
+    if (!IsTransient(status) && reason != Reason::kTimestampTooOld) return status;
+    if (!PauseUntil(MonotonicNow() + options.backoff_max, stop)) return StoppedByCaller();
   }
 }
 

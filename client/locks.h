@@ -79,9 +79,14 @@ class Locks {
 
   // Calls `on_change` with the current holder and then with each later one, or with nothing while
   // the lock is free. Returns OK once that returns false, or else the error of Watch::Next().
+  // An observer that falls a minute behind may skip holders.
   Status Observe(const std::string& name,
                  const std::function<bool(const std::optional<LockContender>&)>& on_change,
                  std::stop_token stop = {});
+  // Blocks until the holder's key is deleted or overwritten, for however long the cluster is
+  // unavailable. CANCELLED after a stop request. It does not replace LeaseKeeper::lost(), which
+  // also works while the holder is cut off.
+  Status AwaitLoss(const Fence& fence, const std::stop_token& stop);
 
  private:
   explicit Locks(std::unique_ptr<EndpointRotation> endpoints);

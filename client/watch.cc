@@ -79,11 +79,13 @@ class Watch::State {
     stream_.reset();
     if (stop_.stop_requested()) return StoppedByCaller();
     if (!endpoints_.PrepareRetry(cause)) return cause;
-    if (options_.on_interruption) options_.on_interruption(cause);
-    // A slow catch-up or a large response looks like silence too, and must eventually get through.
-    if (ReasonOf(cause) == Reason::kDeadlineExceeded) {
-      silent_intervals_ = std::min(2 * silent_intervals_, kSilentIntervalsMax);
+    const bool silent = ReasonOf(cause) == Reason::kDeadlineExceeded;
+    if (options_.on_interruption) {
+      options_.on_interruption(silent ? Annotate(cause, "a watched shard or the node may be down")
+                                      : cause);
     }
+    // A slow catch-up or a large response looks like silence too, and must eventually get through.
+    if (silent) silent_intervals_ = std::min(2 * silent_intervals_, kSilentIntervalsMax);
     // Nodes that accept the watch and then fail it must not cause a busy loop.
     if (!std::exchange(progressed_, false)) {
       PauseUntil(MonotonicNow() + endpoints_.options().backoff_max, stop_.get_token());

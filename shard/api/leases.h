@@ -133,7 +133,9 @@ class NamedLocks {
   // Whether a contender was removed. A token of zero matches any.
   virtual void Release(LockName lock, LeaseId lease, Timestamp token, MonoTime deadline,
                        Leases::Done<bool> done) = 0;
-  virtual void Describe(LockName lock, MonoTime deadline, Leases::Done<LockQueue> done) = 0;
+  // As of a timestamp, or of now if that is zero.
+  virtual void Describe(LockName lock, Timestamp as_of, MonoTime deadline,
+                        Leases::Done<LockQueue> done) = 0;
 };
 
 }  // namespace flotilla

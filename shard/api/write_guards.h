@@ -16,7 +16,8 @@ namespace flotilla {
 // Zero is no lease.
 using LeaseId = Strong<struct LeaseIdTag>;
 
-// It holds while `key` has the version `token`.
+// It holds while `key` has the version `token`. A contender's key must also be attached to its
+// lease.
 struct Fence {
   kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
   std::string key = {};

@@ -96,8 +96,8 @@ void LeaseHost::Release(LockName lock, LeaseId lease, Timestamp token, MonoTime 
   Run(locks_.Release(std::move(lock), lease, token, deadline), std::move(done));
 }
 
-void LeaseHost::Describe(LockName lock, MonoTime deadline, Done<LockQueue> done) {
-  Run(locks_.Describe(std::move(lock), deadline), std::move(done));
+void LeaseHost::Describe(LockName lock, Timestamp as_of, MonoTime deadline, Done<LockQueue> done) {
+  Run(locks_.Describe(std::move(lock), as_of, deadline), std::move(done));
 }
 
 void LeaseHost::Poll() {

@@ -45,7 +45,7 @@ class LeaseHost final : public Leases, public NamedLocks {
   Interrupt Acquire(AcquireRequest request, Done<AcquireResult> done) override;
   void Release(LockName lock, LeaseId lease, Timestamp token, MonoTime deadline,
                Done<bool> done) override;
-  void Describe(LockName lock, MonoTime deadline, Done<LockQueue> done) override;
+  void Describe(LockName lock, Timestamp as_of, MonoTime deadline, Done<LockQueue> done) override;
 
   // Starts the monitor if there are leases and this node is to time them. Call it periodically.
   void Poll();

@@ -51,6 +51,9 @@ class LeaseStore {
   // Deletes the keys and the remaining rows of a lease that is ending, in one transaction.
   Task<Status> DeleteKeys(LeaseId id, MonoTime deadline);
 
+  // Reads rows of @leases. They are absent if there is no such keyspace.
+  Task<StatusOr<std::vector<kv::GetResult>>> Get(std::vector<std::string> keys, Timestamp as_of,
+                                                 MonoTime deadline) const;
   // Repeats the write while its outcome is unknown, so it must be safe to apply twice.
   Task<GatewayAnswer> WriteUntilKnown(WriteCall write, MonoTime deadline) const;
 
@@ -58,9 +61,6 @@ class LeaseStore {
   // KEYSPACE_NOT_FOUND if no lease was ever granted.
   Task<StatusOr<kv::KeyspaceId>> FindKeyspace(MonoTime deadline) const;
   Task<StatusOr<kv::KeyspaceId>> FindOrCreateKeyspace(MonoTime deadline) const;
-  // Rows that are absent if there is no such keyspace.
-  Task<StatusOr<std::vector<kv::GetResult>>> Get(std::vector<std::string> keys, Timestamp as_of,
-                                                 MonoTime deadline) const;
   Task<StatusOr<std::vector<Attachment>>> ReadAttachments(kv::KeyspaceId keyspace, LeaseId id,
                                                           Timestamp as_of, MonoTime deadline) const;
 

@@ -3,7 +3,6 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdint>
 #include <string>
@@ -12,6 +11,7 @@
 
 #include "base/planted.h"
 #include "shard/request/answers.h"
+#include "shard/wire/lease_rows.h"
 
 namespace flotilla {
 namespace {
@@ -20,18 +20,6 @@ constexpr Duration kLockStepTimeout = std::chrono::seconds(10);
 // A waiter also looks at the queue this often, for a key that has outlived its lease.
 constexpr Duration kLockRecheckEvery = std::chrono::seconds(30);
 constexpr std::size_t kDescribedContendersMax = 501;
-
-std::string ContenderKey(const LockName& lock, LeaseId lease) {
-  return fmt::format("{}/{:016x}", lock.name, lease.value());
-}
-
-// Zero for any other key under the lock's prefix, such as a contender of the lock NAME/OTHER.
-LeaseId ContenderOf(const LockName& lock, std::string_view key) {
-  std::uint64_t id = 0;
-  const std::string_view digits = key.substr(std::min(key.size(), lock.name.size() + 1));
-  std::from_chars(digits.data(), digits.data() + digits.size(), id, 16);
-  return key == ContenderKey(lock, LeaseId(id)) ? LeaseId(id) : LeaseId();
-}
 
 Status CheckLockName(const LockName& lock) {
   if (!lock.name.empty() && lock.name.size() <= kLockNameBytesMax) return absl::OkStatus();
@@ -60,7 +48,7 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
       request.wait < MonoTime::max() - now ? now + request.wait : MonoTime::max();
   Status status = co_await Enqueue(request);
   while (status.ok() && !wait->cancelled.load()) {
-    StatusOr<LockQueue> queue = co_await ReadQueue(request.lock, StepDeadline());
+    StatusOr<LockQueue> queue = co_await ReadQueue(request.lock, Timestamp(), StepDeadline());
     if (!queue.ok()) co_return queue.status();
     const std::vector<LockContender>& contenders = queue->contenders;
     const auto own = std::ranges::find(contenders, request.lease, &LockContender::lease);
@@ -72,7 +60,7 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
     const auto phase = co_await world_.store->PhaseOf(before.lease, StepDeadline());
     if (!phase.ok()) co_return phase.status();
     if (*phase == LeaseStore::Phase::kGone) {
-      // Unless it was just deleted, the key was restored from a backup, or overwritten.
+      // Unless it was just deleted, a recovery has lost the lease but not the key's attachment.
       const StatusOr<bool> removed =
           co_await Release(request.lock, before.lease, before.token, StepDeadline());
       status = removed.status();
@@ -82,7 +70,8 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
     } else {
       std::vector<WatchRange> keys;
       for (const LeaseId lease : {before.lease, request.lease}) {
-        keys.push_back(WatchRange::OfKey(request.lock.keyspace, ContenderKey(request.lock, lease)));
+        keys.push_back(
+            WatchRange::OfKey(request.lock.keyspace, ContenderKey(request.lock.name, lease)));
       }
       status = co_await AwaitChange(std::move(keys), queue->as_of, until, wait);
     }
@@ -98,7 +87,7 @@ Task<Status> LockQueues::Enqueue(AcquireRequest request) {
                     fmt::format("a contender's value has {} bytes; the limit is {}",
                                 request.value.size(), kLockValueBytesMax));
   }
-  WriteCall write = LockWrite(request.lock, {.key = ContenderKey(request.lock, request.lease),
+  WriteCall write = LockWrite(request.lock, {.key = ContenderKey(request.lock.name, request.lease),
                                              .value = request.value,
                                              .condition = kv::ConditionKind::kAbsent});
   write.guards = std::make_shared<const WriteGuards>(WriteGuards{.leases = {request.lease}});
@@ -120,7 +109,7 @@ Task<StatusOr<AcquireResult>> LockQueues::Conclude(AcquireRequest request, LockQ
   const Status read = co_await ReadValues(request.lock, 1, &queue, StepDeadline());
   if (!read.ok()) co_return read;
   const Fence fence{.keyspace = request.lock.keyspace,
-                    .key = ContenderKey(request.lock, request.lease),
+                    .key = ContenderKey(request.lock.name, request.lease),
                     .token = queue.contenders.front().token};
   co_return AcquireResult{.fence = fence, .holder = std::move(queue.contenders.front())};
 }
@@ -162,23 +151,22 @@ Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp aft
   co_return status;
 }
 
-Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, MonoTime deadline) {
-  const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(deadline);
-  if (!now.ok()) co_return now.status();
-  LockQueue queue{.as_of = *now};
+Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, Timestamp as_of, MonoTime deadline) {
+  StatusOr<Timestamp> at = as_of;
+  if (!as_of) at = co_await world_.calls->FreshTimestamp(deadline);
+  if (!at.ok()) co_return at.status();
+  LockQueue queue{.as_of = *at};
   // A lease's id begins with a digit, because it is below 2^63.
   kv::ScanRequest request{.keyspace = lock.keyspace,
                           .start = lock.name + "/0",
                           .end = lock.name + "/8",
-                          .as_of = *now,
+                          .as_of = *at,
                           .keys_only = true};
   for (PagedScan scan(world_.calls->gateway(), std::move(request), deadline); scan.more();) {
-    const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+    StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
-    for (const kv::ScanRow& row : *rows) {
-      const LeaseId lease = ContenderOf(lock, row.key);
-      if (lease) queue.contenders.push_back({.lease = lease, .token = row.version});
-    }
+    const Status added = co_await AddContenders(lock, *std::move(rows), &queue, deadline);
+    if (!added.ok()) co_return added;
   }
   std::ranges::sort(queue.contenders, [](const LockContender& a, const LockContender& b) {
     if (Planted(Plant::kLockByLeaseOrder)) return a.lease < b.lease;
@@ -188,13 +176,37 @@ Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, MonoTime deadline
   co_return queue;
 }
 
+Task<Status> LockQueues::AddContenders(LockName lock, std::vector<kv::ScanRow> rows,
+                                       LockQueue* queue, MonoTime deadline) {
+  std::vector<LockContender> candidates;
+  std::vector<std::string> keys;
+  for (const kv::ScanRow& row : rows) {
+    const LeaseId lease = LeaseInContenderKey(row.key);
+    // A longer key may belong to the lock NAME/OTHER.
+    if (!lease || row.key != ContenderKey(lock.name, lease)) continue;
+    candidates.push_back({.lease = lease, .token = row.version});
+    keys.push_back(AttachmentKey(lease, lock.keyspace, row.key));
+  }
+  if (keys.empty()) co_return absl::OkStatus();
+  const auto attachments = co_await world_.store->Get(std::move(keys), queue->as_of, deadline);
+  if (!attachments.ok()) co_return attachments.status();
+  for (std::size_t i = 0; i < candidates.size(); ++i) {
+    const kv::GetResult& attachment = (*attachments)[i];
+    if (attachment.found && attachment.version == candidates[i].token) {
+      queue->contenders.push_back(candidates[i]);
+    }
+  }
+  co_return absl::OkStatus();
+}
+
 Task<Status> LockQueues::ReadValues(LockName lock, std::size_t count, LockQueue* queue,
                                     MonoTime deadline) {
   std::vector<LockContender>& contenders = queue->contenders;
   contenders.resize(std::min(contenders.size(), count));
   if (contenders.empty()) co_return absl::OkStatus();
   BatchGetCall get{.keyspace = lock.keyspace, .keys = {}, .as_of = queue->as_of};
-  for (const LockContender& one : contenders) get.keys.push_back(ContenderKey(lock, one.lease));
+  for (const LockContender& one : contenders)
+    get.keys.push_back(ContenderKey(lock.name, one.lease));
   GatewayCall call = std::move(get);
   const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
   if (!answer.status.ok()) co_return answer.status;
@@ -208,7 +220,7 @@ Task<Status> LockQueues::ReadValues(LockName lock, std::size_t count, LockQueue*
 Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp token,
                                          MonoTime deadline) {
   if (Status bad = CheckContender(lock, lease); !bad.ok()) co_return bad;
-  const std::string key = ContenderKey(lock, lease);
+  const std::string key = ContenderKey(lock.name, lease);
   // The condition keeps a late attempt from deleting the key of a later call.
   if (!token) {
     GatewayCall call = GetCall{.keyspace = lock.keyspace, .key = key};
@@ -228,9 +240,9 @@ Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp
   co_return true;
 }
 
-Task<StatusOr<LockQueue>> LockQueues::Describe(LockName lock, MonoTime deadline) {
+Task<StatusOr<LockQueue>> LockQueues::Describe(LockName lock, Timestamp as_of, MonoTime deadline) {
   if (Status bad = CheckLockName(lock); !bad.ok()) co_return bad;
-  StatusOr<LockQueue> queue = co_await ReadQueue(lock, deadline);
+  StatusOr<LockQueue> queue = co_await ReadQueue(lock, as_of, deadline);
   if (!queue.ok()) co_return queue;
   const Status read =
       co_await ReadValues(std::move(lock), kDescribedContendersMax, &*queue, deadline);

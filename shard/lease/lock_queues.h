@@ -1,7 +1,8 @@
 // LockQueues: named locks, built from leased keys. shard/api/leases.h describes the calls.
 //
-// Each contender has a key NAME/LEASE, and the key with the oldest version holds the lock. A waiter
-// watches only the contender before it, so a release wakes one waiter.
+// Each contender has a key NAME/LEASE, and the key with the oldest version holds the lock. A key
+// counts only while it is attached to that lease, because users' keys and restored ones may look
+// the same. A waiter watches only the contender before it, so a release wakes one waiter.
 //
 // Lease strand.
 #pragma once
@@ -43,13 +44,16 @@ class LockQueues {
 
   Task<StatusOr<AcquireResult>> Acquire(AcquireRequest request, std::shared_ptr<Wait> wait);
   Task<StatusOr<bool>> Release(LockName lock, LeaseId lease, Timestamp token, MonoTime deadline);
-  Task<StatusOr<LockQueue>> Describe(LockName lock, MonoTime deadline);
+  Task<StatusOr<LockQueue>> Describe(LockName lock, Timestamp as_of, MonoTime deadline);
 
  private:
   MonoTime StepDeadline() const;
   Task<Status> Enqueue(AcquireRequest request);
-  // All contenders as of now, without their values.
-  Task<StatusOr<LockQueue>> ReadQueue(LockName lock, MonoTime deadline);
+  // All contenders, without their values. A timestamp of zero means now.
+  Task<StatusOr<LockQueue>> ReadQueue(LockName lock, Timestamp as_of, MonoTime deadline);
+  // Adds the rows that are contenders to the queue.
+  Task<Status> AddContenders(LockName lock, std::vector<kv::ScanRow> rows, LockQueue* queue,
+                             MonoTime deadline);
   // Keeps the first `count` contenders, and adds their values.
   Task<Status> ReadValues(LockName lock, std::size_t count, LockQueue* queue, MonoTime deadline);
   // Decides the call of a contender that is first in the queue, or not in it.

@@ -19,7 +19,8 @@ Status GuardError(GuardFailure failure) {
                    "the lease has too many keys (it holds at least 10,000): use another lease");
     case GuardFailure::kLeaseNotFound:
       return Error(Reason::kLeaseNotFound,
-                   "the lease has expired, was revoked, or never existed: grant a new one");
+                   "the lease has expired, was revoked, never existed, or belongs to another user: "
+                   "grant a new one");
     case GuardFailure::kLockLost:
       break;
   }

@@ -18,6 +18,17 @@ namespace {
 
 constexpr std::size_t kLeasesPerCommitMax = 100;
 
+Status CheckSynchronous(kv::KeyspaceId keyspace, std::string_view key,
+                        const DirectoryImage& image) {
+  const ShardDescriptor* const shard = image.Locate(kv::EncodeKey(keyspace, key));
+  if (shard == nullptr || !image.ReplicationOf(shard->group).asynchronous()) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest,
+               "leases and locks need a keyspace that replicates synchronously, because an "
+               "asynchronous one can lose writes");
+}
+
 Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& write,
                      const DirectoryImage& image) {
   if (key.second.size() > kLeasedKeyBytesMax) {
@@ -28,13 +39,7 @@ Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& writ
   if (write.ttl_ms != 0) {
     return Error(Reason::kBadRequest, "a put can have a TTL or a lease, but not both");
   }
-  const ShardDescriptor* const shard = image.Locate(kv::EncodeKey(key.first, key.second));
-  if (shard == nullptr || !image.ReplicationOf(shard->group).asynchronous()) {
-    return absl::OkStatus();
-  }
-  return Error(Reason::kBadRequest,
-               "leases and locks need a keyspace that replicates synchronously, because an "
-               "asynchronous one can lose writes");
+  return CheckSynchronous(key.first, key.second, image);
 }
 
 }  // namespace
@@ -57,11 +62,12 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
   if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
   StatusOr<std::map<LeaseId, Buckets>> attachments = NewAttachments();
   if (!attachments.ok()) co_return attachments.status();
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
   if (fence) {
-    const Status held = co_await AddFence(*std::move(fence));
+    Status held = CheckSynchronous(fence->keyspace, fence->key, *image);
+    if (held.ok()) held = co_await AddFence(*std::move(fence), leases);
     if (!held.ok()) co_return held;
   }
-  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
   for (auto& [lease, buckets] : *attachments) {
     if (leases == nullptr) co_return GuardError(GuardFailure::kLeaseNotFound);
     const Status attached = co_await Attach(leases->id, lease, std::move(buckets));
@@ -92,10 +98,20 @@ Task<StatusOr<Timestamp>> CommitGuards::ReadVersion(kv::KeyspaceId keyspace, std
   co_return result.found ? result.version : Timestamp();
 }
 
-Task<Status> CommitGuards::AddFence(Fence fence) {
+Task<Status> CommitGuards::AddFence(Fence fence, const KeyspaceDescriptor* leases) {
   const StatusOr<Timestamp> version = co_await ReadVersion(fence.keyspace, fence.key);
   if (!version.ok()) co_return version.status();
   if (!*version || *version != fence.token) co_return GuardError(GuardFailure::kLockLost);
+  // The lock's queue passes over a key whose attachment is missing, as after a recovery. Otherwise
+  // the two change together, so the commit need only check the key.
+  if (const LeaseId lease = LeaseInContenderKey(fence.key);
+      lease && fence.key.size() <= kLeasedKeyBytesMax) {
+    if (leases == nullptr) co_return GuardError(GuardFailure::kLockLost);
+    const StatusOr<Timestamp> attached =
+        co_await ReadVersion(leases->id, AttachmentKey(lease, fence.keyspace, fence.key));
+    if (!attached.ok()) co_return attached.status();
+    if (*attached != fence.token) co_return GuardError(GuardFailure::kLockLost);
+  }
   if (Planted(Plant::kFenceUnchecked)) co_return absl::OkStatus();
   co_return request_->reads.AddLocked(kv::EncodeKey(fence.keyspace, fence.key), *version);
 }

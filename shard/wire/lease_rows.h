@@ -1,6 +1,11 @@
-// The keys of the rows in the keyspace @leases (docs/formats.md#leases). Pure functions.
+// The keys of the rows in the keyspace @leases (docs/formats.md#leases), and of the contenders for
+// locks. Pure functions.
 #pragma once
 
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <charconv>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -60,6 +65,18 @@ inline std::optional<LeasedKey> ParseAttachmentKey(std::string_view row) {
   if (row.size() <= kKeyStart) return std::nullopt;
   return LeasedKey{.keyspace = kv::KeyspaceId(LoadFixed32(&row[kBucketEnd])),
                    .key = std::string(row.substr(kKeyStart))};
+}
+
+inline std::string ContenderKey(std::string_view lock, LeaseId lease) {
+  return fmt::format("{}/{:016x}", lock, lease.value());
+}
+
+// The lease that a key names if it has the form of a contender's, and otherwise zero.
+inline LeaseId LeaseInContenderKey(std::string_view key) {
+  const std::string_view digits = key.substr(key.size() - std::min<std::size_t>(key.size(), 16));
+  std::uint64_t id = 0;
+  std::from_chars(digits.data(), digits.data() + digits.size(), id, 16);
+  return key.ends_with(ContenderKey("", LeaseId(id))) ? LeaseId(id) : LeaseId();
 }
 
 }  // namespace flotilla

@@ -130,11 +130,48 @@ class OneNode(unittest.TestCase):
         tokens = [int(started[name].lines()[0]) for name in "abd"]
         self.assertEqual(tokens, sorted(set(tokens)))
 
-    def test_other_keys_under_a_locks_name_are_no_contenders(self):
-        for suffix in ("000000000000000A", "0" * 16, "8" + "0" * 15, "x"):
-            self.kvctl("put", f"strays/{suffix}", "stray")
-        self.background("elect", "strays", "real").lines()
-        self.assertEqual(self.kvctl("elect", "strays", "--observe", "--count", "1").stdout, "real\n")
+    def test_other_keys_under_a_locks_name_are_no_contenders_and_stay(self):
+        alive = f"{int(self.grant('1h')):016x}"
+        strays = {f"strays/{suffix}": "stray"
+                  for suffix in (alive, "3fa9c2d47b10e865", "000000000000000A", "0" * 16, "x")}
+        versions = {key: self.cluster.json("put", key, "stray")["version"] for key in strays}
+        self.assertEqual(contenders(self.cluster, "strays"), [])
+        leader = self.background("elect", "strays", "real")
+        leader.lines()
+        observed = self.kvctl("elect", "strays", "--observe", "--count", "1").stdout
+        self.assertEqual((observed, leader.end(signal.SIGINT)), ("real\n", 0))
+        self.assertEqual(self.cluster.rows("strays/"), strays)
+        key = f"strays/{alive}"
+        self.assert_fails(["put", "k", "v", "--fence", f"default:{key}:{versions[key]}"],
+                          CONFLICT, "LOCK_LOST")
+
+    def test_a_holder_stops_when_its_key_is_deleted(self):
+        for words in (["lock", "run", "broken", "--ttl", "1h", "--", "sh", "-c", "echo; sleep 60"],
+                      ["elect", "broken", "--ttl", "1h"]):
+            holder = self.background(*words)
+            holder.lines()
+            self.kvctl("delete", "--prefix", "broken/")
+            self.assertEqual(holder.end(), CONFLICT)
+            self.assertIn("its key was deleted", holder.err.read_text())
+
+    def test_a_restored_lock_is_free_and_its_leased_keys_stay(self):
+        self.kvctl("keyspace", "create", "source")
+        self.kvctl("--keyspace", "source", "put", "k", "v", "--lease", lease := self.grant("1h"))
+        self.background("--keyspace", "source", "elect", "held", "original").lines()
+        backup = self.cluster.directory / "backup"
+        self.kvctl("backup", "create", backup)
+        self.kvctl("restore", backup, "--keyspace", "source", "--into", "copy")
+        self.kvctl("--keyspace", "copy", "lock", "run", "held", "--wait", "0", "--", "true")
+        self.kvctl("lease", "revoke", lease)
+        self.assertEqual([self.kvctl("--keyspace", name, "get", "k", check=False).returncode
+                          for name in ("source", "copy")], [NOT_FOUND, 0])
+
+    def test_a_fence_is_refused_once_its_keyspace_is_asynchronous(self):
+        self.kvctl("keyspace", "create", "switched")
+        leader = self.background("--keyspace", "switched", "elect", "l", "-o", "json")
+        fence = json.loads(leader.lines()[0])["fence"]
+        self.kvctl("keyspace", "alter", "switched", "--replication", "async")
+        self.assert_fails(["put", "k", "v", "--fence", fence], USAGE, "synchronously")
 
     def test_a_paused_holder_cannot_write_and_its_command_is_killed(self):
         holder = self.background(

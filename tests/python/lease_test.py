@@ -110,7 +110,7 @@ class AsyncLeases(Leases):
 class Locks(ClientTest):
     def test_waiters_are_served_in_order_and_observed(self):
         client = self.client
-        for stray in ("not-a-contender", "0" * 16, "8" + "0" * 15):
+        for stray in ("not-a-contender", "0" * 16, "3fa9c2d47b10e865"):
             client.put(f"l/{stray}", "v")
 
         def hold(name):
@@ -130,6 +130,16 @@ class Locks(ClientTest):
                              [waiter.token for waiter in queue.waiters])
             self.assertEqual([changes.poll(30).holder for _ in range(5)],
                              [queue.holder, *queue.waiters, None])
+
+    def test_a_fence_from_kvctl(self):
+        script = ("import flotilla, os, sys; fence = flotilla.Fence.parse(os.environ[sys.argv[2]]);"
+                  "flotilla.Client(sys.argv[1], keyspace=fence.keyspace).put('k', 'v', fence=fence)")
+        self.cluster.kvctl("--keyspace", self.keyspace, "lock", "run", "a b:c", "--", "env",
+                           f"PYTHONPATH={SOURCE}", sys.executable, "-c", script,
+                           self.cluster.endpoints(), "FLOTILLA_FENCE")
+        self.assertEqual(self.client.get("k").value, b"v")
+        for text in ("", "12", "a:b:0", "a::1"):
+            self.assertRaises(ValueError, flotilla.Fence.parse, text)
 
     def test_giving_up_leaves_the_queue(self):
         client = self.client

@@ -5,11 +5,13 @@
 namespace flotilla::kvctl {
 
 Contender::~Contender() {
+  leaving_.request_stop();
+  monitor_.Stop();
   // A lost lease has ended or is about to, and the cluster may be unreachable.
   if (!keeper_ || !keeper_->status().ok()) return;
   keeper_.reset();
   const Status revoked = leases_->Revoke(lease_id_);
-  if (revoked.ok()) return;
+  if (revoked.ok() || lost_.stop_requested()) return;
   session_.Warn(fmt::format("{}: {}",
                             ReasonOf(revoked) == Reason::kLeaseNotFound
                                 ? "the lock was lost before its release"
@@ -21,7 +23,7 @@ StatusOr<client::AcquireResult> Contender::Acquire(const client::ClientOptions& 
                                                    const std::string& name, Duration ttl,
                                                    client::AcquireOptions options,
                                                    StopOnInterrupt& stop) {
-  ASSIGN_OR_RETURN(const auto locks, client::Locks::Create(client));
+  ASSIGN_OR_RETURN(locks_, client::Locks::Create(client));
   ASSIGN_OR_RETURN(leases_, client::Leases::Create(client));
   ASSIGN_OR_RETURN(const client::Lease lease, leases_->Grant(ttl));
   lease_id_ = lease.id;
@@ -30,9 +32,20 @@ StatusOr<client::AcquireResult> Contender::Acquire(const client::ClientOptions& 
 
   const std::stop_callback on_loss(keeper_->lost(), [&stop] { stop.RequestStop(); });
   options.stop = stop.token();
-  StatusOr<client::AcquireResult> result = locks->Acquire(name, lease.id, options);
+  StatusOr<client::AcquireResult> result = locks_->Acquire(name, lease.id, options);
   RETURN_IF_ERROR(keeper_->status());
+  if (!result.ok() || !result->acquired) return result;
+  on_lease_lost_.emplace(keeper_->lost(), [this] { lost_.request_stop(); });
+  monitor_.Add([this, fence = result->fence] {
+    if (locks_->AwaitLoss(fence, leaving_.get_token()).ok()) lost_.request_stop();
+  });
   return result;
+}
+
+Status Contender::CheckHeld() const {
+  RETURN_IF_ERROR(keeper_->status());
+  if (!lost_.stop_requested()) return absl::OkStatus();
+  return Error(Reason::kLockLost, "its key was deleted or overwritten, or its lease has ended");
 }
 
 JsonObject ContenderJson(const client::LockContender& contender) {

@@ -4,10 +4,14 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <optional>
+#include <stop_token>
 #include <string>
 
 #include "base/status.h"
+#include "base/thread_pool.h"
 #include "client/leases.h"
 #include "client/locks.h"
 #include "cmd/kvctl/cli/session.h"
@@ -30,14 +34,22 @@ class Contender {
                                           const std::string& name, Duration ttl,
                                           client::AcquireOptions options, StopOnInterrupt& stop);
 
-  // Valid after Acquire() has succeeded.
-  const client::LeaseKeeper& keeper() const { return *keeper_; }
+  // These two are valid after Acquire() has succeeded. The lock is lost with its lease, or when its
+  // key is deleted.
+  std::stop_token lost() const { return lost_.get_token(); }
+  Status CheckHeld() const;
 
  private:
   Session& session_;
   std::unique_ptr<client::Leases> leases_;
+  std::unique_ptr<client::Locks> locks_;
   std::uint64_t lease_id_ = 0;
   std::unique_ptr<client::LeaseKeeper> keeper_;
+  std::stop_source lost_;
+  std::optional<std::stop_callback<std::function<void()>>> on_lease_lost_;
+  // It watches the lock's key until `leaving_` is triggered.
+  ThreadPool monitor_{{.name = "lock", .threads_max = 1}};
+  std::stop_source leaving_;
 };
 
 JsonObject ContenderJson(const client::LockContender& contender);

@@ -41,9 +41,9 @@ Status Campaign(Session& session, const ElectFlags& flags) {
   PrintElected(session, *won);
   if (!session.Flush()) return absl::OkStatus();  // Session::Finish() reports it.
 
-  const std::stop_callback on_loss(contender.keeper().lost(), [&stop] { stop.RequestStop(); });
+  const std::stop_callback on_loss(contender.lost(), [&stop] { stop.RequestStop(); });
   stop.Wait();
-  if (const Status held = contender.keeper().status(); !held.ok()) {
+  if (const Status held = contender.CheckHeld(); !held.ok()) {
     session.Fail(Error(Reason::kLockLost,
                        fmt::format("no longer the leader of {}: {}", flags.name, MessageOf(held))),
                  "stop acting as the leader, then campaign again");
@@ -85,7 +85,7 @@ void AddElectCommand(CLI::App& app, Session& session) {
       "Campaign in an election, or follow its leader.\n\n"
       "Candidates are elected in order of arrival. Once elected, kvctl prints `elected`, its "
       "lease, its token and its fence, and leads until Ctrl-C. If its lease ends or cannot be "
-      "renewed within its TTL, the exit code is 4.",
+      "renewed within its TTL, or its key is deleted, the exit code is 4.",
       {{"Campaign in the background, print the leader's value, and resign.",
         "kvctl elect scheduler 10.0.0.5:80 &\nkvctl elect scheduler --observe --count 1\n"
         "kill $!"}});

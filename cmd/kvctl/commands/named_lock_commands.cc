@@ -41,7 +41,7 @@ StatusOr<client::AcquireOptions> AcquireOptionsOf(const Session& session,
 
 // Sets the session's exit code.
 void SuperviseCommand(Session& session, ChildProcess& child, const LockRunFlags& flags,
-                      const client::AcquireResult& lock, const client::LeaseKeeper& keeper,
+                      const client::AcquireResult& lock, const Contender& contender,
                       Duration kill_after) {
   const int error =
       child.Start(flags.command, {{"FLOTILLA_FENCE", client::FormatFence(lock.fence)},
@@ -53,9 +53,9 @@ void SuperviseCommand(Session& session, ChildProcess& child, const LockRunFlags&
                  "COMMAND is not passed to a shell; for a script, use `sh -c SCRIPT`");
     return;
   }
-  const std::optional<int> exit_code = child.Wait(keeper.lost());
+  const std::optional<int> exit_code = child.Wait(contender.lost());
   if (!exit_code) child.Terminate(kill_after);
-  const Status held = keeper.status();
+  const Status held = contender.CheckHeld();
   if (held.ok()) {
     session.exit_code = *exit_code;
     return;
@@ -91,7 +91,7 @@ Status RunUnderLock(Session& session, const LockRunFlags& flags) {
     return absl::OkStatus();
   }
   session.Detail(fmt::format("acquired {} with token {}", flags.name, lock->fence.token));
-  SuperviseCommand(session, child, flags, *lock, contender.keeper(), kill_after);
+  SuperviseCommand(session, child, flags, *lock, contender, kill_after);
   return absl::OkStatus();
 }
 
@@ -153,8 +153,10 @@ void AddNamedLockCommands(CLI::App& lock, Session& session) {
       "Run a command while holding a named lock.\n\n"
       "Waits for the lock in order of arrival, runs the command, and releases the lock. Signals "
       "are passed on to the command, and its exit code becomes kvctl's. If the lock's lease ends "
-      "or cannot be renewed within its TTL, the command is terminated and the exit code is 4. It "
-      "is also 4 if --wait passes.",
+      "or cannot be renewed within its TTL, or its key is deleted, the command is terminated and "
+      "the exit code is 4. It "
+      "is also 4 if --wait passes. The command inherits KVCTL_* variables, but not options such as "
+      "--endpoints, --keyspace or --user.",
       {{"", "kvctl lock run nightly-report -- echo 'only one of us runs'"},
        {"Write only while the lock is held, even if this process is paused.",
         "kvctl lock run migration --wait 1m -- sh -c 'kvctl put schema 2 --fence "

@@ -194,7 +194,8 @@ void AddWatchCommand(CLI::App& app, Session& session) {
       "Events are ordered by timestamp, and the watch continues at another endpoint when a node "
       "fails. Ctrl-C ends it and prints how to resume. Plain output has one line for each event: "
       "its timestamp, its kind (put, deleted, expired, snapshot or checkpoint), the key and the "
-      "value. JSON output has one object per line.",
+      "value, followed by the previous value and the part if they were asked for. JSON output has "
+      "one object per line, and tells an empty value from none.",
       {{"Print the first change after a timestamp.",
         "since=$(kvctl timestamp)\nkvctl put config/color blue\n"
         "kvctl watch --prefix config/ --from $since --count 1"},

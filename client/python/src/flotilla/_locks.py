@@ -11,7 +11,6 @@ import collections
 import contextlib
 import dataclasses
 import math
-import re
 import time
 
 from . import _decode as decode
@@ -23,13 +22,13 @@ from ._core import TIMEOUT_MAX, Attempt, Core, wait_deadline
 from ._proto import Fields, Message
 from ._retry import Effect, backoff
 from ._transport import Op, Wait
-from ._types import (Contender, Data, Duration, Fence, HolderChange, LeaseReference, LockInfo,
-                     WatchEvent)
+from ._types import Data, Duration, Fence, HolderChange, LeaseReference, LockInfo
 from ._watch import Feed, WatchState, watch
 
 NAME_BYTES_MAX = 1000
 VALUE_BYTES_MAX = 4096
 _TTL_DEFAULT = 10
+_LEASE_ID_DIGITS = 16
 # How often a contender checks whether its predecessor with the same lease has left.
 _CLAIM_POLL = 0.01
 
@@ -258,13 +257,14 @@ def describe_lock(core: Core, name: Data, *, keyspace: str | None = None,
 
 
 class ObserverState(Feed[HolderChange]):
-    """Follows the keys of a lock's contenders, of which the oldest is the holder."""
+    """Describes a lock at each change of its keys. Only the server can tell which are contenders."""
 
-    def __init__(self, keys: WatchState, prefix: bytes) -> None:
+    def __init__(self, core: Core, name: Fields, keys: WatchState) -> None:
+        self._core = core
+        self._name = name
         self._keys = keys
-        self._contender_key = re.compile(re.escape(prefix) + b"(?!0{16})([0-7][0-9a-f]{15})")
-        self._contenders: dict[bytes, Contender] = {}
-        self._changes: collections.deque[HolderChange] = collections.deque()
+        self._pending = collections.deque([keys.returned[0].checkpoint])
+        self._described = 0
         self._latest: HolderChange | None = None
 
     @property
@@ -276,44 +276,52 @@ class ObserverState(Feed[HolderChange]):
 
     def take(self, timeout: Duration | None) -> Op[HolderChange | None]:
         deadline = wait_deadline(timeout)
-        while not self._changes:
-            batch = yield from self._keys.take(
-                None if timeout is None else max(deadline - time.monotonic(), 0))
-            if batch is None:
-                return None
-            if batch.snapshot:
-                self._apply(batch.events)
-                if self._keys.returned[0].snapshot_from is None:
-                    self._publish(batch.checkpoint)
+        key_length = len(self._name["name"]) + 1 + _LEASE_ID_DIGITS
+        while not self.closed:
+            if not self._pending:
+                batch = yield from self._keys.take(
+                    None if timeout is None else max(deadline - time.monotonic(), 0))
+                if batch is None:
+                    break
+                self._pending.extend(one.timestamp for one in batch.events
+                                     if len(one.key) == key_length)
+            elif self._pending[0] <= self._described:
+                self._pending.popleft()
+            elif (lock := (yield from self._describe(self._pending[0], deadline))) is None:
+                break
             else:
-                for events in batch.transactions():
-                    self._apply(events)
-                    self._publish(events[0].timestamp)
-        return None if self.closed else self._changes.popleft()
+                self._described = lock.timestamp
+                if self._latest is None or lock.holder != self._latest.holder:
+                    self._latest = HolderChange(lock.holder, lock.timestamp)
+                    return self._latest
+        return None
 
-    def _apply(self, events: list[WatchEvent]) -> None:
-        for event in events:
-            # Other keys under the prefix, such as those of the lock NAME/other, do not contend.
-            match = self._contender_key.fullmatch(event.key)
-            if match and event.value is not None:
-                self._contenders[event.key] = Contender(int(match[1], 16), event.timestamp,
-                                                        event.value)
-            else:
-                self._contenders.pop(event.key, None)
-
-    def _publish(self, timestamp: int) -> None:
-        holder = min(self._contenders.values(), key=lambda one: one.token, default=None)
-        if self._latest is None or holder != self._latest.holder:
-            self._latest = HolderChange(holder, timestamp)
-            self._changes.append(self._latest)
+    def _describe(self, timestamp: int, deadline: float) -> Op[LockInfo | None]:
+        """Returns None if the cluster is unavailable until `deadline`, or until close()."""
+        core = self._core
+        while not self.closed:
+            fields = {**self._name, "read_timestamp": timestamp}
+            until = min(core.deadline(None), max(deadline, time.monotonic() + core.stall_timeout))
+            try:
+                return decode.lock((yield from core.unary("Locks", "Describe", fields, until)))
+            except errors.TimestampTooOldError:
+                timestamp = 0
+            except errors.FlotillaError as error:
+                if error.retry is errors.Retry.NEVER:
+                    raise
+                if time.monotonic() >= deadline:
+                    break
+                yield Wait(backoff(3))
+        return None
 
 
 def observe_lock(core: Core, name: Data, *, keyspace: str | None = None,
                  timeout: Duration | None = None) -> Op[ObserverState]:
     """Iterates over the holders of a lock: the current one, and then every change.
 
-    It resumes and is closed like a watch. `timeout` is the time limit for starting it.
+    It resumes and is closed like a watch. An observer that falls a minute behind may skip holders.
+    `timeout` is the time limit for starting it.
     """
-    prefix = _name_fields(core, name, keyspace)["name"] + b"/"
-    keys = yield from watch(core, prefix=prefix, snapshot=True, keyspace=keyspace, timeout=timeout)
-    return ObserverState(keys, prefix)
+    fields = _name_fields(core, name, keyspace)
+    keys = yield from watch(core, prefix=fields["name"] + b"/", keyspace=keyspace, timeout=timeout)
+    return ObserverState(core, fields, keys)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import enum
 import itertools
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, Union
+from urllib.parse import unquote, unquote_to_bytes
 
 # A key or a value. Text is encoded as UTF-8; results are always bytes.
 Data = Union[bytes, bytearray, memoryview, str]
@@ -82,6 +84,14 @@ class Fence:
     keyspace: str
     key: bytes
     token: int  # Each holder of a lock has a larger token than all earlier ones.
+
+    @classmethod
+    def parse(cls, text: str) -> Fence:
+        """Reads a fence from kvctl, such as $FLOTILLA_FENCE. Raises ValueError if it is none."""
+        match = re.fullmatch(r"([^:]*):([^:]+):([1-9][0-9]{0,19})", text)
+        if match is None:
+            raise ValueError(f"{text!r} is not a fence: expected KEYSPACE:KEY:TOKEN")
+        return cls(unquote(match[1]), unquote_to_bytes(match[2]), int(match[3]))
 
 
 @dataclass(frozen=True)

@@ -162,7 +162,8 @@ class LockService final : public v1::Locks::CallbackService {
     FindLock(request, call->permit(), /*writes=*/false, deadline,
              [=, this](StatusOr<LockName> lock) {
                if (call->Refuse(lock.status())) return;
-               world_.node->named_locks().Describe(*std::move(lock), deadline, end);
+               world_.node->named_locks().Describe(
+                   *std::move(lock), Timestamp(request->read_timestamp()), deadline, end);
              });
     return call;
   }
