@@ -27,6 +27,7 @@ struct FeedBenchOptions {
   bool etcd = false;
   std::string keyspace;
   std::size_t count = 1;
+  std::size_t batch = 1;
   double seconds = 3;
 };
 
@@ -38,8 +39,11 @@ std::shared_ptr<grpc::Channel> ConnectTo(const FeedBenchOptions& options, std::s
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetMaxReceiveMessageSize(-1);
-  return grpc::CreateCustomChannel(options.endpoints[number % options.endpoints.size()],
-                                   grpc::InsecureChannelCredentials(), arguments);
+  auto channel = grpc::CreateCustomChannel(options.endpoints[number % options.endpoints.size()],
+                                           grpc::InsecureChannelCredentials(), arguments);
+  // A call would fail with the first attempt to connect.
+  CHECK(channel->WaitForConnected(std::chrono::system_clock::now() + std::chrono::seconds(20)));
+  return channel;
 }
 
 template <class Condition>
@@ -135,12 +139,19 @@ void MeasureFanOut(const System& system, const FeedBenchOptions& options) {
   OnThreads(16, [&](std::size_t writer) {
     const auto channel = ConnectTo(options, writer);
     while (SteadyClock::now() < start + Seconds(options.seconds)) {
-      system.Put(channel, fmt::format("f/{}", ++puts), kFeedBenchValue);
+      std::vector<std::string> keys(options.batch);
+      for (std::string& key : keys) key = fmt::format("f/{}", ++puts);
+      if (keys.size() == 1) {
+        system.Put(channel, keys.front(), kFeedBenchValue);
+      } else {
+        system.PutAll(channel, keys, kFeedBenchValue);
+      }
     }
   });
   AwaitWithinAMinute([&] { return events.load() == puts.load() * ranges.size() * kStreams; });
-  fmt::print(R"({{"events_per_s": {}}})"
+  fmt::print(R"({{"events": {}, "events_per_s": {}}})"
              "\n",
+             events.load(),
              static_cast<double>(events.load()) / Seconds(SteadyClock::now() - start).count());
 }
 
@@ -218,6 +229,8 @@ int main(int argc, char** argv) {
   app.add_flag("--etcd", options.etcd, "The endpoints are etcd's. Not with `leases`.");
   app.add_option("--keyspace", options.keyspace);
   app.add_option("--count", options.count, "Watches or leases.");
+  app.add_option("--batch", options.batch, "Puts in each write of `fan-out`.")
+      ->check(CLI::Range(1, 128));
   app.add_option("--seconds", options.seconds)->check(CLI::PositiveNumber);
   CLI11_PARSE(app, argc, argv);
   if (options.etcd) {

@@ -1,4 +1,4 @@
-// What flotilla_feed_bench needs of Flotilla and of etcd: unary puts, and streams of watches.
+// What flotilla_feed_bench needs of Flotilla and of etcd: unary writes, and streams of watches.
 #pragma once
 
 #include <grpcpp/grpcpp.h>
@@ -41,6 +41,21 @@ struct FlotillaFeeds {
     CHECK(status.ok()) << status.error_message();
   }
 
+  void PutAll(const std::shared_ptr<grpc::Channel>& channel, const std::vector<std::string>& keys,
+              const std::string& value) const {
+    grpc::ClientContext context;
+    v1::BatchRequest request;
+    request.mutable_header()->set_keyspace(keyspace);
+    for (const std::string& key : keys) {
+      auto& put = *request.add_operations()->mutable_put();
+      put.set_key(key);
+      put.set_value(value);
+    }
+    v1::BatchResponse response;
+    const grpc::Status status = v1::KV::NewStub(channel)->Batch(&context, request, &response);
+    CHECK(status.ok()) << status.error_message();
+  }
+
   // Returns when the context is cancelled.
   void Watch(const std::shared_ptr<grpc::Channel>& channel, grpc::ClientContext& context,
              const std::vector<WatchedRange>& ranges, const WatchCallbacks& callbacks) const {
@@ -75,6 +90,21 @@ struct EtcdFeeds {
     etcdserverpb::PutResponse response;
     const grpc::Status status =
         etcdserverpb::KV::NewStub(channel)->Put(&context, request, &response);
+    CHECK(status.ok()) << status.error_message();
+  }
+
+  static void PutAll(const std::shared_ptr<grpc::Channel>& channel,
+                     const std::vector<std::string>& keys, const std::string& value) {
+    grpc::ClientContext context;
+    etcdserverpb::TxnRequest request;
+    for (const std::string& key : keys) {
+      auto& put = *request.add_success()->mutable_request_put();
+      put.set_key(key);
+      put.set_value(value);
+    }
+    etcdserverpb::TxnResponse response;
+    const grpc::Status status =
+        etcdserverpb::KV::NewStub(channel)->Txn(&context, request, &response);
     CHECK(status.ok()) << status.error_message();
   }
 

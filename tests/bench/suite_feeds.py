@@ -26,11 +26,22 @@ def holding(*arguments):
         yield
 
 
+def fan_out(system, pids, batch, seconds):
+    """Returns the events per second, and the servers' CPU time for each in nanoseconds."""
+    def cpu_seconds():
+        return sum(map(harness.cpu_seconds_of, pids.split(",")))
+
+    before = cpu_seconds()
+    result = measure("fan-out", *system, "--count", 1000, "--batch", batch, "--seconds", seconds)
+    return result["events_per_s"], (cpu_seconds() - before) / result["events"] * 1e9
+
+
 def watches(run):
     """The latency and the rate of events, and what watches cost."""
     with run.servers(*FIXED_PLACEMENT) as bench:
         writers = bench.flotilla()
-        ours, etcd = (bench.endpoints(),), (bench.start_etcd()[1], "--etcd")
+        _, etcd_endpoints, _, etcd_pids = bench.start_etcd()
+        ours, etcd = (bench.endpoints(),), (etcd_endpoints, "--etcd")
         sharded = (*ours, *bench.hash_keyspace(16))
         first = bench.nodes[0]
         before, idle = first.process_status("VmRSS"), run.scaled(100_000)
@@ -47,16 +58,22 @@ def watches(run):
                               max(theirs[field], 1), aim)
             run.table.add("p99 from acknowledgement to event, 16 shards, µs", many["p99_us"],
                           aim="5,000")
-            rates = [measure("fan-out", *system, "--count", 1000, "--seconds", run.seconds / 2)
-                     ["events_per_s"] for system in (ours, etcd)]
-            run.table.add("events/s to 1,000 watchers", rates[0], "etcd", rates[1], "5")
+            for writes, batch in (("single puts", 1), ("batches of 8", 8)):
+                (rate, cost), (etcd_rate, etcd_cost) = (
+                    fan_out(system, pids, batch, run.seconds / 2)
+                    for system, pids in ((ours, bench.pids()), (etcd, etcd_pids)))
+                run.table.add(f"events/s to 1,000 watchers, {writes}", rate, "etcd", etcd_rate, "5")
+                run.table.add(f"server CPU per event, {writes}, ns", cost, "etcd", etcd_cost)
         writers = writers.having(run.scaled(100_000))
-        for _ in run.rounds:
-            bench.settle()
-            unwatched = writers.rate("put")
-            with holding("everything", *ours):
-                run.table.add("puts/s under a watch of everything", writers.rate("put"),
-                              "no watch", unwatched, "0.85")
+        for turn in run.rounds:
+            rates = {}
+            # The order alternates, because each load leaves work for flushes and compactions.
+            for watched in (False, True) if turn % 2 else (True, False):
+                bench.settle()
+                with holding("everything", *ours) if watched else contextlib.nullcontext():
+                    rates[watched] = writers.rate("put")
+            run.table.add("puts/s under a watch of everything", rates[True], "no watch",
+                          rates[False], "0.85")
 
 
 def leases(run):

@@ -101,6 +101,11 @@ def fetch(url, timeout=1):
         return 0, ""
 
 
+def cpu_seconds_of(pid):
+    stat = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
+
+
 class Node:
     """One kvd. `flags` go behind the usual ones; `env` is added to the environment; `kvd`, if
     set, is the program that the next start runs."""
@@ -148,8 +153,7 @@ class Node:
 
     def cpu_seconds(self):
         """The user and system time that the process has used."""
-        stat = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-        return (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
+        return cpu_seconds_of(self.process.pid)
 
     def process_status(self, field):
         """A number from /proc/PID/status, such as Threads or VmRSS (in KiB)."""
