@@ -19,8 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 # These options need a single process: they stream output, write one file, or fork by themselves.
 SERIAL_OPTIONS = ("--trace", "--verbose", "--planted", "--help", "-h")
 NUMBER = re.compile(r"\d+")
-# The three lines that end the output of a run that did not abort.
-SUMMARY = re.compile(r"^(.*)\n(\d+) virtual seconds, .*\n\d+ passed, \d+ failed\n", re.M)
+# The end of the output of a run that did not abort: lines of counters, the time and the result.
+SUMMARY = re.compile(
+    r"^(\d+ leaders, .*(?:\n\d.*)*)\n(\d+) virtual seconds, .*\n\d+ passed, \d+ failed\n", re.M)
 
 
 def add_counters(lines: Sequence[str]) -> str:

@@ -13,6 +13,7 @@ SIMULATOR = """#!/bin/sh
 [ "$2" != 4 ] || kill -KILL $$
 echo "seed $2: done"
 echo "$2 leaders, 10 snapshots"
+echo "4 events of watches"
 echo "60 virtual seconds, 20 per second of CPU"
 [ "$2" != 3 ] || { echo "0 passed, 1 failed"; exit 1; }
 echo "1 passed, 0 failed"
@@ -67,6 +68,7 @@ class Seeds(ScratchTest):
         status, output = self.simulate("--seeds", "1..2")
         self.assertEqual(status, 0)
         self.assertRegex(output, r"^seed 1: done\nseed 2: done\n3 leaders, 20 snapshots\n"
+                                 r"8 events of watches\n"
                                  r"120 virtual seconds, .*\n2 passed, 0 failed\n$")
 
     def test_failed_and_crashed_seeds_are_named_and_the_rest_still_run(self):

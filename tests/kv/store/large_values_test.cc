@@ -14,12 +14,12 @@
 namespace flotilla::kv {
 namespace {
 
-void Flush(Machine& machine, GroupId group = kParent) {
+void FlushGroup(Machine& machine, GroupId group = kParent) {
   machine.store(group).Flush([](const StatusOr<raft::Index>& done) { EXPECT_TRUE(done.ok()); });
 }
 
-void Vacuum(Machine& machine) {
-  Flush(machine);
+void VacuumOnce(Machine& machine) {
+  FlushGroup(machine);
   VacuumPass pass;
   pass.thorough = true;
   while (machine.store().CollectSlice(pass).value()) continue;
@@ -43,7 +43,7 @@ class LargeValues : public testing::TestWithParam<bool> {
       if (i == kKeys - 1) first_round_ = put.timestamp;
     }
     if (GetParam()) machine_.Control(kParent, machine_.FreezeFor(kChild));
-    Flush(machine_);
+    FlushGroup(machine_);
   }
 
   // How many values `work` reads from the disk, with empty caches.
@@ -151,7 +151,7 @@ TEST(LargeVersions, GiveTheSameResultsAsSingleRows) {
     const WriteResult result = plain.Write(kParent, commands).front();
     ASSERT_EQ(mixed.Write(kParent, commands).front().outcome, result.outcome) << i;
     timestamps.push_back(result.timestamp);
-    if (i % 250 == 249) Vacuum(mixed);
+    if (i % 250 == 249) VacuumOnce(mixed);
     const Timestamp as_of = i > 100 && i % 2 == 0 ? *(timestamps.end() - 1 - i % 100) : Timestamp();
     const Random choice = random.Fork();
     ASSERT_EQ(AnyRead(mixed.store(), choice, as_of), AnyRead(plain.store(), choice, as_of)) << i;
@@ -166,12 +166,12 @@ TEST(LargeVersions, CountAsOneVersionAndAreCollectedWhole) {
   Machine machine(options);
   for (int i = 0; i < 40; ++i) machine.Write(Put(Key(i % 4), std::string(1000, 'v')));
   machine.Write(kParent, std::vector<CommandView>{{}}, 10);
-  Flush(machine);
+  FlushGroup(machine);
   machine.store().MeasureSizes();
   EXPECT_EQ(machine.store().Versions().versions, 40);
   EXPECT_GT(machine.store().Versions().dead, 20);
   EXPECT_GT(machine.store().Versions().dead_bytes, 1000 * machine.store().Versions().dead);
-  Vacuum(machine);
+  VacuumOnce(machine);
   EXPECT_EQ(machine.store().Versions().versions, 4);
   EXPECT_EQ(machine.store().Versions().dead_bytes, 0);
   EXPECT_EQ(machine.Get(kParent, Key(3)), std::string(1000, 'v'));
