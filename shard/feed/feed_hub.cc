@@ -37,6 +37,11 @@ std::size_t MemoryOf(const WatchSpec& spec) {
   return kFixedBytes + 2 * spec.range.start.size() + spec.range.end.size();
 }
 
+// A watch that begins with a snapshot of now does not join the feeds, which would close its start.
+bool MustCloseStart(const Watcher& watcher) {
+  return !watcher.created && watcher.position && watcher.spec.snapshot_from && !watcher.spec.after;
+}
+
 Status KeyspaceDropped() {
   return Error(Reason::kKeyspaceNotFound, "the watched keyspace was dropped");
 }
@@ -187,7 +192,8 @@ void FeedHub::Advance(Watcher& watcher) {
   }
   if (watcher.created && watcher.outlet->blocked()) {
     watcher.outlet->stalled().emplace(watcher.serial, &watcher);
-  } else if (watcher.created && (watcher.spec.snapshot_from || watcher.position < watcher.joined)) {
+  } else if (MustCloseStart(watcher) || (watcher.created && (watcher.spec.snapshot_from ||
+                                                             watcher.position < watcher.joined))) {
     watcher.busy = true;
     reading_.push_back(watcher.shared_from_this());
     if (reads_running_ == kWatcherReadsMax) return;
@@ -279,8 +285,8 @@ void FeedHub::Start(Watcher& watcher, Timestamp now) {
     return Fail(watcher, std::move(refused));
   }
   if (!watcher.position) watcher.position = now;
-  // Only a watch of what happens from now on has to wait until its shards have closed its start.
-  if (!watcher.created && (watcher.spec.after || watcher.spec.snapshot_from)) SendCreated(watcher);
+  // Only a watch from now has to wait until its shards have closed its start.
+  if (!watcher.created && watcher.spec.after) SendCreated(watcher);
   if (watcher.spec.snapshot_from) return Advance(watcher);
   Join(watcher, now);
 }
@@ -310,7 +316,9 @@ Task<> FeedHub::RunReads() {
     const std::shared_ptr<Watcher> watcher = std::move(reading_.front());
     reading_.pop_front();
     Status read;
-    if (watcher->outlet != nullptr && !watcher->outlet->blocked()) {
+    if (watcher->outlet != nullptr && MustCloseStart(*watcher)) {
+      read = co_await CloseStart(watcher);
+    } else if (watcher->outlet != nullptr && !watcher->outlet->blocked()) {
       Task<Status> page =
           watcher->spec.snapshot_from ? ReadSnapshotPage(watcher) : ReadMissedChanges(watcher);
       read = co_await std::move(page);
@@ -325,6 +333,15 @@ Task<> FeedHub::RunReads() {
     Advance(*watcher);
   }
   --reads_running_;
+}
+
+Task<Status> FeedHub::CloseStart(std::shared_ptr<Watcher> watcher) {
+  kv::ChangesRequest request = ChangesRequestFor(watcher->spec.range);
+  request.after = watcher->position.Previous();
+  request.as_of = watcher->position;
+  const StatusOr<kv::ChangesPage> page = co_await calls_->ReadChanges(std::move(request));
+  if (page.ok() && watcher->outlet != nullptr) SendCreated(*watcher);
+  co_return page.status();
 }
 
 Task<Status> FeedHub::ReadSnapshotPage(std::shared_ptr<Watcher> watcher) {

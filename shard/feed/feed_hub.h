@@ -67,6 +67,8 @@ class FeedHub final : public Feeds, private ShardFeed::Listener {
   Status CheckWatchable(const Watcher& watcher) const;
   // Serves the watchers in `reading_`, one page at a time.
   Task<> RunReads();
+  // Has every shard close the start of a snapshot, and then sends kCreated.
+  Task<Status> CloseStart(std::shared_ptr<Watcher> watcher);
   Task<Status> ReadSnapshotPage(std::shared_ptr<Watcher> watcher);
   Task<Status> ReadMissedChanges(std::shared_ptr<Watcher> watcher);
 

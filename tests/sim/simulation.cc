@@ -111,13 +111,7 @@ class Simulation {
   SimulationResult Run() {
     for (int node = 0; node < options_.nodes; ++node) cluster_.Start(node);
     if (!Await("a cluster to form", [this] { return AllReady(); })) return Result();
-    bool retention_set = false;
-    cluster_.node(0)->ChangeDirectory(
-        AlterKeyspaceCall{.name = "default",
-                          .retention = std::chrono::milliseconds(climate_.retention_ms)},
-        loop_.now() + kProgressWithin,
-        [&](const DirectoryAnswer& answer) { retention_set = answer.status.ok(); });
-    if (!Await("the retention to be set", [&] { return retention_set; })) return Result();
+    if (!SetRetention(std::chrono::milliseconds(climate_.retention_ms))) return Result();
     if (climate_.sharded && !MakeShards()) return Result();
     if (loose() && !MakeLoose()) return Result();
     workload_.Start();
@@ -227,6 +221,24 @@ class Simulation {
     loose_keyspace_ = made->keyspace;
     losses_.Start(made->keyspace, {.switches = switches(), .merges = climate_.sharded});
     return true;
+  }
+
+  bool SetRetention(Duration retention) {
+    int node = 0;
+    while (!cluster_.in_use(node) || !cluster_.running(node)) ++node;
+    const auto set = std::make_shared<bool>(false);
+    cluster_.node(node)->ChangeDirectory(
+        AlterKeyspaceCall{.name = "default", .retention = retention}, loop_.now() + kProgressWithin,
+        [set](const DirectoryAnswer& answer) { *set = answer.status.ok(); });
+    return Await("the retention to be set", [&] { return *set; });
+  }
+
+  // Watches hold back no vacuum. They rely on the time for which a real node keeps every version,
+  // and a run may have cut that to milliseconds.
+  bool KeepVersionsForWatches() {
+    const Duration kept = decltype(climate_.vacuum)().unheard_max;
+    const Duration retention = std::chrono::milliseconds(climate_.retention_ms);
+    return std::max(retention, climate_.vacuum.unheard_max) >= kept || SetRetention(kept);
   }
 
   void StartCoordination() {
@@ -377,6 +389,7 @@ class Simulation {
                [this] { return workload_.under_way() == 0 && losses_.idle(); })) {
       return;
     }
+    if (!coordination_.idle() && !KeepVersionsForWatches()) return;
     if (!Await("watches, leases and locks to finish", [this] { return coordination_.idle(); })) {
       return;
     }
