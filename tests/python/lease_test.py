@@ -133,7 +133,8 @@ class Locks(ClientTest):
 
     def test_a_fence_from_kvctl(self):
         script = ("import flotilla, os, sys; fence = flotilla.Fence.parse(os.environ[sys.argv[2]]);"
-                  "flotilla.Client(sys.argv[1], keyspace=fence.keyspace).put('k', 'v', fence=fence)")
+                  "flotilla.Client(sys.argv[1], keyspace=fence.keyspace)"
+                  ".put('k', 'v', fence=fence)")
         self.cluster.kvctl("--keyspace", self.keyspace, "lock", "run", "a b:c", "--", "env",
                            f"PYTHONPATH={SOURCE}", sys.executable, "-c", script,
                            self.cluster.endpoints(), "FLOTILLA_FENCE")

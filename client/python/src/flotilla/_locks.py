@@ -257,7 +257,7 @@ def describe_lock(core: Core, name: Data, *, keyspace: str | None = None,
 
 
 class ObserverState(Feed[HolderChange]):
-    """Describes a lock at each change of its keys. Only the server can tell which are contenders."""
+    """Describes a lock at each change of its keys. Only the server knows the contenders."""
 
     def __init__(self, core: Core, name: Fields, keys: WatchState) -> None:
         self._core = core
