@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "shard/api/one_answer.h"
+#include "shard/api/gateway_calls.h"
 #include "shard/archive/pending.h"
 #include "shard/directory/locate.h"
 
@@ -43,14 +43,11 @@ Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
 }
 
 Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
-  std::vector<GatewayRequest> requests(1);
-  requests[0].deadline = Now() + kBackupCallTimeout;
   const bool exports = std::holds_alternative<ExportCall>(call);
-  requests[0].call = std::move(call);
-  const GroupId group = Locate(*image(), requests[0]).group;
-  GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
-    world_.gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
-  });
+  GatewayRequest request{.deadline = Now() + kBackupCallTimeout, .call = std::move(call)};
+  const GroupId group = Locate(*image(), request).group;
+  GatewayAnswer answer =
+      co_await AskGateway(world_.gateway, std::move(request.call), request.deadline);
   const Reason reason = ReasonOf(answer.status);
   if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
     answer.status = co_await ExplainTimeout(group, answer.status);

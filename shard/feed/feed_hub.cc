@@ -42,6 +42,11 @@ bool MustCloseStart(const Watcher& watcher) {
   return !watcher.created && watcher.position && watcher.spec.snapshot_from && !watcher.spec.after;
 }
 
+// It has a snapshot or missed changes to read on its own.
+bool IsBehindItsFeeds(const Watcher& watcher) {
+  return watcher.created && (watcher.spec.snapshot_from || watcher.position < watcher.joined);
+}
+
 Status KeyspaceDropped() {
   return Error(Reason::kKeyspaceNotFound, "the watched keyspace was dropped");
 }
@@ -192,8 +197,7 @@ void FeedHub::Advance(Watcher& watcher) {
   }
   if (watcher.created && watcher.outlet->blocked()) {
     watcher.outlet->stalled().emplace(watcher.serial, &watcher);
-  } else if (MustCloseStart(watcher) || (watcher.created && (watcher.spec.snapshot_from ||
-                                                             watcher.position < watcher.joined))) {
+  } else if (MustCloseStart(watcher) || IsBehindItsFeeds(watcher)) {
     watcher.busy = true;
     reading_.push_back(watcher.shared_from_this());
     if (reads_running_ == kWatcherReadsMax) return;

@@ -1,11 +1,14 @@
 // A stream of messages, as a fuzzer's input has them: (prefixed message)*.
 #pragma once
 
+#include <google/protobuf/text_format.h>
+
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "base/check.h"
 #include "base/coding.h"
 
 namespace flotilla::fuzz {
@@ -30,6 +33,14 @@ std::string WriteMessage(const Message& message) {
   std::string out;
   AppendPrefixed(out, message.SerializeAsString());
   return out;
+}
+
+// The same for a message in the text format.
+template <class Message>
+std::string WriteText(const std::string& text) {
+  Message message;
+  CHECK(google::protobuf::TextFormat::ParseFromString(text, &message)) << text;
+  return WriteMessage(message);
 }
 
 }  // namespace flotilla::fuzz

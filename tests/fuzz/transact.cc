@@ -3,8 +3,6 @@
 //
 // input: (prefixed TransactRequest)*
 
-#include <google/protobuf/text_format.h>
-
 #include <map>
 
 #include "cmd/kvd/v1/session/transact_session.h"
@@ -15,11 +13,7 @@
 namespace flotilla::fuzz {
 namespace {
 
-std::string Message(const std::string& text) {
-  v1::TransactRequest request;
-  CHECK(google::protobuf::TextFormat::ParseFromString(text, &request)) << text;
-  return WriteMessage(request);
-}
+std::string Message(const std::string& text) { return WriteText<v1::TransactRequest>(text); }
 
 }  // namespace
 

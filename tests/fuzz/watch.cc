@@ -3,8 +3,6 @@
 //
 // input: (prefixed WatchRequest)*
 
-#include <google/protobuf/text_format.h>
-
 #include <set>
 
 #include "cmd/kvd/v1/session/watch_session.h"
@@ -16,11 +14,7 @@
 namespace flotilla::fuzz {
 namespace {
 
-std::string Message(const std::string& text) {
-  v1::WatchRequest request;
-  CHECK(google::protobuf::TextFormat::ParseFromString(text, &request)) << text;
-  return WriteMessage(request);
-}
+std::string Message(const std::string& text) { return WriteText<v1::WatchRequest>(text); }
 
 class CheckingWire final : public WatchSession::Wire {
  public:

@@ -236,7 +236,7 @@ class Simulation {
   // Watches hold back no vacuum. They rely on the time for which a real node keeps every version,
   // and a run may have cut that to milliseconds.
   bool KeepVersionsForWatches() {
-    const Duration kept = decltype(climate_.vacuum)().unheard_max;
+    const Duration kept = VacuumOptions().unheard_max;
     const Duration retention = std::chrono::milliseconds(climate_.retention_ms);
     return std::max(retention, climate_.vacuum.unheard_max) >= kept || SetRetention(kept);
   }

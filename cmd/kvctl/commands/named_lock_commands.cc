@@ -154,8 +154,8 @@ void AddNamedLockCommands(CLI::App& lock, Session& session) {
       "Waits for the lock in order of arrival, runs the command, and releases the lock. Signals "
       "are passed on to the command, and its exit code becomes kvctl's. If the lock's lease ends "
       "or cannot be renewed within its TTL, or its key is deleted, the command is terminated and "
-      "the exit code is 4. It "
-      "is also 4 if --wait passes. The command inherits KVCTL_* variables, but not options such as "
+      "the exit code is 4. It is also 4 if --wait passes. The command inherits KVCTL_* variables, "
+      "but not options such as "
       "--endpoints, --keyspace or --user.",
       {{"", "kvctl lock run nightly-report -- echo 'only one of us runs'"},
        {"Write only while the lock is held, even if this process is paused.",
