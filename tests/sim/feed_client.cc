@@ -7,11 +7,18 @@
 namespace flotilla::sim {
 
 struct FeedClient::Inbox final : WatchSink {
+  explicit Inbox(NodeCaller* owner) : caller(owner) {}
+
   void OnUpdates(std::vector<WatchUpdate> arrived, std::size_t arrived_bytes) override {
+    // This cannot wait for Poll(), because every upgraded node may have crashed by then.
+    for (const WatchUpdate& update : arrived) {
+      if (update.kind == WatchUpdate::Kind::kCreated) caller->CheckStatus("a watch", Status());
+    }
     std::ranges::move(arrived, std::back_inserter(updates));
     bytes += arrived_bytes;
   }
 
+  NodeCaller* const caller;
   std::vector<WatchUpdate> updates;
   std::size_t bytes = 0;
 };
@@ -20,7 +27,7 @@ FeedClient::FeedClient(NodeCaller* caller, const std::vector<WatchSpec>& specs)
     : caller_(caller), mirrors_(specs.begin(), specs.end()) {}
 
 void FeedClient::Connect(NodeCaller::Target target) {
-  inbox_ = std::make_shared<Inbox>();
+  inbox_ = std::make_shared<Inbox>(caller_);
   unconsumed_bytes_ = 0;
   stream_ = caller_->cluster().node(target.node)->feeds().Open(inbox_);
   // The updates that have arrived are still processed.
@@ -55,9 +62,8 @@ void FeedClient::Process(const WatchUpdate& update, News& news) {
     news.too_old.push_back(watch);
     return;
   }
-  if (update.kind == WatchUpdate::Kind::kCreated) {
-    caller_->CheckStatus("a watch", absl::OkStatus());
-    if (!mirror->checkpoint()) news.started.push_back(watch);
+  if (update.kind == WatchUpdate::Kind::kCreated && !mirror->checkpoint()) {
+    news.started.push_back(watch);
   }
   news.events += update.changes.size();
   mirror->Receive(update);

@@ -178,9 +178,10 @@ Task<> FeedLoad::Follow(FeedClient* client) {
   };
   while (ended_ ? caller_.upgraded() && !std::ranges::all_of(mirrors, has_reached)
                 : caller_.now() < until) {
-    // CheckStart() needs to write right after a watch was created.
+    // CheckStart() needs to write right after a watch was created. After End(), the consumer must
+    // keep up: a small window admits one page for each poll, and a snapshot may have hundreds.
     const bool starting = client->connected() && !mirrors.front().start();
-    co_await SleepFor(caller_.UpTo(starting ? kFeedPollMax / 10 : kFeedPollMax));
+    co_await SleepFor(caller_.UpTo(starting || ended_ ? kFeedPollMax / 10 : kFeedPollMax));
     Receive(*client);
     if (!slow || ended_ || caller_.now() >= consume_at) {
       client->Consume();

@@ -114,8 +114,12 @@ template <class Result>
 Task<Result> NodeCaller::Call(Target target, Request<Result> request) {
   if (!Runs(target)) co_return Error(Reason::kUnreachable, "the node has ended");
   const auto waiting = std::make_shared<std::optional<Completion<Result>>>();
-  const Reply<Result> reply = [waiting](Result result) {
-    if (auto done = std::exchange(*waiting, std::nullopt)) (*done)(std::move(result));
+  const Reply<Result> reply = [this, waiting](Result result) {
+    auto done = std::exchange(*waiting, std::nullopt);
+    if (!done) return;
+    // The node may crash before the task resumes and calls CheckStatus().
+    upgrade_seen_ = upgrade_seen_ || (result.ok() && upgraded());
+    (*done)(std::move(result));
   };
   const SimCluster::EndHook hook = cluster_->BeforeEnd(
       target.node, [reply] { reply(Error(Reason::kOutcomeUnknown, "the node has ended")); });
