@@ -17,6 +17,8 @@ namespace {
 
 // A node that is down delays the check of each of its groups by this much at most.
 constexpr Duration kCheckPrepareTimeout = std::chrono::seconds(2);
+// Calls fail immediately until the transport has reconnected, even if the node is ready again.
+constexpr Duration kCheckReconnectPause = std::chrono::milliseconds(300);
 constexpr Duration kCheckStepTimeout = std::chrono::seconds(5);
 // How long a check waits for a leader that can commit its entry, and for followers to apply it.
 constexpr Duration kCheckBeginTimeout = std::chrono::seconds(5);
@@ -125,11 +127,7 @@ Task<StatusOr<VerifyReport>> ReplicaCheck::Run() {
 Task<Status> ReplicaCheck::Begin(std::uint64_t attempt) {
   capture_id_ = world_.random->Next();
   comparison_ = ReplicaComparison(members_);
-  Requests prepares;
-  for (const NodeId node : members_) {
-    (prepares[node] = NewRequest()).mutable_prepare()->set_automatic(options_.automatic);
-  }
-  const Results prepared = co_await Exchange(std::move(prepares), kCheckPrepareTimeout);
+  const Results prepared = co_await Prepare();
   Status busy;
   std::vector<NodeId> leaders;
   for (const auto& [node, result] : prepared) {
@@ -166,6 +164,24 @@ Task<Status> ReplicaCheck::Begin(std::uint64_t attempt) {
   if (!entry.ok()) co_return Annotate(entry.status(), "the group did not commit the check's entry");
   index_ = raft::Index(entry->index());
   co_return absl::OkStatus();
+}
+
+Task<ReplicaCheck::Results> ReplicaCheck::Prepare() {
+  const MonoTime deadline = world_.clock->Now() + kCheckPrepareTimeout;
+  Requests requests;
+  for (const NodeId node : members_) {
+    (requests[node] = NewRequest()).mutable_prepare()->set_automatic(options_.automatic);
+  }
+  Results results = co_await Exchange(requests, kCheckPrepareTimeout);
+  for (const auto& [node, result] : results) {
+    if (ReasonOf(result.status()) != Reason::kUnreachable) requests.erase(node);
+  }
+  const Duration left = deadline - world_.clock->Now() - kCheckReconnectPause;
+  if (requests.empty() || left <= Duration(0)) co_return results;
+  co_await SleepFor(kCheckReconnectPause);
+  Results retried = co_await Exchange(std::move(requests), left);
+  for (auto& [node, result] : retried) results[node] = std::move(result);
+  co_return results;
 }
 
 Task<> ReplicaCheck::AwaitCaptures() {
@@ -323,6 +339,7 @@ Task<ReplicaCheck::Responses> ReplicaCheck::Step(Requests requests) {
   Responses responses;
   // A step changes nothing, so one that got no response is sent once more.
   for (const bool last : {false, true}) {
+    if (last && !requests.empty()) co_await SleepFor(kCheckReconnectPause);
     Results results = co_await Exchange(requests, kCheckStepTimeout);
     for (auto& [node, result] : results) {
       if (!last && IsLostCall(result.status())) continue;

@@ -66,6 +66,8 @@ class ReplicaCheck {
 
   // Has the replicas expect a new capture, and the leader commit its entry.
   Task<Status> Begin(std::uint64_t attempt);
+  // Has all members expect the capture. An unreachable one gets a second attempt.
+  Task<Results> Prepare();
   // Waits for the captures, compares their summaries, and sets the horizon.
   Task<> AwaitCaptures();
   Task<> ComparePart(StatePart part);

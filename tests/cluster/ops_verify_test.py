@@ -121,6 +121,7 @@ class Manual(VerifyCase):
         self.alter(node, "2", "1", "key0100", "key0101", "key0102", "key0250")
         self.alter(node, "3", users["id"], "key0007")
         self.restart(node)
+        self.wait_until_healthy()
         self.assertEqual(self.results("--shard", "2", code=DIFFERS)[1:],
                          [("n3", "differs", "3 keys from key0100 to key0102"),
                           ("n3", "differs", "key key0250")])

@@ -299,6 +299,17 @@ TEST(Verify, ReplicasThatAreDownOrLagAreNotChecked) {
   EXPECT_THAT(world.Reported(1), ElementsAre());
 }
 
+TEST(Verify, WaitsForAConnectionThatIsAboutToComeBack) {
+  VerifyWorld world;
+  world.Fill(100);
+  const int follower = world.Machine(world.Machine(2) == world.AwaitLeader() ? 3 : 2);
+  world.cluster().Kill(follower);
+  const auto run = world.Start();
+  world.RunFor(milliseconds(50));
+  ASSERT_TRUE(world.cluster().Start(follower));
+  EXPECT_THAT(Verdicts(world.Replicas(run)), ElementsAre(kEqual, kEqual, kEqual));
+}
+
 TEST(Verify, IgnoresGarbageThatOnlySomeReplicasHaveCollected) {
   VerifyWorld world;
   ASSERT_TRUE(
