@@ -163,6 +163,8 @@ void LeaseKeeper::RenewUntilLost(Lease lease) {
   const std::stop_token stop = stopping_.get_token();
   while (status().ok()) {
     if (!PauseUntil(lease.renewed_at + lease.ttl / kRenewalsPerTtl, stop)) return;
+    // If this process was paused past the TTL, a renewal would time out and blame its node.
+    if (!status().ok()) break;
     const Duration timeout =
         std::min(lease.ttl / kRenewalAttemptsPerTtl, endpoints_->options().timeout);
     const StatusOr<Lease> renewed = RenewLease(*endpoints_,

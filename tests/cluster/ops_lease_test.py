@@ -203,6 +203,14 @@ class OneNode(unittest.TestCase):
         self.assertEqual(successor.end(signal.SIGINT), 0)
         self.assertEqual(contenders(self.cluster, "a b:c"), [])
 
+    def test_a_holder_that_was_paused_blames_no_node(self):
+        holder = self.background("elect", "paused", "--ttl", "3s")
+        holder.lines()
+        holder.process.send_signal(signal.SIGSTOP)
+        wait_for_contenders(self.cluster, "paused", [])
+        self.assertEqual(holder.end(signal.SIGCONT), CONFLICT)
+        self.assertNotIn(self.cluster.endpoints(), holder.err.read_text())
+
     def test_mistakes(self):
         for words, expected in ((["lease", "grant", "30"], "unit"),
                                 (["lease", "grant", "10ms"], "error:"),
@@ -212,6 +220,7 @@ class OneNode(unittest.TestCase):
                                 (["put", "k", "v", "--fence", ""], "FLOTILLA_FENCE"),
                                 (["delete", "k", "--fence", "12345"], "not a fence"),
                                 (["lock", "run", "name"], "COMMAND"),
+                                (["lock", "run", "name", "ls", "-l"], "put `--` before"),
                                 (["lock", "run", "", "--", "true"], "name"),
                                 (["lock", "run", "name", "--wait", "", "--", "true"], "--wait"),
                                 (["elect", "name", "value", "--observe"], "excludes")):

@@ -95,6 +95,10 @@ std::string Explain(const CLI::App& app, const CLI::ParseError& error) {
     if (name == "--prefix" && PathOf(innermost) == "kvctl get") {
       return "unknown option --prefix; use `kvctl scan --prefix PREFIX` to read keys by prefix";
     }
+    if (PathOf(innermost) == "kvctl lock run" && innermost->count("COMMAND") > 0) {
+      return fmt::format("unknown option {} (put `--` before a command that has options){}", name,
+                         Meant(Nearest(name, FlagsOf(innermost))));
+    }
     return fmt::format("unknown option {}{}", name, Meant(Nearest(name, FlagsOf(innermost))));
   }
   const auto commands = SubcommandsOf(*innermost);

@@ -93,6 +93,7 @@ Status PromoteMember(Session& session, const std::string& name) {
 }
 
 Status TransferLeadership(Session& session, std::uint64_t group, const std::string& name) {
+  if (group == 0) group = kFirstDataGroup.value();  // as the server would
   v1::TransferLeadershipRequest request;
   request.set_group_id(group);
   if (!name.empty()) {
@@ -159,7 +160,13 @@ void AddMemberCommands(CLI::App& app, Session& session) {
             "The group's ID. Group 1 is the directory, and group 2 is the first shard of the "
             "default keyspace.")
       ->default_str(std::to_string(*group));
-  command->callback([=, &session] { run(TransferLeadership(session, *group, *node)); });
+  command->callback([=, &session] {
+    if (session.flags.keyspace_given && command->count("--group") == 0) {
+      session.Warn(
+          "--keyspace does not choose the group: pass --group with an ID from `kvctl shard list`");
+    }
+    run(TransferLeadership(session, *group, *node));
+  });
 }
 
 }  // namespace flotilla::kvctl

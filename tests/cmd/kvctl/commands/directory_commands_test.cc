@@ -504,6 +504,12 @@ TEST_F(KvctlDirectory, AnyGroupsLeadershipIsHandedOver) {
   EXPECT_THAT(server_.asked, ElementsAre("TransferLeadershipRequest group_id: 7"));
 }
 
+TEST_F(KvctlDirectory, ATransferNamesTheGroupThatItMoves) {
+  EXPECT_THAT(Run({"leader", "transfer", "--group", "0"}).out, HasSubstr(" leads group 2"));
+  EXPECT_THAT(Run({"leader", "transfer", "--keyspace", "users"}).err, HasSubstr("pass --group"));
+  EXPECT_EQ(Run({"leader", "transfer", "--keyspace", "users", "--group", "7"}).err, "");
+}
+
 TEST_F(KvctlDirectory, CompletionKnowsTheCommands) {
   EXPECT_EQ(Complete({"group", "sh"}), std::vector<std::string>{"show"});
   EXPECT_EQ(Complete({"keyspace", "cr"}), std::vector<std::string>{"create"});
