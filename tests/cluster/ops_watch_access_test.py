@@ -96,6 +96,20 @@ class Watches(Case):
                 ("BAD_RANGE", {"prefix": b"a", "parts": [{"checkpoint": 1, "start": b"x"}]})):
             self.assertEqual(self.start_of(cluster.root, **create), expected, str(create)[:80])
 
+    def test_a_malformed_message_ends_the_stream(self):
+        refusal = cluster.root.probe("/flotilla.v1.Watches/Watch", b"\xff\xff")
+        self.assertEqual(refusal.reason, "BAD_REQUEST")
+
+    def test_watches_of_one_stream_all_get_small_and_large_events(self):
+        ids = range(120, 140)
+        updates, _ = self.watch(cluster.root, *({"watch_id": i, "key": b"shared"} for i in ids))
+        created = (update for update in updates if update.HasField("created"))
+        self.assertCountEqual([next(created).watch_id for _ in ids], ids)
+        events = ((one.watch_id, event.value) for one in updates for event in one.events.events)
+        for value in (b"", b"s" * 400, bytes(range(256)) * 400):
+            cluster.root.call("KV.Put", key=b"shared", value=value)
+            self.assertEqual(dict(next(events) for _ in ids), dict.fromkeys(ids, value))
+
     def test_an_id_in_use_ends_the_stream(self):
         updates, requests = self.watch(cluster.root, {"watch_id": 1})
         next(updates)
