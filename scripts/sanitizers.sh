@@ -77,19 +77,17 @@ sanitizer_runs() {
 }
 
 # The share is built without optimization: compiling it takes much longer than running it.
-build_asan_share() {
+build_and_simulate_asan_share() {
   configure_preset asan-share
-  compile build/asan-share --target flotilla_sim "${asan_share[@]}"
+  compile build/asan-share -j "$(nproc)" --target flotilla_sim "${asan_share[@]}"
+  sanitizer_options
+  python3 scripts/sim.py build/asan-share/bin/flotilla_sim --seeds 1..4 --virtual-seconds 5
 }
 
 run_asan_share() {
-  local status=0
   sanitizer_options
   ctest --test-dir build/asan-share -R "^($(IFS='|' && echo "${asan_share[*]}"))\$" \
-    --output-on-failure --no-tests=error -j "$(nproc)" || status=1
-  python3 scripts/sim.py build/asan-share/bin/flotilla_sim --seeds 1..4 --virtual-seconds 5 ||
-    status=1
-  return "$status"
+    --output-on-failure --no-tests=error -j "$(nproc)"
 }
 
 # fuzz [NAME] [--seconds N]

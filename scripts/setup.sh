@@ -14,7 +14,7 @@ program_packages=(
 packaging_packages=(dpkg-dev python3)
 # What the tests and the linters add.
 test_packages=(
-  libclang-rt-19-dev clang-tidy-19 clang-format-19 llvm-19 g++ git procps iproute2 nftables
+  libclang-rt-19-dev clang-tidy-22 clang-format-19 llvm-19 g++ git procps iproute2 nftables
   ca-certificates openssl libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
   python3-protobuf python3-pip python3-setuptools python3-venv python3-wheel systemd flake8 mypy
   shellcheck zsh fish groff-base

@@ -152,7 +152,7 @@ class Tidy:
             joined.writelines(texts.values())
             joined.flush()
             findings = relocate(errors(
-                ["clang-tidy-19", "--quiet", f"--config-file={self._root / '.clang-tidy'}",
+                ["clang-tidy-22", "--quiet", f"--config-file={self._root / '.clang-tidy'}",
                  f"--header-filter=^({header_filter or '-'})$", joined.name,
                  "--", *flags, "-Wno-error"]), joined.name, texts)
         if not findings:

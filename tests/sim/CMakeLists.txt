@@ -86,7 +86,8 @@ flotilla_test(ownership_watch_test SOURCES ownership_watch_test.cc DEPS flotilla
 flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
-# CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side.
+# CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
+# all tests with the label `sim` at idle priority, from this folder, so their timeouts are long.
 foreach(piece 1..6 7..12 13..18 19..24)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
@@ -100,7 +101,7 @@ function(flotilla_kept_seeds world)
   foreach(seed IN LISTS ARGN)
     add_test(NAME sim_kept_seed_${seed} COMMAND flotilla_sim --seed ${seed} ${world} --virtual-seconds 60
              WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 300)
+    set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 1800)
   endforeach()
 endfunction()
 flotilla_kept_seeds(--one-shard 142 436 1047 1524 1548 3524 3852)
@@ -108,4 +109,4 @@ flotilla_kept_seeds(--sharded 135 393 541 2647)
 flotilla_kept_seeds(--disaster 13 15 57 68 211 316)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 600)
+set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 1800)
