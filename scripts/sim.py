@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs a range of simulator seeds on all cores; exits 1 if a seed fails.
 
-usage: sim.py SIMULATOR [--seeds A..B] [--jobs N] [the simulator's options]
+usage: sim.py SIMULATOR [--seeds A..B] [--jobs N] [--timeout SECONDS] [the simulator's options]
 
-Each seed has a process of its own, so one that aborts does not end the run. The output is the
-simulator's: a line for each seed, in order, and the sums of its counters.
+Each seed has a process of its own, so one that aborts or hangs does not end the run. The output is
+the simulator's: a line for each seed, in order, and the sums of its counters.
 """
 
 import argparse
@@ -30,10 +30,15 @@ def add_counters(lines: Sequence[str]) -> str:
     return NUMBER.sub(lambda _: str(sum(next(columns))), lines[0])
 
 
-def run_seeds(command: Sequence[str], seeds: range, jobs: int) -> bool:
+def run_seeds(command: Sequence[str], seeds: range, jobs: int, timeout_s: float) -> bool:
     def run(seed: int) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([*command, "--seed", str(seed)], text=True, errors="replace",
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        words = [*command, "--seed", str(seed)]
+        try:
+            return subprocess.run(words, text=True, errors="replace", timeout=timeout_s,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        except subprocess.TimeoutExpired:
+            return subprocess.CompletedProcess(
+                words, 1, f"seed {seed}: killed after {timeout_s:g} s; it may have deadlocked\n")
 
     failed = []
     counters = []
@@ -69,6 +74,7 @@ def main() -> int:
     parser.add_argument("simulator")
     parser.add_argument("--seeds", "--seed", default="1..20")
     parser.add_argument("--jobs", type=int, default=len(os.sched_getaffinity(0)))
+    parser.add_argument("--timeout", type=float, default=1800)
     arguments, options = parser.parse_known_args()
     if arguments.jobs < 1:
         parser.error("--jobs must be at least 1")
@@ -76,7 +82,8 @@ def main() -> int:
     seeds = range(int(bounds[1]), int(bounds[2]) + 1) if bounds else range(0)
     if len(seeds) < 2 or any(option.split("=")[0] in SERIAL_OPTIONS for option in options):
         os.execv(arguments.simulator, sys.argv[1:])
-    return 0 if run_seeds([arguments.simulator, *options], seeds, arguments.jobs) else 1
+    command = [arguments.simulator, *options]
+    return 0 if run_seeds(command, seeds, arguments.jobs, arguments.timeout) else 1
 
 
 if __name__ == "__main__":

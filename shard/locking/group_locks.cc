@@ -115,11 +115,11 @@ GroupLocks::Freed GroupLocks::Release(kv::TxnId txn) {
 }
 
 GroupLocks::Freed GroupLocks::Tidy(std::string_view start, std::string_view end) {
+  std::map<LockTable::Number, Ticket> answered;  // Destroyed after the unlock; see Ticket.
   std::lock_guard lock(mutex_);
   Freed freed = Take(table_.KeepOnly(start, end));
   std::move(freed.dropped.begin(), freed.dropped.end(), std::back_inserter(freed.go_on));
   freed.dropped.clear();
-  std::map<LockTable::Number, Ticket> answered;
   const auto look = [&answered](LockTable::Number number, const Ticket& ticket) {
     if (ticket.batch->Answered(ticket.slot)) answered.emplace(number, ticket);
   };
@@ -169,13 +169,14 @@ void GroupLocks::Open() {
 
 std::vector<Ticket> GroupLocks::Close() {
   std::vector<Ticket> tickets;
+  decltype(granted_) granted;  // Destroyed after the unlock; see Ticket.
   std::lock_guard lock(mutex_);
   open_ = false;
   table_.Clear();
   for (auto& [number, waited] : waiting_) tickets.push_back(std::move(waited.ticket));
   waiting_.clear();
   passing_.clear();
-  granted_.clear();
+  granted.swap(granted_);
   Note();
   return tickets;
 }

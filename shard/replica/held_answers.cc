@@ -11,10 +11,11 @@ void HeldAnswers::Hold(raft::Index index, Ticket ticket, GatewayAnswer answer) {
 }
 
 void HeldAnswers::Release(raft::Index commit, AnswerCollector& answers) {
+  std::vector<Ticket> released;  // Destroyed after the unlock; see Ticket.
   const std::lock_guard lock(mutex_);
   std::erase_if(held_, [&](Held& one) {
     if (one.index > commit) return false;
-    answers.Add(one.ticket, std::move(one.answer));
+    answers.Add(released.emplace_back(std::move(one.ticket)), std::move(one.answer));
     return true;
   });
   count_.store(held_.size());

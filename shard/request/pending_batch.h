@@ -102,7 +102,8 @@ class PendingBatch {
   std::vector<Slot> slots_;
 };
 
-// One request of a batch.
+// One request of a batch. Never destroy one under a mutex: a batch's last ticket destroys its sink,
+// which may own a transaction, whose destructor submits requests.
 struct Ticket {
   std::shared_ptr<PendingBatch> batch;
   std::uint32_t slot = 0;

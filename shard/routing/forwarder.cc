@@ -114,12 +114,17 @@ void Forwarder::OnNewLeader(GroupId group, NodeId leader) {
 }
 
 void Forwarder::DropAnswered() {
+  const auto is_answered = [](const Ticket& ticket) {
+    return !ticket.batch || ticket.batch->Answered(ticket.slot);
+  };
+  std::map<std::uint64_t, Message> dropped;  // Destroyed after the unlock; see Ticket.
   const MutexLock lock(mutex_);
-  std::erase_if(in_flight_, [](const auto& entry) {
-    return std::ranges::all_of(entry.second.tickets, [](const Ticket& ticket) {
-      return !ticket.batch || ticket.batch->Answered(ticket.slot);
-    });
-  });
+  for (auto next = in_flight_.begin(); next != in_flight_.end();) {
+    const auto entry = next++;
+    if (std::ranges::all_of(entry->second.tickets, is_answered)) {
+      dropped.insert(in_flight_.extract(entry));
+    }
+  }
 }
 
 void Forwarder::Clear() {

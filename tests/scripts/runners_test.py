@@ -7,10 +7,11 @@ import unittest
 from new_files import ROOT
 from scratch import ScratchTest
 
-# Seed 3 fails and seed 4 is killed.
+# Seed 3 fails, seed 4 is killed, and seed 6 hangs.
 SIMULATOR = """#!/bin/sh
 [ "$1" = --seed ] || { echo "unknown option $1"; exit 109; }
 [ "$2" != 4 ] || kill -KILL $$
+[ "$2" != 6 ] || exec sleep 100
 echo "seed $2: done"
 echo "$2 leaders, 10 snapshots"
 echo "4 events of watches"
@@ -75,6 +76,12 @@ class Seeds(ScratchTest):
         status, output = self.simulate("--seeds", "1..5")
         self.assertEqual(status, 1)
         self.assertIn("failed seeds: 3 4\n3 passed, 2 failed\n", output)
+
+    def test_a_seed_that_hangs_fails(self):
+        status, output = self.simulate("--seeds", "5..7", "--timeout", "3")
+        self.assertEqual(status, 1)
+        self.assertIn("seed 6: killed after 3 s", output)
+        self.assertIn("failed seeds: 6\n2 passed, 1 failed\n", output)
 
     def test_a_wrong_option_is_reported_once(self):
         self.assertEqual(self.simulate("--seeds", "1..5", "--wrong"),

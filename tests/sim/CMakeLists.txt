@@ -105,7 +105,7 @@ function(flotilla_kept_seeds world)
   endforeach()
 endfunction()
 flotilla_kept_seeds(--one-shard 142 436 1047 1524 1548 3524 3852)
-flotilla_kept_seeds(--sharded 135 393 541 2647)
+flotilla_kept_seeds(--sharded 99 135 393 541 2647)
 flotilla_kept_seeds(--disaster 13 15 57 68 211 316)
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
