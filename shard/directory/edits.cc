@@ -190,8 +190,12 @@ DirectoryEdit FoundDirectory(const std::vector<NodeRecord>& nodes, NodeId next_n
 StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const KeyspaceSpec& spec,
                                        const Placement& placement) {
   RETURN_IF_ERROR(CheckSpec(spec));
-  if (image.FindKeyspace(spec.name) != nullptr) {
-    return Error(Reason::kKeyspaceExists, fmt::format("keyspace {} already exists", spec.name));
+  if (const KeyspaceDescriptor* const existing = image.FindKeyspace(spec.name)) {
+    return Error(
+        Reason::kKeyspaceExists,
+        fmt::format(
+            "keyspace {} already exists{}", spec.name,
+            existing->dropping ? " and is being dropped: try again when that has finished" : ""));
   }
   Counters counters = image.counters();
   KeyspaceDescriptor keyspace;

@@ -145,6 +145,8 @@ TEST_F(DirectoryEdits, DroppingTwiceIsDroppingOnce) {
   Make(CreateKeyspace(image_, {.name = "a"}, OnThree));
   Make(BeginDropKeyspace(image_, "a"));
   EXPECT_TRUE(BeginDropKeyspace(image_, "a")->empty());
+  const Status taken = CreateKeyspace(image_, {.name = "a"}, OnThree).status();
+  EXPECT_NE(MessageOf(taken).find("is being dropped"), std::string::npos) << taken;
   const kv::KeyspaceId id = image_.FindKeyspace("a")->id;
   Make(FinishDropKeyspace(image_, id));
   EXPECT_TRUE(FinishDropKeyspace(image_, id)->empty());

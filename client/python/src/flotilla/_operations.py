@@ -7,6 +7,7 @@ lock is still held.
 
 from __future__ import annotations
 
+import contextlib
 import re
 import time
 from collections.abc import Callable, Iterable
@@ -23,6 +24,7 @@ from ._types import (Aggregate, BatchResult, Compare, Condition, Consistency, Da
                      DeleteRange, Duration, Entry, ExecuteResult, Fence, Get, Keyspace, KeyVersion,
                      LeaseLike, Put, Status)
 
+_DROP_POLL_SECONDS = 0.05
 _EXECUTE_OPERATIONS_MAX = 1000
 _INT64_MIN, _INT64_MAX = -2**63, 2**63 - 1
 
@@ -338,9 +340,20 @@ def list_keyspaces(core: Core, *, timeout: Duration | None = None) -> Op[list[Ke
 
 
 def drop_keyspace(core: Core, name: str, *, timeout: Duration | None = None) -> Op[None]:
-    """Drops a keyspace with all its data. Raises KeyspaceNotFoundError."""
+    """Drops a keyspace with all its data. Raises KeyspaceNotFoundError.
+
+    Waits until its name is free again. If `timeout` passes first, the drop continues by itself.
+    """
+    deadline = core.deadline(timeout)
     yield from core.unary("Directory", "DropKeyspace", {"name": encode.text("name", name)},
-                          core.deadline(timeout), Effect.UNREPEATABLE)
+                          deadline, Effect.UNREPEATABLE)
+    # An error would wrongly say that the drop had no effect.
+    with contextlib.suppress(errors.FlotillaError):
+        while time.monotonic() < deadline:
+            listed = yield from core.unary("Directory", "ListKeyspaces", {}, deadline)
+            if not any(one.name == name and one.dropping for one in listed.keyspaces):
+                return
+            yield Wait(_DROP_POLL_SECONDS)
 
 
 def status(core: Core, *, timeout: Duration | None = None) -> Op[Status]:
