@@ -18,12 +18,13 @@ void OnSignal(int) {
 
 }  // namespace
 
-Interrupt::Interrupt() {
+Interrupt::Interrupt(BlockedCalls calls) {
   CHECK_EQ(wake[0], -1);
   CHECK_EQ(pipe2(wake, O_NONBLOCK | O_CLOEXEC), 0);
   struct sigaction action = {};
   action.sa_handler = OnSignal;
   action.sa_flags = static_cast<int>(SA_RESETHAND);  // the second one has its usual effect
+  if (calls == BlockedCalls::kContinue) action.sa_flags |= SA_RESTART;
   sigaction(SIGINT, &action, &old_int_);
   sigaction(SIGTERM, &action, &old_term_);
 }

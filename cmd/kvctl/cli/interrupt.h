@@ -12,7 +12,10 @@ namespace flotilla::kvctl {
 
 class Interrupt {
  public:
-  Interrupt();
+  // What the signal does to a read or write that blocks. stdio drops its buffer when a write fails.
+  enum class BlockedCalls { kContinue, kFail };
+
+  explicit Interrupt(BlockedCalls calls = BlockedCalls::kContinue);
   ~Interrupt();
   Interrupt(const Interrupt&) = delete;
   Interrupt& operator=(const Interrupt&) = delete;

@@ -229,11 +229,14 @@ bool Session::Color() const {
   return !flags.no_color && IsTerminal() && std::getenv("NO_COLOR") == nullptr;
 }
 
-void Session::Print(std::string_view text) { std::fwrite(text.data(), 1, text.size(), out_); }
+void Session::Print(std::string_view text) {
+  // Output after a failed write would hide the gap.
+  if (std::ferror(out_) == 0) std::fwrite(text.data(), 1, text.size(), out_);
+}
 
 void Session::PrintLine(std::string_view text) {
   Print(text);
-  std::fputc('\n', out_);
+  Print("\n");
 }
 
 bool Session::Flush() { return std::fflush(out_) == 0 && std::ferror(out_) == 0; }

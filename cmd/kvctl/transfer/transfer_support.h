@@ -36,7 +36,7 @@ class TransferProgress {
  private:
   Session& session_;
   RealClock clock_;
-  Interrupt interrupt_;
+  Interrupt interrupt_{Interrupt::BlockedCalls::kFail};
   MonoTime due_;
   bool shown_ = false;
 };
