@@ -25,7 +25,7 @@ class Watch::State {
         progress_(client.keyspace, options_),
         forward_stop_(options_.stop, [this] { Cancel(); }) {}
 
-  Status Open() { return Connect(endpoints_.DefaultPlan()); }
+  Status Open() { return ExplainSilence(Connect(endpoints_.DefaultPlan())); }
 
   StatusOr<WatchBatch> Next() {
     while (error_.ok()) {
@@ -43,6 +43,11 @@ class Watch::State {
   const std::vector<WatchPart>& position() const { return progress_.position(); }
 
  private:
+  static Status ExplainSilence(const Status& status) {
+    if (ReasonOf(status) != Reason::kDeadlineExceeded) return status;
+    return Annotate(status, "a watched shard or the node may be down");
+  }
+
   Status Connect(EndpointRotation::Plan plan) {
     plan.stop = stop_.get_token();
     return endpoints_.Run(
@@ -80,10 +85,7 @@ class Watch::State {
     if (stop_.stop_requested()) return StoppedByCaller();
     if (!endpoints_.PrepareRetry(cause)) return cause;
     const bool silent = ReasonOf(cause) == Reason::kDeadlineExceeded;
-    if (options_.on_interruption) {
-      options_.on_interruption(silent ? Annotate(cause, "a watched shard or the node may be down")
-                                      : cause);
-    }
+    if (options_.on_interruption) options_.on_interruption(ExplainSilence(cause));
     // A slow catch-up or a large response looks like silence too, and must eventually get through.
     if (silent) silent_intervals_ = std::min(2 * silent_intervals_, kSilentIntervalsMax);
     // Nodes that accept the watch and then fail it must not cause a busy loop.

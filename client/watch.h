@@ -42,6 +42,9 @@ struct WatchPart {
   Timestamp checkpoint = {};
   // If present, the snapshot at `checkpoint` has been delivered only for the keys before this one.
   std::optional<std::string> snapshot_from = {};
+  // Identifies the cluster and the keyspace. Resuming in another cluster, or in a later keyspace of
+  // the same name, fails with TIMESTAMP_TOO_OLD. 0 skips that check.
+  std::uint64_t origin = 0;
 };
 
 struct WatchOptions {

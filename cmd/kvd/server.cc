@@ -270,7 +270,11 @@ Status Server::Parts::Listen(const std::string& version) {
   verify = std::make_unique<VerifyService>(&node->verification(), gate);
   const LeaseServiceWorld leases{
       .node = node.get(), .clock = &clock, .default_timeout = config.request_timeout, .gate = gate};
-  coordination.push_back(MakeWatchService(&node->feeds(), &node->gateway(), &clock, gate));
+  coordination.push_back(MakeWatchService({.feeds = &node->feeds(),
+                                           .gateway = &node->gateway(),
+                                           .clock = &clock,
+                                           .cluster_id = [this] { return node->cluster_id(); }},
+                                          gate));
   coordination.push_back(MakeLeaseService(leases));
   coordination.push_back(MakeLockService(leases));
   auth = MakeAuthService({.default_timeout = config.request_timeout,

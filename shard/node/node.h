@@ -204,6 +204,8 @@ class Node {
   // True when the node is a member, its groups are open, and it knows the directory and its leader.
   virtual bool Ready() const = 0;
   virtual NodeState state() const = 0;
+  // Zero until the node belongs to a cluster.
+  virtual ClusterId cluster_id() const = 0;
   // At most a second old. Any thread.
   virtual NodeHealth Health() const = 0;
   // This node believes that it leads the group (0: the data group).

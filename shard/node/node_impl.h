@@ -92,6 +92,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   std::vector<FoundDeadlock> Deadlocks() const override { return txns_->lock_watch().Deadlocks(); }
   bool Ready() const override;
   NodeState state() const override { return lifecycle_.state(); }
+  ClusterId cluster_id() const override { return storage_.identity()->Get().cluster; }
   NodeHealth Health() const override { return verify_->WithFindings(health_.Report()); }
   bool Leads(GroupId group) const override { return replicas_.Leads(OrFirstDataGroup(group)); }
   void Info(UniqueFunction<void(NodeInfo)> done) override;

@@ -6,7 +6,9 @@ usage: ops_watch_test.py BIN_DIRECTORY [TEST...]
 
 import itertools
 import json
+import pathlib
 import re
+import select
 import signal
 import subprocess
 import unittest
@@ -92,6 +94,25 @@ class OneNode(unittest.TestCase):
         self.assertEqual(summary(self.watch("--prefix", "s/", "--from", position, "--count", "1")),
                          [("put", "s/missed", "3")])
 
+    def test_ctrl_c_loses_no_output_when_the_pipe_is_full(self):
+        since = self.now()
+        rows = [[f"pipe/{i:03}", "x" * 1000] for i in range(300)]
+        batch = self.cluster.directory / "batch"
+        batch.write_text("".join(f"put {key} {value}\n" for key, value in rows))
+        self.kvctl("batch", "-f", batch)
+        process = subprocess.Popen(
+            [harness.program("kvctl"), "--endpoints", self.cluster.endpoints(), "watch", "--prefix",
+             "pipe/", "--from", since], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.addCleanup(process.kill)
+        status = pathlib.Path(f"/proc/{process.pid}/status")
+        self.assertTrue(select.select([process.stdout], [], [], 30)[0])
+        wait_for("a blocked write", lambda: "State:\tS" in status.read_text())
+        process.send_signal(signal.SIGINT)
+        wait_for("the signal's delivery", lambda: re.search(r"ShdPnd:\t0+\n", status.read_text()))
+        out, said = process.communicate(timeout=30)
+        self.assertIn("resume with --from", said)
+        self.assertEqual([line.split("\t")[2:] for line in out.splitlines()], rows)
+
     def test_a_transaction_in_fragments_arrives_whole(self):
         since = self.now()
         batch = self.cluster.directory / "batch"
@@ -168,6 +189,20 @@ class Failover(harness.Cluster):
         timestamps = [int(event["timestamp"]) for event in events]
         self.assertEqual(timestamps, sorted(set(timestamps)))
         self.assertEqual(watcher.interrupt()[0], 0)
+
+    def test_a_watch_does_not_resume_in_a_later_keyspace_of_the_same_name(self):
+        self.form(1)
+        self.kvctl("keyspace", "create", "again")
+        watcher = Watcher(self, self, "--keyspace", "again")
+        watcher.process.send_signal(signal.SIGSTOP)
+        self.nodes[0].end()
+        self.start(self.nodes[0])
+        self.healthy_status()
+        self.kvctl("keyspace", "drop", "again", "--yes")
+        self.kvctl("keyspace", "create", "again")
+        watcher.process.send_signal(signal.SIGCONT)
+        self.assertNotEqual(watcher.process.wait(timeout=30), 0)
+        self.assertIn("a keyspace that was dropped", watcher.err.read_text())
 
 
 if __name__ == "__main__":

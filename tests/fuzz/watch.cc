@@ -49,8 +49,10 @@ void Fuzz(std::string_view input) {
   Feeds& feeds = node.node().feeds();
   CheckingWire wire;
   const auto session = std::make_shared<WatchSession>(
-      WatchSession::World{
-          .feeds = &feeds, .gateway = &node.node().gateway(), .clock = &node.clock()},
+      WatchSession::World{.feeds = &feeds,
+                          .gateway = &node.node().gateway(),
+                          .clock = &node.clock(),
+                          .cluster_id = [&] { return node.node().cluster_id(); }},
       &wire);
   for (v1::WatchRequest& message : messages) {
     bool handled = false;

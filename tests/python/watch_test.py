@@ -113,6 +113,22 @@ class Watches(ClientTest):
         for corrupt in ("", "é", position[:-8], position[:9] + "AAAA" + position[13:]):
             self.assertRaises(flotilla.BadRequestError, client.watch, prefix="k", position=corrupt)
 
+    def test_a_position_is_refused_by_a_later_keyspace_of_the_same_name(self):
+        for per_shard in (False, True):
+            with self.client.watch(per_shard=per_shard) as watch:
+                position = watch.position
+            self.client.drop_keyspace(self.keyspace)
+            self.client.create_keyspace(self.keyspace, split_keys=["m"])
+            with self.assertRaisesRegex(flotilla.TimestampTooOldError, "was dropped"):
+                self.client.watch(position=position)
+
+    def test_a_position_is_refused_by_another_cluster(self):
+        other = harness.start_cluster(self.addCleanup, 1)
+        with flotilla.Client(other.endpoints()) as there, there.watch(keyspace="default") as watch:
+            position = watch.position
+        with self.assertRaisesRegex(flotilla.TimestampTooOldError, "another cluster"):
+            self.client.watch(keyspace="default", position=position)
+
     def test_per_shard_with_a_snapshot(self):
         self.client.batch([Put("a", "1"), Put("z", "1")])
         with self.client.watch(per_shard=True, snapshot=True) as watch:

@@ -58,6 +58,7 @@ v1::WatchCreate WatchProgress::Request() const {
     part.set_end(from.end);
     part.set_first_slot(from.first_slot);
     part.set_past_last_slot(from.past_last_slot);
+    part.set_origin(from.origin);
     part.set_checkpoint(from.checkpoint.value());
     if (from.snapshot_from) part.set_snapshot_from(*from.snapshot_from);
   }
@@ -71,7 +72,8 @@ void WatchProgress::Begin(const v1::WatchCreated& created) {
                       .end = from.end(),
                       .first_slot = from.first_slot(),
                       .past_last_slot = from.past_last_slot(),
-                      .checkpoint = Timestamp(from.checkpoint())});
+                      .checkpoint = Timestamp(from.checkpoint()),
+                      .origin = from.origin()});
     if (from.has_snapshot_from()) parts_.back().snapshot_from = from.snapshot_from();
   }
   fragments_.assign(parts_.size(), {});

@@ -131,6 +131,7 @@ class FakeNode final : public Node {
   std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }
   bool Ready() const override { return true; }
   NodeState state() const override { return NodeState::kServing; }
+  ClusterId cluster_id() const override { return ClusterId(1); }
   bool Leads(GroupId) const override { return false; }
   void AddReplica(GroupId, const std::string&, bool, MonoTime,
                   UniqueFunction<void(StatusOr<NodeId>)> done) override {

@@ -56,11 +56,12 @@ class Part:
     past_last_slot: int
     checkpoint: int
     snapshot_from: bytes | None
+    origin: int
 
     @staticmethod
     def of(message: Message) -> Part:
         return Part(message.start, message.end, message.first_slot, message.past_last_slot,
-                    message.checkpoint, _snapshot_from(message))
+                    message.checkpoint, _snapshot_from(message), message.origin)
 
     def after(self, update: Message) -> Part:
         """Returns the position after a WatchEvents that is no fragment."""

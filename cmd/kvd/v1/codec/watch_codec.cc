@@ -86,7 +86,8 @@ StatusOr<std::vector<WatchSpec>> DecodeWatch(const v1::WatchCreate& create, kv::
   return specs;
 }
 
-void EncodeWatchPart(const WatchSpec& spec, v1::WatchPart& out) {
+void EncodeWatchPart(const WatchSpec& spec, std::uint64_t origin, v1::WatchPart& out) {
+  out.set_origin(origin);
   if (!spec.range.start.empty()) out.set_start(spec.range.start);
   if (!spec.range.end.empty()) out.set_end(spec.range.end);
   if (kv::IsHashed(spec.range.keyspace)) {
@@ -95,6 +96,24 @@ void EncodeWatchPart(const WatchSpec& spec, v1::WatchPart& out) {
   }
   out.set_checkpoint(spec.after.value());
   if (spec.snapshot_from) out.set_snapshot_from(*spec.snapshot_from);
+}
+
+// Cluster ids are random, and a cluster never reuses a keyspace's id.
+std::uint64_t WatchOrigin(ClusterId cluster, kv::KeyspaceId keyspace) {
+  return cluster.value() ^ keyspace.value();
+}
+
+Status CheckWatchOrigin(const v1::WatchCreate& create, ClusterId cluster, kv::KeyspaceId keyspace) {
+  if (!cluster) {
+    return Error(Reason::kNotReady, "the node is not a member of a cluster yet: use another node");
+  }
+  for (const v1::WatchPart& part : create.parts()) {
+    if (part.origin() == 0 || part.origin() == WatchOrigin(cluster, keyspace)) continue;
+    return Error(Reason::kTimestampTooOld,
+                 "the watch's position is from a keyspace that was dropped, or from another "
+                 "cluster: discard what it has reported, and start again with a snapshot");
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace flotilla

@@ -15,6 +15,11 @@ Status NormalizeWatchBounds(v1::WatchCreate& create);
 // One spec for each part of a normalized request, without ids. BAD_REQUEST, BAD_RANGE.
 StatusOr<std::vector<WatchSpec>> DecodeWatch(const v1::WatchCreate& create, kv::KeyspaceId keyspace,
                                              const Feeds& feeds);
-void EncodeWatchPart(const WatchSpec& spec, v1::WatchPart& out);
+void EncodeWatchPart(const WatchSpec& spec, std::uint64_t origin, v1::WatchPart& out);
+
+// The value of WatchPart.origin. Clients store it, so it must never change.
+std::uint64_t WatchOrigin(ClusterId cluster, kv::KeyspaceId keyspace);
+// Fails if the cluster is zero, or if `create` resumes a watch that has another origin.
+Status CheckWatchOrigin(const v1::WatchCreate& create, ClusterId cluster, kv::KeyspaceId keyspace);
 
 }  // namespace flotilla

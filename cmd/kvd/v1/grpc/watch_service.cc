@@ -8,7 +8,6 @@
 
 #include "base/mutex.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
-#include "cmd/kvd/v1/session/watch_session.h"
 
 namespace flotilla {
 namespace {
@@ -179,10 +178,8 @@ class WatchService final : public v1::Watches::WithRawCallbackMethod_Watch<v1::W
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeWatchService(Feeds* feeds, Gateway* gateway, const Clock* clock,
-                                                CallGate gate) {
-  return std::make_unique<WatchService>(
-      WatchSession::World{.feeds = feeds, .gateway = gateway, .clock = clock}, std::move(gate));
+std::unique_ptr<grpc::Service> MakeWatchService(WatchSession::World world, CallGate gate) {
+  return std::make_unique<WatchService>(std::move(world), std::move(gate));
 }
 
 }  // namespace flotilla

@@ -5,16 +5,13 @@
 
 #include <memory>
 
-#include "base/clock.h"
 #include "cmd/kvd/v1/grpc/call_gate.h"
+#include "cmd/kvd/v1/session/watch_session.h"
 #include "flotilla/v1/watch.grpc.pb.h"
-#include "shard/api/feeds.h"
-#include "shard/api/gateway.h"
 
 namespace flotilla {
 
-// The pointers outlive the service.
-std::unique_ptr<grpc::Service> MakeWatchService(Feeds* feeds, Gateway* gateway, const Clock* clock,
-                                                CallGate gate);
+// The world's pointers outlive the service. The gate supplies each stream's caller.
+std::unique_ptr<grpc::Service> MakeWatchService(WatchSession::World world, CallGate gate);
 
 }  // namespace flotilla

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 #include <utility>
 
 #include "cmd/kvd/v1/codec/api_codec.h"
@@ -25,7 +26,8 @@ void AddWatchError(std::uint64_t watch_id, const Status& error, WatchResponses& 
 
 void WatchSession::OnRequest(v1::WatchRequest request, Closure done) {
   const bool all_known = std::ranges::all_of(request.create(), [this](const v1::WatchCreate& one) {
-    return world_.gateway->FindKeyspace(one.keyspace()).has_value();
+    const std::optional<kv::KeyspaceId> keyspace = world_.gateway->FindKeyspace(one.keyspace());
+    return keyspace && CheckWatchOrigin(one, world_.cluster_id(), *keyspace).ok();
   });
   auto handle = [self = shared_from_this(), request = std::move(request),
                  done = std::move(done)](const Status& refreshed) mutable {
@@ -57,7 +59,9 @@ void WatchSession::Handle(v1::WatchRequest& request, const Status& refreshed) {
       break;
     }
     Status error = Create(create, permit, names, specs);
-    if (ReasonOf(error) == Reason::kKeyspaceNotFound && !refreshed.ok()) error = refreshed;
+    const bool needs_directory =
+        ReasonOf(error) == Reason::kKeyspaceNotFound || ReasonOf(error) == Reason::kTimestampTooOld;
+    if (needs_directory && !refreshed.ok()) error = refreshed;
     if (!error.ok()) AddWatchError(create.watch_id(), error, out);
   }
   if (!specs.empty()) stream_->Add(std::move(specs));
@@ -74,6 +78,8 @@ Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
                                       create.end()));
   }
   ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(create.keyspace()));
+  const ClusterId cluster = world_.cluster_id();
+  RETURN_IF_ERROR(CheckWatchOrigin(create, cluster, keyspace));
   if (parts_ >= kStreamPartsMax) {
     return Error(Reason::kOverloaded,
                  "a stream carries at most 1,000,000 watches: open another stream");
@@ -89,7 +95,9 @@ Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
               .previous_values = create.previous_values(),
               .starting = starts_now ? count : 1,
               .created = std::make_unique<v1::WatchCreated>()};
-  for (const WatchSpec& part : parts) EncodeWatchPart(part, *watch.created->add_parts());
+  for (const WatchSpec& part : parts) {
+    EncodeWatchPart(part, WatchOrigin(cluster, keyspace), *watch.created->add_parts());
+  }
   by_client_id_.emplace(watch.id, next_id_);
   watches_.emplace(next_id_, std::move(watch));
   parts_ += count;

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -40,6 +41,8 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
     Feeds* feeds = nullptr;
     Gateway* gateway = nullptr;
     const Clock* clock = nullptr;
+    // See Node::cluster_id().
+    std::function<ClusterId()> cluster_id;
     // Null if every request is allowed.
     std::shared_ptr<auth::Caller> caller = nullptr;
   };
@@ -73,7 +76,7 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   // By the Feeds id of the first part. Those of the others follow it.
   using Watches = std::map<std::uint64_t, Watch>;
 
-  // `refreshed` is the error for a keyspace that is still unknown, unless it is OK.
+  // `refreshed` is the error for a keyspace that is still unknown or different, unless it is OK.
   void Handle(v1::WatchRequest& request, const Status& refreshed);
   Status Create(v1::WatchCreate& create, const auth::Permit& permit, KeyspaceNames& names,
                 std::vector<WatchSpec>& specs) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
