@@ -112,7 +112,13 @@ int main(int argc, char** argv) {
   if (!loaded.mistakes.empty()) return flotilla::kExitUsage;
   std::fputs(loaded.text.c_str(), stdout);
   if (loaded.action == ConfigResult::Action::kRun) return flotilla::Run(loaded.config);
-  for (const std::string& warning : loaded.config.warnings) {
+  std::vector<std::string> warnings = loaded.config.warnings;
+  if (loaded.action != ConfigResult::Action::kExit) {
+    if (const auto memory = flotilla::Server::MemoryWarning(loaded.config)) {
+      warnings.push_back(*memory);
+    }
+  }
+  for (const std::string& warning : warnings) {
     std::fprintf(stderr, "warning: %s\n", warning.c_str());
   }
   return 0;

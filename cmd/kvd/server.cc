@@ -46,6 +46,10 @@ constexpr int kDescriptorsFew = 16'384;
 // Only server reflection is synchronous: each of its open streams holds one of these threads.
 constexpr int kGrpcSyncThreadsMax = 16;
 
+std::uint32_t ThreadsFor(const Config& config, const HostLimits& host) {
+  return config.threads != 0 ? config.threads : host.cpus;
+}
+
 NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uint32_t threads) {
   NodeOptions options;
   options.data_directory = config.data_dir;
@@ -100,15 +104,8 @@ void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t thr
       host.memory_bytes >> 20, host.cpus, DescriptorLimit(), threads,
       options.block_cache_bytes >> 20, options.write_buffer_bytes >> 20,
       options.log.cache_bytes >> 20, options.capacity.replicas_max);
-  // The write buffer is charged to the block cache.
-  const std::uint64_t cache_bytes =
-      std::max(options.block_cache_bytes, options.write_buffer_bytes) + options.log.cache_bytes;
-  if (cache_bytes > host.memory_bytes / 4 * 3) {
-    logger.warn(
-        "the caches may take {} of the {} MiB of memory that this process may use, and the kernel "
-        "may then kill it: lower --block-cache, --write-buffer or --wal-cache",
-        cache_bytes >> 20, host.memory_bytes >> 20);
-  }
+  if (const auto warning = CacheSizeWarning(host.memory_bytes, options))
+    logger.warn("{}", *warning);
   if (DescriptorLimit() < kDescriptorsFew) {
     logger.warn(
         "the open-file limit is {}, and each replica needs about 16 files: to hold hundreds of "
@@ -158,6 +155,11 @@ Server::Server(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 
 Server::~Server() { Stop(); }
 
+std::optional<std::string> Server::MemoryWarning(const Config& config) {
+  const HostLimits host = DetectHostLimits();
+  return CacheSizeWarning(host.memory_bytes, ToNodeOptions(config, host, ThreadsFor(config, host)));
+}
+
 StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std::string& version,
                                                 UniqueFunction<void(Status)> on_fatal) {
   auto parts = std::make_unique<Parts>();
@@ -175,7 +177,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   }
   RaiseDescriptorLimit();
   const HostLimits host = DetectHostLimits();
-  const std::uint32_t threads = config.threads != 0 ? config.threads : host.cpus;
+  const std::uint32_t threads = ThreadsFor(config, host);
   const NodeOptions options = ToNodeOptions(config, host, threads);
   LogLimits(*parts->logger, host, threads, options);
   ASSIGN_OR_RETURN(raft::PeerSecurity security, parts->LoadTls());

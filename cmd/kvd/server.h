@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/function.h"
@@ -22,6 +23,9 @@ class Server {
     kSlowDisk,
     kRemoved,
   };
+
+  // The warning that Start() would log if the caches are too large for this machine.
+  static std::optional<std::string> MemoryWarning(const Config& config);
 
   // Opens the data directory and listens. Call it once per process: it takes over `stderr`.
   // `on_fatal` is called once if the node cannot go on.

@@ -187,6 +187,14 @@ class Member(StartTest):
         self.assertIn("IDENTITY", self.run_program("kvd", *addresses, code=1).stderr)
 
 
+class CheckConfig(StartTest):
+    def test_it_warns_of_caches_that_exceed_the_memory(self):
+        check = ("kvd", "--bootstrap-expect=1", "--check-config")
+        self.assertNotIn("the caches may take", self.run_program(*check).stderr)
+        for flag in ("--block-cache", "--write-buffer", "--wal-cache"):
+            self.assertIn("the caches may take", self.run_program(*check, flag, "100TiB").stderr)
+
+
 class Plaintext(StartTest):
     @needs_default_ports
     def test_only_a_node_that_listens_beyond_loopback_warns(self):

@@ -171,6 +171,18 @@ void FitToMemory(std::uint64_t memory_bytes, NodeOptions& options) {
   options.log.pending_bytes_max = std::min(options.log.pending_bytes_max, queue_bytes);
 }
 
+std::optional<std::string> CacheSizeWarning(std::uint64_t memory_bytes,
+                                            const NodeOptions& options) {
+  // The write buffer is charged to the block cache.
+  const std::uint64_t cache_bytes =
+      std::max(options.block_cache_bytes, options.write_buffer_bytes) + options.log.cache_bytes;
+  if (cache_bytes <= memory_bytes / 4 * 3) return std::nullopt;
+  return fmt::format(
+      "the caches may take {} of the {} MiB of memory that this process may use, and the kernel "
+      "may then kill it: lower --block-cache, --write-buffer or --wal-cache",
+      cache_bytes >> 20, memory_bytes >> 20);
+}
+
 std::uint64_t AutoWriteBuffer(std::uint32_t threads, std::uint64_t memory_bytes,
                               std::uint64_t block_cache_bytes) {
   // Each thread can keep one shard busy, which fills one memtable while another is flushed.

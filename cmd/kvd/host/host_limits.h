@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 
 #include "shard/node/node.h"
@@ -24,6 +25,9 @@ HostLimits ApplyCgroupLimits(HostLimits limits, const std::string& root = "");
 // Chooses the block cache if its size is 0, and shrinks the buffers that have their default size
 // and the request queues to fit into `memory_bytes`. Sizes that the user has changed are kept.
 void FitToMemory(std::uint64_t memory_bytes, NodeOptions& options);
+
+// A warning if the caches may take more than three quarters of `memory_bytes`.
+std::optional<std::string> CacheSizeWarning(std::uint64_t memory_bytes, const NodeOptions& options);
 
 // The values of --write-buffer and --compaction-rate for `auto`.
 std::uint64_t AutoWriteBuffer(std::uint32_t threads, std::uint64_t memory_bytes,
