@@ -13,6 +13,7 @@ threaded+='|shard_test|client_parts_test|group_parts_test'
 # Only in real processes do a node's parts run on several threads. cluster_test is left out: it
 # has latency bounds that instrumented programs miss.
 threaded_clusters='nodes_test|transactions_test|replication_cluster_test'
+threaded_clusters+='|cluster_ops_lease_test|cluster_ops_watch_test|cluster_ops_watch_access_test'
 
 # The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
 # stored corpora.
