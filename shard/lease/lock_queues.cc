@@ -146,6 +146,7 @@ Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp aft
       woken = woken || !update.changes.empty() || !update.error.ok();
       if (ReasonOf(update.error) != Reason::kTimestampTooOld) status.Update(update.error);
     }
+    stream->Consumed(batch.bytes);
   }
   world_.strand->Cancel(timer);
   co_return status;

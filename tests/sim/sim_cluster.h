@@ -113,6 +113,7 @@ class SimCluster {
   }
   // For nodes that start from now on.
   void SetVerifyOptions(const VerifyOptions& options) { verify_ = options; }
+  void SetFeedOptions(const FeedOptions& options) { options_.feeds = options; }
   // Room for so many bytes more; nothing: as much as anybody may want.
   void SetRoom(int node, std::optional<std::uint64_t> bytes);
   // Whether the disk has been short of room, or made a call fail, since the process started.
@@ -166,7 +167,7 @@ class SimCluster {
   // Ends the process once the event under way has ended, and starts it again.
   void Renew(int node, bool power_goes);
 
-  const Options options_;
+  Options options_;
   EventLoop* const loop_;
   SimBucket bucket_{loop_, options_.seed};
   SimNetwork* const network_;

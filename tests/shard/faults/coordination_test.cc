@@ -186,6 +186,23 @@ TEST_F(Coordination, AKeyWithoutALeaseDoesNotHoldALock) {
   EXPECT_EQ(refused.holder.lease, first);
 }
 
+TEST_F(Coordination, ALockWaiterIsWokenEvenIfCheckpointsHaveFilledItsWindow) {
+  world_.cluster().SetFeedOptions({.window_bytes = 1});
+  world_.cluster().Kill(0);
+  ASSERT_TRUE(world_.cluster().Start(0));
+  ASSERT_TRUE(world_.Await([&] { return world_.AllReady(); }));
+  const LeaseId holder = Grant(minutes(1));
+  ASSERT_TRUE(TryLock("job", holder).value().fence);
+  const auto acquired = std::make_shared<bool>(false);
+  world_.node(0).named_locks().Acquire(
+      {.lock = {.name = "job"}, .lease = Grant(minutes(1))},
+      [acquired](const StatusOr<AcquireResult>& got) { *acquired = got.ok() && got->fence; });
+  world_.RunFor(seconds(1));
+  ASSERT_FALSE(*acquired);
+  ASSERT_TRUE(Revoke(holder).ok());
+  EXPECT_TRUE(world_.Await([&] { return *acquired; }, seconds(1)));
+}
+
 TEST_F(Coordination, TheKeyspaceOfLeasesIsProtected) {
   Grant(minutes(1));
   const std::string name(kLeaseKeyspaceName);
