@@ -1,0 +1,80 @@
+"""Servers of the etcd API on loopback: Debian's etcd, and Flotilla with --etcd-listen.
+
+Both have `etcd_endpoints`, a list of HOST:PORT. `add_cleanup` registers a server's removal; pass
+TestCase.addCleanup, addClassCleanup or ExitStack.callback.
+"""
+
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+import harness
+
+KEYSPACE = "etcd"
+
+
+class Etcd:
+    """A single etcd member. It can be ended and started again on the same data and ports."""
+
+    def __init__(self, directory, flags=()):
+        self.directory = directory
+        self.flags = list(flags)
+        self.address, self.peer = (f"127.0.0.1:{port}" for port in harness.free_ports(2))
+        self.etcd_endpoints = [self.address]
+        self.process = None
+
+    def start(self):
+        client, peer = f"http://{self.address}", f"http://{self.peer}"
+        with open(self.directory / "etcd.log", "a") as log:
+            self.process = subprocess.Popen(
+                ["etcd", "--name", "only", "--data-dir", self.directory / "data",
+                 "--listen-client-urls", client, "--advertise-client-urls", client,
+                 "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                 "--initial-cluster", f"only={peer}", *self.flags],
+                stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+        harness.wait_for("etcd to be healthy",
+                         lambda: not self.running() or harness.fetch(f"{client}/health")[0] == 200)
+        if not self.running():
+            raise AssertionError(f"etcd has ended:\n{self.log()[-2000:]}")
+
+    def log(self):
+        return (self.directory / "etcd.log").read_text(errors="replace")
+
+    def running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def end(self):
+        if self.running():
+            self.process.kill()
+            self.process.wait(timeout=20)
+
+
+def start_etcd(add_cleanup, flags=()):
+    """Returns a healthy, empty Etcd."""
+    directory = pathlib.Path(tempfile.mkdtemp(prefix="etcd-"))
+    add_cleanup(shutil.rmtree, directory, ignore_errors=True)
+    etcd = Etcd(directory, flags)
+    add_cleanup(etcd.end)
+    etcd.start()
+    return etcd
+
+
+def listen_for_etcd(node):
+    """Gives a harness.Node the address `node.etcd`. Suits `prepare` of Cluster.form."""
+    node.etcd = f"127.0.0.1:{harness.free_ports(1)[0]}"
+    node.flags += ["--etcd-listen", node.etcd]
+
+
+def start_flotilla(add_cleanup, count=3, split_at=(), flags=()):
+    """Returns a ready harness.Cluster. Without `split_at`, kvd creates the keyspace itself."""
+    cluster = harness.Measurement()
+    cluster.FLAGS = (*harness.TOLERATE_SLOW_DISK, *flags)
+    cluster.setUp()
+    add_cleanup(cluster.doCleanups)
+    cluster.form(count, prepare=listen_for_etcd)
+    cluster.etcd_endpoints = [node.etcd for node in cluster.nodes]
+    if split_at:
+        cluster.kvctl("keyspace", "create", KEYSPACE,
+                      *(word for key in split_at for word in ("--split-at", key)))
+    return cluster
