@@ -314,3 +314,15 @@ FLOTILLA_PLANT(kFenceUnchecked, "fence-unchecked",
                "a fence is checked when it is read, but not at the commit")
 FLOTILLA_PLANT(kLockByLeaseOrder, "lock-by-lease-order",
                "the contender with the smallest key holds a lock, not the oldest")
+FLOTILLA_PLANT(kIntentLosesLease, "intent-loses-lease",
+               "the resolution of an intent leaves the lease out of the key's metadata")
+FLOTILLA_PLANT(kEtcdStaleRevision, "etcd-stale-revision",
+               "an etcd read uses the newest timestamp that its node knows, not a fresh one")
+FLOTILLA_PLANT(kEtcdCompareUnchecked, "etcd-compare-unchecked",
+               "the commit of an etcd transaction does not check the keys that it only compared")
+FLOTILLA_PLANT(kEtcdReadsBeforeCommit, "etcd-reads-before-commit",
+               "the responses of an etcd transaction come from its start, not from its commit")
+FLOTILLA_PLANT(kEtcdProgressEarly, "etcd-progress-early",
+               "an etcd progress response does not wait for the watches")
+FLOTILLA_PLANT(kEtcdProgressOvertaken, "etcd-progress-overtaken",
+               "later events are sent before an etcd progress response")

@@ -69,4 +69,10 @@ if(FLOTILLA_PROGRAMS)
     SERVICES flotilla/internal/peer.proto)
   flotilla_generated_library(flotilla_proto SOURCES ${internal_sources} DEPS flotilla_api)
   target_include_directories(flotilla_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
+
+  # Only the messages: the front end finds the methods by their descriptors.
+  flotilla_generate(etcd_sources
+    MESSAGES etcd/election.proto etcd/lock.proto etcd/mvcc.proto etcd/server.proto)
+  flotilla_generated_library(flotilla_etcd_proto SOURCES ${etcd_sources} DEPS flotilla_grpc)
+  target_include_directories(flotilla_etcd_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 endif()

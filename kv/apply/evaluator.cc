@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <utility>
 
 #include "base/coding.h"
@@ -31,17 +30,6 @@ constexpr std::size_t kGatheredBytesMax = 8 << 20;
 // Room for a small batch, which then need not grow step by step.
 constexpr std::size_t kRowsExpected = 64;
 constexpr std::size_t kKeyBytesExpected = 48;
-
-// When a key is looked at that expires then. Who renews a session's key again and again must not
-// leave a row in the index each time: those of about a sixteenth of a long life have one, and the
-// last of them gets its exact time when that row is due.
-std::uint64_t LookAt(std::uint64_t expires_at_ms, std::uint64_t put_at_ms) {
-  constexpr std::uint64_t kLongMs = 60'000;
-  const std::uint64_t life_ms = expires_at_ms - std::min(expires_at_ms, put_at_ms);
-  if (life_ms < kLongMs) return expires_at_ms;
-  const std::uint64_t step_ms = std::bit_floor(life_ms / 16);
-  return expires_at_ms / step_ms * step_ms;
-}
 
 rocksdb::Slice ToSlice(std::string_view text) { return {text.data(), text.size()}; }
 
@@ -135,7 +123,7 @@ ChangeIndex::Batch Evaluator::ChangedKeys() const {
     VersionView version;
     if (row.value.size() <= ChangeIndex::kValueBytesMax &&
         DecodeVersionOrHead(HeaderOf(row), version) && !version.tombstone &&
-        version.expires_at_ms == 0) {
+        version.expires_at_ms == 0 && version.metadata.empty()) {
       batch.written.back().value = row.value;
     }
   }
@@ -340,9 +328,22 @@ void Evaluator::Put(const CommandView& command, const WriteOp& op, Timestamp tim
   AddPut(key_, timestamp, expires_at_ms, TxnId(), op.value);
 }
 
+KeyMetadata Evaluator::MetadataOfPut(std::string_view encoded, Timestamp timestamp,
+                                     std::uint64_t lease) {
+  if (!HasRevisions(KeyspaceOf(encoded))) return {};
+  // An intent keeps other writes away, so this is the predecessor of a transaction's put too.
+  const Newest before = Read(encoded, /*want_value=*/false);
+  if (!before.Exists(MillisecondsOf(timestamp))) return {.lease = lease};
+  // A command that puts a key twice stores one version.
+  if (before.timestamp == timestamp) return before.metadata;
+  return before.metadata.OfNextPut(before.timestamp, lease);
+}
+
 void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms,
-                       TxnId txn, std::string_view value) {
-  AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value()), value);
+                       TxnId txn, std::string_view value, std::uint64_t lease) {
+  const KeyMetadata metadata = MetadataOfPut(encoded, timestamp, lease);
+  AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value(), metadata),
+         value);
   if (expires_at_ms != 0) {
     const std::uint64_t look_ms = LookAt(expires_at_ms, MillisecondsOf(timestamp));
     std::string row;
@@ -358,7 +359,7 @@ void Evaluator::WriteVersion(const TxnWrite& write, Timestamp commit, TxnId txn)
     return;
   }
   AddPut(write.key, commit, write.ttl_ms == 0 ? 0 : MillisecondsOf(commit) + write.ttl_ms, txn,
-         write.value);
+         write.value, write.lease);
 }
 
 void Evaluator::WriteLock(const std::string& row_key, std::string_view row) {
@@ -516,6 +517,7 @@ void Evaluator::Take(Timestamp timestamp, std::string_view stored, Newest& newes
   newest.present = true;
   newest.tombstone = version.tombstone;
   newest.expires_at_ms = version.expires_at_ms;
+  newest.metadata = version.metadata;
   if (want_value) newest.value = version.value;
 }
 

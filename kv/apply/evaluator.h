@@ -125,6 +125,7 @@ class Evaluator {
     bool tombstone = false;
     std::uint64_t expires_at_ms = 0;
     std::string value;
+    KeyMetadata metadata;
 
     bool Exists(std::uint64_t now_ms) const {
       return present && !tombstone && (expires_at_ms == 0 || expires_at_ms > now_ms);
@@ -198,7 +199,8 @@ class Evaluator {
   std::optional<Obstacle> ObstacleTo(const CommandView& command) const;
   // A key gets a value, or loses it.
   void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
-              std::string_view value);
+              std::string_view value, std::uint64_t lease = 0);
+  KeyMetadata MetadataOfPut(std::string_view encoded, Timestamp timestamp, std::uint64_t lease);
 
   const Database& database_;
   PointReader& points_;

@@ -47,7 +47,8 @@ class SharedReads {
 
 void AddKeys(const CommandView& command, std::vector<std::string>& keys) {
   for (const WriteOp& op : command.ops) {
-    if (op.kind == WriteKind::kDelete || op.condition != ConditionKind::kNone) {
+    if (op.kind == WriteKind::kDelete || op.condition != ConditionKind::kNone ||
+        (op.kind == WriteKind::kPut && HasRevisions(command.keyspace))) {
       keys.push_back(EncodeKey(command.keyspace, op.key));
     }
   }

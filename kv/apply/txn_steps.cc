@@ -247,7 +247,8 @@ void TxnSteps::Lock(const Context& context, const TxnPrepare& prepare,
     lock(write.key, {.kind = write.deletes ? LockKind::kDelete : LockKind::kPut,
                      .holder = holder,
                      .ttl_ms = write.ttl_ms,
-                     .value = write.value});
+                     .value = write.value,
+                     .lease = write.lease});
   }
   for (const TxnRange& range : prepare.ranges) {
     locks_.AddRange(range.start, range.end, holder);
@@ -334,7 +335,8 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
         versions_.WriteVersion({.deletes = kind == LockKind::kDelete,
                                 .key = key,
                                 .value = lock.value,
-                                .ttl_ms = lock.ttl_ms},
+                                .ttl_ms = lock.ttl_ms,
+                                .lease = Planted(Plant::kIntentLosesLease) ? 0 : lock.lease},
                                commit, context.txn);
       }
     } else {

@@ -17,6 +17,8 @@ constexpr std::uint8_t kTxnVersion = 2;
 enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline, kIngest };
 
 constexpr std::uint8_t kDeletes = 1;
+// A put whose lease is stored in place of the TTL.
+constexpr std::uint8_t kPutsWithLease = 2;
 constexpr std::uint8_t kOnePhase = 1;
 constexpr std::uint8_t kTxnHasSession = 2;
 constexpr std::uint8_t kNarrow = 4;   // its ranges have user's keys
@@ -41,11 +43,11 @@ struct Encoder {
     AppendFixed64(out, prepare.as_of.value());
     AppendVarint(out, prepare.writes.size());
     for (const TxnWrite& write : prepare.writes) {
-      out.push_back(write.deletes ? kDeletes : 0);
+      out.push_back(write.deletes ? kDeletes : write.lease != 0 ? kPutsWithLease : 0);
       AppendPrefixed(out, write.key);
       if (write.deletes) continue;
       AppendPrefixed(out, write.value);
-      AppendVarint(out, write.ttl_ms);
+      AppendVarint(out, write.lease != 0 ? write.lease : write.ttl_ms);
     }
     AppendVarint(out, prepare.checks.size());
     for (const TxnCheck& check : prepare.checks) {
@@ -150,8 +152,12 @@ bool ReadPart(Reader& reader, std::uint32_t& part) {
 }
 
 bool ReadWrite(Reader& reader, TxnWrite& write) {
-  if (!ReadBool(reader, write.deletes) || !reader.Prefixed(write.key)) return false;
-  return write.deletes || (reader.Prefixed(write.value) && reader.Varint(write.ttl_ms));
+  std::uint8_t kind = 0;
+  if (!reader.Byte(kind) || kind > kPutsWithLease) return false;
+  write = {.deletes = kind == kDeletes};
+  if (!reader.Prefixed(write.key)) return false;
+  return write.deletes || (reader.Prefixed(write.value) &&
+                           reader.Varint(kind == kPutsWithLease ? write.lease : write.ttl_ms));
 }
 
 bool ReadCheck(Reader& reader, TxnCheck& check) {

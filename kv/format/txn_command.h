@@ -23,6 +23,8 @@ struct TxnWrite {
   std::string_view key = {};
   std::string_view value = {};
   std::uint64_t ttl_ms = 0;  // 0: never expires; from the commit on
+  // For KeyMetadata, so only in a keyspace with revisions. It excludes a TTL.
+  std::uint64_t lease = 0;
   bool operator==(const TxnWrite&) const = default;
 };
 

@@ -22,6 +22,8 @@ std::string BeginWith(Enum first, std::size_t bytes) {
   return out;
 }
 
+constexpr std::uint8_t kLeasedPutLock = 4;
+
 void AppendHolder(std::string& out, const LockHolder& holder) {
   AppendFixed64(out, holder.prepared.value());
   AppendVarint(out, holder.valid_until_ms);
@@ -120,7 +122,8 @@ std::string EncodeLock(const LockValue& lock) {
       BeginWith(lock.kind, kNumbersBytes + lock.holder.anchor.size() + lock.value.size());
   AppendHolder(out, lock.holder);
   if (lock.kind == LockKind::kPut) {
-    AppendVarint(out, lock.ttl_ms);
+    if (lock.lease != 0) out.front() = kLeasedPutLock;
+    AppendVarint(out, lock.lease != 0 ? lock.lease : lock.ttl_ms);
     out.append(lock.value);
   }
   return out;
@@ -129,13 +132,14 @@ std::string EncodeLock(const LockValue& lock) {
 bool DecodeLock(std::string_view bytes, LockValue& lock) {
   Reader reader(bytes);
   std::uint8_t kind = 0;
-  if (!reader.Byte(kind) || kind < 1 || kind > static_cast<std::uint8_t>(LockKind::kShared) ||
-      !ReadHolder(reader, lock.holder)) {
+  if (!reader.Byte(kind) || kind < 1 || kind > kLeasedPutLock || !ReadHolder(reader, lock.holder)) {
     return false;
   }
-  lock.kind = static_cast<LockKind>(kind);
-  lock.ttl_ms = 0;
-  if (lock.kind == LockKind::kPut && !reader.Varint(lock.ttl_ms)) return false;
+  const bool leased = kind == kLeasedPutLock;
+  lock.kind = leased ? LockKind::kPut : static_cast<LockKind>(kind);
+  lock.ttl_ms = lock.lease = 0;
+  if (lock.kind == LockKind::kPut && !reader.Varint(leased ? lock.lease : lock.ttl_ms))
+    return false;
   lock.value = reader.rest();
   return lock.kind == LockKind::kPut || reader.empty();
 }

@@ -2,6 +2,7 @@
 //
 //   u8 tag ‖ encoded key ‖ transaction, 8 bytes big-endian → by tag
 //   'l' lock:   u8 kind | holder | puts: ttl in milliseconds varint, value
+//       A put with a lease has the kind 4, and the lease in place of the ttl.
 //   'r' range:  holder | prefixed end of the range, whose start the row's key has
 //   't' record, at the anchor: u8 state | u8 1 when resolved | timestamp fixed64 | valid until
 //   varint
@@ -41,6 +42,7 @@ struct LockValue {
   LockHolder holder = {};  // without the transaction, which the row's key has
   std::uint64_t ttl_ms = 0;
   std::string_view value = {};
+  std::uint64_t lease = 0;
 };
 
 std::string EncodeLock(const LockValue& lock);

@@ -77,6 +77,7 @@ Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& ro
     newer->kind = ChangeKind::kPut;
     newer->value = version.value;
     newer->expires_at_ms = version.expires_at_ms;
+    newer->metadata = version.metadata;
   }
   RETURN_IF_ERROR(FromRocks(rows.status(), "reading changes"));
   if (newer) AddFirst(*std::move(newer));
@@ -97,6 +98,7 @@ Status ChangeCollector::AddReplacing(Change change, Timestamp timestamp, Version
     RETURN_IF_ERROR(rows.ReadValue(version));
     change.previous_version = timestamp;
     change.previous_value = version.value;
+    change.previous_metadata = version.metadata;
   }
   Add(std::move(change));
   return absl::OkStatus();

@@ -1,5 +1,7 @@
 #include "kv/mvcc/expiry_index.h"
 
+#include <algorithm>
+#include <bit>
 #include <memory>
 
 #include "base/coding.h"
@@ -10,6 +12,14 @@ namespace {
 constexpr std::size_t kExpiryHeadBytes = 1 + sizeof(std::uint64_t);
 
 }  // namespace
+
+std::uint64_t LookAt(std::uint64_t expires_at_ms, std::uint64_t put_at_ms) {
+  constexpr std::uint64_t kLongMs = 60'000;
+  const std::uint64_t life_ms = expires_at_ms - std::min(expires_at_ms, put_at_ms);
+  if (life_ms < kLongMs) return expires_at_ms;
+  const std::uint64_t step_ms = std::bit_floor(life_ms / 16);
+  return expires_at_ms / step_ms * step_ms;
+}
 
 std::string ExpiryKey(std::uint64_t expires_at_ms, std::string_view encoded_key) {
   std::string key(1, kExpiryPrefix);

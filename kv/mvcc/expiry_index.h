@@ -19,6 +19,11 @@ inline constexpr char kExpiryPrefix = 'x';
 
 std::string ExpiryKey(std::uint64_t expires_at_ms, std::string_view encoded_key);
 
+// When a key is looked at that expires then. Who renews a session's key again and again must not
+// leave a row in the index each time: those of about a sixteenth of a long life have one, and the
+// last of them gets its exact time when that row is due.
+std::uint64_t LookAt(std::uint64_t expires_at_ms, std::uint64_t put_at_ms);
+
 // The time of the first row, or 0 if there is none. No row may lie before `from_ms`. Starting at 0
 // is slow while many keys expire, because their deleted rows remain until a compaction.
 StatusOr<std::uint64_t> FirstExpiry(const Database& database, std::uint64_t from_ms);

@@ -77,8 +77,12 @@ Status ExportPageOf(VersionIterator& rows, const ExportRequest& request, ExportP
     }
     VersionView version;
     if (!rows.Decode(version)) return Malformed();
+    // A backup has no leases, so a key that is known to have one would never expire after a
+    // restore.
+    const bool leased = version.metadata.lease != 0;
+    version.tombstone = version.tombstone || leased;
     bool exported = IsExported(request, version);
-    if (exported && !request.keys_only) {
+    if (exported && !leased && !request.keys_only) {
       ASSIGN_OR_RETURN(exported, ReadExportedValue(rows, first_of_key, version));
     }
     if (exported) {

@@ -42,6 +42,7 @@ class PageBuilder {
     if (!keys_only_) row.value = version.value;
     row.version = timestamp;
     row.expires_at_ms = version.expires_at_ms;
+    row.metadata = version.metadata;
     bytes_ += row.key.size() + row.value.size() + kRowOverheadBytes;
     return absl::OkStatus();
   }

@@ -50,6 +50,7 @@ class Taker {
     result.found = true;
     result.version = timestamp;
     result.expires_at_ms = version.expires_at_ms;
+    result.metadata = version.metadata;
     if (keys_only_) return false;
     full_ = full_ || version.value_bytes > room_;
     if (!full_) room_ -= version.value_bytes;

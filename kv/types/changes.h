@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/types.h"
+#include "kv/types/key_metadata.h"
 
 namespace flotilla::kv {
 
@@ -25,6 +26,8 @@ struct Change {
   // Only if previous values were requested. The version is zero if the key did not exist.
   Timestamp previous_version = {};
   std::string previous_value = {};
+  KeyMetadata metadata = {};
+  KeyMetadata previous_metadata = {};
 
   // An estimate of its size in memory and in a message.
   std::size_t bytes() const {

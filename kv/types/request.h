@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "kv/types/key_metadata.h"
 
 namespace flotilla::kv {
 
@@ -33,6 +34,9 @@ using TxnId = Strong<struct TxnIdTag>;
 inline constexpr std::uint32_t kHashedBit = 1u << 31;
 constexpr bool IsHashed(KeyspaceId keyspace) { return (keyspace.value() & kHashedBit) != 0; }
 inline constexpr std::uint32_t kSlots = 65536;
+// The next bit marks a keyspace with revisions, whose puts store KeyMetadata.
+inline constexpr std::uint32_t kRevisionsBit = 1u << 30;
+constexpr bool HasRevisions(KeyspaceId keyspace) { return (keyspace.value() & kRevisionsBit) != 0; }
 
 // What must hold for an operation to take effect; evaluated against the newest version.
 enum class ConditionKind : std::uint8_t {
@@ -111,6 +115,7 @@ struct GetResult {
   std::string value = {};
   Timestamp version = {};
   std::uint64_t expires_at_ms = 0;  // replicated time, milliseconds since the epoch; 0: never
+  KeyMetadata metadata = {};
 };
 
 // What a read gets whose values are more than one answer carries (BATCH_TOO_LARGE).
@@ -151,6 +156,7 @@ struct ScanRow {
   std::string value = {};
   Timestamp version = {};
   std::uint64_t expires_at_ms = 0;
+  KeyMetadata metadata = {};
 };
 
 // Encoded bounds, the end exclusive; nothing was changed in it after this timestamp.

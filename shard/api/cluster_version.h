@@ -30,10 +30,13 @@ inline constexpr ClusterVersion kAccessVersion{6};
 inline constexpr ClusterVersion kSeparateValuesVersion{7};
 // Watches, leases and locks.
 inline constexpr ClusterVersion kFeedVersion{8};
-inline constexpr ClusterVersion kNewestClusterVersion = kFeedVersion;
+// Keyspaces with revisions, and leases with chosen ids.
+inline constexpr ClusterVersion kRevisionsVersion{9};
+inline constexpr ClusterVersion kNewestClusterVersion = kRevisionsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kRevisionsVersion) return "0.9.0";
   if (version >= kFeedVersion) return "0.8.0";
   if (version >= kSeparateValuesVersion) return "0.7.0";
   if (version >= kAccessVersion) return "0.6.0";

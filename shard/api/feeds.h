@@ -101,6 +101,9 @@ class WatchStream {
   virtual ~WatchStream() = default;
   virtual void Add(std::vector<WatchSpec> watches) = 0;
   virtual void Remove(std::vector<std::uint64_t> ids) = 0;
+  // Each of these watches gets a checkpoint at or after `at` as soon as its shards allow. The
+  // oracle must have issued `at`.
+  virtual void RequestCheckpoint(std::vector<std::uint64_t> ids, Timestamp at) = 0;
   // While a few megabytes are not consumed, the stream gets no further changes.
   virtual void Consumed(std::size_t bytes) = 0;
 };

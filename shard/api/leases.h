@@ -75,8 +75,9 @@ class Leases {
 
   virtual ~Leases() = default;
 
-  // BAD_REQUEST if the TTL is out of bounds.
-  virtual void Grant(Duration ttl, std::string owner, MonoTime deadline, Done<LeaseInfo> done) = 0;
+  // Takes the TTL, the owner and the id from `lease`, and chooses an id if that is zero.
+  // BAD_REQUEST if the TTL is out of bounds, and CONDITION_FAILED if the id is in use.
+  virtual void Grant(LeaseInfo lease, MonoTime deadline, Done<LeaseInfo> done) = 0;
   // The TTL of each lease, or zero if it has ended. After an error, any of them may be renewed.
   virtual void KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller,
                          Done<std::vector<Duration>> done) = 0;

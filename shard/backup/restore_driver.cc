@@ -126,6 +126,9 @@ Task<Status> RestoreDriver::Run() {
     status = co_await Acquire();
     if (!status.ok()) co_return status;
     status = co_await IngestAll();
+    StatusOr<Timestamp> now = Timestamp();
+    if (status.ok()) now = co_await world_.cluster->TakeTimestamp(operation_.get());
+    status.Update(now.status());
     if (!status.ok() && !operation_->status().ok()) status = operation_->status();
     JobRecord& job = lease_->job();
     DirectoryEditor::Change last_edit;
@@ -133,7 +136,7 @@ Task<Status> RestoreDriver::Run() {
       job.state = JobState::kDone;
       job.step.clear();
       last_edit = [&](const DirectoryImage& image) {
-        return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_);
+        return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_, *now);
       };
     } else if (ReasonOf(status) == Reason::kKeyspaceExists) {
       job.state = JobState::kFailed;

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "base/revisions.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/proto_rows.h"
@@ -29,7 +30,9 @@ KeyspaceSpec SpecOfTarget(const RestoreTarget& target) {
           .shards = policy.partitioning == Partitioning::kHash ? entry.shards() : 1,
           .split_keys = {split_keys.begin(), split_keys.end()},
           .replication = policy.replication,
-          .learners = policy.learners};
+          .learners = policy.learners,
+          .revision_origin =
+              kv::HasRevisions(policy.id) ? std::optional(policy.revision_origin) : std::nullopt};
 }
 
 }  // namespace
@@ -60,7 +63,7 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
     const std::string& name = target.policy.name;
     const KeyspaceDescriptor* const existing = planned.FindKeyspace(name);
     StatusOr<DirectoryEdit> edit = DirectoryEdit();
-    if (existing == nullptr) {
+    if (existing == nullptr || existing->dropping) {
       edit = create(planned, SpecOfTarget(target));
     } else if (existing->id == kv::kDefaultKeyspace && !kv::IsHashed(target.policy.id)) {
       edit->put.emplace_back(*existing);
@@ -86,12 +89,19 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
   return all;
 }
 
-DirectoryEdit PublishTargets(const DirectoryImage& image,
-                             const std::vector<RestoreTarget>& targets) {
+DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
+                             Timestamp now) {
   DirectoryEdit edit;
   for (const RestoreTarget& target : targets) {
     KeyspaceDescriptor keyspace = target.policy;
     keyspace.id = image.FindKeyspace(keyspace.name)->id;
+    if (kv::HasRevisions(keyspace.id)) {
+      // The revisions continue, but the history that clients have seen is gone.
+      keyspace.compacted_revision = Revisions(keyspace.revision_origin).Of(now);
+    } else {
+      keyspace.revision_origin = {};
+      keyspace.compacted_revision = 0;
+    }
     edit.put.emplace_back(std::move(keyspace));
   }
   return edit;

@@ -30,8 +30,8 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
                                     const std::vector<RestoreTarget>& targets,
                                     const KeyspaceCreator& create);
 // Gives all targets their policies and shows them.
-DirectoryEdit PublishTargets(const DirectoryImage& image,
-                             const std::vector<RestoreTarget>& targets);
+DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
+                             Timestamp now);
 // Drops the hidden keyspaces among `names`, and shows `default` again, which must be empty.
 StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
                                       const std::vector<std::string>& names, Timestamp now);

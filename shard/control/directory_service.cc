@@ -35,6 +35,14 @@ std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
   return ReplicationConcern{.keyspace = keyspace->id, .group = {}};
 }
 
+// Revisions follow the oracle, which may differ from this node's clock.
+bool SetsRevisions(const DirectoryCall& call) {
+  const auto* const create = std::get_if<CreateKeyspaceCall>(&call);
+  const auto* const alter = std::get_if<AlterKeyspaceCall>(&call);
+  return (create != nullptr && create->spec.revision_origin) ||
+         (alter != nullptr && alter->compact_to);
+}
+
 Status StillDrainingError(NodeId node, const JobRecord* job) {
   return Error(
       Reason::kOutcomeUnknown,
@@ -72,9 +80,16 @@ Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
     world_.control_plane->Survey(deadline, std::move(done));
     co_return;
   }
+  StatusOr<Timestamp> present = Timestamp();
+  if (SetsRevisions(call)) {
+    present =
+        co_await AwaitCallback<StatusOr<Timestamp>>([&](Completion<StatusOr<Timestamp>> taken) {
+          world_.timestamps->Take(1, deadline, std::move(taken));
+        });
+  }
   DirectoryAnswer answer;
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
-    return PlanEdit(call, image, answer);
+    return present.ok() ? PlanEdit(call, image, answer, *present) : present.status();
   };
   const StatusOr<Timestamp> edited = co_await world_.editor->Edit(std::move(change), deadline);
   answer.status = edited.status();
@@ -91,12 +106,14 @@ Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
 
 StatusOr<DirectoryEdit> DirectoryCallService::PlanEdit(const DirectoryCall& call,
                                                        const DirectoryImage& image,
-                                                       DirectoryAnswer& answer) const {
+                                                       DirectoryAnswer& answer,
+                                                       Timestamp present) const {
   const auto now = world_.clock->WallNow();
   const std::shared_ptr<const gossip::GossipView> gossip = world_.gossip->View();
   const std::set<NodeId> absent =
       AbsentNodes(image, *gossip, world_.identity->node(), MillisecondsOf(now));
-  ASSIGN_OR_RETURN(DirectoryEdit edit, EditFor(call, image, TimestampAt(now), answer, absent));
+  ASSIGN_OR_RETURN(DirectoryEdit edit,
+                   EditFor(call, image, present ? present : TimestampAt(now), answer, absent));
   // A node that has published no limit is assumed to be like this one.
   const auto limit_of = [&](NodeId node) {
     const std::uint32_t published = PublishedReplicasMax(gossip->Find(node));

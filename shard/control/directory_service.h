@@ -14,6 +14,7 @@
 #include "shard/datadir/local_identity.h"
 #include "shard/directory/calls.h"
 #include "shard/directory/editor.h"
+#include "shard/oracle/timestamp_source.h"
 #include "shard/peers/address_book.h"
 #include "shard/peers/gossip_service.h"
 
@@ -37,6 +38,7 @@ class DirectoryCallService {
     Admin* admin = nullptr;
     ReplicationWatch* replication = nullptr;
     ControlPlane* control_plane = nullptr;
+    TimestampSource* timestamps = nullptr;
   };
   // `replicas_max` is this node's ReplicaCapacity::replicas_max.
   DirectoryCallService(std::uint32_t replicas_max, const World& world)
@@ -48,9 +50,10 @@ class DirectoryCallService {
   // removal continues.
   Task<Status> Decommission(NodeId node, MonoTime deadline);
 
-  // The edit that the call asks for, given the nodes' liveness and capacity. Any thread.
+  // The edit that the call asks for, given the nodes' liveness and capacity. Without `present`, the
+  // wall clock gives the time. Any thread.
   StatusOr<DirectoryEdit> PlanEdit(const DirectoryCall& call, const DirectoryImage& image,
-                                   DirectoryAnswer& answer) const;
+                                   DirectoryAnswer& answer, Timestamp present = {}) const;
 
  private:
   const std::uint32_t replicas_max_;

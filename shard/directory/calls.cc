@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include "base/revisions.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/new_shards.h"
 
@@ -47,7 +48,9 @@ class Editing {
       : image_(image), now_(now), answer_(answer), dead_(dead) {}
 
   StatusOr<DirectoryEdit> operator()(const CreateKeyspaceCall& call) {
-    StatusOr<DirectoryEdit> edit = CreateKeyspace(image_, call.spec, PlaceNewShards(image_, dead_));
+    KeyspaceSpec spec = call.spec;
+    if (spec.revision_origin == Timestamp()) spec.revision_origin = now_;
+    StatusOr<DirectoryEdit> edit = CreateKeyspace(image_, spec, PlaceNewShards(image_, dead_));
     if (!edit.ok()) return edit;
     for (const DirectoryRow& row : edit->put) {
       if (const auto* made = std::get_if<KeyspaceDescriptor>(&row)) answer_.keyspace = made->id;
@@ -62,6 +65,10 @@ class Editing {
       if (call.retention) keyspace.retention = *call.retention;
       if (call.replication) call.replication->ApplyTo(keyspace.replication);
       if (call.learners) keyspace.learners = *call.learners;
+      if (!call.compact_to) return;
+      const std::int64_t present = Revisions(keyspace.revision_origin).Of(now_);
+      keyspace.compacted_revision =
+          std::max(keyspace.compacted_revision, std::min(*call.compact_to, present));
     });
   }
   StatusOr<DirectoryEdit> operator()(const DropKeyspaceCall& call) {

@@ -43,6 +43,8 @@ struct AlterKeyspaceCall {
   std::optional<Duration> retention = {};
   std::optional<ReplicationChange> replication = {};
   std::optional<std::uint32_t> learners = {};
+  // Raises the compacted revision to this one, but not beyond the present.
+  std::optional<std::int64_t> compact_to = {};
 };
 
 // Of one shard, on top of what holds for it; none: it is as its keyspace has it. SHARD_NOT_FOUND;

@@ -58,6 +58,10 @@ struct KeyspaceDescriptor {
   std::uint32_t learners = 0;
   // A restore is filling it, and it takes no requests from clients yet.
   bool restoring = false;
+  // Only if kv::HasRevisions(id): the origin of its revisions (base/revisions.h), and the revision
+  // before which its history is no longer needed.
+  Timestamp revision_origin = {};
+  std::int64_t compacted_revision = 0;
 
   bool operator==(const KeyspaceDescriptor&) const = default;
 };

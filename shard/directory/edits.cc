@@ -10,6 +10,7 @@
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "shard/api/leases.h"
+#include "shard/directory/locate.h"
 #include "shard/directory/slots.h"
 
 namespace flotilla {
@@ -39,13 +40,7 @@ Status CheckLearners(std::uint32_t learners) {
 }
 
 Status CheckSpec(const KeyspaceSpec& spec) {
-  if (spec.name.empty() || spec.name.size() > kNameBytesMax ||
-      (!spec.system && !std::all_of(spec.name.begin(), spec.name.end(), IsNameByte))) {
-    return Error(
-        Reason::kBadRequest,
-        fmt::format("a keyspace name must have 1 to {} characters from a-z, 0-9, '_', '-' and '.'",
-                    kNameBytesMax));
-  }
+  if (!spec.system) RETURN_IF_ERROR(CheckKeyspaceName(spec.name));
   if (spec.replicas == 0 || spec.replicas > kReplicasMax) {
     return BadReplicas(spec.replicas);
   }
@@ -54,6 +49,9 @@ Status CheckSpec(const KeyspaceSpec& spec) {
   if (hash ? !spec.split_keys.empty() : spec.shards != 1) {
     return Error(Reason::kBadRequest,
                  "a hash keyspace takes a shard count, and a range keyspace takes split keys");
+  }
+  if (hash && spec.revision_origin) {
+    return Error(Reason::kBadRequest, "only a range keyspace can have revisions");
   }
   if (spec.shards == 0 ||
       std::max<std::size_t>(spec.shards, spec.split_keys.size() + 1) > kShardsMax) {
@@ -111,6 +109,17 @@ bool Superseded(const ShardDescriptor& report, const DirectoryImage& image,
 }
 
 }  // namespace
+
+Status CheckKeyspaceName(std::string_view name) {
+  if (name.empty() || name.size() > kNameBytesMax ||
+      !std::all_of(name.begin(), name.end(), IsNameByte)) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("a keyspace name must have 1 to {} characters from a-z, 0-9, '_', '-' and '.'",
+                    kNameBytesMax));
+  }
+  return absl::OkStatus();
+}
 
 void DirectoryEdit::Add(DirectoryEdit other) {
   std::move(other.put.begin(), other.put.end(), std::back_inserter(put));
@@ -210,6 +219,12 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
   keyspace.retention = spec.retention;
   keyspace.replication = spec.replication;
   keyspace.learners = spec.learners;
+  if (spec.revision_origin) {
+    RETURN_IF_ERROR(CheckRevisionsVersion(image));
+    keyspace.id = kv::KeyspaceId(keyspace.id.value() | kv::kRevisionsBit);
+    keyspace.revision_origin = *spec.revision_origin;
+  }
+  RETURN_IF_ERROR(CheckReplicationOf(keyspace, keyspace.replication));
   ++counters.next_keyspace;
   ASSIGN_OR_RETURN(const std::vector<KeyRange> ranges,
                    spec.partitioning == Partitioning::kHash
@@ -239,7 +254,13 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
 }
 
 Status CheckReplicationOf(const KeyspaceDescriptor& keyspace, const ReplicationPolicy& policy) {
-  if (keyspace.name != kLeaseKeyspaceName || !policy.asynchronous()) return absl::OkStatus();
+  if (!policy.asynchronous()) return absl::OkStatus();
+  if (kv::HasRevisions(keyspace.id)) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("keyspace {} has revisions, so it must replicate synchronously",
+                             keyspace.name));
+  }
+  if (keyspace.name != kLeaseKeyspaceName) return absl::OkStatus();
   return Error(Reason::kBadRequest,
                "the keyspace @leases must replicate synchronously, or it could lose a renewal");
 }
@@ -252,6 +273,9 @@ StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_v
   change(altered);
   if (altered.replicas == 0 || altered.replicas > kReplicasMax)
     return BadReplicas(altered.replicas);
+  if (altered.compacted_revision != 0 && !kv::HasRevisions(altered.id)) {
+    return Error(Reason::kBadRequest, "only a keyspace with revisions can be compacted");
+  }
   RETURN_IF_ERROR(CheckLearners(altered.learners));
   RETURN_IF_ERROR(CheckReplicationOf(altered, altered.replication));
   DirectoryEdit edit;

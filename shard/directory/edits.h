@@ -25,6 +25,9 @@ struct DirectoryEdit {
   void Add(DirectoryEdit other);
 };
 
+// Of a keyspace with revisions, whose users release history earlier by compacting it.
+inline constexpr Duration kRevisionsRetentionDefault = std::chrono::hours(1);
+
 struct KeyspaceSpec {
   std::string name;
   Partitioning partitioning = Partitioning::kRange;
@@ -38,7 +41,12 @@ struct KeyspaceSpec {
   std::uint32_t learners = 0;
   // The cluster itself creates it, with a name that users cannot choose.
   bool system = false;
+  // It has revisions from this origin on. A CreateKeyspaceCall replaces zero with the present.
+  std::optional<Timestamp> revision_origin = {};
 };
+
+// BAD_REQUEST unless users may give a keyspace this name.
+Status CheckKeyspaceName(std::string_view name);
 
 // Which nodes a new shard begins on, best first; fewer than asked for where there are not enough.
 using Placement = std::function<std::vector<NodeId>(const KeyspaceDescriptor& keyspace,

@@ -147,6 +147,10 @@ Status CheckBackupVersion(const DirectoryImage& image) {
   return CheckClusterVersion(image, kBackupVersion, "backup and restore need");
 }
 
+Status CheckRevisionsVersion(const DirectoryImage& image) {
+  return CheckClusterVersion(image, kRevisionsVersion, "revisions and chosen lease ids need");
+}
+
 Status CheckFeedVersion(const DirectoryImage& image) {
   return CheckClusterVersion(image, kFeedVersion, "watches, leases and locks need");
 }

@@ -21,5 +21,7 @@ Location Locate(const DirectoryImage& image, const GatewayRequest& request);
 Status CheckBackupVersion(const DirectoryImage& image);
 // The same for watches, leases and locks.
 Status CheckFeedVersion(const DirectoryImage& image);
+// The same for keyspaces with revisions, and for leases with chosen ids.
+Status CheckRevisionsVersion(const DirectoryImage& image);
 
 }  // namespace flotilla

@@ -101,7 +101,9 @@ class ProtoRowReader {
             .dropping = in.dropping(),
             .replication = Read(in.replication()),
             .learners = in.learners(),
-            .restoring = in.restoring()};
+            .restoring = in.restoring(),
+            .revision_origin = Timestamp(in.revision_origin()),
+            .compacted_revision = in.compacted_revision()};
   }
 
   ShardDescriptor Read(const internal::ShardRow& in) {
@@ -239,6 +241,8 @@ std::string EncodeProtoRow(const KeyspaceDescriptor& keyspace) {
   StoreReplication(keyspace.replication, *out.mutable_replication());
   out.set_learners(keyspace.learners);
   out.set_restoring(keyspace.restoring);
+  out.set_revision_origin(keyspace.revision_origin.value());
+  out.set_compacted_revision(keyspace.compacted_revision);
   return SerializeStoredRow(row);
 }
 

@@ -77,6 +77,16 @@ class FeedHub::Stream final : public WatchStream {
       }
     });
   }
+  void RequestCheckpoint(std::vector<std::uint64_t> ids, Timestamp at) override {
+    hub_->strand_->Post([hub = hub_, outlet = outlet_, ids = std::move(ids), at] {
+      for (const std::uint64_t id : ids) {
+        const auto found = outlet->watchers().find(id);
+        if (found == outlet->watchers().end()) continue;
+        found->second->requested = std::max(found->second->requested, at);
+        hub->Advance(*found->second);
+      }
+    });
+  }
   void Consumed(std::size_t bytes) override {
     hub_->strand_->Post([hub = hub_, outlet = outlet_, bytes] { hub->OnConsumed(*outlet, bytes); });
   }
@@ -215,10 +225,16 @@ void FeedHub::Advance(Watcher& watcher) {
 void FeedHub::SendLive(Watcher& watcher) {
   auto changes = LiveFeeds::TakeComplete(watcher);
   const Timestamp frontier = LiveFeeds::FrontierOf(watcher);
-  if (frontier <= watcher.position) return;
-  if (changes.empty() && calls_->Now() < watcher.next_checkpoint) return;
-  watcher.position = frontier;
-  Send(watcher, {.changes = std::move(changes), .checkpoint = frontier});
+  const Timestamp checkpoint = std::max(frontier, watcher.position);
+  if (watcher.requested && watcher.requested <= checkpoint) {
+    watcher.requested = {};
+  } else {
+    if (watcher.requested) LiveFeeds::Reach(watcher, watcher.requested);
+    if (frontier <= watcher.position) return;
+    if (changes.empty() && calls_->Now() < watcher.next_checkpoint) return;
+  }
+  watcher.position = checkpoint;
+  Send(watcher, {.changes = std::move(changes), .checkpoint = checkpoint});
 }
 
 void FeedHub::OnProgress(Watcher& watcher) {
@@ -371,7 +387,8 @@ Task<Status> FeedHub::ReadSnapshotPage(std::shared_ptr<Watcher> watcher) {
     rows.push_back({.timestamp = row.version,
                     .key = std::move(row.key),
                     .value = std::move(row.value),
-                    .expires_at_ms = row.expires_at_ms});
+                    .expires_at_ms = row.expires_at_ms,
+                    .metadata = row.metadata});
   }
   watcher->spec.snapshot_from.reset();
   if (page.more) watcher->spec.snapshot_from = std::move(page.resume_key);

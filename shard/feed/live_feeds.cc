@@ -75,6 +75,11 @@ Timestamp LiveFeeds::FrontierOf(const Watcher& watcher) {
   return SlowestFeedOf(watcher).resolved();
 }
 
+void LiveFeeds::Reach(Watcher& watcher, Timestamp at) {
+  for (ShardFeed* feed : watcher.feeds) feed->Want(at);
+  SlowestFeedOf(watcher).Await(watcher);
+}
+
 bool LiveFeeds::HasClosedPosition(Watcher& watcher) {
   bool closed = true;
   for (ShardFeed* feed : watcher.feeds) {
@@ -91,13 +96,12 @@ std::vector<std::shared_ptr<const kv::Change>> LiveFeeds::TakeComplete(Watcher& 
   if (watcher.feeds.size() > 1) {
     std::ranges::sort(queue, [](const auto& a, const auto& b) { return a->Precedes(*b); });
   }
-  ShardFeed& slowest = SlowestFeedOf(watcher);
+  const ShardFeed& slowest = SlowestFeedOf(watcher);
   if (queue.back()->timestamp <= slowest.resolved()) {
     watcher.queue_bytes = 0;
     return std::exchange(queue, {});
   }
-  for (ShardFeed* feed : watcher.feeds) feed->Want(queue.back()->timestamp);
-  slowest.Await(watcher);
+  Reach(watcher, queue.back()->timestamp);
   const auto end = std::ranges::upper_bound(queue, slowest.resolved(), {}, &TimestampOfChange);
   std::vector<std::shared_ptr<const kv::Change>> complete(std::make_move_iterator(queue.begin()),
                                                           std::make_move_iterator(end));

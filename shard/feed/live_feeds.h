@@ -31,8 +31,10 @@ class LiveFeeds {
   // The feeds whose shards no longer have their bounds.
   std::vector<std::shared_ptr<ShardFeed>> Outdated(const DirectoryImage& image) const;
 
-  // These three need a watcher that has joined.
+  // These four need a watcher that has joined.
   static Timestamp FrontierOf(const Watcher& watcher);
+  // Asks its feeds to reach `at`, which is beyond its frontier. It gets OnProgress() later.
+  static void Reach(Watcher& watcher, Timestamp at);
   // Whether all its shards have closed its position. If not, it gets OnProgress() later.
   static bool HasClosedPosition(Watcher& watcher);
   // Takes the changes up to the frontier from its queue, in order. If any are left, the slower

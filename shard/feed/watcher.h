@@ -38,6 +38,8 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   std::vector<std::shared_ptr<const kv::Change>> queue;
   std::size_t queue_bytes = 0;
   MonoTime next_checkpoint;
+  // A checkpoint that was requested and has not been sent, or zero.
+  Timestamp requested;
 };
 
 using WatcherSet = std::map<std::uint64_t, Watcher*>;

@@ -53,8 +53,8 @@ void LeaseHost::Run(Task<Result> task, UniqueFunction<void(Result)> done) {
   });
 }
 
-void LeaseHost::Grant(Duration ttl, std::string owner, MonoTime deadline, Done<LeaseInfo> done) {
-  Run(store_.Grant(ttl, std::move(owner), deadline), std::move(done));
+void LeaseHost::Grant(LeaseInfo lease, MonoTime deadline, Done<LeaseInfo> done) {
+  Run(store_.Grant(std::move(lease), deadline), std::move(done));
 }
 
 void LeaseHost::KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller,

@@ -33,7 +33,7 @@ class LeaseHost final : public Leases, public NamedLocks {
   explicit LeaseHost(const World& world);
 
   // Leases
-  void Grant(Duration ttl, std::string owner, MonoTime deadline, Done<LeaseInfo> done) override;
+  void Grant(LeaseInfo lease, MonoTime deadline, Done<LeaseInfo> done) override;
   void KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller,
                  Done<std::vector<Duration>> done) override;
   void Revoke(LeaseId id, LeaseCaller caller, UniqueFunction<void(Status)> done) override;

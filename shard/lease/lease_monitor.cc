@@ -127,7 +127,10 @@ Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
     const Duration remaining = left - left / (kDriftDivisor + 1);
     status = co_await store.RecordRemaining(id, timer.renewal, remaining, start + kMarkTimeout);
   } else {
-    if (timer.renewal) status = co_await store.MarkEnding(id, timer.renewal, start + kMarkTimeout);
+    if (timer.renewal) {
+      status =
+          co_await store.MarkEnding(id, LeaseRow::kRenewal, timer.renewal, start + kMarkTimeout);
+    }
     if (timer.renewal && status.ok()) ++expired_;
     if (status.ok()) status = co_await store.DeleteKeys(id, start + kDeleteKeysTimeout);
   }

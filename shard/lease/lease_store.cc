@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <numeric>
 #include <utility>
 
 #include "base/planted.h"
@@ -54,14 +55,17 @@ Duration EstimateRemaining(const std::string& renewal_row, Timestamp written, Ti
 
 Status NoSuchLease() { return GuardError(GuardFailure::kLeaseNotFound); }
 
-OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, std::vector<Attachment> attachments) {
+// `ended` is the version of the ending row, which tells the lease from a later one with its id.
+OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended,
+                      std::vector<Attachment> attachments) {
   OneShotTxn txn;
   const auto remove = [&](kv::KeyspaceId keyspace, std::string key) {
     txn.success.emplace_back(
         TxnMutation{.keyspace = keyspace, .deletes = true, .key = std::move(key)});
   };
   const std::string ending = LeaseRowKey(id, LeaseRow::kEnding);
-  txn.compare.push_back({.keyspace = leases, .key = ending, .kind = kv::ConditionKind::kExists});
+  txn.compare.push_back(
+      {.keyspace = leases, .key = ending, .kind = kv::ConditionKind::kVersionIs, .version = ended});
   if (attachments.size() < kDeletedAttachmentsMax) remove(leases, ending);
   for (Attachment& one : attachments) {
     remove(leases, std::move(one.row));
@@ -139,33 +143,40 @@ Task<GatewayAnswer> LeaseStore::WriteUntilKnown(WriteCall write, MonoTime deadli
   }
 }
 
-Task<StatusOr<LeaseInfo>> LeaseStore::Grant(Duration ttl, std::string owner, MonoTime deadline) {
-  if (ttl < kLeaseTtlMin || ttl > kLeaseTtlMax) {
+Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) {
+  if (lease.ttl < kLeaseTtlMin || lease.ttl > kLeaseTtlMax) {
     co_return Error(Reason::kBadRequest, "a lease's TTL must be between 1 s and 365 days");
   }
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindOrCreateKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();
   internal::LeaseStateRow state;
-  state.set_ttl_ms(InMilliseconds(ttl));
-  state.set_owner(owner);
-  ttl = milliseconds(state.ttl_ms());
+  state.set_ttl_ms(InMilliseconds(lease.ttl));
+  state.set_owner(lease.owner);
+  lease.remaining = lease.ttl = milliseconds(state.ttl_ms());
   const std::string state_row = state.SerializeAsString();
-  const std::string renewal_row = RenewalRow(ttl);
-  // Each attempt has an id of its own, so that a late one cannot revive a lease that has ended.
+  const bool chosen = static_cast<bool>(lease.id);
+  if (Status refused = CheckRevisionsVersion(*world_.calls->image()); chosen && !refused.ok()) {
+    co_return refused;
+  }
+  // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
   for (;;) {
-    const LeaseId id(random_.Between(1, INT64_MAX));
-    const std::string state_key = LeaseRowKey(id, LeaseRow::kState);
-    const std::string renewal_key = LeaseRowKey(id, LeaseRow::kRenewal);
-    GatewayCall call = LeaseWrite(
-        *keyspace, {{.key = state_key, .value = state_row, .condition = kv::ConditionKind::kAbsent},
-                    {.key = renewal_key, .value = renewal_row}});
+    if (!chosen) lease.id = LeaseId(random_.Between(1, INT64_MAX));
+    GatewayCall call = LeaseWrite(*keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
+                                               .value = state_row,
+                                               .condition = kv::ConditionKind::kAbsent},
+                                              {.key = LeaseRowKey(lease.id, LeaseRow::kRenewal),
+                                               .value = RenewalRow(lease.ttl)},
+                                              {.kind = kv::WriteKind::kDelete,
+                                               .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
+                                               .condition = kv::ConditionKind::kAbsent}});
     const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
-    if (answer.status.ok()) {
-      co_return LeaseInfo{.id = id, .ttl = ttl, .remaining = ttl, .owner = std::move(owner)};
-    }
+    if (answer.status.ok()) co_return lease;
     const Reason reason = ReasonOf(answer.status);
+    if (chosen && reason == Reason::kConditionFailed) {
+      co_return Error(reason, "a lease with this id exists, or its keys are still being deleted");
+    }
     const bool retries = reason == Reason::kConditionFailed || reason == Reason::kOutcomeUnknown;
-    if (!retries || world_.calls->Now() >= deadline) co_return answer.status;
+    if (chosen || !retries || world_.calls->Now() >= deadline) co_return answer.status;
   }
 }
 
@@ -174,42 +185,46 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
   if (ids.empty() || ids.size() > kLeasesPerCallMax) {
     co_return Error(Reason::kBadRequest, "one call renews 1 to 10,000 leases");
   }
-  std::vector<std::string> keys;
-  keys.reserve(ids.size());
-  for (const LeaseId id : ids) keys.push_back(LeaseRowKey(id, LeaseRow::kState));
-  const auto states = co_await Get(std::move(keys), Timestamp(), caller.deadline);
-  if (!states.ok()) co_return states.status();
   std::vector<Duration> ttls(ids.size());
-  std::vector<std::size_t> open;
-  for (std::size_t i = 0; i < ids.size(); ++i) {
-    if (const auto lease = LeaseOf(ids[i], (*states)[i].found, (*states)[i].value, caller)) {
-      ttls[i] = lease->ttl;
-      open.push_back(i);
-    }
-  }
+  std::vector<std::size_t> open(ids.size());
+  std::iota(open.begin(), open.end(), 0);
   while (!open.empty()) {
-    const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
-    if (!keyspace.ok()) co_return keyspace.status();
-    std::vector<GatewayCall> calls;
+    std::vector<std::string> keys;
     for (const std::size_t i : open) {
-      calls.emplace_back(LeaseWrite(*keyspace, {{.key = LeaseRowKey(ids[i], LeaseRow::kRenewal),
-                                                 .value = RenewalRow(ttls[i]),
-                                                 .condition = kv::ConditionKind::kExists}}));
+      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kState));
+      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kRenewal));
     }
+    const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
+    if (!rows.ok()) co_return rows.status();
+    const std::shared_ptr<const DirectoryImage> image = world_.calls->image();
+    std::vector<GatewayCall> calls;
+    std::vector<std::size_t> renewed;
+    for (auto row = rows->begin(); const std::size_t i : std::exchange(open, {})) {
+      const kv::GetResult& state = *row++;
+      const kv::GetResult& renewal = *row++;
+      const auto lease = LeaseOf(ids[i], state.found && renewal.found, state.value, caller);
+      ttls[i] = lease ? lease->ttl : Duration(0);
+      if (!lease) continue;
+      renewed.push_back(i);
+      // Comparing the value keeps a late write from shortening a later lease with the same id.
+      calls.emplace_back(LeaseWrite(image->FindKeyspace(kLeaseKeyspaceName)->id,
+                                    {{.key = LeaseRowKey(ids[i], LeaseRow::kRenewal),
+                                      .value = RenewalRow(ttls[i]),
+                                      .condition = kv::ConditionKind::kValueIs,
+                                      .condition_value = renewal.value}}));
+    }
+    if (calls.empty()) break;
     const std::vector<GatewayAnswer> answers =
         co_await AskGatewayAll(world_.calls->gateway(), std::move(calls), caller.deadline);
-    std::vector<std::size_t> unknown;
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const Reason reason = ReasonOf(answers[i].status);
-      if (reason == Reason::kConditionFailed) {
-        ttls[open[i]] = Duration(0);
-      } else if (reason == Reason::kOutcomeUnknown && world_.calls->Now() < caller.deadline) {
-        unknown.push_back(open[i]);
+      if (reason == Reason::kConditionFailed ||
+          (reason == Reason::kOutcomeUnknown && world_.calls->Now() < caller.deadline)) {
+        open.push_back(renewed[i]);
       } else if (!answers[i].status.ok()) {
         co_return answers[i].status;
       }
     }
-    open = std::move(unknown);
   }
   co_return ttls;
 }
@@ -221,7 +236,8 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
   if (!rows.ok()) co_return rows.status();
   const bool live = LeaseOf(id, rows->front().found, rows->front().value, caller).has_value();
   if (live) {
-    const Status marked = co_await MarkEnding(id, Timestamp(), caller.deadline);
+    const Status marked =
+        co_await MarkEnding(id, LeaseRow::kState, rows->front().version, caller.deadline);
     if (!marked.ok() && ReasonOf(marked) != Reason::kConditionFailed) co_return marked;
   }
   if (live || rows->back().found) {
@@ -240,16 +256,18 @@ Task<StatusOr<LeaseStore::Phase>> LeaseStore::PhaseOf(LeaseId id, MonoTime deadl
   co_return rows->back().found ? Phase::kEnding : Phase::kGone;
 }
 
-Task<Status> LeaseStore::MarkEnding(LeaseId id, Timestamp renewal, MonoTime deadline) {
+Task<Status> LeaseStore::MarkEnding(LeaseId id, LeaseRow row, Timestamp version,
+                                    MonoTime deadline) {
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();
-  const bool any = !renewal || Planted(Plant::kLeaseRenewalIgnored);
+  const bool any = Planted(Plant::kLeaseRenewalIgnored);
+  const LeaseRow other = row == LeaseRow::kState ? LeaseRow::kRenewal : LeaseRow::kState;
   WriteCall write = LeaseWrite(
       *keyspace, {{.kind = kv::WriteKind::kDelete,
-                   .key = LeaseRowKey(id, LeaseRow::kRenewal),
+                   .key = LeaseRowKey(id, row),
                    .condition = any ? kv::ConditionKind::kExists : kv::ConditionKind::kVersionIs,
-                   .condition_version = renewal},
-                  {.kind = kv::WriteKind::kDelete, .key = LeaseRowKey(id, LeaseRow::kState)},
+                   .condition_version = version},
+                  {.kind = kv::WriteKind::kDelete, .key = LeaseRowKey(id, other)},
                   {.key = LeaseRowKey(id, LeaseRow::kEnding)}});
   const GatewayAnswer answer = co_await WriteUntilKnown(std::move(write), deadline);
   co_return answer.status;
@@ -285,8 +303,9 @@ Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::Keyspace
 // leaves fewer keys for the next.
 Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   for (;;) {
-    const StatusOr<Phase> phase = co_await PhaseOf(id, deadline);
-    if (!phase.ok() || *phase != Phase::kEnding) co_return phase.status();
+    std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
+    const auto ending = co_await Get(std::move(keys), Timestamp(), deadline);
+    if (!ending.ok() || !ending->front().found) co_return ending.status();
     const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
     if (!keyspace.ok()) co_return keyspace.status();
     const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(deadline);
@@ -296,9 +315,10 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
     const bool is_last = attachments->size() < kDeletedAttachmentsMax;
     const StatusOr<OneShotResult> result = co_await AwaitCallback<StatusOr<OneShotResult>>(
         [&](Completion<StatusOr<OneShotResult>> done) {
-          OneShotRunner::Start(world_.transactions,
-                               DeletionOf(*keyspace, id, *std::move(attachments)), deadline,
-                               random_.Fork(), std::move(done));
+          OneShotRunner::Start(
+              world_.transactions,
+              DeletionOf(*keyspace, id, ending->front().version, *std::move(attachments)), deadline,
+              random_.Fork(), std::move(done));
         });
     if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
     const bool go_on = co_await SleepFor(kLeaseWritePause);

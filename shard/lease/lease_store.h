@@ -19,6 +19,7 @@
 #include "shard/feed/cluster_calls.h"
 #include "shard/txn/attachments.h"
 #include "shard/txn/one_shot_runner.h"
+#include "shard/wire/lease_rows.h"
 
 namespace flotilla {
 
@@ -34,7 +35,7 @@ class LeaseStore {
   };
   explicit LeaseStore(World world) : world_(std::move(world)), random_(world_.seed) {}
 
-  Task<StatusOr<LeaseInfo>> Grant(Duration ttl, std::string owner, MonoTime deadline);
+  Task<StatusOr<LeaseInfo>> Grant(LeaseInfo lease, MonoTime deadline);
   Task<StatusOr<std::vector<Duration>>> KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller);
   Task<Status> Revoke(LeaseId id, LeaseCaller caller);
   Task<StatusOr<LeaseInfo>> Inspect(LeaseId id, bool with_keys, LeaseCaller caller);
@@ -43,9 +44,10 @@ class LeaseStore {
   enum class Phase : std::uint8_t { kLive, kEnding, kGone };
   Task<StatusOr<Phase>> PhaseOf(LeaseId id, MonoTime deadline);
 
-  // The next two fail with CONDITION_FAILED unless the renewal row still has the version `renewal`.
-  // Ends the lease, but leaves its keys to DeleteKeys(). A version of zero matches any.
-  Task<Status> MarkEnding(LeaseId id, Timestamp renewal, MonoTime deadline);
+  // Ends the lease, but leaves its keys to DeleteKeys(). CONDITION_FAILED unless its state or
+  // renewal row, `row`, still has this version.
+  Task<Status> MarkEnding(LeaseId id, LeaseRow row, Timestamp version, MonoTime deadline);
+  // CONDITION_FAILED unless the renewal row still has the version `renewal`.
   Task<Status> RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
                                MonoTime deadline);
   // Deletes the keys and the remaining rows of a lease that is ending, in one transaction.

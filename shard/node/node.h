@@ -47,6 +47,8 @@
 
 namespace flotilla {
 
+class ClusterCalls;
+
 // All that a node may touch. The pointers outlive the node.
 struct World {
   Executor* executor = nullptr;
@@ -64,6 +66,8 @@ struct World {
   // Automatic comparison of replicas. The simulator has smaller pages.
   VerifyOptions verify = {};
   FeedOptions feeds = {};
+  // Further labels that only gossip carries, such as the addresses of front ends.
+  Labels announced = {};
   // Opens the S3 locations of backups. Any thread.
   archive::StoreOpener open_store = [](const archive::S3Location&) {
     return Error(Reason::kUnimplemented, "this node cannot access S3");
@@ -193,6 +197,7 @@ class Node {
   virtual Transactions& transactions() = 0;
   virtual Backups& backups() = 0;
   virtual Verification& verification() = 0;
+  virtual const ClusterCalls& cluster_calls() = 0;
   virtual Feeds& feeds() = 0;
   virtual Leases& leases() = 0;
   virtual NamedLocks& named_locks() = 0;

@@ -23,8 +23,9 @@ namespace {
 constexpr Duration kInfoSizesTimeout = std::chrono::milliseconds(300);
 constexpr std::int64_t kUnlimitedBytesPerSecond = std::int64_t{1} << 40;
 
-gossip::Profile GossipProfileOf(const NodeOptions& options) {
+gossip::Profile GossipProfileOf(const NodeOptions& options, const World& world) {
   gossip::Profile profile{.address = options.advertise_address, .labels = options.labels};
+  profile.labels.insert(world.announced.begin(), world.announced.end());
   if (const std::uint32_t limit = options.capacity.replicas_max; limit != 0) {
     profile.labels[kReplicasMaxLabel] = std::to_string(limit);
   }
@@ -195,7 +196,7 @@ void NodeImpl::OnMember(const std::vector<MemberRecord>& contacts) {
                       membership_.versions->active().value());
   membership_.versions->Follow();
   world_.transport->Start(identity.cluster, identity.node, hosting_.dispatcher.get());
-  membership_.gossip->Start(identity.node, GossipProfileOf(options_), random_.Next());
+  membership_.gossip->Start(identity.node, GossipProfileOf(options_, world_), random_.Next());
   membership_.discovery->AddContacts(contacts);
   if (lifecycle_.stopping()) return;
   membership_.verifier->Start(

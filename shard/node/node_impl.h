@@ -85,6 +85,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   Transactions& transactions() override { return txns_->registry(); }
   Backups& backups() override { return *backups_; }
   Verification& verification() override { return *verify_; }
+  const ClusterCalls& cluster_calls() override { return *coordination_.calls; }
   Feeds& feeds() override { return *coordination_.feeds; }
   Leases& leases() override { return *coordination_.leases; }
   NamedLocks& named_locks() override { return *coordination_.leases; }

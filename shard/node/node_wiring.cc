@@ -428,7 +428,8 @@ void NodeImpl::MakeManagement() {
             .editor = editor_.get(),
             .admin = admin_.get(),
             .replication = management_.replication.get(),
-            .control_plane = management_.control_plane.get()});
+            .control_plane = management_.control_plane.get(),
+            .timestamps = &oracle_->client()});
   MakePart(
       management_.reporter,
       {.address = options_.advertise_address, .labels = options_.labels, .weight = options_.weight},

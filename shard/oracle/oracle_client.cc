@@ -94,7 +94,7 @@ void OracleClient::Send(std::unique_lock<std::mutex> lock) {
   std::vector<Waiting> asked;
   std::uint64_t count = 0;
   auto next = waiting_.begin();
-  while (next != waiting_.end() && count + next->count <= kTimestampsTakenMax) {
+  while (next != waiting_.end() && (count == 0 || count + next->count <= kWriteTimestampsMax)) {
     count += next->count;
     asked.push_back(std::move(*next++));
   }

@@ -17,7 +17,10 @@ constexpr std::uint64_t Span(std::chrono::milliseconds time) {
 std::optional<Timestamp> TimestampOracle::Allocate(std::uint64_t count,
                                                    std::chrono::microseconds wall) {
   CHECK(count > 0 && count <= kTimestampsTakenMax);
-  const Timestamp first = std::max(next_, TimestampAt(wall));
+  Timestamp first = std::max(next_, TimestampAt(wall));
+  if (count <= kWriteTimestampsMax && CounterOf(first) + count > kRevisionsPerMs) {
+    first = Timestamp((MillisecondsOf(first) + 1) << kTimestampCounterBits);
+  }
   if (first + count > end_) return std::nullopt;
   next_ = first + count;
   return first;

@@ -22,12 +22,15 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/revisions.h"
 #include "base/types.h"
 
 namespace flotilla {
 
 // At once.
 inline constexpr std::uint64_t kTimestampsTakenMax = 1 << 20;
+// A run of at most this many has counters below kRevisionsPerMs. Writes use no longer run.
+inline constexpr std::uint64_t kWriteTimestampsMax = kRevisionsPerMs;
 
 class TimestampOracle {
  public:

@@ -1,11 +1,13 @@
 #include "shard/replica/replica_upkeep.h"
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 #include <functional>
 #include <set>
 #include <utility>
 
+#include "base/revisions.h"
 #include "shard/directory/job_edits.h"
 #include "shard/replica/replica.h"
 
@@ -39,9 +41,23 @@ void ApplyRetention(const DirectoryImage& image, Replica& replica) {
   const KeyspaceDescriptor* const keyspace =
       shard != nullptr ? image.Find(shard->keyspace) : nullptr;
   if (keyspace == nullptr) return;
-  replica.store().SetHold(HoldOn(image, keyspace->name));
-  replica.store().SetRetention(
-      std::chrono::duration_cast<std::chrono::milliseconds>(keyspace->retention));
+  Timestamp hold = HoldOn(image, keyspace->name);
+  auto retention = std::chrono::duration_cast<std::chrono::milliseconds>(keyspace->retention);
+  if (keyspace->compacted_revision != 0) {
+    // A watch from the compacted revision needs the state before it. The hold keeps the safe point
+    // there while the group's time advances.
+    const Timestamp needed =
+        Revisions(keyspace->revision_origin).TimestampOf(keyspace->compacted_revision).Previous();
+    const std::chrono::milliseconds age(
+        MillisecondsOf(std::max(needed, replica.store().last_timestamp())) -
+        MillisecondsOf(needed));
+    if (age < retention) {
+      retention = age;
+      hold = hold ? std::min(hold, needed) : needed;
+    }
+  }
+  replica.store().SetHold(hold);
+  replica.store().SetRetention(retention);
 }
 
 void FlushSoon(const std::shared_ptr<Replica>& replica) {

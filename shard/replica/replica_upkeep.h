@@ -12,7 +12,8 @@ namespace flotilla {
 
 class Replica;
 
-// Sets the store's retention to that of its keyspace, if the directory knows the shard.
+// Sets the store's retention to that of its keyspace, if the directory knows the shard. A
+// compaction of the keyspace shortens it.
 void ApplyRetention(const DirectoryImage& image, Replica& replica);
 
 // Starts to flush the store and truncate the log.

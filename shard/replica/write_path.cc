@@ -84,7 +84,7 @@ void WritePath::ProposeWrites() {
   while (!queue_.empty() && !sequencer_.request_open() && queue_.AdmitEntry()) {
     const std::size_t before = queue_.size();
     const std::uint64_t count =
-        std::min<std::uint64_t>(before, kTimestampsTakenMax - kSpareTimestamps);
+        std::min<std::uint64_t>(before, kWriteTimestampsMax - kSpareTimestamps);
     if (!ProposeExtrapolated(count)) TakeTimestamps(count);
     if (queue_.size() == before) return;  // A request is in flight, or the group refuses for now.
   }

@@ -5,6 +5,7 @@
 
 #include "base/raise.h"
 #include "base/turn.h"
+#include "shard/oracle/timestamp_oracle.h"
 
 namespace flotilla {
 namespace {
@@ -44,8 +45,18 @@ void AsOfGate::AskForAll() {
     all = std::exchange(waiting_, {});
     latest = std::exchange(latest_, MonoTime());
   }
+  // A transaction may commit at its second timestamp.
+  constexpr std::ptrdiff_t kRunMax = kWriteTimestampsMax / kForEach;
+  for (; std::ssize(all) > kRunMax; all.erase(all.end() - kRunMax, all.end())) {
+    Take({std::make_move_iterator(all.end() - kRunMax), std::make_move_iterator(all.end())},
+         latest);
+  }
+  Take(std::move(all), latest);
+}
+
+void AsOfGate::Take(std::vector<Taken> all, MonoTime deadline) {
   const std::uint64_t count = kForEach * all.size();
-  oracle_->Take(count, latest,
+  oracle_->Take(count, deadline,
                 [this, all = std::move(all)](const StatusOr<Timestamp>& first) mutable {
                   if (first.ok()) Note(*first + kForEach * (all.size() - 1));
                   const GatheringTurn gathering;

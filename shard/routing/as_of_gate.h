@@ -41,6 +41,7 @@ class AsOfGate {
 
  private:
   void AskForAll();
+  void Take(std::vector<Taken> all, MonoTime deadline);
   // This one has been given out.
   void Note(Timestamp given);
 

@@ -111,10 +111,12 @@ class Parting {
                                 .exact = item.version.has_value(),
                                 .version = item.version.value_or(Timestamp())});
     } else {
+      const bool stores_lease = kv::HasRevisions(kv::KeyspaceOf(item.start));
       prepare.writes.push_back({.deletes = item.write->deletes,
                                 .key = item.start,
                                 .value = item.write->value,
-                                .ttl_ms = item.write->ttl_ms});
+                                .ttl_ms = item.write->ttl_ms,
+                                .lease = stores_lease ? item.write->lease.value() : 0});
       const bool named = request_.anchor.empty() || request_.anchor == item.start;
       if (anchor_.empty() && named) {
         anchor_ = item.start;

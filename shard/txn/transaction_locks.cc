@@ -34,7 +34,8 @@ std::vector<kv::ScanRow> RowsThatWereGot(std::vector<kv::ScanRow> rows,
     found.push_back({.key = std::move(rows[i].key),
                      .value = std::move(got[i].value),
                      .version = got[i].version,
-                     .expires_at_ms = got[i].expires_at_ms});
+                     .expires_at_ms = got[i].expires_at_ms,
+                     .metadata = got[i].metadata});
   }
   return found;
 }

@@ -3,6 +3,7 @@
 
 #include "flotilla/internal/forwarding.pb.h"
 #include "kv/types/changes.h"
+#include "shard/wire/metadata_codec.h"
 
 namespace flotilla {
 
@@ -42,6 +43,10 @@ inline void ToMessage(const kv::ChangesPage& page, internal::ChangedPage& out) {
     one.set_expires_at_ms(change.expires_at_ms);
     one.set_previous_version(change.previous_version.value());
     if (!change.previous_value.empty()) one.set_previous_value(change.previous_value);
+    if (!change.metadata.empty()) WriteKeyMetadata(change.metadata, *one.mutable_metadata());
+    if (!change.previous_metadata.empty()) {
+      WriteKeyMetadata(change.previous_metadata, *one.mutable_previous_metadata());
+    }
   }
   out.set_end(page.end);
   out.set_through(page.through.value());
@@ -60,7 +65,9 @@ inline bool FromMessage(const internal::ChangedPage& in, kv::ChangesPage& page) 
                             .value = one.value(),
                             .expires_at_ms = one.expires_at_ms(),
                             .previous_version = Timestamp(one.previous_version()),
-                            .previous_value = one.previous_value()});
+                            .previous_value = one.previous_value(),
+                            .metadata = ReadKeyMetadata(one.metadata()),
+                            .previous_metadata = ReadKeyMetadata(one.previous_metadata())});
   }
   page.end = in.end();
   page.through = Timestamp(in.through());

@@ -12,6 +12,7 @@
 #include "shard/wire/codec_parts.h"
 #include "shard/wire/export_codec.h"
 #include "shard/wire/framed_message.h"
+#include "shard/wire/metadata_codec.h"
 
 namespace flotilla {
 namespace {
@@ -332,6 +333,7 @@ struct ResultWriter {
     value.set_value_bytes(frame.AddPayload(row.value));
     value.set_version(row.version.value());
     value.set_expires_at_ms(row.expires_at_ms);
+    if (!row.metadata.empty()) WriteKeyMetadata(row.metadata, *value.mutable_metadata());
   }
   template <class Version>
   static void WriteChange(const Version& version, ResponseMessage::History::Change& change) {
@@ -438,6 +440,7 @@ struct ResultReader {
   bool ReadValue(const ResponseMessage::Value& in, Row& row) const {
     row.version = Timestamp(in.version());
     row.expires_at_ms = in.expires_at_ms();
+    row.metadata = ReadKeyMetadata(in.metadata());
     return frame.TakePayload(in.value_bytes(), row.value);
   }
   template <class Version>

@@ -26,7 +26,7 @@ Task<bool> CheckedLease::Grant(Duration ttl) {
   const MonoTime sent = caller_->now();
   const Result granted = co_await caller_->Call<Result>(
       target, [&](Node& node, MonoTime deadline, NodeCaller::Reply<Result> reply) {
-        node.leases().Grant(ttl, /*owner=*/"", deadline, std::move(reply));
+        node.leases().Grant({.ttl = ttl}, deadline, std::move(reply));
       });
   caller_->CheckStatus("Grant", granted.status());
   if (!granted.ok()) co_return false;

@@ -123,6 +123,7 @@ class FakeNode final : public Node {
   // No test of a fake node takes a backup.
   Backups& backups() override { std::abort(); }
   Verification& verification() override { std::abort(); }
+  const ClusterCalls& cluster_calls() override { std::abort(); }
   Feeds& feeds() override { std::abort(); }
   Leases& leases() override { std::abort(); }
   NamedLocks& named_locks() override { std::abort(); }

@@ -47,7 +47,9 @@ class Coordination : public Shards {
     return result->value_or(Result(absl::UnknownError("no response")));
   }
   LeaseId Grant(Duration ttl) {
-    const auto start = [&](auto done) { world_.node(0).leases().Grant(ttl, "", Soon(), done); };
+    const auto start = [&](auto done) {
+      world_.node(0).leases().Grant({.ttl = ttl}, Soon(), done);
+    };
     return Await<StatusOr<LeaseInfo>>(start).value().id;
   }
   Status Revoke(LeaseId lease) {

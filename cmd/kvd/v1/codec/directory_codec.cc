@@ -77,6 +77,8 @@ void Encode(const KeyspaceDescriptor& keyspace, v1::Keyspace& out) {
   out.set_restoring(keyspace.restoring);
   Encode(keyspace.replication, *out.mutable_replication());
   out.set_learners(keyspace.learners);
+  out.set_revision_origin(keyspace.revision_origin.value());
+  out.set_compacted_revision(keyspace.compacted_revision);
 }
 
 void Encode(const ShardDescriptor& shard, v1::Shard& out) {
@@ -218,6 +220,14 @@ StatusOr<CreateKeyspaceCall> Decode(const v1::CreateKeyspaceRequest& request,
     replication.ApplyTo(spec.replication);
   }
   spec.learners = request.learners();
+  const bool for_etcd = spec.name == "etcd" && spec.partitioning == Partitioning::kRange &&
+                        !spec.replication.asynchronous() &&
+                        image.cluster_version() >= kRevisionsVersion;
+  if (request.has_revisions() ? request.revisions() : for_etcd) {
+    spec.revision_origin.emplace();
+    if (!request.has_retention())
+      spec.retention = std::max(spec.retention, kRevisionsRetentionDefault);
+  }
   return call;
 }
 
@@ -234,8 +244,9 @@ StatusOr<AlterKeyspaceCall> Decode(const v1::AlterKeyspaceRequest& request) {
     ASSIGN_OR_RETURN(call.replication, Decode(request.replication()));
   }
   if (request.has_learners()) call.learners = request.learners();
+  if (request.compact()) call.compact_to = INT64_MAX;
   if (!call.replicas && !call.apart && !call.require && !call.retention && !call.replication &&
-      !call.learners) {
+      !call.learners && !call.compact_to) {
     return Error(
         Reason::kBadRequest,
         "the request changes nothing: set replicas, learners, apart, require, retention or "

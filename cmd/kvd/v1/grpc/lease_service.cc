@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "cmd/kvd/auth/lease_access.h"
 #include "cmd/kvd/v1/codec/decode_parts.h"
 #include "cmd/kvd/v1/codec/replication_codec.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
@@ -15,11 +16,6 @@ namespace flotilla {
 namespace {
 
 constexpr std::uint32_t kListedLeasesDefault = 1'000;
-
-std::string UserOf(const auth::Permit& permit) {
-  const bool known = permit.enforced() && permit.standing().account != nullptr;
-  return known ? permit.standing().account->user.name() : std::string();
-}
 
 void EncodeLease(const LeaseInfo& lease, v1::LeaseInfo& out) {
   out.set_lease_id(lease.id.value());
@@ -46,7 +42,9 @@ class LeaseService final : public v1::Leases::CallbackService {
                                   v1::GrantLeaseResponse* response) override {
     GuardedCall* const call = world_.gate.Begin(context, request);
     if (!Admit(*call, /*writes=*/true)) return call;
-    leases().Grant(DecodeDuration(request->ttl()).value_or(Duration(0)), UserOf(call->permit()),
+    leases().Grant({.id = LeaseId(request->lease_id()),
+                    .ttl = DecodeDuration(request->ttl()).value_or(Duration(0)),
+                    .owner = request->shared() ? "" : auth::LeaseOwnerOf(call->permit())},
                    CallerOf(*context, *call).deadline,
                    EndWithResult<LeaseInfo>(call, [response](const LeaseInfo& lease) {
                      EncodeLease(lease, *response->mutable_lease());
@@ -123,16 +121,13 @@ class LeaseService final : public v1::Leases::CallbackService {
     if (call.refused() || !permit.enforced()) return !call.refused();
     Status status = permit.CountRequest();
     if (status.ok()) status = permit.CheckCurrent();
-    if (status.ok() && writes && !permit.rights().HasAny(auth::Permission::kWrite)) {
-      status = permit.Deny("use leases, which needs write permission on some key");
-    }
+    if (status.ok() && writes) status = auth::CheckMayChangeLeases(permit);
     return !call.Refuse(status);
   }
 
   LeaseCaller CallerOf(const grpc::CallbackServerContext& context, const GuardedCall& call) const {
-    LeaseCaller caller{.deadline = DeadlineOf(context, *world_.clock, world_.default_timeout)};
-    if (!call.permit().rights().admin()) caller.owner = UserOf(call.permit());
-    return caller;
+    return auth::LeaseCallerOf(call.permit(),
+                               DeadlineOf(context, *world_.clock, world_.default_timeout));
   }
 
   void EncodeReadableKeys(const std::vector<LeasedKey>& keys, const auth::Permit& permit,
