@@ -86,7 +86,7 @@ def check_readme(root, folder, report):
             for target in re.findall(r'#include "([^"]+)"', path.read_text()):
                 used.add(target.split("/")[0])
     used = (used & FOLDERS) - {folder}
-    used = {"proto" if one in ("flotilla", "google") else one for one in used} - {folder}
+    used = {"proto" if one in ("etcd", "flotilla", "google") else one for one in used} - {folder}
     match = re.search(r"^Includes:(.*)$", readme.read_text(), re.M)
     said = {one.strip(" `./") for one in match.group(1).split(",")} - {"", "nothing"} if match else None
     if said is None:

@@ -39,7 +39,8 @@ class Security {
   auth::Passwords& passwords() { return passwords_; }
   CallGate gate();
 
-  // Any thread may call these three.
+  // Any thread may call these four.
+  void OnAuthenticated(const std::string& address) { pending_.OnAuthenticated(address); }
   void OnConnection(int descriptor);
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
   Status AdmitHttp(const HttpServer::Request& request);

@@ -9,12 +9,15 @@
 #include <future>
 #include <utility>
 
+#include "base/address.h"
 #include "base/log_queue.h"
 #include "base/logger.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "cmd/kvd/config/node_certificates.h"
 #include "cmd/kvd/config/start_checks.h"
+#include "cmd/kvd/etcd/api/identity.h"
+#include "cmd/kvd/etcd/net/endpoint.h"
 #include "cmd/kvd/host/descriptors.h"
 #include "cmd/kvd/host/host_files.h"
 #include "cmd/kvd/host/host_limits.h"
@@ -96,6 +99,20 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uin
   return options;
 }
 
+bool IsLoopback(std::string_view address) {
+  return address.starts_with("127.") || address.starts_with("[::1]") ||
+         address.starts_with("localhost:");
+}
+
+std::string EtcdClientUrl(const Config& config) {
+  std::string address = config.etcd.advertise.empty() ? config.etcd.listen : config.etcd.advertise;
+  if (IsWildcardAddress(address)) {
+    address.replace(0, address.rfind(':'), config.advertise, 0, config.advertise.rfind(':'));
+  }
+  return (config.tls.enabled() && config.tls.mode != TlsMode::kAllow ? "https://" : "http://") +
+         address;
+}
+
 void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t threads,
                const NodeOptions& options) {
   logger.info(
@@ -140,12 +157,15 @@ struct Server::Parts {
   std::vector<std::unique_ptr<grpc::Service>> coordination;
   std::unique_ptr<v1::Auth::CallbackService> auth;
   std::unique_ptr<Ports> ports;
+  // Null without --etcd-listen.
+  std::unique_ptr<etcd::Endpoint> etcd;
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
   bool stopped = false;
 
   StatusOr<raft::PeerSecurity> LoadTls();
   Status Listen(const std::string& version);
+  Status OpenEtcd();
   Status StartHttp();
   void WatchHealth();
   bool Ready() const { return node->Ready() && security->control().ready(); }
@@ -198,6 +218,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
   world.cores = threads;
+  if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor](const archive::S3Location& location) {
     return storage::OpenS3Store(location, executor);
@@ -219,19 +240,24 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
         "node: restart it with --tls-dir and without --tls-mode");
   }
   RETURN_IF_ERROR(all.Listen(version));
+  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd());
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
+  if (all.etcd) {
+    all.etcd->Start();
+    all.logger->info("serving the etcd API on {}, as {}", config.etcd.listen,
+                     EtcdClientUrl(config));
+  }
   return server;
 }
 
 StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
   ASSIGN_OR_RETURN(const std::shared_ptr<Tls> certificates, OpenNodeCertificates(config));
-  const bool local = config.listen.starts_with("127.") || config.listen.starts_with("[::1]") ||
-                     config.listen.starts_with("localhost:");
-  if (!local && !config.dev && (!certificates || config.tls.mode != TlsMode::kRequire)) {
+  if (!IsLoopback(config.listen) && !config.dev &&
+      (!certificates || config.tls.mode != TlsMode::kRequire)) {
     logger->warn(
         "{} accepts plaintext from other machines, which can read the traffic and act as nodes; "
         "see --tls-dir and --tls-mode",
@@ -311,12 +337,14 @@ Status Server::Parts::Listen(const std::string& version) {
   }
   ports = std::make_unique<Ports>(
       Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
-      Ports::World{.executor = executor.get(),
-                   .clock = &clock,
-                   .tls = tls.get(),
-                   .logger = logger,
-                   .on_connection = std::bind_front(&Security::OnConnection, security.get()),
-                   .accept_direct = std::move(accept_direct)});
+      Ports::World{
+          .executor = executor.get(),
+          .clock = &clock,
+          .tls = tls.get(),
+          .logger = logger,
+          .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+          .accept_direct = std::move(accept_direct),
+          .on_certificate = [this] { return etcd ? etcd->UsePublishedCertificate() : Status(); }});
   RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
@@ -331,6 +359,38 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Locks::service_full_name(), v1::Auth::service_full_name()});
   ports->AcceptGrpc();
   return absl::OkStatus();
+}
+
+Status Server::Parts::OpenEtcd() {
+  const bool requires_tls = tls && config.tls.mode == TlsMode::kRequire;
+  if (!requires_tls && !IsLoopback(config.etcd.listen)) {
+    logger->warn(
+        "{} serves the etcd API to other machines in plaintext and without authentication; see "
+        "--tls-dir",
+        config.etcd.listen);
+  }
+  const etcd::Frontend::World frontend{
+      .executor = executor.get(),
+      .node = node.get(),
+      .seed = SeedFromSystem(),
+      .metrics = &metrics,
+      .access = &security->control(),
+      .passwords = &security->passwords(),
+      .on_authenticated = std::bind_front(&Security::OnAuthenticated, security.get())};
+  etcd = std::make_unique<etcd::Endpoint>(
+      etcd::Endpoint::Options{.address = config.etcd.listen,
+                              .requires_tls = requires_tls,
+                              .frontend = {.keyspace = config.etcd.keyspace,
+                                           .timeout = config.request_timeout,
+                                           .calls_max = config.requests_max}},
+      etcd::Endpoint::World{
+          .frontend = frontend,
+          .clock = &clock,
+          .tls = tls.get(),
+          .logger = logger,
+          .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+          .healthy = [this] { return Ready() && node->Health().replicas_work; }});
+  return etcd->Open();
 }
 
 Status Server::Parts::StartHttp() {
@@ -418,10 +478,12 @@ void Server::Stop() {
   if (std::exchange(parts.stopped, true)) return;
   if (parts.grpc) {
     parts.health_reporter->Stop();
+    if (parts.etcd) parts.etcd->Drain();
     parts.security->passwords().Stop();
     std::promise<void> done;
     parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
     done.get_future().wait();
+    if (parts.etcd) parts.etcd->Stop();
     parts.ports->StopHttp();
     parts.grpc->Shutdown(
         gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
@@ -431,6 +493,7 @@ void Server::Stop() {
   parts.executor->Stop();
   parts.grpc = nullptr;
   parts.ports = nullptr;
+  parts.etcd = nullptr;
   parts.kv = nullptr;
   parts.transactions = nullptr;
   parts.cluster = nullptr;

@@ -310,6 +310,16 @@ class Loader {
     Require(
         config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
         fmt::format("`{}` is already used by --listen: choose another port", config.http_listen));
+    const EtcdConfig& etcd = config.etcd;
+    Require(
+        etcd.listen.empty() || (etcd.listen != config.listen && etcd.listen != config.http_listen),
+        {"etcd-listen"},
+        fmt::format("`{}` is already used by --listen or --http-listen: choose another port",
+                    etcd.listen));
+    Require(etcd.advertise.empty() || !etcd.listen.empty(), {"etcd-advertise", "etcd-listen"},
+            "has no effect without --etcd-listen");
+    Require(!IsWildcardAddress(etcd.advertise), {"etcd-advertise"},
+            "means all interfaces: give the address at which clients reach this node");
     const char* const dialled =
         TrimSpace(values_["advertise"].text).empty() ? "listen" : "advertise";
     Require(!IsWildcardAddress(config.advertise), {dialled},

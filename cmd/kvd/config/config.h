@@ -78,6 +78,13 @@ struct AccessConfig {
   std::uint32_t unauthenticated_connections = 0;
 };
 
+struct EtcdConfig {
+  // Empty if the node does not serve the etcd API.
+  std::string listen;
+  std::string advertise;
+  std::string keyspace;
+};
+
 struct LoggingConfig {
   std::string level;
   LogFormat format = LogFormat::kText;
@@ -101,6 +108,7 @@ struct Config {
   PlacementConfig placement;
   TlsConfig tls;
   AccessConfig access;
+  EtcdConfig etcd;
   LoggingConfig log;
 
   Duration request_timeout{};

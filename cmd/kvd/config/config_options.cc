@@ -12,6 +12,7 @@
 #include "base/address.h"
 #include "base/text_input.h"
 #include "base/units.h"
+#include "shard/directory/edits.h"
 
 namespace flotilla {
 namespace {
@@ -216,6 +217,42 @@ std::vector<ConfigOption> NodeTopic() {
        "Address at which clients and other nodes reach this node. Defaults to --listen, so set it "
        "if that covers all interfaces.",
        AssignAdvertise},
+  };
+}
+
+// etcd's own flags take URLs, so the message says what differs.
+Assign EtcdAddress(std::string EtcdConfig::* field, decltype(&ParseAddress) parse) {
+  return [field, parse](Config& config, const std::string& text) -> Status {
+    if (TrimSpace(text).empty()) return absl::OkStatus();
+    if (text.find("://") != std::string::npos) {
+      return Error(Reason::kBadRequest,
+                   fmt::format("`{}` is a URL: write HOST:PORT; --tls-dir turns on https", text));
+    }
+    ASSIGN_OR_RETURN(config.etcd.*field, parse(text));
+    return absl::OkStatus();
+  };
+}
+
+Status AssignEtcdKeyspace(Config& config, const std::string& text) {
+  config.etcd.keyspace = TrimSpace(text);
+  if (config.etcd.keyspace != "default") return CheckKeyspaceName(config.etcd.keyspace);
+  return Error(Reason::kBadRequest, "the keyspace `default` has no revisions: name another");
+}
+
+std::vector<ConfigOption> EtcdTopic() {
+  return {
+      {"etcd-listen", "HOST:PORT", "",
+       "Also serve etcd's v3 API on this address, as gRPC and as JSON, with the node's TLS "
+       "settings and the cluster's users.",
+       EtcdAddress(&EtcdConfig::listen, ParseListenAddress)},
+      {"etcd-advertise", "HOST:PORT", "",
+       "This node's address in etcd's member list. Defaults to --etcd-listen or, if that covers "
+       "all interfaces, to its port on the host of --advertise.",
+       EtcdAddress(&EtcdConfig::advertise, ParseAddress)},
+      {"etcd-keyspace", "NAME", "etcd",
+       "The keyspace that the etcd API serves. It is created on first use. Give all nodes the same "
+       "name.",
+       AssignEtcdKeyspace},
   };
 }
 
@@ -463,6 +500,7 @@ std::vector<ConfigOption> ConfigOptions() {
   add("Cluster membership", MembershipTopic());
   add("TLS", TlsTopic());
   add("Users and audit", AccessTopic());
+  add("etcd API", EtcdTopic());
   add("Placement and sharding", PlacementTopic());
   add("Logging", LoggingTopic());
   add("Raft and timeouts", TimingTopic());

@@ -67,6 +67,7 @@ Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
   // The node binds its ports after it has created the data directory. Trying them first avoids
   // leaving a new directory behind in the user's working directory.
   RETURN_IF_ERROR(CheckPortIsFree(config.listen));
+  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(CheckPortIsFree(config.etcd.listen));
   return CheckPortIsFree(config.http_listen);
 }
 

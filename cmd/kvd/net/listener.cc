@@ -33,6 +33,7 @@ Listener::Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> log
       wake_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
 
 StatusOr<std::unique_ptr<Listener>> Listener::Open(const std::string& address,
+                                                   std::string_view flag,
                                                    std::shared_ptr<spdlog::logger> logger,
                                                    Use use) {
   StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
@@ -45,7 +46,7 @@ StatusOr<std::unique_ptr<Listener>> Listener::Open(const std::string& address,
   return Error(
       Reason::kBadRequest,
       fmt::format("cannot listen on {}: {}; set {} to a free port on an address of this machine",
-                  address, why, use == Use::kGrpc ? "--listen" : "--http-listen"));
+                  address, why, flag));
 }
 
 Listener::~Listener() {

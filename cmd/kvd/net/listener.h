@@ -28,8 +28,9 @@ class Listener {
   // HTTP's few connections may use the reserved descriptors, so that a shortage can be monitored.
   enum class Use : std::uint8_t { kGrpc, kHttp };
 
-  // Listens on every address that HOST:PORT stands for. BAD_REQUEST when there is none.
-  static StatusOr<std::unique_ptr<Listener>> Open(const std::string& address,
+  // Listens on every address that HOST:PORT stands for. BAD_REQUEST when there is none; it names
+  // `flag`.
+  static StatusOr<std::unique_ptr<Listener>> Open(const std::string& address, std::string_view flag,
                                                   std::shared_ptr<spdlog::logger> logger,
                                                   Use use = Use::kGrpc);
   ~Listener();

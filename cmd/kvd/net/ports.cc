@@ -28,18 +28,20 @@ Status Ports::OpenGrpc(grpc::ServerBuilder& builder) {
     builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kTlsHandshakeTimeoutMs);
     encrypted_ = std::make_unique<ConnectionAcceptor>(builder, world_.tls->Credentials());
   }
-  ASSIGN_OR_RETURN(grpc_listener_, Listener::Open(options_.grpc_address, world_.logger));
+  ASSIGN_OR_RETURN(grpc_listener_,
+                   Listener::Open(options_.grpc_address, "--listen", world_.logger));
   return absl::OkStatus();
 }
 
 void Ports::AcceptGrpc() {
   grpc_listener_->Start(*world_.executor, [this](int descriptor) {
-    if (!sniffer_) return HandOverGrpc(descriptor, /*tls=*/false);
+    if (!sniffer_) return HandOverGrpc(descriptor, /*greeting=*/{});
     sniffer_->Add(descriptor, std::bind_front(&Ports::HandOverGrpc, this));
   });
 }
 
-void Ports::HandOverGrpc(int descriptor, bool tls) {
+void Ports::HandOverGrpc(int descriptor, std::string_view greeting) {
+  const bool tls = BeginsWithTls(greeting);
   if (!tls && world_.accept_direct && world_.accept_direct(descriptor)) return;
   world_.on_connection(descriptor);
   const Status accepted = tls && encrypted_ ? encrypted_->Accept(descriptor)
@@ -56,9 +58,12 @@ Status Ports::ServeHttp(HttpServer::Pages pages) {
   }
   ASSIGN_OR_RETURN(http_, HttpServer::StartWithoutPort(std::move(pages), !RequiresTls()));
   RETURN_IF_ERROR(http_->UseCertificate(world_.tls->published()));
-  ASSIGN_OR_RETURN(http_listener_, Listener::Open(address, world_.logger, Listener::Use::kHttp));
+  ASSIGN_OR_RETURN(http_listener_,
+                   Listener::Open(address, "--http-listen", world_.logger, Listener::Use::kHttp));
   http_listener_->Start(*world_.executor, [this](int descriptor) {
-    sniffer_->Add(descriptor, std::bind_front(&HttpServer::Accept, http_.get()));
+    sniffer_->Add(descriptor, [this](int same, std::string_view greeting) {
+      http_->Accept(same, BeginsWithTls(greeting));
+    });
   });
   reloading_ = world_.executor->NewThreadStrand("certificates");
   reloading_->Post([this] { WatchCertificates(); });
@@ -67,7 +72,8 @@ Status Ports::ServeHttp(HttpServer::Pages pages) {
 
 void Ports::WatchCertificates() {
   if (world_.tls->Reload()) {
-    const Status used = http_->UseCertificate(world_.tls->published());
+    Status used = http_->UseCertificate(world_.tls->published());
+    used.Update(world_.on_certificate());
     if (!used.ok()) world_.logger->error("{}; HTTPS keeps the previous one", MessageOf(used));
   }
   reloading_->After(kCertificatePollPeriod, [this] { WatchCertificates(); });

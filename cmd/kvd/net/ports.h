@@ -41,6 +41,8 @@ class Ports {
     // If set, it sees each connection to the gRPC port that does not begin with TLS, and returns
     // whether it has taken over the descriptor.
     std::function<bool(int descriptor)> accept_direct = nullptr;
+    // Runs after each change of ServerTls::published(), on the strand that may read it.
+    std::function<Status()> on_certificate = [] { return Status(); };
   };
   Ports(Options options, World world);
   // Stop the executor first.
@@ -56,7 +58,7 @@ class Ports {
 
  private:
   bool RequiresTls() const { return !options_.plaintext_refusal.ok(); }
-  void HandOverGrpc(int descriptor, bool tls);
+  void HandOverGrpc(int descriptor, std::string_view greeting);
   void WatchCertificates();
 
   const Options options_;

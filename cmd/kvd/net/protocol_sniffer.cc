@@ -5,6 +5,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -16,13 +18,14 @@ namespace {
 constexpr std::size_t kSilentConnectionsMax = 1024;
 constexpr Duration kFirstByteTimeout = std::chrono::seconds(10);
 constexpr int kSnifferPollMs = 1000;
-// The record type of a TLS handshake. No HTTP request starts with it.
-constexpr unsigned char kTlsHandshakeByte = 0x16;
+// The largest TLS record, with its header.
+constexpr std::size_t kGreetingBytesMax = 5 + (16 << 10);
 
 }  // namespace
 
-ProtocolSniffer::ProtocolSniffer(Executor& executor, const Clock* clock)
+ProtocolSniffer::ProtocolSniffer(Executor& executor, const Clock* clock, Measure measure)
     : clock_(clock),
+      measure_(measure),
       wake_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)),
       strand_(executor.NewThreadStrand("sniff")) {
   CHECK_GE(wake_, 0);
@@ -56,6 +59,26 @@ bool ProtocolSniffer::Collect() {
   return !stopped_;
 }
 
+bool ProtocolSniffer::Examine(Waiting& one) const {
+  std::string greeting(measure_ == nullptr ? 1 : kGreetingBytesMax, '\0');
+  const ssize_t count = recv(one.descriptor, greeting.data(), greeting.size(), MSG_PEEK);
+  if (count < one.wanted_bytes) {
+    close(one.descriptor);
+    return true;
+  }
+  greeting.resize(static_cast<std::size_t>(count));
+  const std::size_t needed =
+      measure_ == nullptr ? 1 : std::min(measure_(greeting), kGreetingBytesMax);
+  const bool complete = greeting.size() >= needed;
+  // poll() then reports the connection only when it has that much, or has ended.
+  const int wanted = complete ? 1 : static_cast<int>(needed);
+  if (std::exchange(one.wanted_bytes, wanted) != wanted) {
+    setsockopt(one.descriptor, SOL_SOCKET, SO_RCVLOWAT, &wanted, sizeof wanted);
+  }
+  if (complete) one.hand_over(one.descriptor, greeting);
+  return complete;
+}
+
 void ProtocolSniffer::Run() {
   while (Collect()) {
     std::vector<pollfd> polled;
@@ -65,14 +88,7 @@ void ProtocolSniffer::Run() {
     if (poll(polled.data(), polled.size(), waiting_.empty() ? -1 : kSnifferPollMs) < 0) continue;
     std::size_t place = 0;
     for (Waiting& one : std::exchange(waiting_, {})) {
-      unsigned char first = 0;
-      if (polled[place++].revents == 0) {
-        waiting_.push_back(std::move(one));
-      } else if (recv(one.descriptor, &first, 1, MSG_PEEK) == 1) {
-        one.hand_over(one.descriptor, first == kTlsHandshakeByte);
-      } else {
-        close(one.descriptor);
-      }
+      if (polled[place++].revents == 0 || !Examine(one)) waiting_.push_back(std::move(one));
     }
     while (!waiting_.empty() && (waiting_.size() > kSilentConnectionsMax ||
                                  clock_->Now() - waiting_.front().since > kFirstByteTimeout)) {

@@ -1,5 +1,5 @@
-// ProtocolSniffer: tells TLS connections from plaintext ones by their first byte, so that one port
-// can serve both. It waits for that byte on a thread of its own, and consumes nothing.
+// ProtocolSniffer: shows the first bytes of each connection, so that one port can serve several
+// protocols. It waits for them on a thread of its own, and consumes nothing.
 //
 // A connection that stays silent for 10 s is closed, and so is the oldest of too many.
 #pragma once
@@ -7,6 +7,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <string_view>
 
 #include "base/clock.h"
 #include "base/executor.h"
@@ -14,12 +15,17 @@
 
 namespace flotilla {
 
+// No HTTP request starts with the record type of a TLS handshake.
+inline bool BeginsWithTls(std::string_view greeting) { return greeting.starts_with('\x16'); }
+
 class ProtocolSniffer {
  public:
   // Takes over the descriptor. It runs on the sniffer's thread.
-  using HandOver = std::function<void(int descriptor, bool tls)>;
+  using HandOver = std::function<void(int descriptor, std::string_view greeting)>;
+  // How many bytes the greeting must have, as far as its first ones tell. Null means one.
+  using Measure = std::size_t (*)(std::string_view first);
 
-  ProtocolSniffer(Executor& executor, const Clock* clock);
+  ProtocolSniffer(Executor& executor, const Clock* clock, Measure measure = nullptr);
   // Call Stop(), and stop the executor, first.
   ~ProtocolSniffer();
   ProtocolSniffer(const ProtocolSniffer&) = delete;
@@ -34,13 +40,17 @@ class ProtocolSniffer {
     int descriptor = -1;
     MonoTime since;
     HandOver hand_over;
+    int wanted_bytes = 1;
   };
 
   void Run();
+  // Hands over or closes a readable connection, or returns false if it needs more bytes.
+  bool Examine(Waiting& one) const;
   // Moves new connections to `waiting_`. Returns false after Stop().
   bool Collect();
 
   const Clock* const clock_;
+  const Measure measure_;
   const int wake_;
   std::unique_ptr<Strand> strand_;
   // Oldest first; only the thread uses it.

@@ -1,29 +1,18 @@
 #include "cmd/kvd/v1/grpc/call_gate.h"
 
 #include <fmt/format.h>
-#include <grpc/grpc_security_constants.h>
 
 #include <string_view>
-#include <vector>
 
-#include "absl/strings/str_replace.h"
 #include "cmd/kvd/auth/http_access.h"
 
 namespace flotilla {
 namespace {
 
-std::string OnlyProperty(const grpc::AuthContext& context, const char* name) {
-  const std::vector<grpc::string_ref> values = context.FindPropertyValues(name);
-  return values.size() == 1 ? std::string(values[0].data(), values[0].size()) : "";
-}
-
 auth::Credentials CredentialsOf(const grpc::CallbackServerContext& context) {
-  auth::Credentials credentials{.address = ClientAddressOf(context)};
-  if (const std::shared_ptr<const grpc::AuthContext> peer = context.auth_context()) {
-    const std::string security = OnlyProperty(*peer, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
-    credentials.tls = security == "tls" || security == "ssl";
-    credentials.common_name = OnlyProperty(*peer, GRPC_X509_CN_PROPERTY_NAME);
-  }
+  GrpcClient client = GrpcClientOf(context);
+  auth::Credentials credentials{std::move(client.address), client.tls,
+                                std::move(client.common_name)};
   const auto header = context.client_metadata().find("authorization");
   if (header != context.client_metadata().end()) {
     const auto given = auth::ParseAuthorization({header->second.data(), header->second.size()});
@@ -40,12 +29,6 @@ Status CheckNeed(const auth::Permit& permit, std::string_view method, Need need)
 }
 
 }  // namespace
-
-std::string ClientAddressOf(const grpc::CallbackServerContext& context) {
-  // It is a URI, such as ipv6:%5B::1%5D:7101.
-  const std::string peer = context.peer();
-  return absl::StrReplaceAll(peer.substr(peer.find(':') + 1), {{"%5B", "["}, {"%5D", "]"}});
-}
 
 void CallAdmission::Audit(const google::protobuf::Message& request, const Status& outcome) const {
   if (caller == nullptr) return;

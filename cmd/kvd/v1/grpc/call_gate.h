@@ -13,13 +13,11 @@
 
 #include "base/status.h"
 #include "cmd/kvd/auth/access_control.h"
+#include "cmd/kvd/net/grpc_calls.h"
 #include "cmd/kvd/v1/grpc/access_rules.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
 
 namespace flotilla {
-
-// HOST:PORT of the call's client.
-std::string ClientAddressOf(const grpc::CallbackServerContext& context);
 
 // The result of CallGate::Admit().
 struct CallAdmission {

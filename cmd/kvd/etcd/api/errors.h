@@ -1,0 +1,69 @@
+// etcd's errors. Clients recognize them by their code and their exact text.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <utility>
+
+#include "base/status.h"
+
+namespace flotilla::etcd {
+
+enum class Failure : std::uint8_t {
+  kEmptyKey,
+  kKeyNotFound,
+  kValueProvided,
+  kLeaseProvided,
+  kTooManyOperations,
+  kDuplicateKey,
+  kInvalidSort,
+  kRequestTooLarge,
+  kCompacted,
+  kFutureRevision,
+  kNoSpace,
+  kTooManyRequests,
+  kLeaseNotFound,
+  kLeaseExists,
+  kLeaseTtlTooLarge,
+  kEmptyUser,
+  kLoginFailed,
+  kInvalidToken,
+  kPermissionDenied,
+  kAuthNotEnabled,
+  kNoLeader,
+  kStopped,
+  kTimedOut,
+  kCorrupt,
+};
+
+Status ErrorOf(Failure failure);
+// An error that ToEtcdError() leaves as it is.
+Status ErrorOf(absl::StatusCode code, std::string_view text);
+inline Status CanceledError() { return ErrorOf(absl::StatusCode::kCancelled, "context canceled"); }
+bool IsEtcdError(const Status& status);
+// For metrics: gives one of the errors above the nearest of Flotilla's reasons.
+Status WithReason(const Status& status);
+// What a client is told. An error that etcd does not have keeps its text, after `flotilla: `.
+Status ToEtcdError(const Status& status);
+// The error of a method that is not served, such as "/etcdserverpb.Auth/UserAdd" or
+// "/v3/auth/user/add". It names the command that does the job, if there is one.
+Status UnimplementedError(std::string_view path);
+bool HasReplacement(std::string_view path);
+
+}  // namespace flotilla::etcd
+
+// RETURN_IF_ERROR and ASSIGN_OR_RETURN for tasks.
+#define CO_RETURN_IF_ERROR(expression)                  \
+  do {                                                  \
+    ::flotilla::Status status_of_task = (expression);   \
+    if (!status_of_task.ok()) co_return status_of_task; \
+  } while (false)
+
+#define CO_ASSIGN_OR_RETURN(declaration, expression) \
+  FLOTILLA_CO_ASSIGN_OR_RETURN(FLOTILLA_CONCAT(status_or_, __LINE__), declaration, expression)
+// NOLINTBEGIN(bugprone-macro-parentheses): the arguments are a name and a declaration.
+#define FLOTILLA_CO_ASSIGN_OR_RETURN(temporary, declaration, expression) \
+  auto temporary = (expression);                                         \
+  if (!temporary.ok()) co_return temporary.status();                     \
+  declaration = *std::move(temporary)
+// NOLINTEND(bugprone-macro-parentheses)
