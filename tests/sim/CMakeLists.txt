@@ -40,6 +40,8 @@ flotilla_library(flotilla_sim_lib
     disaster.cc
     disk_faults.cc
     drills.cc
+    etcd_history.cc
+    etcd_load.cc
     feed_client.cc
     feed_load.cc
     feed_mirror.cc
@@ -74,7 +76,7 @@ flotilla_library(flotilla_sim_lib
     verify_watch.cc
     workload.cc
   DEPS
-    flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api)
+    flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api flotilla_etcd_api)
 
 flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)

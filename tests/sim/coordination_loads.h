@@ -1,9 +1,10 @@
-// CoordinationLoads: the loads of watches, leases and locks, which a scenario runs together.
+// CoordinationLoads: the loads of watches, leases, locks and etcd, which a scenario runs together.
 #pragma once
 
 #include <cstdint>
 #include <string>
 
+#include "tests/sim/etcd_load.h"
 #include "tests/sim/feed_load.h"
 #include "tests/sim/lease_load.h"
 #include "tests/sim/lock_load.h"
@@ -16,20 +17,25 @@ struct CoordinationLoads {
   CoordinationLoads(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
       : feeds(loop, cluster, seed + 11),
         leases(loop, cluster, seed + 12),
-        locks(loop, cluster, seed + 13) {}
+        locks(loop, cluster, seed + 13),
+        etcd(loop, cluster, seed + 14) {}
 
   void End() {
     feeds.End();
     leases.End();
     locks.End();
+    etcd.End();
   }
-  bool idle() const { return feeds.idle() && leases.idle() && locks.idle(); }
+  bool idle() const { return feeds.idle() && leases.idle() && locks.idle() && etcd.idle(); }
 
   const std::string& failure() const {
     if (!feeds.failure().empty()) return feeds.failure();
+    if (!etcd.failure().empty()) return etcd.failure();
     return leases.failure().empty() ? locks.failure() : leases.failure();
   }
-  std::string Describe() const { return feeds.Describe() + leases.Describe() + locks.Describe(); }
+  std::string Describe() const {
+    return feeds.Describe() + leases.Describe() + locks.Describe() + etcd.Describe();
+  }
 
   void Count(RareEvents& rare) const {
     rare.feed_events = feeds.events();
@@ -39,11 +45,14 @@ struct CoordinationLoads {
     rare.revoked_leases = leases.revoked();
     rare.fenced_writes = locks.committed();
     rare.fenced_off = locks.fenced_off();
+    rare.etcd_requests = etcd.requests();
+    rare.etcd_progress = etcd.progress_responses();
   }
 
   FeedLoad feeds;
   LeaseLoad leases;
   LockLoad locks;
+  EtcdLoad etcd;
 };
 
 }  // namespace flotilla::sim

@@ -38,6 +38,8 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   revoked_leases += other.revoked_leases;
   fenced_writes += other.fenced_writes;
   fenced_off += other.fenced_off;
+  etcd_requests += other.etcd_requests;
+  etcd_progress += other.etcd_progress;
   return *this;
 }
 

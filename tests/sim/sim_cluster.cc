@@ -265,6 +265,7 @@ void SimCluster::Destroy(Member& member, ProcessId id) {
   }
   if (member.node && options_.on_end) options_.on_end(static_cast<int>(id) - 1);
   member.process->Stop();
+  member.frontend = nullptr;
   member.before_gateway = nullptr;
   member.node = nullptr;
   member.transport = nullptr;

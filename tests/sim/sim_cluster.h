@@ -122,6 +122,8 @@ class SimCluster {
   bool in_use(int node) const { return members_[Slot(node)].in_use; }
   bool running(int node) const { return members_[Slot(node)].node != nullptr; }
   Node* node(int node) const { return members_[Slot(node)].node.get(); }
+  // For an object that runs on the node's executor. It is destroyed just before the node.
+  std::shared_ptr<void>& frontend(int node) { return members_[Slot(node)].frontend; }
   // Of the process that runs there; no two are alike.
   std::uint64_t life(int node) const { return members_[Slot(node)].life; }
   // It runs, and believes that it leads the group; 0: the data.
@@ -148,6 +150,7 @@ class SimCluster {
     std::unique_ptr<SimTransport> transport;
     std::unique_ptr<Node> node;
     std::unique_ptr<Gateway> before_gateway;
+    std::shared_ptr<void> frontend;
     std::vector<std::weak_ptr<Closure>> end_hooks;
     std::uint64_t life = 0;
     ClusterVersion binary = kNewestClusterVersion;

@@ -257,6 +257,7 @@ class Simulation {
                                 .async_keyspace = switches() ? kv::KeyspaceId() : loose_keyspace_,
                                 .drift_ppm_max = drift_ppm_max});
     coordination_.locks.Start(keyspaces, drift_ppm_max);
+    if (climate_.sharded) coordination_.etcd.Start();
   }
 
   // What is there before anything goes wrong.

@@ -61,6 +61,8 @@ struct RareEvents {
   std::uint64_t revoked_leases = 0;      // leases that were revoked
   std::uint64_t fenced_writes = 0;       // fenced writes that committed
   std::uint64_t fenced_off = 0;          // fenced writes that failed with LOCK_LOST
+  std::uint64_t etcd_requests = 0;
+  std::uint64_t etcd_progress = 0;  // responses to progress requests
 
   RareEvents& operator+=(const RareEvents& other);
 };
