@@ -1,4 +1,4 @@
-// import: writes the rows of a JSON Lines or CSV file to a keyspace.
+// import: writes the rows of a JSON Lines or CSV file to a keyspace, or copies an etcd.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -16,6 +16,7 @@
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/text.h"
 #include "cmd/kvctl/transfer/batch_loader.h"
+#include "cmd/kvctl/transfer/etcd_import.h"
 #include "cmd/kvctl/transfer/record_reader.h"
 #include "cmd/kvctl/transfer/transfer_support.h"
 
@@ -29,6 +30,7 @@ struct ImportFlags {
   bool header = true;
   bool dry_run = false;
   client::WriteOptions write;
+  EtcdImportFlags etcd;
 };
 
 constexpr std::size_t kImportMistakesMax = 10;
@@ -236,16 +238,54 @@ class Importer {
   std::string consequence_ = "nothing was written";  // For the hint of an error.
 };
 
+void AddEtcdImportOptions(CLI::App& command, EtcdImportFlags& flags) {
+  CLI::Option* const from =
+      AddOptionalText(command, "--from-etcd", flags.endpoints,
+                      "Copy the etcd at these endpoints, which may start with http:// or https://.")
+          ->option_text("HOST:PORT,...");
+  for (const char* const name : {"FILE", "--format", "--encoding", "--no-header", "--fence"}) {
+    from->excludes(command.get_option(name));
+  }
+  command
+      .add_flag("--follow", flags.follow,
+                "After the copy, apply etcd's changes until Ctrl-C or SIGTERM. Then catch up, "
+                "verify and exit.")
+      ->needs(from)
+      ->excludes(command.get_option("--dry-run"));
+  command
+      .add_flag("--replace", flags.replace,
+                "Accept a keyspace that has keys, and delete those that etcd does not have.")
+      ->needs(from);
+  const auto add = [&](const char* usage, std::string& value, const char* description) {
+    // An unset shell variable must not silently turn TLS off.
+    return AddOption(command, usage, value, description)
+        ->check([](const std::string& given) { return given.empty() ? "the value is empty" : ""; })
+        ->needs(from);
+  };
+  add("--etcd-cacert PATH", flags.tls.ca,
+      "Use TLS with etcd, and trust the authorities in this file instead of the system's.");
+  CLI::Option* const cert = add("--etcd-cert PATH", flags.tls.cert, "Client certificate for etcd.");
+  cert->needs(add("--etcd-key PATH", flags.tls.key, "The key of that certificate.")->needs(cert));
+  CLI::Option* const user = add("--etcd-user NAME", flags.user, "Log in to etcd as this user.");
+  add("--etcd-password-file PATH", flags.password_file,
+      "Read that user's password from this file, not from KVCTL_ETCD_PASSWORD or a prompt.")
+      ->needs(user);
+}
+
 }  // namespace
 
 void AddImportCommand(CLI::App& app, Session& session) {
   auto flags = std::make_shared<ImportFlags>();
   CLI::App* const command = AddCommand(
       app, "import",
-      "Write the rows of a JSON Lines or CSV file to a keyspace.\n\nA file is checked completely "
+      "Write the rows of a JSON Lines or CSV file to a keyspace, or copy an etcd.\n\n"
+      "A file is checked completely "
       "before anything is written. Input from a pipe is written as it is read, up to the first "
       "mistake. Rows replace existing keys, the last row of a key wins, and rows that have expired "
-      "are skipped. An import is not atomic: after an error, kvctl says how many rows it wrote.",
+      "are skipped. An import is not atomic: after an error, kvctl says how many rows it wrote."
+      "\n\n`kvctl import --from-etcd etcd1:2379 --follow` copies the keys and leases of a running "
+      "etcd, which it never changes. They go to the keyspace `etcd` unless --keyspace is given. "
+      "The keyspace is created if it is missing, and compacted at the end.",
       {{"Check a file, then import it.",
         "printf 'key,value\\nuser/1,Ada\\n' > users.csv\nkvctl import users.csv --dry-run\n"
         "kvctl import users.csv"},
@@ -265,8 +305,15 @@ void AddImportCommand(CLI::App& app, Session& session) {
   command->add_flag("--dry-run", flags->dry_run,
                     "Check the input and the keyspace, and count the rows. Write nothing.");
   AddFenceOption(*command, flags->write.fence);
+  AddEtcdImportOptions(*command, flags->etcd);
   command->footer(kImportFields);
-  command->callback([flags, &session] { Importer(session, *flags).Run(); });
+  command->callback([flags, &session] {
+    if (flags->etcd.endpoints) {
+      ImportFromEtcd(session, flags->etcd, flags->dry_run);
+    } else {
+      Importer(session, *flags).Run();
+    }
+  });
 }
 
 }  // namespace flotilla::kvctl

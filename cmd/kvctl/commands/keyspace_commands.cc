@@ -33,6 +33,7 @@ struct KeyspaceFlags {
   std::string retention;
   ReplicationFlags replication;
   std::uint32_t learners = 0;
+  bool revisions = false;
   bool yes = false;
   bool wait = true;
 };
@@ -91,7 +92,9 @@ JsonObject ToJson(const v1::Keyspace& keyspace) {
       .Raw("require", require.str())
       .Number64("retention_seconds", static_cast<std::uint64_t>(keyspace.retention().seconds()))
       .Bool("dropping", keyspace.dropping())
-      .Bool("restoring", keyspace.restoring());
+      .Bool("restoring", keyspace.restoring())
+      .Bool("revisions", keyspace.revision_origin() != 0)
+      .Number64("compacted_revision", static_cast<std::uint64_t>(keyspace.compacted_revision()));
 }
 
 void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
@@ -154,6 +157,10 @@ Status ShowKeyspace(Session& session, const std::string& name) {
   table.Add(
       {"retention", HumanSeconds(static_cast<std::uint64_t>(keyspace.retention().seconds()))});
   table.Add({"state", StateOfKeyspace(keyspace)});
+  if (keyspace.revision_origin() != 0) {
+    const std::int64_t compacted = keyspace.compacted_revision();
+    table.Add({"revisions", compacted == 0 ? "yes" : fmt::format("compacted at {}", compacted)});
+  }
   session.Print(table.Render(session.Color()));
   return absl::OkStatus();
 }
@@ -178,8 +185,12 @@ Status CreateKeyspace(Session& session, const KeyspaceFlags& flags) {
     RETURN_IF_ERROR(FillReplication(flags.replication, *request.mutable_replication()));
   }
   request.set_learners(flags.learners);
+  if (flags.revisions) request.set_revisions(true);
   const auto created = admin->Directory(&Stub::CreateKeyspace, request);
   RETURN_IF_ERROR(created.status());
+  if (flags.revisions && created->keyspace().revision_origin() == 0) {
+    session.Warn("the keyspace has no revisions, because the cluster runs an older release");
+  }
   Report(session, ToJson(created->keyspace()),
          fmt::format("created {} with {} shard{}", flags.name, created->keyspace().shards(),
                      created->keyspace().shards() == 1 ? "" : "s"));
@@ -300,6 +311,10 @@ void AddKeyspaceCommands(CLI::App& app, Session& session) {
   AddOption(*command, "--split-at KEY", flags->split_at,
             "Start a shard at this key, for range partitioning. Repeat the option for more shards.")
       ->allow_extra_args(false);
+  command->add_flag(
+      "--revisions", flags->revisions,
+      "Store the revisions and lease of each key, as the etcd API needs. This is the "
+      "default for the name `etcd`. It needs range partitioning and sync replication.");
   AddPolicy(*command, *flags, /*is_new=*/true);
   command->callback([=, &session] { run(CreateKeyspace(session, *flags)); });
 

@@ -1,0 +1,75 @@
+// EtcdSource: a client of the etcd that is being imported. It has no call that changes etcd.
+//
+// Any thread. Calls block, and try the endpoints in turn. A revision that etcd has compacted is
+// TIMESTAMP_TOO_OLD, and a response from another cluster than the first one is WRONG_CLUSTER.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/mutex.h"
+#include "client/internal/transport/endpoint_rotation.h"
+#include "etcd/server.pb.h"
+
+namespace flotilla::kvctl {
+
+// As the start of a range, etcd's first key. As its end, no bound.
+inline const std::string kEtcdUnbounded(1, '\0');
+
+class EtcdSource {
+ public:
+  struct Options {
+    // Separated by commas. Each may start with http:// or https://.
+    std::string endpoints;
+    TlsFiles tls;
+    std::string user;
+    std::string password;
+    // The time limit of each attempt.
+    Duration timeout{0};
+  };
+
+  // Does not connect yet.
+  static StatusOr<std::unique_ptr<EtcdSource>> Open(const Options& options);
+
+  // 0 before the first response.
+  std::uint64_t cluster_id() const { return cluster_id_; }
+  // The present revision, by a linearizable read.
+  StatusOr<std::int64_t> Revision();
+  StatusOr<etcdserverpb::RangeResponse> Range(const etcdserverpb::RangeRequest& request);
+  // The leases that one member knows, in ascending order.
+  StatusOr<std::vector<std::int64_t>> LeaseIds();
+  // 0 if the lease has ended.
+  StatusOr<std::chrono::seconds> GrantedTtl(std::int64_t lease);
+
+ private:
+  friend class EtcdWatch;
+  using Endpoint = client::EndpointRotation::Endpoint;
+
+  EtcdSource(client::ClientOptions connection, Options options);
+
+  template <class Response>
+  StatusOr<Response> Call(const std::string& method, const google::protobuf::Message& request);
+  // Runs `attempt` with failover, and logs in whenever etcd needs a new token.
+  Status Run(const client::EndpointRotation::Try& attempt);
+  Status LogIn(const Endpoint& endpoint, MonoTime deadline);
+  void AddMetadata(grpc::ClientContext& context);
+  Status CheckCluster(const etcdserverpb::ResponseHeader& header, const Endpoint& endpoint);
+
+  const Options options_;
+  client::EndpointRotation endpoints_;
+  std::atomic<std::uint64_t> cluster_id_ = 0;
+  // The index of the endpoint that the latest attempt went to.
+  std::atomic<std::size_t> latest_endpoint_ = 0;
+  Mutex mutex_;
+  std::string token_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Whether an EtcdSource call has returned this error.
+bool IsEtcdError(const Status& status);
+
+}  // namespace flotilla::kvctl
