@@ -4,6 +4,8 @@
 // TIMESTAMP_TOO_OLD, and a response from another cluster than the first one is WRONG_CLUSTER.
 #pragma once
 
+#include <grpcpp/impl/codegen/proto_utils.h>
+
 #include <atomic>
 #include <chrono>
 #include <cstddef>
