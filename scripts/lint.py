@@ -39,6 +39,12 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
         generate_headers(build)
         return Tidy(root, build, [root / name for name in files]).run(batched=True)
 
+    def gofmt(files: list[str]) -> bool:
+        # Its exit code reports only syntax errors.
+        done = subprocess.run(["gofmt", "-d", *files], cwd=root, stdout=subprocess.PIPE, text=True)
+        print(done.stdout, end="")
+        return done.returncode == 0 and not done.stdout
+
     python = written_in(Language.PYTHON)
     tools = [
         ("clang-format", written_in(Language.CPP),
@@ -48,6 +54,11 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
          command(DEBIAN_PYTHON, "-m", "mypy", "--strict", "--scripts-are-modules",
                  "--follow-imports=silent", "--no-error-summary", f"--cache-dir={build}/mypy")),
         ("shellcheck", written_in(Language.SHELL), command("shellcheck", "--external-sources")),
+        ("gofmt", written_in(Language.GO), gofmt),
+        # Debian 12's ESLint cannot parse current JavaScript.
+        ("oxlint", written_in(Language.JAVASCRIPT),
+         command("npx", "--yes", "--prefer-offline", "oxlint@1.14.0", "--deny-warnings",
+                 "--format=unix")),
         ("clang-tidy", written_in(Language.CPP), tidy),
     ]
     failed = []
@@ -71,7 +82,7 @@ def main() -> int:
     for file in arguments.files:
         path = file.resolve()
         if not (path.is_file() and path.is_relative_to(ROOT) and language_of(path)):
-            parser.error(f"{file} is not a C++, Python or shell file in {ROOT}")
+            parser.error(f"{file} is not a C++, Python, shell, Go or JavaScript file in {ROOT}")
         names.append(str(path.relative_to(ROOT)))
     return 1 if lint(ROOT, arguments.build_dir.resolve(), names or new_project_files()) else 0
 

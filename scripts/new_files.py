@@ -29,9 +29,12 @@ class Language(enum.Enum):
     CPP = enum.auto()
     PYTHON = enum.auto()
     SHELL = enum.auto()
+    GO = enum.auto()
+    JAVASCRIPT = enum.auto()
 
 
-SUFFIXES = {".h": Language.CPP, ".cc": Language.CPP, ".py": Language.PYTHON, ".sh": Language.SHELL}
+SUFFIXES = {".h": Language.CPP, ".cc": Language.CPP, ".py": Language.PYTHON, ".sh": Language.SHELL,
+            ".go": Language.GO, ".js": Language.JAVASCRIPT}
 
 
 def language_of(path: Path) -> Language | None:
@@ -63,7 +66,7 @@ def has_commit(root: Path, commit: str) -> bool:
 
 
 def source_files(root: Path) -> set[str]:
-    """Returns the C++, Python and shell files that git does not ignore, tracked or not."""
+    """Returns the source files that git does not ignore, tracked or not."""
     listing = ("ls-files", "-z", "--cached", "--others", "--exclude-standard")
     if is_repository(root):
         listed = git(root, *listing)

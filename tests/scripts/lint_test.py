@@ -38,13 +38,14 @@ class Lint(ScratchTest):
     def test_clean_files_pass(self):
         self.assertEqual(self.failures({
             "kv/a.h": GOOD_HEADER, "kv/a.cc": '#include "kv/a.h"\n', "kv/b.cc": "int b;\n",
+            "a.go": "package a\n", "a.js": "console.log(1);\n",
             "tool.py": "NUMBER = 1\n", "run": '#!/bin/sh\necho "$1"\n'}), [])
 
     def test_every_failing_tool_is_reported(self):
         self.assertEqual(self.failures({
             "kv/a.cc": "struct  bad_name {};\n", "tests/a.py": "import os\n", "tool.py": UNTYPED,
-            "tests/run.sh": "#!/bin/sh\necho $1\n"}),
-            ["clang-format", "flake8", "mypy", "shellcheck", "clang-tidy"])
+            "tests/run.sh": "#!/bin/sh\necho $1\n", "a.go": "package  a\n", "a.js": "let a;\n"}),
+            ["clang-format", "flake8", "mypy", "shellcheck", "gofmt", "oxlint", "clang-tidy"])
 
     def test_tests_need_no_type_annotations(self):
         self.assertEqual(self.failures({"tests/a.py": UNTYPED}), [])
