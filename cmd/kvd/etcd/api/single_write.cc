@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "cmd/kvd/etcd/api/requests.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -11,7 +12,7 @@ namespace {
 
 bool AddOperation(const pb::RequestOp& op, bool alone, SingleWrite& write) {
   std::vector<kv::WriteOp>& ops = write.command.ops;
-  if (op.has_request_range()) return op.request_range().revision() <= 0;
+  if (op.has_request_range()) return op.request_range().revision() == 0;
   if (op.has_request_txn()) return false;
   if (op.has_request_put()) {
     const pb::PutRequest& put = op.request_put();
@@ -54,9 +55,29 @@ bool SetCondition(const pb::Compare& compare, const Revisions& revisions, kv::Wr
          (equal || compare.result() == Compare::GREATER || compare.result() == Compare::NOT_EQUAL);
 }
 
+// A write with a lease or over several shards is an optimistic transaction. Other writers can make
+// it retry for ever, unless it reads nothing, or their writes make its conditions fail.
+bool MayStarve(const SingleWrite& write, const DirectoryImage& image) {
+  using enum kv::ConditionKind;
+  const std::vector<kv::WriteOp>& ops = write.command.ops;
+  const auto retries = [](const kv::WriteOp& op) {
+    return op.condition == kNone ? op.kind != kv::WriteKind::kPut
+                                 : op.condition == kExists || op.condition == kValueIs;
+  };
+  if (std::ranges::none_of(ops, retries)) return false;
+  const kv::KeyspaceId keyspace = write.command.keyspace;
+  const ShardDescriptor* const first = image.Locate(kv::EncodeKey(keyspace, ops.front().key));
+  return write.guards != nullptr || std::ranges::any_of(ops, [&](const kv::WriteOp& op) {
+           return image.Locate(kv::EncodeKey(keyspace, op.key)) != first ||
+                  (op.kind == kv::WriteKind::kDeleteRange &&
+                   image.LocateBelow(kv::RangeEnd(keyspace, op.end)) != first);
+         });
+}
+
 }  // namespace
 
-std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace) {
+std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                         const DirectoryImage& image) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   for (const pb::RequestOp& op : request.success()) {
     if (!AddOperation(op, request.success_size() == 1, write)) return std::nullopt;
@@ -69,7 +90,7 @@ std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Ke
                       op->condition == kv::ConditionKind::kNone;
     if (!fits || !SetCondition(compare, keyspace.revisions, *op)) return std::nullopt;
   }
-  if (ops.empty()) return std::nullopt;
+  if (ops.empty() || MayStarve(write, image)) return std::nullopt;
   return write;
 }
 

@@ -16,6 +16,7 @@ struct SingleWrite {
 };
 
 // The writes of the `success` branch, with conditions that hold exactly if the comparisons do.
-std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace);
+std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                         const DirectoryImage& image);
 
 }  // namespace flotilla::etcd

@@ -1,6 +1,7 @@
 #include "cmd/kvd/etcd/api/txn_runner.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "base/planted.h"
@@ -25,6 +26,14 @@ Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compa
     }
   }
   co_return Holds(*compare, found);
+}
+
+Task<Status> LockInOrder(const Snapshot* locking, std::vector<Span> spans) {
+  for (Span& span : spans) {
+    const StatusOr<std::int64_t> counted = co_await locking->Count(std::move(span));
+    CO_RETURN_IF_ERROR(counted.status());
+  }
+  co_return absl::OkStatus();
 }
 
 Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
@@ -65,7 +74,9 @@ Task<Status> TxnRunner::Run() {
   for (std::uint64_t pause_us = kConflictPauseUsMin; !outcome;
        pause_us = std::min(2 * pause_us, kConflictPauseUsMax)) {
     CO_RETURN_IF_ERROR(context_->call->aborted());
-    const StatusOr<Outcome> attempt = co_await Attempt(deadline);
+    const Locking locking =
+        pause_us == kConflictPauseUsMin ? Locking::kOptimistic : Locking::kPessimistic;
+    const StatusOr<Outcome> attempt = co_await Attempt(locking, deadline);
     if (attempt.ok()) {
       outcome = *attempt;
       break;
@@ -81,7 +92,8 @@ Task<Status> TxnRunner::Run() {
 }
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
-  std::optional<SingleWrite> write = AsSingleWrite(*request_, context_->keyspace);
+  std::optional<SingleWrite> write =
+      AsSingleWrite(*request_, context_->keyspace, *context_->backend().calls().image());
   if (!write) co_return std::nullopt;
   const GatewayAnswer answer =
       co_await context_->backend().Write(std::move(write->command), std::move(write->guards));
@@ -98,7 +110,7 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
   co_return Outcome{.at = result.timestamp, .committed = true};
 }
 
-Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
+Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(Locking locking, MonoTime deadline) {
   Backend& backend = context_->backend();
   response_->Clear();
   context_->ReleaseResponses();
@@ -107,19 +119,23 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   Timestamp start;
   if (MayWrite(*request_)) {
     const auto begin = [&](auto done) {
-      backend.node().transactions().Begin({}, deadline, std::move(done));
+      backend.node().transactions().Begin({.locking = locking}, deadline, std::move(done));
     };
     CO_ASSIGN_OR_RETURN(txn, co_await AwaitResult<std::shared_ptr<Transaction>>(begin));
     start = txn->start();
   } else {
     CO_ASSIGN_OR_RETURN(start, co_await backend.Present());
   }
+  std::optional<TxnLock> lock;
+  if (txn != nullptr && locking == Locking::kPessimistic) lock.emplace();
   const Snapshot snapshot(context_, start,
-                          Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get());
+                          Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get(), lock);
+  if (lock) CO_RETURN_IF_ERROR(co_await LockInOrder(&snapshot, DecisiveSpans(*request_)));
   CO_RETURN_IF_ERROR(co_await ChooseSteps(&snapshot, request_, response_));
   CO_RETURN_IF_ERROR(co_await Prepare(&snapshot));
   CO_ASSIGN_OR_RETURN(std::vector<TxnMutation> mutations, co_await Mutations(&snapshot));
-  if (mutations.empty()) co_return Outcome{.at = start};
+  // Only a commit gives reads under locks a common timestamp.
+  if (mutations.empty() && !lock) co_return Outcome{.at = start};
   const auto write = [&](auto done) {
     txn->Write(std::move(mutations), deadline, std::move(done));
   };
@@ -156,7 +172,11 @@ Task<Status> TxnRunner::Prepare(const Snapshot* snapshot) {
     if (!put.ignore_value() && !put.ignore_lease()) continue;
     Snapshot::Cursor key = Span::OfKey(put.key());
     CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&key, /*keys_only=*/false));
-    if (rows.empty()) {
+    const bool deleted = std::ranges::any_of(std::span(steps_).first(i), [&](const Step& earlier) {
+      return earlier.request->has_request_delete_range() &&
+             Span::Of(earlier.request->request_delete_range()).Contains(put.key());
+    });
+    if (rows.empty() || deleted) {
       CO_RETURN_IF_ERROR(co_await CheckLeases(i));
       co_return ErrorOf(Failure::kKeyNotFound);
     }
@@ -164,7 +184,11 @@ Task<Status> TxnRunner::Prepare(const Snapshot* snapshot) {
   }
   for (const Step& step : steps_) {
     const pb::RangeRequest& range = step.request->request_range();
-    if (range.revision() <= 0) continue;
+    // Inside a transaction, etcd compares even a negative revision with the compacted one, which is
+    // -1 before the first compaction.
+    if (range.revision() == -1) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
+    if (range.revision() == 0 || (range.revision() == -1 && context_->keyspace.compacted == 0))
+      continue;
     const Status read = co_await ReadPastRange(context_, snapshot->at(), &range,
                                                step.response->mutable_response_range());
     if (absl::IsOutOfRange(read)) CO_RETURN_IF_ERROR(co_await CheckLeases(steps_.size()));

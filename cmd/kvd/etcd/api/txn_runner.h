@@ -4,7 +4,8 @@
 //   anything else ──▶ serializable transaction: compare, choose the steps, write, commit
 //
 // The commit checks only what has decided the writes. Ranges and previous values are read after it,
-// just below its timestamp, so the contenders for a lock do not conflict over their prefix.
+// just below its timestamp, so the contenders for a lock do not conflict over their prefix. etcd
+// never refuses a request for contention, so after a conflict the keys are locked first.
 //
 // Front end's strand. It must outlive its task.
 #pragma once
@@ -46,7 +47,7 @@ class TxnRunner {
 
   // Nothing if the request is no single write, or if a comparison fails.
   Task<StatusOr<std::optional<Outcome>>> TrySingleWrite();
-  Task<StatusOr<Outcome>> Attempt(MonoTime deadline);
+  Task<StatusOr<Outcome>> Attempt(Locking locking, MonoTime deadline);
   // All comparisons see the state before the transaction, also the nested ones.
   Task<Status> ChooseSteps(const Snapshot* snapshot, const pb::TxnRequest* request,
                            pb::TxnResponse* response);
