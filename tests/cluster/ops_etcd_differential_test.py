@@ -78,6 +78,17 @@ def keep_last_events(exchange):
                  if not (group[0]["kv"].get("version") == 1 and "type" in group[-1])]
 
 
+def continue_recreated_key(exchange):
+    expected = exchange.expected
+    for event in expected.get("events", []) + [{"kv": kv} for kv in expected.get("kvs", [])]:
+        kv = event["kv"]
+        if kv.get("value") == scenarios.PUT_AFTER_DELETION:
+            created = kv["mod_revision"] - 1
+            kv.update(create_revision=created, version=2)
+            event["prev_kv"] = {"key": kv["key"], "create_revision": created,
+                                "mod_revision": created, "version": 1}
+
+
 def drop_notifications(exchange):
     if exchange.method == "WatchEvents" and exchange.request.get("progress_notify"):
         exchange.actual.pop("notified", None)
@@ -157,6 +168,7 @@ DIFFERENCES = (
     ("progress notifications come earlier", drop_notifications, False),
     ("the events of a revision are in key order", sort_events, False),
     ("events show a revision's net effect on each key", keep_last_events, False),
+    ("a key that is deleted and put in one revision lives on", continue_recreated_key, False),
     ("the compaction revision keeps its deletions and prev_kv", drop_compacted_details, True),
     ("ties in a sorted range are in key order", sort_ties, False),
     ("a TTL above 365 days is lowered to that", lower_ttl, False),

@@ -11,6 +11,7 @@ from .watches import Watches
 
 REQUEST_BYTES_MAX = 1536 * 1024
 OPERATIONS_MAX = 128
+PUT_AFTER_DELETION = b"put after deletion"
 DELETE_FROM_B = {"request_delete_range": {"key": b"b", "range_end": b"\0"}}
 REVOKED_WAITER = {"name": b"m", "lease": 4}
 
@@ -132,7 +133,7 @@ def operation_limits(mirror):
 def size_limits(mirror):
     # etcd counts an internal header of varying length, so the boundary is only approached.
     for gateway in False, True:
-        for size in REQUEST_BYTES_MAX - 64, REQUEST_BYTES_MAX, 3 << 20:
+        for size in REQUEST_BYTES_MAX - 64, REQUEST_BYTES_MAX, 5 << 19, 3 << 20:
             mirror.call("Put", {"key": b"a", "value": b"v" * size}, gateway=gateway)
         mirror.call("Range", ALL_KEYS, gateway=gateway)
     half = b"v" * (REQUEST_BYTES_MAX // 2)
@@ -196,7 +197,8 @@ def double_writes(mirror):
     """A transaction puts and deletes the same key, which etcd's check for duplicates overlooks."""
     with Watches(mirror) as watches:
         watches.create({**ALL_KEYS, "prev_kv": True})
-        for operations in [put(b"c"), put(b"z"), DELETE_FROM_B], [DELETE_FROM_B, put(b"z")]:
+        for operations in ([put(b"c"), put(b"z"), DELETE_FROM_B],
+                           [DELETE_FROM_B, put(b"z", PUT_AFTER_DELETION)]):
             mirror.call("Put", {"key": b"z"})
             mirror.call("Txn", {"success": operations})
             mirror.call("Range", ALL_KEYS)

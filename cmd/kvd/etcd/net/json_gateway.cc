@@ -17,7 +17,16 @@ constexpr unsigned kGatewayConnectionsMax = 1024;
 constexpr unsigned kGatewayIdleSeconds = 120;
 // It leaves room for base64.
 constexpr std::size_t kBodyBytesMax = 2 * kMessageBytesMax;
+// A longer body is discarded up to this length, because most clients read no response until they
+// have sent everything.
+constexpr std::size_t kDiscardedBytesMax = 32 << 20;
 constexpr std::size_t kStreamBlockBytes = 32 << 10;
+
+Status MessageTooLarge() {
+  return ErrorOf(
+      absl::StatusCode::kResourceExhausted,
+      fmt::format("flotilla: the request is too large; the limit is {} bytes", kMessageBytesMax));
+}
 
 // The path below /v3/, or nothing. etcd has older names for the prefix and for the lease methods.
 std::string_view MethodPathOf(std::string_view path) {
@@ -41,13 +50,15 @@ class Exchange {
   }
 
   MHD_Result OnHeaders() {
-    const bool fits =
-        std::strtoull(Header(MHD_HTTP_HEADER_CONTENT_LENGTH).c_str(), nullptr, 10) <= kBodyBytesMax;
-    return fits ? MHD_YES : RespondWith(ErrorOf(Failure::kRequestTooLarge));
+    const bool fits = std::strtoull(Header(MHD_HTTP_HEADER_CONTENT_LENGTH).c_str(), nullptr, 10) <=
+                      kDiscardedBytesMax;
+    return fits ? MHD_YES : RespondWith(MessageTooLarge());
   }
   // No response is possible in the middle of a body, so a chunked one that is too long is cut off.
   MHD_Result OnBody(std::string_view part) {
-    return body_.append(part).size() <= kBodyBytesMax ? MHD_YES : MHD_NO;
+    body_bytes_ += part.size();
+    if (body_bytes_ <= kBodyBytesMax) body_.append(part);
+    return body_bytes_ <= kDiscardedBytesMax ? MHD_YES : MHD_NO;
   }
   MHD_Result OnComplete(std::string_view verb, std::string_view path);
 
@@ -86,6 +97,7 @@ class Exchange {
   const JsonGateway::World* const world_;
   MHD_Connection* const connection_;
   std::string body_;
+  std::size_t body_bytes_ = 0;
   // Null once a stream has failed.
   std::shared_ptr<HttpCall> call_;
   std::string line_;
@@ -121,8 +133,12 @@ MHD_Result Exchange::OnComplete(std::string_view verb, std::string_view path) {
 }
 
 MHD_Result Exchange::Invoke(const MethodInfo& method, const HttpServer::Request& client) {
+  if (body_bytes_ > kBodyBytesMax) return RespondWith(MessageTooLarge());
   auto requests = ParseJsonRequests(*method.request, std::exchange(body_, {}));
   if (!requests.ok()) return RespondWith(requests.status());
+  for (const std::unique_ptr<Message>& request : *requests) {
+    if (request->ByteSizeLong() > kMessageBytesMax) return RespondWith(MessageTooLarge());
+  }
   Invocation invocation{.method = &method,
                         .require_leader = Header("Grpc-Metadata-Hasleader") == "true"};
   if (!method.streams()) {
