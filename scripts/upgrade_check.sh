@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # ./dev upgrade-check: builds the earlier releases and upgrades from each. Sourced by ./dev.
 
-# The commits of releases 0.1.0 to 0.7.0.
-earlier_releases=(68d4c9f 2b3641a 8a636bb 79b0bab 2d9b770 2f42c59 76cbe70)
+# The commits of releases 0.1.0 to 0.8.0.
+earlier_releases=(68d4c9f 2b3641a 8a636bb 79b0bab 2d9b770 2f42c59 76cbe70 2bc687f)
 
 # build_release COMMIT DIRECTORY: leaves kvd and kvctl in DIRECTORY/bin, unless they are there.
 build_release() {

@@ -5,11 +5,13 @@ import hashlib
 import json
 import tarfile
 
+import etcd_rig
 import harness
+from etcd_json import Gateway
 
 ARCHIVE = "data.tar.xz"
 EXPECTED = "expected.json"
-NEWEST_CLUSTER_VERSION = 8
+NEWEST_CLUSTER_VERSION = 9
 # Values above this size appear in expected.json as a hash.
 LITERAL_BYTES_MAX = 64
 
@@ -47,6 +49,12 @@ class SingleNode(harness.Cluster):
                 **self.json(*self.tls, "--user", "alice", "--password-file", self.password,
                             "auth", "status")}
 
+    def has_etcd(self):
+        return "--etcd-listen" in harness.run(harness.program("kvd"), "--help")
+
+    def etcd(self):
+        return Gateway(self.nodes[0].etcd)
+
     def open_copy(self, archive):
         """Replaces the node by one at a new address, on the data directory in `archive`."""
         for node in self.nodes:
@@ -55,6 +63,8 @@ class SingleNode(harness.Cluster):
         node = harness.Node(self.directory, number, harness.free_ports(2), self.FLAGS)
         with tarfile.open(archive) as tar:
             tar.extractall(node.directory)
+        if self.has_etcd():
+            etcd_rig.listen_for_etcd(node)
         self.nodes = [node]
         self.join = [node.address]
         # With --bootstrap-expect 0, a node that ignored the data would never become ready.

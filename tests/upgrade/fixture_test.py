@@ -12,6 +12,7 @@ import unittest
 
 import fixture
 import harness
+from etcd_json import Refused
 
 harness.start()
 FIXTURE = pathlib.Path(sys.argv.pop(1))
@@ -29,6 +30,8 @@ class OldDataDirectory(fixture.SingleNode):
         """Values, versions and expiry times are as the old release read them."""
         if self.expected.get("access"):
             self.assertEqual(self.access(), self.expected["access"])
+        if keys := self.expected.get("etcd"):
+            self.assertLessEqual(keys.items(), self.etcd().everything().items())
         keyspaces = self.keyspaces()
         self.assertEqual(keyspaces.keys(), self.expected["keyspaces"].keys())
         for name, settings in self.expected["keyspaces"].items():
@@ -66,6 +69,9 @@ class OldDataDirectory(fixture.SingleNode):
         self.restart()
         self.check_contents()
         self.assertEqual(self.json("upgrade", "status")["cluster_version"], int(FIXTURE.name[1:]))
+        with self.assertRaisesRegex(Refused, "compacted" if self.expected.get("etcd")
+                                    else "kvctl upgrade finalize"):
+            self.etcd().everything(revision=1)
         self.kvctl("--timeout", "50s", "upgrade", "finalize")
         self.restart()
         self.assertEqual(self.json("upgrade", "status")["cluster_version"],
@@ -83,6 +89,8 @@ class OldDataDirectory(fixture.SingleNode):
             self.kvctl("lease", "revoke", lease)
             del self.expected["rows"]["ranged"]["leased"]
             self.check_contents()
+        self.etcd().put(b"upgraded")
+        self.assertIn("upgraded", self.scan("etcd"))
 
 
 if __name__ == "__main__":

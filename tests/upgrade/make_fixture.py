@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tarfile
 
+import etcd_rig
 import fixture
 import harness
 
@@ -110,7 +111,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
         if "recover" not in harness.run(harness.program("kvctl"), "--help"):
             self.form(1)
             return None
-        self.form(2)
+        self.form(2, prepare=etcd_rig.listen_for_etcd if self.has_etcd() else None)
         self.kvctl("put", "before-recovery", "1")
         self.values["default"]["before-recovery"] = "1"
         dead = self.nodes.pop()
@@ -136,6 +137,20 @@ class Generator(fixture.SingleNode, harness.Measurement):
         self.absent["default"].append("refused")
         return lease
 
+    def write_etcd(self, phase):
+        """From release 0.9.0 on: keys with metadata, and a compaction. Returns all keys."""
+        if not self.has_etcd():
+            return None
+        etcd = self.etcd()
+        lease = etcd.call("lease/grant", TTL=365 * 86_400, ID=-len(phase))["ID"]
+        for key, value in (("updated", b"v" * BLOB_BYTES), (phase, b"1"), (phase, b"2"),
+                           ("updated", b"v")):
+            revision = etcd.put(key.encode(), value, lease=lease if key == phase else 0)
+            self.values.setdefault("etcd", {})[key] = fixture.describe(value)
+        etcd.call("kv/compaction", revision=revision)
+        self.absent["etcd"] = ["absent"]
+        return etcd.everything()
+
     def fill(self):
         has_users = "Security commands" in harness.run(harness.program("kvctl"), "--help")
         if has_users:
@@ -149,6 +164,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
         for keyspace in DATA_KEYSPACES:
             self.write(keyspace, "flushed", 0)
         self.lease = self.add_lease()
+        self.write_etcd("flushed")
         for group in self.json("group", "list")["groups"]:
             self.kvctl("group", "snapshot", group["group_id"])
         flushed = self.tables()
@@ -157,6 +173,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.write(keyspace, "logged", 7)
             # Cluster time never goes back, so a key that has expired here stays so on any date.
             harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
+        self.etcd_keys = self.write_etcd("logged")
         if self.recovery:
             self.kvctl("verify", "--keyspace", "default")  # Its log entry stays in the WAL.
         before = {keyspace: self.scan(keyspace) for keyspace in self.values}
@@ -184,7 +201,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.assertEqual(rows[keyspace], before[keyspace])
         expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
                     "absent": self.absent, "recovery": self.recovery, "access": self.users,
-                    "lease": self.lease}
+                    "lease": self.lease, "etcd": self.etcd_keys}
         output.mkdir(exist_ok=True)
         (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
         shutil.copy(archive, output)

@@ -399,7 +399,8 @@ TEST(Versions, AnUnknownFlagOfAStoredVersionIsRefused) {
   kv::VersionView version;
   EXPECT_TRUE(kv::DecodeVersion("\x01value", version));
   EXPECT_FALSE(kv::DecodeVersion("\x41value", version));
-  EXPECT_FALSE(kv::DecodeVersion("\x81value", version));
+  EXPECT_FALSE(kv::DecodeVersion("\x09value", version));
+  EXPECT_FALSE(kv::DecodeVersion("\x81v", version)) << "its metadata is cut off";
 }
 
 }  // namespace
