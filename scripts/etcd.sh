@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # Runs etcd's clients and Kubernetes on Flotilla. Sourced by ./dev.
 
-# What ops_etcdctl_test.py and gofmt add to `./dev setup`.
-test_packages+=(etcd-client python3-etcd3 golang-go)
+# What the tests of the etcd API and gofmt add to `./dev setup`.
+test_packages+=(etcd-client etcd-server golang-etcd-server-dev python3-etcd3 golang-go)
 
 # run_etcd_test SCRIPT [--etcd] [TEST...]
 run_etcd_test() {

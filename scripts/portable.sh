@@ -34,7 +34,7 @@ portable() {
     echo "programs are in $PWD/build/portable/bin"
     return
   fi
-  # The label `debian` marks the tests of the Debian packages and of the linters.
+  # The label `debian` marks the tests that need Debian's packaging tools, linters or etcd.
   local ctest=(ctest --test-dir build/portable --output-on-failure --no-tests=error -j "$(nproc)")
   required_stage build in_portable_environment cmake --build build/portable
   stage 'unit tests' in_portable_environment "${ctest[@]}" -LE '^(sim|cluster|debian)$'

@@ -14,6 +14,7 @@ threaded+='|shard_test|client_parts_test|group_parts_test'
 # has latency bounds that instrumented programs miss.
 threaded_clusters='nodes_test|transactions_test|replication_cluster_test'
 threaded_clusters+='|cluster_ops_lease_test|cluster_ops_watch_test|cluster_ops_watch_access_test'
+threaded_clusters+='|cluster_ops_etcd_operation_test|cluster_ops_etcd_auth_test|cluster_ops_etcdctl_test'
 
 # The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
 # stored corpora.

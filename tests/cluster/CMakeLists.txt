@@ -53,3 +53,7 @@ foreach(source IN LISTS operations_tests)
   get_filename_component(name ${source} NAME_WE)
   cluster_script_test(cluster_${name} ${FLOTILLA_DEBIAN_PYTHON} ${name}.py)
 endforeach()
+# These need Debian's etcd packages.
+set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_test
+                     cluster_ops_etcd_import_test cluster_ops_etcdctl_test
+                     PROPERTIES LABELS "cluster;debian")

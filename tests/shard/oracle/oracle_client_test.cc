@@ -151,6 +151,13 @@ TEST_F(OracleClientTest, ManyAtOnceAreAskedForInSeveralRequests) {
   EXPECT_EQ(firsts.size(), 3u);
 }
 
+TEST_F(OracleClientTest, BatchingKeepsTheCountersOfWritesLow) {
+  for (int i = 0; i < 4; ++i) Take(two, 10'000);
+  wire.Deliver();
+  ASSERT_EQ(taken.answers.size(), 4u);
+  for (const auto& first : taken.answers) EXPECT_LE(CounterOf(*first) + 10'000, kRevisionsPerMs);
+}
+
 TEST_F(OracleClientTest, TurnsToTheNextLeader) {
   one.directory.leads = false;
   Take(two);

@@ -39,6 +39,20 @@ struct Row {
   }
 };
 
+TEST(TimestampOracle, EveryTimestampOfAWriteHasItsOwnRevision) {
+  Row row;
+  TimestampOracle oracle;
+  const Revisions revisions(At(kNow));
+  for (const std::uint64_t count : {1, 16'383, 1, 16'384, 10'000, 10'000, 100'000, 1}) {
+    const Timestamp first = row.Take(oracle, kNow, count);
+    if (count > kWriteTimestampsMax) continue;
+    for (const Timestamp one : {first, first + (count - 1)}) {
+      EXPECT_EQ(revisions.TimestampOf(revisions.Of(one)), one);
+      EXPECT_EQ(revisions.Of(one.Previous()), revisions.Of(one) - 1);
+    }
+  }
+}
+
 TEST(TimestampOracle, OwnsNothingAtFirst) {
   TimestampOracle oracle;
   EXPECT_TRUE(oracle.WantsMore(kNow));
