@@ -6,6 +6,7 @@ import cpu_quota
 import curve
 import references
 from servers import WORK
+from suite_etcd import etcd_api, etcd_kube, etcd_large
 from suite_feeds import leases, watches
 from suite_run import FIXED_PLACEMENT
 
@@ -157,4 +158,5 @@ def growth(run):
 
 
 PARTS = {part.__name__: part for part in (disk, sustained, light, shards, stream, nodes, ycsb,
-                                          values, latency, growth, watches, leases)}
+                                          values, latency, growth, watches, leases, etcd_api,
+                                          etcd_kube, etcd_large)}

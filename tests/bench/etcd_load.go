@@ -1,0 +1,171 @@
+// Loads a server of the etcd API through etcd's Go client, and prints one JSON object.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log"
+	"math/rand"
+	"os"
+	"sort"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/clientv3"
+)
+
+const resources = 100
+
+var (
+	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
+	mode      = flag.String("mode", "", "fill, put, get or update")
+	first     = flag.Int("first", 0, "the first key that fill writes")
+	keys      = flag.Int("keys", 10000, "the number of keys")
+	size      = flag.Int("bytes", 256, "the size of a value")
+	workers   = flag.Int("workers", 256, "requests in flight")
+	seconds   = flag.Float64("seconds", 3, "the length of the measurement")
+	rate      = flag.Float64("rate", 200, "updates per second")
+	shared    = flag.Bool("shared", false, "each watcher watches all keys, not one resource")
+
+	background = context.Background()
+	noise      string
+)
+
+func must[T any](result T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return result
+}
+
+func prefix(n int) string { return fmt.Sprintf("/registry/r%02d/", n%resources) }
+
+func key(n int) string { return fmt.Sprintf("%s%08d", prefix(n), n) }
+
+// Values do not compress.
+func value() string { return noise[rand.Intn(len(noise)-*size):][:*size] }
+
+func connect() *clientv3.Client {
+	return must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ",")}))
+}
+
+type latencies struct {
+	sync.Mutex
+	all []time.Duration
+}
+
+func (l *latencies) addSince(start time.Time) {
+	took := time.Since(start)
+	l.Lock()
+	defer l.Unlock()
+	l.all = append(l.all, took)
+}
+
+func (l *latencies) microseconds(percentile int) float64 {
+	sort.Slice(l.all, func(i, j int) bool { return l.all[i] < l.all[j] })
+	return float64(l.all[len(l.all)*percentile/100].Microseconds())
+}
+
+func inParallel(count int, work func(int)) {
+	var running sync.WaitGroup
+	running.Add(count)
+	for n := 0; n < count; n++ {
+		go func(n int) {
+			defer running.Done()
+			work(n)
+		}(n)
+	}
+	running.Wait()
+}
+
+func closedLoop(client *clientv3.Client) map[string]float64 {
+	var took latencies
+	begun := time.Now()
+	inParallel(*workers, func(worker int) {
+		for n := *first + worker; ; n += *workers {
+			start := time.Now()
+			if *mode != "fill" {
+				n = rand.Intn(*keys)
+			}
+			if n >= *keys || (*mode != "fill" && start.Sub(begun).Seconds() > *seconds) {
+				return
+			}
+			if *mode != "get" {
+				must(client.Put(background, key(n), value()))
+			} else if must(client.Get(background, key(n))).Count != 1 {
+				log.Fatalf("%s is missing", key(n))
+			}
+			took.addSince(start)
+		}
+	})
+	count := float64(len(took.all))
+	return map[string]float64{"requests": count, "per_s": count / time.Since(begun).Seconds()}
+}
+
+// Updates distinct keys as kube-apiserver does, at a fixed rate. Each watcher has its own client.
+// It fails unless all events arrive.
+func updates(client *clientv3.Client) map[string]float64 {
+	chosen := rand.Perm(*keys)[:int(*rate**seconds)]
+	revisions := make([]int64, len(chosen))
+	for i, n := range chosen {
+		found := must(client.Get(background, key(n), clientv3.WithKeysOnly(),
+			clientv3.WithRange(key(n)+"!")))
+		revisions[i] = found.Kvs[0].ModRevision
+	}
+	var sent sync.Map
+	var acknowledged, delivered latencies
+	var due sync.WaitGroup
+	for n := 0; n < resources; n++ {
+		watched := prefix(n)
+		if *shared {
+			watched = "/registry/"
+		}
+		if *shared || n == 0 {
+			due.Add(len(chosen))
+		}
+		responses := connect().Watch(background, watched, clientv3.WithPrefix(),
+			clientv3.WithPrevKV(), clientv3.WithProgressNotify())
+		go func() {
+			for response := range responses {
+				for _, event := range must(response.Events, response.Err()) {
+					start, _ := sent.Load(string(event.PrevKv.Key))
+					delivered.addSince(start.(time.Time))
+					due.Done()
+				}
+			}
+		}()
+	}
+	time.AfterFunc(time.Duration(*seconds+60)*time.Second, func() { log.Fatal("events are missing") })
+	inParallel(len(chosen), func(i int) {
+		time.Sleep(time.Duration((1 + float64(i) / *rate) * float64(time.Second)))
+		name, start := key(chosen[i]), time.Now()
+		sent.Store(name, start)
+		txn := client.Txn(background).If(clientv3.Compare(clientv3.ModRevision(name), "=", revisions[i]))
+		if !must(txn.Then(clientv3.OpPut(name, value())).Else(clientv3.OpGet(name)).Commit()).Succeeded {
+			log.Fatalf("%s has changed", name)
+		}
+		acknowledged.addSince(start)
+	})
+	due.Wait()
+	return map[string]float64{"p50_us": acknowledged.microseconds(50),
+		"p99_us": acknowledged.microseconds(99), "event_p99_us": delivered.microseconds(99)}
+}
+
+func main() {
+	flag.Parse()
+	if *endpoints == "" {
+		log.Fatal("-endpoints is required")
+	}
+	rand.Seed(time.Now().UnixNano())
+	bytes := make([]byte, 64<<20)
+	rand.Read(bytes)
+	noise = string(bytes)
+	measure := closedLoop
+	if *mode == "update" {
+		measure = updates
+	}
+	must(os.Stdout.Write(must(json.Marshal(measure(connect())))))
+}

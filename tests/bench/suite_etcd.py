@@ -1,0 +1,105 @@
+"""The parts of `./dev bench suite` for the etcd API. docs/performance.md has the method."""
+
+import functools
+import json
+import os
+import statistics
+import time
+
+from servers import harness
+
+import etcd_rig
+
+OBJECT_BYTES = 16_000
+
+
+@functools.cache
+def load_program():
+    tools = harness.REPOSITORY / "build/tools"
+    harness.run("go", "build", "-o", tools / "etcd_load", "tests/bench/etcd_load.go",
+                env={**os.environ, "GO111MODULE": "off", "CGO_ENABLED": "0",
+                     "GOPATH": "/usr/share/gocode", "GOCACHE": tools / "go-cache"}, timeout=600)
+    return tools / "etcd_load"
+
+
+class System:
+    def __init__(self, endpoints, pids):
+        self.endpoints, self.pids = endpoints, pids.split(",")
+
+    def measure(self, mode, **options):
+        def cpu_seconds():
+            return sum(map(harness.cpu_seconds_of, self.pids))
+
+        program, before = load_program(), cpu_seconds()
+        result = harness.run(program, "-endpoints", self.endpoints, "-mode", mode,
+                             *(f"-{name}={value}" for name, value in options.items()), timeout=3600)
+        return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}
+
+
+def start_flotilla(bench):
+    bench.form(3, prepare=etcd_rig.listen_for_etcd)
+    return System(",".join(node.etcd for node in bench.nodes), bench.pids())
+
+
+def start_both(bench, **data):
+    systems = start_flotilla(bench), System(*bench.start_etcd()[1::2])
+    for system in systems:
+        system.measure("fill", **data)
+    return systems
+
+
+def etcd_api(run):
+    """Puts and gets through etcd's Go client."""
+    keys = run.scaled(50_000)
+    with run.servers() as bench:
+        systems = start_both(bench, keys=keys)
+        for _ in run.rounds:
+            for mode, aim in (("put", "2"), ("get", "3")):
+                ours, etcd = (one.measure(mode, keys=keys, seconds=run.seconds) for one in systems)
+                run.table.add(f"{mode}s/s", ours["per_s"], "etcd", etcd["per_s"], aim)
+                run.table.add(f"server CPU per {mode}, µs", ours["cpu_us"] / ours["requests"],
+                              "etcd", etcd["cpu_us"] / etcd["requests"])
+
+
+def etcd_kube(run):
+    """Conditional updates of 16 KB objects under 100 watchers."""
+    data = {"keys": max(run.scaled(10_000), int(1000 * run.seconds)), "bytes": OBJECT_BYTES}
+    with run.servers() as bench:
+        systems = start_both(bench, workers=32, **data)
+        bench.settle()
+        for _ in run.rounds:
+            for case, rate, shared in (("a prefix each", 300, False), ("of all keys", 30, True)):
+                ours, etcd = (one.measure("update", rate=rate, shared=shared,
+                                          seconds=3 * run.seconds, **data) for one in systems)
+                for what, field, aim in (("p50", "p50_us", ""), ("p99", "p99_us", "1"),
+                                         ("p99 to the event", "event_p99_us", "")):
+                    run.table.add(f"{rate} updates/s, watchers {case}: {what}, µs", ours[field],
+                                  "etcd", etcd[field], aim)
+
+
+def etcd_large(run):
+    """The same updates on 1 GB and on 10 GB, memory, and the time of a restart."""
+    with run.servers() as bench:
+        system, filled, p99 = start_flotilla(bench), 0, []
+        for gigabytes in (1, 10):
+            keys = gigabytes * max(run.scaled(10**9 // OBJECT_BYTES), int(1000 * run.seconds))
+            data = {"keys": keys, "bytes": OBJECT_BYTES}
+            system.measure("fill", first=filled, workers=32, **data)
+            filled = keys
+            bench.settle()
+            p99.append([system.measure("update", rate=300, seconds=3 * run.seconds,
+                                       **data)["p99_us"] for _ in run.rounds])
+        for large in p99[1]:
+            run.table.add(f"p99 with {filled:,} objects, µs", large, "a tenth of them",
+                          statistics.median(p99[0]), "2")
+        run.table.add("peak memory of a node, MiB", bench.resident_mib("VmHWM"), aim="2,048")
+        for _ in run.rounds:
+            for node in bench.nodes:
+                node.end()
+            begun = time.monotonic()
+            for node in bench.nodes:
+                bench.start(node)
+            bench.wait_ready()
+            System(system.endpoints, bench.pids()).measure("get", keys=filled, seconds=0.05)
+            run.table.add("from SIGKILL of all nodes to reads, s", time.monotonic() - begun,
+                          aim="10")
