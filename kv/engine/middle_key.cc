@@ -14,6 +14,8 @@ namespace flotilla::kv {
 namespace {
 
 constexpr std::size_t kRowsRead = 20'000;
+// The group applies no writes meanwhile, so medium-sized values must not make the read long.
+constexpr std::size_t kBytesRead = 2 << 20;
 constexpr int kHalvingsMax = 64;
 
 // Between two strings: as many bytes as they share, and the mean of the eight that follow.
@@ -55,6 +57,17 @@ std::string BoundaryAt(std::string_view key, const ShardRange& range) {
     if (!inside(bound)) bound = SlotBound(keyspace, slot + 1);
   }
   return inside(bound) ? bound : std::string();
+}
+
+// RocksDB's estimates do not include the memtables, so they serve only if the tables hold more.
+bool IsMostlyInTables(const Database& database, const ShardRange& range) {
+  std::uint64_t tables = 0;
+  std::uint64_t memtables = 0;
+  using Properties = rocksdb::DB::Properties;
+  database.db().GetIntProperty(database.versions(), Properties::kLiveSstFilesSize, &tables);
+  database.db().GetIntProperty(database.versions(), Properties::kCurSizeAllMemTables, &memtables);
+  return database.TableShare(range) * static_cast<double>(tables) >
+         static_cast<double>(std::max<std::uint64_t>(memtables, kBytesRead));
 }
 
 // Empty unless large values dominate the size.
@@ -107,7 +120,11 @@ StatusOr<std::string> FindMiddleKey(const Database& database, const ShardRange& 
   const std::unique_ptr<rocksdb::Iterator> rows = database.IterateVersions(options);
   std::vector<std::string> keys;
   std::size_t read = 0;
-  for (rows->Seek(range.start); rows->Valid() && read < kRowsRead; rows->Next(), ++read) {
+  std::size_t bytes_read = 0;
+  const std::size_t bytes_max = IsMostlyInTables(database, range) ? kBytesRead : SIZE_MAX;
+  for (rows->Seek(range.start); rows->Valid() && read < kRowsRead && bytes_read < bytes_max;
+       rows->Next(), ++read) {
+    bytes_read += rows->key().size() + rows->value().size();
     if (const std::string_view key = KeyOf(*rows); keys.empty() || keys.back() != key) {
       keys.emplace_back(key);
     }

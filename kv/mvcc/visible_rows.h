@@ -18,6 +18,8 @@ namespace flotilla::kv {
 
 // Keys that one page of a scan or a count goes over, those included that have nothing to show.
 inline constexpr std::size_t kRowsLookedAtMax = kAggregateRowsMax;
+// The same for their values, which are read from the tables even for a page of keys only.
+inline constexpr std::size_t kBytesLookedAtMax = kAggregateBytesMax;
 
 class VisibleRows {
  public:
@@ -44,7 +46,7 @@ class VisibleRows {
 
   // It has gone over as many keys as one page may: `rows` may stand on a version that is not
   // visible.
-  bool tired() const { return keys_ >= kRowsLookedAtMax; }
+  bool tired() const { return keys_ >= kRowsLookedAtMax || bytes_ >= kBytesLookedAtMax; }
 
   // Key by key: from the newest version of one to that which is visible. False: none is, and `rows`
   // stands on the next key, after last().
@@ -70,6 +72,7 @@ class VisibleRows {
     const rocksdb::Slice key = rows_.key();
     last_.assign(key.data(), key.size() < kTimestampBytes ? 0 : key.size() - kTimestampBytes);
     ++keys_;
+    bytes_ += rows_.value().size();
     for (int i = 0; i < kSteppedOverMax; ++i) {
       rows_.Next();
       if (!OnLast()) return;
@@ -95,6 +98,7 @@ class VisibleRows {
   const Timestamp as_of_;
   std::string last_;
   std::size_t keys_ = 0;
+  std::size_t bytes_ = 0;
 };
 
 // A walk backwards meets the oldest version of a key first. From there to the one that is visible,

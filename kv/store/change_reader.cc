@@ -122,12 +122,14 @@ Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
   const std::unique_ptr<VersionIterator> rows = engine_.database().IterateVersions(options);
   VisibleRows newest(*rows);
   std::size_t scanned = 0;
+  std::size_t scanned_bytes = 0;
   std::size_t bytes = 0;
   for (rows->Seek(span.start); rows->Valid();) {
     std::string_view key;
     Timestamp timestamp;
     if (!SplitVersionKey(rows->key().ToStringView(), key, timestamp)) return Malformed();
-    if (++scanned > kScannedKeysMax || bytes > kFoundKeyBytesMax) {
+    if (++scanned > kScannedKeysMax || scanned_bytes > kBytesLookedAtMax ||
+        bytes > kFoundKeyBytesMax) {
       end = key;
       break;
     }
@@ -136,6 +138,7 @@ Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
       continue;
     }
     if (timestamp > after) bytes += sizeof(std::string) + keys.emplace_back(key).size();
+    scanned_bytes += rows->value().size();
     newest.NextKey();
   }
   return FromRocks(rows->status(), "scanning for changes");

@@ -136,6 +136,7 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
   VersionIterator& rows = walk.rows;
   std::string last;  // that was looked at
   std::size_t looked_at = 0;
+  std::size_t bytes = 0;
   rows.SeekForPrev(walk.end);
   if (rows.Valid() && rows.key().compare(walk.end) >= 0) rows.Prev();
   while (rows.Valid() && rows.key().compare(walk.start) >= 0) {
@@ -148,7 +149,8 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
     VersionView version;
     ASSIGN_OR_RETURN(const bool visible,
                      ReadVisible(rows, encoded, walk.as_of, timestamp, version));
-    const bool tired = looked_at++ == kRowsLookedAtMax;
+    const bool tired = looked_at++ == kRowsLookedAtMax || bytes >= kBytesLookedAtMax;
+    bytes += version.value.size();
     const bool exists = visible && version.Exists(walk.now_ms);
     if (tired || (exists && !builder.Fits(encoded, version))) {
       walk.fill.Keep(last);

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
+#include <rocksdb/perf_context.h>
 
 #include <memory>
 #include <string>
@@ -102,6 +103,36 @@ TEST_P(LargeValues, TheMiddleKeyHalvesTheBytes) {
   for (int i = 0; i < 200; ++i) machine().Write(Put("small" + Key(i), "v"));
   FlushAndMeasure(machine().store());
   EXPECT_EQ(machine().store().MiddleKey().value_or(""), Encoded(Key(kLargeKeys / 2)));
+}
+
+// Values just too small for blob files make every row expensive to step over.
+TEST(MediumValues, OneReadCoversOnlyAPartOfTheGroup) {
+  constexpr int kKeys = 400;
+  constexpr std::size_t kBytes = 60'000;
+  Machine machine{StoreOptions()};
+  const std::string value = Noise(1, kBytes);
+  machine.Write(Put(Key(0), "before"));
+  ChangesRequest changes{.start = Encoded(""), .end = Encoded("z"), .page_bytes = 1 << 30};
+  changes.after = machine.store().last_timestamp();
+  for (int i = 0; i < kKeys; ++i) machine.Write(Put(Key(i), value));
+  FlushAndMeasure(machine.store());
+
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
+  rocksdb::get_perf_context()->Reset();
+  const std::string middle = machine.store().MiddleKey().value_or("");
+  EXPECT_GT(rocksdb::get_perf_context()->internal_key_skipped_count, 0U);
+  EXPECT_LT(rocksdb::get_perf_context()->internal_key_skipped_count, kKeys / 4U);
+  EXPECT_GT(middle, Encoded(Key(kKeys * 45 / 100)));
+  EXPECT_LT(middle, Encoded(Key(kKeys * 55 / 100)));
+
+  for (const bool reverse : {false, true}) {
+    ScanRequest request{.reverse = reverse, .limit = 2 * kKeys, .keys_only = true};
+    const ScanPage first = machine.store().Scan(request).value();
+    ASSERT_TRUE(first.more);
+    (reverse ? request.end : request.start) = first.resume_key;
+    EXPECT_EQ(first.rows.size() + machine.store().Scan(request).value().rows.size(), kKeys);
+  }
+  EXPECT_LT(machine.store().Changes(changes, nullptr).value().end, changes.end);
 }
 
 TEST_P(LargeValues, SpaceComesBackAfterASplit) {
