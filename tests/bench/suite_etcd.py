@@ -79,7 +79,8 @@ def etcd_kube(run):
 
 def etcd_large(run):
     """The same updates on 1 GB and on 10 GB, memory, and the time of a restart."""
-    with run.servers() as bench:
+    # By default, the cache takes an eighth of the machine's memory.
+    with run.servers("--block-cache=512MiB") as bench:
         system, filled, p99 = start_flotilla(bench), 0, []
         for gigabytes in (1, 10):
             keys = gigabytes * max(run.scaled(10**9 // OBJECT_BYTES), int(1000 * run.seconds))
