@@ -31,6 +31,7 @@ std::string DevBanner(const Config& config) {
       "Flotilla is ready: a one-node cluster for development.\n"
       "\n"
       "  gRPC     {0}\n"
+      "{5}"
       "  Metrics  {4}://{1}/metrics\n"
       "  Data     {2}\n"
       "\n"
@@ -41,7 +42,8 @@ std::string DevBanner(const Config& config) {
       "\n"
       "Ctrl-C stops the node. The data is kept; delete its directory to start over.\n",
       config.listen, config.http_listen, error ? config.data_dir : data.string(), kvctl,
-      config.tls.enabled() ? "https" : "http");
+      config.tls.enabled() ? "https" : "http",
+      config.etcd.listen.empty() ? "" : "  etcd     " + config.etcd.listen + "\n");
 }
 
 std::string PhaseText(Server::Phase phase, const std::string& address) {

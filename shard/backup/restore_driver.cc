@@ -203,6 +203,12 @@ Task<Status> RestoreDriver::Plan() {
   timestamp_ = source->timestamp;
   operation_->progress().timestamp = timestamp_;
   for (const std::string& notice : source->notices) operation_->Report(notice);
+  for (const RestoreTarget& restored : targets_) {
+    if (!kv::HasRevisions(restored.policy.id)) continue;
+    operation_->Report(fmt::format(
+        "keyspace {} is restored without its keys that had a lease: restart its clients afterwards",
+        restored.policy.name));
+  }
   co_return absl::OkStatus();
 }
 

@@ -148,6 +148,9 @@ class Import(unittest.TestCase):
         self.source.delete(b"lock/-3")
         self.source.put(b"lock/-3", lease=-3)
         self.refused(4, "is not empty")
+        preview = self.cluster.kvctl("import", "--from-etcd", self.etcd.address, "--replace",
+                                     "--dry-run")
+        self.assertIn("would delete 3 of the keys", preview.stderr)
         self.imported("--replace")
         self.assert_same()
 

@@ -64,7 +64,8 @@ class OneNode(unittest.TestCase):
         self.cluster.kvctl("backup", "create", place)
         last = self.etcd.put(b"lost")
         self.drop()
-        self.kvctl("restore", place)
+        self.assertIn("version", self.etcd.call("maintenance/status"))  # It creates no keyspace.
+        self.assertIn("without its keys that had a lease", self.kvctl("restore", place).stderr)
         restored = self.etcd.everything()
         self.assertEqual(set(restored), {"kept", "detached later"})
         self.assertGreater(int(restored["kept"]["mod_revision"]), last)
@@ -165,6 +166,11 @@ class OneNode(unittest.TestCase):
                 capture_output=True, text=True, timeout=30)
             self.assertGreater(result.returncode, 0)
             self.assertIn(text, result.stderr)
+        busy = subprocess.run(
+            [harness.program("kvd"), "--dev", "--data-dir", self.cluster.directory / "dev",
+             "--listen", listen, "--http-listen", http, "--etcd-listen", self.node.etcd],
+            capture_output=True, text=True, timeout=30)
+        self.assertIn("with --etcd-listen", busy.stderr)
         wrong = self.cluster.kvctl("--timeout", "2s", "status", endpoints=[self.node.etcd],
                                    check=False)
         self.assertIn("serves the etcd API", wrong.stderr)

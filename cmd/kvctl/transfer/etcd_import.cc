@@ -174,24 +174,44 @@ class EtcdImport {
     return absl::OkStatus();
   }
 
+  void NoteViolation(TransferProgress& progress, std::string_view text) {
+    progress.Clear();
+    if (++violations_ <= kShownViolationsMax) session_.Warn(text);
+  }
+
   // The dry run. Each page is read at the present revision, so a compaction cannot interrupt it.
   Status Survey() {
     TransferProgress progress(session_);
-    const auto violation = [&](std::string_view text) {
-      progress.Clear();
-      if (++violations_ <= kShownViolationsMax) session_.Warn(text);
-    };
     std::map<std::int64_t, std::uint64_t> keys_by_lease;
+    client::Scanner present = destination_->Scan({.keys_only = true});
+    bool has_row = exists_ && present.Next();
+    std::uint64_t extra_keys = 0;
     RETURN_IF_ERROR(ScanEtcd(*source_, /*revision=*/0, [&](const mvccpb::KeyValue& pair) {
+      for (; has_row && present.row().key <= pair.key(); has_row = present.Next()) {
+        if (present.row().key != pair.key()) ++extra_keys;
+      }
       ++result_.counts.keys;
       result_.counts.bytes += pair.key().size() + pair.value().size();
       ++keys_by_lease[pair.lease()];
-      if (const Status fits = CheckEtcdLimits(pair); !fits.ok()) violation(MessageOf(fits));
+      if (const Status fits = CheckEtcdLimits(pair); !fits.ok())
+        NoteViolation(progress, MessageOf(fits));
       if (!progress.Due()) return absl::OkStatus();
       progress.Show(fmt::format("checking: {} keys", result_.counts.keys));
       return progress.CheckInterrupt();
     }));
+    for (; has_row; has_row = present.Next()) ++extra_keys;
     progress.Clear();
+    if (exists_) RETURN_IF_ERROR(present.status());
+    if (extra_keys > 0) {
+      session_.Warn(fmt::format(
+          "--replace would delete {} of the keys in keyspace {}, which etcd does not have",
+          extra_keys, keyspace_));
+    }
+    return SurveyLeases(std::move(keys_by_lease), progress);
+  }
+
+  Status SurveyLeases(std::map<std::int64_t, std::uint64_t> keys_by_lease,
+                      TransferProgress& progress) {
     ASSIGN_OR_RETURN(const auto ids, source_->LeaseIds());
     result_.leases = ids.size();
     for (const std::int64_t id : ids) {
@@ -204,7 +224,7 @@ class EtcdImport {
       if (keys <= kLeaseKeysAssured) continue;
       const std::string text = fmt::format("lease {:x} has {} keys, and only {} are sure to fit",
                                            id, keys, kLeaseKeysAssured);
-      keys < kLeaseKeysRefused ? session_.Warn(text) : violation(text);
+      keys < kLeaseKeysRefused ? session_.Warn(text) : NoteViolation(progress, text);
     }
     return absl::OkStatus();
   }

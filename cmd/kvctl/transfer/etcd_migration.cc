@@ -190,8 +190,8 @@ class EtcdMigration {
     if (result_.counts.differences == 0) return Finish();
     // The pass has repaired them, and the retry verifies that.
     return Error(Reason::kTxnConflict,
-                 fmt::format("the keyspace differed from etcd in {} of its keys, which were copied "
-                             "again: stop any client that writes to it",
+                 fmt::format("the keyspace differed from etcd in {} of its keys, which were "
+                             "overwritten or deleted: stop any client that writes to it",
                              result_.counts.differences));
   }
 

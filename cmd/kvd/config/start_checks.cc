@@ -33,13 +33,14 @@ StoredCluster ReadStoredCluster(rocksdb::FileSystem& files, const std::string& d
   return alone ? StoredCluster::kOneNode : StoredCluster::kOther;
 }
 
-Status CheckPortIsFree(const std::string& address) {
+Status CheckPortIsFree(const std::string& address,
+                       std::string_view options = "--listen and --http-listen") {
   const StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
   if (!sockets.ok()) {
     return Error(Reason::kBadRequest,
                  fmt::format("cannot listen on {}: {}. If another kvd is running, use it or stop "
-                             "it; otherwise choose other addresses with --listen and --http-listen",
-                             address, MessageOf(sockets.status())));
+                             "it; otherwise choose other addresses with {}",
+                             address, MessageOf(sockets.status()), options));
   }
   for (const int socket : *sockets) close(socket);
   return absl::OkStatus();
@@ -67,7 +68,8 @@ Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
   // The node binds its ports after it has created the data directory. Trying them first avoids
   // leaving a new directory behind in the user's working directory.
   RETURN_IF_ERROR(CheckPortIsFree(config.listen));
-  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(CheckPortIsFree(config.etcd.listen));
+  if (!config.etcd.listen.empty())
+    RETURN_IF_ERROR(CheckPortIsFree(config.etcd.listen, "--etcd-listen"));
   return CheckPortIsFree(config.http_listen);
 }
 

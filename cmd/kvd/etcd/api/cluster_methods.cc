@@ -69,9 +69,6 @@ Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmRespons
 Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
                           pb::StatusResponse* response) {
   Backend& backend = context->backend();
-  if (!context->keyspace.id) {
-    CO_ASSIGN_OR_RETURN(context->keyspace, co_await backend.OpenKeyspace());
-  }
   const NodeInfo info =
       co_await AwaitCallback<NodeInfo>([&](auto done) { backend.node().Info(std::move(done)); });
   const Timestamp now = co_await PresentIfQuick(&backend);
