@@ -42,8 +42,9 @@ flotilla_generate(api_sources
   MESSAGES google/rpc/status.proto flotilla/internal/error_info.proto
   SERVICES
     flotilla/v1/auth.proto flotilla/v1/backup.proto flotilla/v1/cluster.proto
-    flotilla/v1/directory.proto flotilla/v1/kv.proto flotilla/v1/lease.proto
-    flotilla/v1/transactions.proto flotilla/v1/verify.proto flotilla/v1/watch.proto)
+    flotilla/v1/diagnostics.proto flotilla/v1/directory.proto flotilla/v1/kv.proto
+    flotilla/v1/lease.proto flotilla/v1/transactions.proto flotilla/v1/verify.proto
+    flotilla/v1/watch.proto)
 
 # The generated headers as users get them, with nothing under google/.
 set(public_directory ${PROJECT_BINARY_DIR}/include)

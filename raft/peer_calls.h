@@ -64,6 +64,8 @@ enum class PeerMethod : std::uint32_t {
   kVerify = 29,
   // Sent with CallAddress(), at any cluster version; flotilla/internal/recovery.proto.
   kRecovery = 30,
+  // At any cluster version; flotilla/internal/inspection.proto.
+  kInspect = 31,
 };
 
 class PeerCalls {

@@ -18,7 +18,8 @@ LAYERS = {
              "control backup recovery verify wire_v1 node",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
-    "cmd/kvd": "host net config metrics auth v1/codec v1/session v1/grpc etcd/api etcd/net *",
+    "cmd/kvd": "host net config metrics auth v1/codec diagnostics v1/session v1/grpc console "
+               "etcd/api etcd/net *",
     "cmd/kvctl": "output cli certificates cluster script transfer backup commands *",
 }
 

@@ -8,6 +8,8 @@
 #include <system_error>
 #include <utility>
 
+#include "cmd/kvd/console/assets.h"
+
 namespace flotilla {
 namespace {
 
@@ -27,6 +29,11 @@ std::string DevBanner(const Config& config) {
   } else if (config.tls.enabled()) {
     kvctl += " --tls-dir " + config.tls.dir;
   }
+  const char* const scheme = config.tls.enabled() ? "https" : "http";
+  std::string more;
+  if (!config.etcd.listen.empty()) more += fmt::format("  etcd     {}\n", config.etcd.listen);
+  if (config.diagnostics.console && !console::Assets().empty())
+    more += fmt::format("  Console  {}://{}/\n", scheme, config.http_listen);
   return fmt::format(
       "Flotilla is ready: a one-node cluster for development.\n"
       "\n"
@@ -41,9 +48,8 @@ std::string DevBanner(const Config& config) {
       "  {3} get greeting\n"
       "\n"
       "Ctrl-C stops the node. The data is kept; delete its directory to start over.\n",
-      config.listen, config.http_listen, error ? config.data_dir : data.string(), kvctl,
-      config.tls.enabled() ? "https" : "http",
-      config.etcd.listen.empty() ? "" : "  etcd     " + config.etcd.listen + "\n");
+      config.listen, config.http_listen, error ? config.data_dir : data.string(), kvctl, scheme,
+      more);
 }
 
 std::string PhaseText(Server::Phase phase, const std::string& address) {

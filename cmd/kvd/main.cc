@@ -112,7 +112,7 @@ int main(int argc, char** argv) {
   if (!loaded.mistakes.empty()) return flotilla::kExitUsage;
   std::fputs(loaded.text.c_str(), stdout);
   if (loaded.action == ConfigResult::Action::kRun) return flotilla::Run(loaded.config);
-  std::vector<std::string> warnings = loaded.config.warnings;
+  std::vector<std::string> warnings = loaded.config.diagnostics.warnings;
   if (loaded.action != ConfigResult::Action::kExit) {
     if (const auto memory = flotilla::Server::MemoryWarning(loaded.config)) {
       warnings.push_back(*memory);

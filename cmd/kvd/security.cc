@@ -87,10 +87,14 @@ grpc::Status Security::AdmitPeer(const grpc::CallbackServerContext& context) {
   return admitted;
 }
 
-Status Security::AdmitHttp(const HttpServer::Request& request) {
+auth::Credentials Security::CredentialsOf(const HttpServer::Request& request) const {
   auth::Credentials credentials{.address = request.address, .tls = request.tls};
   if (request.tls) credentials.common_name = world_.tls->CommonNameOfClient(request.chain);
-  return auth::AdmitHttp(control_, passwords_, std::move(credentials), request.authorization,
+  return credentials;
+}
+
+Status Security::AdmitHttp(const HttpServer::Request& request) {
+  return auth::AdmitHttp(control_, passwords_, CredentialsOf(request), request.authorization,
                          request.path);
 }
 

@@ -39,10 +39,11 @@ class Security {
   auth::Passwords& passwords() { return passwords_; }
   CallGate gate();
 
-  // Any thread may call these four.
+  // Any thread may call these five.
   void OnAuthenticated(const std::string& address) { pending_.OnAuthenticated(address); }
   void OnConnection(int descriptor);
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
+  auth::Credentials CredentialsOf(const HttpServer::Request& request) const;
   Status AdmitHttp(const HttpServer::Request& request);
 
  private:

@@ -16,6 +16,7 @@
 #include "base/real_executor.h"
 #include "cmd/kvd/config/node_certificates.h"
 #include "cmd/kvd/config/start_checks.h"
+#include "cmd/kvd/console/console.h"
 #include "cmd/kvd/etcd/api/identity.h"
 #include "cmd/kvd/etcd/net/endpoint.h"
 #include "cmd/kvd/host/descriptors.h"
@@ -28,6 +29,7 @@
 #include "cmd/kvd/v1/grpc/auth_service.h"
 #include "cmd/kvd/v1/grpc/backup_service.h"
 #include "cmd/kvd/v1/grpc/cluster_service.h"
+#include "cmd/kvd/v1/grpc/diagnostics_service.h"
 #include "cmd/kvd/v1/grpc/directory_service.h"
 #include "cmd/kvd/v1/grpc/health_reporter.h"
 #include "cmd/kvd/v1/grpc/kv_service.h"
@@ -37,6 +39,7 @@
 #include "cmd/kvd/v1/grpc/verify_service.h"
 #include "cmd/kvd/v1/grpc/watch_service.h"
 #include "cmd/storage/stores.h"
+#include "flotilla/v1/diagnostics.grpc.pb.h"
 #include "raft/transport/grpc_transport.h"
 #include "shard/node/node.h"
 
@@ -156,6 +159,8 @@ struct Server::Parts {
   // Watches, leases and locks.
   std::vector<std::unique_ptr<grpc::Service>> coordination;
   std::unique_ptr<v1::Auth::CallbackService> auth;
+  std::unique_ptr<diagnostics::Collector> collector;
+  std::unique_ptr<grpc::Service> diagnostics;
   std::unique_ptr<Ports> ports;
   // Null without --etcd-listen.
   std::unique_ptr<etcd::Endpoint> etcd;
@@ -165,6 +170,8 @@ struct Server::Parts {
 
   StatusOr<raft::PeerSecurity> LoadTls();
   Status Listen(const std::string& version);
+  void MakeDiagnostics();
+  std::string RenderMetrics(const NodeInfo& info);
   Status OpenEtcd();
   Status StartHttp();
   void WatchHealth();
@@ -188,7 +195,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
                              parts->log_queue);
   if (!config.log.file.empty()) RETURN_IF_ERROR(parts->log_queue->OpenFile(config.log.file));
   CaptureProcessOutput(parts->log_queue);
-  for (const std::string& warning : config.warnings) parts->logger->warn("{}", warning);
+  for (const std::string& warning : config.diagnostics.warnings) parts->logger->warn("{}", warning);
   parts->env = NewHostEnv(parts->logger);
   rocksdb::FileSystem& files = *parts->env->GetFileSystem();
   if (config.dev) RETURN_IF_ERROR(CheckDevStart(files, config));
@@ -239,11 +246,13 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
         "authentication is on, but this node accepts plaintext, so a client could impersonate a "
         "node: restart it with --tls-dir and without --tls-mode");
   }
+  all.MakeDiagnostics();
   RETURN_IF_ERROR(all.Listen(version));
   if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd());
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
+  all.collector->Start();
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   if (all.etcd) {
@@ -324,6 +333,7 @@ Status Server::Parts::Listen(const std::string& version) {
   builder.RegisterService(backups.get());
   builder.RegisterService(verify.get());
   for (const auto& service : coordination) builder.RegisterService(service.get());
+  builder.RegisterService(diagnostics.get());
   builder.RegisterService(auth.get());
   builder.RegisterService(transport->service());
   Status plaintext;
@@ -356,9 +366,32 @@ Status Server::Parts::Listen(const std::string& version) {
                                v1::Backups::service_full_name(),
                                v1::Verification::service_full_name(),
                                v1::Watches::service_full_name(), v1::Leases::service_full_name(),
-                               v1::Locks::service_full_name(), v1::Auth::service_full_name()});
+                               v1::Locks::service_full_name(), v1::Auth::service_full_name(),
+                               v1::Diagnostics::service_full_name()});
   ports->AcceptGrpc();
   return absl::OkStatus();
+}
+
+void Server::Parts::MakeDiagnostics() {
+  collector = std::make_unique<diagnostics::Collector>(diagnostics::NodeReporter::World{
+      .executor = executor.get(),
+      .clock = &clock,
+      .node = node.get(),
+      .requests = &metrics,
+      .disk = {config.data_dir, config.storage.disk_reserve},
+      .vacuum_hold = config.vacuum.hold,
+      .certificate_expiry = [this] { return tls ? tls->expiry() : 0; }});
+  diagnostics =
+      MakeDiagnosticsService({.node = node.get(),
+                              .collector = collector.get(),
+                              .configuration = config.diagnostics.printed,
+                              .render_metrics = std::bind_front(&Parts::RenderMetrics, this),
+                              .gate = security->gate()});
+}
+
+std::string Server::Parts::RenderMetrics(const NodeInfo& info) {
+  return MetricsPage::Render(metrics, info, {config.data_dir, config.storage.disk_reserve},
+                             &lasting, log_queue->dropped(), tls ? tls->expiry() : 0);
 }
 
 Status Server::Parts::OpenEtcd() {
@@ -426,13 +459,22 @@ Status Server::Parts::StartHttp() {
                                   "the node did not report its metrics within 2 s: it is "
                                   "overloaded, or its disk is slow\n"};
     }
-    return HttpServer::Page{
-        .type = "text/plain; version=0.0.4; charset=utf-8",
-        .body = MetricsPage::Render(
-            metrics, info.get(),
-            {.directory = config.data_dir, .reserve_bytes = config.storage.disk_reserve}, &lasting,
-            log_queue->dropped(), tls ? tls->expiry() : 0)};
+    return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
+                            .body = RenderMetrics(info.get())};
   };
+  if (config.diagnostics.console) {
+    const console::Console console(
+        {.values = config.diagnostics.console_values,
+         .loopback = IsLoopback(config.http_listen),
+         .timeout = config.request_timeout},
+        {.clock = &clock,
+         .node = node.get(),
+         .collector = collector.get(),
+         .access = &security->control(),
+         .passwords = &security->passwords(),
+         .credentials_of = std::bind_front(&Security::CredentialsOf, security.get())});
+    pages.other = std::bind_front(&console::Console::Serve, console);
+  }
   return ports->ServeHttp(std::move(pages));
 }
 
@@ -502,6 +544,8 @@ void Server::Stop() {
   parts.verify = nullptr;
   parts.coordination.clear();
   parts.auth = nullptr;
+  parts.diagnostics = nullptr;
+  parts.collector = nullptr;
   parts.node = nullptr;
   parts.security = nullptr;
   parts.transport = nullptr;

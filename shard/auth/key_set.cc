@@ -60,4 +60,12 @@ std::optional<KeyRange> KeySet::Narrow(std::string_view start, std::string_view 
   return narrowed;
 }
 
+std::optional<KeyRange> KeySet::FirstRange(std::string_view start, std::string_view end) const {
+  std::optional<KeyRange> first = KeyBeforeEnd(start, end) ? Narrow(start, end) : std::nullopt;
+  if (!first) return first;
+  const KeyRange* const range = RangeOf(first->start);
+  if (range != nullptr && EndsNoLater(range->end, first->end)) first->end = range->end;
+  return first;
+}
+
 }  // namespace flotilla::auth

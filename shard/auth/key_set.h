@@ -32,6 +32,8 @@ class KeySet {
 
   // The smallest range around this set's keys between `start` and `end`, if there are any.
   std::optional<KeyRange> Narrow(std::string_view start, std::string_view end) const;
+  // The first stretch without a gap of this set's keys between `start` and `end`.
+  std::optional<KeyRange> FirstRange(std::string_view start, std::string_view end) const;
 
  private:
   const KeyRange* RangeOf(std::string_view key) const;

@@ -48,6 +48,7 @@
 namespace flotilla {
 
 class ClusterCalls;
+class Inspector;
 
 // All that a node may touch. The pointers outlive the node.
 struct World {
@@ -198,6 +199,7 @@ class Node {
   virtual Backups& backups() = 0;
   virtual Verification& verification() = 0;
   virtual const ClusterCalls& cluster_calls() = 0;
+  virtual const Inspector& inspector() = 0;
   virtual Feeds& feeds() = 0;
   virtual Leases& leases() = 0;
   virtual NamedLocks& named_locks() = 0;

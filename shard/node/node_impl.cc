@@ -319,7 +319,7 @@ void NodeImpl::Info(UniqueFunction<void(NodeInfo)> done) {
   management_.sampler->MeasureSizes(replicas_.All(), collect);
 }
 
-void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
+NodeInfo NodeImpl::InfoWithoutGroups() {
   const Identity identity = storage_.identity()->Get();
   NodeInfo info;
   info.node = identity.node;
@@ -337,6 +337,10 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   info.feeds = coordination_.feeds->stats();
   info.leases = coordination_.leases->stats();
   info.backups = BackupLagsOf(*directory_.image(), oracle_->store_clock().WallNow());
+  return info;
+}
+
+void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   const auto complete = [this](GroupInfo& group) {
     const NodeId leader = group.core.leader;
     group.leader_address = AddressForClients(leader, addresses_.AddressOf(leader));
@@ -348,7 +352,7 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   };
   CollectGroupInfo(
       replicas_.All(), complete,
-      [info = std::move(info), done = std::move(done)](std::vector<GroupInfo> groups) mutable {
+      [info = InfoWithoutGroups(), done = std::move(done)](std::vector<GroupInfo> groups) mutable {
         info.groups = std::move(groups);
         done(std::move(info));
       });

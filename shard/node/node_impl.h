@@ -42,6 +42,7 @@
 #include "shard/feed/feed_hub.h"
 #include "shard/health/health_monitor.h"
 #include "shard/lease/lease_host.h"
+#include "shard/node/inspector.h"
 #include "shard/node/node.h"
 #include "shard/node/node_storage.h"
 #include "shard/peers/address_book.h"
@@ -86,6 +87,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   Backups& backups() override { return *backups_; }
   Verification& verification() override { return *verify_; }
   const ClusterCalls& cluster_calls() override { return *coordination_.calls; }
+  const Inspector& inspector() override { return *management_.inspector; }
   Feeds& feeds() override { return *coordination_.feeds; }
   Leases& leases() override { return *coordination_.leases; }
   NamedLocks& named_locks() override { return *coordination_.leases; }
@@ -176,6 +178,7 @@ class NodeImpl final : public Node, private ReplicaHost {
     std::unique_ptr<DirectoryReporter> reporter;
     std::unique_ptr<LoadSampler> sampler;
     std::unique_ptr<LoadReporter> load;
+    std::unique_ptr<Inspector> inspector;
   };
   // Watches, leases and named locks.
   struct CoordinationParts {
@@ -196,6 +199,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   void MakeRecovery();
   void MakeVerification();
   void MakeCoordination();
+  void MakeInspector();
 
   // Events. They run on the control strand, except for OnReplicaOpened().
   void OnMember(const std::vector<MemberRecord>& contacts);
@@ -240,6 +244,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   // Runs `start` on the control strand. Its argument is OK if it may spawn a task in `tasks_`, and
   // otherwise is the error for the caller.
   void WithAdmission(UniqueFunction<void(const Status&)> start);
+  NodeInfo InfoWithoutGroups();
   void CollectInfo(UniqueFunction<void(NodeInfo)> done);
   // See RecoveryState::Pauses().
   bool PausedByRecovery() { return storage_.recovery()->Distrusts(*directory_.copy()); }

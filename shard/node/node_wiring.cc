@@ -94,6 +94,7 @@ Status NodeImpl::OpenData() {
   MakeRecovery();
   MakeVerification();
   MakeCoordination();
+  MakeInspector();
   if (!self()) return absl::OkStatus();
   AnnounceNodeId();
   return hosting_.provisioner->Recover(std::move(recovered.log));
@@ -523,6 +524,14 @@ void NodeImpl::MakeVerification() {
             .logger = world_.logger,
             .seed = world_.seed + 1,
             .self = [this] { return self(); }});
+}
+
+void NodeImpl::MakeInspector() {
+  MakePart(management_.inspector, {.clock = &oracle_->store_clock(),
+                                   .calls = calls_.get(),
+                                   .replicas = &replicas_,
+                                   .summary = [this] { return InfoWithoutGroups(); },
+                                   .free_bytes = [this] { return storage_.data()->FreeBytes(); }});
 }
 
 void NodeImpl::MakeCoordination() {

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 #include <chrono>
+#include <map>
+#include <string_view>
+#include <utility>
 
 #include "shard/request/request_kinds.h"
 
@@ -41,8 +44,9 @@ LoadMeter::Load LoadMeter::Take(Duration since_last) {
     return rate;
   };
   Load load;
-  load.reads_per_s = smooth(reads_per_s_, reads_.exchange(0));
-  load.writes_per_s = smooth(writes_per_s_, writes_.exchange(0));
+  const Totals before = std::exchange(taken_, totals());
+  load.reads_per_s = smooth(reads_per_s_, taken_.reads - before.reads);
+  load.writes_per_s = smooth(writes_per_s_, taken_.writes - before.writes);
   if (load.reads_per_s + load.writes_per_s == 0) return load;
   std::vector<std::string> sample;
   {
@@ -56,6 +60,18 @@ LoadMeter::Load LoadMeter::Take(Duration since_last) {
       std::lower_bound(sample.begin(), sample.end(), middle) - sample.begin());
   if (below >= sample.size() / 4) load.median = middle;
   return load;
+}
+
+LoadMeter::TopKey LoadMeter::FindTopKey() {
+  constexpr std::size_t kLatest = 32;
+  const std::lock_guard lock(mutex_);
+  if (sample_.size() < kLatest) return {};
+  std::map<std::string_view, int> counts;
+  for (std::size_t back = 1; back <= kLatest; ++back) {
+    ++counts[sample_[(next_ + sample_.size() - back) % sample_.size()]];
+  }
+  const auto top = std::ranges::max_element(counts, {}, [](const auto& one) { return one.second; });
+  return {std::string(top->first), static_cast<double>(top->second) / kLatest};
 }
 
 }  // namespace flotilla

@@ -29,9 +29,25 @@ class LoadMeter {
   // Since the last call, smoothed over some; at a fixed pace by one caller.
   Load Take(Duration since_last);
 
+  // Since the replica was opened.
+  struct Totals {
+    std::uint64_t reads = 0;
+    std::uint64_t writes = 0;
+  };
+  Totals totals() const { return {reads_.load(), writes_.load()}; }
+
+  // The most frequent encoded key in a sample of the latest requests, and its share of them. The
+  // share is 0 while the sample is too small.
+  struct TopKey {
+    std::string key;
+    double share = 0;
+  };
+  TopKey FindTopKey();
+
  private:
   std::atomic<std::uint64_t> reads_{0};
   std::atomic<std::uint64_t> writes_{0};
+  Totals taken_;
   double reads_per_s_ = 0;
   double writes_per_s_ = 0;
 

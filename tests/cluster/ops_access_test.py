@@ -4,7 +4,9 @@
 usage: ops_access_test.py BIN_DIRECTORY [TEST...]
 """
 
+import base64
 import itertools
+import json
 import re
 import signal
 import struct
@@ -150,7 +152,8 @@ class DenyByDefault(AccessCase):
                     "Directory/WatchJobs", "Cluster/ListLostWrites"}
         monitor = anybody | listings | {"Cluster/Status", "Cluster/VacuumStatus", "KV/Batch",
                                         "Cluster/GetUpgradeStatus", "Transactions/List",
-                                        "KV/BatchGet"}
+                                        "KV/BatchGet", "Diagnostics/Diagnose",
+                                        "Diagnostics/DescribeNode"}
         reads = {"KV/Get", "KV/Scan", "KV/Aggregate", "KV/History", "Directory/LocateKey",
                  "Locks/Describe"}
         for user, expected in (("editor", anybody | leasing), ("watcher", monitor),
@@ -159,6 +162,36 @@ class DenyByDefault(AccessCase):
                                ("saver", monitor | reads | {"Backups/Run"})):
             with self.subTest(user):
                 self.assertEqual(self.admitted(cluster.connect(user), DENIED), expected)
+
+    def test_the_console_shows_only_what_the_user_may_read(self):
+        def keys_of(user, query):
+            status, body = cluster.https(f"/api/keys?{query}", user=user)
+            self.assertEqual(status, 200, body)
+            return [base64.b64decode(row["key"]) for row in json.loads(body)["rows"]]
+
+        cluster.add_user("patchy", *itertools.product([READ], KEYSPACES, [b"a", b"u"]))
+        for keyspace in KEYSPACES:
+            self.assertEqual(keys_of("patchy", f"keyspace={keyspace}"), [b"a-secret", b"u-secret"])
+            self.assertEqual(keys_of("patchy", f"keyspace={keyspace}&start=62"), [b"u-secret"])
+            self.assertEqual(keys_of("patchy", f"keyspace={keyspace}&prefix=61&start=62"), [])
+        history = f"history?keyspace=shop&key={b'a-secret'.hex()}"
+        for expected, user, page in (
+                *((401, None, page) for page in ("session", "cluster", "keys", history)),
+                *((403, user, history) for user in ("reader", "watcher", "idle")),
+                (403, "reader", "cluster"), (403, "reader", "keys?keyspace=vault"),
+                (403, "reader", "keys?keyspace=missing"), (403, "writer", "keys?keyspace=shop"),
+                (403, "watcher", "keys?keyspace=shop"), (200, "patchy", history),
+                (404, "root", "keys?keyspace=missing"), (400, "root", "cluster?history=-1"),
+                (400, "root", "keys?keyspace=shop&prefix=zz"), (405, "root", "login"),
+                (200, "root", "history?keyspace=shop&key=" + "61" * 16384),
+                (400, "root", "history?keyspace=shop&key=" + "61" * 16385)):
+            with self.subTest(user=user, page=page[:60]):
+                self.assertEqual(cluster.https(f"/api/{page}", user=user)[0], expected)
+        self.assert_no_secret(cluster.https("/api/session", user="reader"))
+        bound = base64.b64encode(SPLITS[0]).decode()
+        for user in "root", "watcher":
+            status, body = cluster.https("/api/cluster?shards=1", user=user)
+            self.assertEqual((status, bound in body), (200, user == "root"))
 
     def test_http_routes(self):
         status, body = cluster.https("/no-such-page")

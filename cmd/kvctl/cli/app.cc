@@ -139,6 +139,8 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddElectCommand(*app, session);
   AddHistoryCommand(*app, session);
   AddStatusCommand(*app, session);
+  AddDoctorCommand(*app, session);
+  AddDebugCommands(*app, session);
   AddBackupCommands(*app, session);
   AddCertCommands(*app, session);
   AddAuthCommands(*app, session);

@@ -35,6 +35,8 @@ void AddHistoryCommand(CLI::App& app, Session& session);      // history
 void AddVacuumCommands(CLI::App& app, Session& session);      // vacuum
 void AddVerifyCommand(CLI::App& app, Session& session);       // verify
 void AddStatusCommand(CLI::App& app, Session& session);       // status
+void AddDoctorCommand(CLI::App& app, Session& session);       // doctor
+void AddDebugCommands(CLI::App& app, Session& session);       // debug
 void AddBackupCommands(CLI::App& app, Session& session);      // backup, restore
 void AddArchiveCommands(CLI::App& backup, Session& session);  // backup list, verify, prune
 void AddCertCommands(CLI::App& app, Session& session);        // cert

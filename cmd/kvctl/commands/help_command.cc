@@ -25,11 +25,11 @@ std::vector<HelpTopic> HelpTopics() {
         "history", "timestamp"}},
       {"Transaction and coordination commands", {"txn", "watch", "lease", "lock", "elect"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
-      {"Cluster commands", {"status", "member", "leader", "node", "job"}},
+      {"Cluster commands", {"status", "doctor", "member", "leader", "node", "job"}},
       {"Security commands", {"cert", "auth", "user", "role"}},
       {"Maintenance commands",
        {"backup", "restore", "recover", "upgrade", "vacuum", "verify", "lost-writes"}},
-      {"Tool commands", {"shell", "bench", "completion", "version", "help"}},
+      {"Tool commands", {"shell", "bench", "debug", "completion", "version", "help"}},
   };
 }
 

@@ -21,9 +21,8 @@ std::optional<Authorization> ParseAuthorization(std::string_view header) {
   return Authorization{.user = pair.substr(0, colon), .password = pair.substr(colon + 1)};
 }
 
-Status AdmitHttp(AccessControl& control, Passwords& passwords, Credentials credentials,
-                 std::string_view header, std::string_view path) {
-  if (!control.known() || !control.enforced()) return absl::OkStatus();
+Status AddHttpToken(Passwords& passwords, std::string_view header, std::string_view path,
+                    Credentials& credentials) {
   std::optional<Authorization> given = ParseAuthorization(header);
   if (!header.empty()) credentials.token = given && given->token ? *given->token : "";
   if (given && !given->token && credentials.tls) {
@@ -33,6 +32,13 @@ Status AdmitHttp(AccessControl& control, Passwords& passwords, Credentials crede
         [promise](StatusOr<std::string> token) { promise->set_value(std::move(token)); });
     ASSIGN_OR_RETURN(credentials.token, promise->get_future().get());
   }
+  return absl::OkStatus();
+}
+
+Status AdmitHttp(AccessControl& control, Passwords& passwords, Credentials credentials,
+                 std::string_view header, std::string_view path) {
+  if (!control.known() || !control.enforced()) return absl::OkStatus();
+  RETURN_IF_ERROR(AddHttpToken(passwords, header, path, credentials));
   const Permit permit = control.Identify(std::move(credentials), path)->permit();
   RETURN_IF_ERROR(permit.CountRequest());
   if (permit.rights().monitor()) return absl::OkStatus();

@@ -19,6 +19,11 @@ struct Authorization {
 // Parses the value of an Authorization header of the scheme Basic or Bearer.
 std::optional<Authorization> ParseAuthorization(std::string_view header);
 
+// Adds the token that `header` holds or, if it holds a password, logs in for one. The arguments are
+// as for AdmitHttp().
+Status AddHttpToken(Passwords& passwords, std::string_view header, std::string_view path,
+                    Credentials& credentials);
+
 // `header` is empty if the request has none. It blocks while a password is checked. `path` must be
 // a literal.
 Status AdmitHttp(AccessControl& control, Passwords& passwords, Credentials credentials,

@@ -180,7 +180,7 @@ class Loader {
   Config Finish() {
     Config config;
     config.dev = dev_;
-    config.warnings = warnings_;
+    config.diagnostics.warnings = warnings_;
     for (const ConfigOption& option : options_) {
       const Value& value = values_[option.name];
       if (const Status status = option.assign(config, value.text); !status.ok()) {
@@ -188,7 +188,7 @@ class Loader {
         mistakes_.push_back(fmt::format("{}: {}", Where(option.name), MessageOf(status)));
       } else if (const auto warning = BareSizeWarning(value.text);
                  warning && option.kind == "SIZE") {
-        config.warnings.push_back(fmt::format("{}: {}", Where(option.name), *warning));
+        config.diagnostics.warnings.push_back(fmt::format("{}: {}", Where(option.name), *warning));
       }
     }
     if (config.advertise.empty()) DeriveAdvertise(config);
@@ -257,7 +257,7 @@ class Loader {
     if (dev_ && IsWildcardAddress(config.listen)) {
       // This suits a container whose port is published on the host.
       config.advertise = "127.0.0.1" + config.listen.substr(config.listen.rfind(':'));
-      config.warnings.push_back(
+      config.diagnostics.warnings.push_back(
           fmt::format("{}: `{}` accepts connections from other machines, without "
                       "authentication. This node advertises {}: set --advertise for remote clients",
                       Where("listen"), listen.text, config.advertise));
@@ -268,7 +268,7 @@ class Loader {
         ParseAddress(HostName() + config.listen.substr(config.listen.rfind(':')));
     if (!address.ok()) return;
     config.advertise = *address;
-    config.warnings.push_back(
+    config.diagnostics.warnings.push_back(
         fmt::format("{}: `{}` means all interfaces, and this node advertises {}: set "
                     "--advertise if clients and other nodes reach it by another name",
                     Where("listen"), listen.text, config.advertise));
@@ -388,7 +388,7 @@ class Loader {
     // The packaged configuration file sets 1, which is easy to overlook when adding peers.
     const auto is_peer = [&](const std::string& address) { return address != config.advertise; };
     if (config.bootstrap_expect == 1 && std::ranges::any_of(config.join, is_peer)) {
-      config.warnings.push_back(fmt::format(
+      config.diagnostics.warnings.push_back(fmt::format(
           "{}: with 1, a new node starts a cluster of its own if no member in "
           "--join responds. Set it to the number of initial nodes, or to 0 to only join",
           Where("bootstrap-expect")));
@@ -494,6 +494,7 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
   }
   result.config = loader.Finish();
   result.mistakes = loader.mistakes();
+  result.config.diagnostics.printed = loader.Print();
   if (print) {
     result.action = ConfigResult::Action::kPrintConfig;
     result.text = loader.Print();

@@ -78,6 +78,15 @@ struct AccessConfig {
   std::uint32_t unauthenticated_connections = 0;
 };
 
+struct DiagnosticsConfig {
+  bool console = true;
+  bool console_values = false;
+  // All options as --print-config shows them. Monitors may read it, so no option may hold a secret.
+  std::string printed;
+  // For the log: unknown FLOTILLA_* variables, and values that are probably not what was meant.
+  std::vector<std::string> warnings;
+};
+
 struct EtcdConfig {
   // Empty if the node does not serve the etcd API.
   std::string listen;
@@ -125,9 +134,7 @@ struct Config {
   VerifyConfig verify;
   std::uint32_t threads = 0;
   std::uint32_t requests_max = 0;
-
-  // For the log: unknown FLOTILLA_* variables, and values that are probably not what was meant.
-  std::vector<std::string> warnings;
+  DiagnosticsConfig diagnostics;
 };
 
 struct ConfigResult {

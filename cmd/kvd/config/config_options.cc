@@ -212,7 +212,8 @@ std::vector<ConfigOption> NodeTopic() {
        "Address to listen on for gRPC, from clients and from other nodes.",
        ListenAddress(&Config::listen)},
       {"http-listen", "HOST:PORT", "127.0.0.1:7201",
-       "Address to serve /healthz, /readyz and /metrics on.", ListenAddress(&Config::http_listen)},
+       "Address to serve the web console, /healthz, /readyz and /metrics on.",
+       ListenAddress(&Config::http_listen)},
       {"advertise", "HOST:PORT", "",
        "Address at which clients and other nodes reach this node. Defaults to --listen, so set it "
        "if that covers all interfaces.",
@@ -253,6 +254,18 @@ std::vector<ConfigOption> EtcdTopic() {
        "The keyspace that the etcd API serves. It is created on first use. Give all nodes the same "
        "name.",
        AssignEtcdKeyspace},
+  };
+}
+
+std::vector<ConfigOption> ConsoleTopic() {
+  return {
+      {"console", "BOOL", "true",
+       "Serve the web console at --http-listen. While authentication is off, it shows the names of "
+       "keys to anyone who reaches that address.",
+       Switch(&Config::diagnostics, &DiagnosticsConfig::console)},
+      {"console-values", "BOOL", "false",
+       "Show values in the console even while authentication is off.",
+       Switch(&Config::diagnostics, &DiagnosticsConfig::console_values)},
   };
 }
 
@@ -500,6 +513,7 @@ std::vector<ConfigOption> ConfigOptions() {
   add("Cluster membership", MembershipTopic());
   add("TLS", TlsTopic());
   add("Users and audit", AccessTopic());
+  add("Web console", ConsoleTopic());
   add("etcd API", EtcdTopic());
   add("Placement and sharding", PlacementTopic());
   add("Logging", LoggingTopic());

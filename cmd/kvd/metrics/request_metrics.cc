@@ -18,4 +18,21 @@ void RequestMetrics::Count(std::optional<Method> method, const Status& status, D
   one.buckets[bucket].fetch_add(requests, kRelaxed);
 }
 
+RequestMetrics::Totals RequestMetrics::Sum() const {
+  Totals totals;
+  for (std::size_t i = 0; i < kMethods; ++i) {
+    using enum Method;
+    const auto method = static_cast<Method>(i);
+    const bool reads = method == kGet || method == kBatchGet || method == kScan ||
+                       method == kAggregate || method == kHistory;
+    const std::uint64_t failed = methods_[i].failed.load();
+    (reads ? totals.reads : totals.writes) += methods_[i].ok.load() + failed;
+    totals.failed += failed;
+    for (std::size_t bucket = 0; bucket < totals.buckets.size(); ++bucket) {
+      totals.buckets[bucket] += methods_[i].buckets[bucket].load();
+    }
+  }
+  return totals;
+}
+
 }  // namespace flotilla

@@ -57,6 +57,15 @@ class RequestMetrics {
     pipelined_.fetch_add(requests, std::memory_order_relaxed);
   }
 
+  // The sums over all methods.
+  struct Totals {
+    std::uint64_t reads = 0;
+    std::uint64_t writes = 0;
+    std::uint64_t failed = 0;
+    std::array<std::uint64_t, kBounds.size() + 1> buckets{};
+  };
+  Totals Sum() const;
+
  private:
   friend class MetricsPage;
   struct PerMethod {

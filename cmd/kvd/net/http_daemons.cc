@@ -45,11 +45,14 @@ HttpServer::Request RequestOf(MHD_Connection* connection, std::string_view path)
 
 template <class... More>
 HttpDaemons::Daemon HttpDaemons::Start(unsigned flags, void* argument, More... more) const {
+  // The console sends up to two keys of 16 KiB in a URL, in hexadecimal.
+  constexpr std::size_t kHeaderBytesMax = 96 << 10;
   flags |= MHD_USE_POLL_INTERNAL_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_ITC;
   return {MHD_start_daemon(
               flags, 0, nullptr, nullptr, options_.serve, argument, MHD_OPTION_CONNECTION_LIMIT,
               options_.connections_max, MHD_OPTION_CONNECTION_TIMEOUT, options_.idle_seconds,
-              MHD_OPTION_NOTIFY_COMPLETED, options_.completed, argument, more..., MHD_OPTION_END),
+              MHD_OPTION_CONNECTION_MEMORY_LIMIT, kHeaderBytesMax, MHD_OPTION_NOTIFY_COMPLETED,
+              options_.completed, argument, more..., MHD_OPTION_END),
           MHD_stop_daemon};
 }
 

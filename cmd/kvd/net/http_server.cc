@@ -28,17 +28,33 @@ constexpr HttpRoute kHttpRoutes[] = {{"/healthz", &HttpServer::Pages::healthz, t
                                      {"/readyz", &HttpServer::Pages::readyz, true},
                                      {"/metrics", &HttpServer::Pages::metrics}};
 
-unsigned HttpCodeOf(const Status& refusal) {
-  if (absl::IsUnauthenticated(refusal)) return MHD_HTTP_UNAUTHORIZED;
-  if (absl::IsPermissionDenied(refusal)) return MHD_HTTP_FORBIDDEN;
-  return absl::IsResourceExhausted(refusal) ? MHD_HTTP_TOO_MANY_REQUESTS
-                                            : MHD_HTTP_SERVICE_UNAVAILABLE;
+HttpServer::Request WholeRequestOf(MHD_Connection* connection, std::string_view method,
+                                   std::string_view path) {
+  const auto header = [&](const char* name) {
+    const char* const value = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+    return std::string_view(value == nullptr ? "" : value);
+  };
+  HttpServer::Request request = RequestOf(connection, path);
+  request.method = method;
+  request.host = header(MHD_HTTP_HEADER_HOST);
+  request.accepts_gzip =
+      header(MHD_HTTP_HEADER_ACCEPT_ENCODING).find("gzip") != std::string_view::npos;
+  const auto add = [](void* out, MHD_ValueKind, const char* name, const char* value) {
+    static_cast<HttpServer::Request*>(out)->arguments[name] = value == nullptr ? "" : value;
+    return MHD_YES;
+  };
+  MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add, &request);
+  return request;
 }
 
 HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connection,
                          std::string_view method, std::string_view path) {
   const auto* const route = std::ranges::find(kHttpRoutes, path, &HttpRoute::path);
   if (route == std::end(kHttpRoutes)) {
+    if (pages.other) {
+      if (auto page = pages.other(WholeRequestOf(connection, method, path)))
+        return *std::move(page);
+    }
     std::string body = "not found; the pages are";
     for (const HttpRoute& one : kHttpRoutes) body += fmt::format(" {}", one.path);
     return {.code = 404, .body = body + "\n"};
@@ -49,8 +65,12 @@ HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connect
   if (!route->is_public && pages.admit) {
     const Status admitted = pages.admit(RequestOf(connection, route->path));
     if (!admitted.ok()) {
-      return {.code = static_cast<int>(HttpCodeOf(admitted)),
-              .body = fmt::format("{}\n", MessageOf(admitted))};
+      HttpServer::Page refusal{.code = HttpServer::CodeOf(admitted),
+                               .body = fmt::format("{}\n", MessageOf(admitted))};
+      if (absl::IsUnauthenticated(admitted)) {
+        refusal.headers.emplace_back(MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"flotilla\"");
+      }
+      return refusal;
     }
   }
   return (pages.*route->page)();
@@ -60,16 +80,17 @@ HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connect
 MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, const char* method,
                  const char* /*version*/, const char* /*body*/, std::size_t* /*body_bytes*/,
                  void** /*state*/) {
+  // The time that a page takes does not count as idle.
+  MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
   HttpServer::Page page =
       PageFor(*static_cast<const HttpServer::Pages*>(pages), connection, method, path);
+  MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, kHttpIdleSeconds);
   MHD_Response* const response =
       MHD_create_response_from_buffer(page.body.size(), page.body.data(), MHD_RESPMEM_MUST_COPY);
   if (response == nullptr) return MHD_NO;
   MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, page.type.c_str());
   MHD_add_response_header(response, MHD_HTTP_HEADER_CONNECTION, "close");
-  if (page.code == MHD_HTTP_UNAUTHORIZED) {
-    MHD_add_response_header(response, MHD_HTTP_HEADER_WWW_AUTHENTICATE, "Basic realm=\"flotilla\"");
-  }
+  for (const auto& [name, value] : page.headers) MHD_add_response_header(response, name, value);
   const MHD_Result queued =
       MHD_queue_response(connection, static_cast<unsigned>(page.code), response);
   MHD_destroy_response(response);
@@ -92,6 +113,15 @@ struct HttpServer::Impl {
       {.serve = Serve, .connections_max = kHttpConnectionsMax, .idle_seconds = kHttpIdleSeconds}};
 };
 
+int HttpServer::CodeOf(const Status& error) {
+  if (absl::IsInvalidArgument(error)) return MHD_HTTP_BAD_REQUEST;
+  if (absl::IsUnauthenticated(error)) return MHD_HTTP_UNAUTHORIZED;
+  if (absl::IsPermissionDenied(error)) return MHD_HTTP_FORBIDDEN;
+  if (absl::IsNotFound(error)) return MHD_HTTP_NOT_FOUND;
+  return absl::IsResourceExhausted(error) ? MHD_HTTP_TOO_MANY_REQUESTS
+                                          : MHD_HTTP_SERVICE_UNAVAILABLE;
+}
+
 HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 
 StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address, Pages pages) {
@@ -113,6 +143,7 @@ StatusOr<std::unique_ptr<HttpServer>> HttpServer::StartWithoutPort(Pages pages, 
   impl->pages = std::move(pages);
   const auto refuse = [] { return Page{.code = 400, .body = "this port needs TLS: use https\n"}; };
   impl->refusals = {refuse, refuse, refuse};
+  impl->refusals.other = [refuse](const Request&) { return refuse(); };
   if (!impl->daemons.StartPlaintext(plaintext ? &impl->pages : &impl->refusals)) {
     return Error(Reason::kInternal, "cannot start the HTTP server");
   }

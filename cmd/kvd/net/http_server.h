@@ -1,10 +1,14 @@
-// HttpServer: /healthz, /readyz and /metrics, by libmicrohttpd on threads of its own.
+// HttpServer: /healthz, /readyz, /metrics and the console, by libmicrohttpd on threads of its own.
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "base/certificates.h"
 #include "base/status.h"
@@ -17,23 +21,34 @@ class HttpServer {
     int code = 200;
     std::string type = "text/plain; charset=utf-8";
     std::string body;
+    std::vector<std::pair<const char*, const char*>> headers = {};
   };
   struct Request {
-    // It is one of the server's own literals.
+    // For Pages::admit, it is one of the server's own literals.
     std::string_view path;
     std::string address = {};
     bool tls = false;
     // The client's certificates as PEM. They are not verified yet.
     std::string chain = {};
     std::string authorization = {};
+    // The rest is set only for Pages::other.
+    std::string_view method = {};
+    std::string_view host = {};
+    bool accepts_gzip = false;
+    std::map<std::string, std::string> arguments = {};
   };
   struct Pages {
     std::function<Page()> healthz;
     std::function<Page()> readyz;
     std::function<Page()> metrics;
-    // Decides about every page but the two probes. It may block.
+    // Decides about /metrics. It may block.
     std::function<Status(const Request&)> admit = nullptr;
+    // Serves further paths, and checks their access itself. It may block.
+    std::function<std::optional<Page>(const Request&)> other = nullptr;
   };
+
+  // The HTTP status code for an error.
+  static int CodeOf(const Status& error);
 
   // `address` is as for OpenListeningSockets(). The error names the address and the system's
   // reason.

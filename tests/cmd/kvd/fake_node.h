@@ -124,6 +124,7 @@ class FakeNode final : public Node {
   Backups& backups() override { std::abort(); }
   Verification& verification() override { std::abort(); }
   const ClusterCalls& cluster_calls() override { std::abort(); }
+  const Inspector& inspector() override { std::abort(); }
   Feeds& feeds() override { std::abort(); }
   Leases& leases() override { std::abort(); }
   NamedLocks& named_locks() override { std::abort(); }

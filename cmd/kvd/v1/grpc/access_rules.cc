@@ -78,6 +78,9 @@ constexpr AccessRule kAccessRules[] = {
 
     {"Verification.VerifyShard", Need::kAdmin},
 
+    {"Diagnostics.Diagnose", Need::kMonitor},
+    {"Diagnostics.DescribeNode", Need::kMonitor},
+
     {"Auth.Login", Need::kNothing},
     {"Auth.GetAuthStatus", Need::kNothing},
     {"Auth.SetPassword", Need::kAccount, AccessRule::Kind::kChange},

@@ -9,6 +9,7 @@
 #include "cmd/kvd/v1/codec/recovery_codec.h"
 #include "cmd/kvd/v1/codec/redact.h"
 #include "cmd/kvd/v1/codec/replication_codec.h"
+#include "cmd/kvd/v1/codec/status_codec.h"
 #include "cmd/kvd/v1/codec/vacuum_codec.h"
 #include "cmd/kvd/v1/grpc/client_addresses.h"
 #include "cmd/kvd/v1/grpc/rpc.h"
@@ -17,24 +18,6 @@
 
 namespace flotilla {
 namespace {
-
-v1::NodeState EncodeState(NodeState state) {
-  switch (state) {
-    case NodeState::kForming:
-      return v1::NODE_STATE_FORMING;
-    case NodeState::kJoining:
-      return v1::NODE_STATE_JOINING;
-    case NodeState::kServing:
-      return v1::NODE_STATE_SERVING;
-    case NodeState::kStopping:
-      return v1::NODE_STATE_STOPPING;
-    case NodeState::kSlowDisk:
-      return v1::NODE_STATE_SLOW_DISK;
-    case NodeState::kLeft:
-      return v1::NODE_STATE_LEFT;
-  }
-  return v1::NODE_STATE_UNSPECIFIED;
-}
 
 v1::Role EncodeRole(const GroupInfo& group, NodeId self) {
   if (group.core.configuration.learners.contains(self)) return v1::ROLE_LEARNER;
@@ -77,31 +60,6 @@ void EncodeGroup(const GroupInfo& group, NodeId self, v1::GroupStatus& out) {
   out.set_sessions(group.counts.sessions);
   out.set_quiescent(group.core.quiescent);
   if (group.replication) Encode(*group.replication, *out.mutable_replication());
-}
-
-v1::ProblemKind EncodeProblemKind(ProblemKind kind) {
-  switch (kind) {
-    case ProblemKind::kShardUnavailable:
-      return v1::PROBLEM_KIND_SHARD_UNAVAILABLE;
-    case ProblemKind::kReplicaStalled:
-      return v1::PROBLEM_KIND_REPLICA_STALLED;
-    case ProblemKind::kLinkBroken:
-      return v1::PROBLEM_KIND_LINK_BROKEN;
-    case ProblemKind::kPeerUnreachable:
-      return v1::PROBLEM_KIND_PEER_UNREACHABLE;
-    case ProblemKind::kDuplicateIdentity:
-      return v1::PROBLEM_KIND_DUPLICATE_IDENTITY;
-    case ProblemKind::kReplicaDiffers:
-      return v1::PROBLEM_KIND_REPLICA_DIFFERS;
-  }
-  return v1::PROBLEM_KIND_UNSPECIFIED;
-}
-
-void EncodeProblem(const Problem& problem, v1::Problem& out) {
-  out.set_kind(EncodeProblemKind(problem.kind));
-  out.set_group_id(problem.group.value());
-  out.set_node_id(problem.node.value());
-  out.set_message(problem.message);
 }
 
 void EncodeUpgrade(const UpgradeStatus& status, v1::UpgradeStatus& out) {

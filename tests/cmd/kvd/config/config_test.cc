@@ -149,7 +149,7 @@ TEST_F(ConfigTest, UnknownVariablesAreWarnedOfOnly) {
                                 {{"FLOTILLA_JION", "x"}, {"FLOTILLA_SERVICE_HOST", "10.0.0.1"}});
   EXPECT_THAT(got.mistakes, IsEmpty());
   EXPECT_THAT(
-      got.config.warnings,
+      got.config.diagnostics.warnings,
       ElementsAre(
           AllOf(StartsWith("FLOTILLA_JION: unknown"), HasSubstr("did you mean `FLOTILLA_JOIN`?")),
           AllOf(StartsWith("FLOTILLA_SERVICE_HOST: unknown"), Not(HasSubstr("did you mean")))));
@@ -265,7 +265,7 @@ TEST_F(ConfigTest, OnlyANodeWithoutPeersAdvertisesItsHostNameUnasked) {
   const ConfigResult alone = Load({"--listen=:7101", "--bootstrap-expect=1"});
   EXPECT_THAT(alone.mistakes, IsEmpty());
   EXPECT_EQ(alone.config.advertise, std::string(host) + ":7101");
-  EXPECT_THAT(alone.config.warnings, ElementsAre(HasSubstr("--advertise")));
+  EXPECT_THAT(alone.config.diagnostics.warnings, ElementsAre(HasSubstr("--advertise")));
   for (const char* flag : {"--listen=:7101", "--listen=*:7101", "--listen=[::0]:7101"}) {
     EXPECT_THAT(Load({flag, "--join=n2:7101"}).mistakes, ElementsAre(HasSubstr("--advertise")))
         << flag;
@@ -281,7 +281,7 @@ TEST_F(ConfigTest, ValuesMayBeSpelledAsPeopleSpellThem) {
             "--balance=0", "--labels=zone = a"},
            {{"FLOTILLA_THREADS", "010\r"}});
   ASSERT_THAT(got.mistakes, IsEmpty());
-  EXPECT_THAT(got.config.warnings, IsEmpty());
+  EXPECT_THAT(got.config.diagnostics.warnings, IsEmpty());
   EXPECT_EQ(got.config.request_timeout, std::chrono::milliseconds(1500));
   EXPECT_EQ(got.config.placement.replace_after, std::chrono::minutes(90));
   EXPECT_EQ(got.config.storage.block_cache, 64'000'000u);
@@ -300,7 +300,7 @@ TEST_F(ConfigTest, ASizeThatProbablyLacksItsUnitGetsAWarning) {
   const ConfigResult got = LoadFile();
   EXPECT_THAT(got.mistakes, IsEmpty());
   EXPECT_EQ(got.config.storage.wal_cache, 32u);
-  EXPECT_THAT(got.config.warnings,
+  EXPECT_THAT(got.config.diagnostics.warnings,
               ElementsAre(AllOf(StartsWith(path_ + ":1:1: wal-cache: "), HasSubstr("32MiB"))));
 }
 
@@ -365,7 +365,7 @@ TEST_F(ConfigTest, WithoutAnyConfigurationDevIsSuggested) {
 TEST_F(ConfigTest, DevChangesOnlyDefaults) {
   const ConfigResult plain = Load({"--dev"});
   EXPECT_THAT(plain.mistakes, IsEmpty());
-  EXPECT_THAT(plain.config.warnings, IsEmpty());
+  EXPECT_THAT(plain.config.diagnostics.warnings, IsEmpty());
   EXPECT_TRUE(plain.config.dev);
   EXPECT_EQ(plain.config.data_dir, "flotilla-dev-data");
   EXPECT_EQ(plain.config.bootstrap_expect, 1u);
@@ -395,13 +395,14 @@ TEST_F(ConfigTest, DevOnAllInterfacesAdvertisesLoopbackAndWarns) {
   const ConfigResult got = Load({"--dev"}, {{"FLOTILLA_LISTEN", "0.0.0.0:7101"}});
   EXPECT_THAT(got.mistakes, IsEmpty());
   EXPECT_EQ(got.config.advertise, "127.0.0.1:7101");
-  EXPECT_THAT(got.config.warnings, ElementsAre(HasSubstr("without authentication")));
+  EXPECT_THAT(got.config.diagnostics.warnings, ElementsAre(HasSubstr("without authentication")));
 }
 
 TEST_F(ConfigTest, BootstrappingAloneDespitePeersGetsAWarning) {
-  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=n2:1"}).config.warnings,
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=n2:1"}).config.diagnostics.warnings,
               ElementsAre(HasSubstr("starts a cluster of its own")));
-  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=127.0.0.1:7101"}).config.warnings, IsEmpty());
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--join=127.0.0.1:7101"}).config.diagnostics.warnings,
+              IsEmpty());
 }
 
 TEST_F(ConfigTest, HelpDescribesEveryOptionWhateverTheEnvironment) {

@@ -1,0 +1,107 @@
+// doctor.
+#include <fmt/format.h>
+
+#include <memory>
+#include <optional>
+
+#include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cluster/diagnosis.h"
+#include "cmd/kvctl/cluster/names.h"
+#include "cmd/kvctl/output/json.h"
+#include "cmd/kvctl/output/text.h"
+
+namespace flotilla::kvctl {
+namespace {
+
+std::string SeverityOf(const v1::Finding& finding) {
+  return Lower(v1::Finding::Severity_Name(finding.severity()), "SEVERITY_");
+}
+
+std::string DiagnosisJson(const v1::DiagnoseResponse& diagnosis) {
+  JsonArray findings;
+  for (const v1::Finding& finding : diagnosis.findings()) {
+    JsonArray evidence;
+    for (const std::string& line : finding.evidence()) evidence.Add(JsonString(line));
+    findings.Add(JsonObject()
+                     .Text("rule", finding.rule())
+                     .Text("severity", SeverityOf(finding))
+                     .Text("summary", finding.summary())
+                     .Raw("evidence", evidence.str())
+                     .Text("advice", finding.advice())
+                     .Text("command", finding.command())
+                     .str());
+  }
+  return JsonObject()
+      .Bool("healthy", diagnosis.findings().empty())
+      .Number("tolerated_failures", diagnosis.tolerated_failures())
+      .Raw("findings", findings.str())
+      .str();
+}
+
+// The node has escaped the keys, but the error of a job may quote any text.
+std::string OnOneLine(const std::string& text) {
+  return IsPrintable(text) && text.find('\n') == std::string::npos ? text : Escape(text);
+}
+
+void PrintFinding(Session& session, const v1::Finding& finding) {
+  std::string severity = SeverityOf(finding);
+  if (session.Color())
+    severity =
+        fmt::format("\033[1;{}m{}\033[0m",
+                    finding.severity() == v1::Finding::SEVERITY_CRITICAL ? 31 : 33, severity);
+  session.PrintLine(
+      fmt::format("{}: {} [{}]", severity, OnOneLine(finding.summary()), finding.rule()));
+  for (const std::string& line : finding.evidence()) session.PrintLine("  - " + OnOneLine(line));
+  session.PrintLine(fmt::format("  {}\n  next: {}\n", finding.advice(), finding.command()));
+}
+
+std::string VerdictLine(const v1::DiagnoseResponse& diagnosis) {
+  const int count = diagnosis.findings_size();
+  const int spare = diagnosis.tolerated_failures();
+  const std::string found =
+      count == 0 ? "healthy" : fmt::format("{} finding{}", count, count == 1 ? "" : "s");
+  if (spare < 0) return found + "; a quorum is lost";
+  if (spare == 0) return found + "; the next failure of a node can cause an outage";
+  return fmt::format("{}; {} more node{} may fail", found, spare, spare == 1 ? "" : "s");
+}
+
+Status RunDoctor(Session& session, const std::optional<std::string>& backup_age) {
+  v1::DiagnoseRequest request;
+  if (backup_age) {
+    ASSIGN_OR_RETURN(const Duration age, DurationOption("--backup-age", *backup_age));
+    if (age < std::chrono::seconds(1))
+      return Error(Reason::kBadRequest, "--backup-age must be at least 1s");
+    request.set_backup_age_max_seconds(static_cast<std::uint64_t>(age / std::chrono::seconds(1)));
+  }
+  ASSIGN_OR_RETURN(const v1::DiagnoseResponse diagnosis, FetchDiagnosis(session, request));
+  if (session.FormatFor(true) == Format::kJson) {
+    session.PrintLine(DiagnosisJson(diagnosis));
+  } else {
+    for (const v1::Finding& finding : diagnosis.findings()) PrintFinding(session, finding);
+    session.PrintLine(VerdictLine(diagnosis));
+  }
+  if (!diagnosis.findings().empty()) session.exit_code = kUnhealthy;
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+void AddDoctorCommand(CLI::App& app, Session& session) {
+  const auto backup_age = std::make_shared<std::optional<std::string>>();
+  CLI::App* const command = AddCommand(
+      app, "doctor",
+      "Find out what is wrong with the cluster, and what to do next.\n\n"
+      "It checks nodes, links, quorums, disks, clocks, certificates, hot keys, locks, "
+      "transactions, jobs, backups and upgrades. Each finding comes with its evidence and a "
+      "command, worst first. It changes nothing and needs no quorum.\n\n"
+      "The exit code is 9 if there is a finding.",
+      {{"", "kvctl doctor"}, {"Get the findings for a script.", "kvctl doctor -o json"}});
+  AddOptionalText(*command, "--backup-age", *backup_age,
+                  "Also expect a complete backup that is younger than this, such as 24h.")
+      ->option_text("DURATION");
+  command->callback([backup_age, &session] {
+    if (const Status status = RunDoctor(session, *backup_age); !status.ok()) session.Fail(status);
+  });
+}
+
+}  // namespace flotilla::kvctl
