@@ -150,6 +150,7 @@ print_cluster() {
 
 $count nodes are up. A test write to the key \`greeting\` reads back as: $value
 
+  console  $scheme://$(node_http 1)/ in a browser; every node serves it
   gRPC     $endpoints
   HTTP     $scheme://$(node_http 1)/metrics for node 1
   data     $cluster_directory/n1 and so on; each node's log is kvd.log there
@@ -168,6 +169,7 @@ TLS and authentication are on. With these variables, kvctl acts as root by its c
   build/bin/kvctl user add alice --role app         # asks for a password
   build/bin/kvctl --user alice put app/color blue   # allowed
   build/bin/kvctl --user alice get greeting         # denied
+  build/bin/kvctl user add olga --role monitor      # a login for the console
   curl --cacert .flotilla/certs/ca.crt --cert .flotilla/certs/root.crt \\
     --key .flotilla/certs/root.key https://$(node_http 1)/metrics
   ./dev down
@@ -179,6 +181,7 @@ TEXT
 Try:
   export KVCTL_ENDPOINTS=$endpoints
   build/bin/kvctl status
+  build/bin/kvctl doctor
   build/bin/kvctl put color blue && build/bin/kvctl get color
   build/bin/kvctl scan
   build/bin/kvctl leader transfer

@@ -2,8 +2,10 @@
 """Runs the formatter, the linters and the type checker; exits 1 if one of them has a finding."""
 
 import argparse
+import shutil
 import subprocess
 import sys
+import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -12,6 +14,9 @@ from tidy import Tidy
 
 # Debian's Python has the packaged tools; another python3 may come first in PATH.
 DEBIAN_PYTHON = "/usr/bin/python3"
+# The browser side of the console, which is checked as a whole.
+CONSOLE = "cmd/kvd/console/web"
+NPX = ("npx", "--yes", "--prefer-offline")
 
 
 def generate_headers(build: Path) -> None:
@@ -27,10 +32,20 @@ def generate_headers(build: Path) -> None:
         subprocess.run([*ninja, "--quiet", *headers], check=True)
 
 
+def check_types(project: Path) -> bool:
+    """Runs tsc on a copy of an npm project, which keeps its packages out of the source tree."""
+    with tempfile.TemporaryDirectory(prefix="flotilla-tsc-") as copy:
+        shutil.copytree(project, copy, dirs_exist_ok=True,
+                        ignore=shutil.ignore_patterns("node_modules"))
+        steps = (["npm", "ci", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"],
+                 ["node_modules/.bin/tsc", "--noEmit"])
+        return all(subprocess.run(step, cwd=copy).returncode == 0 for step in steps)
+
+
 def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
     """Checks the files `names`, relative to `root`. Returns the tools that had findings."""
     def written_in(language: Language) -> list[str]:
-        return [name for name in names if language_of(root / name) is language]
+        return [name for name in names if name != CONSOLE and language_of(root / name) is language]
 
     def command(*words: str) -> Callable[[list[str]], bool]:
         return lambda files: subprocess.run([*words, *files], cwd=root).returncode == 0
@@ -46,6 +61,7 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
         return done.returncode == 0 and not done.stdout
 
     python = written_in(Language.PYTHON)
+    console = [CONSOLE] if CONSOLE in names else []
     tools = [
         ("clang-format", written_in(Language.CPP),
          command("clang-format-19", "--dry-run", "-Werror")),
@@ -56,9 +72,11 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
         ("shellcheck", written_in(Language.SHELL), command("shellcheck", "--external-sources")),
         ("gofmt", written_in(Language.GO), gofmt),
         # Debian 12's ESLint cannot parse current JavaScript.
-        ("oxlint", written_in(Language.JAVASCRIPT),
-         command("npx", "--yes", "--prefer-offline", "oxlint@1.14.0", "--deny-warnings",
-                 "--format=unix")),
+        ("oxlint", written_in(Language.JAVASCRIPT) + console,
+         command(*NPX, "oxlint@1.14.0", "--deny-warnings", "--format=unix", "--react-plugin",
+                 "--deny=react/no-danger", "--allow=exhaustive-deps")),
+        ("prettier", console, command(*NPX, "prettier@3.6.2", "--log-level=warn", "--check")),
+        ("tsc", console, lambda _: check_types(root / CONSOLE)),
         ("clang-tidy", written_in(Language.CPP), tidy),
     ]
     failed = []
@@ -81,10 +99,14 @@ def main() -> int:
     names = []
     for file in arguments.files:
         path = file.resolve()
+        if path.is_relative_to(ROOT / CONSOLE):
+            names.append(CONSOLE)
+            continue
         if not (path.is_file() and path.is_relative_to(ROOT) and language_of(path)):
             parser.error(f"{file} is not a C++, Python, shell, Go or JavaScript file in {ROOT}")
         names.append(str(path.relative_to(ROOT)))
-    return 1 if lint(ROOT, arguments.build_dir.resolve(), names or new_project_files()) else 0
+    names = names or [*new_project_files(), CONSOLE]
+    return 1 if lint(ROOT, arguments.build_dir.resolve(), names) else 0
 
 
 if __name__ == "__main__":

@@ -10,6 +10,8 @@ program_packages=(
   libgnutls28-dev
   libcurl4-openssl-dev libpugixml-dev nlohmann-json3-dev
 )
+# The web console is bundled with Node.js. Debian's packages conflict with one from another source.
+command -v npm >/dev/null || program_packages+=(nodejs npm ca-certificates)
 # What `./dev package` adds.
 packaging_packages=(dpkg-dev python3)
 # What the tests and the linters add.
@@ -17,7 +19,7 @@ test_packages=(
   libclang-rt-19-dev clang-tidy-22 clang-format-19 llvm-19 g++ git procps iproute2 nftables
   ca-certificates openssl libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
   python3-protobuf python3-pip python3-setuptools python3-venv python3-wheel systemd flake8 mypy
-  shellcheck zsh fish groff-base
+  shellcheck zsh fish groff-base chromium chromium-driver python3-selenium fonts-liberation
 )
 
 # install_packages NAME...: quick when all are there.
@@ -70,8 +72,6 @@ install_s3_server() {
 
 setup() {
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
-  # Debian's packages conflict with a Node.js from another source.
-  command -v npm >/dev/null || install_packages nodejs npm
   # The build and the other tests work without it.
   install_s3_server || echo "warning: the S3 tests will fail unless \`weed\` is on the PATH" >&2
 }

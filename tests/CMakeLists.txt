@@ -9,7 +9,7 @@ set(FLOTILLA_OPTIMIZED_TESTS
 
 # Each folder below adds its own tests.
 foreach(folder base raft kv shard client cmd sim scale cluster bench fuzz corruption scripts
-               upgrade install python stubs)
+               upgrade install python stubs console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -10,6 +10,7 @@ dependencies:
   - cmake >=3.25
   - lld
   - ninja
+  - nodejs >=18
   - pkgconf
   - python >=3.11
   # The client library

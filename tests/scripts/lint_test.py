@@ -47,6 +47,14 @@ class Lint(ScratchTest):
             "tests/run.sh": "#!/bin/sh\necho $1\n", "a.go": "package  a\n", "a.js": "let a;\n"}),
             ["clang-format", "flake8", "mypy", "shellcheck", "gofmt", "oxlint", "clang-tidy"])
 
+    def test_the_console_is_checked_for_markup_format_and_types(self):
+        shutil.copytree(lint.ROOT / lint.CONSOLE, self.root / lint.CONSOLE,
+                        ignore=shutil.ignore_patterns("src", "node_modules"))
+        self.write(f"{lint.CONSOLE}/src/a.tsx",
+                   "export const  a = <p dangerouslySetInnerHTML={{ __html: 1 }} />;\n")
+        self.assertEqual(lint.lint(self.root, self.root / "build", [lint.CONSOLE]),
+                         ["oxlint", "prettier", "tsc"])
+
     def test_tests_need_no_type_annotations(self):
         self.assertEqual(self.failures({"tests/a.py": UNTYPED}), [])
 
