@@ -39,7 +39,7 @@ install(FILES flotilla.sysusers
   DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
 install(FILES ${PROJECT_SOURCE_DIR}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
-install(FILES prometheus/alerts.yml
+install(FILES prometheus/alerts.yml prometheus/grafana-dashboard.json
   DESTINATION ${CMAKE_INSTALL_DATADIR}/flotilla COMPONENT runtime)
 configure_file(InstallGenerated.cmake.in InstallGenerated.cmake @ONLY)
 install(SCRIPT ${CMAKE_CURRENT_BINARY_DIR}/InstallGenerated.cmake COMPONENT runtime)
