@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <grpcpp/channel.h>
 
 #include <algorithm>
 #include <optional>

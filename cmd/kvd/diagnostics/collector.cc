@@ -16,6 +16,8 @@ namespace flotilla::diagnostics {
 namespace {
 
 constexpr Duration kInspectionTimeout = std::chrono::seconds(2);
+constexpr Duration kOracleTimeout = std::chrono::seconds(1);
+constexpr Duration kClusterTimeTolerance = std::chrono::seconds(1);
 constexpr int kConcurrentRoundsMax = 32;
 
 bool ParseBody(const Bytes& body, google::protobuf::Message& message) {
@@ -89,7 +91,7 @@ Status Collector::Begin(const std::shared_ptr<Round>& round) {
   snapshot.set_cluster_version(info.cluster_version.value());
   snapshot.set_collector_id(info.node.value());
   snapshot.set_time_ms(clock_->WallNow() / std::chrono::milliseconds(1));
-  snapshot.set_cluster_time_ms(node_->inspector().ClusterTime() / std::chrono::milliseconds(1));
+  FindClusterTime(round);
   for (const NodeId voter : voters) snapshot.add_directory_voters(voter.value());
   round->image = node_->DirectoryView();
   AddDirectory(*round->image, snapshot);
@@ -116,6 +118,26 @@ Status Collector::Begin(const std::shared_ptr<Round>& round) {
   }
   if (round->in_flight == 0) Finish(*round);
   return absl::OkStatus();
+}
+
+// Asking the oracle wakes an idle directory, so the estimate serves while the wall clock confirms
+// it.
+void Collector::FindClusterTime(const std::shared_ptr<Round>& round) {
+  const std::chrono::microseconds estimate =
+      std::max(node_->inspector().ClusterTime(), oracle_time_.Extrapolated());
+  round->snapshot.set_cluster_time_ms(estimate / std::chrono::milliseconds(1));
+  if (std::chrono::abs(clock_->WallNow() - estimate) < kClusterTimeTolerance) return;
+  ++round->in_flight;
+  const auto take = [this, round](const StatusOr<Timestamp>& now) {
+    if (now.ok()) {
+      oracle_time_.Note(*now);
+      round->snapshot.set_cluster_time_ms(static_cast<std::int64_t>(MillisecondsOf(*now)));
+    }
+    if (--round->in_flight == 0) Finish(*round);
+  };
+  node_->TakeTimestamps(1, clock_->Now() + kOracleTimeout, [this, take](StatusOr<Timestamp> now) {
+    strand_->Post(std::bind_front(take, std::move(now)));
+  });
 }
 
 void Collector::Ask(const std::shared_ptr<Round>& round, const Bytes& body,
@@ -149,9 +171,6 @@ void Collector::Finish(Round& round) {
   nodes.reserve(round.responses.size());
   for (const internal::InspectionResponse& response : round.responses) nodes.push_back(&response);
   AddShardLoads(nodes, snapshot);
-  snapshot.set_cluster_time_ms(std::max<std::int64_t>(
-      snapshot.cluster_time_ms(),
-      snapshot.time_ms() + static_cast<std::int64_t>(1000 * MedianClockOffset(snapshot))));
   // Rights that the node cannot confirm may have been revoked.
   const bool hidden = round.request.hide_keys() || round.permit.standing().stale;
   HideKeys(hidden ? nullptr : &round.permit.rights(), *round.image, snapshot);

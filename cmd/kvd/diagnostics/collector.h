@@ -11,6 +11,7 @@
 #include "base/function.h"
 #include "cmd/kvd/auth/caller.h"
 #include "cmd/kvd/diagnostics/node_reporter.h"
+#include "shard/oracle/store_clock.h"
 
 namespace flotilla::diagnostics {
 
@@ -30,6 +31,7 @@ class Collector {
   // The state of one call. It and the methods below belong to `strand_`.
   struct Round;
   Status Begin(const std::shared_ptr<Round>& round);
+  void FindClusterTime(const std::shared_ptr<Round>& round);
   void Ask(const std::shared_ptr<Round>& round, const Bytes& body, v1::MemberSnapshot* member);
   void Finish(Round& round);
 
@@ -37,6 +39,7 @@ class Collector {
   Node* const node_;
   const std::unique_ptr<Strand> strand_;
   NodeReporter reporter_;
+  StoreClock oracle_time_{clock_};
   std::atomic<int> rounds_{0};
 };
 

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "cmd/kvd/diagnostics/examination.h"
-#include "cmd/kvd/diagnostics/snapshot.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -67,6 +66,15 @@ void CheckDiskSpeed(Examination& exam, std::uint64_t id, const v1::NodeSnapshot&
        .advice = "Write more slowly, raise --compaction-rate, or add nodes. See which shards get "
                  "the writes.",
        .command = "kvctl shard list"});
+}
+
+double MedianClockOffset(const v1::ClusterSnapshot& snapshot) {
+  std::vector<double> offsets;
+  for (const v1::MemberSnapshot& member : snapshot.members()) {
+    if (member.has_report()) offsets.push_back(member.clock_offset_seconds());
+  }
+  std::ranges::sort(offsets);
+  return offsets.empty() ? 0 : offsets[(offsets.size() - 1) / 2];
 }
 
 void CheckClocks(Examination& exam) {

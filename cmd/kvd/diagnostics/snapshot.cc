@@ -4,7 +4,6 @@
 #include <set>
 #include <string>
 #include <unordered_map>
-#include <vector>
 
 #include "base/timestamp.h"
 #include "cmd/kvd/v1/codec/directory_codec.h"
@@ -97,15 +96,6 @@ void AddShardLoads(std::span<const internal::InspectionResponse* const> nodes,
     const auto load = loads.find(shard.group_id());
     if (load != loads.end() && load->second.leader_id() != 0) *shard.mutable_load() = load->second;
   }
-}
-
-double MedianClockOffset(const v1::ClusterSnapshot& snapshot) {
-  std::vector<double> offsets;
-  for (const v1::MemberSnapshot& member : snapshot.members()) {
-    if (member.has_report()) offsets.push_back(member.clock_offset_seconds());
-  }
-  std::ranges::sort(offsets);
-  return offsets.empty() ? 0 : offsets[(offsets.size() - 1) / 2];
 }
 
 void HideKeys(const auth::Rights* rights, const DirectoryImage& image,

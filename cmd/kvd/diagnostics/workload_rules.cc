@@ -75,7 +75,7 @@ void CheckOldReader(Examination& exam, std::uint64_t id, const v1::NodeSnapshot&
                                 });
   if (txn == node.transactions().end()) return;
   const double age = exam.AgeSeconds(reader.read_timestamp());
-  if (age < kLongTransactionSeconds) return;
+  if (ToSeconds(txn->age()) < kLongTransactionSeconds) return;
   std::vector<std::string> evidence{fmt::format("it is open on {}, and reads the data of {} ago",
                                                 exam.NameOf(id), SecondsText(age))};
   for (const v1::Keyspace& keyspace : exam.snapshot().keyspaces()) {
