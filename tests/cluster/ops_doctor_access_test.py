@@ -75,6 +75,7 @@ class Secured(Doctor, auth_rig.SecureCluster):
         for refused in path, self.directory / "missing/bundle.json":
             result = self.kvctl("debug", "bundle", refused, check=False)
             self.assertNotEqual(result.returncode, 0)
+            self.assertNotIn("node's log", result.stderr)
             self.assertIn(str(refused), result.stderr)
         self.assertEqual(path.read_text(), written)
 

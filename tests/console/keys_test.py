@@ -65,6 +65,16 @@ class KeyBrowser(BrowserTest):
         self.browser.click("Previous")
         self.wait_keys(keys[:100])
 
+    def test_a_deleted_key_has_a_history(self):
+        self.cluster.kvctl("put", "gone", "1")
+        self.cluster.kvctl("delete", "gone")
+        self.browser.open(self.cluster.nodes[0], "keys?prefix=gone")
+        self.browser.wait_text(card("Keys"), "No keys found")
+        self.browser.tab_to(".toolbar a")
+        self.browser.press(Keys.ENTER)
+        self.browser.wait_text(".version")
+        self.assertEqual(self.browser.texts(".version .badge"), ["deleted", "put"])
+
     def test_history_has_old_values_and_deletions(self):
         browser = self.browser
         self.put_all(("color", number) for number in range(20))

@@ -111,10 +111,12 @@ Status WriteBundle(Session& session, const std::string& path) {
   // Collecting first leaves no temporary file behind after Ctrl-C.
   ASSIGN_OR_RETURN(const std::string bundle, CollectBundle(session));
   OutputFile file;
-  RETURN_IF_ERROR(file.Open(path));
-  RETURN_IF_ERROR(file.Write(bundle));
-  RETURN_IF_ERROR(file.Commit());
-  if (path == "-") return absl::OkStatus();
+  Status written = file.Open(path);
+  if (written.ok()) written = file.Write(bundle);
+  if (written.ok()) written = file.Commit();
+  if (!written.ok())
+    session.Fail(written, "name a new file in a writable directory with free space");
+  if (!written.ok() || path == "-") return absl::OkStatus();
   session.PrintLine(session.FormatFor(false) == Format::kJson
                         ? JsonObject().Text("file", path).Number64("bytes", bundle.size()).str()
                         : fmt::format("wrote {} ({})", Escape(path), HumanBytes(bundle.size())));

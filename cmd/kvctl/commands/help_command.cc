@@ -62,7 +62,7 @@ constexpr char kProgramFooter[] =
     "  6  The request was refused: too large, over a limit, or the disk is full.\n"
     "  7  The outcome is unknown: the write or change may or may not have taken effect.\n"
     "  8  The operation is not allowed.\n"
-    "  9  `kvctl status` or `kvctl verify` found a problem.";
+    "  9  `kvctl status`, `kvctl doctor` or `kvctl verify` found a problem.";
 
 void ShowHelp(Session& session, const CLI::App& app, const std::vector<std::string>& path) {
   const CLI::App* command = &app;

@@ -67,14 +67,17 @@ void CheckMember(Examination& exam, const v1::MemberSnapshot& member, bool has_d
   if (member.liveness() == v1::LIVENESS_DEAD) evidence.emplace_back("gossip has declared it dead");
   evidence.push_back(fmt::format("it is a voter of {}", Counted(shards, "shard")));
   if (at_risk > 0) evidence.back() += fmt::format("; another failure can stop {} of them", at_risk);
-  exam.Report({.rule = "node_down",
-               .summary = fmt::format("node {} does not respond", exam.NameOf(id)),
-               .evidence = std::move(evidence),
-               .advice = has_directory ? "Read its log and start it again. If it is gone for good, "
-                                         "see where its replicas can go."
-                                       : "Read its log and start it again.",
-               .command = has_directory ? fmt::format("kvctl node decommission {} --dry-run", id)
-                                        : "kvctl status"});
+  exam.Report(
+      {.rule = "node_down",
+       .summary = fmt::format("node {} does not respond", exam.NameOf(id)),
+       .evidence = std::move(evidence),
+       .advice =
+           has_directory
+               ? "Read its log and start it again. If it is gone for good, add a node with `kvd "
+                 "--join` unless there is a spare one, and see where its replicas would go."
+               : "Read its log and start it again.",
+       .command = has_directory ? fmt::format("kvctl node decommission {} --dry-run", id)
+                                : "kvctl status"});
 }
 
 void CheckLinks(Examination& exam) {

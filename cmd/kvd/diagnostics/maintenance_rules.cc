@@ -135,8 +135,8 @@ void CheckLastBackup(Examination& exam, const BackupsByJob& backups, double age_
        .evidence = {std::isinf(youngest) ? "there is no complete backup among its last 200 jobs"
                                          : fmt::format("its newest complete backup is {} old",
                                                        SecondsText(youngest))},
-       .advice = "Take one with `kvctl backup create`; with --every, it repeats.",
-       .command = "kvctl job list --all"});
+       .advice = "Take one. With --every, it repeats.",
+       .command = "kvctl backup create --help"});
 }
 
 void CheckLostWrites(Examination& exam) {

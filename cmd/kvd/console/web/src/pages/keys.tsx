@@ -101,6 +101,9 @@ export function Keys({ session, query: given }: { session: Session; query: Query
           placeholder="text, or \x00 for a byte"
           onSearch={search}
         />
+        {query.prefix && (
+          <a href={link("keys", { ...query, key: query.prefix })}>History of exactly this key</a>
+        )}
       </div>
       {!values && (
         <p class="banner notice">

@@ -53,7 +53,8 @@ const columns = (up: Set<Int64>): Column<Shard>[] => [
   { title: "State", cell: (shard) => <Badge {...shardStatus(shard, up)} /> },
   { title: "Nodes", cell: (shard) => replicas(shard, up) },
   numeric("Size", ({ load }) => load && (load.bytes ?? 0), size),
-  numeric("Keys", ({ load }) => load && (load.keys ?? 0)),
+  // The estimate counts old versions and deletions too.
+  numeric("Versions", ({ load }) => load && (load.keys ?? 0)),
   numeric("Reads/s", ({ load }) => load && (load.reads_per_second ?? 0)),
   numeric("Writes/s", ({ load }) => load && (load.writes_per_second ?? 0)),
 ];

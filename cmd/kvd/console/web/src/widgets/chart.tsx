@@ -40,7 +40,14 @@ function options({ series, format, top }: Props): Omit<uPlot.Options, "width" | 
     cursor: { y: false, drag: { x: false, y: false } },
     scales: { y: { range: (_plot, _min, max) => [0, Math.max(top, max * 1.1)] } },
     axes: [
-      { ...axis, grid: { show: false }, size: 28, space: 80, values: (_, at) => at.map(clock) },
+      {
+        ...axis,
+        grid: { show: false },
+        size: 28,
+        space: 70,
+        incrs: [5, 10, 15, 30, 60, 120, 300].map((seconds) => seconds * 1000),
+        values: (_, at) => at.map(clock),
+      },
       { ...axis, size: 62, values: (_, at) => at.map(format) },
     ],
     series: [{}, ...series.map(({ color }) => line(themeColor(color)))],
