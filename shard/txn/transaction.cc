@@ -190,6 +190,8 @@ void TransactionImpl::Scan(kv::ScanRequest request, std::optional<TxnLock> lock,
                            ScanDone done) {
   if (!lock && LocksReads()) lock = TxnLock{.strength = LockStrength::kShare};
   if (lock) {
+    // The commit checks the range only from the time of the lock, so it must be read at that time.
+    request.as_of = {};
     ScanLocked(std::move(request), *lock, deadline, std::move(done));
     return;
   }

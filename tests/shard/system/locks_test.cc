@@ -188,6 +188,14 @@ TEST_F(LocksTest, WorkersWhoComeAtOnceEachGetAJobOfAHashKeyspace) {
   }
 }
 
+TEST_F(LocksTest, ALockingScanIgnoresTheCallersTimestamp) {
+  MakeTwoShards();
+  for (const char* key : {"b", "d"}) PutPlain(key, "0");
+  const Txn txn = Begin(0, kPessimistic);
+  Erase("d");
+  EXPECT_EQ(Rows(txn, {.keyspace = keyspace_, .end = "e", .as_of = txn->start()}), "b=0 ");
+}
+
 TEST_F(LocksTest, ALockedRangeTakesNoInsertions) {
   MakeTwoShards();
   for (const char* key : {"b", "d", "f"}) PutPlain(key, "0");
