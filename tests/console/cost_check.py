@@ -54,6 +54,7 @@ def measure(browser, nodes, shards, seconds):
         bounds = [f"key/{number:05}" for number in range(shards - 2)]
         scenes.create_ranges(cluster, "many", bounds)
         cluster.healthy_status()
+        time.sleep(shards / 15)  # New shards cause work of their own for a while.
         for page in ("overview", "shards", "load"):
             start = time.monotonic()
             browser.open(cluster.nodes[0], page)
