@@ -11,6 +11,7 @@
 #include "cmd/kvd/v1/codec/decode_parts.h"
 #include "cmd/kvd/v1/codec/scan_token.h"
 #include "kv/types/limits.h"
+#include "shard/api/leases.h"
 #include "shard/api/one_answer.h"
 
 namespace flotilla::console {
@@ -51,7 +52,7 @@ const char* KindName(kv::VersionKind kind) {
 }  // namespace
 
 bool IsBrowsable(const KeyspaceDescriptor& keyspace) {
-  return !keyspace.name.starts_with('@') && !keyspace.dropping && !keyspace.restoring;
+  return keyspace.name != kLeaseKeyspaceName && !keyspace.dropping && !keyspace.restoring;
 }
 
 StatusOr<kv::KeyspaceId> KeyBrowser::FindKeyspace(const std::string& name) const {

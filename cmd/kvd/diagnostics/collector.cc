@@ -11,6 +11,7 @@
 #include "cmd/kvd/diagnostics/snapshot.h"
 #include "cmd/kvd/v1/codec/directory_codec.h"
 #include "shard/node/inspector.h"
+#include "shard/wire/codec_parts.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -19,10 +20,6 @@ constexpr Duration kInspectionTimeout = std::chrono::seconds(2);
 constexpr Duration kOracleTimeout = std::chrono::seconds(1);
 constexpr Duration kClusterTimeTolerance = std::chrono::seconds(1);
 constexpr int kConcurrentRoundsMax = 32;
-
-bool ParseBody(const Bytes& body, google::protobuf::Message& message) {
-  return message.ParseFromArray(body.view().data(), static_cast<int>(body.view().size()));
-}
 
 }  // namespace
 
@@ -50,7 +47,7 @@ Collector::Collector(NodeReporter::World world)
   node_->inspector().Serve(
       [this](NodeId, std::uint64_t, const Bytes& body, raft::PeerCalls::Reply reply) {
         internal::InspectionRequest request;
-        if (!ParseBody(body, request)) return;
+        if (!ParseMessage(body.view(), request)) return;
         strand_->Post([this, request, reply = std::move(reply)]() mutable {
           reply(Bytes(reporter_.Report(request).SerializeAsString()));
         });
@@ -146,7 +143,7 @@ void Collector::Ask(const std::shared_ptr<Round>& round, const Bytes& body,
   const auto take = [this, round, member, sent = clock_->WallNow()](const StatusOr<Bytes>& reply,
                                                                     Duration round_trip) {
     internal::InspectionResponse response;
-    if (reply.ok() && ParseBody(*reply, response)) {
+    if (reply.ok() && ParseMessage(reply->view(), response)) {
       member->set_round_trip_seconds(InSeconds(round_trip));
       member->set_clock_offset_seconds(
           InSeconds(std::chrono::microseconds(response.wall_us()) - sent - round_trip / 2));

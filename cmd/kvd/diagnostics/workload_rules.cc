@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "cmd/kvd/diagnostics/examination.h"
+#include "shard/api/leases.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -80,7 +81,7 @@ void CheckOldReader(Examination& exam, std::uint64_t id, const v1::NodeSnapshot&
                                                 exam.NameOf(id), SecondsText(age))};
   for (const v1::Keyspace& keyspace : exam.snapshot().keyspaces()) {
     const double retention = ToSeconds(keyspace.retention());
-    if (age <= retention || keyspace.dropping() || keyspace.name().starts_with('@')) continue;
+    if (age <= retention || keyspace.dropping() || keyspace.name() == kLeaseKeyspaceName) continue;
     evidence.push_back(fmt::format("keyspace {} would otherwise keep old versions for {}",
                                    keyspace.name(), SecondsText(retention)));
   }
