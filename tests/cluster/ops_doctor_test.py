@@ -27,7 +27,7 @@ ISOLATED = namespaces.enter(mounts=True)
 MIB = 1 << 20
 RESERVE_BYTES = 8 * MIB
 COUNTER_BITS = 18  # of a timestamp, below its milliseconds
-FIRST_GROUP_ID = 47000  # Of the operating system; it tells the nodes' packets apart.
+FIRST_GROUP_ID = 47000  # A Unix group id for each node tells the nodes' packets apart.
 
 
 def shift_clock(node, seconds):

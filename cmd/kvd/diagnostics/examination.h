@@ -28,7 +28,7 @@ class Examination {
   int SpareVoters(const Voters& voters) const;
   // "n2 (host:7101)".
   std::string NameOf(std::uint64_t node) const;
-  // Of a cluster timestamp.
+  // Returns the cluster time that has passed since a cluster timestamp.
   double AgeSeconds(std::uint64_t timestamp) const;
 
   // The fields of v1::Finding.
