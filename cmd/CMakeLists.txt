@@ -1,5 +1,2 @@
-foreach(folder storage kvd kvctl)
-  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
-    add_subdirectory(${folder})
-  endif()
-endforeach()
+add_subdirectory(kvd)
+add_subdirectory(kvctl)

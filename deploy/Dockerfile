@@ -12,7 +12,10 @@ COPY base base
 COPY proto proto
 COPY raft raft
 COPY kv kv
+COPY archive archive
 COPY shard shard
+COPY node node
+COPY server server
 COPY client client
 COPY cmd cmd
 RUN cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \

@@ -25,7 +25,7 @@ namespace flotilla::raft {
 
 // Every method that nodes know; numbers are on the wire and stay. Those above 100 are sent from
 // cluster version 3 on, and have Protocol Buffers bodies. Each of them replaces the method whose
-// number is 100 less, which stays reserved (shard/wire_v1/).
+// number is 100 less, which stays reserved (node/wire_v1/).
 enum class PeerMethod : std::uint32_t {
   kForwardRequests = 101,  // one way: requests of clients for the leader
   kForwardAnswers = 102,   // one way: some of their answers
@@ -33,7 +33,7 @@ enum class PeerMethod : std::uint32_t {
   kSnapshotPart = 4,
   kAdmin = 105,      // membership, transfer, snapshot: see shard/admin/admin.h
   kTimestamps = 6,   // of the oracle
-  kNodeStats = 108,  // one way: shard/control/node_stats.h
+  kNodeStats = 108,  // one way: node/control/node_stats.h
   kWhoLeads = 7,     // a group, for a node that has no replica of it
   kGossip = 9,       // one way: shard/gossip/codec.h
   kWaits = 110,      // who waits for whom: shard/wire/wait_report.h
@@ -48,9 +48,9 @@ enum class PeerMethod : std::uint32_t {
   kFound = 118,    // forming: become a member of it
   kJoin = 119,     // an existing cluster: let me in
   // Of members again:
-  kReplication = 120,  // a policy has changed: shard/control/replication_watch.h
+  kReplication = 120,  // a policy has changed: node/control/replication_watch.h
   kLostWrites = 121,   // what is kept of them: shard/lost_writes/lost_writes_calls.h
-  kSurvey = 122,  // the load of all shards, of the directory's leader: shard/control/node_stats.h
+  kSurvey = 122,  // the load of all shards, of the directory's leader: node/control/node_stats.h
   kPlan = 23,     // the balancer's as text, of the same, if this node were drained (fixed64)
   // Unknown to release 0.1.0; the bodies are in flotilla/internal/node.proto. Of CallAddress():
   kIntroduce = 24,

@@ -20,14 +20,18 @@ ALLOWED = {
     "proto": set(),
     "raft": {"base", "flotilla"},
     "kv": {"raft", "base"},
+    "archive": {"kv", "base", "flotilla"},
     "shard": {"kv", "raft", "base", "flotilla"},
+    "node": {"shard", "archive", "kv", "raft", "base", "flotilla"},
+    "server": {"node", "shard", "archive", "kv", "raft", "base", "flotilla", "google"},
     "client": {"base", "flotilla", "google"},
-    "cmd": {"client", "shard", "kv", "raft", "base", "flotilla", "google"},
+    "cmd": {"client", "server", "node", "shard", "archive", "kv", "raft", "base", "flotilla",
+            "google"},
 }
 CORE_MAY_INCLUDE = {"base/strong.h", "base/types.h", "base/check.h", "base/bytes.h",
                     "base/coding.h", "base/random.h", "base/planted.h"}
 FOLDERS = set(ALLOWED) | {"tests", "flotilla", "google"}
-GRPC_PLACES = ("raft/transport/", "cmd/", "client/", "base/grpc_threads.", "base/tls")
+GRPC_PLACES = ("raft/transport/", "server/", "cmd/", "client/", "base/grpc_threads.", "base/tls")
 FORBIDDEN = re.compile(
     r"std::this_thread|sleep_for|\busleep\(|std::random_device|system_clock::now|"
     r"steady_clock::now|\bstd::thread\b|\bstd::jthread\b")
@@ -67,9 +71,9 @@ def check_includes(name, text, report):
         if name.startswith("raft/core/") and match.group(1) == "<" and "/" in target:
             report(f"{where}: the core must not include <{target}>")
         if target.startswith("grpc") and not name.startswith(GRPC_PLACES):
-            report(f"{where}: gRPC appears in the transport, cmd/ and client/ only")
-        if target.startswith("flotilla/v1/") and top in ("raft", "kv", "shard"):
-            report(f"{where}: the public API's messages appear in cmd/ and client/ only")
+            report(f"{where}: gRPC appears in the transport, server/, cmd/ and client/ only")
+        if target.startswith("flotilla/v1/") and top in ("raft", "kv", "archive", "shard", "node"):
+            report(f"{where}: the public API's messages appear in server/, cmd/ and client/ only")
         if target.startswith("rocksdb/db.h") and not name.startswith("kv/"):
             report(f"{where}: RocksDB's DB appears in kv/ only")
 
@@ -266,7 +270,7 @@ def self_test():
             "kv/c.cc": "std::this_thread::sleep_for(x);\n",
             "kv/d.cc": "\n" * 700,
             "kv/store/j.h": "class Large {" + "int field;" * 31 + "};",
-            "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/node/node.h"\n',
+            "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/txn/registry.h"\n',
             "kv/f.cc": "db.NewIterator(options);\n",
             "kv/h.cc": "std::aligned_alloc(8, 8);\n",
             "kv/g.cc": "if (Planted(Plant::kUnknown)) return;\n",
@@ -296,7 +300,7 @@ def self_test():
         for expected in ("base/ must not include raft/group.h", "the core must not include",
                          "gRPC appears", "clocks, threads", "700 lines", "use posix_memalign",
                          "has no README", "the public API's messages",
-                         "shard/api must not include shard/node/node.h", "Large has 31 fields",
+                         "shard/api must not include shard/txn/registry.h", "Large has 31 fields",
                          "no test provokes C_SORTED", "PROMISED is returned by now",
                          "rows are gone through by", "has no kUnknown", "kUnused is planted nowhere"):
             assert expected in found, expected

@@ -15,7 +15,7 @@ from tidy import Tidy
 # Debian's Python has the packaged tools; another python3 may come first in PATH.
 DEBIAN_PYTHON = "/usr/bin/python3"
 # The browser side of the console, which is checked as a whole.
-CONSOLE = "cmd/kvd/console/web"
+CONSOLE = "server/console/web"
 NPX = ("npx", "--yes", "--prefer-offline")
 
 

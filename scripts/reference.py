@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Generates the reference of kvd and kvctl from their help (see cmd/help_format.h for its layout).
+"""Generates the reference of kvd and kvctl from their help (see base/help_format.h for its layout).
 
 By default, writes docs/kvd.md and docs/kvctl.md. The output depends only on the programs' help.
 """
@@ -123,7 +123,7 @@ def read_page(binaries: Path, *path: str) -> Page:
     """Reads the help of a program or command, and that of all commands below it."""
     first, *lines = run_program(binaries, *path, "--help").splitlines()
     if not first.startswith("Usage: "):
-        raise ValueError(f"`{' '.join(path)} --help` does not use the layout of cmd/help_format.h")
+        raise ValueError(f"`{' '.join(path)} --help` does not use the layout of base/help_format.h")
     parts: list[tuple[str, list[str]]] = [("", [])]
     for before, line in zip([first, *lines], lines):
         if not before and HEADING.fullmatch(line):

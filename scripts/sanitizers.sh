@@ -9,7 +9,7 @@ sanitizer_options() {
 # Tests of what has threads. The rest has none, and would only be slow.
 threaded='base_test|executor_test|task_test|raft_log_threads_test|raft_log_test|raft_transport_test'
 threaded+='|client_stress_test|client_grpc_test|kvd_parts_test|kv_test|apply_pump_test'
-threaded+='|shard_test|client_parts_test|group_parts_test'
+threaded+='|shard_test|node_parts_test|client_parts_test|group_parts_test'
 # Only in real processes do a node's parts run on several threads. cluster_test is left out: it
 # has latency bounds that instrumented programs miss.
 threaded_clusters='nodes_test|transactions_test|replication_cluster_test'

@@ -13,12 +13,12 @@ from pathlib import PurePosixPath
 # subfolder, or a pattern for files directly in the folder.
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
-    "shard": "api archive oracle gossip request wire directory auth placement locking bootstrap "
-             "datadir lost_writes peers health replica admin vacuum routing txn feed lease upgrade "
-             "control backup recovery verify wire_v1 node",
+    "shard": "api oracle gossip request wire directory placement locking bootstrap datadir "
+             "lost_writes peers replica admin vacuum routing txn",
+    "node": "auth health feed lease upgrade control backup recovery verify wire_v1 *",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
-    "cmd/kvd": "host net config metrics auth v1/codec diagnostics v1/session v1/grpc console "
+    "server": "host net config metrics auth v1/codec diagnostics v1/session v1/grpc console "
                "etcd/api etcd/net *",
     "cmd/kvctl": "output cli certificates cluster script transfer backup commands *",
 }

@@ -27,7 +27,7 @@ INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
 BATCH_FILES_MAX = 16
 # Files that belong to no target, such as headers, get the flags of this source, which can include
 # every part of the project.
-MODEL_SOURCE = "cmd/kvd/server.cc"
+MODEL_SOURCE = "server/server.cc"
 
 
 @dataclasses.dataclass(frozen=True)

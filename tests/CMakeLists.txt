@@ -8,8 +8,8 @@ set(FLOTILLA_OPTIMIZED_TESTS
   raft_core_random_test raft_log_crash_test raft_log_model_test)
 
 # Each folder below adds its own tests.
-foreach(folder base raft kv shard client cmd sim scale cluster bench fuzz corruption scripts
-               upgrade install python stubs console)
+foreach(folder base raft kv archive shard node server client cmd sim scale cluster bench fuzz
+               corruption scripts upgrade install python stubs console)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -1,35 +1,3 @@
-# The API without gRPC, which the simulator links too.
-file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
-  auth/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
-flotilla_library(flotilla_kvd_api
-  SOURCES ${api_sources}
-  DEPS flotilla_shard flotilla_proto OpenSSL::Crypto)
-find_package(nlohmann_json 3.9 REQUIRED)
-target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)
-# Keeps the JSON library, which is slow to compile, out of the unity sources.
-set_source_files_properties(auth/audit_log.cc etcd/net/json_codec.cc
-  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-
-file(GLOB etcd_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} etcd/api/*.cc)
-flotilla_library(flotilla_etcd_api SOURCES ${etcd_sources} DEPS flotilla_kvd_api flotilla_etcd_proto)
-set_target_properties(flotilla_etcd_api PROPERTIES UNITY_BUILD_BATCH_SIZE 8)
-
-find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
-# libmicrohttpd hands out client certificates only through the TLS library that it uses.
-find_library(FLOTILLA_GNUTLS gnutls REQUIRED)
-
-add_subdirectory(console)
-
-flotilla_sources(sources FOLDERS * v1/* etcd/net EXCEPT ${api_sources} allocator.cc main.cc)
-flotilla_library(flotilla_kvd_lib
-  SOURCES ${sources}
-  DEPS
-    flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
-    flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}
-    ${FLOTILLA_GNUTLS} flotilla_console_assets flotilla_etcd_api nlohmann_json::nlohmann_json)
-
-target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")
-
 flotilla_binary(kvd SOURCES main.cc allocator.cc
   DEPS flotilla_kvd_lib flotilla_allocator absl::synchronization)
 set_target_properties(kvd PROPERTIES FLOTILLA_ARCHIVES ON)

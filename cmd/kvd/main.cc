@@ -16,9 +16,9 @@
 
 #include "base/process_exit.h"
 #include "base/real_executor.h"
-#include "cmd/kvd/announcer.h"
-#include "cmd/kvd/config/config.h"
-#include "cmd/kvd/server.h"
+#include "server/announcer.h"
+#include "server/config/config.h"
+#include "server/server.h"
 
 extern char** environ;
 

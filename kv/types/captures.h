@@ -1,5 +1,5 @@
 // Captures: read-only views of a store at one log index, which replicas digest in order to compare
-// their states (shard/verify/README.md).
+// their states (node/verify/README.md).
 //
 // A store takes a capture when it applies a Capture entry (kv/format/control.h) whose id it was
 // told to expect. Expectations live in memory, so an entry that is replayed after a restart has no

@@ -1,4 +1,4 @@
-// Feeds: the watches that a node serves. shard/feed/README.md explains how.
+// Feeds: the watches that a node serves. node/feed/README.md explains how.
 //
 // A watch reports every change of its keys after its start timestamp exactly once, in the order of
 // timestamps, and never divides the changes of one timestamp between updates.

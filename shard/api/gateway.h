@@ -1,6 +1,6 @@
 // Gateway: takes requests of clients on the node that they happened to ask, and answers them.
 //
-// Place in the picture: service adapters (cmd/kvd) and the simulator's clients call Submit(); the
+// Place in the picture: service adapters (server/) and the simulator's clients call Submit(); the
 // gateway finds the group, hands the request to the local replica when it leads (or when the
 // consistency lets any replica answer), and forwards it to the leader's node otherwise.
 //

@@ -1,4 +1,4 @@
-// Leases and NamedLocks: what service adapters see of them. shard/lease/README.md explains how they
+// Leases and NamedLocks: what service adapters see of them. node/lease/README.md explains how they
 // work, and proto/flotilla/v1/lease.proto what each call promises.
 //
 // All methods may be called from any thread. Callbacks run once, on any thread, and must not block.

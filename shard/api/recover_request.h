@@ -1,4 +1,4 @@
-// The request to recover from the permanent loss of nodes (shard/recovery/README.md).
+// The request to recover from the permanent loss of nodes (node/recovery/README.md).
 #pragma once
 
 #include <set>

@@ -26,7 +26,7 @@ struct Founding {
 };
 
 // A stored founding ends with a cluster version, unless it is the first: release 0.1.0 writes none.
-// So do the bootstrap messages in shard/wire_v1/.
+// So do the bootstrap messages in node/wire_v1/.
 // ReadTrailingVersion() returns false if there are bytes that are no such version.
 void AppendTrailingVersion(std::string& out, ClusterVersion version);
 bool ReadTrailingVersion(Reader& reader, ClusterVersion& version);

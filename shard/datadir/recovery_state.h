@@ -1,5 +1,5 @@
 // RecoveryState: the file RECOVERY of a data directory, and its copy in memory. It holds what a
-// disaster recovery has imposed on this node (shard/recovery/README.md). A node that never took
+// disaster recovery has imposed on this node (node/recovery/README.md). A node that never took
 // part in one has no such file.
 //
 // Load() and Store() block on I/O and must not overlap. Any thread may call the other methods.

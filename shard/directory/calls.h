@@ -105,7 +105,7 @@ struct PlanCall {
 // What the leaders of shards have told of them lately.
 struct SurveyCall {};
 
-// Changes users and roles (shard/auth/policy_edits.h); `edit` may run several times. The response
+// Changes users and roles (node/auth/policy_edits.h); `edit` may run several times. The response
 // waits for the other nodes.
 struct ChangeAccessCall {
   std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit;

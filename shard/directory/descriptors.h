@@ -142,7 +142,7 @@ enum class JobState : std::uint8_t {
   kFailed = 5,
 };
 
-// The state of a backup or restore job (shard/backup/README.md).
+// The state of a backup or restore job (node/backup/README.md).
 struct ArchiveJob {
   // The random id of the backup location, and its name for people. It holds no credentials.
   std::uint64_t archive = 0;
@@ -204,7 +204,7 @@ struct LostRange {
   bool operator==(const LostRange&) const = default;
 };
 
-// What all recoveries so far have left (shard/recovery/README.md).
+// What all recoveries so far have left (node/recovery/README.md).
 struct RecoveryRecord {
   // When the last one began. A backup from before then may hold writes that were lost.
   Timestamp recovered_at = {};
@@ -216,7 +216,7 @@ struct RecoveryRecord {
 
 // ---- access control -------------------------------------------------------------------------
 
-// Users and roles (shard/auth/README.md). Images share the policy until it changes.
+// Users and roles (node/auth/README.md). Images share the policy until it changes.
 struct AccessRecord {
   // Never null.
   std::shared_ptr<const internal::AccessPolicy> policy;

@@ -7,7 +7,7 @@
 #include <variant>
 
 #include "tests/fuzz/fuzz.h"
-#include "tests/shard/auth/policies.h"
+#include "tests/node/auth/policies.h"
 
 namespace flotilla::fuzz {
 namespace {

@@ -2,9 +2,9 @@
 //
 // input: u8 which request | its protobuf
 
-#include "cmd/kvd/v1/codec/api_codec.h"
 #include "kv/format/command.h"
 #include "kv/types/limits.h"
+#include "server/v1/codec/api_codec.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

@@ -5,7 +5,7 @@
 
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
-#include "cmd/kvd/auth/http_access.h"
+#include "server/auth/http_access.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

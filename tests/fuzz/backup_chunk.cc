@@ -7,9 +7,9 @@
 #include <optional>
 #include <string>
 
+#include "archive/run_merger.h"
 #include "base/crc32c.h"
 #include "kv/format/row_block.h"
-#include "shard/archive/run_merger.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

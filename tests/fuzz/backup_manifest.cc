@@ -8,10 +8,10 @@
 #include <string>
 #include <utility>
 
+#include "archive/catalog.h"
+#include "archive/run_merger.h"
 #include "base/coding.h"
 #include "base/crc32c.h"
-#include "shard/archive/catalog.h"
-#include "shard/archive/run_merger.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {

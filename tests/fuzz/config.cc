@@ -1,6 +1,6 @@
 // kvd's configuration file.
 
-#include "cmd/kvd/config/config.h"
+#include "server/config/config.h"
 
 #include <sys/mman.h>
 #include <unistd.h>

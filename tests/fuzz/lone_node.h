@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "kv/engine/inline_env.h"
-#include "shard/node/node.h"
+#include "node/node.h"
 #include "tests/sim/event_loop.h"
 #include "tests/sim/sim_file_system.h"
 #include "tests/sim/sim_process.h"

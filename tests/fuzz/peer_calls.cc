@@ -10,11 +10,11 @@
 // The methods up to 19 are in their version 1 forms, and those from 101 on in Protocol Buffers.
 
 #include "base/coding.h"
+#include "node/wire_v1/codecs.h"
 #include "raft/transport/codec.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
 #include "shard/wire/forward_codec.h"
-#include "shard/wire_v1/codecs.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
 #include "tests/shard/wire/peer_samples.h"

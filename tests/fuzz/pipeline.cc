@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "cmd/kvd/v1/session/pipeline_session.h"
+#include "server/v1/session/pipeline_session.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
 #include "tests/fuzz/messages.h"

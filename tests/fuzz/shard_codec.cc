@@ -9,13 +9,13 @@
 
 #include "base/coding.h"
 #include "kv/format/command.h"
+#include "node/control/replication_watch.h"
+#include "node/wire_v1/translator.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
-#include "shard/control/replication_watch.h"
 #include "shard/datadir/identity.h"
 #include "shard/lost_writes/lost_writes_calls.h"
 #include "shard/wire/forward_codec.h"
-#include "shard/wire_v1/translator.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/shard/wire/peer_samples.h"
 

@@ -2,9 +2,9 @@
 
 #include <string>
 
-#include "cmd/kvd/auth/secrets.h"
+#include "server/auth/secrets.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/shard/auth/policies.h"
+#include "tests/node/auth/policies.h"
 
 namespace flotilla::fuzz {
 namespace {

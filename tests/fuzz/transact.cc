@@ -5,7 +5,7 @@
 
 #include <map>
 
-#include "cmd/kvd/v1/session/transact_session.h"
+#include "server/v1/session/transact_session.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
 #include "tests/fuzz/messages.h"

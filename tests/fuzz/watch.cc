@@ -5,8 +5,8 @@
 
 #include <set>
 
-#include "cmd/kvd/v1/session/watch_session.h"
 #include "kv/format/command.h"
+#include "server/v1/session/watch_session.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/lone_node.h"
 #include "tests/fuzz/messages.h"

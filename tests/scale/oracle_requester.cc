@@ -21,9 +21,9 @@
 
 #include "base/logger.h"
 #include "base/real_executor.h"
-#include "cmd/kvd/net/ports.h"
+#include "node/node.h"
 #include "raft/transport/grpc_transport.h"
-#include "shard/node/node.h"
+#include "server/net/ports.h"
 
 namespace flotilla {
 namespace {

@@ -29,7 +29,7 @@ class Layers(unittest.TestCase):
         self.assertEqual(layers({"client/client.cc": text}), [])
 
     def test_a_file_outside_every_layer_is_refused(self):
-        for path in ("shard/loose.h", "shard/unknown/a.h", "cmd/kvd/unknown/a.h"):
+        for path in ("shard/loose.h", "shard/unknown/a.h", "server/unknown/a.h"):
             self.assertIn("is in none of the layers", layers({path: ""})[0])
 
 

@@ -27,7 +27,7 @@ flotilla_test(list_check_test SOURCES list_check_test.cc DEPS flotilla_sim_list_
 # Whole nodes on a simulated network.
 flotilla_library(flotilla_sim_cluster
   SOURCES sim_bucket.cc sim_cluster.cc sim_network.cc
-  DEPS flotilla_sim_executor flotilla_sim_fs flotilla_shard flotilla_client flotilla_raft_transport_codec)
+  DEPS flotilla_sim_executor flotilla_sim_fs flotilla_node flotilla_client flotilla_raft_transport_codec)
 
 # Whole nodes and clients in one simulated world.
 flotilla_library(flotilla_sim_lib

@@ -11,7 +11,7 @@
 #include <set>
 #include <string>
 
-#include "shard/archive/catalog.h"
+#include "archive/catalog.h"
 
 namespace flotilla::sim {
 

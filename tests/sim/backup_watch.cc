@@ -4,9 +4,9 @@
 
 #include <utility>
 
+#include "archive/maintenance.h"
 #include "base/timestamp.h"
 #include "shard/api/one_answer.h"
-#include "shard/archive/maintenance.h"
 
 namespace flotilla::sim {
 namespace {

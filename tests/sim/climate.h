@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/random.h"
-#include "shard/node/node.h"
+#include "node/node.h"
 #include "tests/sim/sim_cluster.h"
 #include "tests/sim/simulation.h"
 

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "cmd/kvd/etcd/api/frontend.h"
+#include "server/etcd/api/frontend.h"
 #include "tests/sim/sim_cluster.h"
 
 namespace flotilla::sim {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "cmd/kvd/etcd/api/errors.h"
+#include "server/etcd/api/errors.h"
 
 namespace flotilla::sim {
 namespace {

@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
+#include "archive/object_store.h"
 #include "base/random.h"
-#include "shard/archive/object_store.h"
 #include "tests/sim/event_loop.h"
 
 namespace flotilla::sim {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "cmd/kvd/v1/session/pipeline_session.h"
 #include "flotilla/v1/kv.pb.h"
+#include "server/v1/session/pipeline_session.h"
 
 namespace flotilla::sim {
 namespace {

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "base/crc32c.h"
+#include "node/wire_v1/translator.h"
 #include "raft/transport/codec.h"
 #include "shard/peers/peer_transport.h"
-#include "shard/wire_v1/translator.h"
 
 namespace flotilla::sim {
 namespace {

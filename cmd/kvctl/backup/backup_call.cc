@@ -9,11 +9,11 @@
 #include <utility>
 #include <vector>
 
+#include "archive/storage/stores.h"
 #include "base/mutex.h"
 #include "base/real_executor.h"
 #include "client/errors.h"
 #include "cmd/kvctl/cli/interrupt.h"
-#include "cmd/storage/stores.h"
 #include "flotilla/v1/backup.grpc.pb.h"
 
 namespace flotilla::kvctl {

@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "cmd/storage/stores.h"
+#include "archive/storage/stores.h"
 
 namespace flotilla::kvctl {
 

@@ -8,9 +8,9 @@
 #include <string>
 #include <utility>
 
+#include "archive/object_store.h"
+#include "archive/pending.h"
 #include "base/real_executor.h"
-#include "shard/archive/object_store.h"
-#include "shard/archive/pending.h"
 
 namespace flotilla::kvctl {
 

@@ -12,7 +12,7 @@
 
 #include "base/certificates.h"
 #include "cmd/kvctl/certificates/issuing.h"
-#include "shard/auth/names.h"
+#include "node/auth/names.h"
 
 namespace flotilla::kvctl {
 namespace {

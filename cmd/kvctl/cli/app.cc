@@ -5,8 +5,8 @@
 
 #include <algorithm>
 
+#include "base/arguments.h"
 #include "base/text_input.h"
-#include "cmd/arguments.h"
 #include "cmd/kvctl/cli/mistakes.h"
 #include "cmd/kvctl/cli/option_values.h"
 

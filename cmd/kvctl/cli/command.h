@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "cmd/help_format.h"
+#include "base/help_format.h"
 
 namespace flotilla::kvctl {
 

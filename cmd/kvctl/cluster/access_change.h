@@ -11,7 +11,7 @@
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/text.h"
-#include "shard/auth/names.h"
+#include "node/auth/names.h"
 
 namespace flotilla::kvctl {
 

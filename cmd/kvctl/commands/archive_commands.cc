@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "archive/maintenance.h"
 #include "base/random.h"
 #include "base/timestamp.h"
 #include "base/units.h"
@@ -15,7 +16,6 @@
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/table.h"
 #include "cmd/kvctl/output/text.h"
-#include "shard/archive/maintenance.h"
 
 namespace flotilla::kvctl {
 namespace {

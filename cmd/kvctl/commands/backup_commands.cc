@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "archive/catalog.h"
 #include "base/text_input.h"
 #include "base/timestamp.h"
 #include "cmd/kvctl/backup/backup_call.h"
@@ -11,7 +12,6 @@
 #include "cmd/kvctl/cli/option_values.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/text.h"
-#include "shard/archive/catalog.h"
 
 namespace flotilla::kvctl {
 namespace {

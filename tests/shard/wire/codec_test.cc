@@ -4,10 +4,10 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
+#include "node/wire_v1/codecs.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
 #include "shard/wire/forward_codec.h"
-#include "shard/wire_v1/codecs.h"
 #include "tests/shard/wire/peer_samples.h"
 
 namespace flotilla {

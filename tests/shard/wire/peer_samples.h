@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "kv/txn/locks.h"
+#include "node/control/node_stats.h"
+#include "node/control/replication_watch.h"
 #include "raft/peer_calls.h"
 #include "shard/admin/admin.h"
 #include "shard/bootstrap/formation_codec.h"
-#include "shard/control/node_stats.h"
-#include "shard/control/replication_watch.h"
 #include "shard/lost_writes/lost_writes_calls.h"
 #include "shard/vacuum/readers.h"
 #include "shard/wire/forward_codec.h"

@@ -1,0 +1,230 @@
+#include "node/auth/policy_edits.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+namespace flotilla::auth {
+namespace {
+
+using google::protobuf::RepeatedPtrField;
+using internal::StoredGrant;
+using internal::StoredRole;
+using internal::StoredUser;
+
+constexpr std::size_t kGrantKeyspaceBytesMax = 128;
+constexpr std::size_t kGrantPrefixBytesMax = 1024;
+constexpr int kRolesOfUserMax = 32;
+constexpr int kGrantsOfRoleMax = 256;
+
+std::string_view SortKey(const std::string& name) { return name; }
+template <class Entry>
+std::string_view SortKey(const Entry& entry) {
+  return entry.name();
+}
+
+template <class Entry>
+Entry* InsertSorted(RepeatedPtrField<Entry>& sorted, Entry entry) {
+  int at = sorted.size();
+  *sorted.Add() = std::move(entry);
+  for (; at > 0 && SortKey(sorted[at]) < SortKey(sorted[at - 1]); --at) {
+    sorted.SwapElements(at, at - 1);
+  }
+  return sorted.Mutable(at);
+}
+
+template <class Entry>
+auto PlaceOf(RepeatedPtrField<Entry>& entries, std::string_view name) {
+  return std::find_if(entries.begin(), entries.end(),
+                      [name](const Entry& one) { return SortKey(one) == name; });
+}
+
+template <class Entry>
+bool EraseByName(RepeatedPtrField<Entry>& entries, std::string_view name) {
+  const auto found = PlaceOf(entries, name);
+  if (found == entries.end()) return false;
+  entries.erase(found);
+  return true;
+}
+
+auto PlaceOf(StoredRole& role, const StoredGrant& grant) {
+  RepeatedPtrField<StoredGrant>& grants = *role.mutable_grants();
+  return std::find_if(grants.begin(), grants.end(), [&](const StoredGrant& one) {
+    return one.permission() == grant.permission() && one.keyspace() == grant.keyspace() &&
+           one.prefix() == grant.prefix();
+  });
+}
+
+bool IsBuiltInRole(std::string_view name) {
+  return std::ranges::count(kBuiltInRoles, name, &BuiltInRole::name) > 0;
+}
+
+Status RefuseEdit(std::string_view message) { return Error(Reason::kBadRequest, message); }
+
+Status CheckGrant(const StoredGrant& grant) {
+  if (grant.permission() < StoredGrant::PERMISSION_READ ||
+      grant.permission() > StoredGrant::PERMISSION_ADMIN) {
+    return RefuseEdit("unknown permission: use READ, WRITE or ADMIN");
+  }
+  const std::string& keyspace = grant.keyspace();
+  const bool plain =
+      keyspace.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_-.") == std::string::npos;
+  if (keyspace != kAllKeyspaces &&
+      (!plain || keyspace.empty() || keyspace.size() > kGrantKeyspaceBytesMax)) {
+    return RefuseEdit(
+        "the keyspace of a grant must be `*`, or have 1 to 128 of a-z, 0-9, `_`, `-` and `.`");
+  }
+  if (grant.prefix().size() <= kGrantPrefixBytesMax) return absl::OkStatus();
+  return RefuseEdit(fmt::format("the prefix has {} bytes; at most {} are allowed",
+                                grant.prefix().size(), kGrantPrefixBytesMax));
+}
+
+}  // namespace
+
+Status NoSuchUser(std::string_view name) {
+  RETURN_IF_ERROR(CheckName("user", name));
+  return Error(Reason::kUserNotFound,
+               fmt::format("there is no user {}: see `kvctl user list`", name));
+}
+
+Status NoSuchRole(std::string_view name) {
+  RETURN_IF_ERROR(CheckName("role", name));
+  return Error(Reason::kRoleNotFound,
+               fmt::format("there is no role {}: see `kvctl role list`", name));
+}
+
+StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
+                                   const std::string& new_token_key) {
+  if (image.cluster_version() < kAccessVersion) {
+    return Error(Reason::kVersionMismatch,
+                 fmt::format("users and roles need cluster version {}, and the cluster is at {}: "
+                             "upgrade all nodes, then run `kvctl upgrade finalize`",
+                             kAccessVersion.value(), image.cluster_version().value()));
+  }
+  const Policy& before = image.access() ? *image.access() : Policy::default_instance();
+  auto policy = std::make_shared<Policy>(before);
+  RETURN_IF_ERROR(change(*policy));
+  DirectoryEdit edit;
+  if (policy->SerializeAsString() == before.SerializeAsString()) return edit;
+  if (policy->token_key().empty()) policy->set_token_key(new_token_key);
+  if (policy->ByteSizeLong() > std::max(kPolicyBytesMax, before.ByteSizeLong())) {
+    return RefuseEdit("users and roles may take 1 MiB in all: delete some first");
+  }
+  edit.put.emplace_back(AccessRecord{std::move(policy)});
+  return edit;
+}
+
+StatusOr<StoredUser*> CreateUser(Policy& policy, const std::string& name) {
+  RETURN_IF_ERROR(CheckName("user", name));
+  if (FindUser(policy, name) != nullptr) {
+    return Error(Reason::kUserExists, fmt::format("user {} already exists", name));
+  }
+  StoredUser user;
+  user.set_name(name);
+  return InsertSorted(*policy.mutable_users(), std::move(user));
+}
+
+StatusOr<StoredUser*> EditUser(Policy& policy, const std::string& name) {
+  RepeatedPtrField<StoredUser>& users = *policy.mutable_users();
+  if (const auto found = PlaceOf(users, name); found != users.end()) return &*found;
+  const StoredUser* const root = FindUser(policy, name);
+  if (root == nullptr) return NoSuchUser(name);
+  return InsertSorted(users, *root);
+}
+
+Status DeleteUser(Policy& policy, const std::string& name) {
+  if (name == kRootUser) return RefuseEdit("the user root cannot be deleted");
+  return EraseByName(*policy.mutable_users(), name) ? absl::OkStatus() : NoSuchUser(name);
+}
+
+Status AddUserRole(const Policy& policy, StoredUser& user, const std::string& role) {
+  if (!IsBuiltInRole(role) && FindRole(policy, role) == nullptr) return NoSuchRole(role);
+  RepeatedPtrField<std::string>& roles = *user.mutable_roles();
+  if (PlaceOf(roles, role) != roles.end()) return absl::OkStatus();
+  if (roles.size() >= kRolesOfUserMax) {
+    return RefuseEdit(fmt::format("a user can have at most {} roles", kRolesOfUserMax));
+  }
+  InsertSorted(roles, role);
+  return absl::OkStatus();
+}
+
+Status RemoveUserRole(StoredUser& user, const std::string& role) {
+  RETURN_IF_ERROR(CheckName("role", role));
+  if (user.name() == kRootUser && role == kAdminRole.name) {
+    return RefuseEdit("the user root always has the role admin");
+  }
+  if (EraseByName(*user.mutable_roles(), role)) return absl::OkStatus();
+  return RefuseEdit(fmt::format("user {} does not have the role {}", user.name(), role));
+}
+
+Status CreateRole(Policy& policy, const std::string& name) {
+  RETURN_IF_ERROR(CheckName("role", name));
+  if (IsBuiltInRole(name) || FindRole(policy, name) != nullptr) {
+    return Error(Reason::kRoleExists, fmt::format("role {} already exists", name));
+  }
+  StoredRole role;
+  role.set_name(name);
+  InsertSorted(*policy.mutable_roles(), std::move(role));
+  return absl::OkStatus();
+}
+
+StatusOr<StoredRole*> EditRole(Policy& policy, const std::string& name) {
+  if (IsBuiltInRole(name)) {
+    return RefuseEdit(fmt::format("the built-in role {} cannot be changed", name));
+  }
+  const auto found = PlaceOf(*policy.mutable_roles(), name);
+  if (found == policy.mutable_roles()->end()) return NoSuchRole(name);
+  return &*found;
+}
+
+Status DeleteRole(Policy& policy, const std::string& name) {
+  RETURN_IF_ERROR(EditRole(policy, name).status());
+  EraseByName(*policy.mutable_roles(), name);
+  for (StoredUser& user : *policy.mutable_users()) EraseByName(*user.mutable_roles(), name);
+  return absl::OkStatus();
+}
+
+Status AddGrant(StoredRole& role, const StoredGrant& grant) {
+  RETURN_IF_ERROR(CheckGrant(grant));
+  if (PlaceOf(role, grant) != role.mutable_grants()->end()) return absl::OkStatus();
+  if (role.grants_size() >= kGrantsOfRoleMax) {
+    return RefuseEdit(fmt::format("a role can have at most {} grants", kGrantsOfRoleMax));
+  }
+  *role.add_grants() = grant;
+  return absl::OkStatus();
+}
+
+Status RemoveGrant(StoredRole& role, const StoredGrant& grant) {
+  const auto found = PlaceOf(role, grant);
+  if (found == role.mutable_grants()->end()) {
+    return RefuseEdit(fmt::format(
+        "role {0} has no grant with exactly that permission, keyspace and prefix: see `kvctl role "
+        "list {0}`",
+        role.name()));
+  }
+  role.mutable_grants()->erase(found);
+  return absl::OkStatus();
+}
+
+Status AddMissing(Policy& policy, const Policy& backup) {
+  for (const StoredRole& saved : backup.roles()) {
+    if (FindRole(policy, saved.name()) != nullptr) continue;
+    RETURN_IF_ERROR(CreateRole(policy, saved.name()));
+    ASSIGN_OR_RETURN(StoredRole* const role, EditRole(policy, saved.name()));
+    for (const StoredGrant& grant : saved.grants()) RETURN_IF_ERROR(AddGrant(*role, grant));
+  }
+  for (const StoredUser& saved : backup.users()) {
+    if (FindUser(policy, saved.name()) != nullptr) continue;
+    ASSIGN_OR_RETURN(StoredUser* const user, CreateUser(policy, saved.name()));
+    *user = saved;
+    user->clear_roles();
+    for (const std::string& role : saved.roles()) RETURN_IF_ERROR(AddUserRole(policy, *user, role));
+  }
+  // A node could not read the row again if it had a field of a later release.
+  policy.DiscardUnknownFields();
+  return absl::OkStatus();
+}
+
+}  // namespace flotilla::auth

@@ -1,0 +1,47 @@
+// The changes of users and roles. The functions are pure.
+//
+// proto/flotilla/v1/auth.proto describes their limits and errors. After an error, the policy may be
+// partly changed and must be discarded.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
+#include "node/auth/names.h"
+#include "node/auth/rights.h"
+#include "shard/directory/edits.h"
+
+namespace flotilla::auth {
+
+inline constexpr std::size_t kPolicyBytesMax = 1 << 20;
+
+// The edit that applies `change` to the image's policy. A policy without a token key gets
+// `new_token_key`. VERSION_MISMATCH before cluster version 6.
+using PolicyChange = std::function<Status(Policy&)>;
+StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
+                                   const std::string& new_token_key);
+
+// The pointers are valid until the next change of the policy's users or roles.
+StatusOr<internal::StoredUser*> CreateUser(Policy& policy, const std::string& name);
+StatusOr<internal::StoredUser*> EditUser(Policy& policy, const std::string& name);
+Status DeleteUser(Policy& policy, const std::string& name);
+Status AddUserRole(const Policy& policy, internal::StoredUser& user, const std::string& role);
+Status RemoveUserRole(internal::StoredUser& user, const std::string& role);
+
+Status CreateRole(Policy& policy, const std::string& name);
+StatusOr<internal::StoredRole*> EditRole(Policy& policy, const std::string& name);
+Status DeleteRole(Policy& policy, const std::string& name);
+Status AddGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
+Status RemoveGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
+
+// Adds the users and roles of a backup that `policy` lacks, except `root`.
+Status AddMissing(Policy& policy, const Policy& backup);
+
+// The errors for a name that was not found.
+Status NoSuchUser(std::string_view name);
+Status NoSuchRole(std::string_view name);
+
+}  // namespace flotilla::auth

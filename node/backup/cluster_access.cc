@@ -1,0 +1,165 @@
+#include "node/backup/cluster_access.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "archive/pending.h"
+#include "shard/api/gateway_calls.h"
+#include "shard/directory/locate.h"
+
+namespace flotilla {
+namespace {
+
+// A twentieth of it is how long a busy node may delay a throttled export.
+constexpr Duration kBackupCallTimeout = std::chrono::seconds(10);
+constexpr Duration kBackupControlTimeout = std::chrono::seconds(3);
+constexpr Duration kBackupRetryPause = std::chrono::milliseconds(200);
+constexpr Duration kBackupRetryLimit = std::chrono::minutes(1);
+constexpr Duration kMemberListTimeout = std::chrono::seconds(1);
+
+}  // namespace
+
+bool IsFinalForBackup(const Status& status) {
+  const Reason reason = ReasonOf(status);
+  const bool passes = reason == Reason::kShardBusy || reason == Reason::kGroupNotFound ||
+                      reason == Reason::kConditionFailed;
+  return reason == Reason::kTxnAborted || (InfoOf(reason).retry == Retry::kNever && !passes);
+}
+
+ClusterAccess::ClusterAccess(const World& world, std::uint64_t seed)
+    : world_(world),
+      random_(seed),
+      editor_(world.directory, world.gateway, world.clock, world.scope, ClientId(RandomId())) {}
+
+Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
+                                    MonoTime first_attempt) const {
+  if (IsFinalForBackup(failure) || Now() - first_attempt > kBackupRetryLimit) co_return failure;
+  const Status slept = co_await operation->Sleep(kBackupRetryPause);
+  co_return slept;
+}
+
+Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
+  const bool exports = std::holds_alternative<ExportCall>(call);
+  GatewayRequest request{.deadline = Now() + kBackupCallTimeout, .call = std::move(call)};
+  const GroupId group = Locate(*image(), request).group;
+  GatewayAnswer answer =
+      co_await AskGateway(world_.gateway, std::move(request.call), request.deadline);
+  const Reason reason = ReasonOf(answer.status);
+  if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
+    answer.status = co_await ExplainTimeout(group, answer.status);
+  }
+  // The fault of one disk may pass, or another replica may take over.
+  if (exports && reason == Reason::kInternal) {
+    answer.status =
+        Error(Reason::kNotReady, fmt::format("the leader of shard {} cannot read its data: {}",
+                                             group.value(), MessageOf(answer.status)));
+  }
+  co_return answer;
+}
+
+Task<Status> ClusterAccess::ExplainTimeout(GroupId group, Status timeout) const {
+  const archive::Pending<AdminResult> listing;
+  AdminRequest request;
+  request.verb = AdminVerb::kListMembers;
+  request.group = group;
+  world_.admin->Execute(std::move(request), Now() + kMemberListTimeout, listing.Callback());
+  const AdminResult listed = co_await listing.Get();
+  if (!listed.status.ok()) {
+    co_return Error(Reason::kNoQuorum,
+                    fmt::format("shard {} has no leader that responds", group.value()));
+  }
+  std::size_t voters = 0;
+  std::vector<std::string> missing;
+  for (const MemberInfo& member : listed.members) {
+    if (!member.voter) continue;
+    ++voters;
+    if (member.active && !member.in_snapshot) continue;
+    missing.push_back(
+        fmt::format("node {} {}", member.node.value(),
+                    member.active ? "is still receiving a snapshot" : "does not respond"));
+  }
+  if (2 * missing.size() >= voters) {
+    co_return Error(Reason::kNoQuorum, fmt::format("shard {} has no quorum: {}", group.value(),
+                                                   fmt::join(missing, ", and ")));
+  }
+  co_return Annotate(timeout, fmt::format("shard {0} is overloaded, lags or waits for a lock (see "
+                                          "`kvctl group show {0}`)",
+                                          group.value()));
+}
+
+Task<GatewayAnswer> ClusterAccess::Call(BackupOperation* operation,
+                                        std::function<GatewayCall()> make_call) {
+  const MonoTime begun = Now();
+  GatewayAnswer answer;
+  for (answer.status = operation->status(); answer.status.ok();) {
+    answer = co_await Ask(make_call());
+    if (answer.status.ok()) break;
+    answer.status = co_await BackOff(operation, answer.status, begun);
+  }
+  co_return answer;
+}
+
+Task<StatusOr<kv::ExportPage>> ClusterAccess::Export(BackupOperation* operation,
+                                                     kv::ExportRequest request) {
+  const auto make_call = [&] { return GatewayCall(ExportCall{request}); };
+  GatewayAnswer answer = co_await Call(operation, make_call);
+  if (!answer.status.ok()) co_return answer.status;
+  co_return std::get<kv::ExportPage>(std::move(answer.result));
+}
+
+Task<StatusOr<Timestamp>> ClusterAccess::TakeTimestamp(BackupOperation* operation) {
+  for (const MonoTime begun = Now();;) {
+    const archive::Pending<StatusOr<Timestamp>> taken;
+    world_.timestamps->Take(1, Now() + kBackupControlTimeout, taken.Callback());
+    const StatusOr<Timestamp> timestamp = co_await taken.Get();
+    if (timestamp.ok()) co_return timestamp;
+    const Status again = co_await BackOff(operation, timestamp.status(), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+// The oracle starts its next window at the row's value, as it does after another leader's window.
+Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floor) {
+  for (const MonoTime begun = Now();;) {
+    const StatusOr<Timestamp> now = co_await TakeTimestamp(operation);
+    if (!now.ok() || *now > floor) co_return now.status();
+    if (const TimestampWindow window = image()->window(); window.end <= floor) {
+      GatewayCall move = WriteCall{Bytes(EncodeWindowMove(window, {floor + 1}))};
+      co_await Ask(std::move(move));
+    }
+    Status behind = Error(Reason::kNotReady, "cluster time has not reached the backup's time yet");
+    const Status again = co_await BackOff(operation, std::move(behind), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+Task<Status> ClusterAccess::Refresh(BackupOperation* operation) {
+  for (const MonoTime begun = Now();;) {
+    const Status refreshed = co_await editor_.Refresh(Now() + kBackupControlTimeout);
+    if (refreshed.ok()) co_return refreshed;
+    const Status again = co_await BackOff(operation, refreshed, begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+Task<Status> ClusterAccess::Edit(BackupOperation* operation, DirectoryEditor::Change change) {
+  Status refusal;
+  const auto noting_refusal = [&](const DirectoryImage& image) {
+    StatusOr<DirectoryEdit> edit = change(image);
+    refusal = edit.status();
+    return edit;
+  };
+  for (const MonoTime begun = Now();;) {
+    const StatusOr<Timestamp> edited =
+        co_await editor_.Edit(noting_refusal, Now() + kBackupControlTimeout);
+    if (edited.ok() || edited.status() == refusal) co_return edited.status();
+    const Status again = co_await BackOff(operation, edited.status(), begun);
+    if (!again.ok()) co_return again;
+  }
+}
+
+}  // namespace flotilla

@@ -1,0 +1,447 @@
+#include "node/backup/restore_driver.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <deque>
+#include <utility>
+
+#include "archive/run_merger.h"
+#include "base/crc32c.h"
+#include "base/timestamp.h"
+#include "kv/format/command.h"
+#include "kv/format/key_codec.h"
+#include "kv/format/txn_command.h"
+#include "shard/directory/job_edits.h"
+#include "shard/directory/locate.h"
+
+namespace flotilla {
+namespace {
+
+constexpr std::size_t kIngestionsInFlight = 4;
+// For the other nodes to learn that `default` is hidden.
+constexpr Duration kHidingTime = std::chrono::milliseconds(500);
+// The size of the pages in which a rollback deletes keys. It keeps a command within its limits.
+constexpr std::uint64_t kRollbackPageBytes = 64 << 10;
+
+bool NamesDefault(const std::vector<std::string>& names) {
+  return std::ranges::find(names, "default") != names.end();
+}
+
+kv::ExportRequest KeysOfDefault(Timestamp as_of, std::uint64_t page_bytes) {
+  return {.start = kv::KeyspaceStart(kv::kDefaultKeyspace),
+          .end = kv::KeyspaceEnd(kv::kDefaultKeyspace),
+          .as_of = as_of,
+          .keys_only = true,
+          .page_bytes = page_bytes};
+}
+
+// Deletes the keys of an exported block, each only if it still has that version.
+std::string EncodeDeletionOf(const std::string& compressed) {
+  const std::string block = kv::DecompressBlock(compressed).value_or("");
+  const std::string prefix = kv::KeyspaceStart(kv::kDefaultKeyspace);
+  std::deque<std::string> keys;
+  kv::CommandView command;
+  kv::BlockRow row;
+  for (Reader reader(block); kv::ReadBlockRow(reader, row);) {
+    kv::DecodeKey(prefix + std::string(row.key), command.keyspace, keys.emplace_back());
+    command.ops.push_back({.kind = kv::WriteKind::kDelete,
+                           .key = keys.back(),
+                           .condition = kv::ConditionKind::kVersionIs,
+                           .condition_version = row.timestamp});
+  }
+  return kv::EncodeCommand(command);
+}
+
+// Deletes what a cancelled restore had put into `default` by `now`.
+Task<Status> EmptyDefault(ClusterAccess* cluster, BackupOperation* operation, JobRecord job,
+                          Timestamp now) {
+  const auto lease_ms = std::chrono::duration_cast<std::chrono::milliseconds>(kJobLeaseTime);
+  if (MillisecondsOf(now) <= MillisecondsOf(job.archive->heartbeat) + lease_ms.count()) {
+    co_return Error(Reason::kNotReady, "ingestions may still be in flight");
+  }
+  for (kv::ExportRequest keys = KeysOfDefault(now, kRollbackPageBytes); keys.start < keys.end;) {
+    const StatusOr<kv::ExportPage> page = co_await cluster->Export(operation, keys);
+    if (!page.ok()) co_return page.status();
+    keys.start = page->resume;
+    if (page->rows == 0) continue;
+    GatewayCall deletion = WriteCall{Bytes(EncodeDeletionOf(page->block))};
+    const GatewayAnswer deleted = co_await cluster->Ask(std::move(deletion));
+    if (!deleted.status.ok()) co_return deleted.status;
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace
+
+Task<Status> RollBackRestore(ClusterAccess* cluster, BackupOperation* operation, JobRecord job) {
+  // A deposed leader of the directory must not delete what clients have written since the rollback.
+  const StatusOr<Timestamp> now = co_await cluster->TakeTimestamp(operation);
+  Status status = now.status();
+  if (status.ok()) status = co_await cluster->Refresh(operation);
+  const std::shared_ptr<const DirectoryImage> refreshed = cluster->image();
+  const JobRecord* const current = refreshed->Find(job.id);
+  if (!status.ok() || current == nullptr || Ended(*current)) co_return status;
+  job = *current;
+  if (job.archive->plan != 0 && !job.archive->lost_at && NamesDefault(job.archive->keyspaces)) {
+    status = co_await EmptyDefault(cluster, operation, job, *now);
+    if (!status.ok()) co_return status;
+  }
+  job.state = JobState::kCancelled;
+  job.step.clear();
+  const auto remove = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+    DirectoryEdit edit = UpdateJob(image, job, *now);
+    if (edit.empty()) return edit;
+    ASSIGN_OR_RETURN(DirectoryEdit removal, RemoveTargets(image, job.archive->keyspaces, *now));
+    edit.Add(std::move(removal));
+    return edit;
+  };
+  status = co_await cluster->Edit(operation, remove);
+  co_return status;
+}
+
+RestoreDriver::RestoreDriver(World world, std::shared_ptr<BackupOperation> operation,
+                             RestoreRequest request)
+    : world_(std::move(world)),
+      operation_(std::move(operation)),
+      request_(std::move(request)),
+      lease_(std::make_shared<JobLease>(world_.cluster, operation_)) {}
+
+std::vector<std::string> RestoreDriver::TargetNames() const {
+  std::vector<std::string> names;
+  for (const RestoreTarget& target : targets_) names.push_back(target.policy.name);
+  return names;
+}
+
+Task<Status> RestoreDriver::Run() {
+  Status status = co_await Plan();
+  if (!status.ok()) co_return status;
+  const std::shared_ptr<const DirectoryImage> before = world_.cluster->image();
+  if (const JobRecord* ended = before->Find(request_.resume_job);
+      ended != nullptr && Ended(*ended)) {
+    if (ended->state != JobState::kDone) co_return Error(Reason::kCancelled, "the job has ended");
+    operation_->progress().job = ended->id;
+  } else {
+    status = co_await Acquire();
+    if (!status.ok()) co_return status;
+    status = co_await IngestAll();
+    StatusOr<Timestamp> now = Timestamp();
+    if (status.ok()) now = co_await world_.cluster->TakeTimestamp(operation_.get());
+    status.Update(now.status());
+    if (!status.ok() && !operation_->status().ok()) status = operation_->status();
+    JobRecord& job = lease_->job();
+    DirectoryEditor::Change last_edit;
+    if (status.ok()) {
+      job.state = JobState::kDone;
+      job.step.clear();
+      last_edit = [&](const DirectoryImage& image) {
+        return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_, *now);
+      };
+    } else if (ReasonOf(status) == Reason::kKeyspaceExists) {
+      job.state = JobState::kFailed;
+      job.error = MessageOf(status);
+      last_edit = [&](const DirectoryImage& image) {
+        return RemoveTargets(image, TargetNames(), job.archive->heartbeat);
+      };
+    } else {
+      MarkJobStopped(job, MessageOf(status));
+    }
+    const Status released = co_await lease_->Release(std::move(last_edit));
+    status.Update(released);
+  }
+  if (status.ok() && request_.lost) {
+    status = co_await world_.cluster->Refresh(operation_.get());
+    more_losses_ = status.ok() && NewestLoss(*world_.cluster->image(), request_.keyspace).ok();
+  }
+  operation_->progress().complete = status.ok() && !more_losses_;
+  operation_->Report();
+  co_return status;
+}
+
+Task<Status> RestoreDriver::Plan() {
+  Status status = co_await world_.cluster->Refresh(operation_.get());
+  const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
+  status.Update(CheckBackupVersion(*image));
+  if (!status.ok()) co_return status;
+  StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalog(operation_->store());
+  if (!catalog.ok()) co_return catalog.status();
+  catalog_ = *std::move(catalog);
+  // The location may have got newer backups since an interrupted restore chose the newest.
+  Timestamp at = request_.timestamp;
+  const std::string& target = request_.into.empty() ? request_.keyspace : request_.into;
+  for (const auto& [id, job] : image->jobs()) {
+    if (at || job.kind != JobKind::kRestore || (Ended(job) && id != request_.resume_job)) continue;
+    if (job.archive->archive == catalog_.marker.archive &&
+        static_cast<bool>(job.archive->lost_at) == request_.lost &&
+        (target.empty() || job.archive->keyspaces == std::vector{target})) {
+      at = job.archive->timestamp;
+    }
+  }
+  if (request_.lost) {
+    if (const JobRecord* job = image->Find(request_.resume_job); job != nullptr && Ended(*job)) {
+      operation_->progress().timestamp = at;
+      co_return absl::OkStatus();
+    }
+    const StatusOr<Timestamp> before_loss = PlanFilling(*image);
+    if (!before_loss.ok()) co_return before_loss.status();
+    if (!at) at = *before_loss;
+  }
+  const StatusOr<archive::RestoreSource> source = catalog_.Resolve(request_.keyspace, at);
+  if (!source.ok()) co_return source.status();
+  StatusOr<std::vector<RestoreTarget>> targets =
+      TargetsOf(*source, request_.into, request_.ignore_placement);
+  if (!targets.ok()) co_return targets.status();
+  if (lost_at_) SelectLostRanges(*image, lost_at_, *targets);
+  if (targets->empty()) {
+    co_return Error(Reason::kBackupNotFound,
+                    lost_at_ ? "the last backup before the recovery has no keyspace with a lost "
+                               "range: choose one with --keyspace"
+                             : "the backup has no keyspaces");
+  }
+  targets_ = *std::move(targets);
+  timestamp_ = source->timestamp;
+  operation_->progress().timestamp = timestamp_;
+  for (const std::string& notice : source->notices) operation_->Report(notice);
+  for (const RestoreTarget& restored : targets_) {
+    if (!kv::HasRevisions(restored.policy.id)) continue;
+    operation_->Report(fmt::format(
+        "keyspace {} is restored without its keys that had a lease: restart its clients afterwards",
+        restored.policy.name));
+  }
+  co_return absl::OkStatus();
+}
+
+StatusOr<Timestamp> RestoreDriver::PlanFilling(const DirectoryImage& image) {
+  if (!request_.into.empty() || request_.ignore_placement) {
+    return Error(Reason::kBadRequest,
+                 "--lost fills live keyspaces: leave out --into and --ignore-placement");
+  }
+  if (catalog_.marker.cluster != world_.cluster_id.value()) {
+    return Error(Reason::kWrongCluster, "the location has backups of another cluster");
+  }
+  ASSIGN_OR_RETURN(lost_at_, NewestLoss(image, request_.keyspace));
+  if (request_.timestamp >= lost_at_) {
+    return Error(Reason::kBadRequest,
+                 "at that time the ranges were already lost: choose one before " +
+                     archive::DescribeTime(lost_at_));
+  }
+  const auto has_keyspace = [&](const archive::ManifestKeyspace& entry) {
+    return request_.keyspace.empty() || entry.keyspace().name() == request_.keyspace;
+  };
+  Timestamp newest;
+  for (const auto& [timestamp, manifest] : catalog_.backups) {
+    if (timestamp >= lost_at_) break;
+    if (!manifest.ok() || std::ranges::any_of(manifest->keyspaces(), has_keyspace))
+      newest = timestamp;
+  }
+  if (newest) return newest;
+  return Error(Reason::kBackupNotFound, "the location has no backup from before the recovery at " +
+                                            archive::DescribeTime(lost_at_));
+}
+
+StatusOr<const JobRecord*> RestoreDriver::FindJob(const DirectoryImage& image) const {
+  const std::vector<std::string> names = TargetNames();
+  for (const auto& [id, job] : image.jobs()) {
+    if (job.kind != JobKind::kRestore || Ended(job)) continue;
+    const ArchiveJob& other = *job.archive;
+    if (std::ranges::find_first_of(names, other.keyspaces) == names.end()) continue;
+    const bool same = other.archive == catalog_.marker.archive && other.timestamp == timestamp_ &&
+                      other.keyspaces == names && other.lost_at == lost_at_ &&
+                      job.keyspace == targets_.front().policy.id;
+    if (!same) return JobIsBusy(job);
+    return &job;
+  }
+  return nullptr;
+}
+
+Task<Status> RestoreDriver::Acquire() {
+  // Everything that can refuse the restore is checked before the cluster's time is touched.
+  const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
+  const StatusOr<const JobRecord*> running = FindJob(*image);
+  if (!running.ok()) co_return running.status();
+  if (*running == nullptr && !lost_at_) {
+    Status status = HideTargets(*image, targets_, world_.create_keyspace).status();
+    if (status.ok()) status = co_await CheckDefaultIsEmpty();
+    if (!status.ok()) co_return status;
+  }
+  const Status raised =
+      co_await world_.cluster->RaiseTime(operation_.get(), catalog_.backups.rbegin()->first);
+  if (!raised.ok()) co_return raised;
+  JobLease::Claim claim{.find = [this](const DirectoryImage& now) { return FindJob(now); },
+                        .create = [this](const DirectoryImage& now, Timestamp begun,
+                                         JobRecord& job) -> StatusOr<DirectoryEdit> {
+                          job.kind = JobKind::kRestore;
+                          job.keyspace = targets_.front().policy.id;
+                          job.reason =
+                              fmt::format("restore of {} from {}", fmt::join(TargetNames(), ", "),
+                                          request_.location.url);
+                          job.archive = {.archive = catalog_.marker.archive,
+                                         .location = request_.location.url,
+                                         .keyspaces = TargetNames(),
+                                         .hold = lost_at_ ? lost_at_ : begun,
+                                         .timestamp = timestamp_,
+                                         .lost_at = lost_at_};
+                          if (lost_at_) return DirectoryEdit();
+                          return HideTargets(now, targets_, world_.create_keyspace);
+                        },
+                        .resume_job = request_.resume_job};
+  const Status acquired = co_await lease_->Acquire(std::move(claim));
+  co_return acquired;
+}
+
+Task<Status> RestoreDriver::CheckDefaultIsEmpty() {
+  if (!NamesDefault(TargetNames())) co_return absl::OkStatus();
+  const StatusOr<Timestamp> now = co_await world_.cluster->TakeTimestamp(operation_.get());
+  if (!now.ok()) co_return now.status();
+  for (kv::ExportRequest keys = KeysOfDefault(*now, 1); keys.start < keys.end;) {
+    const StatusOr<kv::ExportPage> page = co_await world_.cluster->Export(operation_.get(), keys);
+    if (!page.ok()) co_return page.status();
+    if (page->rows > 0) {
+      co_return Error(Reason::kKeyspaceExists,
+                      "keyspace default is not empty: restore into a new cluster, or restore "
+                      "beside it with `--keyspace default --into NEW_NAME`");
+    }
+    keys.start = page->resume;
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> RestoreDriver::IngestAll() {
+  ArchiveJob& state = lease_->state();
+  lease_->job().step = "restoring";
+  Status status;
+  if (state.plan == 0 && !lost_at_ && NamesDefault(state.keyspaces)) {
+    status = co_await operation_->Sleep(kHidingTime);
+    if (status.ok()) status = co_await CheckDefaultIsEmpty();
+    // Keys that were written and deleted until now must not count as restored.
+    if (status.ok()) status = co_await lease_->Renew();
+    if (!status.ok()) co_return status;
+    state.hold = state.heartbeat;
+  }
+  std::vector<Pass> passes;
+  std::uint32_t plan = 0;
+  std::vector<std::uint64_t> bytes_before = {0};
+  const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
+  for (const RestoreTarget& target : targets_) {
+    const auto groups =
+        archive::DivideIntoPasses(target.source.runs, world_.options.merge_memory_bytes);
+    const kv::KeyspaceId keyspace = image->FindKeyspace(target.policy.name)->id;
+    const std::vector<LostRange> whole = {
+        {kv::KeyspaceStart(keyspace), kv::KeyspaceEnd(keyspace), {}}};
+    for (const LostRange& range : lost_at_ ? target.lost : whole) {
+      for (const std::vector<const archive::Run*>& runs : groups) {
+        passes.push_back({.keyspace = keyspace,
+                          .runs = runs,
+                          .oldest = &runs == &groups.back(),
+                          .start = range.start,
+                          .end = range.end});
+        bytes_before.push_back(bytes_before.back());
+        for (const archive::Run* run : runs) {
+          plan = ExtendCrc32c(plan, fmt::format("{} {}", passes.size(), run->chunks(0).name()));
+          for (const archive::Chunk& chunk : run->chunks())
+            bytes_before.back() += chunk.raw_bytes();
+        }
+      }
+    }
+  }
+  // A prune changes the passes. Starting again is safe, because every row so far is final.
+  if (std::exchange(state.plan, plan | 1) != (plan | 1)) {
+    state.pass = 0;
+    state.key.clear();
+  }
+  operation_->progress().total = bytes_before.back();
+  operation_->Report(state.pass > 0 || !state.key.empty() ? "resuming the interrupted restore to " +
+                                                                archive::DescribeTime(timestamp_)
+                                                          : "");
+  status = co_await lease_->Renew();
+  while (status.ok() && state.pass < passes.size()) {
+    operation_->progress().done = bytes_before[state.pass];
+    status = co_await IngestPass(passes[state.pass]);
+    if (!status.ok()) break;
+    ++state.pass;
+    state.key.clear();
+  }
+  co_return status;
+}
+
+Task<Status> RestoreDriver::IngestPass(Pass pass) {
+  BackupProgress& progress = operation_->progress();
+  const std::uint64_t done_before = progress.done;
+  const std::string prefix = kv::KeyspaceStart(pass.keyspace);
+  const std::size_t block_bytes =
+      std::min<std::uint64_t>(world_.options.chunk_bytes, kv::kRowBlockBytes);
+  archive::RunMerger merger(operation_->store(), pass.runs, timestamp_,
+                            std::max(lease_->state().key, pass.start.substr(prefix.size())));
+  bool past_end = false;
+  const auto done = [&] { return past_end || merger.done(); };
+  // Each with its last key, in key order.
+  std::deque<std::pair<archive::Pending<Status>, std::string>> in_flight;
+  Block block;
+  std::string shard_end;
+  const auto send = [&] {
+    if (block.rows.empty()) return;
+    std::string last = block.last.substr(prefix.size());
+    progress.bytes += block.rows.size();
+    progress.done = done_before + merger.bytes_passed();
+    in_flight.emplace_back(
+        archive::StartTask(world_.cluster->scope(), Ingest(std::exchange(block, {}))),
+        std::move(last));
+  };
+  Status status;
+  std::string key = prefix;
+  while (!in_flight.empty() || (status.ok() && !done())) {
+    if (!status.ok() || done() || in_flight.size() >= kIngestionsInFlight) {
+      const Status ingested = co_await in_flight.front().first.Get();
+      status.Update(ingested);
+      if (status.ok()) lease_->state().key = std::move(in_flight.front().second);
+      in_flight.pop_front();
+      operation_->Report();
+      continue;
+    }
+    status = co_await merger.Load();
+    for (kv::BlockRow row;
+         status.ok() && in_flight.size() < kIngestionsInFlight && merger.Next(row);) {
+      key.replace(prefix.size(), std::string::npos, row.key);
+      past_end = key >= pass.end;
+      if (past_end) break;
+      if (pass.oldest && !row.ExistsAt(MillisecondsOf(timestamp_))) continue;
+      if (block.rows.size() >= block_bytes || key >= shard_end) send();
+      if (block.rows.empty()) {
+        const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
+        const ShardDescriptor* const shard = image->Locate(key);
+        shard_end = shard != nullptr ? shard->end : std::string(kv::kKeysEnd);
+        block.first = key;
+      }
+      kv::AppendBlockRow(block.rows, row);
+      block.last = key;
+      ++progress.rows;
+    }
+    if (status.ok() && done()) send();
+  }
+  co_return status;
+}
+
+Task<Status> RestoreDriver::Ingest(Block block) {
+  block.rows = kv::CompressBlock(block.rows);
+  const auto make_call = [&] {
+    const kv::TxnIngest step{
+        .last = block.last, .valid_until_ms = lease_->valid_until_ms(), .block = block.rows};
+    const kv::TxnId since(lease_->state().hold.value());
+    return GatewayCall(
+        WriteCall{Bytes(kv::EncodeTxnCommand({.key = block.first, .txn = since, .step = step}))});
+  };
+  for (;;) {
+    const GatewayAnswer answer = co_await world_.cluster->Call(operation_.get(), make_call);
+    if (ReasonOf(answer.status) == Reason::kTxnAborted) {
+      co_return Error(Reason::kBackupDamaged, "the backup has a malformed key");
+    }
+    if (!answer.status.ok()) co_return answer.status;
+    // The shard was split, and has taken only its own part.
+    const auto& rest = std::get<kv::WriteResult>(answer.result).obstacle;
+    if (!rest) co_return absl::OkStatus();
+    block.first = rest->key;
+  }
+}
+
+}  // namespace flotilla

@@ -1,0 +1,41 @@
+#include "node/backup/restore_users.h"
+
+#include <utility>
+
+#include "archive/catalog.h"
+#include "node/auth/policy_edits.h"
+
+namespace flotilla {
+
+Task<Status> RestoreUsers(ClusterAccess* cluster, BackupOperation* operation,
+                          RestoreRequest request) {
+  if (!request.keyspace.empty() || !request.into.empty() || request.lost ||
+      request.ignore_placement) {
+    co_return Error(Reason::kBadRequest, "--users restores no keyspace: combine it only with --at");
+  }
+  const StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalog(operation->store());
+  if (!catalog.ok()) co_return catalog.status();
+  const StatusOr<archive::Manifest>* newest = nullptr;
+  for (const auto& [timestamp, manifest] : catalog->backups) {
+    if (request.timestamp && timestamp > request.timestamp) break;
+    if (!manifest.ok() || !manifest->selective()) newest = &manifest;
+  }
+  if (newest != nullptr && !newest->ok()) co_return newest->status();
+  if (newest == nullptr || !(*newest)->has_access()) {
+    co_return Error(Reason::kBackupNotFound,
+                    "the location has no backup of the whole cluster with users or roles");
+  }
+  const archive::Manifest& manifest = **newest;
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) {
+    return auth::EditPolicy(
+        image, [&](auth::Policy& policy) { return auth::AddMissing(policy, manifest.access()); },
+        request.new_token_key);
+  };
+  const Status edited = co_await cluster->Edit(operation, std::move(change));
+  operation->progress().timestamp = Timestamp(manifest.timestamp());
+  operation->progress().complete = edited.ok();
+  operation->Report();
+  co_return edited;
+}
+
+}  // namespace flotilla

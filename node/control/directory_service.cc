@@ -1,0 +1,165 @@
+#include "node/control/directory_service.h"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <chrono>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include "base/timestamp.h"
+#include "node/control/cluster_watch.h"
+#include "node/control/replica_capacity.h"
+#include "shard/directory/job_edits.h"
+#include "shard/request/answers.h"
+
+namespace flotilla {
+namespace {
+
+constexpr Duration kDecommissionPollPeriod = std::chrono::milliseconds(20);
+
+// The shards whose replication policy the call sets, if any.
+std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
+                                            const DirectoryImage& image) {
+  if (const auto* own = std::get_if<SetReplicationCall>(&call)) {
+    return ReplicationConcern{.group = own->group};
+  }
+  // It covers no shard, so each node only confirms that it has the change.
+  if (std::holds_alternative<ChangeAccessCall>(call)) {
+    return ReplicationConcern{.group = kDirectoryGroup};
+  }
+  const auto* alter = std::get_if<AlterKeyspaceCall>(&call);
+  if (alter == nullptr || !alter->replication) return std::nullopt;
+  const KeyspaceDescriptor* keyspace = image.FindKeyspace(alter->name);
+  if (keyspace == nullptr) return std::nullopt;
+  return ReplicationConcern{.keyspace = keyspace->id, .group = {}};
+}
+
+// Revisions follow the oracle, which may differ from this node's clock.
+bool SetsRevisions(const DirectoryCall& call) {
+  const auto* const create = std::get_if<CreateKeyspaceCall>(&call);
+  const auto* const alter = std::get_if<AlterKeyspaceCall>(&call);
+  return (create != nullptr && create->spec.revision_origin) ||
+         (alter != nullptr && alter->compact_to);
+}
+
+Status StillDrainingError(NodeId node, const JobRecord* job) {
+  return Error(
+      Reason::kOutcomeUnknown,
+      fmt::format("node {} is still being drained and will then leave the cluster ({}): see `kvctl "
+                  "job list`, and `kvctl node drain {} --dry-run` for what remains",
+                  node.value(), job == nullptr ? "the node has no replicas left" : job->step,
+                  node.value()));
+}
+
+}  // namespace
+
+std::set<NodeId> AbsentNodes(const DirectoryImage& image, const gossip::GossipView& gossip,
+                             NodeId self, std::uint64_t now_ms) {
+  constexpr std::uint64_t kHearsAllWithinMs =
+      std::chrono::duration_cast<std::chrono::milliseconds>(ClusterWatch::kDeadAfter).count();
+  const gossip::Member* own = gossip.Find(self);
+  // A gossip incarnation is the time at which the node started.
+  const bool knows_all =
+      own != nullptr && now_ms > own->standing.incarnation.value() + kHearsAllWithinMs;
+  std::set<NodeId> absent;
+  for (const auto& [id, node] : image.nodes()) {
+    const gossip::Member* member = gossip.Find(id);
+    if (member != nullptr ? !member->standing.present() : knows_all) absent.insert(id);
+  }
+  return absent;
+}
+
+Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
+                                     UniqueFunction<void(DirectoryAnswer)> done) {
+  if (const auto* plan = std::get_if<PlanCall>(&call)) {
+    world_.control_plane->Plan(*plan, deadline, std::move(done));
+    co_return;
+  }
+  if (std::holds_alternative<SurveyCall>(call)) {
+    world_.control_plane->Survey(deadline, std::move(done));
+    co_return;
+  }
+  StatusOr<Timestamp> present = Timestamp();
+  if (SetsRevisions(call)) {
+    present =
+        co_await AwaitCallback<StatusOr<Timestamp>>([&](Completion<StatusOr<Timestamp>> taken) {
+          world_.timestamps->Take(1, deadline, std::move(taken));
+        });
+  }
+  DirectoryAnswer answer;
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) {
+    return present.ok() ? PlanEdit(call, image, answer, *present) : present.status();
+  };
+  const StatusOr<Timestamp> edited = co_await world_.editor->Edit(std::move(change), deadline);
+  answer.status = edited.status();
+  if (edited.ok()) {
+    answer.version = *edited;
+    const std::optional<ReplicationConcern> concern = ConcernOf(call, *world_.directory->image());
+    // It waits even if nothing changed, because an earlier caller may have given up waiting.
+    if (concern) {
+      answer.unsettled = co_await world_.replication->Settle(*concern, *edited, deadline);
+    }
+  }
+  done(std::move(answer));
+}
+
+StatusOr<DirectoryEdit> DirectoryCallService::PlanEdit(const DirectoryCall& call,
+                                                       const DirectoryImage& image,
+                                                       DirectoryAnswer& answer,
+                                                       Timestamp present) const {
+  const auto now = world_.clock->WallNow();
+  const std::shared_ptr<const gossip::GossipView> gossip = world_.gossip->View();
+  const std::set<NodeId> absent =
+      AbsentNodes(image, *gossip, world_.identity->node(), MillisecondsOf(now));
+  ASSIGN_OR_RETURN(DirectoryEdit edit,
+                   EditFor(call, image, present ? present : TimestampAt(now), answer, absent));
+  // A node that has published no limit is assumed to be like this one.
+  const auto limit_of = [&](NodeId node) {
+    const std::uint32_t published = PublishedReplicasMax(gossip->Find(node));
+    return published != 0 ? published : replicas_max_;
+  };
+  RETURN_IF_ERROR(CheckReplicaCapacity(image, edit, limit_of));
+  return edit;
+}
+
+Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) {
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) {
+    return BeginRole(image, {.node = node, .role = NodeRole::kDecommissioned}, "by hand",
+                     TimestampAt(world_.clock->WallNow()));
+  };
+  const StatusOr<Timestamp> begun = co_await world_.editor->Edit(std::move(change), deadline);
+  if (ReasonOf(begun.status()) == Reason::kNodeNotFound) {
+    // The node has never recorded itself in the directory, so it has no shards.
+    AdminRequest request;
+    request.verb = AdminVerb::kRemove;
+    request.group = kDirectoryGroup;
+    request.node = node;
+    AdminResult removed = co_await AwaitCallback<AdminResult>([&](Completion<AdminResult> done) {
+      world_.admin->Execute(std::move(request), deadline, std::move(done));
+    });
+    co_return std::move(removed.status);
+  }
+  if (!begun.ok()) co_return begun.status();
+  for (;;) {
+    if (!world_.addresses->MemberIds().contains(node)) co_return absl::OkStatus();
+    // A removed node gets no more entries of the directory, and may learn it from its peers only.
+    if (node == world_.identity->node() && world_.addresses->has_left()) co_return absl::OkStatus();
+    const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+    const JobRecord* job = DrainOf(*image, node);
+    const NodeRecord* known = image->Find(node);
+    const bool leaves = known != nullptr && known->role == NodeRole::kDecommissioned;
+    if (job == nullptr && !leaves) {
+      co_return Error(
+          Reason::kCancelled,
+          fmt::format("node {} remains a member: its removal was cancelled", node.value()));
+    }
+    if (world_.clock->Now() + kDecommissionPollPeriod >= deadline) {
+      co_return StillDrainingError(node, job);
+    }
+    const bool running = co_await SleepFor(kDecommissionPollPeriod);
+    if (!running) co_return StoppingError();
+  }
+}
+
+}  // namespace flotilla

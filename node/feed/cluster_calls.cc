@@ -1,0 +1,64 @@
+#include "node/feed/cluster_calls.h"
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+
+#include "base/planted.h"
+#include "kv/mvcc/change_collector.h"
+
+namespace flotilla {
+namespace {
+
+constexpr Duration kChangesTimeout = std::chrono::seconds(5);
+constexpr Duration kBulkChangesTimeout = std::chrono::seconds(30);
+constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
+
+}  // namespace
+
+Task<StatusOr<Timestamp>> ClusterCalls::FreshTimestamp(MonoTime deadline) const {
+  StatusOr<Timestamp> taken = co_await AwaitCallback<StatusOr<Timestamp>>(
+      [&](Completion<StatusOr<Timestamp>> done) { world_.timestamp(deadline, std::move(done)); });
+  co_return taken;
+}
+
+Task<Status> ClusterCalls::RefreshDirectory(MonoTime deadline) const {
+  Status refreshed = co_await AwaitCallback<Status>([&](Completion<Status> done) {
+    world_.gateway->RefreshKeyspaces(deadline, std::move(done));
+  });
+  co_return refreshed;
+}
+
+Task<StatusOr<kv::ChangesPage>> ClusterCalls::ReadChanges(kv::ChangesRequest request) const {
+  kv::ChangesPage all{.end = request.end, .through = request.as_of};
+  std::size_t bytes = 0;
+  while (request.start < request.end) {
+    GatewayCall call = ChangesCall{request};
+    const MonoTime deadline = Now() + (request.bulk ? kBulkChangesTimeout : kChangesTimeout);
+    GatewayAnswer answer = co_await Ask(std::move(call), deadline);
+    if (!answer.status.ok()) co_return answer.status;
+    auto& page = std::get<kv::ChangesPage>(answer.result);
+    all.through = std::min(all.through, page.through);
+    for (const kv::Change& change : page.changes) bytes += change.bytes();
+    std::ranges::move(page.changes, std::back_inserter(all.changes));
+    if (bytes / 2 > request.page_bytes) bytes = kv::FitChanges(all, request.page_bytes);
+    if (bytes > kOneTimestampBytesMax) {
+      co_return Error(Reason::kBatchTooLarge,
+                      "the changes at one timestamp exceed 256 MiB: watch a smaller range, or "
+                      "without previous values");
+    }
+    request.as_of = all.through;
+    request.start = Planted(Plant::kFeedEndsAtShard) ? request.end : std::move(page.end);
+  }
+  kv::FitChanges(all, request.page_bytes);
+  co_return all;
+}
+
+bool EndsWatch(const Status& error) {
+  const Reason reason = ReasonOf(error);
+  return reason == Reason::kTimestampTooOld || reason == Reason::kKeyspaceNotFound ||
+         reason == Reason::kBatchTooLarge || reason == Reason::kVersionMismatch ||
+         reason == Reason::kDataDamaged;
+}
+
+}  // namespace flotilla

@@ -1,0 +1,109 @@
+// FeedHub: implements Feeds. It takes each watcher through these steps, and back to the first if it
+// falls behind:
+//
+//   fresh timestamp ──▶ [snapshot] ──▶ join the live feeds ──▶ catch up ──▶ send their changes
+//
+// It has a strand of its own, and does nothing while there are no watches. The methods of Feeds,
+// OnDirectoryChange() and Stop() may be called from any thread.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "base/executor.h"
+#include "base/mutex.h"
+#include "base/task.h"
+#include "node/feed/cluster_calls.h"
+#include "node/feed/live_feeds.h"
+#include "node/feed/outlet.h"
+#include "node/feed/shared_changes.h"
+#include "shard/api/feeds.h"
+
+namespace flotilla {
+
+class FeedHub final : public Feeds, private ShardFeed::Listener {
+ public:
+  // The pointers outlive the hub.
+  FeedHub(const FeedOptions& options, Executor* executor, const ClusterCalls* calls);
+
+  // Feeds
+  std::unique_ptr<WatchStream> Open(std::shared_ptr<WatchSink> sink) override;
+  std::vector<WatchRange> Partition(const WatchRange& range) const override;
+  FeedStats stats() const override;
+
+  void OnDirectoryChange();
+  // Fails all watches. The gateway must have stopped. `done` runs on the hub's strand.
+  void Stop(Closure done);
+
+ private:
+  class Stream;
+  using Watchers = std::vector<std::shared_ptr<Watcher>>;
+
+  // ShardFeed::Listener
+  void OnProgress(Watcher& watcher) override;
+  void OnFailure(ShardFeed& feed, Timestamp unreadable) override;
+
+  void Add(Outlet& outlet, WatchSpec spec);
+  void Remove(Watcher& watcher);
+  void Fail(Watcher& watcher, Status error);
+  void Send(Watcher& watcher, WatchUpdate update);
+  void SendCreated(Watcher& watcher);
+  void OnConsumed(Outlet& outlet, std::size_t bytes);
+
+  // Takes the watcher's next step.
+  void Advance(Watcher& watcher);
+  void SendLive(Watcher& watcher);
+  void LeaveIfTooFarBehind(Watcher& watcher);
+
+  // Takes timestamps for the watchers in `starting_`.
+  Task<> RunStarts();
+  void Start(Watcher& watcher, Timestamp now);
+  void Join(Watcher& watcher, Timestamp recent);
+  Status CheckWatchable(const Watcher& watcher) const;
+  // Serves the watchers in `reading_`, one page at a time.
+  Task<> RunReads();
+  // Has every shard close the start of a snapshot, and then sends kCreated.
+  Task<Status> CloseStart(std::shared_ptr<Watcher> watcher);
+  Task<Status> ReadSnapshotPage(std::shared_ptr<Watcher> watcher);
+  Task<Status> ReadMissedChanges(std::shared_ptr<Watcher> watcher);
+
+  // Replaces `image_` with the current one, and moves watchers to the feeds that it calls for.
+  void FollowDirectory();
+  Task<> RunTicks();
+  // Sends the checkpoints that are due. Returns how many watchers are catching up.
+  std::uint64_t ReviewWatchers();
+  Watchers AllWatchers() const;
+
+  const FeedOptions options_;
+  const ClusterCalls* const calls_;
+  const std::unique_ptr<Strand> strand_;
+  TaskScope scope_;
+  const SharedChanges shared_;
+  LiveFeeds live_;
+
+  // The live feeds have the shards of this image.
+  std::shared_ptr<const DirectoryImage> image_;
+  std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
+  std::uint64_t next_serial_ = 1;
+  // An estimate of the memory of all watchers, without their queues.
+  std::size_t watcher_bytes_ = 0;
+  // These two may hold watchers that have ended.
+  Watchers starting_;
+  std::deque<std::shared_ptr<Watcher>> reading_;
+  bool starts_running_ = false;
+  int reads_running_ = 0;
+  // Whether RunTicks() runs, as it does while there are watchers or feeds.
+  std::atomic<bool> active_{false};
+  std::uint64_t events_ = 0;
+  std::uint64_t fell_behind_ = 0;
+
+  mutable Mutex mutex_;
+  FeedStats stats_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla

@@ -1,0 +1,62 @@
+// Outlet: the watchers of one WatchStream, and the flow control of their updates.
+//
+// Feed strand.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "node/feed/watcher.h"
+#include "shard/api/feeds.h"
+
+namespace flotilla {
+
+class Outlet : public std::enable_shared_from_this<Outlet> {
+ public:
+  Outlet(std::shared_ptr<WatchSink> sink, std::size_t window_bytes)
+      : sink_(std::move(sink)), window_bytes_(window_bytes) {}
+
+  // By the ids that the stream's owner has given them.
+  std::map<std::uint64_t, std::shared_ptr<Watcher>>& watchers() { return watchers_; }
+  // The watchers that wait for blocked() to end.
+  WatcherSet& stalled() { return stalled_; }
+  // Removes and returns one of them, or null. They take turns.
+  Watcher* TakeStalled() {
+    if (stalled_.empty()) return nullptr;
+    auto next = stalled_.upper_bound(last_taken_);
+    if (next == stalled_.end()) next = stalled_.begin();
+    last_taken_ = next->first;
+    return stalled_.extract(next).mapped();
+  }
+
+  // While it is blocked, only the first and the last update of a watch may be added.
+  bool blocked() const { return unconsumed_bytes_ >= window_bytes_; }
+  // Returns whether it is the first since the last Flush().
+  bool Add(WatchUpdate update) {
+    std::size_t bytes = sizeof(update);
+    for (const auto& change : update.changes) bytes += change->bytes();
+    pending_bytes_ += bytes;
+    unconsumed_bytes_ += bytes;
+    pending_.push_back(std::move(update));
+    return pending_.size() == 1;
+  }
+  void Flush() { sink_->OnUpdates(std::exchange(pending_, {}), std::exchange(pending_bytes_, 0)); }
+  void Consumed(std::size_t bytes) { unconsumed_bytes_ -= std::min(bytes, unconsumed_bytes_); }
+
+ private:
+  const std::shared_ptr<WatchSink> sink_;
+  const std::size_t window_bytes_;
+  std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
+  WatcherSet stalled_;
+  std::uint64_t last_taken_ = 0;
+  std::vector<WatchUpdate> pending_;
+  std::size_t pending_bytes_ = 0;
+  std::size_t unconsumed_bytes_ = 0;
+};
+
+}  // namespace flotilla

@@ -1,0 +1,82 @@
+// LeaseMonitor: times all leases, and ends those that were not renewed.
+//
+// It runs on every voter of the directory, so an election restarts no countdown. It learns of
+// renewals from a watch, and counts from then by the monotonic clock, which is later than the
+// moment that the client counts from. A lease ends only by a write on condition that its renewal
+// row is unchanged, so a monitor that is behind or cut off does no harm.
+//
+// Lease strand, except for stats().
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "base/task.h"
+#include "node/lease/lease_store.h"
+#include "shard/api/feeds.h"
+
+namespace flotilla {
+
+class LeaseMonitor {
+ public:
+  enum class Duty : std::uint8_t {
+    kNone,
+    // It acts a little later than the leader's monitor would.
+    kStandby,
+    kActive,
+  };
+  // The pointers outlive the scope's tasks. The feeds stop before the scope does.
+  struct World {
+    const ClusterCalls* calls = nullptr;
+    TaskScope* scope = nullptr;
+    Feeds* feeds = nullptr;
+    LeaseStore* store = nullptr;
+    std::function<Duty()> duty;
+  };
+  explicit LeaseMonitor(World world) : world_(std::move(world)) {}
+
+  // Runs until the duty is kNone, unless it is running already.
+  void Start(kv::KeyspaceId leases);
+  // These three may be called from any thread.
+  bool running() const { return running_.load(); }
+  std::uint64_t timed() const { return timed_.load(); }
+  std::uint64_t expired() const { return expired_.load(); }
+
+ private:
+  struct Timer {
+    // The version of the renewal row; zero if the lease is ending.
+    Timestamp renewal;
+    MonoTime expiry;
+    // When to act next.
+    MonoTime due;
+    // A standby monitor has left the leader its time.
+    bool deferred = false;
+  };
+
+  MonoTime Now() const;
+  Task<> Follow(kv::KeyspaceId leases);
+  void OnChange(const kv::Change& change);
+  void Set(LeaseId id, const Timer& timer);
+  void Erase(LeaseId id);
+  // Starts the actions that are due, and sets the strand's timer for the next one.
+  void Run();
+  Task<> Act(LeaseId id, Timer timer);
+
+  const World world_;
+  std::map<LeaseId, Timer> timers_;
+  // The timers whose action is not in flight.
+  std::set<std::pair<MonoTime, LeaseId>> schedule_;
+  TimerId alarm_ = 0;
+  int actions_ = 0;
+
+  std::atomic<bool> running_{false};
+  std::atomic<std::uint64_t> timed_{0};
+  std::atomic<std::uint64_t> expired_{0};
+};
+
+}  // namespace flotilla

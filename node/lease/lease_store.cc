@@ -1,0 +1,390 @@
+#include "node/lease/lease_store.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <numeric>
+#include <utility>
+
+#include "base/planted.h"
+#include "base/timestamp.h"
+#include "flotilla/internal/lease_rows.pb.h"
+#include "shard/directory/locate.h"
+#include "shard/request/answers.h"
+#include "shard/wire/lease_rows.h"
+
+namespace flotilla {
+namespace {
+
+using std::chrono::milliseconds;
+
+// Old renewals are of use only to a lease monitor whose watch has fallen behind.
+constexpr Duration kLeaseRowsRetention = std::chrono::minutes(1);
+// More than a lease can have, and few enough for one transaction.
+constexpr std::size_t kDeletedAttachmentsMax = 20'000;
+constexpr Duration kLeaseWritePause = milliseconds(10);
+
+std::uint64_t InMilliseconds(Duration time) {
+  return static_cast<std::uint64_t>(std::chrono::ceil<milliseconds>(time).count());
+}
+
+std::string RenewalRow(Duration remaining) {
+  internal::LeaseRenewalRow row;
+  row.set_remaining_ms(InMilliseconds(remaining));
+  return row.SerializeAsString();
+}
+
+WriteCall LeaseWrite(kv::KeyspaceId keyspace, std::vector<kv::WriteOp> ops) {
+  return {.command = Bytes(kv::EncodeCommand({.keyspace = keyspace, .ops = std::move(ops)}))};
+}
+
+// The lease that a state row describes, if it exists for the caller.
+std::optional<LeaseInfo> LeaseOf(LeaseId id, bool found, const std::string& state_row,
+                                 const LeaseCaller& caller) {
+  internal::LeaseStateRow state;
+  if (!found || !state.ParseFromString(state_row)) return std::nullopt;
+  if (caller.owner && !state.owner().empty() && *caller.owner != state.owner()) return std::nullopt;
+  return LeaseInfo{.id = id, .ttl = milliseconds(state.ttl_ms()), .owner = state.owner()};
+}
+
+// Timestamps may jump ahead, so this is only for people.
+Duration EstimateRemaining(const std::string& renewal_row, Timestamp written, Timestamp now) {
+  const milliseconds passed(MillisecondsOf(std::max(now, written)) - MillisecondsOf(written));
+  return std::max<Duration>(RemainingOf(renewal_row) - passed, Duration(0));
+}
+
+Status NoSuchLease() { return GuardError(GuardFailure::kLeaseNotFound); }
+
+// `ended` is the version of the ending row, which tells the lease from a later one with its id.
+OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended,
+                      std::vector<Attachment> attachments) {
+  OneShotTxn txn;
+  const auto remove = [&](kv::KeyspaceId keyspace, std::string key) {
+    txn.success.emplace_back(
+        TxnMutation{.keyspace = keyspace, .deletes = true, .key = std::move(key)});
+  };
+  const std::string ending = LeaseRowKey(id, LeaseRow::kEnding);
+  txn.compare.push_back(
+      {.keyspace = leases, .key = ending, .kind = kv::ConditionKind::kVersionIs, .version = ended});
+  if (attachments.size() < kDeletedAttachmentsMax) remove(leases, ending);
+  for (Attachment& one : attachments) {
+    remove(leases, std::move(one.row));
+    if (one.stale) continue;
+    txn.compare.push_back({.keyspace = one.target.keyspace,
+                           .key = one.target.key,
+                           .kind = kv::ConditionKind::kVersionIs,
+                           .version = one.version});
+    remove(one.target.keyspace, std::move(one.target.key));
+  }
+  return txn;
+}
+
+}  // namespace
+
+Duration RemainingOf(const std::string& renewal_row) {
+  internal::LeaseRenewalRow row;
+  return milliseconds(row.ParseFromString(renewal_row) ? row.remaining_ms() : 0);
+}
+
+Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindKeyspace(MonoTime deadline) const {
+  if (world_.calls->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    const Status refreshed = co_await world_.calls->RefreshDirectory(deadline);
+    if (!refreshed.ok()) co_return refreshed;
+  }
+  const std::shared_ptr<const DirectoryImage> image = world_.calls->image();
+  if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
+  if (const KeyspaceDescriptor* found = image->FindKeyspace(kLeaseKeyspaceName))
+    co_return found->id;
+  co_return Error(Reason::kKeyspaceNotFound, "no lease has been granted yet");
+}
+
+Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindOrCreateKeyspace(MonoTime deadline) const {
+  StatusOr<kv::KeyspaceId> found = co_await FindKeyspace(deadline);
+  if (ReasonOf(found.status()) != Reason::kKeyspaceNotFound) co_return found;
+  KeyspaceSpec spec{.name = std::string(kLeaseKeyspaceName), .retention = kLeaseRowsRetention};
+  spec.system = true;
+  if (const auto image = world_.calls->image(); image->Find(kv::kDefaultKeyspace) != nullptr) {
+    const KeyspaceDescriptor& model = *image->Find(kv::kDefaultKeyspace);
+    spec.replicas = std::max(spec.replicas, model.replicas);
+    spec.apart = model.apart;
+  }
+  const DirectoryAnswer created =
+      co_await AwaitCallback<DirectoryAnswer>([&](Completion<DirectoryAnswer> done) {
+        world_.change(CreateKeyspaceCall{std::move(spec)}, deadline, std::move(done));
+      });
+  if (!created.status.ok() && ReasonOf(created.status) != Reason::kKeyspaceExists) {
+    co_return created.status;
+  }
+  found = co_await FindKeyspace(deadline);
+  co_return found;
+}
+
+Task<StatusOr<std::vector<kv::GetResult>>> LeaseStore::Get(std::vector<std::string> keys,
+                                                           Timestamp as_of,
+                                                           MonoTime deadline) const {
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
+  if (ReasonOf(keyspace.status()) == Reason::kKeyspaceNotFound) {
+    co_return std::vector<kv::GetResult>(keys.size());
+  }
+  if (!keyspace.ok()) co_return keyspace.status();
+  GatewayCall call = BatchGetCall{.keyspace = *keyspace, .keys = std::move(keys), .as_of = as_of};
+  GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+  if (!answer.status.ok()) co_return answer.status;
+  co_return std::get<std::vector<kv::GetResult>>(std::move(answer.result));
+}
+
+Task<GatewayAnswer> LeaseStore::WriteUntilKnown(WriteCall write, MonoTime deadline) const {
+  for (;;) {
+    GatewayCall call = write;
+    GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    if (ReasonOf(answer.status) != Reason::kOutcomeUnknown) co_return answer;
+    const bool go_on = co_await SleepFor(kLeaseWritePause);
+    if (!go_on || world_.calls->Now() >= deadline) co_return answer;
+  }
+}
+
+Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) {
+  if (lease.ttl < kLeaseTtlMin || lease.ttl > kLeaseTtlMax) {
+    co_return Error(Reason::kBadRequest, "a lease's TTL must be between 1 s and 365 days");
+  }
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindOrCreateKeyspace(deadline);
+  if (!keyspace.ok()) co_return keyspace.status();
+  internal::LeaseStateRow state;
+  state.set_ttl_ms(InMilliseconds(lease.ttl));
+  state.set_owner(lease.owner);
+  lease.remaining = lease.ttl = milliseconds(state.ttl_ms());
+  const std::string state_row = state.SerializeAsString();
+  const bool chosen = static_cast<bool>(lease.id);
+  if (Status refused = CheckRevisionsVersion(*world_.calls->image()); chosen && !refused.ok()) {
+    co_return refused;
+  }
+  // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
+  for (;;) {
+    if (!chosen) lease.id = LeaseId(random_.Between(1, INT64_MAX));
+    GatewayCall call = LeaseWrite(*keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
+                                               .value = state_row,
+                                               .condition = kv::ConditionKind::kAbsent},
+                                              {.key = LeaseRowKey(lease.id, LeaseRow::kRenewal),
+                                               .value = RenewalRow(lease.ttl)},
+                                              {.kind = kv::WriteKind::kDelete,
+                                               .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
+                                               .condition = kv::ConditionKind::kAbsent}});
+    const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    if (answer.status.ok()) co_return lease;
+    const Reason reason = ReasonOf(answer.status);
+    if (chosen && reason == Reason::kConditionFailed) {
+      co_return Error(reason, "a lease with this id exists, or its keys are still being deleted");
+    }
+    const bool retries = reason == Reason::kConditionFailed || reason == Reason::kOutcomeUnknown;
+    if (chosen || !retries || world_.calls->Now() >= deadline) co_return answer.status;
+  }
+}
+
+Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId> ids,
+                                                            LeaseCaller caller) {
+  if (ids.empty() || ids.size() > kLeasesPerCallMax) {
+    co_return Error(Reason::kBadRequest, "one call renews 1 to 10,000 leases");
+  }
+  std::vector<Duration> ttls(ids.size());
+  std::vector<std::size_t> open(ids.size());
+  std::iota(open.begin(), open.end(), 0);
+  while (!open.empty()) {
+    std::vector<std::string> keys;
+    for (const std::size_t i : open) {
+      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kState));
+      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kRenewal));
+    }
+    const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
+    if (!rows.ok()) co_return rows.status();
+    const std::shared_ptr<const DirectoryImage> image = world_.calls->image();
+    std::vector<GatewayCall> calls;
+    std::vector<std::size_t> renewed;
+    for (auto row = rows->begin(); const std::size_t i : std::exchange(open, {})) {
+      const kv::GetResult& state = *row++;
+      const kv::GetResult& renewal = *row++;
+      const auto lease = LeaseOf(ids[i], state.found && renewal.found, state.value, caller);
+      ttls[i] = lease ? lease->ttl : Duration(0);
+      if (!lease) continue;
+      renewed.push_back(i);
+      // Comparing the value keeps a late write from shortening a later lease with the same id.
+      calls.emplace_back(LeaseWrite(image->FindKeyspace(kLeaseKeyspaceName)->id,
+                                    {{.key = LeaseRowKey(ids[i], LeaseRow::kRenewal),
+                                      .value = RenewalRow(ttls[i]),
+                                      .condition = kv::ConditionKind::kValueIs,
+                                      .condition_value = renewal.value}}));
+    }
+    if (calls.empty()) break;
+    const std::vector<GatewayAnswer> answers =
+        co_await AskGatewayAll(world_.calls->gateway(), std::move(calls), caller.deadline);
+    for (std::size_t i = 0; i < answers.size(); ++i) {
+      const Reason reason = ReasonOf(answers[i].status);
+      if (reason == Reason::kConditionFailed ||
+          (reason == Reason::kOutcomeUnknown && world_.calls->Now() < caller.deadline)) {
+        open.push_back(renewed[i]);
+      } else if (!answers[i].status.ok()) {
+        co_return answers[i].status;
+      }
+    }
+  }
+  co_return ttls;
+}
+
+Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState),
+                                LeaseRowKey(id, LeaseRow::kEnding)};
+  const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
+  if (!rows.ok()) co_return rows.status();
+  const bool live = LeaseOf(id, rows->front().found, rows->front().value, caller).has_value();
+  if (live) {
+    const Status marked =
+        co_await MarkEnding(id, LeaseRow::kState, rows->front().version, caller.deadline);
+    if (!marked.ok() && ReasonOf(marked) != Reason::kConditionFailed) co_return marked;
+  }
+  if (live || rows->back().found) {
+    const Status deleted = co_await DeleteKeys(id, caller.deadline);
+    if (!deleted.ok()) co_return deleted;
+  }
+  co_return live ? Status() : NoSuchLease();
+}
+
+Task<StatusOr<LeaseStore::Phase>> LeaseStore::PhaseOf(LeaseId id, MonoTime deadline) {
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState),
+                                LeaseRowKey(id, LeaseRow::kEnding)};
+  const auto rows = co_await Get(std::move(keys), Timestamp(), deadline);
+  if (!rows.ok()) co_return rows.status();
+  if (rows->front().found) co_return Phase::kLive;
+  co_return rows->back().found ? Phase::kEnding : Phase::kGone;
+}
+
+Task<Status> LeaseStore::MarkEnding(LeaseId id, LeaseRow row, Timestamp version,
+                                    MonoTime deadline) {
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
+  if (!keyspace.ok()) co_return keyspace.status();
+  const bool any = Planted(Plant::kLeaseRenewalIgnored);
+  const LeaseRow other = row == LeaseRow::kState ? LeaseRow::kRenewal : LeaseRow::kState;
+  WriteCall write = LeaseWrite(
+      *keyspace, {{.kind = kv::WriteKind::kDelete,
+                   .key = LeaseRowKey(id, row),
+                   .condition = any ? kv::ConditionKind::kExists : kv::ConditionKind::kVersionIs,
+                   .condition_version = version},
+                  {.kind = kv::WriteKind::kDelete, .key = LeaseRowKey(id, other)},
+                  {.key = LeaseRowKey(id, LeaseRow::kEnding)}});
+  const GatewayAnswer answer = co_await WriteUntilKnown(std::move(write), deadline);
+  co_return answer.status;
+}
+
+Task<Status> LeaseStore::RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
+                                         MonoTime deadline) {
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
+  if (!keyspace.ok()) co_return keyspace.status();
+  WriteCall write = LeaseWrite(*keyspace, {{.key = LeaseRowKey(id, LeaseRow::kRenewal),
+                                            .value = RenewalRow(remaining),
+                                            .condition = kv::ConditionKind::kVersionIs,
+                                            .condition_version = renewal}});
+  const GatewayAnswer answer = co_await WriteUntilKnown(std::move(write), deadline);
+  co_return answer.status;
+}
+
+Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::KeyspaceId keyspace,
+                                                                    LeaseId id, Timestamp as_of,
+                                                                    MonoTime deadline) const {
+  const AttachmentReader reader(world_.calls->gateway(), keyspace, as_of, deadline);
+  std::string start = AttachmentBucketStart(id, 0);
+  std::string end = AttachmentBucketStart(id, kAttachmentBuckets);
+  StatusOr<std::vector<Attachment>> attachments =
+      co_await reader.Read(std::move(start), std::move(end), kDeletedAttachmentsMax);
+  if (!attachments.ok()) co_return attachments;
+  const Status read = co_await reader.FindStale(&*attachments);
+  if (!read.ok()) co_return read;
+  co_return attachments;
+}
+
+// No key can be attached any more. So each attempt that fails, because a key was overwritten,
+// leaves fewer keys for the next.
+Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
+  for (;;) {
+    std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
+    const auto ending = co_await Get(std::move(keys), Timestamp(), deadline);
+    if (!ending.ok() || !ending->front().found) co_return ending.status();
+    const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
+    if (!keyspace.ok()) co_return keyspace.status();
+    const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(deadline);
+    if (!now.ok()) co_return now.status();
+    auto attachments = co_await ReadAttachments(*keyspace, id, *now, deadline);
+    if (!attachments.ok()) co_return attachments.status();
+    const bool is_last = attachments->size() < kDeletedAttachmentsMax;
+    const StatusOr<OneShotResult> result = co_await AwaitCallback<StatusOr<OneShotResult>>(
+        [&](Completion<StatusOr<OneShotResult>> done) {
+          OneShotRunner::Start(
+              world_.transactions,
+              DeletionOf(*keyspace, id, ending->front().version, *std::move(attachments)), deadline,
+              random_.Fork(), std::move(done));
+        });
+    if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
+    const bool go_on = co_await SleepFor(kLeaseWritePause);
+    if (!go_on) co_return StoppingError();
+    if (world_.calls->Now() < deadline) continue;
+    co_return Error(Reason::kOutcomeUnknown,
+                    "the lease has ended, and its keys will be deleted once their shards respond");
+  }
+}
+
+Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseCaller caller) {
+  const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(caller.deadline);
+  if (!now.ok()) co_return now.status();
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState),
+                                LeaseRowKey(id, LeaseRow::kRenewal)};
+  const auto rows = co_await Get(std::move(keys), *now, caller.deadline);
+  if (!rows.ok()) co_return rows.status();
+  std::optional<LeaseInfo> lease = LeaseOf(id, rows->front().found, rows->front().value, caller);
+  if (!lease) co_return NoSuchLease();
+  LeaseInfo info = *std::move(lease);
+  info.remaining = EstimateRemaining(rows->back().value, rows->back().version, *now);
+  if (!with_keys) co_return info;
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
+  if (!keyspace.ok()) co_return keyspace.status();
+  auto attachments = co_await ReadAttachments(*keyspace, id, *now, caller.deadline);
+  if (!attachments.ok()) co_return attachments.status();
+  for (Attachment& one : *attachments) {
+    if (!one.stale) info.keys.push_back(std::move(one.target));
+  }
+  co_return info;
+}
+
+Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, LeaseCaller caller) {
+  LeasePage listed;
+  const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
+  if (ReasonOf(keyspace.status()) == Reason::kKeyspaceNotFound) co_return listed;
+  if (!keyspace.ok()) co_return keyspace.status();
+  const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(caller.deadline);
+  if (!now.ok()) co_return now.status();
+  kv::ScanRequest request{.keyspace = *keyspace,
+                          .start = LeaseRowKey(after, LeaseRow::kEnding) + '\0',
+                          .end = std::string(kLeaseRowsEnd),
+                          .as_of = *now};
+  Duration remaining{0};
+  std::uint32_t examined = 0;
+  LeaseId last;
+  for (PagedScan scan(world_.calls->gateway(), std::move(request), caller.deadline); scan.more();) {
+    const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+    if (!rows.ok()) co_return rows.status();
+    for (const kv::ScanRow& row : *rows) {
+      const auto [id, kind] =
+          ParseLeaseRowKey(row.key).value_or(std::pair(last, LeaseRow::kEnding));
+      // A lease's renewal row comes just before its state row.
+      if (kind == LeaseRow::kRenewal) remaining = EstimateRemaining(row.value, row.version, *now);
+      if (kind != LeaseRow::kState) continue;
+      if (examined++ == limit) {
+        listed.next_after = last;
+        co_return listed;
+      }
+      last = id;
+      if (std::optional<LeaseInfo> lease = LeaseOf(id, true, row.value, caller)) {
+        listed.leases.emplace_back(*std::move(lease)).remaining = remaining;
+      }
+    }
+  }
+  co_return listed;
+}
+
+}  // namespace flotilla

@@ -1,0 +1,76 @@
+// LeaseStore: the reads and writes of the leases' rows. Each step is one atomic write, so any node
+// may take it, and several may try at once. shard/api/leases.h describes the public calls.
+//
+// Lease strand.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/random.h"
+#include "base/task.h"
+#include "kv/format/command.h"
+#include "node/feed/cluster_calls.h"
+#include "shard/api/leases.h"
+#include "shard/api/transactions.h"
+#include "shard/directory/calls.h"
+#include "shard/txn/attachments.h"
+#include "shard/txn/one_shot_runner.h"
+#include "shard/wire/lease_rows.h"
+
+namespace flotilla {
+
+class LeaseStore {
+ public:
+  // The pointers outlive all tasks.
+  struct World {
+    const ClusterCalls* calls = nullptr;
+    OneShotRunner::World transactions = {};
+    // See Node::ChangeDirectory().
+    std::function<void(DirectoryCall, MonoTime, UniqueFunction<void(DirectoryAnswer)>)> change;
+    std::uint64_t seed = 0;
+  };
+  explicit LeaseStore(World world) : world_(std::move(world)), random_(world_.seed) {}
+
+  Task<StatusOr<LeaseInfo>> Grant(LeaseInfo lease, MonoTime deadline);
+  Task<StatusOr<std::vector<Duration>>> KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller);
+  Task<Status> Revoke(LeaseId id, LeaseCaller caller);
+  Task<StatusOr<LeaseInfo>> Inspect(LeaseId id, bool with_keys, LeaseCaller caller);
+  Task<StatusOr<LeasePage>> List(LeaseId after, std::uint32_t limit, LeaseCaller caller);
+
+  enum class Phase : std::uint8_t { kLive, kEnding, kGone };
+  Task<StatusOr<Phase>> PhaseOf(LeaseId id, MonoTime deadline);
+
+  // Ends the lease, but leaves its keys to DeleteKeys(). CONDITION_FAILED unless its state or
+  // renewal row, `row`, still has this version.
+  Task<Status> MarkEnding(LeaseId id, LeaseRow row, Timestamp version, MonoTime deadline);
+  // CONDITION_FAILED unless the renewal row still has the version `renewal`.
+  Task<Status> RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
+                               MonoTime deadline);
+  // Deletes the keys and the remaining rows of a lease that is ending, in one transaction.
+  Task<Status> DeleteKeys(LeaseId id, MonoTime deadline);
+
+  // Reads rows of @leases. They are absent if there is no such keyspace.
+  Task<StatusOr<std::vector<kv::GetResult>>> Get(std::vector<std::string> keys, Timestamp as_of,
+                                                 MonoTime deadline) const;
+  // Repeats the write while its outcome is unknown, so it must be safe to apply twice.
+  Task<GatewayAnswer> WriteUntilKnown(WriteCall write, MonoTime deadline) const;
+
+ private:
+  // KEYSPACE_NOT_FOUND if no lease was ever granted.
+  Task<StatusOr<kv::KeyspaceId>> FindKeyspace(MonoTime deadline) const;
+  Task<StatusOr<kv::KeyspaceId>> FindOrCreateKeyspace(MonoTime deadline) const;
+  Task<StatusOr<std::vector<Attachment>>> ReadAttachments(kv::KeyspaceId keyspace, LeaseId id,
+                                                          Timestamp as_of, MonoTime deadline) const;
+
+  const World world_;
+  Random random_;
+};
+
+// What a renewal row says; zero if it is malformed.
+Duration RemainingOf(const std::string& renewal_row);
+
+}  // namespace flotilla

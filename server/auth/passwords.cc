@@ -1,0 +1,111 @@
+#include "server/auth/passwords.h"
+
+#include <utility>
+
+#include "node/auth/policy_edits.h"
+#include "server/auth/secrets.h"
+
+namespace flotilla::auth {
+namespace {
+
+constexpr int kHashesQueuedMax = 64;
+constexpr int kHashesQueuedPerHostMax = 16;
+constexpr std::size_t kLoginPasswordBytesMax = 1024;
+
+Status WrongLogin() { return Error(Reason::kUnauthenticated, "wrong user name or password"); }
+Status HashingStopped() { return Error(Reason::kNodeStopping, "the node is stopping"); }
+
+std::string HostAndUser(const Passwords::Attempt& attempt) {
+  return HostPart(attempt.address) + " " + attempt.user;
+}
+
+}  // namespace
+
+Passwords::Passwords(AccessControl* control, Executor* executor, Duration token_lifetime)
+    : control_(control),
+      token_lifetime_(token_lifetime),
+      strand_(executor->NewThreadStrand("passwords")) {}
+
+StatusOr<Slot> Passwords::Enqueue(const std::string& address) {
+  std::string host = HostPart(address);
+  const MutexLock lock(mutex_);
+  if (queued_ >= kHashesQueuedMax || waiting_[host] >= kHashesQueuedPerHostMax) {
+    return Error(Reason::kLimitExceeded, "too many logins are in progress: retry shortly");
+  }
+  ++queued_;
+  ++waiting_[host];
+  return Slot(nullptr, [this, host = std::move(host)](void*) {
+    const MutexLock releasing(mutex_);
+    --queued_;
+    if (--waiting_[host] == 0) waiting_.erase(host);
+  });
+}
+
+Status Passwords::CheckThrottle(const Attempt& attempt) {
+  const MonoTime now = control_->clock().Now();
+  const MutexLock lock(mutex_);
+  if (host_failures_.HasRoom(HostPart(attempt.address), now) &&
+      user_failures_.HasRoom(HostAndUser(attempt), now)) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kLimitExceeded, "too many failed logins from this host: wait 5 s");
+}
+
+void Passwords::Login(Attempt attempt, LoggedIn done) {
+  if (!CheckName("user", attempt.user).ok() || attempt.password.size() > kLoginPasswordBytesMax) {
+    return Finish(attempt, WrongLogin(), std::move(done));
+  }
+  const Status allowed = CheckThrottle(attempt);
+  StatusOr<Slot> place = allowed.ok() ? Enqueue(attempt.address) : allowed;
+  if (!place.ok()) return Finish(attempt, place.status(), std::move(done));
+  Closure verify = [this, place = *std::move(place), attempt = std::move(attempt),
+                    done = std::move(done)]() mutable {
+    Finish(attempt, Verify(attempt), std::move(done));
+  };
+  control_->CatchUp(
+      [this, verify = std::move(verify)]() mutable { strand_->Post(std::move(verify)); });
+}
+
+StatusOr<std::string> Passwords::Verify(const Attempt& attempt) {
+  if (stopping_) return HashingStopped();
+  if (!control_->known()) return control_->StandingOf({}).refusal;
+  // Attempts that were queued together must not get more guesses than those made one by one.
+  RETURN_IF_ERROR(CheckThrottle(attempt));
+  const std::shared_ptr<const Policy> policy = control_->policy();
+  const internal::StoredUser* const found = FindUser(*policy, attempt.user);
+  const internal::StoredUser& user = found ? *found : internal::StoredUser::default_instance();
+  if (PasswordMatches(user.password(), attempt.password)) {
+    return IssueToken(*policy, user,
+                      control_->clock().WallNow() +
+                          std::chrono::duration_cast<std::chrono::microseconds>(token_lifetime_));
+  }
+  const MonoTime now = control_->clock().Now();
+  const MutexLock lock(mutex_);
+  host_failures_.Take(HostPart(attempt.address), now);
+  user_failures_.Take(HostAndUser(attempt), now);
+  return WrongLogin();
+}
+
+void Passwords::Finish(const Attempt& attempt, StatusOr<std::string> token, LoggedIn done) {
+  // An unknown name may be a password that was typed into the wrong field.
+  const bool exists = FindUser(*control_->policy(), attempt.user) != nullptr;
+  control_->audit().Record({.kind = AuditEvent::Kind::kLogin,
+                            .user = exists ? attempt.user : std::string_view(),
+                            .address = attempt.address,
+                            .action = attempt.action,
+                            .outcome = token.status()});
+  done(std::move(token));
+}
+
+void Passwords::Hash(std::string password, const std::string& address,
+                     UniqueFunction<void(StatusOr<internal::PasswordHash>)> done) {
+  const Status allowed = CheckNewPassword(password);
+  StatusOr<Slot> place = allowed.ok() ? Enqueue(address) : allowed;
+  if (!place.ok()) return done(place.status());
+  strand_->Post([this, place = *std::move(place), password = std::move(password),
+                 done = std::move(done)]() mutable {
+    done(stopping_ ? HashingStopped() : HashPassword(password));
+  });
+}
+
+}  // namespace flotilla::auth

@@ -1,0 +1,64 @@
+// Passwords: checks and hashes passwords on a thread of its own, and throttles guessing.
+//
+// Failures are counted by client host, and by host and user name together. A stranger can thus slow
+// down logins only from its own host. Any thread; callbacks run on any thread.
+#pragma once
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "base/executor.h"
+#include "base/mutex.h"
+#include "server/auth/access_control.h"
+#include "server/auth/token_bucket.h"
+
+namespace flotilla::auth {
+
+class Passwords {
+ public:
+  struct Attempt {
+    std::string user;
+    std::string password;
+    std::string address;
+    // For the audit log. It must be a literal.
+    std::string_view action;
+  };
+
+  // Both outlive this object. Stop the executor before destroying it.
+  Passwords(AccessControl* control, Executor* executor, Duration token_lifetime);
+
+  // Gives a token, UNAUTHENTICATED or LIMIT_EXCEEDED, and records the outcome in the audit log.
+  using LoggedIn = UniqueFunction<void(StatusOr<std::string>)>;
+  void Login(Attempt attempt, LoggedIn done);
+  // Hashes a new password for a caller at `address`. BAD_REQUEST, LIMIT_EXCEEDED.
+  void Hash(std::string password, const std::string& address,
+            UniqueFunction<void(StatusOr<internal::PasswordHash>)> done);
+  // Queued and later work fails quickly with NODE_STOPPING.
+  void Stop() { stopping_ = true; }
+
+  Duration token_lifetime() const { return token_lifetime_; }
+
+ private:
+  // Holds a place in the queue, or returns LIMIT_EXCEEDED.
+  StatusOr<Slot> Enqueue(const std::string& address);
+  Status CheckThrottle(const Attempt& attempt);
+  StatusOr<std::string> Verify(const Attempt& attempt);
+  void Finish(const Attempt& attempt, StatusOr<std::string> token, LoggedIn done);
+
+  AccessControl* const control_;
+  const Duration token_lifetime_;
+  std::atomic<bool> stopping_{false};
+
+  Mutex mutex_;
+  KeyedBuckets host_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 2, .burst = 50}};
+  KeyedBuckets user_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 0.2, .burst = 5}};
+  // By host. `queued_` is their sum.
+  std::map<std::string, int> waiting_ ABSL_GUARDED_BY(mutex_);
+  int queued_ ABSL_GUARDED_BY(mutex_) = 0;
+  const std::unique_ptr<Strand> strand_;
+};
+
+}  // namespace flotilla::auth

@@ -1,0 +1,106 @@
+#include "server/auth/secrets.h"
+
+#include <fmt/format.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+
+#include <charconv>
+#include <cstdint>
+#include <optional>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "base/check.h"
+
+namespace flotilla::auth {
+namespace {
+
+constexpr std::size_t kSecretBytes = 32;
+constexpr std::size_t kPasswordBytesMin = 8;
+constexpr std::size_t kPasswordBytesMax = 1024;
+constexpr std::uint32_t kScryptLog2Cost = 15;
+constexpr std::uint64_t kScryptBlockSize = 8;
+// A hash from a backup could ask for any cost.
+constexpr std::uint32_t kScryptLog2CostMax = 18;
+constexpr std::uint64_t kScryptMemoryMax = 512 << 20;
+
+unsigned char* OctetsOf(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
+
+bool SecretsEqual(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+std::optional<std::string> Scrypt(std::string_view password, std::string salt,
+                                  std::uint32_t log2_cost) {
+  std::string hash(kSecretBytes, 0);
+  if (log2_cost > kScryptLog2CostMax ||
+      EVP_PBE_scrypt(password.data(), password.size(), OctetsOf(salt), salt.size(),
+                     std::uint64_t{1} << log2_cost, kScryptBlockSize, 1, kScryptMemoryMax,
+                     OctetsOf(hash), hash.size()) != 1) {
+    return std::nullopt;
+  }
+  return hash;
+}
+
+}  // namespace
+
+std::string NewSecret() {
+  std::string secret(kSecretBytes, 0);
+  CHECK(RAND_bytes(OctetsOf(secret), static_cast<int>(secret.size())) == 1);
+  return secret;
+}
+
+Status CheckNewPassword(std::string_view password) {
+  if (password.size() >= kPasswordBytesMin && password.size() <= kPasswordBytesMax) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest, fmt::format("a password must have {} to {} bytes",
+                                                kPasswordBytesMin, kPasswordBytesMax));
+}
+
+StatusOr<internal::PasswordHash> HashPassword(std::string_view password) {
+  internal::PasswordHash stored;
+  stored.set_log2_cost(kScryptLog2Cost);
+  stored.set_salt(NewSecret());
+  std::optional<std::string> hash = Scrypt(password, stored.salt(), kScryptLog2Cost);
+  if (!hash) return Error(Reason::kInternal, "OpenSSL cannot compute scrypt");
+  stored.set_hash(*std::move(hash));
+  return stored;
+}
+
+bool PasswordMatches(const internal::PasswordHash& stored, std::string_view password) {
+  const std::optional<std::string> hash =
+      Scrypt(password, stored.salt(), stored.hash().empty() ? kScryptLog2Cost : stored.log2_cost());
+  return hash && SecretsEqual(*hash, stored.hash());
+}
+
+std::string IssueToken(const Policy& policy, const internal::StoredUser& user,
+                       std::chrono::microseconds expiry) {
+  const std::string claim = fmt::format("{}:{}:", user.name(), expiry.count());
+  std::string message = claim + user.password().salt();
+  std::string signature(kSecretBytes, 0);
+  CHECK(HMAC(EVP_sha256(), policy.token_key().data(), static_cast<int>(policy.token_key().size()),
+             OctetsOf(message), message.size(), OctetsOf(signature), nullptr) != nullptr);
+  return claim + absl::WebSafeBase64Escape(signature);
+}
+
+StatusOr<const internal::StoredUser*> VerifyToken(const Policy& policy, std::string_view token,
+                                                  std::chrono::microseconds now) {
+  const std::size_t colon = token.find(':');
+  const internal::StoredUser* const user = FindUser(policy, token.substr(0, colon));
+  std::int64_t expiry = 0;
+  if (colon != std::string_view::npos) {
+    std::from_chars(token.data() + colon + 1, token.data() + token.size(), expiry);
+  }
+  if (user == nullptr || !user->has_password() || policy.token_key().empty() ||
+      !SecretsEqual(token, IssueToken(policy, *user, std::chrono::microseconds(expiry)))) {
+    return Error(Reason::kUnauthenticated,
+                 "the token is invalid, or its user or password has changed: log in again");
+  }
+  if (now.count() < expiry) return user;
+  return Error(Reason::kUnauthenticated, "the token has expired: log in again");
+}
+
+}  // namespace flotilla::auth

@@ -1,0 +1,89 @@
+#include "server/config/start_checks.h"
+
+#include <fmt/format.h>
+#include <rocksdb/file_system.h>
+#include <unistd.h>
+
+#include <cstdint>
+#include <vector>
+
+#include "server/net/listening_sockets.h"
+#include "shard/datadir/identity.h"
+#include "shard/peers/incarnation_file.h"
+
+namespace flotilla {
+namespace {
+
+enum class StoredCluster : std::uint8_t {
+  kNone,     // The directory is new or unreadable.
+  kOneNode,  // The node bootstrapped a cluster alone and has never had a peer.
+  kOther,
+};
+
+StoredCluster ReadStoredCluster(rocksdb::FileSystem& files, const std::string& directory) {
+  const std::optional<Identity> identity = LoadIdentity(files, directory).value_or(std::nullopt);
+  if (!identity || !identity->member()) return StoredCluster::kNone;
+  if (!identity->founding || identity->founding->members.records.size() != 1) {
+    return StoredCluster::kOther;
+  }
+  const StatusOr<IncarnationState> state = LoadIncarnations(files, directory, *identity);
+  if (!state.ok()) return StoredCluster::kNone;
+  // Release 0.1.0 records neither starts nor peers, so its cluster may have grown.
+  const bool alone = !state->lineage.starts.empty() && state->witnesses.empty();
+  return alone ? StoredCluster::kOneNode : StoredCluster::kOther;
+}
+
+Status CheckPortIsFree(const std::string& address,
+                       std::string_view options = "--listen and --http-listen") {
+  const StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
+  if (!sockets.ok()) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("cannot listen on {}: {}. If another kvd is running, use it or stop "
+                             "it; otherwise choose other addresses with {}",
+                             address, MessageOf(sockets.status()), options));
+  }
+  for (const int socket : *sockets) close(socket);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+bool HoldsMember(const std::string& directory) {
+  if (directory.empty()) return false;
+  const StatusOr<std::optional<Identity>> identity =
+      LoadIdentity(*rocksdb::FileSystem::Default(), directory);
+  if (identity.ok()) return identity->has_value() && (*identity)->member();
+  const Reason reason = ReasonOf(identity.status());
+  return reason == Reason::kDataDamaged || reason == Reason::kVersionMismatch;
+}
+
+Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
+  if (ReadStoredCluster(files, config.data_dir) == StoredCluster::kOther) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("--dev runs a one-node cluster, but {} belongs to a cluster that may "
+                             "have other nodes; nothing was changed. Choose another --data-dir, or "
+                             "start this node with its usual options and without --dev",
+                             config.data_dir));
+  }
+  // The node binds its ports after it has created the data directory. Trying them first avoids
+  // leaving a new directory behind in the user's working directory.
+  RETURN_IF_ERROR(CheckPortIsFree(config.listen));
+  if (!config.etcd.listen.empty())
+    RETURN_IF_ERROR(CheckPortIsFree(config.etcd.listen, "--etcd-listen"));
+  return CheckPortIsFree(config.http_listen);
+}
+
+std::optional<std::string> IgnoredBootstrapWarning(rocksdb::FileSystem& files,
+                                                   const Config& config) {
+  if (config.bootstrap_expect <= 1 ||
+      ReadStoredCluster(files, config.data_dir) != StoredCluster::kOneNode) {
+    return std::nullopt;
+  }
+  return fmt::format(
+      "--bootstrap-expect {} is ignored because {} already holds a one-node cluster. Nodes with an "
+      "empty data directory will join it. Clusters cannot be merged: if other nodes have also run "
+      "alone, stop them and empty their data directories, which deletes their keys",
+      config.bootstrap_expect, config.data_dir);
+}
+
+}  // namespace flotilla

@@ -1,0 +1,131 @@
+#include "server/etcd/api/backend.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/planted.h"
+#include "server/etcd/api/errors.h"
+
+namespace flotilla::etcd {
+namespace {
+
+// Patroni rejects a lower term than it has seen, from any node and also from the etcd that the data
+// came from. No term is common to all shards, so this one is constant and large.
+constexpr std::uint64_t kReportedTerm = 1'000'000;
+// A group keeps a bounded number of a session's results, so a write that lags further behind the
+// newest keeps its session to itself.
+constexpr std::uint64_t kSessionSpanMax = 2048;
+// A group that has forgotten a session refuses writes that name an older timestamp.
+constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
+
+Status WhyUnusable(const KeyspaceDescriptor* keyspace, const std::string& name) {
+  if (keyspace == nullptr) return ErrorOf(Failure::kTimedOut);
+  if (keyspace->dropping || keyspace->restoring) {
+    return ErrorOf(absl::StatusCode::kUnavailable,
+                   fmt::format("flotilla: keyspace {} is being {}: see `kvctl job list`", name,
+                               keyspace->dropping ? "dropped" : "restored"));
+  }
+  return ErrorOf(
+      absl::StatusCode::kFailedPrecondition,
+      fmt::format(
+          "flotilla: keyspace {} was created without revisions, which need range partitioning and "
+          "synchronous replication: drop it, or start kvd with another --etcd-keyspace",
+          name));
+}
+
+}  // namespace
+
+std::optional<Keyspace> Backend::FindKeyspace() const {
+  const std::shared_ptr<const DirectoryImage> image = calls().image();
+  const KeyspaceDescriptor* const found = image->FindKeyspace(keyspace_name_);
+  if (found == nullptr || found->dropping || found->restoring || !kv::HasRevisions(found->id)) {
+    return std::nullopt;
+  }
+  Keyspace keyspace{.id = found->id,
+                    .revisions = Revisions(found->revision_origin),
+                    .compacted = found->compacted_revision,
+                    .retention = found->retention};
+  // A recovery may have lost changes that clients have seen.
+  if (const Timestamp recovered = image->recovery().recovered_at;
+      recovered > found->revision_origin) {
+    keyspace.compacted = std::max(keyspace.compacted, keyspace.revisions.Of(recovered) + 1);
+  }
+  return keyspace;
+}
+
+Task<StatusOr<Keyspace>> Backend::OpenKeyspace() {
+  const MonoTime deadline = Deadline();
+  CO_RETURN_IF_ERROR(co_await calls().RefreshDirectory(deadline));
+  if (calls().image()->FindKeyspace(keyspace_name_) == nullptr) {
+    CO_RETURN_IF_ERROR(co_await CreateKeyspace(deadline));
+  }
+  if (const std::optional<Keyspace> keyspace = FindKeyspace()) co_return *keyspace;
+  co_return WhyUnusable(calls().image()->FindKeyspace(keyspace_name_), keyspace_name_);
+}
+
+Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
+  KeyspaceSpec spec{.name = keyspace_name_,
+                    .retention = kRevisionsRetentionDefault,
+                    .revision_origin = Timestamp()};
+  if (const auto image = calls().image();
+      const KeyspaceDescriptor* const model = image->Find(kv::kDefaultKeyspace)) {
+    spec.replicas = std::max(spec.replicas, model->replicas);
+    spec.apart = model->apart;
+  }
+  const DirectoryAnswer created =
+      co_await AwaitCallback<DirectoryAnswer>([&](Completion<DirectoryAnswer> done) {
+        node_->ChangeDirectory(CreateKeyspaceCall{std::move(spec)}, deadline, std::move(done));
+      });
+  co_return ReasonOf(created.status) == Reason::kKeyspaceExists ? Status() : created.status;
+}
+
+Task<StatusOr<Timestamp>> Backend::Present() {
+  if (Planted(Plant::kEtcdStaleRevision) && known_) co_return known_;
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await calls().FreshTimestamp(Deadline()));
+  Note(now);
+  co_return now;
+}
+
+void Backend::Note(Timestamp timestamp) {
+  if (MillisecondsOf(timestamp) > MillisecondsOf(known_)) known_at_ = calls().Now();
+  known_ = std::max(known_, timestamp);
+}
+
+Task<GatewayAnswer> Backend::Write(kv::CommandView command,
+                                   std::shared_ptr<const WriteGuards> guards) {
+  const MonoTime now = calls().Now();
+  GatewayAnswer answer;
+  if (!known_ || now - known_at_ > kSessionTimestampAgeMax) {
+    const StatusOr<Timestamp> present = co_await Present();
+    answer.status = present.status();
+  }
+  if (answer.status.ok()) answer.status = kv::ValidateCommand(command);
+  if (!answer.status.ok()) co_return answer;
+  if (session_ == nullptr || (!session_->in_flight.empty() &&
+                              session_->next - *session_->in_flight.begin() > kSessionSpanMax)) {
+    session_ = std::make_shared<WriteSession>(ClientId(random_.Between(1, INT64_MAX)));
+  }
+  const std::shared_ptr<WriteSession> session = session_;
+  const auto sequence = session->in_flight.insert(session->in_flight.end(), session->next++);
+  // `since` need only precede the first attempt of this write.
+  command.session = {.client = session->client,
+                     .sequence = *sequence,
+                     .acknowledged_below = *session->in_flight.begin(),
+                     .since = known_};
+  GatewayCall call =
+      WriteCall{.command = Bytes(kv::EncodeCommand(command)), .guards = std::move(guards)};
+  answer = co_await calls().Ask(std::move(call), now + timeout_);
+  session->in_flight.erase(sequence);
+  if (answer.status.ok()) Note(std::get<kv::WriteResult>(answer.result).timestamp);
+  co_return answer;
+}
+
+void Backend::FillHeader(std::int64_t revision, pb::ResponseHeader& header) const {
+  header.set_cluster_id(node_->cluster_id().value());
+  header.set_member_id(node_->gateway().self().value());
+  header.set_revision(revision);
+  header.set_raft_term(kReportedTerm);
+}
+
+}  // namespace flotilla::etcd

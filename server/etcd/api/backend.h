@@ -1,0 +1,81 @@
+// Backend: the front end's access to the node: its keyspace, timestamps and exactly-once writes.
+//
+// Front end's strand.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "base/random.h"
+#include "base/revisions.h"
+#include "base/task.h"
+#include "etcd/server.pb.h"
+#include "kv/format/command.h"
+#include "node/feed/cluster_calls.h"
+#include "node/node.h"
+
+namespace flotilla::etcd {
+
+namespace pb = etcdserverpb;
+
+// The keyspace, as this node's copy of the directory described it at some time.
+struct Keyspace {
+  kv::KeyspaceId id{0};
+  Revisions revisions{Timestamp()};
+  // The oldest revision that clients may name, or zero.
+  std::int64_t compacted = 0;
+  Duration retention{0};
+};
+
+class Backend {
+ public:
+  // The node outlives all tasks. `timeout` bounds each step of a call.
+  Backend(std::string keyspace_name, Duration timeout, Node* node, std::uint64_t seed)
+      : keyspace_name_(std::move(keyspace_name)), timeout_(timeout), node_(node), random_(seed) {}
+
+  Node& node() const { return *node_; }
+  const ClusterCalls& calls() const { return node_->cluster_calls(); }
+  Random& random() { return random_; }
+  const std::string& keyspace_name() const { return keyspace_name_; }
+  // The deadline of a step that begins now.
+  MonoTime Deadline() const { return calls().Now() + timeout_; }
+
+  // Nothing unless the keyspace exists and can be served.
+  std::optional<Keyspace> FindKeyspace() const;
+  // Sees every earlier change of the keyspace, and creates it if it does not exist.
+  Task<StatusOr<Keyspace>> OpenKeyspace();
+
+  // A timestamp above that of every call that has ended, on any node.
+  Task<StatusOr<Timestamp>> Present();
+  // The newest timestamp that this front end has seen.
+  Timestamp known() const { return known_; }
+
+  // The write is repeated through changes of the leader, and takes effect at most once.
+  Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards);
+
+  void FillHeader(std::int64_t revision, pb::ResponseHeader& header) const;
+
+ private:
+  struct WriteSession {
+    ClientId client;
+    std::uint64_t next = 1;
+    std::set<std::uint64_t> in_flight = {};
+  };
+
+  Task<Status> CreateKeyspace(MonoTime deadline);
+  void Note(Timestamp timestamp);
+
+  const std::string keyspace_name_;
+  const Duration timeout_;
+  Node* const node_;
+  Random random_;
+  Timestamp known_;
+  MonoTime known_at_;
+  std::shared_ptr<WriteSession> session_;
+};
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,77 @@
+// Call: one RPC, between its transport and the task that serves it.
+//
+// A transport derives from it. It may call the public methods up to Abort() on any thread. The
+// others, and the transport's own, run on the front end's strand.
+#pragma once
+
+#include <google/protobuf/message.h>
+
+#include <memory>
+#include <optional>
+
+#include "base/mutex.h"
+#include "base/status.h"
+#include "base/task.h"
+#include "server/auth/caller.h"
+
+namespace flotilla::etcd {
+
+using Message = google::protobuf::Message;
+
+// The token in the value of a header. etcd's clients send it bare.
+inline std::optional<std::string> TokenOf(std::string_view header) {
+  if (header.empty()) return std::nullopt;
+  return std::string(header.starts_with("Bearer ") ? header.substr(header.find(' ') + 1) : header);
+}
+
+class Call : public std::enable_shared_from_this<Call> {
+ public:
+  virtual ~Call() = default;
+
+  // Completes BeginRead(), with null if the client has sent everything.
+  void OnRead(std::unique_ptr<Message> request);
+  // Completes BeginWrite().
+  void OnWritten();
+  // Ends the current Wait(), or else the next one.
+  void Wake();
+  // Asks the task to end with this error. Only the first one counts.
+  void Abort(const Status& error);
+
+  // The next request of a stream, or null if it has not arrived. Its arrival ends Wait().
+  std::unique_ptr<Message> TakeRequest();
+  // Whether the client has sent everything, and all of that has been taken.
+  bool requests_ended() const;
+  // These three return the error of Abort().
+  Status aborted() const;
+  Task<Status> Wait();
+  // Waits until the transport has room for more.
+  Task<Status> Send(const Message* response);
+
+  virtual auth::Credentials credentials() const = 0;
+  // The last call. `response` is that of a unary method that has succeeded, and otherwise null. A
+  // read or a write may still be in flight.
+  virtual void End(const Status& status, const Message* response) = 0;
+
+ protected:
+  // For streams. At most one of each is in flight. The response is valid only during the call.
+  virtual void BeginRead() {}
+  virtual void BeginWrite(const Message& /*response*/) {}
+
+ private:
+  // Waits until the flag is set, and clears it.
+  Task<Status> Await(bool* flag);
+  void ResumeIfReady() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  bool reading_ = false;
+  // It guards the fields below.
+  mutable Mutex mutex_;
+  std::unique_ptr<Message> request_;
+  bool requests_ended_ = false;
+  bool woken_ = false;
+  bool written_ = false;
+  Status aborted_;
+  bool* awaited_ = nullptr;
+  std::optional<Completion<Status>> waiting_;
+};
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,86 @@
+#include <utility>
+
+#include "server/etcd/api/methods.h"
+#include "server/etcd/api/range.h"
+#include "server/etcd/api/txn_runner.h"
+
+namespace flotilla::etcd {
+
+Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response) {
+  CO_RETURN_IF_ERROR(Validate(*request));
+  CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, Span::Of(*request)));
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->backend().Present());
+  context->FillHeader(now, *response);
+  const auto [first, last] =
+      context->shared->read_listeners.equal_range(WithoutSlash(request->key()));
+  for (auto listener = first; listener != last; ++listener) listener->second(now);
+  const Snapshot present(context, now);
+  Task<Status> read = request->revision() > 0 ? ReadPastRange(context, now, request, response)
+                                              : ReadRange(&present, request, response);
+  Status status = co_await std::move(read);
+  co_return status;
+}
+
+Task<Status> Txn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response) {
+  CO_RETURN_IF_ERROR(Validate(*request));
+  CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
+  TxnRunner runner(context, request, response);
+  Status status = co_await runner.Run();
+  co_return status;
+}
+
+Task<Status> Put(Context* context, pb::PutRequest* request, pb::PutResponse* response) {
+  const std::int64_t lease = request->lease();
+  pb::TxnRequest txn;
+  txn.add_success()->mutable_request_put()->Swap(request);
+  pb::TxnResponse result;
+  const Status status = co_await Txn(context, &txn, &result);
+  // Outside a transaction, etcd looks for the lease first.
+  if (!status.ok() && status == ErrorOf(Failure::kKeyNotFound)) {
+    CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context, lease));
+  }
+  CO_RETURN_IF_ERROR(status);
+  response->Swap(result.mutable_responses(0)->mutable_response_put());
+  response->mutable_header()->Swap(result.mutable_header());
+  co_return absl::OkStatus();
+}
+
+Task<Status> DeleteRange(Context* context, pb::DeleteRangeRequest* request,
+                         pb::DeleteRangeResponse* response) {
+  pb::TxnRequest txn;
+  txn.add_success()->mutable_request_delete_range()->Swap(request);
+  pb::TxnResponse result;
+  CO_RETURN_IF_ERROR(co_await Txn(context, &txn, &result));
+  response->Swap(result.mutable_responses(0)->mutable_response_delete_range());
+  response->mutable_header()->Swap(result.mutable_header());
+  co_return absl::OkStatus();
+}
+
+Task<Status> Compact(Context* context, pb::CompactionRequest* request,
+                     pb::CompactionResponse* response) {
+  Backend& backend = context->backend();
+  CO_RETURN_IF_ERROR(context->Check(auth::Permission::kWrite, Span()));
+  CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  const std::int64_t revision = request->revision();
+  const std::int64_t compacted = context->keyspace.compacted;
+  if (revision <= (compacted == 0 ? -1 : compacted)) co_return ErrorOf(Failure::kCompacted);
+  if (revision > context->keyspace.revisions.Of(now)) co_return ErrorOf(Failure::kFutureRevision);
+  const DirectoryAnswer answer = co_await AwaitCallback<DirectoryAnswer>([&](auto done) {
+    backend.node().ChangeDirectory(
+        AlterKeyspaceCall{.name = backend.keyspace_name(), .compact_to = revision},
+        backend.Deadline(), std::move(done));
+  });
+  if (const auth::Caller* const caller = context->caller.get()) {
+    caller->control().audit().Record({.kind = auth::AuditEvent::Kind::kChange,
+                                      .user = caller->identity().user,
+                                      .address = caller->address(),
+                                      .action = caller->action(),
+                                      .outcome = answer.status,
+                                      .request = request});
+  }
+  context->FillHeader(now, *response);
+  co_return answer.status;
+}
+
+}  // namespace flotilla::etcd

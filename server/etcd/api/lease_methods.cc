@@ -1,0 +1,170 @@
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <vector>
+
+#include "server/auth/lease_access.h"
+#include "server/etcd/api/methods.h"
+
+namespace flotilla::etcd {
+namespace {
+
+using std::chrono::seconds;
+
+// etcd raises a shorter TTL, and refuses a longer one.
+constexpr std::int64_t kEtcdTtlSecondsMin = 2;
+constexpr std::int64_t kEtcdTtlSecondsMax = 9'000'000'000;
+
+LeaseId LeaseOf(std::int64_t id) { return LeaseId(static_cast<std::uint64_t>(id)); }
+
+LeaseCaller LeaseCallerOf(const Context& context) {
+  return auth::LeaseCallerOf(context.permit, context.backend().Deadline());
+}
+
+// The write has taken effect, so it must not fail for want of a timestamp.
+Task<Timestamp> PresentOrKnown(Backend* backend) {
+  const StatusOr<Timestamp> now = co_await backend->Present();
+  co_return now.value_or(backend->known());
+}
+
+// Renewals in flight. Their result comes on any thread.
+struct RenewalBatch {
+  std::vector<LeaseId> ids;
+  StatusOr<std::vector<Duration>> ttls;
+  std::atomic<bool> done{false};
+};
+
+std::shared_ptr<RenewalBatch> StartRenewals(const Context& context, std::vector<LeaseId> ids) {
+  auto batch = std::make_shared<RenewalBatch>();
+  batch->ids = ids;
+  context.backend().node().leases().KeepAlive(
+      std::move(ids), LeaseCallerOf(context),
+      [batch, call = context.call](StatusOr<std::vector<Duration>> ttls) {
+        batch->ttls = std::move(ttls);
+        batch->done = true;
+        call->Wake();
+      });
+  return batch;
+}
+
+Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch) {
+  CO_RETURN_IF_ERROR(batch->ttls.status());
+  const Timestamp now = co_await PresentOrKnown(&context->backend());
+  pb::LeaseKeepAliveResponse response;
+  context->FillHeader(now, response);
+  for (std::size_t i = 0; i < batch->ids.size(); ++i) {
+    response.set_id(static_cast<std::int64_t>(batch->ids[i].value()));
+    response.set_ttl((*batch->ttls)[i] / seconds(1));
+    CO_RETURN_IF_ERROR(co_await context->call->Send(&response));
+  }
+  co_return absl::OkStatus();
+}
+
+}  // namespace
+
+Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
+                        pb::LeaseGrantResponse* response) {
+  CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
+  if (request->ttl() > kEtcdTtlSecondsMax) co_return ErrorOf(Failure::kLeaseTtlTooLarge);
+  Backend& backend = context->backend();
+  const seconds ttl(
+      std::clamp<std::int64_t>(request->ttl(), kEtcdTtlSecondsMin, kLeaseTtlMax / seconds(1)));
+  const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
+    backend.node().leases().Grant(
+        {.id = LeaseOf(request->id()), .ttl = ttl, .owner = auth::LeaseOwnerOf(context->permit)},
+        backend.Deadline(), std::move(done));
+  });
+  if (ReasonOf(lease.status()) == Reason::kConditionFailed)
+    co_return ErrorOf(Failure::kLeaseExists);
+  CO_RETURN_IF_ERROR(lease.status());
+  const Timestamp now = co_await PresentOrKnown(&backend);
+  context->FillHeader(now, *response);
+  response->set_id(static_cast<std::int64_t>(lease->id.value()));
+  response->set_ttl(ttl.count());
+  co_return absl::OkStatus();
+}
+
+Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,
+                         pb::LeaseRevokeResponse* response) {
+  CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
+  Backend& backend = context->backend();
+  const auto revoke = [&](auto done) {
+    backend.node().leases().Revoke(LeaseOf(request->id()), LeaseCallerOf(*context),
+                                   std::move(done));
+  };
+  CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(revoke));
+  const Timestamp now = co_await PresentOrKnown(&backend);
+  context->FillHeader(now, *response);
+  co_return absl::OkStatus();
+}
+
+// Each renewal is a replicated write, so those that arrive during one batch form the next.
+Task<Status> LeaseKeepAlive(Context* context) {
+  Call& call = *context->call;
+  std::vector<LeaseId> queued;
+  std::shared_ptr<RenewalBatch> batch;
+  for (;;) {
+    if (batch != nullptr && batch->done) {
+      CO_RETURN_IF_ERROR(co_await SendRenewals(context, std::exchange(batch, nullptr)));
+    }
+    while (queued.size() < kLeasesPerCallMax) {
+      const std::unique_ptr<Message> request = call.TakeRequest();
+      if (request == nullptr) break;
+      queued.push_back(LeaseOf(static_cast<pb::LeaseKeepAliveRequest&>(*request).id()));
+    }
+    if (batch == nullptr && !queued.empty()) {
+      CO_RETURN_IF_ERROR(context->RenewPermit());
+      CO_RETURN_IF_ERROR(context->permit.CountRequest());
+      CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
+      batch = StartRenewals(*context, std::exchange(queued, {}));
+    }
+    if (batch == nullptr && call.requests_ended()) co_return absl::OkStatus();
+    CO_RETURN_IF_ERROR(co_await call.Wait());
+  }
+}
+
+Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* request,
+                             pb::LeaseTimeToLiveResponse* response) {
+  Backend& backend = context->backend();
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
+    backend.node().leases().Inspect(LeaseOf(request->id()), request->keys(),
+                                    LeaseCallerOf(*context), std::move(done));
+  });
+  context->FillHeader(now, *response);
+  response->set_id(request->id());
+  response->set_ttl(-1);
+  if (ReasonOf(lease.status()) == Reason::kLeaseNotFound) co_return absl::OkStatus();
+  CO_RETURN_IF_ERROR(lease.status());
+  response->set_ttl(lease->remaining / seconds(1));
+  response->set_grantedttl(lease->ttl / seconds(1));
+  const auth::KeySet& readable =
+      context->permit.rights().Keys(backend.keyspace_name(), auth::Permission::kRead);
+  for (const LeasedKey& one : lease->keys) {
+    if (one.keyspace == context->keyspace.id && readable.Contains(one.key))
+      response->add_keys(one.key);
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> LeaseLeases(Context* context, pb::LeaseLeasesRequest* /*request*/,
+                         pb::LeaseLeasesResponse* response) {
+  Backend& backend = context->backend();
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  context->FillHeader(now, *response);
+  LeaseId after;
+  const auto list = [&](auto done) {
+    backend.node().leases().List(after, kLeasesPerCallMax, LeaseCallerOf(*context),
+                                 std::move(done));
+  };
+  for (;;) {
+    CO_ASSIGN_OR_RETURN(const LeasePage page, co_await AwaitResult<LeasePage>(list));
+    for (const LeaseInfo& lease : page.leases) {
+      response->add_leases()->set_id(static_cast<std::int64_t>(lease.id.value()));
+    }
+    after = page.next_after;
+    if (!after) co_return absl::OkStatus();
+  }
+}
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,60 @@
+// The tasks that serve etcd's methods. Each checks its request and the caller's rights on its keys,
+// and may take the request's contents. Front end's strand.
+#pragma once
+
+#include "etcd/election.pb.h"
+#include "etcd/lock.pb.h"
+#include "server/etcd/api/context.h"
+
+namespace flotilla::etcd {
+
+// kv_methods.cc
+Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response);
+Task<Status> Put(Context* context, pb::PutRequest* request, pb::PutResponse* response);
+Task<Status> DeleteRange(Context* context, pb::DeleteRangeRequest* request,
+                         pb::DeleteRangeResponse* response);
+Task<Status> Txn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response);
+Task<Status> Compact(Context* context, pb::CompactionRequest* request,
+                     pb::CompactionResponse* response);
+
+// watch_session.cc
+Task<Status> Watch(Context* context);
+
+// lease_methods.cc
+Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
+                        pb::LeaseGrantResponse* response);
+Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,
+                         pb::LeaseRevokeResponse* response);
+Task<Status> LeaseKeepAlive(Context* context);
+Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* request,
+                             pb::LeaseTimeToLiveResponse* response);
+Task<Status> LeaseLeases(Context* context, pb::LeaseLeasesRequest* request,
+                         pb::LeaseLeasesResponse* response);
+
+// lock_methods.cc
+Task<Status> Lock(Context* context, v3lockpb::LockRequest* request,
+                  v3lockpb::LockResponse* response);
+Task<Status> Unlock(Context* context, v3lockpb::UnlockRequest* request,
+                    v3lockpb::UnlockResponse* response);
+Task<Status> Campaign(Context* context, v3electionpb::CampaignRequest* request,
+                      v3electionpb::CampaignResponse* response);
+Task<Status> Proclaim(Context* context, v3electionpb::ProclaimRequest* request,
+                      v3electionpb::ProclaimResponse* response);
+Task<Status> Leader(Context* context, v3electionpb::LeaderRequest* request,
+                    v3electionpb::LeaderResponse* response);
+Task<Status> Observe(Context* context);
+Task<Status> Resign(Context* context, v3electionpb::ResignRequest* request,
+                    v3electionpb::ResignResponse* response);
+
+// cluster_methods.cc
+Task<Status> MemberList(Context* context, pb::MemberListRequest* request,
+                        pb::MemberListResponse* response);
+Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response);
+Task<Status> MemberStatus(Context* context, pb::StatusRequest* request,
+                          pb::StatusResponse* response);
+Task<Status> Authenticate(Context* context, pb::AuthenticateRequest* request,
+                          pb::AuthenticateResponse* response);
+Task<Status> AuthStatus(Context* context, pb::AuthStatusRequest* request,
+                        pb::AuthStatusResponse* response);
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,171 @@
+#include "server/etcd/api/range.h"
+
+#include <algorithm>
+#include <compare>
+#include <utility>
+
+namespace flotilla::etcd {
+namespace {
+
+using mvccpb::KeyValue;
+
+// For all responses that a node is gathering.
+constexpr std::size_t kResponseBytesMax = 1 << 30;
+// Responses up to this size are never refused.
+constexpr std::size_t kSmallResponseBytes = 2 << 20;
+constexpr std::size_t kRemainingCountsMax = 256;
+
+std::size_t MemoryOf(const KeyValue& one) {
+  return 2 * sizeof(KeyValue) + one.key().size() + one.value().size();
+}
+
+bool HasFilter(const pb::RangeRequest& request) {
+  return (request.min_mod_revision() | request.max_mod_revision() | request.min_create_revision() |
+          request.max_create_revision()) != 0;
+}
+
+bool PassesFilter(const pb::RangeRequest& request, const KeyValue& one) {
+  const auto within = [](std::int64_t revision, std::int64_t min, std::int64_t max) {
+    return revision >= min && (max == 0 || revision <= max);
+  };
+  return within(one.mod_revision(), request.min_mod_revision(), request.max_mod_revision()) &&
+         within(one.create_revision(), request.min_create_revision(),
+                request.max_create_revision());
+}
+
+std::strong_ordering SortOrderOf(pb::RangeRequest::SortTarget target, const KeyValue& a,
+                                 const KeyValue& b) {
+  switch (target) {
+    case pb::RangeRequest::VERSION:
+      return a.version() <=> b.version();
+    case pb::RangeRequest::CREATE:
+      return a.create_revision() <=> b.create_revision();
+    case pb::RangeRequest::MOD:
+      return a.mod_revision() <=> b.mod_revision();
+    case pb::RangeRequest::VALUE:
+      return a.value() <=> b.value();
+    default:
+      return a.key() <=> b.key();
+  }
+}
+
+// Collects the keys of a response from the rows of its range, which come in key order.
+class RangeBuilder {
+ public:
+  RangeBuilder(Context* context, const pb::RangeRequest* request, pb::RangeResponse* response)
+      : context_(*context),
+        request_(*request),
+        response_(*response),
+        limit_(request->limit() > 0 ? std::min<std::int64_t>(request->limit(), INT32_MAX)
+                                    : INT32_MAX) {}
+
+  bool in_key_order() const {
+    return request_.sort_target() == pb::RangeRequest::KEY &&
+           request_.sort_order() != pb::RangeRequest::DESCEND;
+  }
+  // How many more rows can matter. Given a target but no order, etcd sorts only the first keys.
+  std::int64_t wanted() const {
+    if (HasFilter(request_)) return in_key_order() && response_.more() ? 0 : INT32_MAX;
+    if (!in_key_order() && request_.sort_order() != pb::RangeRequest::NONE) return INT32_MAX;
+    return limit_ + 1 - response_.count();
+  }
+
+  Status Add(std::vector<kv::ScanRow> rows) {
+    for (kv::ScanRow& row : rows) {
+      const bool matters = wanted() > 0;
+      response_.set_count(response_.count() + 1);
+      if (!matters) continue;
+      KeyValue& added = *response_.add_kvs();
+      ToKeyValue(std::move(row), context_.keyspace.revisions, added);
+      context_.response_bytes += MemoryOf(added);
+      context_.shared->response_bytes += MemoryOf(added);
+      if (!PassesFilter(request_, added)) DropLast();
+    }
+    if (response_.kvs_size() > (in_key_order() ? limit_ : 2 * limit_)) SortAndTrim();
+    if (context_.response_bytes > kResponseBytesMax) {
+      return ErrorOf(absl::StatusCode::kResourceExhausted,
+                     "flotilla: the response would exceed 1 GiB: read the range with a limit");
+    }
+    const bool fits = context_.response_bytes <= kSmallResponseBytes ||
+                      context_.shared->response_bytes <= kResponseBytesMax;
+    return fits ? Status() : ErrorOf(Failure::kTooManyRequests);
+  }
+
+  void SortAndTrim() {
+    auto& all = *response_.mutable_kvs();
+    if (!in_key_order()) {
+      std::sort(all.pointer_begin(), all.pointer_end(),
+                [this](const KeyValue* a, const KeyValue* b) {
+                  const std::strong_ordering order = SortOrderOf(request_.sort_target(), *a, *b);
+                  if (std::is_eq(order)) return a->key() < b->key();
+                  return std::is_gt(order) == (request_.sort_order() == pb::RangeRequest::DESCEND);
+                });
+    }
+    for (; all.size() > limit_; DropLast()) response_.set_more(true);
+  }
+
+ private:
+  void DropLast() {
+    const std::unique_ptr<KeyValue> last(response_.mutable_kvs()->ReleaseLast());
+    context_.response_bytes -= MemoryOf(*last);
+    context_.shared->response_bytes -= MemoryOf(*last);
+  }
+
+  Context& context_;
+  const pb::RangeRequest& request_;
+  pb::RangeResponse& response_;
+  const std::int64_t limit_;
+};
+
+// Adds the keys of `rest` to the count, which covers the whole range whatever the limit.
+Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request, Span rest,
+                       bool paged, pb::RangeResponse* response) {
+  auto& counts = snapshot->context().shared->remaining_counts;
+  const auto known = paged ? counts.find({snapshot->at(), request->key(), rest.end}) : counts.end();
+  if (known != counts.end()) {
+    response->set_count(counts.extract(known).mapped());
+  } else {
+    CO_ASSIGN_OR_RETURN(const std::int64_t count, co_await snapshot->Count(rest));
+    response->set_count(response->count() + count);
+  }
+  if (!paged) co_return absl::OkStatus();
+  if (counts.size() == kRemainingCountsMax) counts.erase(counts.begin());
+  counts[{snapshot->at(), response->kvs().rbegin()->key() + '\0', rest.end}] =
+      response->count() - response->kvs_size();
+  co_return absl::OkStatus();
+}
+
+}  // namespace
+
+Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request,
+                       pb::RangeResponse* response) {
+  RangeBuilder builder(&snapshot->context(), request, response);
+  const bool keys_only = request->keys_only() && request->sort_target() != pb::RangeRequest::VALUE;
+  Snapshot::Cursor cursor = Span::Of(*request);
+  while (cursor && !request->count_only() && builder.wanted() > 0) {
+    CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&cursor, keys_only, builder.wanted()));
+    CO_RETURN_IF_ERROR(builder.Add(std::move(rows)));
+  }
+  builder.SortAndTrim();
+  if (request->keys_only()) {
+    for (KeyValue& one : *response->mutable_kvs()) one.clear_value();
+  }
+  if (!cursor) co_return absl::OkStatus();
+  const bool paged =
+      response->more() && builder.in_key_order() && !HasFilter(*request) && !snapshot->has_writes();
+  Status counted = co_await CountRest(snapshot, request, *std::move(cursor), paged, response);
+  co_return counted;
+}
+
+Task<Status> ReadPastRange(Context* context, Timestamp present, const pb::RangeRequest* request,
+                           pb::RangeResponse* response) {
+  const Revisions revisions = context->keyspace.revisions;
+  if (request->revision() > revisions.Of(present)) co_return ErrorOf(Failure::kFutureRevision);
+  CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
+  if (request->revision() < context->keyspace.compacted) co_return ErrorOf(Failure::kCompacted);
+  const Snapshot snapshot(context, revisions.TimestampOf(request->revision()));
+  Status read = co_await ReadRange(&snapshot, request, response);
+  co_return read;
+}
+
+}  // namespace flotilla::etcd

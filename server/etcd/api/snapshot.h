@@ -1,0 +1,62 @@
+// Snapshot: the keys at one timestamp, with the writes of a transaction laid over them.
+//
+// Front end's strand. It must outlive its tasks.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/etcd/api/context.h"
+
+namespace flotilla::etcd {
+
+class Snapshot {
+ public:
+  // With `txn`, it reads through that transaction, whose commit then checks what was read. With
+  // `lock` too, it locks what it reads, and sees the newest state.
+  Snapshot(Context* context, Timestamp at, Transaction* txn = nullptr,
+           std::optional<TxnLock> lock = {})
+      : context_(context), at_(at), txn_(txn), lock_(lock) {}
+
+  Context& context() const { return *context_; }
+  Timestamp at() const { return at_; }
+
+  // Later reads show these writes. Puts have the timestamp after at(). The views must stay valid.
+  void Put(std::string_view key, std::string_view value, std::int64_t lease) {
+    puts_[key] = {value, lease};
+  }
+  void Delete(Span span);
+  bool has_writes() const { return !puts_.empty() || !deletes_.empty(); }
+
+  // The part of a span that has not been read yet, if any.
+  using Cursor = std::optional<Span>;
+  // The next rows, in key order, and possibly none. `rows` is a hint, and 0 means many. With
+  // `keys_only`, values may be missing.
+  Task<StatusOr<std::vector<kv::ScanRow>>> Next(Cursor* cursor, bool keys_only,
+                                                std::int64_t rows = 0) const;
+  Task<StatusOr<std::int64_t>> Count(Span span) const;
+
+ private:
+  struct PendingPut {
+    std::string_view value;
+    std::int64_t lease = 0;
+  };
+
+  Task<StatusOr<kv::ScanPage>> ReadKey(std::string key) const;
+  Task<StatusOr<kv::ScanPage>> ReadPage(kv::ScanRequest request) const;
+  void Overlay(const Span& span, std::vector<kv::ScanRow>& rows) const;
+
+  Context* const context_;
+  const Timestamp at_;
+  Transaction* const txn_;
+  const std::optional<TxnLock> lock_;
+  // A put hides the deletions, because a later deletion removes it from here.
+  std::map<std::string_view, PendingPut> puts_;
+  std::vector<Span> deletes_;
+};
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,288 @@
+#include "server/etcd/api/txn_runner.h"
+
+#include <algorithm>
+#include <span>
+#include <utility>
+
+#include "base/planted.h"
+#include "server/etcd/api/range.h"
+#include "server/etcd/api/single_write.h"
+
+namespace flotilla::etcd {
+namespace {
+
+constexpr std::uint64_t kConflictPauseUsMin = 2'000;
+constexpr std::uint64_t kConflictPauseUsMax = 128'000;
+
+// It holds if it does for every key of its range, or for a missing key if there is none.
+Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compare) {
+  mvccpb::KeyValue found;
+  for (Snapshot::Cursor cursor = Span::Of(*compare); cursor;) {
+    CO_ASSIGN_OR_RETURN(auto rows,
+                        co_await snapshot->Next(&cursor, compare->target() != pb::Compare::VALUE));
+    for (kv::ScanRow& row : rows) {
+      ToKeyValue(std::move(row), snapshot->context().keyspace.revisions, found);
+      if (!Holds(*compare, found)) co_return false;
+    }
+  }
+  co_return Holds(*compare, found);
+}
+
+Task<Status> LockInOrder(const Snapshot* locking, std::vector<Span> spans) {
+  for (Span& span : spans) {
+    const StatusOr<std::int64_t> counted = co_await locking->Count(std::move(span));
+    CO_RETURN_IF_ERROR(counted.status());
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
+                          pb::PutResponse* response) {
+  pb::RangeRequest request;
+  request.set_key(put->key());
+  pb::RangeResponse found;
+  CO_RETURN_IF_ERROR(co_await ReadRange(snapshot, &request, &found));
+  if (!found.kvs().empty()) response->mutable_prev_kv()->Swap(found.mutable_kvs(0));
+  co_return absl::OkStatus();
+}
+
+}  // namespace
+
+Task<Status> CheckLeaseExists(Context* context, std::int64_t lease) {
+  if (lease == 0) co_return absl::OkStatus();
+  const Backend& backend = context->backend();
+  const StatusOr<LeaseInfo> info = co_await AwaitResult<LeaseInfo>([&](auto done) {
+    backend.node().leases().Inspect(LeaseId(static_cast<std::uint64_t>(lease)), /*with_keys=*/false,
+                                    {.deadline = backend.Deadline()}, std::move(done));
+  });
+  co_return info.status();
+}
+
+const std::string& TxnRunner::Step::value() const {
+  return request->request_put().ignore_value() ? kept.value : request->request_put().value();
+}
+
+std::int64_t TxnRunner::Step::lease() const {
+  const pb::PutRequest& put = request->request_put();
+  return put.ignore_lease() ? static_cast<std::int64_t>(kept.metadata.lease) : put.lease();
+}
+
+Task<Status> TxnRunner::Run() {
+  Backend& backend = context_->backend();
+  const MonoTime deadline = backend.Deadline();
+  CO_ASSIGN_OR_RETURN(std::optional<Outcome> outcome, co_await TrySingleWrite());
+  for (std::uint64_t pause_us = kConflictPauseUsMin; !outcome;
+       pause_us = std::min(2 * pause_us, kConflictPauseUsMax)) {
+    CO_RETURN_IF_ERROR(context_->call->aborted());
+    const Locking locking =
+        pause_us == kConflictPauseUsMin ? Locking::kOptimistic : Locking::kPessimistic;
+    const StatusOr<Outcome> attempt = co_await Attempt(locking, deadline);
+    if (attempt.ok()) {
+      outcome = *attempt;
+      break;
+    }
+    if (InfoOf(ReasonOf(attempt.status())).retry != Retry::kRestartTxn) co_return attempt.status();
+    const bool go_on =
+        co_await SleepFor(std::chrono::microseconds(backend.random().Below(pause_us)));
+    if (!go_on || backend.calls().Now() >= deadline) co_return attempt.status();
+  }
+  const Status responded = co_await Respond(*outcome);
+  // Any other error would tell the client that nothing was written.
+  co_return responded.ok() || !outcome->committed ? responded : ErrorOf(Failure::kTimedOut);
+}
+
+Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
+  std::optional<SingleWrite> write =
+      AsSingleWrite(*request_, context_->keyspace, *context_->backend().calls().image());
+  if (!write) co_return std::nullopt;
+  const GatewayAnswer answer =
+      co_await context_->backend().Write(std::move(write->command), std::move(write->guards));
+  if (ReasonOf(answer.status) == Reason::kConditionFailed) co_return std::nullopt;
+  CO_RETURN_IF_ERROR(answer.status);
+  const auto& result = std::get<kv::WriteResult>(answer.result);
+  const auto deletions =
+      std::ranges::count_if(request_->success(), &pb::RequestOp::has_request_delete_range);
+  response_->set_succeeded(true);
+  for (const pb::RequestOp& op : request_->success()) {
+    steps_.push_back({.request = &op, .response = response_->add_responses()});
+    if (deletions == 1) steps_.back().deleted = static_cast<std::int64_t>(result.affected);
+  }
+  co_return Outcome{.at = result.timestamp, .committed = true};
+}
+
+Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(Locking locking, MonoTime deadline) {
+  Backend& backend = context_->backend();
+  response_->Clear();
+  context_->ReleaseResponses();
+  steps_.clear();
+  std::shared_ptr<Transaction> txn;
+  Timestamp start;
+  if (MayWrite(*request_)) {
+    const auto begin = [&](auto done) {
+      backend.node().transactions().Begin({.locking = locking}, deadline, std::move(done));
+    };
+    CO_ASSIGN_OR_RETURN(txn, co_await AwaitResult<std::shared_ptr<Transaction>>(begin));
+    start = txn->start();
+  } else {
+    CO_ASSIGN_OR_RETURN(start, co_await backend.Present());
+  }
+  std::optional<TxnLock> lock;
+  if (txn != nullptr && locking == Locking::kPessimistic) lock.emplace();
+  const Snapshot snapshot(context_, start,
+                          Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get(), lock);
+  if (lock) CO_RETURN_IF_ERROR(co_await LockInOrder(&snapshot, DecisiveSpans(*request_)));
+  CO_RETURN_IF_ERROR(co_await ChooseSteps(&snapshot, request_, response_));
+  CO_RETURN_IF_ERROR(co_await Prepare(&snapshot));
+  CO_ASSIGN_OR_RETURN(std::vector<TxnMutation> mutations, co_await Mutations(&snapshot));
+  // Only a commit gives reads under locks a common timestamp.
+  if (mutations.empty() && !lock) co_return Outcome{.at = start};
+  const auto write = [&](auto done) {
+    txn->Write(std::move(mutations), deadline, std::move(done));
+  };
+  CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(write));
+  const auto commit = [&](auto done) { txn->Commit(deadline, std::move(done)); };
+  CO_ASSIGN_OR_RETURN(const Timestamp at, co_await AwaitResult<Timestamp>(commit));
+  co_return Outcome{.at = Planted(Plant::kEtcdReadsBeforeCommit) ? start.Next() : at,
+                    .committed = true};
+}
+
+Task<Status> TxnRunner::ChooseSteps(const Snapshot* snapshot, const pb::TxnRequest* request,
+                                    pb::TxnResponse* response) {
+  bool holds = true;
+  for (int i = 0; holds && i < request->compare_size(); ++i) {
+    CO_ASSIGN_OR_RETURN(holds, co_await Evaluate(snapshot, &request->compare(i)));
+  }
+  response->mutable_header();
+  response->set_succeeded(holds);
+  for (const pb::RequestOp& op : holds ? request->success() : request->failure()) {
+    pb::ResponseOp* const result = response->add_responses();
+    if (op.has_request_txn()) {
+      CO_RETURN_IF_ERROR(
+          co_await ChooseSteps(snapshot, &op.request_txn(), result->mutable_response_txn()));
+    } else {
+      steps_.push_back({.request = &op, .response = result});
+    }
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> TxnRunner::Prepare(const Snapshot* snapshot) {
+  for (std::size_t i = 0; i < steps_.size(); ++i) {
+    const pb::PutRequest& put = steps_[i].request->request_put();
+    if (!put.ignore_value() && !put.ignore_lease()) continue;
+    Snapshot::Cursor key = Span::OfKey(put.key());
+    CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&key, /*keys_only=*/false));
+    const bool deleted = std::ranges::any_of(std::span(steps_).first(i), [&](const Step& earlier) {
+      return earlier.request->has_request_delete_range() &&
+             Span::Of(earlier.request->request_delete_range()).Contains(put.key());
+    });
+    if (rows.empty() || deleted) {
+      CO_RETURN_IF_ERROR(co_await CheckLeases(i));
+      co_return ErrorOf(Failure::kKeyNotFound);
+    }
+    steps_[i].kept = std::move(rows.front());
+  }
+  for (const Step& step : steps_) {
+    const pb::RangeRequest& range = step.request->request_range();
+    // Inside a transaction, etcd compares even a negative revision with the compacted one, which is
+    // -1 before the first compaction.
+    if (range.revision() == -1) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
+    if (range.revision() == 0 || (range.revision() == -1 && context_->keyspace.compacted == 0))
+      continue;
+    const Status read = co_await ReadPastRange(context_, snapshot->at(), &range,
+                                               step.response->mutable_response_range());
+    if (absl::IsOutOfRange(read)) CO_RETURN_IF_ERROR(co_await CheckLeases(steps_.size()));
+    CO_RETURN_IF_ERROR(read);
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> TxnRunner::CheckLeases(std::size_t steps) {
+  for (std::size_t i = 0; i < steps; ++i) {
+    CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, steps_[i].lease()));
+  }
+  co_return absl::OkStatus();
+}
+
+Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* base) {
+  std::vector<TxnMutation> mutations;
+  Snapshot snapshot = *base;
+  const kv::KeyspaceId keyspace = context_->keyspace.id;
+  for (Step& step : steps_) {
+    if (step.request->has_request_put()) {
+      const std::string& key = step.request->request_put().key();
+      snapshot.Put(key, {}, 0);
+      mutations.push_back({.keyspace = keyspace,
+                           .key = key,
+                           .value = step.value(),
+                           .lease = LeaseId(static_cast<std::uint64_t>(step.lease()))});
+    }
+    if (!step.request->has_request_delete_range()) continue;
+    const Span span = Span::Of(step.request->request_delete_range());
+    const std::int64_t before = std::ssize(mutations);
+    for (Snapshot::Cursor cursor = span; cursor;) {
+      CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot.Next(&cursor, /*keys_only=*/true));
+      for (kv::ScanRow& row : rows) {
+        mutations.push_back({.keyspace = keyspace, .deletes = true, .key = std::move(row.key)});
+      }
+      if (mutations.size() > kv::kBatchOpsMax) {
+        co_return Error(Reason::kBatchTooLarge,
+                        "one request may change at most 100,000 keys: delete the range in parts");
+      }
+    }
+    step.deleted = std::ssize(mutations) - before;
+    snapshot.Delete(span);
+  }
+  co_return mutations;
+}
+
+Task<Status> TxnRunner::Respond(Outcome outcome) {
+  Snapshot snapshot(context_, outcome.committed ? outcome.at.Previous() : outcome.at);
+  // The steps before the first change report the revision that they have seen.
+  bool changed = false;
+  for (const Step& step : steps_) {
+    const pb::RequestOp& op = *step.request;
+    pb::ResponseHeader* header = nullptr;
+    if (op.has_request_range()) {
+      pb::RangeResponse* const range = step.response->mutable_response_range();
+      if (op.request_range().revision() <= 0) {
+        CO_RETURN_IF_ERROR(co_await ReadRange(&snapshot, &op.request_range(), range));
+      }
+      header = range->mutable_header();
+    } else if (op.has_request_put()) {
+      pb::PutResponse* const put = step.response->mutable_response_put();
+      if (op.request_put().prev_kv()) {
+        CO_RETURN_IF_ERROR(co_await ReadPrevious(&snapshot, &op.request_put(), put));
+      }
+      snapshot.Put(op.request_put().key(), step.value(), step.lease());
+      changed = true;
+      header = put->mutable_header();
+    } else {
+      CO_RETURN_IF_ERROR(co_await RespondToDeletion(&snapshot, &step));
+      changed = changed || step.response->response_delete_range().deleted() > 0;
+      header = step.response->mutable_response_delete_range()->mutable_header();
+    }
+    header->set_revision(context_->keyspace.revisions.Of(changed ? outcome.at : snapshot.at()));
+  }
+  context_->FillHeader(outcome.at, *response_);
+  co_return absl::OkStatus();
+}
+
+Task<Status> TxnRunner::RespondToDeletion(Snapshot* snapshot, const Step* step) {
+  const pb::DeleteRangeRequest& request = step->request->request_delete_range();
+  pb::RangeResponse found;
+  if (!step->deleted || (request.prev_kv() && *step->deleted > 0)) {
+    pb::RangeRequest range;
+    range.set_key(request.key());
+    range.set_range_end(request.range_end());
+    range.set_count_only(!request.prev_kv());
+    CO_RETURN_IF_ERROR(co_await ReadRange(snapshot, &range, &found));
+  }
+  pb::DeleteRangeResponse& response = *step->response->mutable_response_delete_range();
+  response.set_deleted(step->deleted.value_or(found.count()));
+  response.mutable_prev_kvs()->Swap(found.mutable_kvs());
+  snapshot->Delete(Span::Of(request));
+  co_return absl::OkStatus();
+}
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,386 @@
+// One Watch stream.
+//
+// A progress response says that every watch of the stream has had exactly the events up to its
+// revision, and clients resume from there. So while one is due, later events are held back.
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "base/planted.h"
+#include "server/etcd/api/methods.h"
+#include "server/etcd/api/update_inbox.h"
+
+namespace flotilla::etcd {
+namespace {
+
+using Changes = std::span<const std::shared_ptr<const kv::Change>>;
+
+constexpr std::int64_t kNoWatchId = -1;
+constexpr Duration kProgressNotifyInterval = std::chrono::seconds(5);
+constexpr Duration kSilentCheckpointInterval = std::chrono::minutes(1);
+// If a slow watch holds back the others for this long, the progress response moves to a later
+// revision. The time doubles with each move.
+constexpr Duration kHoldBackMin = std::chrono::milliseconds(250);
+constexpr Duration kHoldBackMax = std::chrono::seconds(4);
+// A response ends with the revision in which it reaches this size.
+constexpr std::size_t kEventBatchBytes = 512 << 10;
+
+struct ActiveWatch {
+  pb::WatchCreateRequest request;
+  // The first revision that it reports.
+  std::int64_t start = 0;
+  // It has had all events up to here.
+  Timestamp sent = {};
+  // It is to be told when it has reached this timestamp, unless that is zero.
+  Timestamp awaited = {};
+  std::optional<SharedState::ReadListeners::iterator> listener = {};
+
+  bool Reports(const kv::Change& change, std::int64_t revision) const {
+    const int filter = change.kind == kv::ChangeKind::kPut ? pb::WatchCreateRequest::NOPUT
+                                                           : pb::WatchCreateRequest::NODELETE;
+    return revision >= start &&
+           std::count(request.filters().begin(), request.filters().end(), filter) == 0;
+  }
+};
+
+void ToEvent(const kv::Change& change, bool with_previous, const Revisions& revisions,
+             mvccpb::Event& event) {
+  if (change.kind == kv::ChangeKind::kPut) {
+    ToKeyValue({.key = change.key,
+                .value = change.value,
+                .version = change.timestamp,
+                .metadata = change.metadata},
+               revisions, *event.mutable_kv());
+  } else {
+    event.set_type(mvccpb::Event::DELETE);
+    event.mutable_kv()->set_key(change.key);
+    event.mutable_kv()->set_mod_revision(revisions.Of(change.timestamp));
+  }
+  if (!with_previous || !change.previous_version) return;
+  ToKeyValue({.key = change.key,
+              .value = change.previous_value,
+              .version = change.previous_version,
+              .metadata = change.previous_metadata},
+             revisions, *event.mutable_prev_kv());
+}
+
+// The Go client recognizes a denial by this form.
+std::string CancelReasonOf(const Status& error) {
+  const std::string text(MessageOf(ToEtcdError(error)));
+  return absl::IsPermissionDenied(error) ? "rpc error: code = PermissionDenied desc = " + text
+                                         : text;
+}
+
+class WatchSession {
+ public:
+  explicit WatchSession(Context* context)
+      : context_(context),
+        inbox_(std::make_shared<UpdateInbox>(context->call)),
+        stream_(context->backend().node().feeds().Open(inbox_)) {}
+  WatchSession(const WatchSession&) = delete;
+  WatchSession& operator=(const WatchSession&) = delete;
+  ~WatchSession() {
+    for (const auto& [serial, watch] : watches_) StopListening(watch);
+  }
+
+  Task<Status> Run();
+
+ private:
+  Task<Status> Handle(std::unique_ptr<Message> message);
+  Task<Status> Create(pb::WatchCreateRequest* request);
+  Status CheckCreation(const pb::WatchCreateRequest& request) const;
+  void Subscribe(std::uint64_t serial, ActiveWatch& watch);
+  // With the reason of `error` unless that is OK.
+  Task<Status> Cancel(std::uint64_t serial, Status error, std::int64_t compacted = 0);
+  Task<Status> Fail(std::uint64_t serial, Status error);
+  Task<Status> CancelForbidden();
+  void StopListening(const ActiveWatch& watch) const {
+    if (watch.listener) context_->shared->read_listeners.erase(*watch.listener);
+  }
+
+  // Sends the updates, except what lies beyond `progress_at_`.
+  Task<Status> Deliver();
+  Task<Status> SendEvents(const ActiveWatch* watch, Changes changes);
+  Task<Status> SendProgress(std::int64_t id, Timestamp at);
+  void AimProgressAt(Timestamp at);
+  Task<Status> AdvanceProgress();
+
+  const Revisions& revisions() const { return context_->keyspace.revisions; }
+  MonoTime Now() const { return context_->backend().calls().Now(); }
+
+  Context* const context_;
+  const std::shared_ptr<UpdateInbox> inbox_;
+  const std::unique_ptr<WatchStream> stream_;
+  // Clients may use an id again, so the feed knows a watch by a serial number.
+  std::map<std::uint64_t, ActiveWatch> watches_;
+  std::map<std::int64_t, std::uint64_t> serials_;
+  std::uint64_t next_serial_ = 0;
+  std::int64_t next_id_ = 0;
+  std::vector<WatchUpdate> updates_;
+  std::size_t unconsumed_bytes_ = 0;
+  // A progress request has come since `progress_at_` was chosen.
+  bool progress_requested_ = false;
+  // The timestamp of the progress response that is due, or zero.
+  Timestamp progress_at_;
+  std::optional<MonoTime> held_since_;
+  Duration hold_back_ = kHoldBackMin;
+};
+
+Task<Status> WatchSession::Run() {
+  for (;;) {
+    const std::uint64_t losses = context_->permit.standing().losses;
+    CO_RETURN_IF_ERROR(context_->RenewPermit());
+    if (context_->permit.standing().losses != losses)
+      CO_RETURN_IF_ERROR(co_await CancelForbidden());
+    if (std::unique_ptr<Message> request = context_->call->TakeRequest()) {
+      CO_RETURN_IF_ERROR(co_await Handle(std::move(request)));
+    }
+    CO_RETURN_IF_ERROR(co_await Deliver());
+    if (progress_requested_ || progress_at_) CO_RETURN_IF_ERROR(co_await AdvanceProgress());
+    CO_RETURN_IF_ERROR(co_await context_->call->Wait());
+  }
+}
+
+Task<Status> WatchSession::Handle(std::unique_ptr<Message> message) {
+  auto& request = static_cast<pb::WatchRequest&>(*message);
+  if (request.has_progress_request()) progress_requested_ = true;
+  if (request.has_create_request())
+    CO_RETURN_IF_ERROR(co_await Create(request.mutable_create_request()));
+  const auto serial = serials_.find(request.cancel_request().watch_id());
+  if (request.has_cancel_request() && serial != serials_.end()) {
+    CO_RETURN_IF_ERROR(co_await Cancel(serial->second, Status()));
+  }
+  co_return absl::OkStatus();
+}
+
+Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const {
+  constexpr auto kCode = absl::StatusCode::kInvalidArgument;
+  RETURN_IF_ERROR(context_->permit.CountRequest());
+  RETURN_IF_ERROR(CheckKeySizes(request.key(), request.range_end()));
+  if (Span::Of(request).empty()) return ErrorOf(kCode, "mvcc: watcher range is empty");
+  RETURN_IF_ERROR(context_->Check(auth::Permission::kRead, Span::Of(request)));
+  if (request.watch_id() == 0 || !serials_.contains(request.watch_id())) return absl::OkStatus();
+  return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
+}
+
+Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
+  if (request->key().empty()) request->set_key(std::string(1, '\0'));
+  const std::int64_t start = request->start_revision();
+  if (start != 0) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+  pb::WatchResponse response;
+  context_->FillHeader(now, response);
+  response.set_created(true);
+  const Status refused = CheckCreation(*request);
+  if (!refused.ok()) {
+    request->set_watch_id(kNoWatchId);
+    response.set_canceled(true);
+    response.set_cancel_reason(CancelReasonOf(refused));
+  } else if (request->watch_id() == 0) {
+    while (serials_.contains(next_id_)) ++next_id_;
+    request->set_watch_id(next_id_++);
+  }
+  response.set_watch_id(request->watch_id());
+  CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
+  if (!refused.ok()) co_return absl::OkStatus();
+
+  const std::uint64_t serial = serials_[request->watch_id()] = next_serial_++;
+  ActiveWatch& watch = watches_[serial];
+  watch.request = std::move(*request);
+  watch.start = start != 0 ? start : revisions().Of(now) + 1;
+  if (watch.start < context_->keyspace.compacted) {
+    const std::int64_t compacted = std::max<std::int64_t>(context_->keyspace.compacted, 1);
+    Status canceled = co_await Cancel(serial, Status(), compacted);
+    co_return canceled;
+  }
+  // A watch from the future follows the feed from now, and skips the events before its start.
+  watch.sent = std::min(now, revisions().TimestampOf(watch.start).Previous());
+  Subscribe(serial, watch);
+  if (progress_at_) AimProgressAt(now);
+  co_return absl::OkStatus();
+}
+
+void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch) {
+  const Span span = Span::Of(watch.request);
+  const bool notified = watch.request.progress_notify();
+  stream_->Add(
+      {{.id = serial,
+        .range = {context_->keyspace.id, span.start, span.end},
+        .after = watch.sent,
+        .previous_values = watch.request.prev_kv(),
+        .checkpoint_interval = notified ? kProgressNotifyInterval : kSilentCheckpointInterval}});
+  if (!notified || span.is_key()) return;
+  watch.listener = context_->shared->read_listeners.emplace(
+      WithoutSlash(span.start), [this, serial, &watch](Timestamp read) {
+        watch.awaited = std::max(watch.awaited, read);
+        stream_->RequestCheckpoint({serial}, read);
+      });
+}
+
+Task<Status> WatchSession::Cancel(std::uint64_t serial, Status error, std::int64_t compacted) {
+  const ActiveWatch watch = std::move(watches_.extract(serial).mapped());
+  StopListening(watch);
+  serials_.erase(watch.request.watch_id());
+  stream_->Remove({serial});
+  pb::WatchResponse response;
+  context_->FillHeader(std::max(watch.sent, context_->backend().known()), response);
+  if (compacted != 0) response.mutable_header()->clear_revision();
+  response.set_watch_id(watch.request.watch_id());
+  response.set_canceled(true);
+  response.set_compact_revision(compacted);
+  if (!error.ok()) response.set_cancel_reason(CancelReasonOf(context_->permit.Redact(error)));
+  Status sent = co_await context_->call->Send(&response);
+  co_return sent;
+}
+
+Task<Status> WatchSession::Fail(std::uint64_t serial, Status error) {
+  const Reason reason = ReasonOf(error);
+  // The end of the stream makes clients resume their watches, perhaps on another node.
+  if (reason == Reason::kKeyspaceNotFound || absl::IsUnavailable(ToEtcdError(error)))
+    co_return error;
+  std::int64_t compacted = 0;
+  if (reason == Reason::kTimestampTooOld) {
+    CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+    // Clients continue from the revision that they are told, so it must stay readable for a while.
+    const std::int64_t retained = context_->keyspace.retention / std::chrono::milliseconds(1) * 9 /
+                                  10 * std::int64_t{kRevisionsPerMs};
+    compacted = std::max(context_->keyspace.compacted, revisions().Of(now) - retained);
+    if (compacted <= revisions().Of(watches_.at(serial).sent) + 1) compacted = revisions().Of(now);
+    error = absl::OkStatus();
+  }
+  Status canceled = co_await Cancel(serial, std::move(error), compacted);
+  co_return canceled;
+}
+
+Task<Status> WatchSession::CancelForbidden() {
+  for (auto next = watches_.begin(); next != watches_.end();) {
+    const auto watch = next++;
+    Status allowed = context_->Check(auth::Permission::kRead, Span::Of(watch->second.request));
+    if (!allowed.ok()) CO_RETURN_IF_ERROR(co_await Cancel(watch->first, std::move(allowed)));
+  }
+  co_return absl::OkStatus();
+}
+
+Task<Status> WatchSession::Deliver() {
+  unconsumed_bytes_ += inbox_->MoveTo(updates_);
+  const Timestamp limit = progress_at_ && !Planted(Plant::kEtcdProgressOvertaken)
+                              ? progress_at_
+                              : Timestamp(UINT64_MAX);
+  std::vector<WatchUpdate> updates = std::exchange(updates_, {});
+  for (WatchUpdate& update : updates) {
+    const auto found = watches_.find(update.id);
+    if (found == watches_.end() || update.kind == WatchUpdate::Kind::kCreated) continue;
+    ActiveWatch& watch = found->second;
+    if (update.kind == WatchUpdate::Kind::kFailed) {
+      CO_RETURN_IF_ERROR(co_await Fail(update.id, update.error));
+      continue;
+    }
+    auto& changes = update.changes;
+    const auto later =
+        std::ranges::find_if(changes, [&](const auto& one) { return one->timestamp > limit; });
+    CO_RETURN_IF_ERROR(co_await SendEvents(&watch, Changes(changes.begin(), later)));
+    watch.sent = std::min(update.checkpoint, limit);
+    if (update.checkpoint > limit) {
+      changes.erase(changes.begin(), later);
+      updates_.push_back(std::move(update));
+    } else if (watch.request.progress_notify() && (changes.empty() || watch.awaited) &&
+               revisions().Of(watch.sent) >= watch.start) {
+      if (watch.sent >= watch.awaited) watch.awaited = {};
+      CO_RETURN_IF_ERROR(co_await SendProgress(watch.request.watch_id(), watch.sent));
+    }
+  }
+  if (updates_.empty() && unconsumed_bytes_ > 0)
+    stream_->Consumed(std::exchange(unconsumed_bytes_, 0));
+  co_return absl::OkStatus();
+}
+
+Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes) {
+  pb::WatchResponse response;
+  response.set_watch_id(watch->request.watch_id());
+  std::size_t bytes = 0;
+  for (const std::shared_ptr<const kv::Change>& change : changes) {
+    const std::int64_t revision = revisions().Of(change->timestamp);
+    if (!watch->Reports(*change, revision)) continue;
+    const std::size_t size =
+        change->bytes() - (watch->request.prev_kv() ? 0 : change->previous_value.size());
+    const bool continues = revision == response.header().revision();
+    if (continues ? watch->request.fragment() && bytes + size > kWriteBytesMax
+                  : bytes >= kEventBatchBytes) {
+      response.set_fragment(continues);
+      CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
+      response.clear_events();
+      response.clear_fragment();
+      bytes = 0;
+    }
+    if (!continues) context_->FillHeader(change->timestamp, response);
+    ToEvent(*change, watch->request.prev_kv(), revisions(), *response.add_events());
+    bytes += size;
+  }
+  if (!response.events().empty()) CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
+  co_return absl::OkStatus();
+}
+
+Task<Status> WatchSession::SendProgress(std::int64_t id, Timestamp at) {
+  pb::WatchResponse response;
+  context_->FillHeader(at, response);
+  response.set_watch_id(id);
+  Status sent = co_await context_->call->Send(&response);
+  co_return sent;
+}
+
+void WatchSession::AimProgressAt(Timestamp at) {
+  progress_at_ = at;
+  std::vector<std::uint64_t> serials;
+  serials.reserve(watches_.size());
+  for (const auto& [serial, watch] : watches_) serials.push_back(serial);
+  stream_->RequestCheckpoint(std::move(serials), at);
+}
+
+Task<Status> WatchSession::AdvanceProgress() {
+  if (!progress_at_) {
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+    progress_requested_ = false;
+    AimProgressAt(now);
+  }
+  const auto has_arrived = [&](const auto& one) { return one.second.sent >= progress_at_; };
+  const auto has_started = [&](const auto& one) {
+    return one.second.start - 1 <= revisions().Of(progress_at_);
+  };
+  if (!std::ranges::all_of(watches_, has_arrived) && !Planted(Plant::kEtcdProgressEarly)) {
+    if (!held_since_ && !updates_.empty()) {
+      held_since_ = Now();
+      context_->shared->strand->After(hold_back_, [call = context_->call] { call->Wake(); });
+    }
+    if (!held_since_ || Now() < *held_since_ + hold_back_) co_return absl::OkStatus();
+    hold_back_ = std::min(2 * hold_back_, kHoldBackMax);
+    progress_requested_ = true;
+  } else if (std::ranges::all_of(watches_, has_started)) {
+    hold_back_ = kHoldBackMin;
+    CO_RETURN_IF_ERROR(co_await SendProgress(kNoWatchId, progress_at_));
+  } else {
+    // A response for all would make a client resume a watch from the future too early.
+    for (const auto& one : watches_) {
+      if (!has_started(one)) continue;
+      CO_RETURN_IF_ERROR(co_await SendProgress(one.second.request.watch_id(), progress_at_));
+    }
+  }
+  progress_at_ = {};
+  held_since_.reset();
+  context_->call->Wake();
+  co_return absl::OkStatus();
+}
+
+}  // namespace
+
+Task<Status> Watch(Context* context) {
+  WatchSession session(context);
+  Status status = co_await session.Run();
+  co_return status;
+}
+
+}  // namespace flotilla::etcd

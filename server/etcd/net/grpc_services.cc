@@ -1,0 +1,180 @@
+#include "server/etcd/net/grpc_services.h"
+
+#include <grpcpp/impl/codegen/proto_utils.h>
+#include <grpcpp/impl/codegen/server_callback_handlers.h>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "server/etcd/api/errors.h"
+#include "server/net/grpc_calls.h"
+
+namespace flotilla::etcd {
+namespace {
+
+using Serialization = grpc::SerializationTraits<Message>;
+
+grpc::Status ToGrpcStatus(const Status& status) {
+  return {static_cast<grpc::StatusCode>(status.code()), std::string(MessageOf(status))};
+}
+
+std::optional<std::string> MetadataValue(const grpc::CallbackServerContext& context,
+                                         const char* name) {
+  const auto found = context.client_metadata().find(name);
+  if (found == context.client_metadata().end()) return std::nullopt;
+  return std::string(found->second.data(), found->second.size());
+}
+
+// Null if the bytes are malformed.
+std::unique_ptr<Message> ParseRequest(const MethodInfo& method, grpc::ByteBuffer bytes) {
+  std::unique_ptr<Message> request(method.request->New());
+  return Serialization::Deserialize(&bytes, request.get()).ok() ? std::move(request) : nullptr;
+}
+
+Status MalformedRequest() {
+  return ErrorOf(absl::StatusCode::kInternal, "flotilla: the request is not a valid message");
+}
+
+void Serialize(const Message& message, grpc::ByteBuffer& bytes) {
+  bool owned = false;
+  bytes.Clear();
+  Serialization::Serialize(message, &bytes, &owned);
+}
+
+// It lives until gRPC and the front end have both finished with it.
+template <class Reactor>
+class GrpcCall : public Call, public Reactor {
+ public:
+  explicit GrpcCall(const grpc::CallbackServerContext* context) : context_(context) {}
+
+  void Begin(Frontend& frontend, const MethodInfo* method, std::unique_ptr<Message> request) {
+    self_ = shared_from_this();
+    frontend.Start(
+        {method, self_, std::move(request), MetadataValue(*context_, "hasleader") == "true"});
+  }
+  void Refuse(const Status& error) {
+    self_ = shared_from_this();
+    Reactor::Finish(ToGrpcStatus(error));
+  }
+
+  auth::Credentials credentials() const override {
+    GrpcClient client = GrpcClientOf(*context_);
+    std::optional<std::string> token = MetadataValue(*context_, "token");
+    if (!token) token = MetadataValue(*context_, "authorization");
+    return {std::move(client.address), client.tls, std::move(client.common_name),
+            TokenOf(token.value_or(""))};
+  }
+  void OnCancel() override { Abort(CanceledError()); }
+  void OnDone() override { self_ = nullptr; }
+
+ private:
+  const grpc::CallbackServerContext* const context_;
+  std::shared_ptr<Call> self_;
+};
+
+class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
+ public:
+  UnaryGrpcCall(const grpc::CallbackServerContext* context, grpc::ByteBuffer* response)
+      : GrpcCall(context), response_(response) {}
+
+  void End(const Status& status, const Message* response) override {
+    if (response != nullptr) Serialize(*response, *response_);
+    Finish(ToGrpcStatus(status));
+  }
+  // OnCancel() and OnDone() do not block, so gRPC need not hand them to another thread.
+  bool InternalInlineable() override { return true; }
+
+ private:
+  grpc::ByteBuffer* const response_;
+};
+
+class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {
+ public:
+  StreamGrpcCall(const grpc::CallbackServerContext* context, const MethodInfo* method)
+      : GrpcCall(context), method_(method) {}
+
+  void End(const Status& status, const Message* /*response*/) override {
+    Finish(ToGrpcStatus(status));
+  }
+  void OnReadDone(bool ok) override {
+    if (!ok) return OnRead(nullptr);
+    std::unique_ptr<Message> request = ParseRequest(*method_, request_);
+    request != nullptr ? OnRead(std::move(request)) : Abort(MalformedRequest());
+  }
+  void OnWriteDone(bool ok) override { ok ? OnWritten() : Abort(CanceledError()); }
+
+ private:
+  void BeginRead() override { StartRead(&request_); }
+  void BeginWrite(const Message& response) override {
+    Serialize(response, response_);
+    StartWrite(&response_);
+  }
+
+  const MethodInfo* const method_;
+  grpc::ByteBuffer request_;
+  grpc::ByteBuffer response_;
+};
+
+// It registers its methods as generated code does.
+class UnaryService final : public grpc::Service {
+ public:
+  explicit UnaryService(Frontend* frontend) {
+    using Handler = grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>;
+    int index = 0;
+    for (const MethodInfo& method : AllMethods()) {
+      if (method.streams()) continue;
+      AddMethod(new grpc::internal::RpcServiceMethod(
+          method.grpc_path.c_str(), grpc::internal::RpcMethod::NORMAL_RPC, nullptr));
+      MarkMethodRawCallback(index++, new Handler(std::bind_front(&Serve, frontend, &method)));
+    }
+  }
+
+ private:
+  static grpc::ServerUnaryReactor* Serve(Frontend* frontend, const MethodInfo* method,
+                                         grpc::CallbackServerContext* context,
+                                         const grpc::ByteBuffer* bytes,
+                                         grpc::ByteBuffer* response) {
+    const auto call = std::make_shared<UnaryGrpcCall>(context, response);
+    if (std::unique_ptr<Message> request = ParseRequest(*method, *bytes)) {
+      call->Begin(*frontend, method, std::move(request));
+    } else {
+      call->Refuse(MalformedRequest());
+    }
+    return call.get();
+  }
+};
+
+class GenericService final : public grpc::CallbackGenericService {
+ public:
+  explicit GenericService(Frontend* frontend) : frontend_(frontend) {}
+
+  grpc::ServerGenericBidiReactor* CreateReactor(
+      grpc::GenericCallbackServerContext* context) override {
+    const std::span<const MethodInfo> all = AllMethods();
+    const auto found = std::ranges::find(all, context->method(), &MethodInfo::grpc_path);
+    const MethodInfo* const method = found != all.end() && found->streams() ? &*found : nullptr;
+    const auto call = std::make_shared<StreamGrpcCall>(context, method);
+    if (method != nullptr) {
+      call->Begin(*frontend_, method, nullptr);
+    } else {
+      call->Refuse(UnimplementedError(context->method()));
+    }
+    return call.get();
+  }
+
+ private:
+  Frontend* const frontend_;
+};
+
+}  // namespace
+
+GrpcServices::GrpcServices(Frontend* frontend, grpc::ServerBuilder& builder)
+    : unary_(std::make_unique<UnaryService>(frontend)),
+      others_(std::make_unique<GenericService>(frontend)) {
+  builder.RegisterService(unary_.get());
+  builder.RegisterCallbackGenericService(others_.get());
+}
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,109 @@
+#include "server/net/listener.h"
+
+#include <fmt/format.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "server/host/descriptors.h"
+#include "server/net/listening_sockets.h"
+
+namespace flotilla {
+namespace {
+
+// Until descriptors are looked for again when there are none at all.
+constexpr int kPauseMs = 100;
+
+// Descriptors from this number on are kept for other things.
+int ConnectionsBelow(int limit) { return limit - DescriptorReserve(limit); }
+
+}  // namespace
+
+Listener::Listener(std::vector<int> sockets, std::shared_ptr<spdlog::logger> logger, Use use)
+    : logger_(std::move(logger)),
+      sockets_(std::move(sockets)),
+      use_(use),
+      wake_(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
+
+StatusOr<std::unique_ptr<Listener>> Listener::Open(const std::string& address,
+                                                   std::string_view flag,
+                                                   std::shared_ptr<spdlog::logger> logger,
+                                                   Use use) {
+  StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
+  std::string why(MessageOf(sockets.status()));
+  if (sockets.ok()) {
+    std::unique_ptr<Listener> listener(new Listener(*std::move(sockets), std::move(logger), use));
+    if (listener->wake_ >= 0) return listener;
+    why = std::strerror(errno);
+  }
+  return Error(
+      Reason::kBadRequest,
+      fmt::format("cannot listen on {}: {}; set {} to a free port on an address of this machine",
+                  address, why, flag));
+}
+
+Listener::~Listener() {
+  strand_ = nullptr;
+  for (const int socket : sockets_) close(socket);
+  if (wake_ >= 0) close(wake_);
+}
+
+void Listener::Start(Executor& executor, HandOver hand_over) {
+  hand_over_ = std::move(hand_over);
+  strand_ = executor.NewThreadStrand("accept");
+  strand_->Post([this] { Run(); });
+}
+
+void Listener::Stop() { eventfd_write(wake_, 1); }
+
+void Listener::Run() {
+  std::vector<pollfd> polled{{.fd = wake_, .events = POLLIN, .revents = 0}};
+  for (const int socket : sockets_)
+    polled.push_back({.fd = socket, .events = POLLIN, .revents = 0});
+  while (polled[0].revents == 0) {
+    if (poll(polled.data(), polled.size(), -1) < 0) continue;
+    for (std::size_t i = 1; i < polled.size(); ++i) {
+      if (polled[i].revents != 0) AcceptFrom(polled[i].fd);
+    }
+  }
+}
+
+void Listener::AcceptFrom(int socket) {
+  const int taken = accept4(socket, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  if (taken < 0) {
+    if (errno != EMFILE && errno != ENFILE && errno != ENOBUFS && errno != ENOMEM) return;
+    Refuse(true);
+    // The connection still waits, and would be found again at once.
+    pollfd stop{.fd = wake_, .events = POLLIN, .revents = 0};
+    poll(&stop, 1, kPauseMs);
+    return;
+  }
+  if (use_ == Use::kGrpc && taken >= ConnectionsBelow(DescriptorLimit())) {
+    close(taken);
+    Refuse(false);
+    return;
+  }
+  if (std::exchange(refusing_, false)) logger_->info("connections are accepted again");
+  const int on = 1;
+  setsockopt(taken, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+  hand_over_(taken);
+}
+
+void Listener::Refuse(bool out_of_descriptors) {
+  if (std::exchange(refusing_, true)) return;
+  const int limit = DescriptorLimit();
+  logger_->error(
+      "{} of {} file descriptors are in use{}: new connections are refused until some are closed; "
+      "raise the open-file limit (`ulimit -Hn`, LimitNOFILE=), or use fewer connections",
+      out_of_descriptors ? limit : ConnectionsBelow(limit), limit,
+      out_of_descriptors ? "" : ", and the rest are reserved for WAL and data files");
+}
+
+}  // namespace flotilla

@@ -1,0 +1,78 @@
+#include "server/net/pending_connections.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <netdb.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+namespace flotilla {
+namespace {
+
+ino_t SocketInode(int descriptor) {
+  struct stat status{};
+  return fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
+}
+
+}  // namespace
+
+std::string PeerAddressOf(int descriptor) {
+  sockaddr_storage storage{};
+  auto* const peer = reinterpret_cast<sockaddr*>(&storage);
+  socklen_t size = sizeof storage;
+  char name[NI_MAXHOST];
+  char port[NI_MAXSERV];
+  if (getpeername(descriptor, peer, &size) != 0 ||
+      getnameinfo(peer, size, name, sizeof name, port, sizeof port,
+                  NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
+    return "";
+  }
+  std::string_view host = name;
+  constexpr std::string_view kMappedV4 = "::ffff:";
+  if (host.starts_with(kMappedV4)) host.remove_prefix(kMappedV4.size());
+  if (host.find(':') == std::string_view::npos) return fmt::format("{}:{}", host, port);
+  return fmt::format("[{}]:{}", host, port);
+}
+
+bool PendingConnections::Connection::Is(int other_descriptor) const {
+  return inode != 0 && SocketInode(other_descriptor) == inode;
+}
+
+void PendingConnections::Add(int descriptor) {
+  if (count_max_ == 0) return;
+  const std::string address = PeerAddressOf(descriptor);
+  const MutexLock lock(mutex_);
+  connections_[address] = {descriptor, SocketInode(descriptor), next_number_++};
+  if (connections_.size() <= count_max_) return;
+  std::erase_if(connections_,
+                [](const auto& one) { return !one.second.Is(one.second.descriptor); });
+  if (connections_.size() > count_max_) CloseOne();
+}
+
+void PendingConnections::CloseOne() {
+  const auto host_of = [](std::string_view address) {
+    return address.substr(0, address.rfind(':'));
+  };
+  std::map<std::string_view, std::size_t> counts;
+  for (const auto& [address, connection] : connections_) ++counts[host_of(address)];
+  const auto victim = std::ranges::max_element(connections_, {}, [&](const auto& one) {
+    return std::pair(counts[host_of(one.first)], UINT64_MAX - one.second.number);
+  });
+  // gRPC may close the descriptor at any moment, and its number be reused. A copy cannot change.
+  const int copy = fcntl(victim->second.descriptor, F_DUPFD_CLOEXEC, 0);
+  if (victim->second.Is(copy)) shutdown(copy, SHUT_RDWR);
+  if (copy >= 0) close(copy);
+  connections_.erase(victim);
+}
+
+void PendingConnections::OnAuthenticated(const std::string& address) {
+  const MutexLock lock(mutex_);
+  connections_.erase(address);
+}
+
+}  // namespace flotilla

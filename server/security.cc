@@ -1,0 +1,101 @@
+#include "server/security.h"
+
+#include <fmt/format.h>
+#include <spdlog/formatter.h>
+
+#include <functional>
+#include <string_view>
+#include <utility>
+
+#include "server/auth/http_access.h"
+
+namespace flotilla {
+namespace {
+
+// Writes JSON as it is. The only other message is the queue's own report of dropped lines.
+class AuditFormatter final : public spdlog::formatter {
+ public:
+  void format(const spdlog::details::log_msg& message, spdlog::memory_buf_t& out) override {
+    const std::string_view text(message.payload.data(), message.payload.size());
+    const std::string line = text.starts_with('{')
+                                 ? std::string(text)
+                                 : fmt::format(R"({{"event":"dropped","message":"{}"}})", text);
+    out.append(line.data(), line.data() + line.size());
+    out.push_back('\n');
+  }
+  std::unique_ptr<spdlog::formatter> clone() const override {
+    return std::make_unique<AuditFormatter>();
+  }
+};
+
+// The lines go straight to the queue, so --log-level does not hide them.
+auth::AuditLog::Write AuditWriter(const std::shared_ptr<LogQueue>& file,
+                                  const Security::World& world) {
+  if (file != nullptr) {
+    file->set_formatter(std::make_unique<AuditFormatter>());
+    return [file](const std::string& line, bool important) {
+      file->log({"", important ? spdlog::level::critical : spdlog::level::info, line});
+    };
+  }
+  if (world.tls == nullptr) return [](const std::string&, bool) {};
+  return [log = world.log](const std::string& line, bool) {
+    log->log({"", spdlog::level::info, "audit " + line});
+  };
+}
+
+}  // namespace
+
+Security::Security(const Config& config, World world)
+    : world_(std::move(world)),
+      audit_path_(config.access.audit_log),
+      audit_file_(audit_path_.empty() ? nullptr : std::make_shared<LogQueue>()),
+      audit_(world_.clock, AuditWriter(audit_file_, world_)),
+      control_({.tls = world_.tls != nullptr && config.tls.mode == TlsMode::kRequire,
+                .staleness_max = config.access.staleness,
+                .limits = {.requests_per_second = config.access.requests_per_second,
+                           .streams = config.access.streams,
+                           .transactions = config.access.transactions}},
+               {.executor = world_.executor,
+                .clock = world_.clock,
+                .audit = &audit_,
+                .directory = std::bind_front(&Node::DirectoryView, world_.node),
+                .refresh = std::bind_front(&Node::RefreshDirectory, world_.node)}),
+      passwords_(&control_, world_.executor, config.access.token_lifetime),
+      pending_(config.access.unauthenticated_connections) {}
+
+Status Security::OpenAuditLog() {
+  return audit_file_ ? audit_file_->OpenFile(audit_path_) : absl::OkStatus();
+}
+
+CallGate Security::gate() {
+  return {&control_, std::bind_front(&PendingConnections::OnAuthenticated, &pending_)};
+}
+
+void Security::OnConnection(int descriptor) {
+  if (control_.known() && control_.enforced()) pending_.Add(descriptor);
+}
+
+grpc::Status Security::AdmitPeer(const grpc::CallbackServerContext& context) {
+  grpc::Status admitted = world_.tls->AdmitPeer(context);
+  if (admitted.ok()) {
+    pending_.OnAuthenticated(ClientAddressOf(context));
+  } else {
+    audit_.Record({.address = ClientAddressOf(context),
+                   .action = "Peer",
+                   .outcome = Error(Reason::kPermissionDenied, admitted.error_message())});
+  }
+  return admitted;
+}
+
+auth::Credentials Security::CredentialsOf(const HttpServer::Request& request) const {
+  auth::Credentials credentials{.address = request.address, .tls = request.tls};
+  if (request.tls) credentials.common_name = world_.tls->CommonNameOfClient(request.chain);
+  return credentials;
+}
+
+Status Security::AdmitHttp(const HttpServer::Request& request) {
+  return auth::AdmitHttp(control_, passwords_, CredentialsOf(request), request.authorization,
+                         request.path);
+}
+
+}  // namespace flotilla

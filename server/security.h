@@ -1,0 +1,60 @@
+// Security: the parts of a server that identify callers, limit them and write the audit log.
+//
+// Construct it before the services, and destroy it after them and after the executor has stopped.
+#pragma once
+
+#include <spdlog/logger.h>
+
+#include <memory>
+
+#include "base/log_queue.h"
+#include "node/node.h"
+#include "server/auth/passwords.h"
+#include "server/config/config.h"
+#include "server/net/http_server.h"
+#include "server/net/pending_connections.h"
+#include "server/net/server_tls.h"
+#include "server/v1/grpc/call_gate.h"
+
+namespace flotilla {
+
+class Security {
+ public:
+  // The pointers outlive this object's use.
+  struct World {
+    Executor* executor = nullptr;
+    const Clock* clock = nullptr;
+    Node* node = nullptr;
+    // Null without TLS.
+    ServerTls* tls = nullptr;
+    // The output of the node's log.
+    std::shared_ptr<LogQueue> log;
+  };
+  Security(const Config& config, World world);
+
+  // Opens --audit-log, if it is given. Call it again after the file was moved away.
+  Status OpenAuditLog();
+
+  auth::AccessControl& control() { return control_; }
+  auth::Passwords& passwords() { return passwords_; }
+  CallGate gate();
+
+  // Any thread may call these five.
+  void OnAuthenticated(const std::string& address) { pending_.OnAuthenticated(address); }
+  void OnConnection(int descriptor);
+  grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
+  auth::Credentials CredentialsOf(const HttpServer::Request& request) const;
+  Status AdmitHttp(const HttpServer::Request& request);
+
+ private:
+  const World world_;
+  const std::string audit_path_;
+  // Null without --audit-log.
+  const std::shared_ptr<LogQueue> audit_file_;
+  auth::AuditLog audit_;
+  auth::AccessControl control_;
+  auth::Passwords passwords_;
+  PendingConnections pending_;
+};
+
+}  // namespace flotilla

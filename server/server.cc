@@ -1,0 +1,557 @@
+#include "server/server.h"
+
+#include <fmt/format.h>
+#include <grpcpp/ext/proto_server_reflection_plugin.h>
+#include <grpcpp/grpcpp.h>
+#include <rocksdb/env.h>
+
+#include <algorithm>
+#include <future>
+#include <utility>
+
+#include "archive/storage/stores.h"
+#include "base/address.h"
+#include "base/log_queue.h"
+#include "base/logger.h"
+#include "base/random.h"
+#include "base/real_executor.h"
+#include "flotilla/v1/diagnostics.grpc.pb.h"
+#include "node/node.h"
+#include "raft/transport/grpc_transport.h"
+#include "server/config/node_certificates.h"
+#include "server/config/start_checks.h"
+#include "server/console/console.h"
+#include "server/etcd/api/identity.h"
+#include "server/etcd/net/endpoint.h"
+#include "server/host/descriptors.h"
+#include "server/host/host_files.h"
+#include "server/host/host_limits.h"
+#include "server/host/process_log.h"
+#include "server/metrics/metrics.h"
+#include "server/net/ports.h"
+#include "server/security.h"
+#include "server/v1/grpc/auth_service.h"
+#include "server/v1/grpc/backup_service.h"
+#include "server/v1/grpc/cluster_service.h"
+#include "server/v1/grpc/diagnostics_service.h"
+#include "server/v1/grpc/directory_service.h"
+#include "server/v1/grpc/health_reporter.h"
+#include "server/v1/grpc/kv_service.h"
+#include "server/v1/grpc/lease_service.h"
+#include "server/v1/grpc/rpc.h"
+#include "server/v1/grpc/transactions_service.h"
+#include "server/v1/grpc/verify_service.h"
+#include "server/v1/grpc/watch_service.h"
+
+namespace flotilla {
+namespace {
+
+constexpr char kSlowDiskPage[] = "the disk is slow or does not respond\n";
+constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
+constexpr int kDescriptorsFew = 16'384;
+// Only server reflection is synchronous: each of its open streams holds one of these threads.
+constexpr int kGrpcSyncThreadsMax = 16;
+
+std::uint32_t ThreadsFor(const Config& config, const HostLimits& host) {
+  return config.threads != 0 ? config.threads : host.cpus;
+}
+
+NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uint32_t threads) {
+  NodeOptions options;
+  options.data_directory = config.data_dir;
+  options.advertise_address = config.advertise;
+  options.join = config.join;
+  options.bootstrap_expect = config.bootstrap_expect;
+  options.promote_joined = config.promote_joined;
+  options.fork_cluster = config.fork_cluster;
+  options.binary_version = FLOTILLA_VERSION;
+  options.labels = config.labels;
+  options.weight = config.weight;
+  options.balance = config.placement.balance;
+  options.balancer.dead_after = config.placement.replace_after;
+  options.balancer.split_bytes = config.placement.split_size;
+  options.balancer.split_requests_per_s = config.placement.split_load;
+  options.election_timeout = config.election_timeout;
+  options.heartbeat_interval = config.heartbeat_interval;
+  options.leases = config.leases;
+  options.quiesce_after = config.quiesce_after;
+  options.slow_disk_after = config.slow_disk_after;
+  options.block_cache_bytes = config.storage.block_cache;
+  options.log.segment_bytes = config.storage.wal_segment;
+  options.log.cache_bytes = config.storage.wal_cache;
+  options.log.live_bytes_soft_max = config.storage.wal_max;
+  // RocksDB raises a smaller memtable to this, but the sizes of its levels would stay too small.
+  options.store.memtable_bytes = std::max<std::uint64_t>(config.storage.memtable, 64 << 10);
+  options.store.direct_reads = config.storage.direct_reads;
+  options.admitted_requests_max = config.requests_max;
+  options.compact_after_bytes = config.storage.compact_after;
+  options.background_bytes_per_second_max =
+      config.storage.compaction_rate.value_or(AutoCompactionRate(threads));
+  options.snapshot_bytes_per_second_max = config.storage.snapshot_rate;
+  options.disk_reserve_bytes = config.storage.disk_reserve;
+  options.vacuum.automatic = config.vacuum.automatic;
+  options.vacuum.versions_min = config.vacuum.threshold;
+  options.vacuum.fraction_min = config.vacuum.percent / 100.0;
+  options.vacuum.age_max = config.vacuum.age;
+  options.vacuum.hold_max = config.vacuum.hold;
+  options.log.stamp_file = StampHostFile;
+  options.capacity = CapacityOfHost(host.memory_bytes);
+  FitToMemory(host.memory_bytes, options);
+  options.write_buffer_bytes = config.storage.write_buffer.value_or(
+      AutoWriteBuffer(threads, host.memory_bytes, options.block_cache_bytes));
+  return options;
+}
+
+bool IsLoopback(std::string_view address) {
+  return address.starts_with("127.") || address.starts_with("[::1]") ||
+         address.starts_with("localhost:");
+}
+
+std::string EtcdClientUrl(const Config& config) {
+  std::string address = config.etcd.advertise.empty() ? config.etcd.listen : config.etcd.advertise;
+  if (IsWildcardAddress(address)) {
+    address.replace(0, address.rfind(':'), config.advertise, 0, config.advertise.rfind(':'));
+  }
+  return (config.tls.enabled() && config.tls.mode != TlsMode::kAllow ? "https://" : "http://") +
+         address;
+}
+
+void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t threads,
+               const NodeOptions& options) {
+  logger.info(
+      "limits: {} MiB of memory, {} CPUs, {} open files; using {} threads, a block cache of {} "
+      "MiB, a write buffer of {} MiB and a log cache of {} MiB, for at most {} replicas",
+      host.memory_bytes >> 20, host.cpus, DescriptorLimit(), threads,
+      options.block_cache_bytes >> 20, options.write_buffer_bytes >> 20,
+      options.log.cache_bytes >> 20, options.capacity.replicas_max);
+  if (const auto warning = CacheSizeWarning(host.memory_bytes, options))
+    logger.warn("{}", *warning);
+  if (DescriptorLimit() < kDescriptorsFew) {
+    logger.warn(
+        "the open-file limit is {}, and each replica needs about 16 files: to hold hundreds of "
+        "replicas, raise the limit (`ulimit -Hn`, or LimitNOFILE= of the service)",
+        DescriptorLimit());
+  }
+}
+
+}  // namespace
+
+struct Server::Parts {
+  Config config;
+  const std::shared_ptr<LogQueue> log_queue = std::make_shared<LogQueue>();
+  std::shared_ptr<spdlog::logger> logger;
+  std::unique_ptr<rocksdb::Env> env;
+  RealClock clock;
+  std::unique_ptr<RealExecutor> executor;
+  std::unique_ptr<Strand> health;
+  std::unique_ptr<ServerTls> tls;
+  std::unique_ptr<raft::GrpcTransport> transport;
+  std::unique_ptr<Node> node;
+  std::unique_ptr<Security> security;
+  RequestMetrics metrics;
+  LastingCounts lasting;
+  std::unique_ptr<v1::KV::CallbackService> kv;
+  std::unique_ptr<TransactionsService> transactions;
+  std::unique_ptr<ClusterService> cluster;
+  std::unique_ptr<DirectoryService> directory;
+  std::unique_ptr<BackupService> backups;
+  std::unique_ptr<VerifyService> verify;
+  // Watches, leases and locks.
+  std::vector<std::unique_ptr<grpc::Service>> coordination;
+  std::unique_ptr<v1::Auth::CallbackService> auth;
+  std::unique_ptr<diagnostics::Collector> collector;
+  std::unique_ptr<grpc::Service> diagnostics;
+  std::unique_ptr<Ports> ports;
+  // Null without --etcd-listen.
+  std::unique_ptr<etcd::Endpoint> etcd;
+  std::unique_ptr<grpc::Server> grpc;
+  std::unique_ptr<HealthReporter> health_reporter;
+  bool stopped = false;
+
+  StatusOr<raft::PeerSecurity> LoadTls();
+  Status Listen(const std::string& version);
+  void MakeDiagnostics();
+  std::string RenderMetrics(const NodeInfo& info);
+  Status OpenEtcd();
+  Status StartHttp();
+  void WatchHealth();
+  bool Ready() const { return node->Ready() && security->control().ready(); }
+};
+
+Server::Server(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+
+Server::~Server() { Stop(); }
+
+std::optional<std::string> Server::MemoryWarning(const Config& config) {
+  const HostLimits host = DetectHostLimits();
+  return CacheSizeWarning(host.memory_bytes, ToNodeOptions(config, host, ThreadsFor(config, host)));
+}
+
+StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std::string& version,
+                                                UniqueFunction<void(Status)> on_fatal) {
+  auto parts = std::make_unique<Parts>();
+  parts->config = config;
+  parts->logger = MakeLogger("kvd", config.log.format, spdlog::level::from_str(config.log.level),
+                             parts->log_queue);
+  if (!config.log.file.empty()) RETURN_IF_ERROR(parts->log_queue->OpenFile(config.log.file));
+  CaptureProcessOutput(parts->log_queue);
+  for (const std::string& warning : config.diagnostics.warnings) parts->logger->warn("{}", warning);
+  parts->env = NewHostEnv(parts->logger);
+  rocksdb::FileSystem& files = *parts->env->GetFileSystem();
+  if (config.dev) RETURN_IF_ERROR(CheckDevStart(files, config));
+  if (const auto warning = IgnoredBootstrapWarning(files, config)) {
+    parts->logger->warn("{}", *warning);
+  }
+  RaiseDescriptorLimit();
+  const HostLimits host = DetectHostLimits();
+  const std::uint32_t threads = ThreadsFor(config, host);
+  const NodeOptions options = ToNodeOptions(config, host, threads);
+  LogLimits(*parts->logger, host, threads, options);
+  ASSIGN_OR_RETURN(raft::PeerSecurity security, parts->LoadTls());
+  parts->executor = std::make_unique<RealExecutor>(threads);
+  parts->health = parts->executor->NewStrand("health");
+  raft::PeerLinkOptions links;
+  links.queue_bytes_max = std::min(links.queue_bytes_max, options.admitted_bytes_max);
+  links.direct = config.direct_peers;
+  // Who is far from the others has longer elections.
+  links.connect_timeout = std::max(links.connect_timeout, config.election_timeout);
+  parts->transport = std::make_unique<raft::GrpcTransport>(
+      links, parts->executor.get(), parts->logger, SeedFromSystem(), std::move(security));
+  World world;
+  world.executor = parts->executor.get();
+  world.clock = &parts->clock;
+  world.transport = parts->transport.get();
+  world.env = parts->env.get();
+  world.logger = parts->logger;
+  world.seed = SeedFromSystem();
+  world.cores = threads;
+  if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
+  world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
+  world.open_store = [executor = world.executor](const archive::S3Location& location) {
+    return storage::OpenS3Store(location, executor);
+  };
+  // From here on the destructor takes everything down in order.
+  std::unique_ptr<Server> server(new Server(std::move(parts)));
+  Parts& all = *server->parts_;
+  ASSIGN_OR_RETURN(all.node, Node::Open(options, world));
+  all.security = std::make_unique<Security>(config, Security::World{.executor = world.executor,
+                                                                    .clock = world.clock,
+                                                                    .node = all.node.get(),
+                                                                    .tls = all.tls.get(),
+                                                                    .log = all.log_queue});
+  RETURN_IF_ERROR(all.security->OpenAuditLog());
+  if (all.security->control().policy()->enabled() &&
+      (!all.tls || config.tls.mode != TlsMode::kRequire)) {
+    all.logger->error(
+        "authentication is on, but this node accepts plaintext, so a client could impersonate a "
+        "node: restart it with --tls-dir and without --tls-mode");
+  }
+  all.MakeDiagnostics();
+  RETURN_IF_ERROR(all.Listen(version));
+  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd());
+  RETURN_IF_ERROR(all.StartHttp());
+  all.node->Start(std::move(on_fatal));
+  all.security->control().Start();
+  all.collector->Start();
+  all.WatchHealth();
+  all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
+  if (all.etcd) {
+    all.etcd->Start();
+    all.logger->info("serving the etcd API on {}, as {}", config.etcd.listen,
+                     EtcdClientUrl(config));
+  }
+  return server;
+}
+
+StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
+  ASSIGN_OR_RETURN(const std::shared_ptr<Tls> certificates, OpenNodeCertificates(config));
+  if (!IsLoopback(config.listen) && !config.dev &&
+      (!certificates || config.tls.mode != TlsMode::kRequire)) {
+    logger->warn(
+        "{} accepts plaintext from other machines, which can read the traffic and act as nodes; "
+        "see --tls-dir and --tls-mode",
+        config.listen);
+  }
+  raft::PeerSecurity peers;
+  if (!certificates) return peers;
+  ASSIGN_OR_RETURN(tls, ServerTls::Start({config.tls.node_name, config.advertise}, certificates,
+                                         &clock, logger));
+  peers.admit = [this](const grpc::CallbackServerContext& context) {
+    return security->AdmitPeer(context);
+  };
+  if (config.tls.mode != TlsMode::kAllow) {
+    peers.credentials = std::bind_front(&Tls::CredentialsFor, certificates);
+  }
+  return peers;
+}
+
+Status Server::Parts::Listen(const std::string& version) {
+  PipelineSession::Options options;
+  options.default_timeout = config.request_timeout;
+  options.open_max = config.requests_max;
+  const CallGate gate = security->gate();
+  kv = MakeKvService(options, &node->gateway(), &clock, &metrics, gate);
+  transactions = std::make_unique<TransactionsService>(
+      TransactSession::Options{.default_timeout = config.request_timeout,
+                               .requests_max = config.requests_max},
+      node.get(), executor.get(), &clock, &metrics, SeedFromSystem(), gate);
+  cluster = std::make_unique<ClusterService>(
+      ClusterService::Options{.version = version,
+                              .http_address = config.http_listen,
+                              .default_timeout = config.request_timeout},
+      node.get(), &clock, gate);
+  directory = std::make_unique<DirectoryService>(
+      DirectoryService::Options{.default_timeout = config.request_timeout}, node.get(),
+      executor.get(), &clock, gate);
+  backups = std::make_unique<BackupService>(&node->backups(), executor.get(), gate);
+  verify = std::make_unique<VerifyService>(&node->verification(), gate);
+  const LeaseServiceWorld leases{
+      .node = node.get(), .clock = &clock, .default_timeout = config.request_timeout, .gate = gate};
+  coordination.push_back(MakeWatchService({.feeds = &node->feeds(),
+                                           .gateway = &node->gateway(),
+                                           .clock = &clock,
+                                           .cluster_id = [this] { return node->cluster_id(); }},
+                                          gate));
+  coordination.push_back(MakeLeaseService(leases));
+  coordination.push_back(MakeLockService(leases));
+  auth = MakeAuthService({.default_timeout = config.request_timeout,
+                          .tls_required = tls && config.tls.mode == TlsMode::kRequire,
+                          .node_name = config.tls.node_name},
+                         node.get(), &security->control(), &security->passwords(), gate);
+  grpc::EnableDefaultHealthCheckService(true);
+  grpc::reflection::InitProtoReflectionServerBuilderPlugin();
+  grpc::ServerBuilder builder;
+  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kGrpcSyncThreadsMax));
+  builder.SetMaxReceiveMessageSize(raft::kPeerMessageBytesMax);
+  builder.SetMaxSendMessageSize(raft::kPeerMessageBytesMax);
+  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
+  builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 500);
+  builder.RegisterService(kv.get());
+  builder.RegisterService(transactions.get());
+  builder.RegisterService(cluster.get());
+  builder.RegisterService(directory.get());
+  builder.RegisterService(backups.get());
+  builder.RegisterService(verify.get());
+  for (const auto& service : coordination) builder.RegisterService(service.get());
+  builder.RegisterService(diagnostics.get());
+  builder.RegisterService(auth.get());
+  builder.RegisterService(transport->service());
+  Status plaintext;
+  if (tls && config.tls.mode == TlsMode::kRequire) {
+    plaintext = Error(Reason::kUnreachable,
+                      config.advertise + " needs TLS, and the connection is plaintext");
+  }
+  std::function<bool(int)> accept_direct;
+  if (config.direct_peers) {
+    accept_direct = std::bind_front(&raft::GrpcTransport::AcceptDirect, transport.get());
+  }
+  ports = std::make_unique<Ports>(
+      Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
+      Ports::World{
+          .executor = executor.get(),
+          .clock = &clock,
+          .tls = tls.get(),
+          .logger = logger,
+          .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+          .accept_direct = std::move(accept_direct),
+          .on_certificate = [this] { return etcd ? etcd->UsePublishedCertificate() : Status(); }});
+  RETURN_IF_ERROR(ports->OpenGrpc(builder));
+  grpc = builder.BuildAndStart();
+  if (!grpc)
+    return Error(Reason::kInternal, "cannot start the gRPC server: see the log for the cause");
+  health_reporter = std::make_unique<HealthReporter>(
+      grpc->GetHealthCheckService(),
+      std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
+                               v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
+                               v1::Backups::service_full_name(),
+                               v1::Verification::service_full_name(),
+                               v1::Watches::service_full_name(), v1::Leases::service_full_name(),
+                               v1::Locks::service_full_name(), v1::Auth::service_full_name(),
+                               v1::Diagnostics::service_full_name()});
+  ports->AcceptGrpc();
+  return absl::OkStatus();
+}
+
+void Server::Parts::MakeDiagnostics() {
+  collector = std::make_unique<diagnostics::Collector>(diagnostics::NodeReporter::World{
+      .executor = executor.get(),
+      .clock = &clock,
+      .node = node.get(),
+      .requests = &metrics,
+      .disk = {config.data_dir, config.storage.disk_reserve},
+      .vacuum_hold = config.vacuum.hold,
+      .certificate_expiry = [this] { return tls ? tls->expiry() : 0; }});
+  diagnostics =
+      MakeDiagnosticsService({.node = node.get(),
+                              .collector = collector.get(),
+                              .configuration = config.diagnostics.printed,
+                              .render_metrics = std::bind_front(&Parts::RenderMetrics, this),
+                              .gate = security->gate()});
+}
+
+std::string Server::Parts::RenderMetrics(const NodeInfo& info) {
+  return MetricsPage::Render(metrics, info, {config.data_dir, config.storage.disk_reserve},
+                             &lasting, log_queue->dropped(), tls ? tls->expiry() : 0);
+}
+
+Status Server::Parts::OpenEtcd() {
+  const bool requires_tls = tls && config.tls.mode == TlsMode::kRequire;
+  if (!requires_tls && !IsLoopback(config.etcd.listen)) {
+    logger->warn(
+        "{} serves the etcd API to other machines in plaintext and without authentication; see "
+        "--tls-dir",
+        config.etcd.listen);
+  }
+  const etcd::Frontend::World frontend{
+      .executor = executor.get(),
+      .node = node.get(),
+      .seed = SeedFromSystem(),
+      .metrics = &metrics,
+      .access = &security->control(),
+      .passwords = &security->passwords(),
+      .on_authenticated = std::bind_front(&Security::OnAuthenticated, security.get())};
+  etcd = std::make_unique<etcd::Endpoint>(
+      etcd::Endpoint::Options{.address = config.etcd.listen,
+                              .requires_tls = requires_tls,
+                              .frontend = {.keyspace = config.etcd.keyspace,
+                                           .timeout = config.request_timeout,
+                                           .calls_max = config.requests_max}},
+      etcd::Endpoint::World{
+          .frontend = frontend,
+          .clock = &clock,
+          .tls = tls.get(),
+          .logger = logger,
+          .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+          .healthy = [this] { return Ready() && node->Health().replicas_work; }});
+  return etcd->Open();
+}
+
+Status Server::Parts::StartHttp() {
+  HttpServer::Pages pages;
+  pages.admit = std::bind_front(&Security::AdmitHttp, security.get());
+  pages.healthz = [this] {
+    const bool slow = node->state() == NodeState::kSlowDisk;
+    return HttpServer::Page{.code = slow ? 503 : 200, .body = slow ? kSlowDiskPage : "ok\n"};
+  };
+  pages.readyz = [this] {
+    const NodeHealth report = node->Health();
+    HttpServer::Page page{.code = 503, .body = "a replica on this node cannot serve\n"};
+    if (!Ready()) {
+      page.body = node->state() == NodeState::kSlowDisk
+                      ? kSlowDiskPage
+                      : "not a member of a cluster, or the directory has no leader\n";
+    } else if (report.replicas_work) {
+      page = {.code = 200, .body = "ready\n"};
+    }
+    // The page is public.
+    if (security->control().policy()->enabled()) return page;
+    for (const Problem& problem : report.problems)
+      page.body += "problem: " + problem.message + "\n";
+    return page;
+  };
+  pages.metrics = [this] {
+    auto promise = std::make_shared<std::promise<NodeInfo>>();
+    std::future<NodeInfo> info = promise->get_future();
+    node->Info([promise](NodeInfo got) { promise->set_value(std::move(got)); });
+    if (info.wait_for(std::chrono::seconds(2)) != std::future_status::ready) {
+      return HttpServer::Page{.code = 503,
+                              .body =
+                                  "the node did not report its metrics within 2 s: it is "
+                                  "overloaded, or its disk is slow\n"};
+    }
+    return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
+                            .body = RenderMetrics(info.get())};
+  };
+  if (config.diagnostics.console) {
+    const console::Console console(
+        {.values = config.diagnostics.console_values,
+         .loopback = IsLoopback(config.http_listen),
+         .timeout = config.request_timeout},
+        {.clock = &clock,
+         .node = node.get(),
+         .collector = collector.get(),
+         .access = &security->control(),
+         .passwords = &security->passwords(),
+         .credentials_of = std::bind_front(&Security::CredentialsOf, security.get())});
+    pages.other = std::bind_front(&console::Console::Serve, console);
+  }
+  return ports->ServeHttp(std::move(pages));
+}
+
+// gRPC's health service follows readiness.
+void Server::Parts::WatchHealth() {
+  health_reporter->Report(Ready());
+  health->After(kHealthPeriod, [this] { WatchHealth(); });
+}
+
+Server::Phase Server::phase() const {
+  switch (parts_->node->state()) {
+    case NodeState::kForming:
+      return Phase::kBootstrapping;
+    case NodeState::kJoining:
+      return Phase::kJoining;
+    case NodeState::kSlowDisk:
+      return Phase::kSlowDisk;
+    case NodeState::kLeft:
+      return Phase::kRemoved;
+    case NodeState::kServing:
+    case NodeState::kStopping:
+      break;
+  }
+  return parts_->Ready() ? Phase::kServing : Phase::kNoLeader;
+}
+
+void Server::ReopenLog() {
+  if (const Status opened = parts_->security->OpenAuditLog(); !opened.ok()) {
+    parts_->logger->error("{}; the audit log continues in the old file", MessageOf(opened));
+  }
+  if (parts_->config.log.file.empty()) return;
+  const Status opened = parts_->log_queue->OpenFile(parts_->config.log.file);
+  if (!opened.ok()) {
+    parts_->logger->error("{}; logging continues in the old file until the next SIGHUP",
+                          MessageOf(opened));
+  } else {
+    parts_->logger->info("reopened the log file {}", parts_->config.log.file);
+  }
+}
+
+void Server::Stop() {
+  Parts& parts = *parts_;
+  if (std::exchange(parts.stopped, true)) return;
+  if (parts.grpc) {
+    parts.health_reporter->Stop();
+    if (parts.etcd) parts.etcd->Drain();
+    parts.security->passwords().Stop();
+    std::promise<void> done;
+    parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
+    done.get_future().wait();
+    if (parts.etcd) parts.etcd->Stop();
+    parts.ports->StopHttp();
+    parts.grpc->Shutdown(
+        gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
+  }
+  if (parts.ports) parts.ports->Stop();
+  parts.transport->Stop();
+  parts.executor->Stop();
+  parts.grpc = nullptr;
+  parts.ports = nullptr;
+  parts.etcd = nullptr;
+  parts.kv = nullptr;
+  parts.transactions = nullptr;
+  parts.cluster = nullptr;
+  parts.directory = nullptr;
+  parts.backups = nullptr;
+  parts.verify = nullptr;
+  parts.coordination.clear();
+  parts.auth = nullptr;
+  parts.diagnostics = nullptr;
+  parts.collector = nullptr;
+  parts.node = nullptr;
+  parts.security = nullptr;
+  parts.transport = nullptr;
+  parts.health = nullptr;
+  parts.logger->info("stopped");
+  parts.logger->flush();
+}
+
+}  // namespace flotilla

@@ -1,0 +1,17 @@
+// WatchService: flotilla.v1.Watches over gRPC's callback API.
+#pragma once
+
+#include <grpcpp/grpcpp.h>
+
+#include <memory>
+
+#include "flotilla/v1/watch.grpc.pb.h"
+#include "server/v1/grpc/call_gate.h"
+#include "server/v1/session/watch_session.h"
+
+namespace flotilla {
+
+// The world's pointers outlive the service. The gate supplies each stream's caller.
+std::unique_ptr<grpc::Service> MakeWatchService(WatchSession::World world, CallGate gate);
+
+}  // namespace flotilla

@@ -1,0 +1,5 @@
+flotilla_sources(sources)
+flotilla_test(policy_test
+  SOURCES ${sources}
+  DEPS flotilla_node
+  LABELS unit)

@@ -1,0 +1,171 @@
+#include "node/auth/policy_edits.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "tests/node/auth/policies.h"
+
+namespace flotilla::auth {
+namespace {
+
+using ::testing::ElementsAre;
+
+TEST(PolicyEdits, CheckNames) {
+  for (const std::string& name :
+       {std::string("a"), std::string("Ann_2.b-c@example.org"), std::string(64, 'n')}) {
+    EXPECT_TRUE(CheckName("user", name).ok()) << name;
+  }
+  for (const char* name : {"", "-a", ".a", "a b", "a:b", "a/b", "a\n", "\x1b[2J", "\xc3\xa4"}) {
+    EXPECT_EQ(ReasonOf(CheckName("user", name)), Reason::kBadRequest) << name;
+  }
+  EXPECT_EQ(ReasonOf(CheckName("user", std::string(65, 'n'))), Reason::kBadRequest);
+  EXPECT_THAT(std::string(MessageOf(NoSuchUser("\x1b[2J"))),
+              ::testing::Not(::testing::HasSubstr("\x1b")));
+}
+
+TEST(PolicyEdits, FindNamesInWhateverOrderTheyWereAdded) {
+  Policy policy;
+  const std::vector<std::string> names{"m", "z", "a", "M", "mm"};
+  for (const std::string& name : names) {
+    PutRole(policy, name);
+    PutUser(policy, name, {name});
+  }
+  for (const std::string& name : names) {
+    EXPECT_THAT(FindUser(policy, name)->roles(), ElementsAre(name));
+    EXPECT_EQ(ReasonOf(CreateUser(policy, name).status()), Reason::kUserExists);
+    EXPECT_EQ(ReasonOf(CreateRole(policy, name)), Reason::kRoleExists);
+  }
+  EXPECT_EQ(ReasonOf(DeleteUser(policy, "b")), Reason::kUserNotFound);
+  EXPECT_EQ(ReasonOf(DeleteRole(policy, "b")), Reason::kRoleNotFound);
+  EXPECT_EQ(ReasonOf(AddUserRole(policy, **EditUser(policy, "a"), "b")), Reason::kRoleNotFound);
+}
+
+TEST(PolicyEdits, ProtectRootAndTheBuiltInRoles) {
+  Policy policy;
+  EXPECT_EQ(ReasonOf(CreateUser(policy, "root").status()), Reason::kUserExists);
+  EXPECT_EQ(ReasonOf(RemoveUserRole(**EditUser(policy, "root"), "admin")), Reason::kBadRequest);
+  EXPECT_EQ(ReasonOf(DeleteUser(policy, "root")), Reason::kBadRequest);
+  EXPECT_THAT(FindUser(policy, "root")->roles(), ElementsAre("admin"));
+  for (const BuiltInRole& role : kBuiltInRoles) {
+    const std::string name(role.name);
+    EXPECT_EQ(ReasonOf(CreateRole(policy, name)), Reason::kRoleExists);
+    EXPECT_EQ(ReasonOf(EditRole(policy, name).status()), Reason::kBadRequest);
+    EXPECT_EQ(ReasonOf(DeleteRole(policy, name)), Reason::kBadRequest);
+  }
+}
+
+TEST(PolicyEdits, ANewRoleDoesNotInheritTheUsersOfADeletedOne) {
+  Policy policy;
+  PutRole(policy, "shop");
+  PutUser(policy, "alice", {"shop", "monitor", "shop"});
+  ASSERT_TRUE(DeleteRole(policy, "shop").ok());
+  PutRole(policy, "shop");
+  EXPECT_THAT(FindUser(policy, "alice")->roles(), ElementsAre("monitor"));
+}
+
+TEST(PolicyEdits, RevokeOnlyAnExactGrant) {
+  internal::StoredRole role;
+  const auto grant = GrantOf(kReadGrant, "shop", "p");
+  ASSERT_TRUE(AddGrant(role, grant).ok() && AddGrant(role, grant).ok());
+  for (const auto& other : {GrantOf(kWriteGrant, "shop", "p"), GrantOf(kReadGrant, "*", "p"),
+                            GrantOf(kReadGrant, "shop")}) {
+    EXPECT_EQ(ReasonOf(RemoveGrant(role, other)), Reason::kBadRequest);
+  }
+  EXPECT_TRUE(RemoveGrant(role, grant).ok());
+  EXPECT_EQ(role.grants_size(), 0);
+}
+
+TEST(PolicyEdits, RefuseMalformedGrants) {
+  internal::StoredRole role;
+  for (const auto& grant :
+       {GrantOf(internal::StoredGrant::PERMISSION_UNSPECIFIED, "shop"), GrantOf(kReadGrant, ""),
+        GrantOf(kReadGrant, "shop*"), GrantOf(kReadGrant, std::string(129, 'k')),
+        GrantOf(kReadGrant, "shop", std::string(1025, 'p'))}) {
+    EXPECT_EQ(ReasonOf(AddGrant(role, grant)), Reason::kBadRequest);
+  }
+}
+
+TEST(PolicyEdits, BoundGrantsAndRoles) {
+  Policy policy;
+  internal::StoredRole role;
+  internal::StoredUser user;
+  for (int i = 0; i <= 256; ++i) {
+    const std::string name = std::to_string(i);
+    PutRole(policy, name);
+    EXPECT_EQ(AddGrant(role, GrantOf(kReadGrant, name)).ok(), i < 256);
+    EXPECT_EQ(AddUserRole(policy, user, name).ok(), i < 32);
+  }
+}
+
+TEST(PolicyEdits, AddMissingKeepsWhatTheClusterHas) {
+  Policy backup;
+  backup.set_enabled(true);
+  PutRole(backup, "both", {GrantOf(kAdminGrant, "*")});
+  PutRole(backup, "saved", {GrantOf(kReadGrant, "shop")});
+  PutUser(backup, "alice", {"admin"});
+  PutUser(backup, "bob", {"saved", "both"}).mutable_password()->set_hash("hash");
+  (*EditUser(backup, "root"))->mutable_password()->set_hash("old");
+  Policy policy;
+  PutRole(policy, "both");
+  PutUser(policy, "alice");
+
+  ASSERT_TRUE(AddMissing(policy, backup).ok());
+  EXPECT_FALSE(policy.enabled());
+  EXPECT_FALSE(FindUser(policy, "root")->has_password());
+  EXPECT_EQ(FindUser(policy, "alice")->roles_size(), 0);
+  EXPECT_EQ(FindRole(policy, "both")->grants_size(), 0);
+  EXPECT_EQ(FindRole(policy, "saved")->grants_size(), 1);
+  EXPECT_EQ(FindUser(policy, "bob")->password().hash(), "hash");
+  EXPECT_THAT(FindUser(policy, "bob")->roles(), ElementsAre("both", "saved"));
+}
+
+class PolicyRow : public ::testing::Test {
+ protected:
+  PolicyRow() { PutRow(image_, ActiveVersion{kAccessVersion}); }
+
+  Status Edit(const PolicyChange& change, const std::string& key = "key") {
+    ASSIGN_OR_RETURN(const DirectoryEdit edit, EditPolicy(image_, change, key));
+    for (const DirectoryRow& row : edit.put) PutRow(image_, row);
+    return absl::OkStatus();
+  }
+  static PolicyChange Create(const std::string& role) {
+    return [role](Policy& policy) { return CreateRole(policy, role); };
+  }
+
+  DirectoryImage image_;
+};
+
+TEST_F(PolicyRow, NeedsItsClusterVersion) {
+  EXPECT_EQ(ReasonOf(EditPolicy(DirectoryImage(), Create("a"), "key").status()),
+            Reason::kVersionMismatch);
+}
+
+TEST_F(PolicyRow, IsNotWrittenWithoutAChange) {
+  ASSERT_TRUE(Edit([](Policy&) { return absl::OkStatus(); }).ok());
+  EXPECT_EQ(image_.access(), nullptr);
+}
+
+TEST_F(PolicyRow, KeepsItsFirstTokenKey) {
+  ASSERT_TRUE(Edit(Create("a"), "first").ok());
+  ASSERT_TRUE(Edit(Create("b"), "second").ok());
+  EXPECT_EQ(image_.access()->token_key(), "first");
+  EXPECT_EQ(image_.access()->roles_size(), 2);
+}
+
+TEST_F(PolicyRow, StopsGrowingAtItsLimit) {
+  const auto add_large_role = [](Policy& policy) {
+    const std::string name = std::to_string(policy.roles_size());
+    PutRole(policy, name);
+    for (int i = 0; i < 256; ++i) {
+      RETURN_IF_ERROR(AddGrant(**EditRole(policy, name),
+                               GrantOf(kReadGrant, std::to_string(i), std::string(1024, 'p'))));
+    }
+    return absl::OkStatus();
+  };
+  for (int i = 0; i < 3; ++i) ASSERT_TRUE(Edit(add_large_role).ok());
+  EXPECT_EQ(ReasonOf(Edit(add_large_role)), Reason::kBadRequest);
+  EXPECT_EQ(image_.access()->roles_size(), 3);
+}
+
+}  // namespace
+}  // namespace flotilla::auth

@@ -1,0 +1,222 @@
+// Watches, leases and locks on whole simulated nodes: their limits, and rare sequences of events.
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "tests/node/system/shards.h"
+
+namespace flotilla {
+namespace {
+
+using std::chrono::minutes;
+using std::chrono::seconds;
+
+struct RecordingSink final : WatchSink {
+  void OnUpdates(std::vector<WatchUpdate> updates, std::size_t bytes) override {
+    unconsumed += bytes;
+    for (const WatchUpdate& update : updates) {
+      created = true;
+      error.Update(update.error);
+      for (const auto& change : update.changes) keys.push_back(change->key);
+    }
+  }
+
+  bool created = false;
+  Status error;
+  std::vector<std::string> keys;
+  std::size_t unconsumed = 0;
+};
+
+class Coordination : public Shards {
+ protected:
+  Coordination() : Shards(3) {}
+
+  MonoTime Soon() { return world_.loop().now() + seconds(10); }
+
+  template <class Result, class Start>
+  Result Await(Start start) {
+    auto result = std::make_shared<std::optional<Result>>();
+    start([result](Result given) { *result = std::move(given); });
+    EXPECT_TRUE(world_.Await([&] { return result->has_value(); }, seconds(20)));
+    return result->value_or(Result(absl::UnknownError("no response")));
+  }
+  LeaseId Grant(Duration ttl) {
+    const auto start = [&](auto done) {
+      world_.node(0).leases().Grant({.ttl = ttl}, Soon(), done);
+    };
+    return Await<StatusOr<LeaseInfo>>(start).value().id;
+  }
+  Status Revoke(LeaseId lease) {
+    return Await<Status>([&](auto done) { world_.node(1).leases().Revoke(lease, {Soon()}, done); });
+  }
+  Status Attach(LeaseId lease, int first, int count) {
+    std::vector<std::pair<std::string, std::string>> rows;
+    for (int i = first; i < first + count; ++i) rows.emplace_back("k" + std::to_string(i), "v");
+    WriteCall write = Puts(kv::kDefaultKeyspace, rows);
+    write.guards = std::make_shared<const WriteGuards>(
+        WriteGuards{.leases = std::vector<LeaseId>(rows.size(), lease)});
+    return Ask(2, write).status;
+  }
+  StatusOr<AcquireResult> TryLock(const std::string& name, LeaseId lease) {
+    return Await<StatusOr<AcquireResult>>([&](auto done) {
+      world_.node(0).named_locks().Acquire(
+          {.lock = {.name = name}, .lease = lease, .wait = Duration(0)}, done);
+    });
+  }
+  std::unique_ptr<WatchStream> Watch(const std::shared_ptr<RecordingSink>& sink, WatchSpec spec) {
+    std::unique_ptr<WatchStream> stream = world_.node(0).feeds().Open(sink);
+    stream->Add({std::move(spec)});
+    EXPECT_TRUE(world_.Await([&] { return sink->created; }));
+    return stream;
+  }
+};
+
+TEST_F(Coordination, ASlowWatcherTakesBoundedMemoryAndMissesNothing) {
+  const auto slow = std::make_shared<RecordingSink>();
+  const auto fast = std::make_shared<RecordingSink>();
+  const auto slow_stream = Watch(slow, {});
+  const auto fast_stream = Watch(fast, {});
+  std::vector<std::string> written;
+  for (int i = 0; i < 40; ++i) {
+    written.push_back("k" + std::to_string(i));
+    ASSERT_TRUE(world_.Put(1, written.back(), std::string(500'000, 'v')).status.ok());
+    ASSERT_TRUE(world_.Await([&] { return fast->keys == written; }, seconds(1)));
+    fast_stream->Consumed(std::exchange(fast->unconsumed, 0));
+  }
+  world_.RunFor(seconds(2));
+  EXPECT_LT(slow->unconsumed, 5U << 20);
+  EXPECT_EQ(world_.node(0).feeds().stats().fell_behind, 1U);
+  EXPECT_EQ(world_.node(0).feeds().stats().queued_bytes, 0U);
+  EXPECT_TRUE(world_.Await([&] {
+    slow_stream->Consumed(std::exchange(slow->unconsumed, 0));
+    return slow->keys == written;
+  }));
+}
+
+TEST_F(Coordination, TheLagNamesTheShardThatIsDownAndOtherWatchesGoOn) {
+  const kv::KeyspaceId keyspace = Make({.name = "a", .replicas = 1, .split_keys = {"h", "p"}});
+  const auto image = world_.node(0).DirectoryView();
+  const ShardDescriptor* down = nullptr;
+  for (const auto& [group, shard] : image->shards()) {
+    if (shard.keyspace == keyspace && !shard.Has(world_.IdentityOf(0))) down = &shard;
+  }
+  ASSERT_NE(down, nullptr);
+  const auto wide = std::make_shared<RecordingSink>();
+  const auto other = std::make_shared<RecordingSink>();
+  const auto wide_stream = Watch(wide, {.range = {.keyspace = keyspace}});
+  const auto other_stream = Watch(other, {});
+  const int machine = down->Has(world_.IdentityOf(1)) ? 1 : 2;
+  world_.cluster().Kill(machine);
+  world_.RunFor(seconds(5));
+  ASSERT_TRUE(world_.Put(0, "k", "v").status.ok());
+  EXPECT_TRUE(world_.Await([&] { return !other->keys.empty(); }, seconds(1)));
+  const FeedStats stats = world_.node(0).feeds().stats();
+  EXPECT_GT(stats.lag, seconds(2));
+  EXPECT_EQ(image->Find(stats.blocking_group)->voters, down->voters);
+  EXPECT_TRUE(wide->error.ok());
+}
+
+TEST_F(Coordination, AWatchEndsWithItsKeyspaceAndLeavesNothingBehind) {
+  const auto sink = std::make_shared<RecordingSink>();
+  const auto stream = Watch(sink, {.range = {.keyspace = Make({.name = "a"})}});
+  ASSERT_TRUE(Change(1, DropKeyspaceCall{"a"}).status.ok());
+  ASSERT_TRUE(world_.Await([&] { return !sink->error.ok(); }));
+  EXPECT_EQ(ReasonOf(sink->error), Reason::kKeyspaceNotFound);
+  world_.RunFor(seconds(3));
+  EXPECT_EQ(world_.node(0).feeds().stats().shards, 0U);
+}
+
+TEST_F(Coordination, ALeaseHoldsTenThousandKeysAndStaleOnesMakeRoom) {
+  const LeaseId lease = Grant(minutes(10));
+  ASSERT_TRUE(Attach(lease, 0, 10'000).ok());
+  EXPECT_EQ(ReasonOf(Attach(lease, 10'000, 9'999)), Reason::kBatchTooLarge);
+  EXPECT_EQ(world_.Read(0, "k10000"), "(none)");
+  const kv::CommandView clear{.ops = {{.kind = kv::WriteKind::kDeleteRange}}};
+  ASSERT_TRUE(Ask(0, WriteCall{Bytes(kv::EncodeCommand(clear))}).status.ok());
+  ASSERT_TRUE(Attach(lease, 10'000, 9'999).ok());
+  ASSERT_TRUE(world_.Put(0, "k10001", "detached").status.ok());
+  ASSERT_TRUE(Revoke(lease).ok());
+  const auto left = std::get<kv::ScanPage>(Ask(0, ScanCall{}).result).rows;
+  ASSERT_EQ(left.size(), 1U);
+  EXPECT_EQ(left.front().value, "detached");
+  EXPECT_EQ(ReasonOf(Revoke(lease)), Reason::kLeaseNotFound);
+  EXPECT_EQ(ReasonOf(Attach(lease, 0, 1)), Reason::kLeaseNotFound);
+}
+
+TEST_F(Coordination, ElectionsDoNotProlongALease) {
+  const LeaseId lease = Grant(seconds(5));
+  const MonoTime granted = world_.loop().now();
+  ASSERT_TRUE(Attach(lease, 0, 1).ok());
+  while (world_.Read(0, "k0") != "(none)" && world_.loop().now() < granted + seconds(20)) {
+    for (const GroupId group : {kDirectoryGroup, kFirstDataGroup, GroupId(3)}) {
+      world_.node(0).TransferLeadership(group, NodeId(), Soon(), [](const StatusOr<NodeId>&) {});
+    }
+    world_.RunFor(std::chrono::milliseconds(300));
+  }
+  EXPECT_GE(world_.loop().now(), granted + seconds(5));
+  EXPECT_LT(world_.loop().now(), granted + seconds(8));
+}
+
+TEST_F(Coordination, RestartsOfAllNodesDoNotKeepALongLeaseForEver) {
+  const LeaseId lease = Grant(minutes(3));
+  const MonoTime granted = world_.loop().now();
+  ASSERT_TRUE(Attach(lease, 0, 1).ok());
+  world_.RunFor(seconds(70));
+  for (int node = 0; node < 3; ++node) world_.cluster().Kill(node);
+  for (int node = 0; node < 3; ++node) ASSERT_TRUE(world_.cluster().Start(node));
+  world_.RunFor(granted + minutes(3) - world_.loop().now());
+  EXPECT_EQ(world_.Read(0, "k0"), "v");
+  world_.RunFor(seconds(25));
+  EXPECT_EQ(world_.Read(0, "k0"), "(none)");
+}
+
+TEST_F(Coordination, AKeyWithoutALeaseDoesNotHoldALock) {
+  // A restored backup has such keys.
+  ASSERT_TRUE(world_.Put(0, "job/0000000000000001", "").status.ok());
+  const LeaseId first = Grant(minutes(1));
+  const LeaseId second = Grant(minutes(1));
+  EXPECT_TRUE(TryLock("job/0", second).value().fence);
+  EXPECT_TRUE(TryLock("job", first).value().fence);
+  const AcquireResult refused = TryLock("job", second).value();
+  EXPECT_FALSE(refused.fence);
+  EXPECT_EQ(refused.holder.lease, first);
+}
+
+TEST_F(Coordination, ALockWaiterIsWokenEvenIfCheckpointsHaveFilledItsWindow) {
+  world_.cluster().SetFeedOptions({.window_bytes = 1});
+  world_.cluster().Kill(0);
+  ASSERT_TRUE(world_.cluster().Start(0));
+  ASSERT_TRUE(world_.Await([&] { return world_.AllReady(); }));
+  const LeaseId holder = Grant(minutes(1));
+  ASSERT_TRUE(TryLock("job", holder).value().fence);
+  const auto acquired = std::make_shared<bool>(false);
+  world_.node(0).named_locks().Acquire(
+      {.lock = {.name = "job"}, .lease = Grant(minutes(1))},
+      [acquired](const StatusOr<AcquireResult>& got) { *acquired = got.ok() && got->fence; });
+  world_.RunFor(seconds(1));
+  ASSERT_FALSE(*acquired);
+  ASSERT_TRUE(Revoke(holder).ok());
+  EXPECT_TRUE(world_.Await([&] { return *acquired; }, seconds(1)));
+}
+
+TEST_F(Coordination, TheKeyspaceOfLeasesIsProtected) {
+  Grant(minutes(1));
+  const std::string name(kLeaseKeyspaceName);
+  const ReplicationChange async{.mode = ReplicationMode::kAsync};
+  for (const DirectoryCall& call :
+       std::vector<DirectoryCall>{DropKeyspaceCall{name}, CreateKeyspaceCall{{.name = name}},
+                                  AlterKeyspaceCall{.name = name, .replication = async},
+                                  SetReplicationCall{.group = GroupId(3), .change = async}}) {
+    EXPECT_EQ(ReasonOf(Change(0, call).status), Reason::kBadRequest);
+  }
+  EXPECT_FALSE(world_.node(0).gateway().FindKeyspace(name));
+}
+
+}  // namespace
+}  // namespace flotilla

@@ -1,0 +1,55 @@
+// Commits that wait for the locks of other transactions.
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <memory>
+#include <optional>
+
+#include "tests/node/system/locking_txns.h"
+
+namespace flotilla {
+namespace {
+
+using std::chrono::seconds;
+
+class BlockedCommits : public LockingTxns {};
+
+TEST_F(BlockedCommits, LocksOfAStoppedCoordinatorDoNotDelayCommits) {
+  world_.RunFor(seconds(5));  // Gossip finds the peers.
+  PutPlain("a", "0");
+  const int leader = LeaderOf(GroupOf("a"));
+  const int coordinator = (leader + 1) % 3;
+  const Txn abandoned = Begin(coordinator);
+  EXPECT_EQ(Lock(abandoned, "a"), "0");
+  const Txn txn = Begin(leader);
+  Put(txn, "a", "1");
+  const auto committed = BeginCommit(txn);
+  ASSERT_TRUE(Waits(committed));
+  const auto stopped = std::make_shared<std::optional<bool>>();
+  world_.node(coordinator).Stop(seconds(3), [stopped] { *stopped = true; });
+  ASSERT_FALSE(Waits(committed, seconds(1)));
+  EXPECT_EQ((*committed)->status(), absl::OkStatus());
+  Wait(stopped);
+}
+
+TEST_F(BlockedCommits, ACommitThatWaitsUntilItsDeadlineIsReportedAsAborted) {
+  MakeTwoShards();
+  const Txn holder = Begin(0);
+  EXPECT_EQ(Lock(holder, "a"), "(none)");
+  for (int node = 0; node < 3; ++node) {
+    for (const char* other : {"b", "z"}) {
+      const Txn txn = Begin(node);
+      for (const char* key : {"a", other}) Put(txn, key, "1");
+      auto committed = std::make_shared<std::optional<StatusOr<Timestamp>>>();
+      txn->Commit(Soon(seconds(8)), [committed](StatusOr<Timestamp> end) { *committed = end; });
+      const Status outcome = Wait(committed).status();
+      EXPECT_EQ(ReasonOf(outcome), Reason::kTxnAborted) << outcome;
+    }
+  }
+  EXPECT_EQ(CommitReason(holder), "OK");
+  for (const char* key : {"a", "b", "z"}) EXPECT_EQ(Read(key), "(none)");
+}
+
+}  // namespace
+}  // namespace flotilla

@@ -1,5 +1,0 @@
-flotilla_sources(sources)
-flotilla_test(policy_test
-  SOURCES ${sources}
-  DEPS flotilla_shard
-  LABELS unit)
