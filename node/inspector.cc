@@ -4,8 +4,8 @@
 #include <iterator>
 #include <memory>
 
+#include "shard/replica/hosting/replica_registry.h"
 #include "shard/replica/replica.h"
-#include "shard/replica/replica_registry.h"
 
 namespace flotilla {
 

@@ -14,7 +14,7 @@
 #include "node/node.h"
 #include "raft/peer_calls.h"
 #include "shard/oracle/store_clock.h"
-#include "shard/replica/load_meter.h"
+#include "shard/replica/state/load_meter.h"
 
 namespace flotilla {
 

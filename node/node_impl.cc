@@ -13,7 +13,7 @@
 #include "flotilla/internal/recovery.pb.h"
 #include "node/group_info.h"
 #include "shard/datadir/disk_work.h"
-#include "shard/replica/replica_upkeep.h"
+#include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/request/answers.h"
 
 namespace flotilla {

@@ -20,5 +20,5 @@ package_check() {
   fi
   package "$@"
   install_packages debootstrap systemd-container
-  PYTHONPATH=tests/cluster python3 tests/install/bare_system_check.py build/packages
+  python3 tests/install/bare_system_check.py build/packages
 }

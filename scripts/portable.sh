@@ -40,7 +40,7 @@ portable() {
   stage 'unit tests' in_portable_environment "${ctest[@]}" -LE '^(sim|cluster|debian)$'
   stage 'process tests' in_portable_environment "${ctest[@]}" -L '^cluster$' -LE '^debian$'
   if [[ -x build/bin/kvd ]]; then
-    stage 'with the Debian build' in_portable_environment env PYTHONPATH=tests/cluster \
+    stage 'with the Debian build' in_portable_environment \
       python3 tests/upgrade/other_build_check.py build/portable/bin build/bin/kvd
   fi
   finish_stages

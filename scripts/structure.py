@@ -10,11 +10,12 @@ from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
 # A file may include only files of its own layer and of the layers before it. A layer is a
-# subfolder, or a pattern for files directly in the folder.
+# subfolder, or a pattern for the files directly in a folder.
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
     "shard": "api oracle gossip request wire directory placement locking bootstrap datadir "
-             "lost_writes peers replica admin vacuum routing txn",
+             "lost_writes peers replica/time replica/state replica/async replica/read "
+             "replica/write replica/replica.* replica/hosting admin vacuum routing txn",
     "node": "auth health feed lease upgrade control backup recovery verify wire_v1 *",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
@@ -45,7 +46,8 @@ def layer_of(path: str) -> tuple[str, int | None] | None:
             continue
         rest = path.removeprefix(folder + "/")
         for position, layer in enumerate(layers.split()):
-            if rest.startswith(layer + "/") if "/" in rest else fnmatch.fnmatch(rest, layer):
+            same_depth = rest.count("/") == layer.count("/")
+            if fnmatch.fnmatch(rest, layer) if same_depth else rest.startswith(layer + "/"):
                 return folder, position
         return folder, None
     return None

@@ -25,7 +25,7 @@ build_release() {
 # upgrade_check [--old-bin DIR] [--new-bin DIR]
 upgrade_check() {
   local commit
-  local check=(env PYTHONPATH=tests/cluster python3 tests/upgrade/upgrade_check.py build/bin "$@")
+  local check=(python3 tests/upgrade/upgrade_check.py build/bin "$@")
   # Mistakes in the options are reported before the builds, which take minutes.
   "${check[@]}" --check-options
   [[ " $* " != *' --help '* && " $* " != *' -h '* ]] || return 0

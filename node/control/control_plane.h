@@ -20,7 +20,7 @@
 #include "shard/directory/editor.h"
 #include "shard/peers/address_book.h"
 #include "shard/peers/gossip_service.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

@@ -17,8 +17,8 @@
 #include "shard/datadir/local_identity.h"
 #include "shard/directory/directory.h"
 #include "shard/directory/editor.h"
-#include "shard/replica/replica_registry.h"
-#include "shard/replica/replica_ticker.h"
+#include "shard/replica/hosting/replica_registry.h"
+#include "shard/replica/hosting/replica_ticker.h"
 
 namespace flotilla {
 

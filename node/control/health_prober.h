@@ -21,9 +21,9 @@
 #include "shard/peers/gossip_service.h"
 #include "shard/peers/peer_transport.h"
 #include "shard/peers/peer_verifier.h"
-#include "shard/replica/deferred_groups.h"
-#include "shard/replica/replica_registry.h"
-#include "shard/replica/replica_ticker.h"
+#include "shard/replica/hosting/deferred_groups.h"
+#include "shard/replica/hosting/replica_registry.h"
+#include "shard/replica/hosting/replica_ticker.h"
 
 namespace flotilla {
 

@@ -17,8 +17,8 @@
 #include "shard/api/node_lifecycle.h"
 #include "shard/datadir/local_identity.h"
 #include "shard/peers/gossip_service.h"
-#include "shard/replica/replica_registry.h"
-#include "shard/replica/replica_ticker.h"
+#include "shard/replica/hosting/replica_registry.h"
+#include "shard/replica/hosting/replica_ticker.h"
 
 namespace flotilla {
 

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/replica/replica.h"
-#include "shard/replica/replica_upkeep.h"
 
 namespace flotilla {
 namespace {

@@ -17,7 +17,7 @@
 #include "shard/directory/directory.h"
 #include "shard/gossip/types.h"
 #include "shard/oracle/store_clock.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

@@ -19,7 +19,7 @@
 #include "shard/oracle/store_clock.h"
 #include "shard/peers/address_book.h"
 #include "shard/peers/peer_transport.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

@@ -21,7 +21,7 @@
 #include "flotilla/internal/verify_calls.pb.h"
 #include "kv/types/captures.h"
 #include "node/verify/findings.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

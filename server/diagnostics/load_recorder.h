@@ -11,7 +11,7 @@
 
 #include "flotilla/internal/inspection.pb.h"
 #include "server/metrics/request_metrics.h"
-#include "shard/replica/load_meter.h"
+#include "shard/replica/state/load_meter.h"
 
 namespace flotilla::diagnostics {
 

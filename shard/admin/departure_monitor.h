@@ -18,7 +18,7 @@
 #include "shard/datadir/local_identity.h"
 #include "shard/lost_writes/lost_writes.h"
 #include "shard/peers/address_book.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

@@ -22,8 +22,8 @@
 #include "shard/bootstrap/greeter.h"
 #include "shard/peers/address_book.h"
 #include "shard/peers/bootstrapper.h"
-#include "shard/replica/replica_registry.h"
-#include "shard/replica/replica_ticker.h"
+#include "shard/replica/hosting/replica_registry.h"
+#include "shard/replica/hosting/replica_ticker.h"
 
 namespace flotilla {
 

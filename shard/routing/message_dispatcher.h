@@ -10,7 +10,7 @@
 
 #include "raft/peer_calls.h"
 #include "raft/transport/transport.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 
 namespace flotilla {
 

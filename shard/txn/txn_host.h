@@ -17,7 +17,7 @@
 #include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
 #include "shard/locking/lock_info.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 #include "shard/routing/request_router.h"
 #include "shard/txn/lock_watch.h"
 #include "shard/txn/registry.h"

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "shard/replica/replica_upkeep.h"
+#include "shard/replica/hosting/replica_upkeep.h"
 
 namespace flotilla {
 namespace {

@@ -21,7 +21,7 @@
 #include "shard/datadir/local_identity.h"
 #include "shard/directory/directory.h"
 #include "shard/peers/address_book.h"
-#include "shard/replica/replica_registry.h"
+#include "shard/replica/hosting/replica_registry.h"
 #include "shard/vacuum/readers.h"
 #include "shard/vacuum/vacuum.h"
 

@@ -10,7 +10,7 @@
 
 #include "base/real_executor.h"
 #include "base/status.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 namespace {

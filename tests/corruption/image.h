@@ -4,7 +4,7 @@
 #include <map>
 #include <string>
 
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::corruption {
 

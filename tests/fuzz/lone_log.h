@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "raft/log/log.h"
-#include "tests/sim/event_loop.h"
-#include "tests/sim/sim_file_system.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/event_loop.h"
+#include "tests/sim/world/sim_file_system.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::fuzz {
 

@@ -10,9 +10,9 @@
 
 #include "kv/engine/inline_env.h"
 #include "node/node.h"
-#include "tests/sim/event_loop.h"
-#include "tests/sim/sim_file_system.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/event_loop.h"
+#include "tests/sim/world/sim_file_system.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::fuzz {
 

@@ -7,7 +7,7 @@
 #include "kv/engine/inline_env.h"
 #include "kv/store.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::fuzz {
 namespace {

@@ -17,7 +17,7 @@
 #include "kv/engine/engine_version.h"
 #include "kv/engine/inline_env.h"
 #include "kv/store.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::kv {
 

@@ -17,7 +17,7 @@
 #include "kv/store/flusher.h"
 #include "kv/store/mvcc_reader.h"
 #include "kv/store/size_tracker.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::kv {
 

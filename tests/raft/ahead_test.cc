@@ -15,8 +15,8 @@
 #include "base/logger.h"
 #include "raft/group.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/sim_file_system.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_file_system.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::raft {
 namespace {

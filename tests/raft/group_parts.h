@@ -16,7 +16,7 @@
 #include "raft/mailbox.h"
 #include "tests/raft/idle_group.h"
 #include "tests/raft/idle_log.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::raft {
 

@@ -12,7 +12,7 @@
 #include "base/real_executor.h"
 #include "raft/group.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::raft {
 namespace {

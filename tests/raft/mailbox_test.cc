@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::raft {
 namespace {

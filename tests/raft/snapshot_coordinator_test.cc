@@ -10,7 +10,7 @@
 
 #include "raft/peer_calls.h"
 #include "tests/raft/group_parts.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::raft {
 namespace {

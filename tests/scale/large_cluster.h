@@ -11,7 +11,7 @@
 
 #include "base/status.h"
 #include "tests/scale/meter.h"
-#include "tests/sim/sim_cluster.h"
+#include "tests/sim/world/sim_cluster.h"
 
 namespace flotilla::sim {
 

@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/types.h"
-#include "tests/sim/event_loop.h"
-#include "tests/sim/sim_network.h"
+#include "tests/sim/world/event_loop.h"
+#include "tests/sim/world/sim_network.h"
 
 namespace flotilla::sim {
 

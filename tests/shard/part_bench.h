@@ -22,13 +22,13 @@
 #include "shard/peers/address_book.h"
 #include "shard/peers/bootstrapper.h"
 #include "shard/peers/gossip_service.h"
-#include "shard/replica/oracle_host.h"
-#include "shard/replica/replica_opener.h"
-#include "shard/replica/replica_ticker.h"
+#include "shard/replica/hosting/oracle_host.h"
+#include "shard/replica/hosting/replica_opener.h"
+#include "shard/replica/hosting/replica_ticker.h"
 #include "shard/routing/request_router.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/sim_file_system.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_file_system.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 

@@ -1,80 +1,80 @@
 # The simulated disk: a rocksdb::FileSystem in memory.
 flotilla_library(flotilla_sim_fs
-  SOURCES sim_disk.cc sim_file_system.cc
+  SOURCES world/sim_disk.cc world/sim_file_system.cc
   DEPS flotilla_base flotilla_rocksdb)
 
 flotilla_test(sim_file_system_test
-  SOURCES sim_file_system_test.cc
+  SOURCES world/sim_file_system_test.cc
   DEPS flotilla_sim_fs)
 
 # Virtual time, and the executor and clocks over it.
 flotilla_library(flotilla_sim_executor
-  SOURCES event_loop.cc fiber.cc sim_process.cc
+  SOURCES world/event_loop.cc world/fiber.cc world/sim_process.cc
   DEPS flotilla_base)
 
 flotilla_test(sim_executor_test
-  SOURCES executor_contract_test.cc
+  SOURCES world/executor_contract_test.cc
   DEPS flotilla_sim_executor
   LABELS unit)
 
 # Whether transactions were isolated, by what they saw.
 flotilla_library(flotilla_sim_list_check
-  SOURCES cycles.cc list_check.cc list_dependencies.cc
+  SOURCES checks/cycles.cc checks/list_check.cc checks/list_dependencies.cc
   DEPS flotilla_base)
 
-flotilla_test(list_check_test SOURCES list_check_test.cc DEPS flotilla_sim_list_check LABELS unit)
+flotilla_test(list_check_test SOURCES checks/list_check_test.cc DEPS flotilla_sim_list_check LABELS unit)
 
 # Whole nodes on a simulated network.
 flotilla_library(flotilla_sim_cluster
-  SOURCES sim_bucket.cc sim_cluster.cc sim_network.cc
+  SOURCES world/sim_bucket.cc world/sim_cluster.cc world/sim_network.cc
   DEPS flotilla_sim_executor flotilla_sim_fs flotilla_node flotilla_client flotilla_raft_transport_codec)
 
 # Whole nodes and clients in one simulated world.
 flotilla_library(flotilla_sim_lib
   SOURCES
-    administrator.cc
-    backup_totals.cc
-    backup_watch.cc
-    checked_lease.cc
-    climate.cc
+    faults/administrator.cc
+    checks/backup_totals.cc
+    checks/backup_watch.cc
+    loads/checked_lease.cc
+    faults/climate.cc
     disaster.cc
-    disk_faults.cc
-    drills.cc
-    etcd_history.cc
-    etcd_load.cc
-    feed_client.cc
-    feed_load.cc
-    feed_mirror.cc
-    history.cc
+    faults/disk_faults.cc
+    faults/drills.cc
+    checks/etcd_history.cc
+    loads/etcd_load.cc
+    loads/feed_client.cc
+    loads/feed_load.cc
+    checks/feed_mirror.cc
+    checks/history.cc
     hunt.cc
-    kept_writes.cc
-    lease_load.cc
-    ledger.cc
-    list_load.cc
-    lock_load.cc
-    long_reader.cc
-    loss_watch.cc
-    marker_watch.cc
-    nemesis.cc
-    node_caller.cc
-    node_copy.cc
-    operator.cc
-    ownership_watch.cc
-    raft_watch.cc
+    checks/kept_writes.cc
+    loads/lease_load.cc
+    loads/ledger.cc
+    loads/list_load.cc
+    loads/lock_load.cc
+    loads/long_reader.cc
+    checks/loss_watch.cc
+    checks/marker_watch.cc
+    faults/nemesis.cc
+    loads/node_caller.cc
+    faults/node_copy.cc
+    faults/operator.cc
+    checks/ownership_watch.cc
+    checks/raft_watch.cc
     rare_events.cc
-    read_watch.cc
-    register_check.cc
-    replicas_check.cc
-    roamer.cc
-    shards_check.cc
-    sim_connector.cc
+    checks/read_watch.cc
+    checks/register_check.cc
+    checks/replicas_check.cc
+    loads/roamer.cc
+    checks/shards_check.cc
+    world/sim_connector.cc
     simulation.cc
-    snapshot_watch.cc
-    timestamp_watch.cc
-    txn_history.cc
-    txn_load.cc
-    verify_watch.cc
-    workload.cc
+    checks/snapshot_watch.cc
+    checks/timestamp_watch.cc
+    checks/txn_history.cc
+    loads/txn_load.cc
+    checks/verify_watch.cc
+    loads/workload.cc
   DEPS
     flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api flotilla_etcd_api)
 
@@ -82,9 +82,9 @@ flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)
 set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 
-flotilla_test(feed_mirror_test SOURCES feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
-flotilla_test(history_test SOURCES history_test.cc DEPS flotilla_sim_lib LABELS unit)
-flotilla_test(ownership_watch_test SOURCES ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(feed_mirror_test SOURCES checks/feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(history_test SOURCES checks/history_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(ownership_watch_test SOURCES checks/ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 

@@ -7,14 +7,14 @@
 #include <optional>
 #include <utility>
 
-#include "tests/sim/administrator.h"
-#include "tests/sim/climate.h"
-#include "tests/sim/coordination_loads.h"
-#include "tests/sim/ledger.h"
-#include "tests/sim/nemesis.h"
-#include "tests/sim/shards_check.h"
-#include "tests/sim/txn_load.h"
-#include "tests/sim/verify_watch.h"
+#include "tests/sim/checks/shards_check.h"
+#include "tests/sim/checks/verify_watch.h"
+#include "tests/sim/faults/administrator.h"
+#include "tests/sim/faults/climate.h"
+#include "tests/sim/faults/nemesis.h"
+#include "tests/sim/loads/coordination_loads.h"
+#include "tests/sim/loads/ledger.h"
+#include "tests/sim/loads/txn_load.h"
 
 namespace flotilla::sim {
 namespace {

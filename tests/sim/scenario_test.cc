@@ -11,8 +11,8 @@
 #include "base/logger.h"
 #include "client/client.h"
 #include "client/internal/dispatch/dispatcher.h"
-#include "tests/sim/climate.h"
-#include "tests/sim/sim_cluster.h"
+#include "tests/sim/faults/climate.h"
+#include "tests/sim/world/sim_cluster.h"
 
 namespace flotilla::sim {
 namespace {

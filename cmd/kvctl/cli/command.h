@@ -1,5 +1,5 @@
-// Defines commands and options together with their help. tests/cluster/ops_help_test.py runs every
-// example, and scripts/reference.py generates docs/kvctl.md from the help.
+// Defines commands and options together with their help. tests/cluster/tools/ops_help_test.py runs
+// every example, and scripts/reference.py generates docs/kvctl.md from the help.
 #pragma once
 
 #include <CLI/CLI.hpp>

@@ -13,7 +13,7 @@
 #include "base/raise.h"
 #include "base/random.h"
 #include "kv/store.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::kv {
 namespace {

@@ -19,7 +19,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
 #include "kv/store.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::kv {
 namespace {

@@ -9,8 +9,8 @@
 
 #include "shard/peers/incarnation_file.h"
 #include "tests/node/system/node_world.h"
-#include "tests/sim/drills.h"
-#include "tests/sim/node_copy.h"
+#include "tests/sim/faults/drills.h"
+#include "tests/sim/faults/node_copy.h"
 
 namespace flotilla {
 namespace {

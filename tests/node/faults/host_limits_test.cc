@@ -8,7 +8,7 @@
 #include <string>
 
 #include "tests/node/system/shards.h"
-#include "tests/sim/sim_file_stamps.h"
+#include "tests/sim/world/sim_file_stamps.h"
 
 namespace flotilla {
 namespace {

@@ -10,7 +10,7 @@
 #include "shard/peers/link_table.h"
 #include "tests/node/system/node_world.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/drills.h"
+#include "tests/sim/faults/drills.h"
 
 namespace flotilla {
 namespace {

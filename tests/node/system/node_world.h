@@ -16,7 +16,7 @@
 
 #include "base/logger.h"
 #include "kv/format/command.h"
-#include "tests/sim/sim_cluster.h"
+#include "tests/sim/world/sim_cluster.h"
 
 namespace flotilla {
 

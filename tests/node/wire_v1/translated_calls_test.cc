@@ -8,7 +8,7 @@
 #include "node/wire_v1/translator.h"
 #include "raft/peer_calls.h"
 #include "shard/peers/peer_transport.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 namespace {

@@ -14,7 +14,7 @@
 #include "base/random.h"
 #include "raft/log/log.h"
 #include "tests/raft/manual_strand.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla::raft {
 

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "tests/raft/log/log_harness.h"
-#include "tests/sim/sim_file_stamps.h"
+#include "tests/sim/world/sim_file_stamps.h"
 
 namespace flotilla::raft {
 namespace {

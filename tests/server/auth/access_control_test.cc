@@ -14,7 +14,7 @@
 #include "server/auth/passwords.h"
 #include "server/auth/secrets.h"
 #include "tests/node/auth/policies.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::auth {
 namespace {

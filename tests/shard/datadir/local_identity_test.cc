@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "base/logger.h"
-#include "tests/sim/sim_file_system.h"
+#include "tests/sim/world/sim_file_system.h"
 
 namespace flotilla {
 namespace {

@@ -8,7 +8,7 @@
 #include "base/real_executor.h"
 #include "shard/gossip/codec.h"
 #include "shard/gossip/gossip.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla::gossip {
 namespace {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "base/timestamp.h"
-#include "shard/replica/held_answers.h"
-#include "shard/replica/lag_meter.h"
-#include "shard/replica/oracle_lead.h"
+#include "shard/replica/async/held_answers.h"
+#include "shard/replica/async/lag_meter.h"
+#include "shard/replica/time/oracle_lead.h"
 
 namespace flotilla {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "shard/replica/closed_times.h"
-#include "shard/replica/moment.h"
+#include "shard/replica/time/closed_times.h"
+#include "shard/replica/time/moment.h"
 #include "shard/routing/close_codec.h"
 
 namespace flotilla {

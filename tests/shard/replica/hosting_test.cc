@@ -6,9 +6,9 @@
 #include <memory>
 #include <vector>
 
-#include "shard/replica/replica_provisioner.h"
-#include "shard/replica/replica_remover.h"
-#include "shard/replica/resource_monitor.h"
+#include "shard/replica/hosting/replica_provisioner.h"
+#include "shard/replica/hosting/replica_remover.h"
+#include "shard/replica/hosting/resource_monitor.h"
 #include "tests/shard/part_bench.h"
 
 namespace flotilla {

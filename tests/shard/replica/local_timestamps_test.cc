@@ -1,4 +1,4 @@
-#include "shard/replica/local_timestamps.h"
+#include "shard/replica/time/local_timestamps.h"
 
 #include <gtest/gtest.h>
 

@@ -14,7 +14,7 @@
 #include "shard/replica/replica.h"
 #include "tests/kv/machine.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 namespace {

@@ -13,12 +13,12 @@
 #include <vector>
 
 #include "base/logger.h"
-#include "shard/replica/read_path.h"
-#include "shard/replica/stale_reads.h"
-#include "shard/replica/write_path.h"
+#include "shard/replica/read/read_path.h"
+#include "shard/replica/read/stale_reads.h"
+#include "shard/replica/write/write_path.h"
 #include "tests/kv/machine.h"
 #include "tests/raft/idle_group.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 

@@ -1,4 +1,4 @@
-#include "shard/replica/resource_monitor.h"
+#include "shard/replica/hosting/resource_monitor.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "shard/replica/timestamp_sequencer.h"
+#include "shard/replica/time/timestamp_sequencer.h"
 
 #include <gtest/gtest.h>
 

@@ -5,7 +5,7 @@
 #include <map>
 
 #include "shard/routing/batch_deadlines.h"
-#include "tests/sim/sim_process.h"
+#include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
 namespace {

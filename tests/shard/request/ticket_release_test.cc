@@ -8,7 +8,7 @@
 #include "kv/format/key_codec.h"
 #include "shard/api/one_answer.h"
 #include "shard/locking/group_locks.h"
-#include "shard/replica/held_answers.h"
+#include "shard/replica/async/held_answers.h"
 #include "shard/routing/forwarder.h"
 #include "tests/shard/routing/routing_fakes.h"
 

@@ -1,0 +1,296 @@
+#include "shard/replica/read/read_path.h"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/planted.h"
+#include "shard/request/answers.h"
+#include "shard/request/disk_reads.h"
+#include "shard/request/long_reads.h"
+#include "shard/request/request_kinds.h"
+
+namespace flotilla {
+namespace {
+
+// With this many rounds in flight, further reads wait and form a larger batch.
+constexpr std::size_t kReadRoundsInFlight = 4;
+// The number of reads in one task of the pool.
+constexpr std::size_t kReadPortion = 128;
+// How long reads wait for a follower to catch up before they go to the leader.
+constexpr Duration kApplyPatience = std::chrono::milliseconds(50);
+
+Status NothingConfirmed(GroupId group) {
+  return Error(Reason::kConsistencyUnavailable,
+               fmt::format("group {} replicates asynchronously and cannot confirm that a read is "
+                           "up to date: leave the consistency unset to read the leader's state, or "
+                           "use SESSION, BOUNDED, EVENTUAL or SNAPSHOT",
+                           group.value()));
+}
+
+// Marks reads as not begun, and moves those that have no response yet to `open`.
+void ReturnReads(std::vector<Ticket>& reads, std::vector<Ticket>& open) {
+  for (Ticket& read : reads) {
+    if (read.batch->Return(read.slot)) open.push_back(std::move(read));
+  }
+}
+
+void FailReads(std::vector<Ticket>& reads, const Status& status, AnswerCollector& answers) {
+  for (const Ticket& read : reads) answers.Fail(read, status);
+  reads.clear();
+}
+
+// `requests` are confirmations or closes.
+template <class Request, class Result>
+void CompleteAll(std::vector<Request>& requests, const Result& result) {
+  for (Request& request : std::exchange(requests, {})) request.done(result);
+}
+
+}  // namespace
+
+ReadPath::ReadPath(raft::Group& group, const Leadership& leadership,
+                   ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
+                   ReadEvaluator& evaluator, Executor& executor, const Clock& clock)
+    : group_(group),
+      leadership_(leadership),
+      concurrency_(concurrency),
+      early_reads_(early_reads),
+      evaluator_(evaluator),
+      executor_(executor),
+      clock_(clock) {}
+
+void ReadPath::AddRead(Ticket read) {
+  std::vector<Ticket>& queue = AsOf(read.request()) ? snapshot_ : ready_.reads;
+  queue.push_back(std::move(read));
+}
+
+void ReadPath::Add(std::vector<Confirm> confirms, std::vector<Close> closes) {
+  for (Confirm& confirm : confirms) ready_.confirms.push_back(std::move(confirm));
+  for (Close& close : closes) closes_.push_back(std::move(close));
+}
+
+void ReadPath::TakeLocks(raft::Index last_proposed) {
+  AnswerCollector answers;
+  for (Ticket& read : std::exchange(locking_, {})) {
+    if (read.batch->Answered(read.slot)) continue;
+    if (ExecutionPathOf(read.request()) == ExecutionPath::kLockingGet) {
+      const raft::LogEnd arrival{.term = group_.core().term(), .index = group_.core().last_index()};
+      if (!concurrency_.AcquireKeys(read, answers, arrival)) continue;
+      if (early_reads_.TryAnswer(read, answers)) continue;
+    } else if (!concurrency_.Acquire(read, {}, answers)) {
+      continue;  // A scan has no keys yet, but its transaction may have ended.
+    }
+    ready_.after = std::max(ready_.after, last_proposed);
+    ready_.reads.push_back(std::move(read));
+  }
+}
+
+Timestamp ReadPath::AdmitSnapshotReads(raft::Index after) {
+  Timestamp largest;
+  if (snapshot_.empty()) return largest;
+  for (Ticket& read : snapshot_) {
+    largest = std::max(largest, AsOf(read.request()));
+    ready_.reads.push_back(std::move(read));
+  }
+  snapshot_.clear();
+  if (!Planted(Plant::kAsOfNotAwaited)) ready_.after = after;
+  return largest;
+}
+
+Timestamp ReadPath::AdmitCloses(raft::Index index) {
+  Timestamp largest;
+  for (Close& close : std::exchange(closes_, {})) {
+    largest = std::max(largest, close.at);
+    if (Planted(Plant::kCloseUnconfirmed)) {
+      close.done(index);
+      continue;
+    }
+    ready_.confirms.push_back(
+        {.asker = close.asker,
+         .done = [index, done = std::move(close.done)](const StatusOr<raft::Term>& term) mutable {
+           done(term.ok() ? StatusOr<raft::Index>(index) : term.status());
+         }});
+  }
+  return largest;
+}
+
+void ReadPath::StartRound(bool asynchronous) {
+  if (Planted(Plant::kOracleUnconfirmed)) CompleteAll(ready_.confirms, group_.core().term());
+  ConfirmByAskers();
+  if (asynchronous) ServeWithoutQuorum();
+  if (ready_.reads.empty() && ready_.confirms.empty()) return;
+  if (rounds_.size() >= kReadRoundsInFlight) return;
+  const std::uint64_t context = next_round_++;
+  Round& round = rounds_[context];
+  round.reads.reserve(ready_.reads.size());
+  for (Ticket& read : ready_.reads) {
+    if (read.batch->Begin(read.slot)) round.reads.push_back(std::move(read));
+  }
+  ready_.reads.clear();
+  round.confirms.swap(ready_.confirms);
+  round.after = std::exchange(ready_.after, raft::Index());
+  if (leadership_.leads() && !round.reads.empty()) {
+    // The followers of an active group notice soon if this node fails.
+    group_.Wake();
+    group_.KeepAwake();
+  }
+  group_.ReadIndex(context);
+}
+
+void ReadPath::ConfirmByAskers() {
+  const raft::Core& core = group_.core();
+  for (Confirm& confirm : std::exchange(ready_.confirms, {})) {
+    if (confirm.asker.term == core.term() &&
+        LeaderAndAskerAreMajority(core.configuration(), leadership_.self(), confirm.asker.node)) {
+      confirm.done(core.term());
+    } else {
+      ready_.confirms.push_back(std::move(confirm));
+    }
+  }
+}
+
+// An asynchronous leader responds from its own state without confirming that it still leads. But
+// what a transaction has read must still exist when it commits, so its reads wait for the quorum,
+// as do all snapshot reads.
+void ReadPath::ServeWithoutQuorum() {
+  std::vector<Ticket> local;
+  AnswerCollector answers;
+  std::erase_if(ready_.reads, [&](Ticket& read) {
+    const GatewayRequest& request = read.request();
+    const ExecutionPath path = ExecutionPathOf(request);
+    if (path == ExecutionPath::kTxnRecord) return false;
+    if (request.read_by == ReadBy::kConfirmed) {
+      answers.Fail(read, NothingConfirmed(leadership_.id()));
+      return true;
+    }
+    if (path != ExecutionPath::kRead || AsOf(request)) return false;
+    if (read.batch->Begin(read.slot)) local.push_back(std::move(read));
+    return true;
+  });
+  if (!ready_.reads.empty()) group_.Hurry();
+  Serve(std::move(local));
+}
+
+std::vector<Ticket> ReadPath::TakeLeaderOnly() {
+  if (!ready_.confirms.empty() || !closes_.empty()) {
+    const Status status = leadership_.NotLeader();
+    CompleteAll(ready_.confirms, status);
+    CompleteAll(closes_, status);
+  }
+  std::vector<Ticket> taken;
+  std::erase_if(ready_.reads, [&](Ticket& read) {
+    if (MayFollowerRead(read.request())) return false;
+    taken.push_back(std::move(read));
+    return true;
+  });
+  for (Ticket& read : std::exchange(snapshot_, {})) taken.push_back(std::move(read));
+  for (Ticket& read : std::exchange(locking_, {})) taken.push_back(std::move(read));
+  return taken;
+}
+
+void ReadPath::RunAsFollower(bool asynchronous) {
+  ready_.after = raft::Index();  // It refers to what this node proposed as the leader.
+  StartRound(asynchronous);
+  if (awaits_apply() && clock_.Now() - applying_since_ > kApplyPatience) {
+    RedirectApplying(raft::Index());
+  }
+}
+
+void ReadPath::OnConfirmed(const raft::ReadConfirmed& read) {
+  auto found = rounds_.extract(read.context);
+  if (found.empty()) return;
+  Round& round = found.mapped();
+  if (!ready_.reads.empty() || !ready_.confirms.empty()) group_.Schedule();
+  CompleteAll(round.confirms, group_.core().term());
+  const raft::Index index = std::max(read.index, round.after);
+  if (index <= std::min(group_.applied(), group_.core().commit()) ||
+      Planted(Plant::kReadBeforeApplied)) {
+    Serve(std::move(round.reads));
+    return;
+  }
+  if (applying_.empty()) applying_since_ = clock_.Now();
+  group_.OnRead();
+  applying_.emplace(index, std::move(round.reads));
+}
+
+void ReadPath::OnRefused(const raft::ReadRefused& read) {
+  auto found = rounds_.extract(read.context);
+  if (found.empty()) return;
+  CompleteAll(found.mapped().confirms, leadership_.NotLeader());
+  std::vector<Ticket> open;
+  ReturnReads(found.mapped().reads, open);
+  leadership_.Redirect(std::move(open));
+}
+
+void ReadPath::OnApplied(raft::Index index) {
+  // An asynchronous leader may have applied more than is committed.
+  const raft::Index readable = std::min(index, group_.core().commit());
+  while (!applying_.empty() && applying_.begin()->first <= readable) {
+    Serve(std::move(applying_.begin()->second));
+    applying_.erase(applying_.begin());
+    if (!applying_.empty()) applying_since_ = clock_.Now();
+  }
+}
+
+void ReadPath::Serve(std::vector<Ticket> reads) {
+  std::erase_if(reads, [this](Ticket& read) {
+    if (!ReadsMuch(read.request())) return false;
+    const Duration patience = PatienceOf(read.request(), clock_.Now());
+    executor_.PostLong(patience,
+                       [this, hold = group_.Hold(), one = std::vector<Ticket>{std::move(read)}] {
+                         evaluator_.Evaluate(one);
+                       });
+    return true;
+  });
+  // Portions let several threads share a large batch.
+  for (std::size_t next = 0; next < reads.size(); next += kReadPortion) {
+    const auto begin = std::make_move_iterator(reads.begin()) + static_cast<std::ptrdiff_t>(next);
+    const auto end =
+        begin + static_cast<std::ptrdiff_t>(std::min(kReadPortion, reads.size() - next));
+    executor_.Post([this, hold = group_.Hold(), portion = std::vector<Ticket>(begin, end)] {
+      std::vector<Ticket> not_in_memory;
+      evaluator_.Evaluate(portion, &not_in_memory);
+      if (not_in_memory.empty()) return;
+      PostDiskReads(executor_, std::move(not_in_memory),
+                    [this, hold](const std::vector<Ticket>& part) { evaluator_.Evaluate(part); });
+    });
+  }
+}
+
+void ReadPath::RedirectApplying(raft::Index from) {
+  const auto first = applying_.lower_bound(from);
+  std::vector<Ticket> open;
+  for (auto one = first; one != applying_.end(); ++one) ReturnReads(one->second, open);
+  applying_.erase(first, applying_.end());
+  leadership_.Redirect(std::move(open));
+}
+
+void ReadPath::DropAnswered() {
+  const auto answered = [](const Ticket& read) { return read.batch->Answered(read.slot); };
+  std::erase_if(ready_.reads, answered);
+  std::erase_if(snapshot_, answered);
+  std::erase_if(locking_, answered);
+  for (auto& [context, round] : rounds_) std::erase_if(round.reads, answered);
+  for (auto& [index, reads] : applying_) std::erase_if(reads, answered);
+  std::erase_if(applying_, [](const auto& one) { return one.second.empty(); });
+}
+
+void ReadPath::FailQueued(const Status& status, AnswerCollector& answers) {
+  FailReads(ready_.reads, status, answers);
+  FailReads(snapshot_, status, answers);
+}
+
+void ReadPath::Stop(const Status& status, AnswerCollector& answers) {
+  FailQueued(status, answers);
+  FailReads(locking_, status, answers);
+  for (auto& [context, round] : std::exchange(rounds_, {})) {
+    FailReads(round.reads, status, answers);
+    CompleteAll(round.confirms, status);
+  }
+  CompleteAll(ready_.confirms, status);
+  CompleteAll(closes_, status);
+  for (auto& [index, reads] : std::exchange(applying_, {})) FailReads(reads, status, answers);
+}
+
+}  // namespace flotilla

@@ -1,0 +1,77 @@
+#include "shard/replica/state/load_meter.h"
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include "shard/request/request_kinds.h"
+
+namespace flotilla {
+namespace {
+
+constexpr std::size_t kSampleMax = 256;
+constexpr std::size_t kSampleMin = 64;
+// Of so many requests one is looked at.
+constexpr std::uint64_t kEvery = 64;
+constexpr double kNewest = 0.3;  // its weight in what is smoothed
+constexpr double kNothing = 0.01;
+
+}  // namespace
+
+void LoadMeter::Count(const std::vector<Ticket>& tickets) {
+  std::uint64_t writes = 0;
+  for (const Ticket& ticket : tickets) writes += ticket.is_write();
+  const std::uint64_t before =
+      writes_.fetch_add(writes) + reads_.fetch_add(tickets.size() - writes);
+  if (before / kEvery == (before + tickets.size()) / kEvery) return;
+  std::string key = LoadSampleKeyOf(tickets[before % tickets.size()].request());
+  if (key.empty()) return;
+  std::lock_guard lock(mutex_);
+  if (sample_.size() < kSampleMax) {
+    sample_.push_back(std::move(key));
+  } else {
+    sample_[next_++ % kSampleMax] = std::move(key);
+  }
+}
+
+LoadMeter::Load LoadMeter::Take(Duration since_last) {
+  const double seconds = InSeconds(since_last);
+  const auto smooth = [seconds](double& rate, std::uint64_t count) {
+    rate += kNewest * (static_cast<double>(count) / seconds - rate);
+    if (count == 0 && rate < kNothing) rate = 0;
+    return rate;
+  };
+  Load load;
+  const Totals before = std::exchange(taken_, totals());
+  load.reads_per_s = smooth(reads_per_s_, taken_.reads - before.reads);
+  load.writes_per_s = smooth(writes_per_s_, taken_.writes - before.writes);
+  if (load.reads_per_s + load.writes_per_s == 0) return load;
+  std::vector<std::string> sample;
+  {
+    std::lock_guard lock(mutex_);
+    sample = sample_;
+  }
+  if (sample.size() < kSampleMin) return load;
+  std::sort(sample.begin(), sample.end());
+  const std::string& middle = sample[sample.size() / 2];
+  const auto below = static_cast<std::size_t>(
+      std::lower_bound(sample.begin(), sample.end(), middle) - sample.begin());
+  if (below >= sample.size() / 4) load.median = middle;
+  return load;
+}
+
+LoadMeter::TopKey LoadMeter::FindTopKey() {
+  constexpr std::size_t kLatest = 32;
+  const std::lock_guard lock(mutex_);
+  if (sample_.size() < kLatest) return {};
+  std::map<std::string_view, int> counts;
+  for (std::size_t back = 1; back <= kLatest; ++back) {
+    ++counts[sample_[(next_ + sample_.size() - back) % sample_.size()]];
+  }
+  const auto top = std::ranges::max_element(counts, {}, [](const auto& one) { return one.second; });
+  return {std::string(top->first), static_cast<double>(top->second) / kLatest};
+}
+
+}  // namespace flotilla

@@ -1,0 +1,77 @@
+// ProposalQueue: the writes that wait for timestamps, and their batching into log entries.
+//
+// Writes that arrive while earlier entries are in flight form the next entry; a lone write waits
+// for nothing. An open request to the oracle is for the writes that were at the front of the queue
+// when it was sent. A later write must not move up into their places, because its timestamp has to
+// be issued after it arrived; see MoveUpCommits() for the exception.
+//
+// Raft strand.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <vector>
+
+#include "raft/group.h"
+#include "shard/replica/async/async_replication.h"
+#include "shard/replica/state/concurrency_manager.h"
+#include "shard/replica/state/early_read_tracker.h"
+#include "shard/replica/time/timestamp_sequencer.h"
+#include "shard/replica/write/write_responder.h"
+
+namespace flotilla {
+
+class ProposalQueue {
+ public:
+  ProposalQueue(GroupId id, raft::Group& group, TimestampSequencer& sequencer,
+                ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
+                AsyncReplication& async, WriteResponder& responder);
+
+  void Add(Ticket write) { writes_.push_back(std::move(write)); }
+  bool empty() const { return writes_.empty(); }
+  std::size_t size() const { return writes_.size(); }
+  const Ticket& front() const { return writes_.front(); }
+  // How many of the first `count` writes come before the first step of a transaction.
+  std::uint64_t CountLeadingPlain(std::uint64_t count) const;
+
+  // This leader's entries that are neither committed nor applied.
+  std::uint64_t EntriesInFlight() const;
+  // Whether another entry may be proposed now. At a lag bound that refuses writes, fails them all.
+  bool AdmitEntry();
+
+  // Among the writes from position `begin` on, moves to the front the commits that may use the
+  // timestamp `at` although they arrived after it was issued (spare_timestamps.h). Returns their
+  // number, but at most `limit`.
+  std::uint64_t MoveUpCommits(std::size_t begin, Timestamp at, std::uint64_t limit);
+  // Proposes up to `count` writes from the front, at timestamps from `first` on. All of them, or
+  // their transactions, must have begun before the timestamps were requested. TTLs are extended by
+  // `behind`, which is how far `first` may be behind the current time.
+  void Propose(Timestamp first, std::uint64_t count, Duration behind = {});
+  // Proposes an empty entry.
+  void ProposeTick(Timestamp at) { ProposeEntry(at, {}, {}); }
+
+  void FailAll(const Status& status);
+  // Fails the steps of transactions. No request to the oracle may be open.
+  void FailTxns(const Status& status);
+  void DropAnswered();
+  // For a replica that no longer leads, and whose locks are therefore void.
+  void MoveAllTo(std::vector<Ticket>& tickets);
+
+ private:
+  // Returns false if no further entry should be tried in this run.
+  bool ProposeEntry(Timestamp first, std::vector<Ticket> writes, Duration behind);
+  void Fail(const Ticket& write, const Status& status, AnswerCollector& answers);
+
+  const GroupId id_;
+  raft::Group& group_;
+  TimestampSequencer& sequencer_;
+  ConcurrencyManager& concurrency_;
+  EarlyReadTracker& early_reads_;
+  AsyncReplication& async_;
+  WriteResponder& responder_;
+
+  std::deque<Ticket> writes_;
+};
+
+}  // namespace flotilla

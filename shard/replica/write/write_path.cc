@@ -1,0 +1,173 @@
+#include "shard/replica/write/write_path.h"
+
+#include <spdlog/fmt/fmt.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "kv/format/txn_command.h"
+#include "shard/oracle/timestamp_oracle.h"
+
+namespace flotilla {
+namespace {
+
+// Other transactions may wait for commits that use spares, so more of their entries may be in
+// flight than of other writes.
+constexpr std::uint64_t kSpareEntriesInFlight = 4;
+// Extra timestamps in each request, for transactions that are about to commit.
+constexpr std::uint64_t kSpareTimestamps = 256;
+// How long writes wait for the oracle.
+constexpr Duration kTimestampsWithin = std::chrono::seconds(2);
+// How long a probe waits for the oracle.
+constexpr Duration kOracleProbeWithin = std::chrono::seconds(1);
+// The next probe must have failed before the last failure is forgotten.
+static_assert(2 * kOracleProbeWithin <= OracleLead::kSilence);
+
+}  // namespace
+
+WritePath::WritePath(Oracle oracle, raft::Group& group, const Leadership& leadership,
+                     ReplicaInbox& inbox, TimestampSequencer& sequencer, ProposalQueue& queue,
+                     TtlTicker& ttl, const GroupLocks& locks, const Clock& clock)
+    : oracle_(std::move(oracle)),
+      group_(group),
+      leadership_(leadership),
+      inbox_(inbox),
+      sequencer_(sequencer),
+      queue_(queue),
+      ttl_(ttl),
+      locks_(locks),
+      clock_(clock) {}
+
+void WritePath::FinishRequest(const std::optional<TimestampSequencer::Grant>& grant) {
+  if (grant) UseGrant(*grant);
+  // Extrapolation needs one response. Get it now, in case the oracle fails before the first write.
+  if (const OracleLead* lead = sequencer_.lead(); lead != nullptr && !lead->Heard()) ProbeOracle();
+  if (sequencer_.AbandonSlowRequest()) {
+    queue_.FailTxns(Error(Reason::kNoQuorum,
+                          "transactions need timestamps from the directory group, which is "
+                          "not responding: see `kvctl status`"));
+  }
+}
+
+void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
+  const Status status =
+      sequencer_.FinishRequest(grant, log_end(), [&](TimestampSequencer::Purpose purpose) {
+        if (purpose == TimestampSequencer::Purpose::kTick) {
+          // Writes that have arrived since the request need later timestamps. Ticks continue while
+          // space is low, because they let old versions and expired keys be collected.
+          if (!group_.disk_full()) Tick(*grant.first);
+          return false;
+        }
+        if (DiskFull()) return false;
+        const std::uint64_t commits = queue_.MoveUpCommits(grant.count, *grant.first, grant.spare);
+        queue_.Propose(*grant.first, grant.count + commits);
+        return true;
+      });
+  if (!status.ok()) queue_.FailAll(status);
+}
+
+void WritePath::Propose() {
+  ProposeWrites();
+  ProposeTickIfDue();
+}
+
+void WritePath::ProposeWrites() {
+  if (DiskFull()) {
+    queue_.FailAll(Error(Reason::kDiskFull,
+                         fmt::format("the disk of node {}, the leader of group {}, is "
+                                     "full: free disk space there; reads are still served",
+                                     leadership_.self().value(), leadership_.id().value())));
+    return;
+  }
+  ProposeWithSpares();
+  ProposeWithBrought();
+  while (!queue_.empty() && !sequencer_.request_open() && queue_.AdmitEntry()) {
+    const std::size_t before = queue_.size();
+    const std::uint64_t count =
+        std::min<std::uint64_t>(before, kWriteTimestampsMax - kSpareTimestamps);
+    if (!ProposeExtrapolated(count)) TakeTimestamps(count);
+    if (queue_.size() == before) return;  // A request is in flight, or the group refuses for now.
+  }
+}
+
+void WritePath::ProposeWithSpares() {
+  sequencer_.UseSpares(!locks_.empty(), log_end(), [&](Timestamp first, std::uint64_t spares) {
+    if (queue_.EntriesInFlight() >= kSpareEntriesInFlight) return;
+    const std::uint64_t commits = queue_.MoveUpCommits(0, first, spares);
+    if (commits > 0) queue_.Propose(first, commits);
+  });
+}
+
+void WritePath::ProposeWithBrought() {
+  if (queue_.size() != 1 || queue_.EntriesInFlight() > 0) return;
+  const Timestamp brought = kv::BroughtTimestamp(queue_.front().command());
+  if (sequencer_.ClaimBrought(brought, log_end())) queue_.Propose(brought, 1);
+}
+
+bool WritePath::ProposeExtrapolated(std::uint64_t count) {
+  const OracleLead* const lead = sequencer_.lead();
+  if (lead == nullptr) return false;
+  const MonoTime now = clock_.Now();
+  if (!lead->Leads(now)) return false;
+  if (lead->Ageing(now)) ProbeOracle();
+  // Transactions cannot do without the oracle.
+  const std::uint64_t plain = queue_.CountLeadingPlain(count);
+  if (plain == 0) return false;
+  queue_.Propose(sequencer_.Extrapolate(plain), plain, lead->Behind(now));
+  return true;
+}
+
+void WritePath::ProposeTickIfDue() {
+  if (sequencer_.request_open() || !ttl_.TickIsDue() || group_.disk_full()) return;
+  if (sequencer_.last_proposed() > group_.applied()) return;  // That entry advances the time too.
+  const OracleLead* const lead = sequencer_.lead();
+  if (lead == nullptr) {
+    TakeTimestamps(1);
+  } else if (lead->Fresh(clock_.Now())) {
+    Tick(sequencer_.Extrapolate(1));
+  } else {
+    ProbeOracle();  // Unlike a request, it does not hold up writes that can do without the oracle.
+  }
+}
+
+void WritePath::Tick(Timestamp at) {
+  if (ttl_.AcceptTick(at)) queue_.ProposeTick(at);
+}
+
+void WritePath::TakeTimestamps(std::uint64_t count) {
+  using enum TimestampSequencer::Purpose;
+  const std::uint64_t request =
+      sequencer_.BeginRequest(queue_.empty() ? kTick : kWrites, log_end());
+  // An asynchronous leader needs Raft ticks to notice that the oracle does not respond.
+  if (sequencer_.asynchronous()) group_.Wake();
+  if (oracle_.source == nullptr) {
+    UseGrant({.request = request, .count = count, .first = sequencer_.AllocateLocally(count)});
+    return;
+  }
+  const std::uint64_t spare = locks_.empty() ? 0 : kSpareTimestamps;
+  oracle_.source->Take(
+      count + spare, clock_.Now() + kTimestampsWithin,
+      [this, owner = oracle_.owner(), request, count, spare](StatusOr<Timestamp> first) {
+        const std::shared_ptr<void> alive = owner.lock();
+        if (!alive) return;
+        inbox_.Add(TimestampSequencer::Grant{
+            .request = request, .count = count, .spare = spare, .first = std::move(first)});
+      });
+}
+
+void WritePath::ProbeOracle() {
+  const std::optional<TimestampSequencer::Probe> begun =
+      sequencer_.BeginProbe({.term = group_.core().term(), .index = log_end()});
+  if (!begun) return;
+  oracle_.source->Take(
+      1, clock_.Now() + kOracleProbeWithin,
+      [this, owner = oracle_.owner(), probe = *begun](const StatusOr<Timestamp>& response) {
+        const std::shared_ptr<void> alive = owner.lock();
+        if (!alive) return;
+        group_.Post([this, alive, probe, response] {
+          sequencer_.FinishProbe(probe, group_.core().term(), response);
+        });
+      });
+}
+
+}  // namespace flotilla

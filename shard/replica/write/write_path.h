@@ -1,0 +1,80 @@
+// WritePath: gets timestamps for a leader's queued writes and ticks, and has them proposed.
+//
+// It tries the sources that need no round trip first (spare, brought and extrapolated timestamps),
+// and then sends one request to the oracle for everything that is queued. TimestampSequencer
+// decides whether a timestamp is safe to use; this class decides whether it is worth trying, and
+// talks to the oracle.
+//
+// SetSpaceIsLow() may be called from any thread. FinishRequest() and Propose() are steps of
+// TimestampSequencer::Run(), on the raft strand.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "base/clock.h"
+#include "raft/group.h"
+#include "shard/locking/group_locks.h"
+#include "shard/oracle/timestamp_source.h"
+#include "shard/replica/state/leadership.h"
+#include "shard/replica/state/replica_inbox.h"
+#include "shard/replica/time/timestamp_sequencer.h"
+#include "shard/replica/time/ttl_ticker.h"
+#include "shard/replica/write/proposal_queue.h"
+
+namespace flotilla {
+
+class WritePath {
+ public:
+  struct Oracle {
+    // Null if the sequencer's source is local.
+    TimestampSource* source = nullptr;
+    // Returns what owns this object and its collaborators. The oracle may respond after it is gone.
+    UniqueFunction<std::weak_ptr<void>()> owner;
+  };
+
+  WritePath(Oracle oracle, raft::Group& group, const Leadership& leadership, ReplicaInbox& inbox,
+            TimestampSequencer& sequencer, ProposalQueue& queue, TtlTicker& ttl,
+            const GroupLocks& locks, const Clock& clock);
+
+  // While the node's disk is nearly full, writes are refused.
+  void SetSpaceIsLow(bool low) { space_is_low_.store(low, std::memory_order_relaxed); }
+
+  // Uses the grant, if one has arrived. An asynchronous leader stops waiting for a slow oracle.
+  void FinishRequest(const std::optional<TimestampSequencer::Grant>& grant);
+  void Propose();
+
+ private:
+  bool DiskFull() const {
+    return space_is_low_.load(std::memory_order_relaxed) || group_.disk_full();
+  }
+  raft::Index log_end() const { return group_.core().last_index(); }
+
+  void ProposeWrites();
+  void ProposeWithSpares();
+  void ProposeWithBrought();
+  // Proposes the plain writes at the front of the first `count`. Returns false if it cannot.
+  bool ProposeExtrapolated(std::uint64_t count);
+  void ProposeTickIfDue();
+  void Tick(Timestamp at);
+  // Requests timestamps for the first `count` queued writes, or for a tick if there are none.
+  void TakeTimestamps(std::uint64_t count);
+  void UseGrant(const TimestampSequencer::Grant& grant);
+  void ProbeOracle();
+
+  Oracle oracle_;
+  raft::Group& group_;
+  const Leadership& leadership_;
+  ReplicaInbox& inbox_;
+  TimestampSequencer& sequencer_;
+  ProposalQueue& queue_;
+  TtlTicker& ttl_;
+  const GroupLocks& locks_;
+  const Clock& clock_;
+
+  std::atomic<bool> space_is_low_{false};
+};
+
+}  // namespace flotilla

@@ -1,0 +1,70 @@
+// EtcdLoad: clients of the etcd front end, on a few keys in several shards. They run random
+// transactions, grant and revoke leases, compact, and watch through streams that they resume on
+// other nodes. EtcdHistory checks all that they saw.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "tests/sim/checks/etcd_history.h"
+#include "tests/sim/loads/etcd_client.h"
+#include "tests/sim/loads/node_caller.h"
+
+namespace flotilla::sim {
+
+class EtcdLoad {
+ public:
+  EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed);
+
+  // It waits for the cluster version that it needs.
+  void Start() { caller_.Spawn(Run()); }
+  // Each client stops after one more success, and then the history is checked.
+  void End() { ended_ = true; }
+  bool idle() const { return caller_.idle(); }
+
+  const std::string& failure() const { return caller_.failure(); }
+  std::string Describe() const { return idle() ? "" : "; last etcd error: " + last_error_; }
+  std::uint64_t requests() const { return history_.requests.size(); }
+  std::uint64_t progress_responses() const { return progress_responses_; }
+
+ private:
+  using Watches = std::vector<EtcdHistory::Watch*>;
+
+  Task<> Run();
+  Task<> RunClient();
+  // Returns whether it has succeeded.
+  Task<bool> Transact();
+  Task<> ChangeLease();
+  Task<> Compact();
+  template <class Response>
+  Task<StatusOr<Response>> Invoke(const char* path, const etcd::Message* request);
+
+  etcdserverpb::TxnRequest NewTxn();
+  void AddComparison(const std::string& key, etcdserverpb::TxnRequest& txn);
+  // It writes only keys in [key, end).
+  void AddOperation(std::size_t key, std::size_t end, etcdserverpb::RequestOp& op);
+
+  // Follows the watches until they have reached `*until`, once that is not zero.
+  Task<> RunStreams(Watches watches, const std::int64_t* until);
+  Task<> RunStream(const Watches* watches, const std::int64_t* until);
+  void OnWatchResponse(const Watches& watches, const etcdserverpb::WatchResponse& response,
+                       std::size_t& created);
+
+  EtcdHistory history_;
+  // The largest revision that a client was told.
+  std::int64_t floor_ = 0;
+  std::int64_t compaction_sent_ = 0;
+  std::int64_t compaction_done_ = 0;
+  std::map<std::string, std::int64_t> last_modified_;
+  std::uint64_t next_value_ = 0;
+  std::uint64_t progress_responses_ = 0;
+  int clients_ = 0;
+  int streams_ = 0;
+  bool ended_ = false;
+  std::string last_error_;
+  NodeCaller caller_;
+};
+
+}  // namespace flotilla::sim
