@@ -16,26 +16,25 @@ using log::kPageBytes;
 
 // Before the second attempt; longer before each further one.
 constexpr Duration kPause = std::chrono::milliseconds(200);
+constexpr Duration kSendBurst = std::chrono::milliseconds(50);
 
 }  // namespace
 
-void TransferRate::Spend(std::uint64_t bytes) {
-  free_at_ =
-      std::max(free_at_, clock_->Now()) + Duration(bytes * 1'000'000'000 / bytes_per_second_max_);
-}
-
 OutgoingSnapshot::OutgoingSnapshot(const Options& options, const SnapshotInfo& snapshot,
-                                   rocksdb::FileSystem* files, PeerCalls* calls, TransferRate* rate)
+                                   rocksdb::FileSystem* files, const Clock* clock, PeerCalls* calls,
+                                   TokenBucket* sent)
     : options_(options),
       snapshot_(snapshot),
       files_(files),
+      clock_(clock),
       calls_(calls),
-      rate_(rate),
+      sent_(sent),
       direct_(options.direct_io) {}
 
 OutgoingSnapshot::~OutgoingSnapshot() = default;
 
 Task<Status> OutgoingSnapshot::Send() {
+  const auto rate = TokenBucket::Rate::WithBurstOf(kSendBurst, options_.bytes_per_second_max);
   int failures = 0;  // in a row
   while (true) {
     std::string open = Open();
@@ -53,11 +52,11 @@ Task<Status> OutgoingSnapshot::Send() {
       do {
         const bool go_on = co_await SleepFor(pause);
         if (!go_on) co_return Error(Reason::kNodeStopping, "the node is stopping");
-        pause = rate_->Wait();
+        pause = sent_->Delay(rate, clock_->Now());
       } while (pause > Duration(0) && options_.wanted());
       const StatusOr<SnapshotPart> part = NextPart();
       if (!part.ok()) co_return part.status();
-      if (options_.wanted()) rate_->Spend(part->data.size());
+      if (options_.wanted()) sent_->Charge(rate, clock_->Now(), part->data.size());
       std::string body = EncodeSnapshotPart(*part);
       answer = co_await Call(PeerMethod::kSnapshotPart, std::move(body));
       if (!answer.ok()) break;

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/task.h"
+#include "base/token_bucket.h"
 #include "raft/log/page_memory.h"
 #include "raft/peer_calls.h"
 #include "raft/snapshot_wire.h"
@@ -29,26 +30,6 @@ class FSRandomAccessFile;
 
 namespace flotilla::raft {
 
-// Bounds the bytes per second of all transfers of a node together. Transfer strand.
-class TransferRate {
- public:
-  TransferRate(const Clock* clock, std::uint64_t bytes_per_second_max)
-      : clock_(clock), bytes_per_second_max_(bytes_per_second_max) {}
-
-  // How long to wait before bytes may leave. Zero or less: not at all.
-  Duration Wait() const { return free_at_ - clock_->Now() - kBurst; }
-  // These leave now.
-  void Spend(std::uint64_t bytes);
-
- private:
-  // Sent at once, whatever the rate.
-  static constexpr Duration kBurst = std::chrono::milliseconds(50);
-
-  const Clock* const clock_;
-  const std::uint64_t bytes_per_second_max_;
-  MonoTime free_at_{};  // when the next byte may leave
-};
-
 class OutgoingSnapshot {
  public:
   struct Options {
@@ -59,12 +40,14 @@ class OutgoingSnapshot {
     Duration part_timeout{0};
     int attempts_max = 0;  // failures in a row
     bool direct_io = false;
+    // The limit for all transfers of the node together.
+    std::uint64_t bytes_per_second_max = 0;
     // Asked before each call.
     std::function<bool()> wanted;
   };
   // The pointers outlive it.
   OutgoingSnapshot(const Options& options, const SnapshotInfo& snapshot, rocksdb::FileSystem* files,
-                   PeerCalls* calls, TransferRate* rate);
+                   const Clock* clock, PeerCalls* calls, TokenBucket* sent);
   ~OutgoingSnapshot();
 
   // Sends everything. OK once the receiver has it on disk; the error of the last call when too many
@@ -84,8 +67,10 @@ class OutgoingSnapshot {
   const Options options_;
   const SnapshotInfo snapshot_;
   rocksdb::FileSystem* const files_;
+  const Clock* const clock_;
   PeerCalls* const calls_;
-  TransferRate* const rate_;
+  // The bytes of all transfers of the node.
+  TokenBucket* const sent_;
 
   std::vector<std::uint64_t> received_;  // bytes of each file
   std::uint64_t open_file_ = 0;          // the number of `reader_`'s

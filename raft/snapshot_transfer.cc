@@ -49,11 +49,11 @@ SnapshotTransfer::SnapshotTransfer(const SnapshotTransferOptions& options,
                                    std::shared_ptr<spdlog::logger> logger)
     : options_(options),
       files_(files),
+      clock_(clock),
       calls_(calls),
       strand_(std::move(strand)),
       incoming_directory_(std::move(incoming)),
       logger_(std::move(logger)),
-      rate_(clock, options.bytes_per_second_max),
       sending_(strand_.get()) {
   calls_->Handle(PeerMethod::kSnapshotOpen,
                  [this](NodeId, std::uint64_t, Bytes body, PeerCalls::Reply reply) {
@@ -88,16 +88,18 @@ void SnapshotTransfer::Send(GroupId group, NodeId to, const SnapshotInfo& snapsh
     }
     logger_->info("group {}: sending a snapshot at index {} to node {} ({} files)", group.value(),
                   snapshot.mark.index.value(), to.value(), snapshot.files.size());
-    const OutgoingSnapshot::Options outgoing_options{.id = options_.seed + next_outgoing_++,
-                                                     .group = group,
-                                                     .to = to,
-                                                     .part_bytes = options_.part_bytes,
-                                                     .part_timeout = options_.part_timeout,
-                                                     .attempts_max = options_.attempts_max,
-                                                     .direct_io = options_.direct_io,
-                                                     .wanted = std::move(wanted)};
-    auto outgoing =
-        std::make_unique<OutgoingSnapshot>(outgoing_options, snapshot, files_, calls_, &rate_);
+    const OutgoingSnapshot::Options outgoing_options{
+        .id = options_.seed + next_outgoing_++,
+        .group = group,
+        .to = to,
+        .part_bytes = options_.part_bytes,
+        .part_timeout = options_.part_timeout,
+        .attempts_max = options_.attempts_max,
+        .direct_io = options_.direct_io,
+        .bytes_per_second_max = options_.bytes_per_second_max,
+        .wanted = std::move(wanted)};
+    auto outgoing = std::make_unique<OutgoingSnapshot>(outgoing_options, snapshot, files_, clock_,
+                                                       calls_, &sent_);
     sending_.Spawn(
         Carry(std::move(outgoing), [this, group, done = std::move(done)](Status status) mutable {
           NoteSent(group, status);

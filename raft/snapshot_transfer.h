@@ -104,6 +104,7 @@ class SnapshotTransfer {
 
   const SnapshotTransferOptions options_;
   rocksdb::FileSystem* const files_;
+  const Clock* const clock_;
   PeerCalls* const calls_;
   const std::unique_ptr<Strand> strand_;
   const std::function<std::string(GroupId)> incoming_directory_;
@@ -113,7 +114,7 @@ class SnapshotTransfer {
   std::uint64_t next_outgoing_ = 1;
   std::uint64_t refused_ = 0;  // the last that did not fit
   std::set<GroupId> damaged_;  // the last snapshot from here was
-  TransferRate rate_;
+  TokenBucket sent_;
   TaskScope sending_;
 
   mutable std::mutex mutex_;

@@ -219,11 +219,10 @@ Task<Status> BackupAttempt::Throttle(std::uint64_t bytes) {
   const std::uint64_t rate = world_.request->bytes_per_second;
   if (rate == 0) co_return world_.operation->status();
   const MonoTime now = world_.cluster->Now();
-  const std::chrono::duration<double> cost(static_cast<double>(bytes) / static_cast<double>(rate));
   // The time that the page took counts, but pauses save up no more than a quarter of a second.
-  throttled_until_ = std::max(throttled_until_, now - std::chrono::milliseconds(250)) +
-                     std::chrono::duration_cast<Duration>(cost);
-  const Status slept = co_await world_.operation->Sleep(throttled_until_ - now);
+  const auto limit = TokenBucket::Rate::WithBurstOf(std::chrono::milliseconds(250), rate);
+  exported_.Charge(limit, now, bytes);
+  const Status slept = co_await world_.operation->Sleep(exported_.Delay(limit, now));
   co_return slept;
 }
 

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/token_bucket.h"
 #include "node/backup/backup_plan.h"
 #include "node/backup/chunk_uploader.h"
 
@@ -66,7 +67,7 @@ class BackupAttempt {
   std::uint64_t chunks_ = 0;
   std::uint64_t progress_files_ = 0;
   MonoTime progress_saved_;
-  MonoTime throttled_until_;
+  TokenBucket exported_;
 };
 
 }  // namespace flotilla

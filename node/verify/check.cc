@@ -328,9 +328,13 @@ Task<ReplicaCheck::Results> ReplicaCheck::Exchange(Requests requests, Duration t
 }
 
 Task<ReplicaCheck::Responses> ReplicaCheck::Step(Requests requests) {
-  MonoTime due;
-  for (const auto& [node, request] : requests) due = std::max(due, next_read_[node]);
-  if (due > world_.clock->Now()) co_await SleepFor(due - world_.clock->Now());
+  const TokenBucket::Rate rate{.per_second =
+                                   static_cast<double>(options_.request.bytes_per_second)};
+  Duration delay(0);
+  for (const auto& [node, request] : requests) {
+    delay = std::max(delay, read_limits_[node].Delay(rate, world_.clock->Now()));
+  }
+  if (delay > Duration(0)) co_await SleepFor(delay);
   const MonoTime began = world_.clock->Now();
   for (const NodeId node : comparison_.active()) {
     if (requests.contains(node)) continue;
@@ -345,9 +349,7 @@ Task<ReplicaCheck::Responses> ReplicaCheck::Step(Requests requests) {
       if (!last && IsLostCall(result.status())) continue;
       requests.erase(node);
       if (result.ok()) {
-        const Duration cost(result->bytes_read() * std::nano::den /
-                            options_.request.bytes_per_second);
-        next_read_[node] = std::max(next_read_[node], began + cost);
+        read_limits_[node].Charge(rate, began, result->bytes_read());
         responses[node] = *std::move(result);
       } else {
         comparison_.Exclude(node, ExplainExclusion(result.status()));

@@ -15,6 +15,7 @@
 
 #include "base/random.h"
 #include "base/task.h"
+#include "base/token_bucket.h"
 #include "flotilla/internal/verify_calls.pb.h"
 #include "node/verify/comparison.h"
 #include "node/verify/verification.h"
@@ -100,8 +101,8 @@ class ReplicaCheck {
   // The largest safe point of the replicas.
   Timestamp horizon_;
   std::uint64_t bytes_read_ = 0;
-  // When the rate allows each replica to read its next page.
-  std::map<NodeId, MonoTime> next_read_;
+  // Limits the bytes that each replica reads.
+  std::map<NodeId, TokenBucket> read_limits_;
 };
 
 }  // namespace flotilla

@@ -15,6 +15,7 @@
 #include "base/mutex.h"
 #include "server/auth/audit_log.h"
 #include "server/auth/caller.h"
+#include "server/auth/keyed_buckets.h"
 #include "shard/directory/image.h"
 
 namespace flotilla::auth {

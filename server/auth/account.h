@@ -8,8 +8,8 @@
 #include <string>
 
 #include "base/mutex.h"
+#include "base/token_bucket.h"
 #include "node/auth/rights.h"
-#include "server/auth/token_bucket.h"
 
 namespace flotilla::auth {
 

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/mutex.h"
 #include "base/status.h"
-#include "server/auth/token_bucket.h"
+#include "server/auth/keyed_buckets.h"
 
 namespace google::protobuf {
 class Message;

@@ -57,7 +57,8 @@ Status Permit::CountRequest(bool may_borrow) const {
   const Account& account = *standing_.account;
   if (account.limits.requests_per_second == 0) return absl::OkStatus();
   const auto per_second = static_cast<double>(account.limits.requests_per_second);
-  const Rate rate{per_second, may_borrow ? per_second * kBorrowedSecondsMax : per_second};
+  const TokenBucket::Rate rate{per_second,
+                               may_borrow ? per_second * kBorrowedSecondsMax : per_second};
   {
     Usage& usage = *account.usage;
     const MutexLock lock(usage.mutex);

@@ -13,7 +13,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "server/auth/access_control.h"
-#include "server/auth/token_bucket.h"
+#include "server/auth/keyed_buckets.h"
 
 namespace flotilla::auth {
 

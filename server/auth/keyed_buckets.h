@@ -1,47 +1,19 @@
-// Rate limiters. They are not synchronized.
+// Rate limits for each client address or user. They are not synchronized.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
 #include <map>
 #include <string>
 
 #include "base/clock.h"
+#include "base/token_bucket.h"
 
 namespace flotilla::auth {
-
-struct Rate {
-  double per_second = 0;
-  double burst = 0;
-};
-
-class TokenBucket {
- public:
-  bool HasRoom(const Rate& rate, MonoTime now) { return Used(rate, now) + 1 <= rate.burst; }
-  // Counts an event, also beyond the burst.
-  void Charge() { ++used_; }
-  bool Take(const Rate& rate, MonoTime now) {
-    if (!HasRoom(rate, now)) return false;
-    Charge();
-    return true;
-  }
-  double Used(const Rate& rate, MonoTime now) {
-    if (now > updated_) {
-      used_ = std::max(0.0, used_ - InSeconds(now - updated_) * rate.per_second);
-      updated_ = now;
-    }
-    return used_;
-  }
-
- private:
-  double used_ = 0;
-  MonoTime updated_;
-};
 
 // One bucket for each key, such as an address. Keys beyond the first 10,000 busy ones share one.
 class KeyedBuckets {
  public:
-  explicit KeyedBuckets(const Rate& rate) : rate_(rate) {}
+  explicit KeyedBuckets(const TokenBucket::Rate& rate) : rate_(rate) {}
 
   bool HasRoom(const std::string& key, MonoTime now) { return Of(key, now).HasRoom(rate_, now); }
   bool Take(const std::string& key, MonoTime now) { return Of(key, now).Take(rate_, now); }
@@ -59,7 +31,7 @@ class KeyedBuckets {
     return buckets_.size() < kKeysMax || buckets_.contains(key) ? buckets_[key] : overflow_;
   }
 
-  const Rate rate_;
+  const TokenBucket::Rate rate_;
   std::map<std::string, TokenBucket> buckets_;
   TokenBucket overflow_;
   MonoTime next_sweep_;
