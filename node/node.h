@@ -47,7 +47,7 @@
 
 namespace flotilla {
 
-class ClusterCalls;
+class LocalClient;
 class Inspector;
 
 // All that a node may touch. The pointers outlive the node.
@@ -198,7 +198,7 @@ class Node {
   virtual Transactions& transactions() = 0;
   virtual Backups& backups() = 0;
   virtual Verification& verification() = 0;
-  virtual const ClusterCalls& cluster_calls() = 0;
+  virtual const LocalClient& local_client() = 0;
   virtual const Inspector& inspector() = 0;
   virtual Feeds& feeds() = 0;
   virtual Leases& leases() = 0;

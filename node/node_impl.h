@@ -86,7 +86,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   Transactions& transactions() override { return txns_->registry(); }
   Backups& backups() override { return *backups_; }
   Verification& verification() override { return *verify_; }
-  const ClusterCalls& cluster_calls() override { return *coordination_.calls; }
+  const LocalClient& local_client() override { return *client_; }
   const Inspector& inspector() override { return *management_.inspector; }
   Feeds& feeds() override { return *coordination_.feeds; }
   Leases& leases() override { return *coordination_.leases; }
@@ -182,7 +182,6 @@ class NodeImpl final : public Node, private ReplicaHost {
   };
   // Watches, leases and named locks.
   struct CoordinationParts {
-    std::unique_ptr<ClusterCalls> calls;
     std::unique_ptr<FeedHub> feeds;
     std::unique_ptr<LeaseHost> leases;
   };
@@ -269,6 +268,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   // The replicas are destroyed with the registry, so everything that they point to is above it.
   ReplicaRegistry replicas_;
   std::unique_ptr<RequestRouter> router_;
+  std::unique_ptr<LocalClient> client_;
   std::unique_ptr<TxnHost> txns_;
   std::unique_ptr<Admin> admin_;
   std::unique_ptr<TaskScope> tasks_;  // control strand

@@ -142,6 +142,11 @@ void NodeImpl::MakeRequestPath() {
           .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
       world_.clock, control_.get(), calls_.get(), directory_.copy(), &replicas_,
       std::bind_front(&NodeImpl::RefreshDirectory, this), &oracle_->client());
+  MakePart(client_, {.clock = world_.clock,
+                     .gateway = router_.get(),
+                     .directory = directory_.copy(),
+                     .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, router_.get()),
+                     .seed = random_.Next()});
   MakePart(txns_, options_.admitted_requests_max,
            {.executor = world_.executor,
             .clock = world_.clock,
@@ -149,7 +154,7 @@ void NodeImpl::MakeRequestPath() {
             .control = control_.get(),
             .calls = calls_.get(),
             .router = router_.get(),
-            .directory = directory_.copy(),
+            .client = client_.get(),
             .replicas = &replicas_,
             .gossip = [this] { return GossipView(); },
             .resolver_paused = [this] { return storage_.recovery()->run() != 0; }});
@@ -469,10 +474,9 @@ void NodeImpl::MakeBackups() {
            {.executor = world_.executor,
             .clock = world_.clock,
             .calls = calls_.get(),
-            .gateway = router_.get(),
+            .client = client_.get(),
             .admin = admin_.get(),
             .directory = directory_.copy(),
-            .timestamps = &oracle_->client(),
             .logger = world_.logger,
             .seed = ~world_.seed,
             .open_store = world_.open_store,
@@ -507,11 +511,10 @@ void NodeImpl::MakeRecovery() {
                                                       .logger = world_.logger,
                                                       .opening = opening,
                                                       .on_resume = on_resume},
-                                 RecoveryServices{.gateway = router_.get(),
+                                 RecoveryServices{.client = client_.get(),
                                                   .editor = editor_.get(),
                                                   .admin = admin_.get(),
-                                                  .upgrader = membership_.upgrader.get(),
-                                                  .timestamps = &oracle_->client()});
+                                                  .upgrader = membership_.upgrader.get()});
 }
 
 void NodeImpl::MakeVerification() {
@@ -535,13 +538,7 @@ void NodeImpl::MakeInspector() {
 }
 
 void NodeImpl::MakeCoordination() {
-  MakePart(coordination_.calls,
-           {.clock = world_.clock,
-            .gateway = router_.get(),
-            .directory = directory_.copy(),
-            .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, router_.get())});
-  coordination_.feeds =
-      std::make_unique<FeedHub>(world_.feeds, world_.executor, coordination_.calls.get());
+  coordination_.feeds = std::make_unique<FeedHub>(world_.feeds, world_.executor, client_.get());
   const auto duty = [this] {
     const std::shared_ptr<Replica> directory = replicas_.Find(kDirectoryGroup);
     if (directory && directory->leads()) return LeaseMonitor::Duty::kActive;
@@ -550,8 +547,7 @@ void NodeImpl::MakeCoordination() {
   };
   MakePart(coordination_.leases,
            {.executor = world_.executor,
-            .calls = coordination_.calls.get(),
-            .gateway = router_.get(),
+            .client = client_.get(),
             .transactions = &txns_->registry(),
             .feeds = coordination_.feeds.get(),
             .change_directory = std::bind_front(&NodeImpl::ChangeDirectory, this),

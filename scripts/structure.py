@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 # subfolder, or a pattern for the files directly in a folder.
 LAYERS = {
     "kv": "types format engine mvcc txn cache store.h apply store",
-    "shard": "api oracle gossip request wire directory placement locking bootstrap datadir "
+    "shard": "api oracle gossip request wire directory local placement locking bootstrap datadir "
              "lost_writes peers replica/time replica/state replica/async replica/read "
              "replica/write replica/replica.* replica/hosting admin vacuum routing txn",
     "node": "auth health feed lease upgrade control backup recovery verify wire_v1 *",

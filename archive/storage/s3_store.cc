@@ -12,6 +12,7 @@
 #include "archive/storage/s3_response.h"
 #include "archive/storage/s3_url.h"
 #include "archive/storage/stores.h"
+#include "base/backoff.h"
 #include "base/random.h"
 
 namespace flotilla::storage {
@@ -71,7 +72,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     std::string where;
     UniqueFunction<void(StatusOr<Bytes>)> done;
     std::optional<MonoTime> failing_since = std::nullopt;
-    Duration backoff = kFirstBackoff;
+    Backoff backoff{kFirstBackoff, kBackoffMax, SeedFromSystem()};
   };
 
   struct Listing {
@@ -123,8 +124,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     }
     const Duration remaining = *call.failing_since + outcome.retry_period - now;
     if (remaining <= Duration(0)) return call.done(outcome.status);
-    const Duration jittered(random_.Between(call.backoff.count() / 2, call.backoff.count()));
-    call.backoff = std::min(2 * call.backoff, kBackoffMax);
+    const Duration jittered = call.backoff.Next();
     Attempt(std::move(call), std::min(std::max(jittered, response.retry_after), remaining));
   }
 
@@ -194,7 +194,6 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
   const std::shared_ptr<HttpClient> client_;
   const std::shared_ptr<HttpSession> session_ = std::make_shared<HttpSession>();
   // Used on the client's thread.
-  Random random_{SeedFromSystem()};
 };
 
 // The key id and the token become parts of HTTP headers.

@@ -198,7 +198,7 @@ Task<Status> BackupAttempt::ExportSpan(Span span) {
 
 Task<StatusOr<std::pair<UploadedChunk, std::string>>> BackupAttempt::UploadPage(
     kv::ExportRequest request, NodeId* node) {
-  for (const MonoTime begun = world_.cluster->Now();;) {
+  for (ClusterAccess::Retries retries = world_.cluster->BeginRetries();;) {
     std::string name = NextChunkName();
     const NodeId remote = *node == world_.self ? NodeId() : *node;
     StatusOr<UploadedChunk> chunk =
@@ -210,7 +210,8 @@ Task<StatusOr<std::pair<UploadedChunk, std::string>>> BackupAttempt::UploadPage(
     // This node can do it through the shard's leader, whatever keeps the other one from it.
     *node = world_.self;
     if (remote && world_.operation->status().ok()) continue;
-    const Status again = co_await world_.cluster->BackOff(world_.operation, chunk.status(), begun);
+    const Status again =
+        co_await world_.cluster->BackOff(world_.operation, chunk.status(), &retries);
     if (!again.ok()) co_return again;
   }
 }

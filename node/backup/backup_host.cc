@@ -28,12 +28,10 @@ BackupHost::BackupHost(const Options& options, World world)
       world_(std::move(world)),
       strand_(world_.executor->NewBlockingStrand("backup")),
       scope_(strand_.get()),
-      cluster_({.clock = world_.clock,
+      cluster_({.client = world_.client,
                 .scope = &scope_,
-                .gateway = world_.gateway,
                 .admin = world_.admin,
-                .directory = world_.directory,
-                .timestamps = world_.timestamps},
+                .directory = world_.directory},
                world_.seed),
       uploader_(&cluster_, world_.calls, world_.open_store) {}
 
@@ -90,7 +88,7 @@ Task<Status> BackupHost::RunBackup(OperationPtr operation, BackupRequest request
   BackupDriver driver({.cluster = &cluster_,
                        .uploader = &uploader_,
                        .options = options_,
-                       .self = world_.gateway->self(),
+                       .self = world_.client->self(),
                        .cluster_id = world_.cluster_id()},
                       std::move(operation), std::move(request));
   Task<Status> run = scheduled ? driver.RunScheduled() : driver.RunForClient();
@@ -191,7 +189,7 @@ void BackupHost::RunSchedule(const JobRecord& job) {
   JobRecord failing = job;
   failing.archive->hold = Timestamp();
   failing.step =
-      fmt::format("failing on node {}: {}", world_.gateway->self().value(), MessageOf(opened));
+      fmt::format("failing on node {}: {}", world_.client->self().value(), MessageOf(opened));
   if (failing == job) return;
   Tend(job.id, {},
        [this, failing](OperationPtr operation) { return Rewrite(std::move(operation), failing); });

@@ -26,10 +26,9 @@ class BackupHost final : public Backups {
     Executor* executor = nullptr;
     const Clock* clock = nullptr;
     raft::PeerCalls* calls = nullptr;
-    Gateway* gateway = nullptr;
+    const LocalClient* client = nullptr;
     Admin* admin = nullptr;
     Directory* directory = nullptr;
-    TimestampSource* timestamps = nullptr;
     std::shared_ptr<spdlog::logger> logger;
     std::uint64_t seed = 0;
     archive::StoreOpener open_store;

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "archive/pending.h"
-#include "shard/api/gateway_calls.h"
 #include "shard/directory/locate.h"
 
 namespace flotilla {
@@ -17,7 +16,8 @@ namespace {
 // A twentieth of it is how long a busy node may delay a throttled export.
 constexpr Duration kBackupCallTimeout = std::chrono::seconds(10);
 constexpr Duration kBackupControlTimeout = std::chrono::seconds(3);
-constexpr Duration kBackupRetryPause = std::chrono::milliseconds(200);
+constexpr Duration kBackupRetryPauseMin = std::chrono::milliseconds(100);
+constexpr Duration kBackupRetryPauseMax = std::chrono::milliseconds(400);
 constexpr Duration kBackupRetryLimit = std::chrono::minutes(1);
 constexpr Duration kMemberListTimeout = std::chrono::seconds(1);
 
@@ -33,12 +33,19 @@ bool IsFinalForBackup(const Status& status) {
 ClusterAccess::ClusterAccess(const World& world, std::uint64_t seed)
     : world_(world),
       random_(seed),
-      editor_(world.directory, world.gateway, world.clock, world.scope, ClientId(RandomId())) {}
+      editor_(world.directory, world.client->gateway(), &world.client->clock(), world.scope,
+              ClientId(RandomId())) {}
+
+ClusterAccess::Retries ClusterAccess::BeginRetries() const {
+  return {Now(), world_.client->NewBackoff(kBackupRetryPauseMin, kBackupRetryPauseMax)};
+}
 
 Task<Status> ClusterAccess::BackOff(BackupOperation* operation, Status failure,
-                                    MonoTime first_attempt) const {
-  if (IsFinalForBackup(failure) || Now() - first_attempt > kBackupRetryLimit) co_return failure;
-  const Status slept = co_await operation->Sleep(kBackupRetryPause);
+                                    Retries* retries) const {
+  if (IsFinalForBackup(failure) || Now() - retries->first_attempt > kBackupRetryLimit) {
+    co_return failure;
+  }
+  const Status slept = co_await operation->Sleep(retries->backoff.Next());
   co_return slept;
 }
 
@@ -46,8 +53,7 @@ Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
   const bool exports = std::holds_alternative<ExportCall>(call);
   GatewayRequest request{.deadline = Now() + kBackupCallTimeout, .call = std::move(call)};
   const GroupId group = Locate(*image(), request).group;
-  GatewayAnswer answer =
-      co_await AskGateway(world_.gateway, std::move(request.call), request.deadline);
+  GatewayAnswer answer = co_await world_.client->Call(std::move(request.call), request.deadline);
   const Reason reason = ReasonOf(answer.status);
   if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
     answer.status = co_await ExplainTimeout(group, answer.status);
@@ -93,12 +99,12 @@ Task<Status> ClusterAccess::ExplainTimeout(GroupId group, Status timeout) const 
 
 Task<GatewayAnswer> ClusterAccess::Call(BackupOperation* operation,
                                         std::function<GatewayCall()> make_call) {
-  const MonoTime begun = Now();
+  Retries retries = BeginRetries();
   GatewayAnswer answer;
   for (answer.status = operation->status(); answer.status.ok();) {
     answer = co_await Ask(make_call());
     if (answer.status.ok()) break;
-    answer.status = co_await BackOff(operation, answer.status, begun);
+    answer.status = co_await BackOff(operation, answer.status, &retries);
   }
   co_return answer;
 }
@@ -112,19 +118,18 @@ Task<StatusOr<kv::ExportPage>> ClusterAccess::Export(BackupOperation* operation,
 }
 
 Task<StatusOr<Timestamp>> ClusterAccess::TakeTimestamp(BackupOperation* operation) {
-  for (const MonoTime begun = Now();;) {
-    const archive::Pending<StatusOr<Timestamp>> taken;
-    world_.timestamps->Take(1, Now() + kBackupControlTimeout, taken.Callback());
-    const StatusOr<Timestamp> timestamp = co_await taken.Get();
+  for (Retries retries = BeginRetries();;) {
+    const StatusOr<Timestamp> timestamp =
+        co_await world_.client->FreshTimestamp(Now() + kBackupControlTimeout);
     if (timestamp.ok()) co_return timestamp;
-    const Status again = co_await BackOff(operation, timestamp.status(), begun);
+    const Status again = co_await BackOff(operation, timestamp.status(), &retries);
     if (!again.ok()) co_return again;
   }
 }
 
 // The oracle starts its next window at the row's value, as it does after another leader's window.
 Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floor) {
-  for (const MonoTime begun = Now();;) {
+  for (Retries retries = BeginRetries();;) {
     const StatusOr<Timestamp> now = co_await TakeTimestamp(operation);
     if (!now.ok() || *now > floor) co_return now.status();
     if (const TimestampWindow window = image()->window(); window.end <= floor) {
@@ -132,16 +137,16 @@ Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floo
       co_await Ask(std::move(move));
     }
     Status behind = Error(Reason::kNotReady, "cluster time has not reached the backup's time yet");
-    const Status again = co_await BackOff(operation, std::move(behind), begun);
+    const Status again = co_await BackOff(operation, std::move(behind), &retries);
     if (!again.ok()) co_return again;
   }
 }
 
 Task<Status> ClusterAccess::Refresh(BackupOperation* operation) {
-  for (const MonoTime begun = Now();;) {
+  for (Retries retries = BeginRetries();;) {
     const Status refreshed = co_await editor_.Refresh(Now() + kBackupControlTimeout);
     if (refreshed.ok()) co_return refreshed;
-    const Status again = co_await BackOff(operation, refreshed, begun);
+    const Status again = co_await BackOff(operation, refreshed, &retries);
     if (!again.ok()) co_return again;
   }
 }
@@ -153,11 +158,11 @@ Task<Status> ClusterAccess::Edit(BackupOperation* operation, DirectoryEditor::Ch
     refusal = edit.status();
     return edit;
   };
-  for (const MonoTime begun = Now();;) {
+  for (Retries retries = BeginRetries();;) {
     const StatusOr<Timestamp> edited =
         co_await editor_.Edit(noting_refusal, Now() + kBackupControlTimeout);
     if (edited.ok() || edited.status() == refusal) co_return edited.status();
-    const Status again = co_await BackOff(operation, edited.status(), begun);
+    const Status again = co_await BackOff(operation, edited.status(), &retries);
     if (!again.ok()) co_return again;
   }
 }

@@ -1,6 +1,6 @@
-// ClusterAccess: the requests that backups and restores make to their own cluster. Each is repeated
-// through leader changes, splits and merges, until it has failed for a minute or its operation is
-// aborted. Backup strand.
+// ClusterAccess: the retry policy of backups and restores, on top of LocalClient. Each request is
+// repeated through leader changes, splits and merges, until it has failed for a minute or its
+// operation is aborted. Backup strand.
 #pragma once
 
 #include <functional>
@@ -10,9 +10,8 @@
 #include "base/task.h"
 #include "node/backup/operation.h"
 #include "shard/admin/admin.h"
-#include "shard/api/gateway.h"
 #include "shard/directory/editor.h"
-#include "shard/oracle/timestamp_source.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
@@ -23,19 +22,17 @@ class ClusterAccess {
  public:
   // The pointers outlive this object.
   struct World {
-    const Clock* clock = nullptr;
+    const LocalClient* client = nullptr;
     TaskScope* scope = nullptr;
-    Gateway* gateway = nullptr;
     Admin* admin = nullptr;
     Directory* directory = nullptr;
-    TimestampSource* timestamps = nullptr;
   };
   ClusterAccess(const World& world, std::uint64_t seed);
 
-  MonoTime Now() const { return world_.clock->Now(); }
+  MonoTime Now() const { return world_.client->Now(); }
   TaskScope& scope() const { return *world_.scope; }
   DirectoryEditor& editor() { return editor_; }
-  std::shared_ptr<const DirectoryImage> image() const { return world_.directory->image(); }
+  std::shared_ptr<const DirectoryImage> image() const { return world_.client->image(); }
   // Never zero.
   std::uint64_t RandomId() { return random_.Next() | 1; }
 
@@ -52,8 +49,14 @@ class ClusterAccess {
   // `change` must give an empty edit, or the same one, if an earlier attempt has taken effect.
   Task<Status> Edit(BackupOperation* operation, DirectoryEditor::Change change);
 
+  // The state of one retry loop.
+  struct Retries {
+    MonoTime first_attempt;
+    Backoff backoff;
+  };
+  Retries BeginRetries() const;
   // Waits before the next attempt and returns OK, or returns the error that ends the attempts.
-  Task<Status> BackOff(BackupOperation* operation, Status failure, MonoTime first_attempt) const;
+  Task<Status> BackOff(BackupOperation* operation, Status failure, Retries* retries) const;
 
  private:
   Task<Status> ExplainTimeout(GroupId group, Status timeout) const;

@@ -89,7 +89,7 @@ class JobRunner {
   struct Pause {
     MonoTime since;  // the first of its kind in this job
     MonoTime until{};
-    Duration time{};
+    std::uint32_t count = 0;
     std::string why = {};
   };
   // kYes: the right is not frozen, and is not absorbed by what was begun before. kNotYet: it is not

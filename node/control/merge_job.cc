@@ -15,6 +15,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/planted.h"
 #include "node/control/job_runner.h"
 #include "node/control/member_steps.h"
@@ -267,8 +268,8 @@ Task<> JobRunner::Cancel(JobId id) {
 JobRunner::Step JobRunner::Postpone(JobId id, std::string why, Duration at_most) {
   const MonoTime now = world_.clock->Now();
   Pause& pause = pauses_.try_emplace(id, Pause{.since = now}).first->second;
-  pause.time = std::clamp(2 * pause.time, kFirstMergePause, at_most);
-  pause.until = now + pause.time;
+  Random jitter(id.value() + pause.count);
+  pause.until = now + BackoffPause(++pause.count, kFirstMergePause, at_most, jitter);
   pause.why = std::move(why);
   return Again(pause.why);
 }

@@ -9,6 +9,7 @@
 #include "base/gathering_strand.h"
 #include "base/planted.h"
 #include "base/timestamp.h"
+#include "node/feed/change_reads.h"
 #include "node/feed/watch_range.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
@@ -96,12 +97,12 @@ class FeedHub::Stream final : public WatchStream {
   const std::shared_ptr<Outlet> outlet_;
 };
 
-FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const ClusterCalls* calls)
+FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client)
     : options_(options),
-      calls_(calls),
+      client_(client),
       strand_(std::make_unique<GatheringStrand>(executor->NewStrand("feeds"))),
       scope_(strand_.get()),
-      live_({.calls = calls,
+      live_({.client = client,
              .scope = &scope_,
              .shared = &shared_,
              .listener = this,
@@ -113,7 +114,7 @@ std::unique_ptr<WatchStream> FeedHub::Open(std::shared_ptr<WatchSink> sink) {
 }
 
 std::vector<WatchRange> FeedHub::Partition(const WatchRange& range) const {
-  const std::shared_ptr<const DirectoryImage> image = calls_->image();
+  const std::shared_ptr<const DirectoryImage> image = client_->image();
   std::vector<WatchRange> parts;
   for (const ShardDescriptor* shard : ShardsOf(range, *image)) {
     WatchRange part = PartInShard(range, *shard);
@@ -180,7 +181,7 @@ void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
   update.id = watcher.spec.id;
   events_ += update.changes.size();
   // Ticks decide when a checkpoint is due, and the next one should not miss it by a moment.
-  watcher.next_checkpoint = calls_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;
+  watcher.next_checkpoint = client_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;
   if (!watcher.outlet->Add(std::move(update))) return;
   strand_->Post([outlet = watcher.outlet->shared_from_this()] { outlet->Flush(); });
 }
@@ -231,7 +232,7 @@ void FeedHub::SendLive(Watcher& watcher) {
   } else {
     if (watcher.requested) LiveFeeds::Reach(watcher, watcher.requested);
     if (frontier <= watcher.position) return;
-    if (changes.empty() && calls_->Now() < watcher.next_checkpoint) return;
+    if (changes.empty() && client_->Now() < watcher.next_checkpoint) return;
   }
   watcher.position = checkpoint;
   Send(watcher, {.changes = std::move(changes), .checkpoint = checkpoint});
@@ -265,13 +266,13 @@ void FeedHub::OnFailure(ShardFeed& feed, Timestamp unreadable) {
 Task<> FeedHub::RunStarts() {
   while (!starting_.empty()) {
     const Watchers watchers = std::exchange(starting_, {});
-    const MonoTime deadline = calls_->Now() + kWatchStartTimeout;
-    StatusOr<Timestamp> now = co_await calls_->FreshTimestamp(deadline);
+    const MonoTime deadline = client_->Now() + kWatchStartTimeout;
+    StatusOr<Timestamp> now = co_await client_->FreshTimestamp(deadline);
     FollowDirectory();
     // Before a watch is refused, this node's copy of the directory must be current.
     const auto is_refused = [this](const auto& watcher) { return !CheckWatchable(*watcher).ok(); };
     if (now.ok() && std::ranges::any_of(watchers, is_refused)) {
-      const Status refreshed = co_await calls_->RefreshDirectory(deadline);
+      const Status refreshed = co_await client_->RefreshDirectory(deadline);
       if (!refreshed.ok()) now = refreshed;
       FollowDirectory();
     }
@@ -359,7 +360,7 @@ Task<Status> FeedHub::CloseStart(std::shared_ptr<Watcher> watcher) {
   kv::ChangesRequest request = ChangesRequestFor(watcher->spec.range);
   request.after = watcher->position.Previous();
   request.as_of = watcher->position;
-  const StatusOr<kv::ChangesPage> page = co_await calls_->ReadChanges(std::move(request));
+  const StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request));
   if (page.ok() && watcher->outlet != nullptr) SendCreated(*watcher);
   co_return page.status();
 }
@@ -377,7 +378,7 @@ Task<Status> FeedHub::ReadSnapshotPage(std::shared_ptr<Watcher> watcher) {
                                             .first_slot = range.first_slot,
                                             .past_last_slot = range.past_last_slot}};
     GatewayAnswer answer =
-        co_await calls_->Ask(std::move(call), calls_->Now() + kSnapshotPageTimeout);
+        co_await client_->Call(std::move(call), client_->Now() + kSnapshotPageTimeout);
     if (!answer.status.ok() || watcher->outlet == nullptr) co_return answer.status;
     page = std::get<kv::ScanPage>(std::move(answer.result));
   }
@@ -407,7 +408,7 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   request.previous_values = watcher->spec.previous_values;
   request.bulk = MillisecondsOf(request.after) + kBulkAfterMs < MillisecondsOf(request.as_of);
   request.page_bytes = options_.catch_up_page_bytes;
-  StatusOr<kv::ChangesPage> page = co_await calls_->ReadChanges(std::move(request));
+  StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request));
   if (!page.ok() || watcher->outlet == nullptr) co_return page.status();
   watcher->position = page->through;
   Send(*watcher, {.changes = shared_.Share(std::move(page->changes)), .checkpoint = page->through});
@@ -417,7 +418,7 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
 // ---- the directory and time ------------------------------------------------------------------
 
 void FeedHub::FollowDirectory() {
-  const std::shared_ptr<const DirectoryImage> before = std::exchange(image_, calls_->image());
+  const std::shared_ptr<const DirectoryImage> before = std::exchange(image_, client_->image());
   if (before == nullptr || before == image_) return;
   if (before->recovery().recovered_at != image_->recovery().recovered_at ||
       before->keyspaces() != image_->keyspaces()) {
@@ -444,17 +445,17 @@ Task<> FeedHub::RunTicks() {
   for (bool active = true; active;) {
     const bool go_on = co_await SleepFor(kFeedTick);
     if (!go_on) break;
-    const MonoTime asked = calls_->Now();
-    const StatusOr<Timestamp> now = co_await calls_->FreshTimestamp(asked + kFeedTick);
+    const MonoTime asked = client_->Now();
+    const StatusOr<Timestamp> now = co_await client_->FreshTimestamp(asked + kFeedTick);
     if (scope_.stopping()) break;
     without_oracle_since =
         now.ok() ? std::nullopt : std::optional(without_oracle_since.value_or(asked));
     FeedStats stats{.watches = watchers_.size(), .events = events_, .fell_behind = fell_behind_};
     if (without_oracle_since) {
-      stats.lag = calls_->Now() - *without_oracle_since;
+      stats.lag = client_->Now() - *without_oracle_since;
       stats.blocking_group = kDirectoryGroup;
     }
-    live_.Measure(calls_->Now(), stats);
+    live_.Measure(client_->Now(), stats);
     live_.Tick(now.value_or(Timestamp()));
     stats.catching_up = ReviewWatchers();
     stats.queued_bytes = shared_.held_bytes();
@@ -466,7 +467,7 @@ Task<> FeedHub::RunTicks() {
 }
 
 std::uint64_t FeedHub::ReviewWatchers() {
-  const MonoTime now = calls_->Now();
+  const MonoTime now = client_->Now();
   std::uint64_t catching_up = 0;
   // These calls end no watcher.
   for (const auto& [serial, watcher] : watchers_) {

@@ -18,18 +18,18 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/task.h"
-#include "node/feed/cluster_calls.h"
 #include "node/feed/live_feeds.h"
 #include "node/feed/outlet.h"
 #include "node/feed/shared_changes.h"
 #include "shard/api/feeds.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
 class FeedHub final : public Feeds, private ShardFeed::Listener {
  public:
   // The pointers outlive the hub.
-  FeedHub(const FeedOptions& options, Executor* executor, const ClusterCalls* calls);
+  FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client);
 
   // Feeds
   std::unique_ptr<WatchStream> Open(std::shared_ptr<WatchSink> sink) override;
@@ -80,7 +80,7 @@ class FeedHub final : public Feeds, private ShardFeed::Listener {
   Watchers AllWatchers() const;
 
   const FeedOptions options_;
-  const ClusterCalls* const calls_;
+  const LocalClient* const client_;
   const std::unique_ptr<Strand> strand_;
   TaskScope scope_;
   const SharedChanges shared_;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "node/feed/change_reads.h"
 #include "node/feed/watch_range.h"
 
 namespace flotilla {
@@ -82,7 +83,7 @@ void ShardFeed::Narrow() {
 void ShardFeed::Want(Timestamp timestamp) {
   if (timestamp <= resolved_) return;
   wanted_ = std::max(wanted_, timestamp);
-  if (!due_) due_ = Due{.timestamp = wanted_, .since = world_.calls->Now()};
+  if (!due_) due_ = Due{.timestamp = wanted_, .since = world_.client->Now()};
   if (!std::exchange(closing_, true)) world_.scope->Spawn(Close(shared_from_this()));
 }
 
@@ -105,9 +106,9 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
   while (!retired_ && generation == generation_) {
     kv::ChangesRequest request = NextRequest();
     const std::string end = request.end;
-    const MonoTime deadline = world_.calls->Now() + kTailTimeout;
+    const MonoTime deadline = world_.client->Now() + kTailTimeout;
     GatewayCall call = ChangesCall{std::move(request)};
-    GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (const auto* page = std::get_if<kv::ChangesPage>(&answer.result);
         page != nullptr && page->changes.size() * watchers_.size() > kInlineEventsMax) {
       const bool go_on = co_await SleepFor(Duration(0));
@@ -115,7 +116,7 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
     }
     if (retired_ || generation != generation_) break;
     // Close() reports a lasting error.
-    Duration pause = world_.calls->Now() < deadline ? kFeedRetryPause : Duration(0);
+    Duration pause = world_.client->Now() < deadline ? kFeedRetryPause : Duration(0);
     if (answer.status.ok()) {
       auto& page = std::get<kv::ChangesPage>(answer.result);
       const Timestamp unread = std::max(page.through, page.blocked_until);
@@ -141,7 +142,7 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
     const Timestamp as_of = wanted_;
     kv::ChangesRequest request = NextRequest();
     request.as_of = as_of;
-    StatusOr<kv::ChangesPage> page = co_await world_.calls->ReadChanges(std::move(request));
+    StatusOr<kv::ChangesPage> page = co_await ReadChanges(world_.client, std::move(request));
     if (retired_) break;
     if (generation != generation_) continue;
     if (EndsWatch(page.status()) && as_of > resolved_) {
@@ -166,7 +167,7 @@ std::size_t ShardFeed::Accept(kv::ChangesPage page) {
   confirmed_ = true;
   if (due_ && due_->timestamp <= resolved_) {
     due_.reset();
-    if (wanted_ > resolved_) due_ = Due{.timestamp = wanted_, .since = world_.calls->Now()};
+    if (wanted_ > resolved_) due_ = Due{.timestamp = wanted_, .since = world_.client->Now()};
   }
   std::vector<std::shared_ptr<Watcher>> touched;
   const auto touch = [&](Watcher& watcher) {

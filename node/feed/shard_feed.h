@@ -13,11 +13,11 @@
 #include <string>
 
 #include "base/task.h"
-#include "node/feed/cluster_calls.h"
 #include "node/feed/shared_changes.h"
 #include "node/feed/watcher.h"
 #include "node/feed/watcher_index.h"
 #include "shard/directory/descriptors.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
@@ -33,7 +33,7 @@ class ShardFeed : public std::enable_shared_from_this<ShardFeed> {
   };
   // The pointers outlive the scope's tasks.
   struct World {
-    const ClusterCalls* calls = nullptr;
+    const LocalClient* client = nullptr;
     TaskScope* scope = nullptr;
     const SharedChanges* shared = nullptr;
     Listener* listener = nullptr;

@@ -15,18 +15,18 @@ constexpr std::size_t kOpenLeaseCallsMax = 100'000;
 }  // namespace
 
 LeaseHost::LeaseHost(const World& world)
-    : calls_(world.calls),
+    : client_(world.client),
       duty_(world.duty),
       strand_(std::make_unique<GatheringStrand>(world.executor->NewStrand("leases"))),
-      store_({.calls = calls_,
+      store_({.client = client_,
               .transactions = {.transactions = world.transactions,
-                               .gateway = world.gateway,
+                               .gateway = client_->gateway(),
                                .timers = strand_.get(),
-                               .clock = &calls_->clock()},
+                               .clock = &client_->clock()},
               .change = world.change_directory,
               .seed = world.seed}),
-      locks_({.calls = calls_, .strand = strand_.get(), .feeds = world.feeds, .store = &store_}),
-      monitor_({.calls = calls_,
+      locks_({.client = client_, .strand = strand_.get(), .feeds = world.feeds, .store = &store_}),
+      monitor_({.client = client_,
                 .scope = &scope_,
                 .feeds = world.feeds,
                 .store = &store_,
@@ -102,7 +102,7 @@ void LeaseHost::Describe(LockName lock, Timestamp as_of, MonoTime deadline, Done
 
 void LeaseHost::Poll() {
   if (monitor_.running()) return;
-  const std::shared_ptr<const DirectoryImage> image = calls_->image();
+  const std::shared_ptr<const DirectoryImage> image = client_->image();
   const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
   if (leases == nullptr || duty_() == LeaseMonitor::Duty::kNone) return;
   strand_->Post([this, id = leases->id] { monitor_.Start(id); });

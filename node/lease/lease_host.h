@@ -21,8 +21,7 @@ class LeaseHost final : public Leases, public NamedLocks {
   // The pointers outlive the host.
   struct World {
     Executor* executor = nullptr;
-    const ClusterCalls* calls = nullptr;
-    Gateway* gateway = nullptr;
+    const LocalClient* client = nullptr;
     Transactions* transactions = nullptr;
     Feeds* feeds = nullptr;
     decltype(LeaseStore::World::change) change_directory;
@@ -59,7 +58,7 @@ class LeaseHost final : public Leases, public NamedLocks {
   template <class Result>
   Task<> Respond(Task<Result> task, UniqueFunction<void(Result)> done);
 
-  const ClusterCalls* const calls_;
+  const LocalClient* const client_;
   const std::function<LeaseMonitor::Duty()> duty_;
   const std::unique_ptr<Strand> strand_;
   LeaseStore store_;

@@ -28,8 +28,8 @@ constexpr int kLeaseActionsMax = 256;
 }  // namespace
 
 MonoTime LeaseMonitor::Now() const {
-  if (Planted(Plant::kLeaseByWallClock)) return MonoTime(world_.calls->clock().WallNow());
-  return world_.calls->Now();
+  if (Planted(Plant::kLeaseByWallClock)) return MonoTime(world_.client->clock().WallNow());
+  return world_.client->Now();
 }
 
 void LeaseMonitor::Start(kv::KeyspaceId leases) {
@@ -120,7 +120,7 @@ void LeaseMonitor::Run() {
 
 Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   LeaseStore& store = *world_.store;
-  const MonoTime start = world_.calls->Now();
+  const MonoTime start = world_.client->Now();
   const Duration left = timer.expiry - Now();
   Status status;
   if (left > Duration(0)) {

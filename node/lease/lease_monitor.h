@@ -32,7 +32,7 @@ class LeaseMonitor {
   };
   // The pointers outlive the scope's tasks. The feeds stop before the scope does.
   struct World {
-    const ClusterCalls* calls = nullptr;
+    const LocalClient* client = nullptr;
     TaskScope* scope = nullptr;
     Feeds* feeds = nullptr;
     LeaseStore* store = nullptr;

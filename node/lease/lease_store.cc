@@ -22,7 +22,8 @@ using std::chrono::milliseconds;
 constexpr Duration kLeaseRowsRetention = std::chrono::minutes(1);
 // More than a lease can have, and few enough for one transaction.
 constexpr std::size_t kDeletedAttachmentsMax = 20'000;
-constexpr Duration kLeaseWritePause = milliseconds(10);
+constexpr Duration kLeaseWritePauseMin = milliseconds(10);
+constexpr Duration kLeaseWritePauseMax = milliseconds(40);
 
 std::uint64_t InMilliseconds(Duration time) {
   return static_cast<std::uint64_t>(std::chrono::ceil<milliseconds>(time).count());
@@ -87,11 +88,11 @@ Duration RemainingOf(const std::string& renewal_row) {
 }
 
 Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindKeyspace(MonoTime deadline) const {
-  if (world_.calls->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    const Status refreshed = co_await world_.calls->RefreshDirectory(deadline);
+  if (world_.client->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    const Status refreshed = co_await world_.client->RefreshDirectory(deadline);
     if (!refreshed.ok()) co_return refreshed;
   }
-  const std::shared_ptr<const DirectoryImage> image = world_.calls->image();
+  const std::shared_ptr<const DirectoryImage> image = world_.client->image();
   if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
   if (const KeyspaceDescriptor* found = image->FindKeyspace(kLeaseKeyspaceName))
     co_return found->id;
@@ -103,7 +104,7 @@ Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindOrCreateKeyspace(MonoTime deadlin
   if (ReasonOf(found.status()) != Reason::kKeyspaceNotFound) co_return found;
   KeyspaceSpec spec{.name = std::string(kLeaseKeyspaceName), .retention = kLeaseRowsRetention};
   spec.system = true;
-  if (const auto image = world_.calls->image(); image->Find(kv::kDefaultKeyspace) != nullptr) {
+  if (const auto image = world_.client->image(); image->Find(kv::kDefaultKeyspace) != nullptr) {
     const KeyspaceDescriptor& model = *image->Find(kv::kDefaultKeyspace);
     spec.replicas = std::max(spec.replicas, model.replicas);
     spec.apart = model.apart;
@@ -128,18 +129,19 @@ Task<StatusOr<std::vector<kv::GetResult>>> LeaseStore::Get(std::vector<std::stri
   }
   if (!keyspace.ok()) co_return keyspace.status();
   GatewayCall call = BatchGetCall{.keyspace = *keyspace, .keys = std::move(keys), .as_of = as_of};
-  GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+  GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
   if (!answer.status.ok()) co_return answer.status;
   co_return std::get<std::vector<kv::GetResult>>(std::move(answer.result));
 }
 
 Task<GatewayAnswer> LeaseStore::WriteUntilKnown(WriteCall write, MonoTime deadline) const {
+  Backoff backoff = world_.client->NewBackoff(kLeaseWritePauseMin, kLeaseWritePauseMax);
   for (;;) {
     GatewayCall call = write;
-    GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (ReasonOf(answer.status) != Reason::kOutcomeUnknown) co_return answer;
-    const bool go_on = co_await SleepFor(kLeaseWritePause);
-    if (!go_on || world_.calls->Now() >= deadline) co_return answer;
+    const bool go_on = co_await SleepFor(backoff.Next());
+    if (!go_on || world_.client->Now() >= deadline) co_return answer;
   }
 }
 
@@ -155,7 +157,7 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   lease.remaining = lease.ttl = milliseconds(state.ttl_ms());
   const std::string state_row = state.SerializeAsString();
   const bool chosen = static_cast<bool>(lease.id);
-  if (Status refused = CheckRevisionsVersion(*world_.calls->image()); chosen && !refused.ok()) {
+  if (Status refused = CheckRevisionsVersion(*world_.client->image()); chosen && !refused.ok()) {
     co_return refused;
   }
   // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
@@ -169,14 +171,14 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
                                               {.kind = kv::WriteKind::kDelete,
                                                .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
                                                .condition = kv::ConditionKind::kAbsent}});
-    const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (answer.status.ok()) co_return lease;
     const Reason reason = ReasonOf(answer.status);
     if (chosen && reason == Reason::kConditionFailed) {
       co_return Error(reason, "a lease with this id exists, or its keys are still being deleted");
     }
     const bool retries = reason == Reason::kConditionFailed || reason == Reason::kOutcomeUnknown;
-    if (chosen || !retries || world_.calls->Now() >= deadline) co_return answer.status;
+    if (chosen || !retries || world_.client->Now() >= deadline) co_return answer.status;
   }
 }
 
@@ -196,7 +198,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
     }
     const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
     if (!rows.ok()) co_return rows.status();
-    const std::shared_ptr<const DirectoryImage> image = world_.calls->image();
+    const std::shared_ptr<const DirectoryImage> image = world_.client->image();
     std::vector<GatewayCall> calls;
     std::vector<std::size_t> renewed;
     for (auto row = rows->begin(); const std::size_t i : std::exchange(open, {})) {
@@ -215,11 +217,11 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
     }
     if (calls.empty()) break;
     const std::vector<GatewayAnswer> answers =
-        co_await AskGatewayAll(world_.calls->gateway(), std::move(calls), caller.deadline);
+        co_await world_.client->CallAll(std::move(calls), caller.deadline);
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const Reason reason = ReasonOf(answers[i].status);
       if (reason == Reason::kConditionFailed ||
-          (reason == Reason::kOutcomeUnknown && world_.calls->Now() < caller.deadline)) {
+          (reason == Reason::kOutcomeUnknown && world_.client->Now() < caller.deadline)) {
         open.push_back(renewed[i]);
       } else if (!answers[i].status.ok()) {
         co_return answers[i].status;
@@ -288,7 +290,7 @@ Task<Status> LeaseStore::RecordRemaining(LeaseId id, Timestamp renewal, Duration
 Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::KeyspaceId keyspace,
                                                                     LeaseId id, Timestamp as_of,
                                                                     MonoTime deadline) const {
-  const AttachmentReader reader(world_.calls->gateway(), keyspace, as_of, deadline);
+  const AttachmentReader reader(world_.client, keyspace, as_of, deadline);
   std::string start = AttachmentBucketStart(id, 0);
   std::string end = AttachmentBucketStart(id, kAttachmentBuckets);
   StatusOr<std::vector<Attachment>> attachments =
@@ -302,13 +304,14 @@ Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::Keyspace
 // No key can be attached any more. So each attempt that fails, because a key was overwritten,
 // leaves fewer keys for the next.
 Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
+  Backoff backoff = world_.client->NewBackoff(kLeaseWritePauseMin, kLeaseWritePauseMax);
   for (;;) {
     std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
     const auto ending = co_await Get(std::move(keys), Timestamp(), deadline);
     if (!ending.ok() || !ending->front().found) co_return ending.status();
     const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
     if (!keyspace.ok()) co_return keyspace.status();
-    const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(deadline);
+    const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(deadline);
     if (!now.ok()) co_return now.status();
     auto attachments = co_await ReadAttachments(*keyspace, id, *now, deadline);
     if (!attachments.ok()) co_return attachments.status();
@@ -321,16 +324,16 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
               random_.Fork(), std::move(done));
         });
     if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
-    const bool go_on = co_await SleepFor(kLeaseWritePause);
+    const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) co_return StoppingError();
-    if (world_.calls->Now() < deadline) continue;
+    if (world_.client->Now() < deadline) continue;
     co_return Error(Reason::kOutcomeUnknown,
                     "the lease has ended, and its keys will be deleted once their shards respond");
   }
 }
 
 Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseCaller caller) {
-  const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(caller.deadline);
+  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(caller.deadline);
   if (!now.ok()) co_return now.status();
   std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState),
                                 LeaseRowKey(id, LeaseRow::kRenewal)};
@@ -356,7 +359,7 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (ReasonOf(keyspace.status()) == Reason::kKeyspaceNotFound) co_return listed;
   if (!keyspace.ok()) co_return keyspace.status();
-  const StatusOr<Timestamp> now = co_await world_.calls->FreshTimestamp(caller.deadline);
+  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(caller.deadline);
   if (!now.ok()) co_return now.status();
   kv::ScanRequest request{.keyspace = *keyspace,
                           .start = LeaseRowKey(after, LeaseRow::kEnding) + '\0',
@@ -365,7 +368,7 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
   Duration remaining{0};
   std::uint32_t examined = 0;
   LeaseId last;
-  for (PagedScan scan(world_.calls->gateway(), std::move(request), caller.deadline); scan.more();) {
+  for (PagedScan scan(world_.client, std::move(request), caller.deadline); scan.more();) {
     const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
     for (const kv::ScanRow& row : *rows) {

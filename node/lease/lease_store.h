@@ -13,10 +13,10 @@
 #include "base/random.h"
 #include "base/task.h"
 #include "kv/format/command.h"
-#include "node/feed/cluster_calls.h"
 #include "shard/api/leases.h"
 #include "shard/api/transactions.h"
 #include "shard/directory/calls.h"
+#include "shard/local/local_client.h"
 #include "shard/txn/attachments.h"
 #include "shard/txn/one_shot_runner.h"
 #include "shard/wire/lease_rows.h"
@@ -27,7 +27,7 @@ class LeaseStore {
  public:
   // The pointers outlive all tasks.
   struct World {
-    const ClusterCalls* calls = nullptr;
+    const LocalClient* client = nullptr;
     OneShotRunner::World transactions = {};
     // See Node::ChangeDirectory().
     std::function<void(DirectoryCall, MonoTime, UniqueFunction<void(DirectoryAnswer)>)> change;

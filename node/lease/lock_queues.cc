@@ -39,11 +39,11 @@ WriteCall LockWrite(const LockName& lock, const kv::WriteOp& op) {
 
 }  // namespace
 
-MonoTime LockQueues::StepDeadline() const { return world_.calls->Now() + kLockStepTimeout; }
+MonoTime LockQueues::StepDeadline() const { return world_.client->Now() + kLockStepTimeout; }
 
 Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
                                                   std::shared_ptr<Wait> wait) {
-  const MonoTime now = world_.calls->Now();
+  const MonoTime now = world_.client->Now();
   const MonoTime until =
       request.wait < MonoTime::max() - now ? now + request.wait : MonoTime::max();
   Status status = co_await Enqueue(request);
@@ -64,7 +64,7 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
       const StatusOr<bool> removed =
           co_await Release(request.lock, before.lease, before.token, StepDeadline());
       status = removed.status();
-    } else if (world_.calls->Now() >= until) {
+    } else if (world_.client->Now() >= until) {
       StatusOr<AcquireResult> result = co_await GiveUp(std::move(request), *std::move(queue));
       co_return result;
     } else {
@@ -136,7 +136,7 @@ Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp aft
   }
   const std::unique_ptr<WatchStream> stream = world_.feeds->Open(wait->queue);
   stream->Add(std::move(specs));
-  const Duration timeout = std::min(until - world_.calls->Now(), kLockRecheckEvery);
+  const Duration timeout = std::min(until - world_.client->Now(), kLockRecheckEvery);
   const TimerId timer = world_.strand->After(timeout, [wait] { wait->queue->Interrupt(); });
   Status status;
   for (bool woken = false; !woken;) {
@@ -154,7 +154,7 @@ Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp aft
 
 Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, Timestamp as_of, MonoTime deadline) {
   StatusOr<Timestamp> at = as_of;
-  if (!as_of) at = co_await world_.calls->FreshTimestamp(deadline);
+  if (!as_of) at = co_await world_.client->FreshTimestamp(deadline);
   if (!at.ok()) co_return at.status();
   LockQueue queue{.as_of = *at};
   // A lease's id begins with a digit, because it is below 2^63.
@@ -163,7 +163,7 @@ Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, Timestamp as_of, 
                           .end = lock.name + "/8",
                           .as_of = *at,
                           .keys_only = true};
-  for (PagedScan scan(world_.calls->gateway(), std::move(request), deadline); scan.more();) {
+  for (PagedScan scan(world_.client, std::move(request), deadline); scan.more();) {
     StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
     const Status added = co_await AddContenders(lock, *std::move(rows), &queue, deadline);
@@ -209,7 +209,7 @@ Task<Status> LockQueues::ReadValues(LockName lock, std::size_t count, LockQueue*
   for (const LockContender& one : contenders)
     get.keys.push_back(ContenderKey(lock.name, one.lease));
   GatewayCall call = std::move(get);
-  const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+  const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
   if (!answer.status.ok()) co_return answer.status;
   const auto& results = std::get<std::vector<kv::GetResult>>(answer.result);
   for (std::size_t i = 0; i < contenders.size(); ++i) {
@@ -225,7 +225,7 @@ Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp
   // The condition keeps a late attempt from deleting the key of a later call.
   if (!token) {
     GatewayCall call = GetCall{.keyspace = lock.keyspace, .key = key};
-    const GatewayAnswer answer = co_await world_.calls->Ask(std::move(call), deadline);
+    const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (!answer.status.ok()) co_return answer.status;
     const auto& current = std::get<kv::GetResult>(answer.result);
     if (!current.found) co_return false;

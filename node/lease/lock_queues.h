@@ -24,7 +24,7 @@ class LockQueues {
  public:
   // The pointers outlive all tasks. The feeds stop before the tasks' scope does.
   struct World {
-    const ClusterCalls* calls = nullptr;
+    const LocalClient* client = nullptr;
     Strand* strand = nullptr;
     Feeds* feeds = nullptr;
     LeaseStore* store = nullptr;

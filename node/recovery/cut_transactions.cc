@@ -122,7 +122,7 @@ Task<StatusOr<Timestamp>> CutTransactions::DecideOne(const internal::RecoveryTra
   // Either the record is staged and the commit is proven, or there is neither record nor proof.
   const kv::TxnDecide decide{
       .commit = proven, .valid_until_ms = txn->valid_until_ms(), .if_absent = !known};
-  const MonoTime deadline = calls_->world().clock->Now() + kCutDecisionTimeout;
+  const MonoTime deadline = calls_->client().Now() + kCutDecisionTimeout;
   const StatusOr<Timestamp> end = co_await calls_->Decide(id, txn->anchor(), decide, deadline);
   if (!TxnCalls::IsKnown(end)) co_return end;
   co_return end.value_or(proven);

@@ -47,11 +47,7 @@ class RecoveryRun {
         run_(run),
         deadline_(deadline),
         peers_(std::move(peers), run),
-        calls_({.gateway = services.gateway,
-                .submit_once = nullptr,
-                .directory = node.directory,
-                .clock = node.clock,
-                .self = nullptr}),
+        calls_(services.client),
         transactions_(&peers_, &calls_) {}
 
   const internal::RecoveryReport& report() const { return file_.report(); }
@@ -296,21 +292,14 @@ class RecoveryRun {
     co_return StillChanging(status.ok() ? "the upgrade is being finalized" : MessageOf(status));
   }
 
-  Task<StatusOr<Timestamp>> TakeTimestamp() {
-    const archive::Pending<StatusOr<Timestamp>> taken;
-    services_.timestamps->Take(1, Soon(), taken.Callback());
-    const StatusOr<Timestamp> timestamp = co_await taken.Get();
-    co_return timestamp;
-  }
-
   Task<Status> RecordBeginning() {
     const TimestampWindow floor{Timestamp(file_.timestamp_floor())};
     if (const TimestampWindow window = node_.directory->image()->window(); window.end < floor.end) {
       GatewayCall move = WriteCall{Bytes(EncodeWindowMove(window, floor))};
-      const GatewayAnswer moved = co_await calls_.Ask(std::move(move), Soon());
+      const GatewayAnswer moved = co_await services_.client->Call(std::move(move), Soon());
       if (!moved.status.ok()) co_return moved.status;
     }
-    const StatusOr<Timestamp> now = co_await TakeTimestamp();
+    const StatusOr<Timestamp> now = co_await services_.client->FreshTimestamp(Soon());
     if (!now.ok()) co_return now.status();
     begun_ = *now;
     std::set<NodeId> fenced;

@@ -9,17 +9,16 @@
 #include "shard/admin/admin.h"
 #include "shard/api/recover_request.h"
 #include "shard/directory/editor.h"
-#include "shard/oracle/timestamp_source.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
 // What a run needs beside the agent's world. The pointers outlive the run.
 struct RecoveryServices {
-  Gateway* gateway = nullptr;
+  const LocalClient* client = nullptr;
   DirectoryEditor* editor = nullptr;
   Admin* admin = nullptr;
   Upgrader* upgrader = nullptr;
-  TimestampSource* timestamps = nullptr;
 };
 
 class Recovery {

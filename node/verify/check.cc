@@ -6,6 +6,7 @@
 #include <memory>
 #include <vector>
 
+#include "base/backoff.h"
 #include "base/mutex.h"
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
@@ -187,13 +188,12 @@ Task<ReplicaCheck::Results> ReplicaCheck::Prepare() {
 Task<> ReplicaCheck::AwaitCaptures() {
   const MonoTime deadline = world_.clock->Now() + kCheckApplyTimeout;
   Responses polled;
-  for (Duration pause = kCheckPauseMin; MayContinue();
-       pause = std::min(2 * pause, kCheckPauseMax)) {
+  for (Backoff backoff(kCheckPauseMin, kCheckPauseMax, world_.random->Next()); MayContinue();) {
     polled = co_await Step({});
     const bool all =
         std::ranges::all_of(polled, [](const auto& one) { return one.second.index(); });
     if (all || world_.clock->Now() >= deadline) break;
-    co_await SleepFor(pause);
+    co_await SleepFor(backoff.Next());
   }
   ReplicaComparison::Digests sessions;
   ReplicaComparison::Digests metadata;

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "shard/api/gateway_calls.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -19,7 +18,7 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
                           .end = std::move(end),
                           .as_of = as_of_,
                           .keys_only = true};
-  for (PagedScan scan(gateway_, std::move(request), deadline_); scan.more();) {
+  for (PagedScan scan(client_, std::move(request), deadline_); scan.more();) {
     StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
     for (kv::ScanRow& row : *rows) {
@@ -47,7 +46,7 @@ Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) c
     }
     const std::size_t count = get.keys.size();
     GatewayCall call = std::move(get);
-    const GatewayAnswer answer = co_await AskGateway(gateway_, std::move(call), deadline_);
+    const GatewayAnswer answer = co_await client_->Call(std::move(call), deadline_);
     const Reason reason = ReasonOf(answer.status);
     if (reason == Reason::kBatchTooLarge && count > 1) {
       at_once = count / 2;

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/task.h"
-#include "shard/api/gateway.h"
 #include "shard/api/leases.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
@@ -24,8 +24,9 @@ struct Attachment {
 
 class AttachmentReader {
  public:
-  AttachmentReader(Gateway* gateway, kv::KeyspaceId leases, Timestamp as_of, MonoTime deadline)
-      : gateway_(gateway), leases_(leases), as_of_(as_of), deadline_(deadline) {}
+  AttachmentReader(const LocalClient* client, kv::KeyspaceId leases, Timestamp as_of,
+                   MonoTime deadline)
+      : client_(client), leases_(leases), as_of_(as_of), deadline_(deadline) {}
 
   // The rows in [start, end), or the first `limit` of them.
   Task<StatusOr<std::vector<Attachment>>> Read(std::string start, std::string end,
@@ -34,7 +35,7 @@ class AttachmentReader {
   Task<Status> FindStale(std::vector<Attachment>* attachments) const;
 
  private:
-  Gateway* const gateway_;
+  const LocalClient* const client_;
   const kv::KeyspaceId leases_;
   const Timestamp as_of_;
   const MonoTime deadline_;

@@ -27,17 +27,13 @@ void TxnCalls::AbandonPrepares() {
   for (const std::shared_ptr<OrderedAnswers>& answers : preparing) answers->Abandon();
 }
 
-MonoTime TxnCalls::Soon() const { return world_.clock->Now() + kStepWithin; }
-
-Task<GatewayAnswer> TxnCalls::Ask(GatewayCall call, MonoTime deadline) {
-  return AskGateway(world_.gateway, std::move(call), deadline);
-}
+MonoTime TxnCalls::Soon() const { return client_->Now() + kStepWithin; }
 
 Task<GatewayAnswer> TxnCalls::Step(kv::TxnId txn, std::string key,
                                    decltype(kv::TxnCommand::step) step, MonoTime deadline) {
   GatewayCall call = WriteCall{
       .command = Bytes(kv::EncodeTxnCommand({.key = key, .txn = txn, .step = std::move(step)}))};
-  GatewayAnswer answer = co_await Ask(std::move(call), deadline);
+  GatewayAnswer answer = co_await client_->Call(std::move(call), deadline);
   co_return answer;
 }
 
@@ -45,7 +41,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Steps(std::vector<Bytes> commands) {
   std::vector<GatewayCall> calls;
   calls.reserve(commands.size());
   for (Bytes& command : commands) calls.emplace_back(WriteCall{.command = std::move(command)});
-  return AskGatewayAll(world_.gateway, std::move(calls), Soon());
+  return client_->CallAll(std::move(calls), Soon());
 }
 
 Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part> parts,
@@ -68,7 +64,7 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
             const std::lock_guard lock(preparing_mutex_);
             listed = preparing_.insert(preparing_.end(), sink);
           }
-          world_.submit_once(std::move(requests), std::move(sink));
+          submit_once_(std::move(requests), std::move(sink));
         });
     {
       const std::lock_guard lock(preparing_mutex_);
@@ -82,11 +78,11 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
     open = std::move(again);
     if (open.empty()) break;
     const bool go_on = co_await SleepFor(kCallPause);
-    const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+    const std::shared_ptr<const DirectoryImage> image = client_->image();
     const bool whole = std::all_of(open.begin(), open.end(), [&](std::size_t part) {
       return IsWhole(parts[part].span, *image);
     });
-    if (go_on && whole && world_.clock->Now() < deadline) continue;
+    if (go_on && whole && client_->Now() < deadline) continue;
     for (const std::size_t part : open) {
       answers[part].status = Error(Reason::kTxnConflict,
                                    "a shard that the transaction uses was split, merged or dropped "
@@ -116,7 +112,7 @@ Task<StatusOr<Timestamp>> TxnCalls::Decide(kv::TxnId txn, std::string anchor, kv
 Task<StatusOr<std::optional<kv::TxnRecord>>> TxnCalls::Record(kv::TxnId txn, std::string anchor) {
   GatewayCall call = TxnRecordCall{.anchor = std::move(anchor), .txn = txn};
   const MonoTime deadline = Soon();
-  GatewayAnswer answer = co_await Ask(std::move(call), deadline);
+  GatewayAnswer answer = co_await client_->Call(std::move(call), deadline);
   if (!answer.status.ok()) co_return answer.status;
   co_return std::get<TxnRecordResult>(std::move(answer.result)).record;
 }

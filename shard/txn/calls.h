@@ -18,8 +18,8 @@
 #include "base/timestamp.h"
 #include "kv/format/txn_command.h"
 #include "shard/api/gateway.h"
-#include "shard/api/gateway_calls.h"
-#include "shard/directory/directory.h"
+#include "shard/local/local_client.h"
+#include "shard/local/ordered_answers.h"
 #include "shard/txn/plan.h"
 
 namespace flotilla {
@@ -40,18 +40,12 @@ class FirstExpiry {
 
 class TxnCalls {
  public:
-  struct World {
-    Gateway* gateway = nullptr;
-    // The same, but WRONG_SHARD is an answer.
-    std::function<void(std::vector<GatewayRequest>, std::shared_ptr<AnswerSink>)> submit_once;
-    const Directory* directory = nullptr;
-    const Clock* clock = nullptr;
-    std::function<NodeId()> self;
-  };
-  explicit TxnCalls(World world) : world_(std::move(world)) {}
+  // Submits requests like a gateway, but returns WRONG_SHARD instead of retrying.
+  using SubmitOnce = std::function<void(std::vector<GatewayRequest>, std::shared_ptr<AnswerSink>)>;
+  // Only Prepare() needs `submit_once`.
+  explicit TxnCalls(const LocalClient* client, SubmitOnce submit_once = nullptr)
+      : client_(client), submit_once_(std::move(submit_once)) {}
 
-  // Any one call.
-  Task<GatewayAnswer> Ask(GatewayCall call, MonoTime deadline);
   // One step, at the routing key's group.
   Task<GatewayAnswer> Step(kv::TxnId txn, std::string key, decltype(kv::TxnCommand::step) step,
                            MonoTime deadline);
@@ -91,12 +85,13 @@ class TxnCalls {
     return answer.ok() || ReasonOf(answer.status()) == Reason::kTxnAborted;
   }
 
-  const World& world() const { return world_; }
+  const LocalClient& client() const { return *client_; }
 
  private:
   MonoTime Soon() const;
 
-  const World world_;
+  const LocalClient* const client_;
+  const SubmitOnce submit_once_;
   std::mutex preparing_mutex_;
   std::list<std::shared_ptr<OrderedAnswers>> preparing_;  // guarded by preparing_mutex_
 };

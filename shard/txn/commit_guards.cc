@@ -50,15 +50,13 @@ bool CommitGuards::AreNeeded(const std::optional<Fence>& fence, const CommitRequ
 }
 
 Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
-  const TxnCalls::World& world = calls_->world();
+  const LocalClient& client = calls_->client();
   // The lease was granted or the lock acquired before, but perhaps through another node.
-  if (world.directory->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    const Status refreshed = co_await AwaitCallback<Status>([&](Completion<Status> done) {
-      world.gateway->RefreshKeyspaces(deadline_, std::move(done));
-    });
+  if (client.image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    const Status refreshed = co_await client.RefreshDirectory(deadline_);
     if (!refreshed.ok()) co_return refreshed;
   }
-  const std::shared_ptr<const DirectoryImage> image = world.directory->image();
+  const std::shared_ptr<const DirectoryImage> image = client.image();
   if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
   StatusOr<std::map<LeaseId, Buckets>> attachments = NewAttachments();
   if (!attachments.ok()) co_return attachments.status();
@@ -77,7 +75,7 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
 }
 
 StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments() const {
-  const std::shared_ptr<const DirectoryImage> image = calls_->world().directory->image();
+  const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
   std::map<LeaseId, Buckets> attachments;
   for (const auto& [key, write] : request_->writes) {
     if (!write.lease) continue;
@@ -92,7 +90,7 @@ StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments(
 
 Task<StatusOr<Timestamp>> CommitGuards::ReadVersion(kv::KeyspaceId keyspace, std::string key) {
   GatewayCall call = GetCall{.keyspace = keyspace, .key = std::move(key), .as_of = now_};
-  const GatewayAnswer answer = co_await calls_->Ask(std::move(call), deadline_);
+  const GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline_);
   if (!answer.status.ok()) co_return answer.status;
   const auto& result = std::get<kv::GetResult>(answer.result);
   co_return result.found ? result.version : Timestamp();
@@ -165,7 +163,7 @@ Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, std::vector<Attachmen
 }
 
 AttachmentReader CommitGuards::ReaderOf(kv::KeyspaceId leases) const {
-  return {calls_->world().gateway, leases, now_, deadline_};
+  return {&calls_->client(), leases, now_, deadline_};
 }
 
 }  // namespace flotilla

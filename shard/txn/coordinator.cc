@@ -90,8 +90,8 @@ Task<StatusOr<Timestamp>> Coordinator::Commit(CommitRequest request, MonoTime de
 
 Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, MonoTime deadline,
                                                          AnswerOrigin* origin) {
-  const std::shared_ptr<const DirectoryImage> image = calls_->world().directory->image();
-  request.coordinator = calls_->world().self();
+  const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
+  request.coordinator = calls_->client().self();
   StatusOr<CommitPlan> plan = PlanCommit(request, *image);
   if (!plan.ok()) co_return plan.status();
   Finisher::Ending ending{.txn = request.txn,
@@ -137,7 +137,7 @@ Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, 
 // It is not known whether all parts were prepared, or ever will be, or whether they were committed
 // already. Whatever the record says then, it is the end.
 Task<StatusOr<Timestamp>> Coordinator::LookUp(Finisher::Ending ending, MonoTime deadline) {
-  const MonoTime until = std::max(deadline, calls_->world().clock->Now() + std::chrono::seconds(1));
+  const MonoTime until = std::max(deadline, calls_->client().Now() + std::chrono::seconds(1));
   std::string anchor = ending.anchor;
   const kv::TxnDecide decide{.commit = ending.commit, .valid_until_ms = ending.valid_until_ms};
   const StatusOr<Timestamp> end =

@@ -162,7 +162,7 @@ Task<std::vector<bool>> Finisher::ResolveAll(const std::vector<Ending>* endings,
 
 // What is not known to be forgotten will be looked at when its time is up.
 Task<> Finisher::ForgetAll(std::vector<Ending> endings) {
-  const std::shared_ptr<const DirectoryImage> image = calls_->world().directory->image();
+  const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
   std::map<GroupId, std::vector<const Ending*>> by_group;
   for (const Ending& one : endings) {
     const ShardDescriptor* shard = image->Locate(one.anchor);
@@ -182,10 +182,10 @@ Task<> Finisher::ForgetAll(std::vector<Ending> endings) {
 }
 
 Task<> Finisher::Settle(Ending ending) {
-  Duration pause = kFirstFinishPause;
+  Backoff backoff = calls_->client().NewBackoff(kFirstFinishPause, kFinishPauseMax);
   for (int i = 0; i < kFinishTriesMax; ++i) {
     if (!ending.decided) {
-      const MonoTime within = calls_->world().clock->Now() + std::chrono::seconds(2);
+      const MonoTime within = calls_->client().Now() + std::chrono::seconds(2);
       std::string anchor = ending.anchor;
       const kv::TxnDecide decide{.commit = ending.commit, .valid_until_ms = ending.valid_until_ms};
       const StatusOr<Timestamp> end =
@@ -203,9 +203,8 @@ Task<> Finisher::Settle(Ending ending) {
       if (finished.ok()) break;
     }
     // Whoever meets what is left settles it as well.
-    const bool go_on = co_await SleepFor(pause);
+    const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) break;
-    pause = std::min(2 * pause, kFinishPauseMax);
   }
   --settling_;
 }

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "base/backoff.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
 
@@ -11,7 +12,7 @@ namespace flotilla {
 namespace {
 
 constexpr Duration kOneShotBackoffMin = std::chrono::milliseconds(2);
-constexpr std::uint32_t kOneShotDoublingsMax = 7;
+constexpr Duration kOneShotBackoffMax = std::chrono::milliseconds(256);
 
 }  // namespace
 
@@ -147,10 +148,7 @@ void OneShotRunner::Commit() {
 
 void OneShotRunner::Failed(const Status& status) {
   if (txn_ != nullptr) std::exchange(txn_, nullptr)->RollBack();
-  const std::uint32_t doublings = std::min(attempts_ - 1, kOneShotDoublingsMax);
-  const Duration whole = kOneShotBackoffMin * (1 << doublings);
-  const Duration pause(static_cast<std::int64_t>(random_.Between(
-      static_cast<std::uint64_t>(whole.count()) / 2, static_cast<std::uint64_t>(whole.count()))));
+  const Duration pause = BackoffPause(attempts_, kOneShotBackoffMin, kOneShotBackoffMax, random_);
   if (InfoOf(ReasonOf(status)).retry != Retry::kRestartTxn ||
       world_.clock->Now() + pause >= deadline_) {
     return End(status);

@@ -37,21 +37,16 @@ Status Check(const TxnOptions& options) {
 }  // namespace
 
 TxnRegistry::TxnRegistry(World world)
-    : world_(std::move(world)), calls_(world_.calls), lanes_(kLanes) {
+    : world_(std::move(world)), calls_(world_.client, world_.submit_once), lanes_(kLanes) {
   lane_worlds_.resize(kLanes);
   for (std::size_t i = 0; i < kLanes; ++i) {
     Lane& lane = lanes_[i];
     lane.strand = std::make_unique<GatheringStrand>(world_.executor->NewStrand("transactions"));
     lane.scope = std::make_unique<TaskScope>(lane.strand.get());
     lane.coordinator = std::make_unique<Coordinator>(&calls_, lane.scope.get());
-    lane.writes =
-        std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), world_.timestamp);
+    lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get());
     TransactionImpl::World& mine = lane_worlds_[i];
-    mine.gateway = world_.calls.gateway;
-    mine.clock = world_.clock;
-    mine.timestamp = world_.timestamp;
-    mine.directory = world_.calls.directory;
-    mine.self = world_.self;
+    mine.client = world_.client;
     mine.calls = &calls_;
     mine.spawn = [this, &lane](UniqueFunction<Task<>(Coordinator&)> begin) {
       if (stopping_.load()) return false;
@@ -110,7 +105,7 @@ void TxnRegistry::Begin(const TxnOptions& options, MonoTime deadline,
     done(refused);
     return;
   }
-  world_.timestamp(
+  world_.client->TakeTimestamp(
       deadline, [this, options, done = std::move(done)](const StatusOr<Timestamp>& start) mutable {
         // Others may have begun meanwhile.
         const Status refusal = start.ok() ? Refusal() : start.status();
@@ -153,7 +148,7 @@ std::vector<TransactionInfo> TxnRegistry::List() const {
 
 std::optional<OldestReader> TxnRegistry::FindOldestReader(Duration age_min) const {
   std::optional<OldestReader> oldest;
-  const MonoTime begun_by = world_.clock->Now() - age_min;
+  const MonoTime begun_by = world_.client->Now() - age_min;
   for (const auto& txn : Open()) {
     const std::optional<Timestamp> reads_at =
         txn->begun() <= begun_by ? txn->reads_at() : std::nullopt;
@@ -222,7 +217,7 @@ std::vector<kv::TxnId> TxnRegistry::OpenOf(const std::vector<kv::TxnId>& txns) c
 }
 
 void TxnRegistry::Expire() {
-  const MonoTime now = world_.clock->Now();
+  const MonoTime now = world_.client->Now();
   for (const auto& txn : Open()) {
     if (txn->expires() > now) continue;
     txn->Abort(

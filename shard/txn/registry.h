@@ -25,10 +25,8 @@ class TxnRegistry final : public Transactions {
  public:
   struct World {
     Executor* executor = nullptr;
-    const Clock* clock = nullptr;
-    TxnCalls::World calls;
-    TransactionImpl::Take timestamp;
-    std::function<NodeId()> self;
+    const LocalClient* client = nullptr;
+    TxnCalls::SubmitOnce submit_once;
     // See Settler::World.
     std::function<std::optional<kv::ShardRange>(GroupId group, kv::TxnId txn)> held;
     std::function<void(GroupId group, const kv::Obstacle& obstacle)> lingers;

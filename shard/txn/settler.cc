@@ -41,7 +41,7 @@ Task<StatusOr<Timestamp>> DecideStaged(TxnCalls* calls, kv::TxnId txn, std::stri
   // As its coordinator has it, who may have told the client.
   if (expiry.Forbids(commit)) commit = Timestamp();
   const kv::TxnDecide decide{.commit = commit, .valid_until_ms = record.valid_until_ms};
-  const MonoTime within = calls->world().clock->Now() + std::chrono::seconds(2);
+  const MonoTime within = calls->client().Now() + std::chrono::seconds(2);
   const StatusOr<Timestamp> end = co_await calls->Decide(txn, std::move(anchor), decide, within);
   if (!TxnCalls::IsKnown(end)) co_return end;
   co_return end.value_or(Timestamp());
@@ -71,8 +71,8 @@ void Settler::Leave(std::string anchor, kv::TxnId txn) {
 
 Task<> Settler::Watch(Met met) {
   const Known known(met.group, met.obstacle.holder.txn);
-  Duration pause = kSettlePatience;
-  for (;;) {
+  Backoff backoff = world_.calls->client().NewBackoff(2 * kSettlePatience, kSettlePauseMax);
+  for (Duration pause = kSettlePatience;; pause = backoff.Next()) {
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
     std::optional<kv::ShardRange> held = world_.held(met.group, known.second);
@@ -80,7 +80,6 @@ Task<> Settler::Watch(Met met) {
     world_.lingers(met.group, met.obstacle);
     const bool settled = co_await Settle(met, *std::move(held));
     if (settled) break;
-    pause = std::min(2 * pause, kSettlePauseMax);
   }
   std::lock_guard lock(mutex_);
   met_.erase(known);
@@ -93,7 +92,7 @@ bool Settler::IsUp(const Met& met) const {
   const std::uint64_t granted_ms =
       holder.valid_until_ms - std::min(holder.valid_until_ms, MillisecondsOf(holder.prepared));
   if (Now() - met.since > std::chrono::milliseconds(granted_ms)) return true;
-  return MillisecondsOf(world_.calls->world().clock->WallNow()) > holder.valid_until_ms;
+  return MillisecondsOf(world_.calls->client().clock().WallNow()) > holder.valid_until_ms;
 }
 
 Task<bool> Settler::Settle(Met met, kv::ShardRange held) {
@@ -147,7 +146,7 @@ Task<bool> Settler::Recover(kv::TxnId txn, std::string anchor, kv::TxnRecord rec
 }
 
 Task<> Settler::Clear(std::string anchor, kv::TxnId txn) {
-  Duration pause = kSettlePatience;
+  Backoff backoff = world_.calls->client().NewBackoff(kSettlePatience, kSettlePauseMax);
   for (int i = 0; i < kSettleTriesMax && !world_.paused(); ++i) {
     std::string at = anchor;
     const StatusOr<std::optional<kv::TxnRecord>> known =
@@ -168,9 +167,8 @@ Task<> Settler::Clear(std::string anchor, kv::TxnId txn) {
         if (finished.ok()) break;
       }
     }
-    const bool go_on = co_await SleepFor(pause);
+    const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) break;
-    pause = std::min(2 * pause, kSettlePauseMax);
   }
   std::lock_guard lock(mutex_);
   met_.erase(Known(GroupId(), txn));

@@ -66,7 +66,7 @@ class Settler {
   // A staged transaction whose time is up: every part is found prepared, or never will be.
   Task<bool> Recover(kv::TxnId txn, std::string anchor, kv::TxnRecord record);
   bool IsUp(const Met& met) const;
-  MonoTime Now() const { return world_.calls->world().clock->Now(); }
+  MonoTime Now() const { return world_.calls->client().Now(); }
 
   const World world_;
   std::mutex mutex_;

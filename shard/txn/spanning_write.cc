@@ -98,20 +98,21 @@ class Effects {
 
 Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   const WriteGuards no_guards;
-  Duration pause = kFirstPause;
+  const LocalClient& client = calls_->client();
+  Backoff backoff = client.NewBackoff(kFirstPause, kPauseMax);
   for (;;) {
-    const StatusOr<Timestamp> start = co_await AwaitCallback<StatusOr<Timestamp>>(
-        [&](Completion<StatusOr<Timestamp>> done) { timestamp_(deadline, std::move(done)); });
+    const StatusOr<Timestamp> start = co_await client.FreshTimestamp(deadline);
     if (!start.ok()) co_return FailedWrite(start.status());
     auto attempt = std::make_shared<Attempt>();
     attempt->start = *start;
-    attempt->begun = calls_->world().clock->Now();
+    attempt->begun = client.Now();
     const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
     attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
     if (!decoded.ok()) co_return FailedWrite(decoded);
     GatewayAnswer answer = co_await Try(std::move(attempt), deadline);
     if (!RunsAgain(answer.status)) co_return answer;
-    if (calls_->world().clock->Now() + pause >= deadline) {
+    const Duration pause = backoff.Next();
+    if (client.Now() + pause >= deadline) {
       // That it was rolled back is true of this try alone: an earlier one may have been committed.
       if (ReasonOf(answer.status) == Reason::kTxnAborted) {
         answer.status = Error(Reason::kTxnConflict, MessageOf(answer.status));
@@ -120,7 +121,6 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
     }
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) co_return FailedWrite(StoppingError());
-    pause = std::min(2 * pause, kPauseMax);
   }
 }
 
@@ -174,8 +174,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   // What it has not read may be as it will.
   request.isolation =
       attempt->reads.empty() ? kv::Isolation::kReadCommitted : kv::Isolation::kSerializable;
-  SetCommitDeadline(request, effects.writes().bytes(), attempt->begun,
-                    calls_->world().clock->Now());
+  SetCommitDeadline(request, effects.writes().bytes(), attempt->begun, calls_->client().Now());
   request.writes = effects.writes().TakeWrites();
   request.reads = std::move(attempt->reads);
   request.anchor = kv::EncodeKey(command.keyspace, anchor);
@@ -229,7 +228,7 @@ Task<Status> SpanningWrite::ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime 
       call.keys.push_back(next->first);
     }
     const std::size_t asked = call.keys.size();
-    const GatewayAnswer answer = co_await calls_->Ask(std::move(call), deadline);
+    const GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline);
     if (ReasonOf(answer.status) == Reason::kBatchTooLarge && asked > 1) {
       at_once = asked / 2;
       next = first;
@@ -262,24 +261,19 @@ Task<Status> SpanningWrite::ReadRanges(std::shared_ptr<Attempt> attempt, MonoTim
                                                        kv::RangeEnd(keyspace, op.end));
     if (!noted.ok()) co_return noted;
     std::vector<std::string>& keys = attempt->ranges.emplace_back();
-    ScanCall scan;
-    scan.request = {.keyspace = keyspace,
-                    .start = std::string(op.key),
-                    .end = std::string(op.end),
-                    .as_of = attempt->start,
-                    .limit = kv::kScanRowsMax,
-                    .keys_only = true};
-    for (bool more = true; more;) {
-      GatewayCall call = scan;
-      GatewayAnswer answer = co_await calls_->Ask(std::move(call), deadline);
-      if (!answer.status.ok()) co_return answer.status;
-      auto& page = std::get<kv::ScanPage>(answer.result);
-      for (kv::ScanRow& row : page.rows) keys.push_back(std::move(row.key));
+    kv::ScanRequest request{.keyspace = keyspace,
+                            .start = std::string(op.key),
+                            .end = std::string(op.end),
+                            .as_of = attempt->start,
+                            .limit = kv::kScanRowsMax,
+                            .keys_only = true};
+    for (PagedScan scan(&calls_->client(), std::move(request), deadline); scan.more();) {
+      StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
+      if (!rows.ok()) co_return rows.status();
+      for (kv::ScanRow& row : *rows) keys.push_back(std::move(row.key));
       if (keys.size() > keys_max) {
         co_return Error(Reason::kBatchTooLarge, "the write deletes too many keys at once");
       }
-      more = page.more;
-      scan.request.start = std::move(page.resume_key);
     }
     keys_max -= keys.size();
   }

@@ -35,11 +35,9 @@ namespace flotilla {
 
 class SpanningWrite {
  public:
-  // A fresh timestamp of the oracle.
-  using Take = std::function<void(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)>)>;
   // All outlive its tasks.
-  SpanningWrite(TxnCalls* calls, Coordinator* coordinator, Take timestamp)
-      : calls_(calls), coordinator_(coordinator), timestamp_(std::move(timestamp)) {}
+  SpanningWrite(TxnCalls* calls, Coordinator* coordinator)
+      : calls_(calls), coordinator_(coordinator) {}
 
   // Its command is a kv::CommandView. Answers as a group does whose are all of its keys.
   // TXN_CONFLICT: it was refused until its time was up; nothing happened, but for what earlier
@@ -68,7 +66,6 @@ class SpanningWrite {
 
   TxnCalls* const calls_;
   Coordinator* const coordinator_;
-  const Take timestamp_;
 };
 
 }  // namespace flotilla

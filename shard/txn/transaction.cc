@@ -21,7 +21,7 @@ TransactionImpl::TransactionImpl(const World* world, std::shared_ptr<Open> open,
       options_(options),
       id_(start.value()),
       start_(options.read_timestamp ? options.read_timestamp : start),
-      begun_(world->clock->Now()),
+      begun_(world->client->Now()),
       reads_at_(start_) {}
 
 TransactionImpl::~TransactionImpl() {
@@ -70,8 +70,8 @@ void TransactionImpl::BeginRead(MonoTime deadline, UniqueFunction<void(StatusOr<
     then(as_of);
     return;
   }
-  world_->timestamp(deadline, [self = shared_from_this(),
-                               then = std::move(then)](const StatusOr<Timestamp>& taken) mutable {
+  world_->client->TakeTimestamp(deadline, [self = shared_from_this(), then = std::move(then)](
+                                              const StatusOr<Timestamp>& taken) mutable {
     if (!taken.ok()) self->EndRead();
     then(taken);
   });
@@ -103,7 +103,8 @@ void TransactionImpl::Read(GatewayCall call, MonoTime deadline,
   std::vector<GatewayRequest> requests(1);
   requests[0].deadline = std::min(deadline, expires());
   requests[0].call = std::move(call);
-  world_->gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
+  world_->client->gateway()->Submit(std::move(requests),
+                                    std::make_shared<OneAnswer>(std::move(done)));
 }
 
 void TransactionImpl::Get(kv::KeyspaceId keyspace, std::vector<std::string> keys,
@@ -203,7 +204,7 @@ void TransactionImpl::Scan(kv::ScanRequest request, std::optional<TxnLock> lock,
     }
     request.as_of = *as_of;
     // Giving way to others is not to make it run out of time.
-    if (self->world_->clock->Now() > self->begun_ + self->options_.timeout / 2) {
+    if (self->world_->client->Now() > self->begun_ + self->options_.timeout / 2) {
       request.paced = false;
     }
     ScanCall call{.consistency = self->ReadsAt(), .request = request, .reader = self->Reader()};
@@ -302,7 +303,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       commits = true;
       keys_committing_ = writes_.writes().size();
       keys_checked_ = reads_.size();
-      SetCommitDeadline(request, writes_.bytes(), begun_, world_->clock->Now());
+      SetCommitDeadline(request, writes_.bytes(), begun_, world_->client->Now());
       request.reads_at = reads_at_;
       request.holds_locks = found_locked_;
       request.writes = writes_.TakeWrites();
@@ -355,8 +356,7 @@ Task<> TransactionImpl::Commit(std::shared_ptr<TransactionImpl> self, Coordinato
 }
 
 Task<Status> TransactionImpl::AddGuards(CommitRequest* request, MonoTime deadline) const {
-  const StatusOr<Timestamp> now = co_await AwaitCallback<StatusOr<Timestamp>>(
-      [&](Completion<StatusOr<Timestamp>> done) { world_->timestamp(deadline, std::move(done)); });
+  const StatusOr<Timestamp> now = co_await world_->client->FreshTimestamp(deadline);
   if (!now.ok()) co_return now.status();
   CommitGuards guards(world_->calls, request, *now, deadline);
   Status added = co_await guards.Add(options_.fence);
@@ -426,7 +426,7 @@ Status TransactionImpl::NoteFailure(Status status) {
   const bool outlived =
       ReasonOf(status) == Reason::kTimestampTooOld && ReadsAtStart() && !options_.read_timestamp;
   if (!outlived) return status;
-  const double age_s = InSeconds(world_->clock->Now() - begun_);
+  const double age_s = InSeconds(world_->client->Now() - begun_);
   Status why = Error(
       Reason::kTxnAborted,
       fmt::format("the transaction began {:.0f} s ago, and the versions at its read timestamp are "
@@ -448,7 +448,7 @@ TransactionInfo TransactionImpl::Info() const {
           .isolation = options_.isolation,
           .locking = options_.locking,
           .phase = phase_,
-          .age = world_->clock->Now() - begun_,
+          .age = world_->client->Now() - begun_,
           .keys_written = keys_committing_ + writes_.writes().size(),
           .keys_read = keys_checked_ + reads_.size()};
 }

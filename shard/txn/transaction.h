@@ -25,13 +25,8 @@ namespace flotilla {
 class TransactionImpl final : public Transaction,
                               public std::enable_shared_from_this<TransactionImpl> {
  public:
-  using Take = std::function<void(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)>)>;
   struct World {
-    Gateway* gateway = nullptr;
-    const Clock* clock = nullptr;
-    Take timestamp;  // a fresh one of the oracle
-    const Directory* directory = nullptr;
-    std::function<NodeId()> self;
+    const LocalClient* client = nullptr;
     TxnCalls* calls = nullptr;
     // Begins a flow; false: the node is stopping.
     std::function<bool(UniqueFunction<Task<>(Coordinator&)>)> spawn;

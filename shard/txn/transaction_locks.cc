@@ -44,7 +44,7 @@ std::vector<kv::ScanRow> RowsThatWereGot(std::vector<kv::ScanRow> rows,
 
 LockOwner TransactionImpl::Owner() const {
   return {.txn = id_,
-          .coordinator = world_->self(),
+          .coordinator = world_->client->self(),
           .since = options_.first_try ? options_.first_try : id_};
 }
 
@@ -58,7 +58,7 @@ LockRequest TransactionImpl::RequestOf(const TxnLock& lock) const {
 }
 
 void TransactionImpl::NoteLocked(const std::string& start, const std::string& end) {
-  const std::shared_ptr<const DirectoryImage> image = world_->directory->image();
+  const std::shared_ptr<const DirectoryImage> image = world_->client->image();
   if (end.empty()) {
     const ShardDescriptor* shard = image->Locate(start);
     if (shard != nullptr) locked_.emplace(shard->group, start);
@@ -88,7 +88,7 @@ Status TransactionImpl::BeginLocking(const kv::ScanRequest& request) {
     return absl::OkStatus();
   }
   // One shard serves it: that in which it begins.
-  const std::shared_ptr<const DirectoryImage> image = world_->directory->image();
+  const std::shared_ptr<const DirectoryImage> image = world_->client->image();
   const std::string start = kv::RangeStart(request.keyspace, request.start);
   const ShardDescriptor* const shard =
       request.reverse ? image->LocateBelow(kv::RangeEnd(request.keyspace, request.end))
@@ -327,14 +327,14 @@ void TransactionImpl::LetGo(const Locked& locked) {
   std::vector<GatewayRequest> requests;
   for (const auto& [group, key] : locked) {
     GatewayRequest& request = requests.emplace_back();
-    request.deadline = world_->clock->Now() + kLetGoWithin;
+    request.deadline = world_->client->Now() + kLetGoWithin;
     request.call = UnlockCall{.key = key, .txn = id_};
   }
   class Nobody final : public AnswerSink {
    public:
     void OnAnswers(std::vector<GatewayAnswer>) override {}
   };
-  world_->gateway->Submit(std::move(requests), std::make_shared<Nobody>());
+  world_->client->gateway()->Submit(std::move(requests), std::make_shared<Nobody>());
 }
 
 }  // namespace flotilla

@@ -31,22 +31,10 @@ TxnHost::TxnHost(std::size_t open_max, const World& world)
 }
 
 TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
-  RequestRouter* const router = world_.router;
   TxnRegistry::World world;
   world.executor = world_.executor;
-  world.clock = world_.clock;
-  world.self = [router] { return router->self(); };
-  world.calls.gateway = router;
-  world.calls.submit_once = [router](std::vector<GatewayRequest> requests,
-                                     std::shared_ptr<AnswerSink> sink) {
-    router->SubmitOnce(std::move(requests), std::move(sink));
-  };
-  world.calls.directory = world_.directory;
-  world.calls.clock = world_.clock;
-  world.calls.self = world.self;
-  world.timestamp = [router](MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
-    router->FreshTimestamp(deadline, std::move(done));
-  };
+  world.client = world_.client;
+  world.submit_once = std::bind_front(&RequestRouter::SubmitOnce, world_.router);
   world.held = [this](GroupId group, kv::TxnId txn) -> std::optional<kv::ShardRange> {
     const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
     if (!replica || !replica->leads() || !replica->store().locks().Holds(txn)) return std::nullopt;

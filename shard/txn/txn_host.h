@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "raft/peer_calls.h"
-#include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
+#include "shard/local/local_client.h"
 #include "shard/locking/lock_info.h"
 #include "shard/replica/hosting/replica_registry.h"
 #include "shard/routing/request_router.h"
@@ -34,7 +34,7 @@ class TxnHost {
     Strand* control = nullptr;
     raft::PeerCalls* calls = nullptr;
     RequestRouter* router = nullptr;
-    const Directory* directory = nullptr;
+    const LocalClient* client = nullptr;
     const ReplicaRegistry* replicas = nullptr;
     std::function<std::shared_ptr<const gossip::GossipView>()> gossip;
     // See Settler::World::paused.

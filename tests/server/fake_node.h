@@ -123,7 +123,7 @@ class FakeNode final : public Node {
   // No test of a fake node takes a backup.
   Backups& backups() override { std::abort(); }
   Verification& verification() override { std::abort(); }
-  const ClusterCalls& cluster_calls() override { std::abort(); }
+  const LocalClient& local_client() override { std::abort(); }
   const Inspector& inspector() override { std::abort(); }
   Feeds& feeds() override { std::abort(); }
   Leases& leases() override { std::abort(); }

@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "base/backoff.h"
 #include "client/errors.h"
 #include "client/internal/policy/retry.h"
 #include "client/internal/wire/wire.h"
@@ -372,7 +373,7 @@ void Dispatcher::Retry(Call* call, bool immediately, MonoTime now) {
     return;
   }
   const MonoTime at =
-      now + Backoff(call->attempts, options_.backoff_min, options_.backoff_max, random_);
+      now + BackoffPause(call->attempts, options_.backoff_min, options_.backoff_max, random_);
   calls_.RetryAt(call, at);
   alarm_.RingBy(at, now);
 }

@@ -7,8 +7,6 @@
 
 #include <cstdint>
 
-#include "base/clock.h"
-#include "base/random.h"
 #include "base/status.h"
 
 namespace flotilla::client {
@@ -35,8 +33,5 @@ Status FinalError(const Status& error, bool perhaps);
 
 // Whether a transaction that ended so surely had no effect, and may succeed when it is run again.
 bool MayRunAgain(const Status& error);
-
-// Doubles from min to max with the attempt (from 1 on); drawn from the upper half.
-Duration Backoff(std::uint32_t attempt, Duration min, Duration max, Random& random);
 
 }  // namespace flotilla::client

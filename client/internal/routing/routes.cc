@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
+#include "base/backoff.h"
 #include "base/check.h"
 #include "client/errors.h"
-#include "client/internal/policy/retry.h"
 
 namespace flotilla::client {
 namespace {
@@ -123,7 +123,7 @@ void Routes::Declined(const std::string& address, const Status& error, MonoTime 
   Place* place = Find(address);
   if (place == nullptr) return;
   ++place->failures;
-  place->rests_until = now + Backoff(place->failures, kRestMin, kRestMax, random_);
+  place->rests_until = now + BackoffPause(place->failures, kRestMin, kRestMax, random_);
   place->error = error;
   place->only_silent = false;
   if (leader_ == address) leader_.clear();

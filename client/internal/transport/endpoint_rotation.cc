@@ -7,10 +7,10 @@
 #include <condition_variable>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/random.h"
 #include "client/errors.h"
 #include "client/grpc_connector.h"
-#include "client/internal/policy/retry.h"
 
 namespace flotilla::client {
 namespace {
@@ -77,7 +77,7 @@ Status EndpointRotation::Run(const Plan& plan, const Try& attempt) {
     // Every endpoint is tried before the back-off begins to grow.
     const auto round = static_cast<std::uint32_t>(number / channels_.size());
     const MonoTime retry_at =
-        MonotonicNow() + Backoff(round, options_.backoff_min, options_.backoff_max, random);
+        MonotonicNow() + BackoffPause(round, options_.backoff_min, options_.backoff_max, random);
     if (retry_at >= plan.deadline) return cause;
     PauseUntil(retry_at, plan.stop);
   }

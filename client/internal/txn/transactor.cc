@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/backoff.h"
 #include "client/errors.h"
-#include "client/internal/policy/retry.h"
 #include "client/internal/routing/txn_target.h"
 
 namespace flotilla::client {
@@ -103,7 +103,7 @@ std::shared_ptr<TxnSeat> Transactor::NewSeat() {
 
 Duration Transactor::BackoffAfter(std::uint32_t attempt) {
   std::lock_guard lock(mutex_);
-  return Backoff(attempt, options_.backoff_min, options_.backoff_max, random_);
+  return BackoffPause(attempt, options_.backoff_min, options_.backoff_max, random_);
 }
 
 void Transactor::After(Duration delay, UniqueFunction<void(bool)> done) {

@@ -13,9 +13,6 @@ namespace {
 // Patroni rejects a lower term than it has seen, from any node and also from the etcd that the data
 // came from. No term is common to all shards, so this one is constant and large.
 constexpr std::uint64_t kReportedTerm = 1'000'000;
-// A group keeps a bounded number of a session's results, so a write that lags further behind the
-// newest keeps its session to itself.
-constexpr std::uint64_t kSessionSpanMax = 2048;
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
 
@@ -37,7 +34,7 @@ Status WhyUnusable(const KeyspaceDescriptor* keyspace, const std::string& name) 
 }  // namespace
 
 std::optional<Keyspace> Backend::FindKeyspace() const {
-  const std::shared_ptr<const DirectoryImage> image = calls().image();
+  const std::shared_ptr<const DirectoryImage> image = client().image();
   const KeyspaceDescriptor* const found = image->FindKeyspace(keyspace_name_);
   if (found == nullptr || found->dropping || found->restoring || !kv::HasRevisions(found->id)) {
     return std::nullopt;
@@ -56,19 +53,19 @@ std::optional<Keyspace> Backend::FindKeyspace() const {
 
 Task<StatusOr<Keyspace>> Backend::OpenKeyspace() {
   const MonoTime deadline = Deadline();
-  CO_RETURN_IF_ERROR(co_await calls().RefreshDirectory(deadline));
-  if (calls().image()->FindKeyspace(keyspace_name_) == nullptr) {
+  CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
+  if (client().image()->FindKeyspace(keyspace_name_) == nullptr) {
     CO_RETURN_IF_ERROR(co_await CreateKeyspace(deadline));
   }
   if (const std::optional<Keyspace> keyspace = FindKeyspace()) co_return *keyspace;
-  co_return WhyUnusable(calls().image()->FindKeyspace(keyspace_name_), keyspace_name_);
+  co_return WhyUnusable(client().image()->FindKeyspace(keyspace_name_), keyspace_name_);
 }
 
 Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
   KeyspaceSpec spec{.name = keyspace_name_,
                     .retention = kRevisionsRetentionDefault,
                     .revision_origin = Timestamp()};
-  if (const auto image = calls().image();
+  if (const auto image = client().image();
       const KeyspaceDescriptor* const model = image->Find(kv::kDefaultKeyspace)) {
     spec.replicas = std::max(spec.replicas, model->replicas);
     spec.apart = model->apart;
@@ -82,19 +79,19 @@ Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
 
 Task<StatusOr<Timestamp>> Backend::Present() {
   if (Planted(Plant::kEtcdStaleRevision) && known_) co_return known_;
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await calls().FreshTimestamp(Deadline()));
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(Deadline()));
   Note(now);
   co_return now;
 }
 
 void Backend::Note(Timestamp timestamp) {
-  if (MillisecondsOf(timestamp) > MillisecondsOf(known_)) known_at_ = calls().Now();
+  if (MillisecondsOf(timestamp) > MillisecondsOf(known_)) known_at_ = client().Now();
   known_ = std::max(known_, timestamp);
 }
 
 Task<GatewayAnswer> Backend::Write(kv::CommandView command,
                                    std::shared_ptr<const WriteGuards> guards) {
-  const MonoTime now = calls().Now();
+  const MonoTime now = client().Now();
   GatewayAnswer answer;
   if (!known_ || now - known_at_ > kSessionTimestampAgeMax) {
     const StatusOr<Timestamp> present = co_await Present();
@@ -102,21 +99,8 @@ Task<GatewayAnswer> Backend::Write(kv::CommandView command,
   }
   if (answer.status.ok()) answer.status = kv::ValidateCommand(command);
   if (!answer.status.ok()) co_return answer;
-  if (session_ == nullptr || (!session_->in_flight.empty() &&
-                              session_->next - *session_->in_flight.begin() > kSessionSpanMax)) {
-    session_ = std::make_shared<WriteSession>(ClientId(random_.Between(1, INT64_MAX)));
-  }
-  const std::shared_ptr<WriteSession> session = session_;
-  const auto sequence = session->in_flight.insert(session->in_flight.end(), session->next++);
-  // `since` need only precede the first attempt of this write.
-  command.session = {.client = session->client,
-                     .sequence = *sequence,
-                     .acknowledged_below = *session->in_flight.begin(),
-                     .since = known_};
-  GatewayCall call =
-      WriteCall{.command = Bytes(kv::EncodeCommand(command)), .guards = std::move(guards)};
-  answer = co_await calls().Ask(std::move(call), now + timeout_);
-  session->in_flight.erase(sequence);
+  answer = co_await writer_.Write(&client(), std::move(command), std::move(guards), known_,
+                                  now + timeout_);
   if (answer.status.ok()) Note(std::get<kv::WriteResult>(answer.result).timestamp);
   co_return answer;
 }

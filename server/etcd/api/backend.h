@@ -6,17 +6,16 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 
-#include "base/random.h"
 #include "base/revisions.h"
 #include "base/task.h"
 #include "etcd/server.pb.h"
 #include "kv/format/command.h"
-#include "node/feed/cluster_calls.h"
 #include "node/node.h"
+#include "shard/local/local_client.h"
+#include "shard/local/session_writer.h"
 
 namespace flotilla::etcd {
 
@@ -35,14 +34,13 @@ class Backend {
  public:
   // The node outlives all tasks. `timeout` bounds each step of a call.
   Backend(std::string keyspace_name, Duration timeout, Node* node, std::uint64_t seed)
-      : keyspace_name_(std::move(keyspace_name)), timeout_(timeout), node_(node), random_(seed) {}
+      : keyspace_name_(std::move(keyspace_name)), timeout_(timeout), node_(node), writer_(seed) {}
 
   Node& node() const { return *node_; }
-  const ClusterCalls& calls() const { return node_->cluster_calls(); }
-  Random& random() { return random_; }
+  const LocalClient& client() const { return node_->local_client(); }
   const std::string& keyspace_name() const { return keyspace_name_; }
   // The deadline of a step that begins now.
-  MonoTime Deadline() const { return calls().Now() + timeout_; }
+  MonoTime Deadline() const { return client().Now() + timeout_; }
 
   // Nothing unless the keyspace exists and can be served.
   std::optional<Keyspace> FindKeyspace() const;
@@ -60,22 +58,15 @@ class Backend {
   void FillHeader(std::int64_t revision, pb::ResponseHeader& header) const;
 
  private:
-  struct WriteSession {
-    ClientId client;
-    std::uint64_t next = 1;
-    std::set<std::uint64_t> in_flight = {};
-  };
-
   Task<Status> CreateKeyspace(MonoTime deadline);
   void Note(Timestamp timestamp);
 
   const std::string keyspace_name_;
   const Duration timeout_;
   Node* const node_;
-  Random random_;
   Timestamp known_;
   MonoTime known_at_;
-  std::shared_ptr<WriteSession> session_;
+  SessionWriter writer_;
 };
 
 }  // namespace flotilla::etcd

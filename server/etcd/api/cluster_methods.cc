@@ -14,7 +14,7 @@ constexpr Duration kStatusTimeout = std::chrono::seconds(1);
 
 Task<Timestamp> PresentIfQuick(const Backend* backend) {
   const StatusOr<Timestamp> now =
-      co_await backend->calls().FreshTimestamp(backend->calls().Now() + kStatusTimeout);
+      co_await backend->client().FreshTimestamp(backend->client().Now() + kStatusTimeout);
   co_return now.value_or(backend->known());
 }
 
@@ -29,7 +29,7 @@ Task<Status> MemberList(Context* context, pb::MemberListRequest* /*request*/,
                         pb::MemberListResponse* response) {
   const Backend& backend = context->backend();
   const std::shared_ptr<const gossip::GossipView> gossip = backend.node().GossipView();
-  const std::shared_ptr<const DirectoryImage> image = backend.calls().image();
+  const std::shared_ptr<const DirectoryImage> image = backend.client().image();
   backend.FillHeader(0, *response->mutable_header());
   for (const auto& [id, node] : image->nodes()) {
     const gossip::Member* const heard = gossip->Find(id);
@@ -75,7 +75,7 @@ Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
   context->FillHeader(now, *response);
   response->set_version(kServerVersion);
   response->set_raftterm(response->header().raft_term());
-  const std::shared_ptr<const DirectoryImage> image = backend.calls().image();
+  const std::shared_ptr<const DirectoryImage> image = backend.client().image();
   std::uint64_t bytes = 0;
   for (const GroupInfo& group : info.groups) {
     const ShardDescriptor* const shard = image->Find(group.group);

@@ -75,7 +75,7 @@ Status Frontend::Admit(const MethodInfo& method, Context& context) const {
 
 Task<> Frontend::Serve(Invocation invocation, Context context) {
   const MethodInfo& method = *invocation.method;
-  const MonoTime begun = shared_->backend.calls().Now();
+  const MonoTime begun = shared_->backend.client().Now();
   const std::uint64_t serial = next_serial_++;
   if (method.lasts()) lasting_[serial] = &invocation;
   const std::unique_ptr<Message> response(method.streams() ? nullptr : method.response->New());
@@ -84,7 +84,7 @@ Task<> Frontend::Serve(Invocation invocation, Context context) {
   if (context.caller != nullptr) context.caller->Close();
   if (world_.metrics != nullptr && method.metric) {
     world_.metrics->Count(method.metric, WithReason(status),
-                          shared_->backend.calls().Now() - begun);
+                          shared_->backend.client().Now() - begun);
   }
   invocation.call->End(
       ErrorForClient(invocation, IsEtcdError(status) ? status : context.permit.Redact(status)),

@@ -44,7 +44,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(std::string key) const {
     found = std::move(got->front());
   } else {
     GatewayCall call = GetCall{.keyspace = context_->keyspace.id, .key = key, .as_of = at_};
-    GatewayAnswer answer = co_await backend.calls().Ask(std::move(call), backend.Deadline());
+    GatewayAnswer answer = co_await backend.client().Call(std::move(call), backend.Deadline());
     CO_RETURN_IF_ERROR(answer.status);
     found = std::get<kv::GetResult>(std::move(answer.result));
   }
@@ -68,7 +68,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(kv::ScanRequest request) const {
     co_return page;
   }
   GatewayCall call = ScanCall{.request = std::move(request)};
-  GatewayAnswer answer = co_await backend.calls().Ask(std::move(call), backend.Deadline());
+  GatewayAnswer answer = co_await backend.client().Call(std::move(call), backend.Deadline());
   CO_RETURN_IF_ERROR(answer.status);
   co_return std::get<kv::ScanPage>(std::move(answer.result));
 }
@@ -107,7 +107,8 @@ Task<StatusOr<std::int64_t>> Snapshot::Count(Span span) const {
       .keyspace = context_->keyspace.id, .start = span.start, .end = span.end, .as_of = at_};
   for (;;) {
     GatewayCall call = AggregateCall{.request = request};
-    const GatewayAnswer answer = co_await backend.calls().Ask(std::move(call), backend.Deadline());
+    const GatewayAnswer answer =
+        co_await backend.client().Call(std::move(call), backend.Deadline());
     CO_RETURN_IF_ERROR(answer.status);
     const auto& page = std::get<kv::AggregatePage>(answer.result);
     count += static_cast<std::int64_t>(page.keys);

@@ -11,8 +11,8 @@
 namespace flotilla::etcd {
 namespace {
 
-constexpr std::uint64_t kConflictPauseUsMin = 2'000;
-constexpr std::uint64_t kConflictPauseUsMax = 128'000;
+constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
+constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
 Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compare) {
@@ -71,20 +71,20 @@ Task<Status> TxnRunner::Run() {
   Backend& backend = context_->backend();
   const MonoTime deadline = backend.Deadline();
   CO_ASSIGN_OR_RETURN(std::optional<Outcome> outcome, co_await TrySingleWrite());
-  for (std::uint64_t pause_us = kConflictPauseUsMin; !outcome;
-       pause_us = std::min(2 * pause_us, kConflictPauseUsMax)) {
+  // Set after the first conflict.
+  std::optional<Backoff> backoff;
+  while (!outcome) {
     CO_RETURN_IF_ERROR(context_->call->aborted());
-    const Locking locking =
-        pause_us == kConflictPauseUsMin ? Locking::kOptimistic : Locking::kPessimistic;
+    const Locking locking = backoff ? Locking::kPessimistic : Locking::kOptimistic;
     const StatusOr<Outcome> attempt = co_await Attempt(locking, deadline);
     if (attempt.ok()) {
       outcome = *attempt;
       break;
     }
     if (InfoOf(ReasonOf(attempt.status())).retry != Retry::kRestartTxn) co_return attempt.status();
-    const bool go_on =
-        co_await SleepFor(std::chrono::microseconds(backend.random().Below(pause_us)));
-    if (!go_on || backend.calls().Now() >= deadline) co_return attempt.status();
+    if (!backoff) backoff = backend.client().NewBackoff(kConflictPauseMin, kConflictPauseMax);
+    const bool go_on = co_await SleepFor(backoff->Next());
+    if (!go_on || backend.client().Now() >= deadline) co_return attempt.status();
   }
   const Status responded = co_await Respond(*outcome);
   // Any other error would tell the client that nothing was written.
@@ -93,7 +93,7 @@ Task<Status> TxnRunner::Run() {
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
   std::optional<SingleWrite> write =
-      AsSingleWrite(*request_, context_->keyspace, *context_->backend().calls().image());
+      AsSingleWrite(*request_, context_->keyspace, *context_->backend().client().image());
   if (!write) co_return std::nullopt;
   const GatewayAnswer answer =
       co_await context_->backend().Write(std::move(write->command), std::move(write->guards));

@@ -110,7 +110,7 @@ class WatchSession {
   Task<Status> AdvanceProgress();
 
   const Revisions& revisions() const { return context_->keyspace.revisions; }
-  MonoTime Now() const { return context_->backend().calls().Now(); }
+  MonoTime Now() const { return context_->backend().client().Now(); }
 
   Context* const context_;
   const std::shared_ptr<UpdateInbox> inbox_;

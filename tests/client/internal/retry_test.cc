@@ -57,21 +57,6 @@ TEST(ClientRetry, PerhapsIsNeverReportedAsNo) {
             Reason::kConditionFailed);
 }
 
-TEST(ClientRetry, BackoffDoublesWithinItsBoundsAndIsJittered) {
-  Random random(1);
-  const Duration min = std::chrono::milliseconds(10);
-  const Duration max = std::chrono::milliseconds(500);
-  for (std::uint32_t attempt = 1; attempt < 100; ++attempt) {
-    const Duration whole = attempt < 7 ? min * (1 << (attempt - 1)) : max;
-    for (int i = 0; i < 20; ++i) {
-      const Duration drawn = Backoff(attempt, min, max, random);
-      EXPECT_GE(drawn, std::min(whole, max) / 2);
-      EXPECT_LE(drawn, std::min(whole, max));
-    }
-  }
-  EXPECT_NE(Backoff(5, min, max, random), Backoff(5, min, max, random));
-}
-
 TEST(RunningAgain, OnlyWhatSurelyHadNoEffectAndMayGoAway) {
   for (const Reason reason : {Reason::kTxnConflict, Reason::kTxnAborted, Reason::kLockTimeout,
                               Reason::kUnreachable, Reason::kNoQuorum, Reason::kOverloaded}) {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -12,6 +13,11 @@ namespace {
 
 class TxnHostTest : public ReplicaBench {
  protected:
+  const LocalClient client_{
+      {.clock = &process_,
+       .gateway = &router_,
+       .directory = &directory_,
+       .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, &router_)}};
   TxnHost host_{/*open_max=*/1,
                 {.executor = &process_,
                  .clock = &process_,
@@ -19,7 +25,7 @@ class TxnHostTest : public ReplicaBench {
                  .control = control_.get(),
                  .calls = &calls_,
                  .router = &router_,
-                 .directory = &directory_,
+                 .client = &client_,
                  .replicas = &replicas_,
                  .gossip = [] { return std::make_shared<const gossip::GossipView>(); }}};
 };

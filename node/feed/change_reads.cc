@@ -1,4 +1,4 @@
-#include "node/feed/cluster_calls.h"
+#include "node/feed/change_reads.h"
 
 #include <algorithm>
 #include <chrono>
@@ -16,26 +16,14 @@ constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
 
 }  // namespace
 
-Task<StatusOr<Timestamp>> ClusterCalls::FreshTimestamp(MonoTime deadline) const {
-  StatusOr<Timestamp> taken = co_await AwaitCallback<StatusOr<Timestamp>>(
-      [&](Completion<StatusOr<Timestamp>> done) { world_.timestamp(deadline, std::move(done)); });
-  co_return taken;
-}
-
-Task<Status> ClusterCalls::RefreshDirectory(MonoTime deadline) const {
-  Status refreshed = co_await AwaitCallback<Status>([&](Completion<Status> done) {
-    world_.gateway->RefreshKeyspaces(deadline, std::move(done));
-  });
-  co_return refreshed;
-}
-
-Task<StatusOr<kv::ChangesPage>> ClusterCalls::ReadChanges(kv::ChangesRequest request) const {
+Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request) {
   kv::ChangesPage all{.end = request.end, .through = request.as_of};
   std::size_t bytes = 0;
   while (request.start < request.end) {
     GatewayCall call = ChangesCall{request};
-    const MonoTime deadline = Now() + (request.bulk ? kBulkChangesTimeout : kChangesTimeout);
-    GatewayAnswer answer = co_await Ask(std::move(call), deadline);
+    const MonoTime deadline =
+        client->Now() + (request.bulk ? kBulkChangesTimeout : kChangesTimeout);
+    GatewayAnswer answer = co_await client->Call(std::move(call), deadline);
     if (!answer.status.ok()) co_return answer.status;
     auto& page = std::get<kv::ChangesPage>(answer.result);
     all.through = std::min(all.through, page.through);
