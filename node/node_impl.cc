@@ -1,18 +1,15 @@
 #include "node/node_impl.h"
 
-#include <rocksdb/rate_limiter.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
 #include <atomic>
 #include <functional>
-#include <set>
 #include <utility>
 
 #include "base/timestamp.h"
 #include "flotilla/internal/recovery.pb.h"
 #include "node/group_info.h"
-#include "shard/datadir/disk_work.h"
 #include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/request/answers.h"
 
@@ -21,16 +18,6 @@ namespace {
 
 // How long Info() waits for the sizes of the stores.
 constexpr Duration kInfoSizesTimeout = std::chrono::milliseconds(300);
-constexpr std::int64_t kUnlimitedBytesPerSecond = std::int64_t{1} << 40;
-
-gossip::Profile GossipProfileOf(const NodeOptions& options, const World& world) {
-  gossip::Profile profile{.address = options.advertise_address, .labels = options.labels};
-  profile.labels.insert(world.announced.begin(), world.announced.end());
-  if (const std::uint32_t limit = options.capacity.replicas_max; limit != 0) {
-    profile.labels[kReplicasMaxLabel] = std::to_string(limit);
-  }
-  return profile;
-}
 
 std::vector<BackupLag> BackupLagsOf(const DirectoryImage& image, std::chrono::microseconds now) {
   std::vector<BackupLag> lags;
@@ -63,11 +50,6 @@ Admin::Done WithValue(UniqueFunction<void(StatusOr<T>)> done, Extract extract) {
   };
 }
 
-Task<> RespondWithStatusOf(Task<Status> task, UniqueFunction<void(Status)> done) {
-  Status status = co_await std::move(task);
-  done(std::move(status));
-}
-
 }  // namespace
 
 StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const World& world) {
@@ -85,227 +67,109 @@ StatusOr<std::unique_ptr<Node>> Node::Open(const NodeOptions& options, const Wor
 // ---- start and stop --------------------------------------------------------------------------
 
 void NodeImpl::Start(UniqueFunction<void(Status)> on_fatal) {
-  lifecycle_.Start(std::move(on_fatal));
-  world_.transport->SetAddressCallHandler(
-      std::bind_front(&JoinService::OnCall, membership_.joins.get()));
-  control_->Post([this] {
-    if (const Identity identity = storage_.identity()->Get(); identity.member()) {
-      lifecycle_.set_state(NodeState::kServing);
-      OnMember(identity.founding ? identity.founding->members.records
-                                 : std::vector<MemberRecord>());
-    } else {
-      StartBootstrap();
-    }
-    hosting_.ticker->Start();
-    management_.load->Start();
+  core_->lifecycle()->Start(std::move(on_fatal));
+  membership_->AcceptCalls();
+  core_->control()->Post([this] {
+    membership_->Start();
+    hosting_->Start();
+    management_->Start();
   });
 }
 
-void NodeImpl::StartBootstrap() {
-  world_.transport->Start(ClusterId(), NodeId(), hosting_.dispatcher.get());
-  membership_.bootstrapper->Start({.uuid = storage_.identity()->Get().uuid,
-                                   .address = options_.advertise_address,
-                                   .join = options_.join,
-                                   .expect = options_.bootstrap_expect,
-                                   .promote = options_.promote_joined,
-                                   .seed = random_.Next(),
-                                   .newest_version = options_.newest_cluster_version});
-}
-
-void NodeImpl::AnnounceNodeId() {
-  calls_->SetSelf(self());
-  router_->SetSelf(self());
-  admin_->SetSelf(self());
-}
-
 void NodeImpl::Stop(Duration grace, Closure done) {
-  if (!lifecycle_.BeginStop()) {
+  if (!core_->lifecycle()->BeginStop()) {
     done();
     return;
   }
-  txns_->registry().Drain();
-  membership_.gossip->Stop([this, grace, done = std::move(done)]() mutable {
-    control_->Post(
+  core_->txns()->registry().Drain();
+  membership_->Leave([this, grace, done = std::move(done)]() mutable {
+    core_->control()->Post(
         [this, grace, done = std::move(done)]() mutable { Drain(grace, std::move(done)); });
   });
 }
 
 void NodeImpl::Drain(Duration grace, Closure done) {
-  const MonoTime deadline = world_.clock->Now() + grace;
+  const MonoTime deadline = core_->world().clock->Now() + grace;
   Closure stop = [this, done = std::move(done)]() mutable { StopParts(std::move(done)); };
   Closure await_commits = [this, grace, deadline, stop = std::move(stop)]() mutable {
-    txns_->AwaitCommits(hosting_.ticker->tick(), deadline - grace / 3, deadline, std::move(stop));
+    core_->txns()->AwaitCommits(hosting_->ticker()->tick(), deadline - grace / 3, deadline,
+                                std::move(stop));
   };
-  TransferAllLeaderships(replicas_.All(), world_.clock, deadline, control_.get(),
+  TransferAllLeaderships(core_->replicas()->All(), core_->world().clock, deadline, core_->control(),
                          std::move(await_commits));
 }
 
 void NodeImpl::StopParts(Closure done) {
-  membership_.bootstrapper->Stop();
-  membership_.discovery->Stop();
-  router_->Stop();
-  oracle_->client().Stop();
-  const std::vector<std::shared_ptr<Replica>> replicas = replicas_.RetireAll();
-  hosting_.ticker->ForgetAll();
-  // A vacuum's last compaction need not be throttled.
-  if (const auto& limiter = storage_.resources()->rate_limiter) {
-    limiter->SetBytesPerSecond(kUnlimitedBytesPerSecond);
-  }
-  for (const std::shared_ptr<Replica>& replica : replicas) replica->Stop();
-  calls_->Stop();
-  world_.transport->Stop();
-  editor_->Stop();
-  coordination_.feeds->Stop([this, done = std::move(done)]() mutable {
-    coordination_.leases->Stop(
-        [this, done = std::move(done)]() mutable { StopServices(std::move(done)); });
-  });
+  membership_->StopDiscovery();
+  core_->StopRequests();
+  hosting_->Stop();
+  core_->StopPeerCalls();
+  coordination_->Stop([this, done = std::move(done)]() mutable { StopServices(std::move(done)); });
 }
 
 void NodeImpl::StopServices(Closure done) {
   // The tasks of transactions end when their requests have responses, which they now have.
-  txns_->registry().Stop([this, done = std::move(done)]() mutable {
+  core_->txns()->registry().Stop([this, done = std::move(done)]() mutable {
     backups_->Stop([this, done = std::move(done)]() mutable {
       verify_->Stop([this, done = std::move(done)]() mutable {
-        control_->Post([this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
+        core_->control()->Post(
+            [this, done = std::move(done)]() mutable { JoinTasks(std::move(done)); });
       });
     });
   });
 }
 
 void NodeImpl::JoinTasks(Closure done) {
-  tasks_->Stop([this, done = std::move(done)]() mutable {
-    snapshots_->Stop([this, done = std::move(done)]() mutable {
-      storage_.log()->Stop([this, done = std::move(done)]() mutable {
-        control_->Post([this, done = std::move(done)]() mutable {
-          membership_.verifier->Stop(std::move(done));
-        });
-      });
-    });
-  });
+  core_->Join([this, done = std::move(done)]() mutable { membership_->Close(std::move(done)); });
 }
 
 // ---- events ----------------------------------------------------------------------------------
 
-void NodeImpl::OnMember(const std::vector<MemberRecord>& contacts) {
-  const Identity identity = storage_.identity()->Get();
-  AnnounceNodeId();
-  if (!lifecycle_.stopping()) lifecycle_.set_state(NodeState::kServing);
-  world_.logger->info("release {}, which supports cluster versions {} to {}; cluster version {}",
-                      options_.binary_version, kFirstClusterVersion.value(),
-                      options_.newest_cluster_version.value(),
-                      membership_.versions->active().value());
-  membership_.versions->Follow();
-  world_.transport->Start(identity.cluster, identity.node, hosting_.dispatcher.get());
-  membership_.gossip->Start(identity.node, GossipProfileOf(options_, world_), random_.Next());
-  membership_.discovery->AddContacts(contacts);
-  if (lifecycle_.stopping()) return;
-  membership_.verifier->Start(
-      identity.cluster,
-      {.node = identity.node, .address = options_.advertise_address, .join = options_.join});
-  membership_.discovery->StartGreeting({.uuid = identity.uuid,
-                                        .node = identity.node,
-                                        .cluster = identity.cluster,
-                                        .address = options_.advertise_address,
-                                        .join = options_.join,
-                                        .data_directory = storage_.data()->path(),
-                                        .seed = random_.Next(),
-                                        .newest_version = options_.newest_cluster_version});
-  membership_.prober->Start();
-}
-
-void NodeImpl::OnPeers(const std::vector<raft::PeerAddress>& peers) {
-  std::set<NodeId> nodes;
-  for (const raft::PeerAddress& peer : peers) nodes.insert(peer.node);
-  membership_.gossip->SetContacts({nodes.begin(), nodes.end()});
-  router_->SetPeers(std::move(nodes));
-  if (IdentityGuard* const guard = membership_.verifier->guard()) guard->MeetPeers();
-}
-
-void NodeImpl::OnClusterVersion(ClusterVersion active) {
-  translator_.SetClusterVersion(active);
-  peer_transport_.SetStrict(active >= kVerifiedPeersVersion);
-  // The identity must already refuse older binaries.
-  if (std::min(active, storage_.identity()->Get().data_version) >= kSeparateValuesVersion) {
-    storage_.resources()->separate_values->store(true);
-  }
-}
-
 void NodeImpl::OnDirectoryChange() {
-  membership_.versions->Follow();
-  peer_transport_.Fence(directory_.image()->recovery().fenced);
-  editor_->OnChange();
+  membership_->versions()->Follow();
+  core_->peer_transport()->Fence(core_->directory()->image()->recovery().fenced);
+  core_->editor()->OnChange();
   backups_->OnDirectoryChange();
-  coordination_.feeds->OnDirectoryChange();
-  coordination_.leases->Poll();
-  router_->OnDirectoryChange();
-  hosting_.provisioner->FoundNewShards();
-  hosting_.remover->RemoveStale(/*force=*/false);
-  management_.reporter->ReportNode(management_.sampler->node_load().capacity_bytes);
-  management_.control_plane->RunJobs();
-  management_.replication->LookAtAll();
-  if (replicas_.Leads(kDirectoryGroup) && management_.control_plane->HasUnseenEdits()) {
-    management_.load->ReportSoon();
-  }
-}
-
-void NodeImpl::OnReplicaOpened(const std::shared_ptr<Replica>& replica) {
-  hosting_.resources->ApplySpaceLimit(*replica);
-  if (!replicas_.Add(replica)) return;
-  hosting_.remover->OnReplicaAdded();
-  hosting_.ticker->OnAwake(replica->id());
-}
-
-void NodeImpl::OnReplicaRetired(GroupId group) {
-  hosting_.ticker->Forget(group);
-  management_.sampler->Forget(group);
+  coordination_->OnDirectoryChange();
+  core_->router()->OnDirectoryChange();
+  hosting_->OnDirectoryChange();
+  management_->OnDirectoryChange();
 }
 
 void NodeImpl::OnLeader(GroupId group, NodeId leader, bool self) {
-  router_->OnLeader(group, leader);
-  if (self && lifecycle_.started()) {
-    control_->Post([this, group] {
-      management_.load->ReportSoon();
-      if (const auto replica = replicas_.Find(group)) management_.replication->Look(replica);
-    });
+  core_->router()->OnLeader(group, leader);
+  if (self && core_->lifecycle()->started()) {
+    core_->control()->Post([this, group] { management_->OnLeadership(group); });
   }
-  if (group == kDirectoryGroup) oracle_->OnDirectoryLeader(self);
+  if (group == kDirectoryGroup) core_->oracle()->OnDirectoryLeader(self);
 }
 
 void NodeImpl::Housekeep(bool full) {
-  membership_.discovery->ExpireDeparted();
-  membership_.departure->Poll();
-  membership_.discovery->GreetIfLeaderless();
-  if (const Status intact = storage_.monitor()->Check(); !intact.ok()) lifecycle_.Fatal(intact);
-  hosting_.provisioner->RetryPending();
-  hosting_.remover->RemoveStale(full);
-  management_.reporter->ReportShards(full);
-  management_.reporter->ReportNode(management_.sampler->node_load().capacity_bytes);
-  management_.control_plane->RunJobs();
-  const std::shared_ptr<const DirectoryImage> image = directory_.image();
-  for (const auto& [group, replica] : hosting_.ticker->active()) {
-    ApplyRetention(*image, *replica);
-    management_.replication->Look(replica);
-    ReviewFollowers(replica);
-  }
-  txns_->Sweep();
+  membership_->Housekeep();
+  if (const Status intact = core_->storage()->monitor()->Check(); !intact.ok())
+    core_->lifecycle()->Fatal(intact);
+  hosting_->Reconcile(full);
+  management_->Housekeep(full);
+  core_->txns()->Sweep();
   backups_->Poll();
   verify_->Poll();
-  coordination_.leases->Poll();
-  hosting_.resources->RelieveLog();
+  coordination_->Housekeep();
+  hosting_->RelieveLog();
 }
 
 // ---- status ----------------------------------------------------------------------------------
 
 bool NodeImpl::Ready() const {
-  return state() == NodeState::kServing && replicas_.LeaderOf(kDirectoryGroup) &&
-         !directory_.image()->shards().empty();
+  return state() == NodeState::kServing && core_->replicas()->LeaderOf(kDirectoryGroup) &&
+         !core_->directory()->image()->shards().empty();
 }
 
 std::string NodeImpl::AddressForClients(NodeId node, const std::string& recorded) const {
-  if (options_.fork_cluster.empty()) return recorded;
-  if (node == self()) return options_.advertise_address;
+  if (core_->options().fork_cluster.empty()) return recorded;
+  if (node == core_->self()) return core_->options().advertise_address;
   // The guard makes a peer's address known before it accepts the peer.
-  return peer_transport_.Accepted(node).incarnation ? addresses_.AddressOf(node) : std::string();
+  return core_->peer_transport()->Accepted(node).incarnation ? core_->addresses()->AddressOf(node)
+                                                             : std::string();
 }
 
 void NodeImpl::Info(UniqueFunction<void(NodeInfo)> done) {
@@ -315,43 +179,44 @@ void NodeImpl::Info(UniqueFunction<void(NodeInfo)> done) {
     if (!started->exchange(true)) CollectInfo(std::move(*shared_done));
   };
   // An operator who asks because the disk hangs must get a response.
-  control_->After(kInfoSizesTimeout, collect);
-  management_.sampler->MeasureSizes(replicas_.All(), collect);
+  core_->control()->After(kInfoSizesTimeout, collect);
+  management_->MeasureSizes(collect);
 }
 
 NodeInfo NodeImpl::InfoWithoutGroups() {
-  const Identity identity = storage_.identity()->Get();
+  const Identity identity = core_->storage()->identity()->Get();
   NodeInfo info;
   info.node = identity.node;
   info.cluster = identity.cluster;
   info.state = state();
-  info.address = options_.advertise_address;
-  info.log = storage_.log()->Stats();
-  info.oldest_reader = gc_->oldest_reader();
-  info.lost_writes = storage_.lost_writes()->Totals();
-  info.incarnation = membership_.verifier->incarnation();
-  info.binary_version = options_.binary_version;
-  if (identity.member()) info.cluster_version = membership_.versions->active();
+  info.address = core_->options().advertise_address;
+  info.log = core_->storage()->log()->Stats();
+  info.oldest_reader = management_->gc()->oldest_reader();
+  info.lost_writes = core_->storage()->lost_writes()->Totals();
+  info.incarnation = membership_->verifier()->incarnation();
+  info.binary_version = core_->options().binary_version;
+  if (identity.member()) info.cluster_version = membership_->versions()->active();
   info.health = Health();
   info.verify = verify_->stats();
-  info.feeds = coordination_.feeds->stats();
-  info.leases = coordination_.leases->stats();
-  info.backups = BackupLagsOf(*directory_.image(), oracle_->store_clock().WallNow());
+  info.feeds = coordination_->feeds().stats();
+  info.leases = coordination_->leases().stats();
+  info.backups =
+      BackupLagsOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   return info;
 }
 
 void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
   const auto complete = [this](GroupInfo& group) {
     const NodeId leader = group.core.leader;
-    group.leader_address = AddressForClients(leader, addresses_.AddressOf(leader));
+    group.leader_address = AddressForClients(leader, core_->addresses()->AddressOf(leader));
     for (MemberInfo& member : group.members) {
-      if (member.address.empty()) member.address = addresses_.AddressOf(member.node);
+      if (member.address.empty()) member.address = core_->addresses()->AddressOf(member.node);
       member.address = AddressForClients(member.node, member.address);
     }
-    group.vacuum = gc_->Report(group.group);
+    group.vacuum = management_->gc()->Report(group.group);
   };
   CollectGroupInfo(
-      replicas_.All(), complete,
+      core_->replicas()->All(), complete,
       [info = InfoWithoutGroups(), done = std::move(done)](std::vector<GroupInfo> groups) mutable {
         info.groups = std::move(groups);
         done(std::move(info));
@@ -360,7 +225,7 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
 
 void NodeImpl::StateHash(
     GroupId group, UniqueFunction<void(StatusOr<std::pair<raft::Index, std::uint64_t>>)> done) {
-  const std::shared_ptr<Replica> replica = replicas_.Find(OrFirstDataGroup(group));
+  const std::shared_ptr<Replica> replica = core_->replicas()->Find(OrFirstDataGroup(group));
   if (!replica) {
     done(Error(Reason::kGroupNotFound, "this node has no replica of the group"));
     return;
@@ -375,67 +240,19 @@ void NodeImpl::StateHash(
   });
 }
 
-// ---- requests to the directory ---------------------------------------------------------------
-
-void NodeImpl::WithAdmission(UniqueFunction<void(const Status&)> start) {
-  control_->Post([this, start = std::move(start)]() mutable {
-    if (tasks_->stopping()) {
-      start(StoppingError());
-    } else {
-      start(state() == NodeState::kLeft ? LeftError() : absl::OkStatus());
-    }
-  });
-}
-
-void NodeImpl::RefreshDirectory(MonoTime deadline, UniqueFunction<void(Status)> done) {
-  WithAdmission([this, deadline, done = std::move(done)](const Status& admitted) mutable {
-    if (!admitted.ok()) return done(admitted);
-    tasks_->Spawn(RespondWithStatusOf(editor_->Refresh(deadline), std::move(done)));
-  });
-}
-
-void NodeImpl::ChangeDirectory(DirectoryCall call, MonoTime deadline,
-                               UniqueFunction<void(DirectoryAnswer)> done) {
-  WithAdmission([this, call = std::move(call), deadline,
-                 done = std::move(done)](const Status& admitted) mutable {
-    if (admitted.ok()) {
-      tasks_->Spawn(management_.service->Execute(std::move(call), deadline, std::move(done)));
-      return;
-    }
-    DirectoryAnswer answer;
-    answer.status = admitted;
-    done(std::move(answer));
-  });
-}
-
-void NodeImpl::Upgrade(bool finalize, MonoTime deadline,
-                       UniqueFunction<void(StatusOr<UpgradeStatus>)> done) {
-  WithAdmission([this, finalize, deadline, done = std::move(done)](const Status& admitted) mutable {
-    if (!admitted.ok()) {
-      done(admitted);
-    } else if (!addresses_.MemberIds().contains(self())) {
-      done(Error(Reason::kNotReady, "this node is not a member of a cluster yet"));
-    } else if (finalize) {
-      tasks_->Spawn(membership_.upgrader->Finalize(deadline, std::move(done)));
-    } else {
-      tasks_->Spawn(membership_.upgrader->Report(deadline, std::move(done)));
-    }
-  });
-}
+// ---- administration --------------------------------------------------------------------------
 
 void NodeImpl::Recover(RecoverRequest request, MonoTime deadline, RecoverDone done) {
-  WithAdmission([this, request = std::move(request), deadline,
-                 done = std::move(done)](Status admitted) mutable {
-    if (admitted.ok() && !storage_.identity()->member()) {
+  core_->WithAdmission([this, request = std::move(request), deadline,
+                        done = std::move(done)](Status admitted) mutable {
+    if (admitted.ok() && !core_->storage()->identity()->member()) {
       admitted = Error(Reason::kNotReady, "this node is not a member of a cluster yet");
     }
     if (!admitted.ok()) return done(admitted, internal::RecoveryReport(), false);
-    tasks_->Spawn(
-        recovery_->Run(std::move(request), random_.Next() | 1, deadline, std::move(done)));
+    core_->tasks()->Spawn(
+        recovery_->Run(std::move(request), core_->random().Next() | 1, deadline, std::move(done)));
   });
 }
-
-// ---- administration of groups ----------------------------------------------------------------
 
 void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promote,
                           MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done) {
@@ -445,7 +262,7 @@ void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promot
   if (request.group != kDirectoryGroup) {
     // Shards know their members by id alone.
     request.verb = AdminVerb::kAddMember;
-    const std::shared_ptr<const DirectoryImage> image = directory_.image();
+    const std::shared_ptr<const DirectoryImage> image = core_->directory()->image();
     for (const auto& [id, node] : image->nodes()) {
       if (node.address == address && node.role != NodeRole::kDecommissioned) request.node = id;
     }
@@ -457,33 +274,31 @@ void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promot
       return;
     }
   }
-  admin_->Execute(std::move(request), deadline, WithValue(std::move(done), &AdminResult::node));
+  core_->admin()->Execute(std::move(request), deadline,
+                          WithValue(std::move(done), &AdminResult::node));
 }
 
 void NodeImpl::RemoveReplica(GroupId group, NodeId node, MonoTime deadline,
                              UniqueFunction<void(Status)> done) {
   if (group) {
-    admin_->Execute(AdminRequestFor(AdminVerb::kRemove, group, node), deadline,
-                    WithStatusOnly(std::move(done)));
+    core_->admin()->Execute(AdminRequestFor(AdminVerb::kRemove, group, node), deadline,
+                            WithStatusOnly(std::move(done)));
     return;
   }
-  WithAdmission([this, node, deadline, done = std::move(done)](const Status& admitted) mutable {
-    if (!admitted.ok()) return done(admitted);
-    tasks_->Spawn(
-        RespondWithStatusOf(management_.service->Decommission(node, deadline), std::move(done)));
-  });
+  management_->Decommission(node, deadline, std::move(done));
 }
 
 void NodeImpl::PromoteReplica(GroupId group, NodeId node, MonoTime deadline,
                               UniqueFunction<void(Status)> done) {
-  admin_->Execute(AdminRequestFor(AdminVerb::kPromote, group ? group : kDirectoryGroup, node),
-                  deadline, WithStatusOnly(std::move(done)));
+  core_->admin()->Execute(
+      AdminRequestFor(AdminVerb::kPromote, group ? group : kDirectoryGroup, node), deadline,
+      WithStatusOnly(std::move(done)));
 }
 
 void NodeImpl::TransferLeadership(GroupId group, NodeId target, MonoTime deadline,
                                   UniqueFunction<void(StatusOr<NodeId>)> done) {
-  admin_->Execute(AdminRequestFor(AdminVerb::kTransfer, OrFirstDataGroup(group), target), deadline,
-                  WithValue(std::move(done), &AdminResult::node));
+  core_->admin()->Execute(AdminRequestFor(AdminVerb::kTransfer, OrFirstDataGroup(group), target),
+                          deadline, WithValue(std::move(done), &AdminResult::node));
 }
 
 void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
@@ -491,14 +306,14 @@ void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
   const auto taken = [](const AdminResult& result) {
     return SnapshotTaken{.index = result.index, .bytes = result.bytes};
   };
-  admin_->Execute(AdminRequestFor(AdminVerb::kSnapshot, OrFirstDataGroup(group), node), deadline,
-                  WithValue(std::move(done), taken));
+  core_->admin()->Execute(AdminRequestFor(AdminVerb::kSnapshot, OrFirstDataGroup(group), node),
+                          deadline, WithValue(std::move(done), taken));
 }
 
 void NodeImpl::ListMembers(MonoTime deadline,
                            UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) {
-  admin_->Execute(AdminRequestFor(AdminVerb::kListMembers, kDirectoryGroup), deadline,
-                  WithValue(std::move(done), &AdminResult::members));
+  core_->admin()->Execute(AdminRequestFor(AdminVerb::kListMembers, kDirectoryGroup), deadline,
+                          WithValue(std::move(done), &AdminResult::members));
 }
 
 }  // namespace flotilla
