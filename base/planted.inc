@@ -326,3 +326,7 @@ FLOTILLA_PLANT(kEtcdProgressEarly, "etcd-progress-early",
                "an etcd progress response does not wait for the watches")
 FLOTILLA_PLANT(kEtcdProgressOvertaken, "etcd-progress-overtaken",
                "later events are sent before an etcd progress response")
+FLOTILLA_PLANT(kClientIgnoresMembers, "client-ignores-members",
+               "the client's watches, leases and locks fail over only among its endpoints")
+FLOTILLA_PLANT(kWatchResumesAtPresent, "watch-resumes-at-present",
+               "the client's watch resumes without its position")

@@ -1,15 +1,17 @@
 #include "client/admin.h"
 
 #include <fmt/format.h>
-#include <grpc/support/time.h>
 #include <grpcpp/grpcpp.h>
 
 #include <algorithm>
 #include <latch>
 #include <optional>
+#include <set>
 
 #include "client/errors.h"
 #include "client/grpc_connector.h"
+#include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/grpc_world.h"
 
 namespace flotilla::client {
 namespace {
@@ -19,10 +21,7 @@ namespace {
 constexpr Duration kWatchMin = std::chrono::seconds(1);
 constexpr Duration kWatchMax = std::chrono::seconds(30);
 
-gpr_timespec In(Duration timeout) {
-  return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
-                      gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN));
-}
+gpr_timespec In(Duration timeout) { return ToGrpcDeadline(MonotonicNow() + timeout); }
 
 Status ToStatus(const grpc::Status& status, const std::string& address, Duration timeout) {
   if (status.error_code() == grpc::StatusCode::DEADLINE_EXCEEDED &&
@@ -122,14 +121,7 @@ std::vector<StatusOr<v1::StatusResponse>> Admin::StatusOf(
 }
 
 bool Admin::Connects(const std::string& address) {
-  const std::shared_ptr<grpc::Channel> channel = StubsFor(address).channel;
-  const gpr_timespec until = In(timeout_);
-  grpc_connectivity_state state = channel->GetState(/*try_to_connect=*/true);
-  while (state == GRPC_CHANNEL_IDLE || state == GRPC_CHANNEL_CONNECTING) {
-    if (!channel->WaitForStateChange(state, until)) return false;
-    state = channel->GetState(/*try_to_connect=*/true);
-  }
-  return true;  // or it was refused, which a call tells
+  return AwaitConnection(*StubsFor(address).channel, MonotonicNow() + timeout_, {});
 }
 
 Status Admin::Each(
@@ -143,11 +135,15 @@ Status Admin::Each(
                  fmt::format("the change may or may not have been made ({})", errors),
                  {{std::string(kRequestMetadata), request}});
   };
-  for (const std::string& endpoint : endpoints_) {
+  // Set by the attempt that decides the call.
+  std::optional<Status> result;
+  std::set<std::string> untried(endpoints_.begin(), endpoints_.end());
+  const auto try_one = [&](const std::string& endpoint, MonoTime) {
+    untried.erase(endpoint);
     if (!Connects(endpoint)) {
       errors += fmt::format("{}no connection to {} within {:g} s", errors.empty() ? "" : "; ",
                             endpoint, InSeconds(timeout_));
-      continue;
+      return Error(Reason::kUnreachable, errors);
     }
     std::optional<grpc::ClientContext> context;
     const auto send = [&] {
@@ -157,7 +153,7 @@ Status Admin::Each(
     grpc::Status status = send();
     // For SetPassword, the error may be about the current password, and a retry would count twice.
     if (RefusedToken(status) && request != "SetPasswordRequest") status = send();
-    if (status.ok()) return absl::OkStatus();
+    if (status.ok()) return result.emplace();
     Status error = ToStatus(status, endpoint, timeout_);
     // The next one is asked when this endpoint itself cannot be reached (a server's own error has
     // details) or refers to others. It may even have got the request: the changes bear repeating,
@@ -170,12 +166,23 @@ Status Admin::Each(
     if (IsChange(request) && (late || (!reached && HasLeft(*context)))) perhaps = true;
     errors += (errors.empty() ? "" : "; ") + std::string(MessageOf(error));
     if (reached && !refers) {
-      if (perhaps) return in_doubt();
-      if (reason != Reason::kOutcomeUnknown) return error;
-      return Error(reason, MessageOf(error), {{std::string(kRequestMetadata), request}});
+      result = error;
+      if (reason == Reason::kOutcomeUnknown) {
+        result = Error(reason, MessageOf(error), {{std::string(kRequestMetadata), request}});
+      }
+      if (perhaps) result = in_doubt();
     }
     if (reached) referred = error;
+    return error;
+  };
+  if (!endpoints_.empty()) {
+    const ClientOptions options{.endpoints = endpoints_};
+    EndpointRotation(options, std::make_shared<GrpcWorld>(options),
+                     EndpointRotation::Nodes::kConfigured)
+        .Run({.may_retry = [&](const Status&) { return !result && !untried.empty(); }}, try_one)
+        .IgnoreError();
   }
+  if (result) return *result;
   if (perhaps) return in_doubt();
   return referred.ok() ? Error(Reason::kUnreachable, errors) : referred;
 }

@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/thread_pool.h"
 #include "client/client.h"
 #include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/grpc_world.h"
 #include "client/internal/wire/wire.h"
-#include "flotilla/v1/lease.grpc.pb.h"
+#include "flotilla/v1/lease.pb.h"
 
 namespace flotilla::client {
 namespace {
@@ -34,10 +34,8 @@ StatusOr<Lease> RenewLease(EndpointRotation& endpoints, const EndpointRotation::
   request.add_lease_ids(lease_id);
   v1::KeepAliveResponse response;
   MonoTime sent;
-  RETURN_IF_ERROR(endpoints.Call(plan, [&](const auto& channel, grpc::ClientContext& context) {
-    sent = MonotonicNow();
-    return v1::Leases::Stub(channel).KeepAlive(&context, request, &response);
-  }));
+  RETURN_IF_ERROR(endpoints.Call(plan, {"/flotilla.v1.Leases/KeepAlive", &request, &response},
+                                 [&] { sent = endpoints.world()->Now(); }));
   if (response.ttl_ms_size() != 1) {
     return Error(Reason::kInternal, "the node's response does not match the renewal");
   }
@@ -62,9 +60,14 @@ Status LeaseNotRenewed(const Lease& lease, const Status& cause) {
 }  // namespace
 
 StatusOr<std::unique_ptr<Leases>> Leases::Create(const ClientOptions& options) {
+  return CreateIn(std::make_shared<GrpcWorld>(options), options);
+}
+
+StatusOr<std::unique_ptr<Leases>> Leases::CreateIn(std::shared_ptr<BlockingWorld> world,
+                                                   const ClientOptions& options) {
   RETURN_IF_ERROR(ValidateOptions(options));
-  return std::unique_ptr<Leases>(
-      new Leases(std::make_shared<EndpointRotation>(options, /*ping_after=*/Duration(0))));
+  return std::unique_ptr<Leases>(new Leases(std::make_shared<EndpointRotation>(
+      options, std::move(world), EndpointRotation::Nodes::kMembers)));
 }
 
 Leases::Leases(std::shared_ptr<EndpointRotation> endpoints) : endpoints_(std::move(endpoints)) {}
@@ -74,16 +77,14 @@ StatusOr<Lease> Leases::Grant(Duration ttl) {
   SetDuration(std::chrono::ceil<std::chrono::milliseconds>(ttl), request.mutable_ttl());
   v1::GrantLeaseResponse response;
   MonoTime sent;
-  RETURN_IF_ERROR(endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        sent = MonotonicNow();
-        return v1::Leases::Stub(channel).Grant(&context, request, &response);
-      }));
+  RETURN_IF_ERROR(endpoints_->Call(endpoints_->DefaultPlan(),
+                                   {"/flotilla.v1.Leases/Grant", &request, &response},
+                                   [&] { sent = endpoints_->world()->Now(); }));
   const Lease lease{.id = response.lease().lease_id(),
                     .ttl = DurationFromWire(response.lease().ttl()),
                     .renewed_at = sent};
   // A slow grant, such as a cluster's first, would leave a keeper no time for its first renewal.
-  if (MonotonicNow() - sent < lease.ttl / kRenewalsPerTtl) return lease;
+  if (endpoints_->world()->Now() - sent < lease.ttl / kRenewalsPerTtl) return lease;
   return KeepAlive(lease.id).value_or(lease);
 }
 
@@ -96,11 +97,13 @@ Status Leases::Revoke(std::uint64_t lease_id) {
   request.set_lease_id(lease_id);
   v1::RevokeLeaseResponse response;
   bool in_doubt = false;
-  const Status status = endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        const bool connected = channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_READY;
-        grpc::Status attempt = v1::Leases::Stub(channel).Revoke(&context, request, &response);
-        in_doubt |= connected && attempt.error_code() != grpc::StatusCode::NOT_FOUND;
+  BlockingWorld& world = *endpoints_->world();
+  const Status status = endpoints_->RunConnected(
+      endpoints_->DefaultPlan(), [&](const std::string& address, MonoTime deadline) {
+        const bool connected = world.IsConnected(address);
+        Status attempt =
+            world.Call(address, {"/flotilla.v1.Leases/Revoke", &request, &response}, deadline, {});
+        in_doubt |= connected && ReasonOf(attempt) != Reason::kLeaseNotFound;
         return attempt;
       });
   // An attempt whose response was lost may have ended the lease.
@@ -112,10 +115,8 @@ StatusOr<LeaseInfo> Leases::Inspect(std::uint64_t lease_id, bool with_keys) {
   request.set_lease_id(lease_id);
   request.set_keys(with_keys);
   v1::InspectLeaseResponse response;
-  RETURN_IF_ERROR(endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        return v1::Leases::Stub(channel).Inspect(&context, request, &response);
-      }));
+  RETURN_IF_ERROR(endpoints_->Call(endpoints_->DefaultPlan(),
+                                   {"/flotilla.v1.Leases/Inspect", &request, &response}));
   LeaseInfo info = LeaseInfoFromWire(response.lease());
   for (const v1::LeasedKey& key : response.keys()) info.keys.push_back({key.keyspace(), key.key()});
   return info;
@@ -125,10 +126,8 @@ StatusOr<LeasePage> Leases::List(std::uint64_t after) {
   v1::ListLeasesRequest request;
   request.set_after(after);
   v1::ListLeasesResponse response;
-  RETURN_IF_ERROR(endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        return v1::Leases::Stub(channel).List(&context, request, &response);
-      }));
+  RETURN_IF_ERROR(endpoints_->Call(endpoints_->DefaultPlan(),
+                                   {"/flotilla.v1.Leases/List", &request, &response}));
   LeasePage page{.next_after = response.next_after()};
   for (const v1::LeaseInfo& one : response.leases()) page.leases.push_back(LeaseInfoFromWire(one));
   return page;
@@ -137,15 +136,10 @@ StatusOr<LeasePage> Leases::List(std::uint64_t after) {
 LeaseKeeper::LeaseKeeper(const Leases& leases, const Lease& lease)
     : endpoints_(leases.endpoints_),
       lease_(lease),
-      thread_(std::make_unique<ThreadPool>(
-          ThreadPool::Options{.name = "lease", .threads_at_first = 1, .threads_max = 1})) {
-  thread_->Add([this, lease] { RenewUntilLost(lease); });
+      thread_(endpoints_->world()->StartThread("lease", [this, lease] { RenewUntilLost(lease); })) {
 }
 
-LeaseKeeper::~LeaseKeeper() {
-  stopping_.request_stop();
-  thread_->Stop();
-}
+LeaseKeeper::~LeaseKeeper() { stopping_.request_stop(); }
 
 Status LeaseKeeper::status() const {
   const std::lock_guard lock(mutex_);
@@ -154,7 +148,7 @@ Status LeaseKeeper::status() const {
 }
 
 void LeaseKeeper::CheckExpiry() const {
-  if (status_.ok() && MonotonicNow() >= lease_.renewed_at + lease_.ttl) {
+  if (status_.ok() && endpoints_->world()->Now() >= lease_.renewed_at + lease_.ttl) {
     status_ = LeaseNotRenewed(lease_, absl::OkStatus());
   }
 }
@@ -162,7 +156,9 @@ void LeaseKeeper::CheckExpiry() const {
 void LeaseKeeper::RenewUntilLost(Lease lease) {
   const std::stop_token stop = stopping_.get_token();
   while (status().ok()) {
-    if (!PauseUntil(lease.renewed_at + lease.ttl / kRenewalsPerTtl, stop)) return;
+    endpoints_->FollowMembers();
+    if (!endpoints_->world()->PauseUntil(lease.renewed_at + lease.ttl / kRenewalsPerTtl, stop))
+      return;
     // If this process was paused past the TTL, a renewal would time out and blame its node.
     if (!status().ok()) break;
     const Duration timeout =

@@ -5,7 +5,7 @@
 //   LeaseKeeper keeper(*leases, lease);
 //   RETURN_IF_ERROR(client->Put("services/a", address, {.lease_id = lease.id}).status());
 //
-// Any thread may call any method. Calls block, try the endpoints in turn, and end within
+// Any thread may call any method. Calls block, try the nodes in turn, and end within
 // ClientOptions::timeout. All of them are safe to repeat.
 #pragma once
 
@@ -20,12 +20,10 @@
 #include "base/status.h"
 #include "client/options.h"
 
-namespace flotilla {
-class ThreadPool;
-}  // namespace flotilla
-
 namespace flotilla::client {
 
+class BackgroundThread;
+class BlockingWorld;
 class EndpointRotation;
 
 // A lease that this process has been granted or has renewed.
@@ -64,6 +62,9 @@ class Leases {
  public:
   // Does not connect yet. BAD_REQUEST if the options are invalid.
   static StatusOr<std::unique_ptr<Leases>> Create(const ClientOptions& options);
+  // The same in the simulator's world.
+  static StatusOr<std::unique_ptr<Leases>> CreateIn(std::shared_ptr<BlockingWorld> world,
+                                                    const ClientOptions& options);
 
   // `ttl` is 1 s to 365 days, and is rounded up to milliseconds.
   StatusOr<Lease> Grant(Duration ttl);
@@ -83,7 +84,7 @@ class Leases {
 };
 
 // Renews a lease three times per TTL, on a thread of its own, until it is lost. An attempt may take
-// a fifth of the TTL, and the next one goes to another endpoint.
+// a fifth of the TTL, and the next one goes to another node.
 class LeaseKeeper {
  public:
   // `lease` comes from Grant() or KeepAlive(). The keeper may outlive `leases`.
@@ -113,7 +114,8 @@ class LeaseKeeper {
   // Both are guarded by mutex_.
   Lease lease_;
   mutable Status status_;
-  const std::unique_ptr<ThreadPool> thread_;
+  // Declared last, so that it is joined first.
+  const std::unique_ptr<BackgroundThread> thread_;
 };
 
 }  // namespace flotilla::client

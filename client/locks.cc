@@ -5,9 +5,10 @@
 
 #include "client/client.h"
 #include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/grpc_world.h"
 #include "client/internal/wire/wire.h"
 #include "client/watch.h"
-#include "flotilla/v1/lease.grpc.pb.h"
+#include "flotilla/v1/lease.pb.h"
 
 namespace flotilla::client {
 namespace {
@@ -34,18 +35,18 @@ StatusOr<LockState> DescribeLock(EndpointRotation& endpoints, const EndpointRota
   request.set_name(name);
   request.set_read_timestamp(as_of.value());
   v1::DescribeLockResponse response;
-  RETURN_IF_ERROR(endpoints.Call(plan, [&](const auto& channel, grpc::ClientContext& context) {
-    return v1::Locks::Stub(channel).Describe(&context, request, &response);
-  }));
+  RETURN_IF_ERROR(endpoints.Call(plan, {"/flotilla.v1.Locks/Describe", &request, &response}));
   LockState state{.count = response.count(), .timestamp = Timestamp(response.timestamp())};
   for (const auto& one : response.contenders()) state.contenders.push_back(ContenderFromWire(one));
   return state;
 }
 
 // Returns OK once the fence's key is gone or has another version.
-Status WatchFence(const ClientOptions& options, const Fence& fence, const std::stop_token& stop) {
-  ASSIGN_OR_RETURN(const std::unique_ptr<Watch> watch,
-                   Watch::Open(options, {.key = fence.key, .snapshot = true, .stop = stop}));
+Status WatchFence(std::shared_ptr<BlockingWorld> world, const ClientOptions& options,
+                  const Fence& fence, const std::stop_token& stop) {
+  ASSIGN_OR_RETURN(
+      const std::unique_ptr<Watch> watch,
+      Watch::OpenIn(std::move(world), options, {.key = fence.key, .snapshot = true, .stop = stop}));
   for (bool held = false;;) {
     ASSIGN_OR_RETURN(const WatchBatch batch, watch->Next());
     for (const WatchEvent& event : batch.events) held = event.timestamp.value() == fence.token;
@@ -56,9 +57,14 @@ Status WatchFence(const ClientOptions& options, const Fence& fence, const std::s
 }  // namespace
 
 StatusOr<std::unique_ptr<Locks>> Locks::Create(const ClientOptions& options) {
+  return CreateIn(std::make_shared<GrpcWorld>(options, kLockPingAfter), options);
+}
+
+StatusOr<std::unique_ptr<Locks>> Locks::CreateIn(std::shared_ptr<BlockingWorld> world,
+                                                 const ClientOptions& options) {
   RETURN_IF_ERROR(ValidateOptions(options));
-  return std::unique_ptr<Locks>(
-      new Locks(std::make_unique<EndpointRotation>(options, kLockPingAfter)));
+  return std::unique_ptr<Locks>(new Locks(std::make_unique<EndpointRotation>(
+      options, std::move(world), EndpointRotation::Nodes::kMembers)));
 }
 
 Locks::Locks(std::unique_ptr<EndpointRotation> endpoints) : endpoints_(std::move(endpoints)) {}
@@ -78,14 +84,15 @@ StatusOr<AcquireResult> Locks::Acquire(const std::string& name, std::uint64_t le
   // A century is as good as no limit, and cannot overflow the clock.
   const Duration wait =
       std::min<Duration>(options.wait.value_or(Duration::max()), std::chrono::years(100));
-  const MonoTime give_up_at = MonotonicNow() + wait;
+  const MonoTime give_up_at = endpoints_->world()->Now() + wait;
   plan.deadline = give_up_at + endpoints_->options().timeout;
 
   v1::AcquireLockResponse response;
-  Status status = endpoints_->Call(plan, [&](const auto& channel, grpc::ClientContext& context) {
-    const Duration left = std::max(give_up_at - MonotonicNow(), Duration(0));
+  Status status = endpoints_->Call(plan, {"/flotilla.v1.Locks/Acquire", &request, &response}, [&] {
+    // A waiter has no successful calls that would do it.
+    if (wait > Duration(0)) endpoints_->FollowMembers();
+    const Duration left = std::max(give_up_at - endpoints_->world()->Now(), Duration(0));
     if (left < kLockAttemptTimeout) SetDuration(left, request.mutable_wait());
-    return v1::Locks::Stub(channel).Acquire(&context, request, &response);
   });
   if (!status.ok()) {
     // The contender stays queued after a failed call, and could acquire the lock unnoticed.
@@ -107,10 +114,8 @@ StatusOr<bool> Locks::Release(const std::string& name, std::uint64_t lease_id,
   request.set_lease_id(lease_id);
   request.set_token(token);
   v1::ReleaseLockResponse response;
-  RETURN_IF_ERROR(endpoints_->Call(
-      endpoints_->DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        return v1::Locks::Stub(channel).Release(&context, request, &response);
-      }));
+  RETURN_IF_ERROR(endpoints_->Call(endpoints_->DefaultPlan(),
+                                   {"/flotilla.v1.Locks/Release", &request, &response}));
   return response.released();
 }
 
@@ -123,7 +128,8 @@ Status Locks::Observe(const std::string& name,
                       std::stop_token stop) {
   if (name.empty()) return Error(Reason::kBadRequest, "the lock's name is empty");
   ASSIGN_OR_RETURN(const std::unique_ptr<Watch> watch,
-                   Watch::Open(endpoints_->options(), {.prefix = name + "/", .stop = stop}));
+                   Watch::OpenIn(endpoints_->world(), endpoints_->options(),
+                                 {.prefix = name + "/", .stop = stop}));
   EndpointRotation::Plan plan = endpoints_->DefaultPlan();
   plan.deadline = MonoTime::max();
   plan.wait_for_ready = true;
@@ -159,11 +165,12 @@ Status Locks::AwaitLoss(const Fence& fence, const std::stop_token& stop) {
   ClientOptions options = endpoints_->options();
   options.keyspace = fence.keyspace;
   for (;;) {
-    Status status = WatchFence(options, fence, stop);
+    Status status = WatchFence(endpoints_->world(), options, fence, stop);
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kKeyspaceNotFound) return absl::OkStatus();
     if (!IsTransient(status) && reason != Reason::kTimestampTooOld) return status;
-    if (!PauseUntil(MonotonicNow() + options.backoff_max, stop)) return StoppedByCaller();
+    if (!endpoints_->world()->PauseUntil(endpoints_->world()->Now() + options.backoff_max, stop))
+      return StoppedByCaller();
   }
 }
 

@@ -6,8 +6,8 @@
 //   RETURN_IF_ERROR(locks->Release("report", lease.id).status());
 //
 // A contender is a lease, which the caller keeps alive (client/leases.h). An election is a lock
-// whose contenders have values. Any thread may call any method. Calls block, and try the endpoints
-// in turn.
+// whose contenders have values. Any thread may call any method. Calls block, and try the nodes in
+// turn.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,7 @@
 
 namespace flotilla::client {
 
+class BlockingWorld;
 class EndpointRotation;
 
 struct LockContender {
@@ -65,6 +66,9 @@ class Locks {
  public:
   // For the locks in `options.keyspace`. Does not connect yet. BAD_REQUEST for invalid options.
   static StatusOr<std::unique_ptr<Locks>> Create(const ClientOptions& options);
+  // The same in the simulator's world.
+  static StatusOr<std::unique_ptr<Locks>> CreateIn(std::shared_ptr<BlockingWorld> world,
+                                                   const ClientOptions& options);
   ~Locks();
 
   // Joins the queue and waits for the lock. The contender keeps its place when a node fails. If the

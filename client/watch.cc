@@ -6,8 +6,9 @@
 #include "client/client.h"
 #include "client/errors.h"
 #include "client/internal/transport/endpoint_rotation.h"
-#include "client/internal/transport/watch_stream.h"
+#include "client/internal/transport/grpc_world.h"
 #include "client/internal/wire/watch_progress.h"
+#include "flotilla/v1/watch.pb.h"
 
 namespace flotilla::client {
 namespace {
@@ -19,9 +20,9 @@ constexpr int kSilentIntervalsMax = 96;
 
 class Watch::State {
  public:
-  State(const ClientOptions& client, WatchOptions options)
+  State(std::shared_ptr<BlockingWorld> world, const ClientOptions& client, WatchOptions options)
       : options_(std::move(options)),
-        endpoints_(client, /*ping_after=*/{}),
+        endpoints_(client, std::move(world), EndpointRotation::Nodes::kMembers),
         progress_(client.keyspace, options_),
         forward_stop_(options_.stop, [this] { Cancel(); }) {}
 
@@ -43,6 +44,8 @@ class Watch::State {
   const std::vector<WatchPart>& position() const { return progress_.position(); }
 
  private:
+  BlockingWorld& world() const { return *endpoints_.world(); }
+
   static Status ExplainSilence(const Status& status) {
     if (ReasonOf(status) != Reason::kDeadlineExceeded) return status;
     return Annotate(status, "a watched shard or the node may be down");
@@ -50,9 +53,9 @@ class Watch::State {
 
   Status Connect(EndpointRotation::Plan plan) {
     plan.stop = stop_.get_token();
-    return endpoints_.Run(
-        plan, [&](const EndpointRotation::Endpoint& endpoint, MonoTime deadline) -> Status {
-          auto stream = std::make_unique<WatchStream>(endpoint, plan.stop);
+    return endpoints_.RunConnected(
+        plan, [&](const std::string& address, MonoTime deadline) -> Status {
+          auto stream = world().OpenWatch(address, plan.stop);
           RETURN_IF_ERROR(stream->Start(progress_.Request(), deadline));
           ASSIGN_OR_RETURN(const v1::WatchUpdate* const first, stream->Read(deadline));
           if (first->has_error()) return FromWire(first->error());
@@ -61,15 +64,17 @@ class Watch::State {
           }
           progress_.Begin(first->created());
           stream_ = std::move(stream);
+          address_ = address;
           return absl::OkStatus();
         });
   }
 
   StatusOr<std::optional<WatchBatch>> ReadUpdate() {
     if (stop_.stop_requested()) return StoppedByCaller();
-    const MonoTime deadline = MonotonicNow() + silent_intervals_ * options_.checkpoint_interval;
+    const MonoTime deadline = world().Now() + silent_intervals_ * options_.checkpoint_interval;
     ASSIGN_OR_RETURN(v1::WatchUpdate* const update, stream_->Read(deadline));
     if (update->has_error()) return FromWire(update->error());
+    endpoints_.FollowMembers();
     if (!update->has_events()) return std::optional<WatchBatch>();
     if (!update->events().fragment()) {
       silent_intervals_ = kSilentIntervalsMin;
@@ -80,7 +85,7 @@ class Watch::State {
 
   // Returns OK once the watch has a new stream, or else the error that ends it.
   Status Resume(const Status& cause) {
-    endpoints_.MoveOn(stream_->endpoint());
+    endpoints_.MoveOn(address_);
     stream_.reset();
     if (stop_.stop_requested()) return StoppedByCaller();
     if (!endpoints_.PrepareRetry(cause)) return cause;
@@ -90,7 +95,7 @@ class Watch::State {
     if (silent) silent_intervals_ = std::min(2 * silent_intervals_, kSilentIntervalsMax);
     // Nodes that accept the watch and then fail it must not cause a busy loop.
     if (!std::exchange(progressed_, false)) {
-      PauseUntil(MonotonicNow() + endpoints_.options().backoff_max, stop_.get_token());
+      world().PauseUntil(world().Now() + endpoints_.options().backoff_max, stop_.get_token());
     }
     EndpointRotation::Plan plan = endpoints_.DefaultPlan();
     plan.deadline = MonoTime::max();
@@ -105,6 +110,8 @@ class Watch::State {
   const std::stop_callback<std::function<void()>> forward_stop_;
   // Null once `error_` is set.
   std::unique_ptr<WatchStream> stream_;
+  // The node of `stream_`.
+  std::string address_;
   Status error_;
   // The node is abandoned after this many checkpoint intervals without an update.
   int silent_intervals_ = kSilentIntervalsMin;
@@ -113,8 +120,13 @@ class Watch::State {
 };
 
 StatusOr<std::unique_ptr<Watch>> Watch::Open(const ClientOptions& client, WatchOptions options) {
+  return OpenIn(std::make_shared<GrpcWorld>(client), client, std::move(options));
+}
+
+StatusOr<std::unique_ptr<Watch>> Watch::OpenIn(std::shared_ptr<BlockingWorld> world,
+                                               const ClientOptions& client, WatchOptions options) {
   RETURN_IF_ERROR(ValidateOptions(client));
-  auto state = std::make_unique<State>(client, std::move(options));
+  auto state = std::make_unique<State>(std::move(world), client, std::move(options));
   RETURN_IF_ERROR(state->Open());
   return std::unique_ptr<Watch>(new Watch(std::move(state)));
 }

@@ -6,7 +6,7 @@
 //     for (const WatchEvent& event : batch.events) Apply(event);
 //   }
 //
-// When its node fails or falls silent, a watch resumes at another endpoint, without gaps or
+// When its node fails or falls silent, a watch resumes at another node, without gaps or
 // duplicates. It has no thread and reads only within Next(). Apart from gRPC's flow-control window,
 // it buffers one response and the incomplete transaction of each part.
 //
@@ -29,6 +29,8 @@
 #include "client/options.h"
 
 namespace flotilla::client {
+
+class BlockingWorld;
 
 // A range of keys whose events are ordered, and how far they have been delivered.
 struct WatchPart {
@@ -111,6 +113,9 @@ class Watch {
   // Starts a watch in `client.keyspace`, on a connection of its own. It returns once a node has
   // accepted the watch, or fails within `client.timeout`.
   static StatusOr<std::unique_ptr<Watch>> Open(const ClientOptions& client, WatchOptions options);
+  // The same in the simulator's world.
+  static StatusOr<std::unique_ptr<Watch>> OpenIn(std::shared_ptr<BlockingWorld> world,
+                                                 const ClientOptions& client, WatchOptions options);
 
   ~Watch();
   Watch(const Watch&) = delete;

@@ -65,7 +65,10 @@ flotilla_library(flotilla_sim_lib
     checks/read_watch.cc
     checks/register_check.cc
     checks/replicas_check.cc
+    loads/recipe_load.cc
     loads/roamer.cc
+    world/sim_client_world.cc
+    world/sim_threads.cc
     checks/shards_check.cc
     world/sim_connector.cc
     simulation.cc

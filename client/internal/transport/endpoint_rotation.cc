@@ -1,105 +1,115 @@
 #include "client/internal/transport/endpoint_rotation.h"
 
-#include <fmt/format.h>
-#include <grpc/support/time.h>
-
 #include <algorithm>
-#include <condition_variable>
+#include <optional>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "base/backoff.h"
-#include "base/random.h"
-#include "client/errors.h"
-#include "client/grpc_connector.h"
+#include "base/planted.h"
 
 namespace flotilla::client {
 namespace {
 
-// gRPC cannot cancel a wait for a connection, so the wait checks its stop token this often.
-constexpr Duration kConnectPollInterval = std::chrono::milliseconds(50);
+constexpr Duration kFirstMemberRequestAfter = std::chrono::seconds(1);
+constexpr Duration kMemberRequestInterval = std::chrono::seconds(10);
 
 }  // namespace
 
-MonoTime MonotonicNow() { return RealClock().Now(); }
-
-gpr_timespec ToGrpcDeadline(MonoTime deadline) {
-  return gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
-                      gpr_time_from_nanos((deadline - MonotonicNow()).count(), GPR_TIMESPAN));
-}
-
-bool PauseUntil(MonoTime deadline, const std::stop_token& stop) {
-  std::mutex mutex;
-  std::condition_variable_any stopped;
-  std::unique_lock lock(mutex);
-  stopped.wait_for(lock, stop, deadline - MonotonicNow(), [] { return false; });
-  return !stop.stop_requested();
-}
-
-Status StoppedByCaller() { return Error(Reason::kCancelled, "the call was cancelled"); }
-
-EndpointRotation::EndpointRotation(ClientOptions options, Duration ping_after)
-    : options_(std::move(options)), ping_after_(ping_after), channels_(options_.endpoints.size()) {}
+EndpointRotation::EndpointRotation(ClientOptions options, std::shared_ptr<BlockingWorld> world,
+                                   Nodes nodes)
+    : options_(std::move(options)),
+      world_(std::move(world)),
+      created_(world_->Now()),
+      endpoints_(options_.endpoints),
+      next_member_request_(nodes == Nodes::kMembers ? created_ : MonoTime::max()) {}
 
 EndpointRotation::Plan EndpointRotation::DefaultPlan() const {
-  return {.deadline = MonotonicNow() + options_.timeout,
-          .attempt_timeout = channels_.size() == 1 ? options_.timeout : 2 * options_.stall_timeout,
+  const std::lock_guard lock(mutex_);
+  return {.deadline = world_->Now() + options_.timeout,
+          .attempt_timeout = endpoints_.size() == 1 ? options_.timeout : 2 * options_.stall_timeout,
           .attempt_timeout_max = options_.timeout,
           .wait_for_ready = options_.wait_for_ready};
 }
 
 Status EndpointRotation::Run(const Plan& plan, const Try& attempt) {
-  Random random(SeedFromSystem());
+  std::optional<Random> random;
   Duration timeout = plan.attempt_timeout;
-  std::size_t unreachable = 0;  // consecutive attempts
+  // The addresses of the latest attempts, if none of them has reached its node.
+  std::set<std::string> unreachable;
   bool token_refused = false;
   Status cause;
   for (std::uint32_t number = 1; !plan.stop.stop_requested(); ++number) {
-    const Endpoint endpoint = Current();
-    const MonoTime deadline = std::min(plan.deadline, MonotonicNow() + timeout);
-    Status status = Connect(endpoint, deadline, plan.stop);
-    if (status.ok()) status = attempt(endpoint, deadline);
-    if (status.ok()) return status;
+    std::unique_lock lock(mutex_);
+    const std::string address = endpoints_.current();
+    lock.unlock();
+    const MonoTime deadline = std::min(plan.deadline, world_->Now() + timeout);
+    Status status = attempt(address, deadline);
+    if (status.ok()) {
+      lock.lock();
+      endpoints_.OnSuccess(address);
+      if (world_->Now() >= created_ + kFirstMemberRequestAfter) RequestMembersIfDue();
+      return status;
+    }
     if (plan.stop.stop_requested()) break;
 
     const Reason reason = ReasonOf(status);
-    if (!PrepareRetry(status)) return status;
+    if (!(plan.may_retry ? plan.may_retry(status) : PrepareRetry(status))) return status;
     // A second refusal in a row is about the credentials, not about an old token.
     if (std::exchange(token_refused, reason == Reason::kUnauthenticated) && token_refused) {
       return status;
     }
-    MoveOn(endpoint);
-    if (MonotonicNow() >= deadline) timeout = std::min(2 * timeout, plan.attempt_timeout_max);
-    unreachable = reason == Reason::kUnreachable ? unreachable + 1 : 0;
+    MoveOn(address);
+    lock.lock();
+    const std::size_t known = endpoints_.size();
+    lock.unlock();
+    if (world_->Now() >= deadline) timeout = std::min(2 * timeout, plan.attempt_timeout_max);
+    if (reason == Reason::kUnreachable) {
+      unreachable.insert(address);
+    } else {
+      unreachable.clear();
+    }
     // A missing quorum explains more than the timeouts and the dead nodes that come with it.
     if (ReasonOf(cause) != Reason::kNoQuorum) cause = status;
-    if (!plan.wait_for_ready && unreachable >= channels_.size()) return cause;
+    if (!plan.wait_for_ready && unreachable.size() >= known) return cause;
 
     // Every endpoint is tried before the back-off begins to grow.
-    const auto round = static_cast<std::uint32_t>(number / channels_.size());
+    const auto round = static_cast<std::uint32_t>(number / known);
+    if (!random) random.emplace(world_->NewSeed());
     const MonoTime retry_at =
-        MonotonicNow() + BackoffPause(round, options_.backoff_min, options_.backoff_max, random);
+        world_->Now() + BackoffPause(round, options_.backoff_min, options_.backoff_max, *random);
     if (retry_at >= plan.deadline) return cause;
-    PauseUntil(retry_at, plan.stop);
+    world_->PauseUntil(retry_at, plan.stop);
   }
   return StoppedByCaller();
 }
 
-Status EndpointRotation::Call(const Plan& plan, const UnaryTry& attempt) {
-  return Run(plan, [&](const Endpoint& endpoint, MonoTime deadline) {
-    grpc::ClientContext context;
-    context.set_deadline(ToGrpcDeadline(deadline));
-    const std::stop_callback cancel(plan.stop, [&context] { context.TryCancel(); });
-    return Explain(attempt(endpoint.channel, context), endpoint.address);
+Status EndpointRotation::RunConnected(const Plan& plan, const Try& attempt) {
+  return Run(plan, [&](const std::string& address, MonoTime deadline) -> Status {
+    const MonoTime connect_by = std::min(deadline, world_->Now() + options_.connection_timeout);
+    RETURN_IF_ERROR(world_->Connect(address, connect_by, plan.stop));
+    return attempt(address, deadline);
   });
 }
 
-void EndpointRotation::MoveOn(const Endpoint& failed) {
-  // A new channel connects immediately, whereas the old one would fail until its back-off is over.
-  const bool broken =
-      failed.channel->GetState(/*try_to_connect=*/false) == GRPC_CHANNEL_TRANSIENT_FAILURE;
+Status EndpointRotation::Call(const Plan& plan, const BlockingWorld::UnaryCall& call,
+                              const std::function<void()>& prepare) {
+  return RunConnected(plan, [&](const std::string& address, MonoTime deadline) {
+    if (prepare) prepare();
+    return world_->Call(address, call, deadline, plan.stop);
+  });
+}
+
+void EndpointRotation::MoveOn(const std::string& failed) {
+  world_->OnFailure(failed);
   const std::lock_guard lock(mutex_);
-  if (broken && channels_[failed.index] == failed.channel) channels_[failed.index] = nullptr;
-  if (current_ == failed.index) current_ = (current_ + 1) % channels_.size();
+  CollectMembers();
+  endpoints_.OnFailure(failed);
+  // A failure may be the first sign of a change of the members.
+  if (next_member_request_ != MonoTime::max()) {
+    next_member_request_ = std::min(next_member_request_, world_->Now() + kFirstMemberRequestAfter);
+  }
 }
 
 bool EndpointRotation::PrepareRetry(const Status& error) {
@@ -109,46 +119,25 @@ bool EndpointRotation::PrepareRetry(const Status& error) {
   return options_.login != nullptr;
 }
 
-Status EndpointRotation::Explain(const grpc::Status& status, const std::string& address) {
-  if (status.ok()) return absl::OkStatus();
-  const grpc::StatusCode code = status.error_code();
-  const bool from_grpc = status.error_details().empty();
-  if (from_grpc && code == grpc::StatusCode::DEADLINE_EXCEEDED) {
-    return Error(Reason::kDeadlineExceeded, fmt::format("{} did not respond in time", address));
-  }
-  // These are how gRPC reports a stream that was reset, or a server that has shut down.
-  const bool reset =
-      from_grpc && (code == grpc::StatusCode::CANCELLED || code == grpc::StatusCode::INTERNAL ||
-                    code == grpc::StatusCode::UNKNOWN);
-  return FromGrpc(static_cast<int>(reset ? grpc::StatusCode::UNAVAILABLE : code),
-                  status.error_message(), status.error_details(), address);
-}
-
-EndpointRotation::Endpoint EndpointRotation::Current() {
+void EndpointRotation::FollowMembers() {
   const std::lock_guard lock(mutex_);
-  const std::string& address = options_.endpoints[current_];
-  std::shared_ptr<grpc::Channel>& channel = channels_[current_];
-  if (!channel)
-    channel = NewChannel(address, ping_after_, options_.tls.get(), options_.login.get());
-  return {.index = current_, .address = address, .channel = channel};
+  RequestMembersIfDue();
 }
 
-Status EndpointRotation::Connect(const Endpoint& endpoint, MonoTime deadline,
-                                 const std::stop_token& stop) {
-  deadline = std::min(deadline, MonotonicNow() + options_.connection_timeout);
-  while (!stop.stop_requested()) {
-    const grpc_connectivity_state state = endpoint.channel->GetState(/*try_to_connect=*/true);
-    // If the connection was refused, the call reports why.
-    if (state != GRPC_CHANNEL_IDLE && state != GRPC_CHANNEL_CONNECTING) return absl::OkStatus();
-    const MonoTime now = MonotonicNow();
-    if (now >= deadline) {
-      return Error(Reason::kDeadlineExceeded,
-                   fmt::format("{} did not accept a connection in time", endpoint.address));
-    }
-    endpoint.channel->WaitForStateChange(
-        state, ToGrpcDeadline(std::min(deadline, now + kConnectPollInterval)));
-  }
-  return StoppedByCaller();
+void EndpointRotation::CollectMembers() {
+  if (member_request_ == nullptr) return;
+  const std::optional<std::vector<std::string>> members = member_request_->Poll();
+  if (!members) return;
+  member_request_ = nullptr;
+  if (!members->empty() && !Planted(Plant::kClientIgnoresMembers)) endpoints_.SetMembers(*members);
+}
+
+void EndpointRotation::RequestMembersIfDue() {
+  const MonoTime now = world_->Now();
+  if (now < next_member_request_) return;
+  CollectMembers();
+  next_member_request_ = now + kMemberRequestInterval;
+  member_request_ = world_->RequestMembers(endpoints_.current());
 }
 
 }  // namespace flotilla::client

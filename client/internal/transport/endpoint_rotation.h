@@ -1,10 +1,9 @@
-// EndpointRotation: the connections and the retry loop of watches, leases and locks.
+// EndpointRotation: the failover loop for requests that any node serves: watches, leases, locks,
+// administration, backups and the import from etcd.
 //
-// Any node serves these requests, so they need no routing. They stay with one endpoint until an
-// attempt fails there, and then move to the next. Any thread; the calls block.
+// It stays with one node until an attempt fails there, and then moves to another. Any thread may
+// call it, and the calls block.
 #pragma once
-
-#include <grpcpp/grpcpp.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -13,30 +12,22 @@
 #include <mutex>
 #include <stop_token>
 #include <string>
-#include <vector>
 
 #include "base/clock.h"
 #include "base/status.h"
+#include "client/internal/policy/endpoint_list.h"
+#include "client/internal/transport/blocking_world.h"
 #include "client/options.h"
 
 namespace flotilla::client {
 
-// The time on the machine's monotonic clock.
-MonoTime MonotonicNow();
-// The same instant as gRPC takes it.
-gpr_timespec ToGrpcDeadline(MonoTime deadline);
-// Blocks until `deadline`. Returns false if a stop was requested first.
-bool PauseUntil(MonoTime deadline, const std::stop_token& stop);
-
-// The error of a call whose stop token was triggered.
-Status StoppedByCaller();
-
 class EndpointRotation {
  public:
-  struct Endpoint {
-    std::size_t index = 0;
-    std::string address;
-    std::shared_ptr<grpc::Channel> channel;
+  enum class Nodes : std::uint8_t {
+    // Only ClientOptions::endpoints.
+    kConfigured,
+    // Also the cluster's members, which it keeps up to date while it is in use.
+    kMembers,
   };
 
   struct Plan {
@@ -49,42 +40,52 @@ class EndpointRotation {
     // If false, the call fails as soon as every endpoint has refused a connection.
     bool wait_for_ready = true;
     std::stop_token stop = {};
+    // Decides after each failure whether another attempt follows. The default is PrepareRetry().
+    std::function<bool(const Status& error)> may_retry = nullptr;
   };
 
   // One attempt, which must return by `deadline`.
-  using Try = std::function<Status(const Endpoint& endpoint, MonoTime deadline)>;
-  using UnaryTry = std::function<grpc::Status(const std::shared_ptr<grpc::Channel>& channel,
-                                              grpc::ClientContext& context)>;
+  using Try = std::function<Status(const std::string& address, MonoTime deadline)>;
 
-  // `options` must be valid. `ping_after` is the `watch` argument of NewChannel().
-  EndpointRotation(ClientOptions options, Duration ping_after);
+  // `options` has at least one endpoint.
+  EndpointRotation(ClientOptions options, std::shared_ptr<BlockingWorld> world, Nodes nodes);
 
   const ClientOptions& options() const { return options_; }
+  const std::shared_ptr<BlockingWorld>& world() const { return world_; }
   // For a request that a healthy node answers quickly. It ends within ClientOptions::timeout.
   Plan DefaultPlan() const;
 
   // Repeats `attempt` until it succeeds or fails permanently, or until `plan` ends it. The request
   // must be safe to repeat.
   Status Run(const Plan& plan, const Try& attempt);
-  Status Call(const Plan& plan, const UnaryTry& attempt);
+  // The same, but an attempt begins only once its node has accepted or refused a connection.
+  Status RunConnected(const Plan& plan, const Try& attempt);
+  // The same for a unary call. `prepare`, unless null, runs just before each attempt is sent.
+  Status Call(const Plan& plan, const BlockingWorld::UnaryCall& call,
+              const std::function<void()>& prepare = nullptr);
 
-  // Makes later attempts use another endpoint, after a stream to this one has failed.
-  void MoveOn(const Endpoint& failed);
+  // Makes later attempts use another node, after a stream to this one has failed.
+  void MoveOn(const std::string& failed);
   // Whether another attempt may succeed. If a node has refused the login's token, it discards it.
   bool PrepareRetry(const Status& error);
-  // Converts the status of a call. A failure of gRPC itself becomes UNREACHABLE.
-  static Status Explain(const grpc::Status& status, const std::string& address);
+  // Asks the current node for the members if that is due, and does not wait for the response. Every
+  // successful call does the same, except in the first second: many users make a single call.
+  void FollowMembers();
 
  private:
-  Endpoint Current();
-  Status Connect(const Endpoint& endpoint, MonoTime deadline, const std::stop_token& stop);
+  // These two require mutex_.
+  void CollectMembers();
+  void RequestMembersIfDue();
 
   const ClientOptions options_;
-  const Duration ping_after_;
-  std::mutex mutex_;
-  // Both are guarded by mutex_. There is one channel for each endpoint, null until it is used.
-  std::size_t current_ = 0;
-  std::vector<std::shared_ptr<grpc::Channel>> channels_;
+  const std::shared_ptr<BlockingWorld> world_;
+  const MonoTime created_;
+  mutable std::mutex mutex_;
+  // The rest is guarded by mutex_.
+  EndpointList endpoints_;
+  // Null unless a request is in flight.
+  std::unique_ptr<MemberRequest> member_request_;
+  MonoTime next_member_request_;
 };
 
 }  // namespace flotilla::client

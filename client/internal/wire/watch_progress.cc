@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted.h"
 #include "client/internal/wire/wire.h"
 
 namespace flotilla::client {
@@ -52,6 +53,7 @@ WatchProgress::WatchProgress(const std::string& keyspace, const WatchOptions& op
 
 v1::WatchCreate WatchProgress::Request() const {
   v1::WatchCreate request = request_;
+  if (Planted(Plant::kWatchResumesAtPresent)) return request;
   for (const WatchPart& from : parts_) {
     v1::WatchPart& part = *request.add_parts();
     part.set_start(from.start);

@@ -13,6 +13,8 @@
 #include "base/mutex.h"
 #include "base/real_executor.h"
 #include "client/errors.h"
+#include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/grpc_world.h"
 #include "cmd/kvctl/cli/interrupt.h"
 #include "flotilla/v1/backup.grpc.pb.h"
 
@@ -181,34 +183,46 @@ Status RunBackupCall(Session& session, Location& location, v1::BackupClientMessa
   std::uint64_t job = 0;
   std::size_t failures = 0;
   Interrupt interrupt;
-  for (std::size_t next = 0;;) {
-    Status ended = RunBackupStream(endpoints[next % endpoints.size()], *admin, location, interrupt,
-                                   request, [&](const v1::BackupProgress& progress) {
-                                     if (progress.job_id() != 0) job = progress.job_id();
-                                     if (progress.bytes() > 0 || progress.complete()) failures = 0;
-                                     on_progress(progress);
-                                   });
-    if (!ended.ok() && interrupt.WaitFor(Duration::zero())) return InterruptedError(request, job);
-    if (MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) {
-      RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
-      session.Warn(
-          fmt::format("the node has no S3 credentials, so kvctl sends its own{}; to avoid that, "
-                      "give credentials to every kvd",
-                      admin->tls() ? "" : " without encryption"));
-      continue;
-    }
+  const auto run_at = [&](const std::string& endpoint) {
+    return RunBackupStream(endpoint, *admin, location, interrupt, request,
+                           [&](const v1::BackupProgress& progress) {
+                             if (progress.job_id() != 0) job = progress.job_id();
+                             if (progress.bytes() > 0 || progress.complete()) failures = 0;
+                             on_progress(progress);
+                           });
+  };
+  const auto attempt = [&](const std::string& endpoint, MonoTime) -> Status {
+    Status ended = run_at(endpoint);
+    if (!MetadataOf(ended).contains(archive::kNoCredentialsMetadata)) return ended;
+    RETURN_IF_ERROR(AddOwnCredentials(ended, request.create().has_every(), target));
+    session.Warn(
+        fmt::format("the node has no S3 credentials, so kvctl sends its own{}; to avoid that, "
+                    "give credentials to every kvd",
+                    admin->tls() ? "" : " without encryption"));
+    return run_at(endpoint);
+  };
+  bool interrupted = false;
+  const auto may_retry = [&](const Status& ended) {
+    interrupted = interrupt.WaitFor(Duration::zero());
     const Reason reason = ReasonOf(ended);
     const bool node_failed = reason == Reason::kUnreachable || reason == Reason::kNodeStopping ||
                              reason == Reason::kNotReady || reason == Reason::kUnimplemented;
-    if (!node_failed || ++failures >= (job != 0 ? kBackupReconnectsMax : endpoints.size()))
-      return ended;
-    ++next;
-    if (job == 0) continue;
+    if (interrupted || !node_failed) return false;
+    if (++failures >= (job != 0 ? kBackupReconnectsMax : endpoints.size())) return false;
+    if (job == 0) return true;
     if (failures == 1) session.Warn(fmt::format("{}; resuming job {}", MessageOf(ended), job));
-    if (interrupt.WaitFor(std::chrono::seconds(1))) return InterruptedError(request, job);
     request.has_restore() ? request.mutable_restore()->set_resume_job_id(job)
                           : request.mutable_create()->set_resume_job_id(job);
-  }
+    interrupted = interrupt.WaitFor(std::chrono::seconds(1));
+    return !interrupted;
+  };
+  // `may_retry` has a pause of its own, which Ctrl-C ends.
+  client::ClientOptions options{.endpoints = endpoints};
+  options.backoff_max = options.backoff_min;
+  client::EndpointRotation rotation(options, std::make_shared<client::GrpcWorld>(options),
+                                    client::EndpointRotation::Nodes::kConfigured);
+  const Status ended = rotation.Run({.may_retry = may_retry}, attempt);
+  return interrupted ? InterruptedError(request, job) : ended;
 }
 
 }  // namespace flotilla::kvctl

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "cmd/kvctl/transfer/in_parallel.h"
-#include "flotilla/v1/lease.grpc.pb.h"
+#include "flotilla/v1/lease.pb.h"
 #include "shard/api/leases.h"
 
 namespace flotilla::kvctl {
@@ -23,7 +23,8 @@ EtcdLeases::EtcdLeases(EtcdSource& source, client::Leases& destination,
                        const client::ClientOptions& options, bool replace)
     : source_(source),
       destination_(destination),
-      endpoints_(options, /*ping_after=*/Duration(0)),
+      endpoints_(options, std::make_shared<client::GrpcWorld>(options),
+                 client::EndpointRotation::Nodes::kMembers),
       replace_(replace),
       renewer_({.name = "renewer", .threads_at_first = 1, .threads_max = 1}) {
   renewer_.Add([this] {
@@ -105,10 +106,8 @@ Status EtcdLeases::Grant(std::int64_t id, std::chrono::seconds ttl) {
   request.set_shared(true);
   v1::GrantLeaseResponse response;
   const MonoTime sent = client::MonotonicNow();
-  const Status status = endpoints_.Call(
-      endpoints_.DefaultPlan(), [&](const auto& channel, grpc::ClientContext& context) {
-        return v1::Leases::Stub(channel).Grant(&context, request, &response);
-      });
+  const Status status =
+      endpoints_.Call(endpoints_.DefaultPlan(), {"/flotilla.v1.Leases/Grant", &request, &response});
   if (ReasonOf(status) == Reason::kConditionFailed) {
     // An attempt whose response was lost has granted it, or an earlier copy is still ending.
     return Error(Reason::kNotReady,
@@ -145,9 +144,7 @@ Status EtcdLeases::RenewDue(MonoTime due_by) {
     plan.stop = stopping_.get_token();
     v1::KeepAliveResponse response;
     const MonoTime sent = client::MonotonicNow();
-    RETURN_IF_ERROR(endpoints_.Call(plan, [&](const auto& channel, grpc::ClientContext& context) {
-      return v1::Leases::Stub(channel).KeepAlive(&context, request, &response);
-    }));
+    RETURN_IF_ERROR(endpoints_.Call(plan, {"/flotilla.v1.Leases/KeepAlive", &request, &response}));
     const MutexLock lock(mutex_);
     for (int i = 0; i < std::min(request.lease_ids_size(), response.ttl_ms_size()); ++i) {
       const auto copy = copies_.find(static_cast<std::int64_t>(request.lease_ids(i)));

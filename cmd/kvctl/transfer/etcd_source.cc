@@ -1,7 +1,6 @@
 #include "cmd/kvctl/transfer/etcd_source.h"
 
 #include <fmt/format.h>
-#include <grpcpp/generic/generic_stub.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -47,24 +46,15 @@ Status FromEtcdStatus(const grpc::Status& status, const std::string& address) {
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
     return Error(Reason::kUnimplemented, address + " does not serve the etcd v3 API");
   }
-  return client::EndpointRotation::Explain(status, address);
+  return client::ExplainGrpcStatus(status, address);
 }
 
-Status CallEtcdOnce(const client::EndpointRotation::Endpoint& endpoint, MonoTime deadline,
-                    grpc::ClientContext& context, const std::string& method,
-                    const google::protobuf::Message& request, google::protobuf::Message& response) {
-  using google::protobuf::Message;
+Status CallEtcdOnce(const EtcdEndpoint& endpoint, MonoTime deadline, grpc::ClientContext& context,
+                    const std::string& method, const google::protobuf::Message& request,
+                    google::protobuf::Message& response) {
   context.set_deadline(client::ToGrpcDeadline(deadline));
-  const std::string path = "/etcdserverpb." + method;
-  grpc::CompletionQueue queue;
-  const auto call = grpc::TemplatedGenericStub<Message, Message>(endpoint.channel)
-                        .PrepareUnaryCall(&context, path, request, &queue);
-  grpc::Status status;
-  call->StartCall();
-  call->Finish(&response, &status, &status);
-  void* tag = nullptr;
-  bool ok = false;
-  CHECK(queue.Next(&tag, &ok));
+  const grpc::Status status = client::CallUnary(endpoint.channel, context,
+                                                {"/etcdserverpb." + method, &request, &response});
   return FromEtcdStatus(status, endpoint.address);
 }
 
@@ -102,13 +92,15 @@ StatusOr<std::unique_ptr<EtcdSource>> EtcdSource::Open(const Options& options) {
 }
 
 EtcdSource::EtcdSource(client::ClientOptions connection, Options options)
-    : options_(std::move(options)), endpoints_(std::move(connection), kEtcdPingAfter) {}
+    : options_(std::move(options)),
+      world_(std::make_shared<client::GrpcWorld>(connection, kEtcdPingAfter)),
+      endpoints_(std::move(connection), world_, client::EndpointRotation::Nodes::kConfigured) {}
 
 template <class Response>
 StatusOr<Response> EtcdSource::Call(const std::string& method,
                                     const google::protobuf::Message& request) {
   Response response;
-  RETURN_IF_ERROR(Run([&](const Endpoint& endpoint, MonoTime deadline) {
+  RETURN_IF_ERROR(Run([&](const EtcdEndpoint& endpoint, MonoTime deadline) {
     grpc::ClientContext context;
     AddMetadata(context);
     RETURN_IF_ERROR(CallEtcdOnce(endpoint, deadline, context, method, request, response));
@@ -117,10 +109,14 @@ StatusOr<Response> EtcdSource::Call(const std::string& method,
   return response;
 }
 
-Status EtcdSource::Run(const client::EndpointRotation::Try& attempt) {
+Status EtcdSource::Run(const Try& attempt) {
   const bool contacted = cluster_id_ != 0;
-  const Duration total = options_.timeout * std::ssize(endpoints_.options().endpoints);
-  const auto logged_in = [&](const Endpoint& endpoint, MonoTime deadline) {
+  const std::vector<std::string>& addresses = endpoints_.options().endpoints;
+  const Duration total = options_.timeout * std::ssize(addresses);
+  const auto logged_in = [&](const std::string& address, MonoTime deadline) {
+    const auto index = std::ranges::find(addresses, address) - addresses.begin();
+    const EtcdEndpoint endpoint{static_cast<std::size_t>(index), address,
+                                world_->ChannelTo(address)};
     latest_endpoint_ = endpoint.index;
     if (options_.user.empty()) return attempt(endpoint, deadline);
     if (contacted) {
@@ -130,15 +126,15 @@ Status EtcdSource::Run(const client::EndpointRotation::Try& attempt) {
     RETURN_IF_ERROR(LogIn(endpoint, deadline));
     return attempt(endpoint, deadline);
   };
-  const Status status = endpoints_.Run({.deadline = client::MonotonicNow() + total,
-                                        .attempt_timeout = options_.timeout,
-                                        .attempt_timeout_max = options_.timeout,
-                                        .wait_for_ready = contacted},
-                                       logged_in);
+  const Status status = endpoints_.RunConnected({.deadline = client::MonotonicNow() + total,
+                                                 .attempt_timeout = options_.timeout,
+                                                 .attempt_timeout_max = options_.timeout,
+                                                 .wait_for_ready = contacted},
+                                                logged_in);
   return status.ok() ? status : Annotate(status, kEtcdErrorContext);
 }
 
-Status EtcdSource::LogIn(const Endpoint& endpoint, MonoTime deadline) {
+Status EtcdSource::LogIn(const EtcdEndpoint& endpoint, MonoTime deadline) {
   etcdserverpb::AuthenticateRequest request;
   request.set_name(options_.user);
   request.set_password(options_.password);
@@ -159,7 +155,7 @@ void EtcdSource::AddMetadata(grpc::ClientContext& context) {
 }
 
 Status EtcdSource::CheckCluster(const etcdserverpb::ResponseHeader& header,
-                                const Endpoint& endpoint) {
+                                const EtcdEndpoint& endpoint) {
   std::uint64_t known = 0;
   const std::uint64_t id = header.cluster_id();
   if (id == 0 || cluster_id_.compare_exchange_strong(known, id) || known == id) {

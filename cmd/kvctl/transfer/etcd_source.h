@@ -10,18 +10,27 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "base/mutex.h"
 #include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/grpc_world.h"
 #include "etcd/server.pb.h"
 
 namespace flotilla::kvctl {
 
 // As the start of a range, etcd's first key. As its end, no bound.
 inline const std::string kEtcdUnbounded(1, '\0');
+
+struct EtcdEndpoint {
+  // Its position in the list of endpoints.
+  std::size_t index = 0;
+  std::string address;
+  std::shared_ptr<grpc::Channel> channel;
+};
 
 class EtcdSource {
  public:
@@ -50,19 +59,20 @@ class EtcdSource {
 
  private:
   friend class EtcdWatch;
-  using Endpoint = client::EndpointRotation::Endpoint;
+  using Try = std::function<Status(const EtcdEndpoint& endpoint, MonoTime deadline)>;
 
   EtcdSource(client::ClientOptions connection, Options options);
 
   template <class Response>
   StatusOr<Response> Call(const std::string& method, const google::protobuf::Message& request);
   // Runs `attempt` with failover, and logs in whenever etcd needs a new token.
-  Status Run(const client::EndpointRotation::Try& attempt);
-  Status LogIn(const Endpoint& endpoint, MonoTime deadline);
+  Status Run(const Try& attempt);
+  Status LogIn(const EtcdEndpoint& endpoint, MonoTime deadline);
   void AddMetadata(grpc::ClientContext& context);
-  Status CheckCluster(const etcdserverpb::ResponseHeader& header, const Endpoint& endpoint);
+  Status CheckCluster(const etcdserverpb::ResponseHeader& header, const EtcdEndpoint& endpoint);
 
   const Options options_;
+  const std::shared_ptr<client::GrpcWorld> world_;
   client::EndpointRotation endpoints_;
   std::atomic<std::uint64_t> cluster_id_ = 0;
   // The index of the endpoint that the latest attempt went to.

@@ -16,23 +16,19 @@ constexpr std::size_t kEtcdWatchBytes = 8 << 20;
 
 StatusOr<std::unique_ptr<EtcdWatch>> EtcdWatch::Open(EtcdSource& source, std::int64_t after) {
   std::unique_ptr<EtcdWatch> watch;
-  RETURN_IF_ERROR(source.Run([&](const EtcdSource::Endpoint& endpoint, MonoTime deadline) {
+  RETURN_IF_ERROR(source.Run([&](const EtcdEndpoint& endpoint, MonoTime deadline) {
     watch.reset(new EtcdWatch(source, endpoint, after));
     return watch->Start(deadline);
   }));
   return watch;
 }
 
-EtcdWatch::EtcdWatch(EtcdSource& source, EtcdSource::Endpoint endpoint, std::int64_t after)
+EtcdWatch::EtcdWatch(EtcdSource& source, EtcdEndpoint endpoint, std::int64_t after)
     : source_(source), endpoint_(std::move(endpoint)), after_(after) {}
 
 EtcdWatch::~EtcdWatch() {
   context_.TryCancel();
-  queue_.Shutdown();
-  void* tag = nullptr;
-  bool ok = false;
-  while (queue_.Next(&tag, &ok)) {
-  }
+  client::DrainQueue(queue_);
 }
 
 Status EtcdWatch::Start(MonoTime deadline) {

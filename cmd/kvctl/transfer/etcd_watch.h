@@ -22,7 +22,7 @@ class EtcdWatch {
   StatusOr<std::vector<mvccpb::Event>> Next(Duration wait);
 
  private:
-  EtcdWatch(EtcdSource& source, EtcdSource::Endpoint endpoint, std::int64_t after);
+  EtcdWatch(EtcdSource& source, EtcdEndpoint endpoint, std::int64_t after);
 
   Status Start(MonoTime deadline);
   // Waits for the one operation in flight. DEADLINE_EXCEEDED leaves it in flight.
@@ -30,7 +30,7 @@ class EtcdWatch {
   Status CheckResponse();
 
   EtcdSource& source_;
-  const EtcdSource::Endpoint endpoint_;
+  const EtcdEndpoint endpoint_;
   const std::int64_t after_;
   grpc::CompletionQueue queue_;
   grpc::ClientContext context_;

@@ -1,8 +1,10 @@
-#include "client/internal/transport/watch_stream.h"
+#include "client/internal/transport/grpc_watch_stream.h"
 
 #include <fmt/format.h>
 
 #include <utility>
+
+#include "client/internal/transport/grpc_calls.h"
 
 namespace flotilla::client {
 namespace {
@@ -12,23 +14,22 @@ constexpr Duration kWatchStatusTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
-WatchStream::WatchStream(EndpointRotation::Endpoint endpoint, const std::stop_token& stop)
-    : endpoint_(std::move(endpoint)), cancel_on_stop_(stop, [this] { context_.TryCancel(); }) {}
+GrpcWatchStream::GrpcWatchStream(std::string address, std::shared_ptr<grpc::Channel> channel,
+                                 const std::stop_token& stop)
+    : address_(std::move(address)),
+      channel_(std::move(channel)),
+      cancel_on_stop_(stop, [this] { context_.TryCancel(); }) {}
 
-WatchStream::~WatchStream() {
+GrpcWatchStream::~GrpcWatchStream() {
   if (call_ && !finished_) {
     context_.TryCancel();
     Finish().IgnoreError();
   }
-  queue_.Shutdown();
-  void* tag = nullptr;
-  bool ok = false;
-  while (queue_.Next(&tag, &ok)) {
-  }
+  DrainQueue(queue_);
 }
 
-Status WatchStream::Start(const v1::WatchCreate& create, MonoTime deadline) {
-  call_ = v1::Watches::Stub(endpoint_.channel).PrepareAsyncWatch(&context_, &queue_);
+Status GrpcWatchStream::Start(const v1::WatchCreate& create, MonoTime deadline) {
+  call_ = v1::Watches::Stub(channel_).PrepareAsyncWatch(&context_, &queue_);
   call_->StartCall(this);
   if (!Await(deadline)) return Finish();
   v1::WatchRequest request;
@@ -37,7 +38,7 @@ Status WatchStream::Start(const v1::WatchCreate& create, MonoTime deadline) {
   return Await(deadline) ? absl::OkStatus() : Finish();
 }
 
-StatusOr<v1::WatchUpdate*> WatchStream::Read(MonoTime deadline) {
+StatusOr<v1::WatchUpdate*> GrpcWatchStream::Read(MonoTime deadline) {
   while (next_update_ == response_.updates_size()) {
     next_update_ = 0;
     call_->Read(&response_, this);
@@ -46,7 +47,7 @@ StatusOr<v1::WatchUpdate*> WatchStream::Read(MonoTime deadline) {
   return response_.mutable_updates(next_update_++);
 }
 
-bool WatchStream::Await(MonoTime deadline) {
+bool GrpcWatchStream::Await(MonoTime deadline) {
   void* tag = nullptr;
   bool ok = false;
   if (queue_.AsyncNext(&tag, &ok, ToGrpcDeadline(deadline)) == grpc::CompletionQueue::GOT_EVENT) {
@@ -58,19 +59,18 @@ bool WatchStream::Await(MonoTime deadline) {
   return false;
 }
 
-Status WatchStream::Finish() {
+Status GrpcWatchStream::Finish() {
   finished_ = true;
   grpc::Status status;
   call_->Finish(&status, this);
   Await(MonotonicNow() + kWatchStatusTimeout);
   if (timed_out_) {
-    return Error(Reason::kDeadlineExceeded,
-                 fmt::format("{} did not respond in time", endpoint_.address));
+    return Error(Reason::kDeadlineExceeded, fmt::format("{} did not respond in time", address_));
   }
   if (status.ok()) {
-    return Error(Reason::kUnreachable, fmt::format("{} has closed the watch", endpoint_.address));
+    return Error(Reason::kUnreachable, fmt::format("{} has closed the watch", address_));
   }
-  return EndpointRotation::Explain(status, endpoint_.address);
+  return ExplainGrpcStatus(status, address_);
 }
 
 }  // namespace flotilla::client

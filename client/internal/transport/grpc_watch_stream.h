@@ -1,6 +1,4 @@
-// WatchStream: one call of Watches.Watch, as blocking reads that have a deadline.
-//
-// One thread at a time. After an error, destroy the stream.
+// GrpcWatchStream: one call of Watches.Watch, as blocking reads that have a deadline.
 #pragma once
 
 #include <grpcpp/grpcpp.h>
@@ -8,33 +6,32 @@
 #include <functional>
 #include <memory>
 #include <stop_token>
+#include <string>
 
 #include "base/clock.h"
 #include "base/status.h"
-#include "client/internal/transport/endpoint_rotation.h"
+#include "client/internal/transport/blocking_world.h"
 #include "flotilla/v1/watch.grpc.pb.h"
 
 namespace flotilla::client {
 
-class WatchStream {
+class GrpcWatchStream final : public WatchStream {
  public:
   // A stop request ends the stream.
-  WatchStream(EndpointRotation::Endpoint endpoint, const std::stop_token& stop);
-  ~WatchStream();
+  GrpcWatchStream(std::string address, std::shared_ptr<grpc::Channel> channel,
+                  const std::stop_token& stop);
+  ~GrpcWatchStream() override;
 
-  // Both return the error that has ended the stream, or DEADLINE_EXCEEDED if the node is silent.
-  Status Start(const v1::WatchCreate& create, MonoTime deadline);
-  // The update is valid until the next call.
-  StatusOr<v1::WatchUpdate*> Read(MonoTime deadline);
-
-  const EndpointRotation::Endpoint& endpoint() const { return endpoint_; }
+  Status Start(const v1::WatchCreate& create, MonoTime deadline) override;
+  StatusOr<v1::WatchUpdate*> Read(MonoTime deadline) override;
 
  private:
   // Waits for the one operation that is in flight, and cancels the call at the deadline.
   bool Await(MonoTime deadline);
   Status Finish();
 
-  const EndpointRotation::Endpoint endpoint_;
+  const std::string address_;
+  const std::shared_ptr<grpc::Channel> channel_;
   grpc::CompletionQueue queue_;
   grpc::ClientContext context_;
   const std::stop_callback<std::function<void()>> cancel_on_stop_;
