@@ -3,7 +3,9 @@ find_package(nlohmann_json 3.9 REQUIRED)
 flotilla_sources(sources FOLDERS * EXCEPT main.cc)
 flotilla_library(flotilla_kvctl_lib
   SOURCES ${sources}
-  DEPS flotilla_client flotilla_base flotilla_archive flotilla_storage CLI11::CLI11 PkgConfig::EDIT)
+  DEPS
+    flotilla_client flotilla_base flotilla_archive flotilla_storage flotilla_health CLI11::CLI11
+    PkgConfig::EDIT)
 target_link_libraries(flotilla_kvctl_lib PRIVATE flotilla_etcd_proto nlohmann_json::nlohmann_json)
 # Keeps the JSON library, which is slow to compile, out of the unity sources.
 set_source_files_properties(transfer/json_lines_reader.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -1,4 +1,5 @@
 # What an operator should hear of. `kvctl status` and `kvctl group list` say more.
+# The thresholds that the doctor shares are those of node/health/rules.h.
 groups:
   - name: flotilla
     rules:
@@ -75,8 +76,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has refused a copy of a member's data directory"
       - alert: FlotillaUnderReplicated
-        # A cluster of one node cannot have more replicas.
-        expr: flotilla_shards_under_replicated > 0 and flotilla_peers > 0
+        expr: flotilla_shards_degraded > 0
         for: 15m
         annotations:
           summary: "{{ $value }} shards on {{ $labels.instance }} are under-replicated"

@@ -44,6 +44,8 @@ struct NodeHealth {
   std::uint64_t live_peers = 0;
   // Shards with a replica here that have fewer live voters than their keyspace asks for.
   std::uint64_t under_replicated_shards = 0;
+  // Those of them that have an unreachable voter, or that the next failure would stop.
+  std::uint64_t degraded_shards = 0;
   // How many copies of members this process has refused.
   std::uint64_t identity_refusals = 0;
 };

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/health/rules.h"
+
 namespace flotilla {
 namespace {
 
@@ -87,7 +89,8 @@ std::string HealthMonitor::DescribeMissingQuorum(GroupId group, Duration at_leas
   const std::set<NodeId>* voters = VotersOf(group);
   if (voters == nullptr) return "";
   const std::vector<NodeId> missing = Unreachable(*voters, at_least);
-  if (missing.empty() || 2 * missing.size() < voters->size()) return "";
+  if (missing.empty() || health::SpareVoters(voters->size(), voters->size() - missing.size()) >= 0)
+    return "";
   std::vector<std::string> names;
   for (const NodeId node : missing) {
     const auto member = view_.members.find(node);
@@ -221,7 +224,14 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
       CheckGroup(shard->group, health, stalled);
       const std::size_t live =
           shard->voters.size() - Unreachable(shard->voters, Duration(0)).size();
-      if (live < keyspace->replicas) ++health.under_replicated_shards;
+      if (live >= keyspace->replicas) continue;
+      ++health.under_replicated_shards;
+      // The alert waits for a repair, so no node counts as eligible here.
+      const health::Shortage shortage = health::JudgeShortage({.wanted = keyspace->replicas,
+                                                               .voters = shard->voters.size(),
+                                                               .nodes = view_.members.size()});
+      if (live < shard->voters.size() || shortage == health::Shortage::kAtRisk)
+        ++health.degraded_shards;
     }
     CheckPeers(health);
   }

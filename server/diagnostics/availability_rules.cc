@@ -147,26 +147,21 @@ void CheckProblems(Examination& exam, const ProblemRule& rule,
 }
 
 void CheckReplication(Examination& exam) {
-  const v1::ClusterSnapshot& snapshot = exam.snapshot();
-  // A cluster of one node is meant to have one replica.
-  if (snapshot.members_size() == 1) return;
-  std::map<std::uint32_t, std::uint32_t> wanted;
-  for (const v1::Keyspace& keyspace : snapshot.keyspaces()) {
-    if (!keyspace.dropping()) wanted[keyspace.id()] = keyspace.replicas();
-  }
   std::vector<std::string> evidence;
-  for (const v1::Shard& shard : snapshot.shards()) {
-    if (std::cmp_greater_equal(shard.voters_size(), wanted[shard.keyspace_id()])) continue;
-    evidence.push_back(fmt::format("shard {} of keyspace {} has {} of {} voters", shard.group_id(),
-                                   shard.keyspace(), shard.voters_size(),
-                                   wanted[shard.keyspace_id()]));
+  for (const health::KeyspaceShortage& found : exam.Shortages()) {
+    if (found.verdict != health::Shortage::kAtRisk) continue;
+    for (const v1::Shard* shard : found.shards) {
+      evidence.push_back(fmt::format("shard {} of keyspace {} has {} of {} voters",
+                                     shard->group_id(), found.keyspace->name(),
+                                     shard->voters_size(), found.keyspace->replicas()));
+    }
   }
   exam.Report(
       {.rule = "under_replicated",
        .summary = fmt::format("too few replicas of {}", Counted(std::ssize(evidence), "shard")),
        .evidence = evidence,
-       .advice = "Unless the balancer is adding them already, add a node with `kvd --join`, or "
-                 "lower the keyspace's --replicas.",
+       .advice = "The next failure can stop a shard, and no node can take a replica. Add a node "
+                 "with `kvd --join`, or lower the keyspace's --replicas.",
        .command = "kvctl status"});
 }
 

@@ -175,6 +175,7 @@ void Collector::Finish(Round& round) {
   v1::DiagnoseResponse response;
   for (v1::Finding& finding : Examine(snapshot, round.request))
     *response.add_findings() = std::move(finding);
+  for (std::string& note : Notes(snapshot)) response.add_notes(std::move(note));
   response.set_tolerated_failures(ToleratedFailures(snapshot));
   *response.mutable_history() = MergeHistories(
       nodes, snapshot.time_ms(), std::chrono::seconds(round.request.history_seconds()));

@@ -7,6 +7,7 @@
 
 #include "absl/strings/escaping.h"
 #include "base/timestamp.h"
+#include "node/health/rules.h"
 
 namespace flotilla::diagnostics {
 
@@ -24,7 +25,16 @@ bool Examination::IsUp(std::uint64_t node) const {
 int Examination::SpareVoters(const Voters& voters) const {
   const auto up = std::count_if(voters.begin(), voters.end(),
                                 [this](std::uint64_t node) { return IsUp(node); });
-  return static_cast<int>(up) - (voters.size() / 2 + 1);
+  return health::SpareVoters(voters.size(), up);
+}
+
+std::vector<health::KeyspaceShortage> Examination::Shortages() const {
+  std::vector<health::LiveNode> live;
+  for (const auto& [id, member] : members_) {
+    if (IsUp(id)) live.push_back({&member->node(), member->report().stored_bytes()});
+  }
+  return health::FindShortages(health::PointersTo(snapshot_.keyspaces()),
+                               health::PointersTo(snapshot_.shards()), live);
 }
 
 std::string Examination::NameOf(std::uint64_t node) const {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "flotilla/v1/diagnostics.pb.h"
+#include "server/health/shortages.h"
 
 namespace flotilla::diagnostics {
 
@@ -26,6 +27,7 @@ class Examination {
   bool IsUp(std::uint64_t node) const;
   // How many more of the voters may fail; negative if they have no quorum.
   int SpareVoters(const Voters& voters) const;
+  std::vector<health::KeyspaceShortage> Shortages() const;
   // "n2 (host:7101)".
   std::string NameOf(std::uint64_t node) const;
   // Returns the cluster time that has passed since a cluster timestamp.

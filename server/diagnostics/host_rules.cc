@@ -1,21 +1,19 @@
-// The rules about the nodes' disks, clocks and certificates. Those that have an alert in
-// deploy/prometheus/alerts.yml use its threshold.
+// The rules about the nodes' disks, clocks and certificates.
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>
 #include <utility>
 
+#include "node/health/rules.h"
 #include "server/diagnostics/examination.h"
 
 namespace flotilla::diagnostics {
 namespace {
 
-constexpr std::uint64_t kLowDiskReserves = 4;
-constexpr double kSlowSyncSeconds = 0.1;
 constexpr std::uint32_t kJudgedSyncsMin = 3;
 constexpr double kClockSkewSecondsMax = 1;
-constexpr double kCertificateWarningSeconds = 14 * 86'400;
+constexpr double kCertificateWarningSeconds = health::kCertificateWarningDays * 86'400;
 
 std::string DrainCommand(const Examination& exam, std::uint64_t node) {
   return exam.snapshot().members_size() == 1 ? "kvctl status"
@@ -24,9 +22,9 @@ std::string DrainCommand(const Examination& exam, std::uint64_t node) {
 
 void CheckDiskSpace(Examination& exam, std::uint64_t id, const v1::NodeSnapshot& node) {
   if (node.disk_total_bytes() == 0 ||
-      node.disk_free_bytes() / kLowDiskReserves > node.disk_reserve_bytes())
+      !health::IsDiskLow(node.disk_free_bytes(), node.disk_reserve_bytes()))
     return;
-  const bool full = node.disk_free_bytes() < std::max<std::uint64_t>(node.disk_reserve_bytes(), 1);
+  const bool full = health::IsDiskFull(node.disk_free_bytes(), node.disk_reserve_bytes());
   exam.Report(
       {.rule = full ? "disk_full" : "disk_low",
        .severity = full ? kCritical : kWarning,
@@ -47,7 +45,7 @@ void CheckDiskSpeed(Examination& exam, std::uint64_t id, const v1::NodeSnapshot&
     evidence.emplace_back(
         "a write of its log has exceeded --slow-disk-after, so it gives up its leaderships");
   }
-  if (node.syncs() >= kJudgedSyncsMin && node.sync_seconds() > kSlowSyncSeconds) {
+  if (node.syncs() >= kJudgedSyncsMin && node.sync_seconds() > health::kSlowSyncSeconds) {
     evidence.push_back(fmt::format("its {} log syncs of the last 10 s took {} on average",
                                    node.syncs(), SecondsText(node.sync_seconds())));
   }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/text_input.h"
+#include "node/health/rules.h"
 #include "server/diagnostics/examination.h"
 
 namespace flotilla::diagnostics {
@@ -15,8 +16,6 @@ namespace {
 constexpr double kJobStallSeconds = 600;
 constexpr double kJobWithoutNodeSeconds = 10;
 constexpr double kDrainStallSeconds = 30;
-// As in the alert FlotillaBackupLagging.
-constexpr double kBackupSlackSeconds = 60;
 
 bool IsActive(const v1::Job& job) {
   return job.state() == v1::JOB_STATE_RUNNING || job.state() == v1::JOB_STATE_CANCELLING;
@@ -91,7 +90,7 @@ double BackupAge(const Examination& exam, const v1::BackupSummary& backup) {
 
 void CheckContinuousBackup(Examination& exam, const v1::Job& job, const v1::BackupSummary& backup) {
   const double age = BackupAge(exam, backup);
-  if (age <= 2 * backup.period_seconds() + kBackupSlackSeconds) return;
+  if (!health::IsBackupStale(age, backup.period_seconds())) return;
   exam.Report({.rule = "backup_stale",
                .summary = fmt::format("the continuous backup of job {} is {} behind", job.job_id(),
                                       SecondsText(age)),

@@ -254,10 +254,11 @@ void AddHealth(Families& out, const NodeHealth& health) {
         count(ProblemKind::kLinkBroken));
   gauge("flotilla_shards_unavailable", "Groups with a replica on this node that cannot commit",
         count(ProblemKind::kShardUnavailable));
-  gauge(
-      "flotilla_shards_under_replicated",
-      "Shards with a replica on this node that have fewer live voters than their keyspace requires",
-      health.under_replicated_shards);
+  gauge("flotilla_shards_under_replicated",
+        "Shards on this node with fewer live voters than configured",
+        health.under_replicated_shards);
+  gauge("flotilla_shards_degraded", "Under-replicated shards that need repair",
+        health.degraded_shards);
   gauge("flotilla_replicas_stalled",
         "Replicas on this node, and followers of groups that it leads, that make no progress",
         count(ProblemKind::kReplicaStalled));

@@ -8,16 +8,13 @@
 #include <tuple>
 
 #include "base/types.h"
+#include "server/health/shortages.h"
 
 namespace flotilla::kvctl {
 namespace {
 
 // An applied index this far behind the leader's commit is called lagging.
 constexpr std::uint64_t kLagEntriesMax = 100'000;
-// Fewer have no majority once one is lost.
-constexpr int kVotersToLoseOne = 3;
-// The balancer fills disks up to here.
-constexpr double kDiskFullShare = 0.9;
 
 // It was removed from the cluster: whatever it has and knows is old.
 bool HasLeft(const v1::NodeStatus& node) { return node.state() == v1::NODE_STATE_LEFT; }
@@ -108,25 +105,6 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
       view.problems.push_back(fmt::format("group {} has no leader that answers", group));
     }
   }
-}
-
-// The node has a replica of the shard that may stay, or the balancer may give it one.
-bool MayHave(const v1::ListNodesResponse& nodes, const v1::NodeDescriptor& node,
-             const v1::Keyspace& keyspace, const v1::Shard& shard) {
-  if (node.role() != v1::NODE_ROLE_ACTIVE) return false;
-  if (std::ranges::find(shard.voters(), node.node_id()) != shard.voters().end()) return true;
-  for (const auto& [label, value] : keyspace.require()) {
-    const auto found = node.labels().find(label);
-    if (found == node.labels().end() || found->second != value) return false;
-  }
-  std::uint64_t filled = shard.load().bytes();
-  for (const v1::NodeReport& report : nodes.reports()) {
-    if (report.node_id() == node.node_id()) filled += report.bytes_stored();
-  }
-  const bool has_room =
-      node.disk_bytes() == 0 ||
-      static_cast<double>(filled) <= kDiskFullShare * static_cast<double>(node.disk_bytes());
-  return node.weight() > 0 && has_room;
 }
 
 // The parts of a message about under-replicated shards.
@@ -277,25 +255,26 @@ void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector
   for (const StatusLine& line : view.lines) {
     if (line.reachable && !HasLeft(line.node)) answering.insert(line.node_id);
   }
-  for (const v1::Keyspace& keyspace : keyspaces) {
-    const auto wanted = static_cast<int>(keyspace.replicas());
-    const v1::Shard* worst = nullptr;
-    std::size_t lacking = 0;
-    for (const v1::Shard& shard : shards) {
-      if (shard.keyspace_id() != keyspace.id() || shard.voters_size() >= wanted) continue;
-      ++lacking;
-      if (worst == nullptr || shard.voters_size() < worst->voters_size()) worst = &shard;
+  std::vector<health::LiveNode> live;
+  for (const std::uint64_t id : answering) {
+    health::LiveNode& node = live.emplace_back();
+    for (const v1::NodeDescriptor& descriptor : nodes.descriptors()) {
+      if (descriptor.node_id() == id) node.descriptor = &descriptor;
     }
-    if (worst == nullptr || keyspace.dropping()) continue;
-    const std::string what = fmt::format(fmt::runtime(wording.summary), keyspace.name(), lacking,
-                                         worst->group_id(), worst->voters_size(), wanted);
-    const auto fit = std::ranges::count_if(nodes.descriptors(), [&](const auto& node) {
-      return answering.contains(node.node_id()) && MayHave(nodes, node, keyspace, *worst);
-    });
+    for (const v1::NodeReport& report : nodes.reports()) {
+      if (report.node_id() == id) node.stored_bytes = report.bytes_stored();
+    }
+  }
+  for (const health::KeyspaceShortage& found :
+       health::FindShortages(health::PointersTo(keyspaces), health::PointersTo(shards), live)) {
+    const v1::Keyspace& keyspace = *found.keyspace;
+    const std::string what =
+        fmt::format(fmt::runtime(wording.summary), keyspace.name(), found.shards.size(),
+                    found.worst->group_id(), found.worst->voters_size(), keyspace.replicas());
     const std::string which = Wanted(keyspace, answering.size() >= keyspace.replicas(), wording);
-    if (fit >= wanted) {
+    if (found.verdict == health::Shortage::kBeingRepaired) {
       view.notes.push_back(what + wording.being_repaired);
-    } else if (answering.size() == 1 || worst->voters_size() >= kVotersToLoseOne) {
+    } else if (found.verdict == health::Shortage::kNeedsNodes) {
       view.notes.push_back(what + wording.needs_nodes + which);
     } else {
       view.problems.push_back(what + wording.at_risk + which);

@@ -31,10 +31,13 @@ std::string DiagnosisJson(const v1::DiagnoseResponse& diagnosis) {
                      .Text("command", finding.command())
                      .str());
   }
+  JsonArray notes;
+  for (const std::string& note : diagnosis.notes()) notes.Add(JsonString(note));
   return JsonObject()
       .Bool("healthy", diagnosis.findings().empty())
       .Number("tolerated_failures", diagnosis.tolerated_failures())
       .Raw("findings", findings.str())
+      .Raw("notes", notes.str())
       .str();
 }
 
@@ -78,6 +81,7 @@ Status RunDoctor(Session& session, const std::optional<std::string>& backup_age)
     session.PrintLine(DiagnosisJson(diagnosis));
   } else {
     for (const v1::Finding& finding : diagnosis.findings()) PrintFinding(session, finding);
+    for (const std::string& note : diagnosis.notes()) session.PrintLine("note: " + OnOneLine(note));
     session.PrintLine(VerdictLine(diagnosis));
   }
   if (!diagnosis.findings().empty()) session.exit_code = kUnhealthy;

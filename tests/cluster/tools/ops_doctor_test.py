@@ -74,7 +74,8 @@ class DoctorCase(Doctor, harness.Cluster):
 class Healthy(DoctorCase):
     def test_one_node(self):
         self.assertEqual(self.form_healthy(1),
-                         {"healthy": True, "tolerated_failures": 0, "findings": []})
+                         {"healthy": True, "tolerated_failures": 0, "findings": [],
+                          "notes": []})
         self.assertIn("healthy", self.kvctl("doctor").stdout)
 
     def test_three_nodes_under_uniform_load(self):
@@ -86,7 +87,8 @@ class Healthy(DoctorCase):
             self.assertIsNone(load.poll())
             for node in self.nodes:
                 self.assertEqual(self.doctor(nodes=[node]),
-                                 {"healthy": True, "tolerated_failures": 1, "findings": []})
+                                 {"healthy": True, "tolerated_failures": 1, "findings": [],
+                                  "notes": []})
             return time.monotonic() > end and 10_000 < sum(
                 node.metric("flotilla_pipelined_requests_total", 10) for node in self.nodes)
 
@@ -151,13 +153,30 @@ class Availability(DoctorCase):
         paused.send(signal.SIGCONT)
         self.wait_for_health()
 
-    def test_too_few_replicas(self):
+    def verdicts(self):
+        """Whether status, the doctor and the metric of the alert each find a problem."""
+        return (self.kvctl("status", check=False).returncode != 0, not self.doctor()["healthy"],
+                any(node.metric("flotilla_shards_degraded") != 0 for node in self.nodes))
+
+    def test_a_shortage_that_survives_a_failure_is_a_note_everywhere(self):
         self.form_healthy(3)
         self.kvctl("keyspace", "alter", "default", "--replicas", "5")
-        finding = self.wait_for_finding("under_replicated", WARNING, "keyspace default", "3 of 5")
-        self.assertIn("default", self.follow(finding))
+        report = self.wait_for_rules(until=lambda report: report["notes"])
+        self.assertIn("3 of 5", report["notes"][0])
+        self.assertIn("note: keyspace default", self.kvctl("doctor").stdout)
+        self.assertIn("3 of 5", self.healthy_status()["notes"][0])
+        wait_for("the metric", lambda: all(node.metric("flotilla_shards_under_replicated") == 1
+                                           for node in self.nodes))
+        self.assertEqual(self.verdicts(), (False, False, False))
+
+    def test_a_shortage_that_the_next_failure_stops_is_a_problem_everywhere(self):
+        self.form(2)
         self.kvctl("keyspace", "alter", "default", "--replicas", "3")
-        self.wait_for_health()
+        finding = self.wait_for_finding("under_replicated", WARNING, "keyspace default", "2 of 3")
+        self.assertEqual(finding["command"], "kvctl status")
+        wait_for("one verdict", lambda: self.verdicts() == (True, True, True))
+        self.kvctl("keyspace", "alter", "default", "--replicas", "2")
+        wait_for("one verdict", lambda: self.verdicts() == (False, False, False))
 
 
 @unittest.skipUnless(ISOLATED and shutil.which("nft"), "needs root, nftables and namespaces")

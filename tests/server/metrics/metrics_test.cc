@@ -1,5 +1,6 @@
 #include "server/metrics/metrics.h"
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -10,6 +11,7 @@
 #include <set>
 #include <sstream>
 
+#include "node/health/rules.h"
 #include "server/v1/session/transact_session.h"
 #include "tests/server/fake_gateway.h"
 #include "tests/server/fake_transactions.h"
@@ -148,6 +150,20 @@ TEST(MetricsPage, HasWhatTheAlertsAskFor) {
     EXPECT_TRUE(page.types().contains(one->str())) << one->str();
   }
   EXPECT_GE(asked.size(), 6u);
+}
+
+TEST(MetricsPage, TheAlertsHaveTheThresholdsOfTheHealthRules) {
+  std::ifstream file("deploy/prometheus/alerts.yml");
+  const std::string rules(std::istreambuf_iterator<char>(file), {});
+  for (const std::string& condition :
+       {fmt::format("flotilla_disk_free_bytes < {} * flotilla_disk_reserve_bytes\n",
+                    health::kLowDiskReserves),
+        fmt::format("rate(flotilla_log_syncs_total[5m]) > {}\n", health::kSlowSyncSeconds),
+        fmt::format("- time() < {} * 86400\n", health::kCertificateWarningDays),
+        fmt::format("> {} * flotilla_backup_period_seconds + {}\n", health::kStaleBackupPeriods,
+                    health::kStaleBackupSlackSeconds)}) {
+    EXPECT_NE(rules.find(condition), std::string::npos) << condition;
+  }
 }
 
 TEST(MetricsPage, ABusyNodeIsAValidPage) {

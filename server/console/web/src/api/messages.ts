@@ -8,6 +8,7 @@ export type Duration = string;
 
 export interface Diagnosis {
   findings?: Finding[];
+  notes?: string[];
   tolerated_failures?: number;
   snapshot: Snapshot;
   history?: Sample[];

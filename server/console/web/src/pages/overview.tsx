@@ -72,7 +72,7 @@ function FindingRow({ finding }: { finding: Finding }) {
 }
 
 export function Overview({ cluster, query }: PageProps) {
-  const { findings = [] } = cluster;
+  const { findings = [], notes = [] } = cluster;
   const slots = timeSlots(completeSamples(cluster.history), periodSeconds(query));
   return (
     <>
@@ -83,6 +83,9 @@ export function Overview({ cluster, query }: PageProps) {
       >
         {findings.map((finding, index) => (
           <FindingRow key={index} finding={finding} />
+        ))}
+        {notes.map((note) => (
+          <p key={note}>Note: {visible(note)}</p>
         ))}
       </Card>
       <div class="toolbar">

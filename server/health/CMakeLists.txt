@@ -1,0 +1,2 @@
+# kvctl links it too.
+flotilla_library(flotilla_health SOURCES shortages.cc DEPS flotilla_proto)
