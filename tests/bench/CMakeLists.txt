@@ -1,20 +1,16 @@
 # The load generator behind `./dev bench`.
 
-set(etcd_outputs ${CMAKE_CURRENT_BINARY_DIR}/tests/bench/etcd.pb.cc
-                 ${CMAKE_CURRENT_BINARY_DIR}/tests/bench/etcd.pb.h
-                 ${CMAKE_CURRENT_BINARY_DIR}/tests/bench/etcd.grpc.pb.cc
-                 ${CMAKE_CURRENT_BINARY_DIR}/tests/bench/etcd.grpc.pb.h)
+# kvd needs only etcd's messages. The benchmarks add the stubs.
+set(etcd_stubs ${CMAKE_CURRENT_BINARY_DIR}/etcd/server.grpc.pb)
 add_custom_command(
-  OUTPUT ${etcd_outputs}
-  COMMAND protobuf::protoc --cpp_out=${CMAKE_CURRENT_BINARY_DIR}
-          --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
+  OUTPUT ${etcd_stubs}.cc ${etcd_stubs}.h
+  COMMAND protobuf::protoc --grpc_out=${CMAKE_CURRENT_BINARY_DIR}
           --plugin=protoc-gen-grpc=$<TARGET_FILE:gRPC::grpc_cpp_plugin>
-          -I ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/etcd.proto
-  DEPENDS etcd.proto
+          -I ${PROJECT_SOURCE_DIR}/proto ${PROJECT_SOURCE_DIR}/proto/etcd/server.proto
+  DEPENDS ${PROJECT_SOURCE_DIR}/proto/etcd/server.proto
   VERBATIM)
-add_library(flotilla_bench_etcd STATIC ${etcd_outputs})
-target_include_directories(flotilla_bench_etcd SYSTEM PUBLIC ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(flotilla_bench_etcd PUBLIC flotilla_grpc)
+flotilla_generated_library(flotilla_bench_etcd SOURCES ${etcd_stubs}.cc DEPS flotilla_etcd_proto)
+target_include_directories(flotilla_bench_etcd SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 
 flotilla_library(flotilla_bench_lib
   SOURCES cpu.cc etcd_system.cc flotilla_system.cc load.cc picture.cc report.cc stream_system.cc
@@ -46,5 +42,5 @@ add_test(NAME shards_bench_test
 set_tests_properties(shards_bench_test PROPERTIES LABELS unit TIMEOUT 60)
 
 add_test(NAME suite_bench_test
-         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/suite_test.py)
+         COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/suite_test.py)
 set_tests_properties(suite_bench_test PROPERTIES LABELS unit TIMEOUT 60)

@@ -1,18 +1,12 @@
-#!/usr/bin/env python3
-"""Measures what transactions cost those who are in their way, on three nodes, and prints a table.
+"""The suite's part `contention`.
 
-    tests/bench/contention.py BIN_DIRECTORY [--parts scan,hot] [--keys 1000000] [--hot-keys 10000]
-                              [--page-rows 1000] [--streamed] [--seconds 15] [--outstanding 256]
-                              [--kvd=FLAG ...]
-
-scan: puts alone, and while a read-only transaction (--streamed: a KV.Scan of a snapshot) scans all
-keys; hot: pessimistic transactions on keys that are asked for alike, and by Zipf's law. Fails when a
-bound is not kept. Needs kvd, kvctl and flotilla_contention. Data goes below a temporary directory.
+scan: puts alone, and while a read-only transaction (with `streamed`, a KV.Scan of a snapshot) scans
+all keys. hot: pessimistic transactions on keys that are chosen uniformly, and by Zipf's law.
 """
 
 import json
 
-from nodes import Measurement, argument_parser, harness
+from nodes import Measurement, harness
 
 SLOWER_MAX = 0.10  # puts beside a scan
 HOT_MIN = 0.5  # of the uncontended rate
@@ -20,6 +14,11 @@ LONGEST_MS = 5_000  # a transaction that waits for longer starves
 
 
 class Contention(Measurement):
+    """Puts beside a long scan, and pessimistic transactions on hot keys."""
+
+    SETTINGS = {"steps": "scan,hot", "seconds": 15.0, "outstanding": 256, "keys": 1_000_000,
+                "hot_keys": 10_000, "page_rows": 1000, "streamed": 0}
+
     def load(self, part, keys):
         return json.loads(harness.run(
             harness.program("flotilla_contention"),
@@ -45,16 +44,3 @@ class Contention(Measurement):
         self.bound("the longest of them", f"{found['longest_ms']:,} ms", f"{LONGEST_MS:,} ms",
                    found["longest_ms"] < LONGEST_MS)  # fmt: skip
         self.note("times that one was run, at most", f"{found['most_attempts']}")
-
-
-def main():
-    parser = argument_parser(parts="scan,hot", seconds=15, outstanding=256)
-    parser.add_argument("--keys", type=int, default=1_000_000)
-    parser.add_argument("--hot-keys", type=int, default=10_000)
-    parser.add_argument("--page-rows", type=int, default=1000)
-    parser.add_argument("--streamed", action="store_true")
-    Contention.main(parser.parse_args())
-
-
-if __name__ == "__main__":
-    main()

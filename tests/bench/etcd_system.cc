@@ -1,7 +1,7 @@
 // etcd 3.4, driven as well as its API allows: unary calls by the callback API, over several
 // connections, writes and linearizable reads straight to the leader (a follower would forward
 // them), serializable reads to all members.
-#include "tests/bench/etcd.grpc.pb.h"
+#include "etcd/server.grpc.pb.h"
 #include "tests/bench/unary.h"
 
 namespace flotilla::bench {

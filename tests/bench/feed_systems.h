@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/check.h"
+#include "etcd/server.grpc.pb.h"
 #include "flotilla/v1/kv.grpc.pb.h"
 #include "flotilla/v1/watch.grpc.pb.h"
-#include "tests/bench/etcd.grpc.pb.h"
 
 namespace flotilla::bench {
 
@@ -121,8 +121,7 @@ struct EtcdFeeds {
     }
     while (stream->Read(&response)) {
       CHECK(!response.canceled());
-      for (const etcdserverpb::Event& event : response.events())
-        callbacks.on_event(event.kv().key());
+      for (const mvccpb::Event& event : response.events()) callbacks.on_event(event.kv().key());
     }
   }
 };

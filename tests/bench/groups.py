@@ -1,12 +1,8 @@
-#!/usr/bin/env python3
-"""Measures three nodes with many groups, and prints a table.
+"""The suite's part `groups`.
 
-    tests/bench/groups.py BIN_DIRECTORY [--shards 1000] [--parts cold,idle,closed,kill,pause,put]
-
-A cold start of all nodes, CPU and memory when all is idle, what closed timestamps cost, the time
-without leaders after the end (or the pause) of the node that leads the most, and put over one,
-eight and sixteen shards. Needs kvd, kvctl and, for some, flotilla_bench and perf. Data goes below a
-temporary directory.
+It measures a cold start of all nodes, idle CPU and memory, the cost of closed timestamps (with
+perf), the time without leaders after the node that leads most is killed or paused, and puts over
+one, eight and sixteen shards.
 """
 
 import concurrent.futures
@@ -14,15 +10,18 @@ import pathlib
 import signal
 import time
 
-from nodes import Measurement, argument_parser, harness, wait_for
+from nodes import Measurement, harness, wait_for
 from profile import samples
 
 PERF_HZ = 997
 PERF_S = 8
-PARTS = ("cold", "idle", "closed", "kill", "pause", "put")
 
 
 class Groups(Measurement):
+    """Start, idle cost and failover of three nodes with many groups."""
+
+    SETTINGS = {"steps": "cold,idle,closed,kill,pause,put", "shards": 1000}
+
     def __init__(self, cluster, args):
         super().__init__(cluster, args)
         self.groups = args.shards + 2  # and the directory, and `default`
@@ -135,13 +134,3 @@ class Groups(Measurement):
             for found, leaders in ((found[:3], "leaders everywhere"), (found[3:], "one leads all")):
                 self.note(f"put, 256 outstanding, {shards} shard(s), {leaders}",
                           f"{sorted(found)[1]:,} a second of {found}")  # fmt: skip
-
-
-def main():
-    parser = argument_parser(parts=",".join(PARTS))
-    parser.add_argument("--shards", type=int, default=1000)
-    Groups.main(parser.parse_args())
-
-
-if __name__ == "__main__":
-    main()

@@ -1,13 +1,8 @@
-#!/usr/bin/env python3
-"""Measures what a keyspace gains by asynchronous replication, and prints a table.
+"""The suite's part `modes`.
 
-    tests/bench/modes.py BIN_DIRECTORY [--parts latency,alone,bounded] [--seconds 4]
-                         [--outstanding 256] [--kvd=FLAG ...]
-
-latency: one put after the other, in turn to a synchronous keyspace and an asynchronous one. alone:
-puts to the asynchronous one while both followers are stopped, beside those while they run. bounded:
-how long after its followers have stopped a leader refuses writes, beyond the bound on their lag. Fails when a
-bound is not kept. Needs kvd, kvctl and flotilla_bench. Data goes below a temporary directory.
+latency: single puts, in turn to a synchronous and an asynchronous keyspace. alone: asynchronous puts
+with both followers stopped, and with both running. bounded: how long after the lag bound a leader
+without followers refuses writes.
 """
 
 import contextlib
@@ -17,7 +12,7 @@ import time
 
 import grpc
 
-from nodes import Load, argument_parser, wait_for
+from nodes import Load, wait_for
 import grpc_stubs  # in tests/cluster, which `nodes` puts on sys.path
 
 LATENCY_MAX = 0.6  # of the synchronous keyspace's median
@@ -28,6 +23,10 @@ ROUNDS = 5
 
 
 class Modes(Load):
+    """What a keyspace gains by asynchronous replication."""
+
+    SETTINGS = {"steps": "latency,alone,bounded", "seconds": 4.0, "outstanding": 256}
+
     def prepare(self):
         self.create("waits")
         for name, lag in {"ahead": 0, "bounded": LAG_MS}.items():
@@ -102,8 +101,3 @@ class Modes(Load):
             if error.code() != grpc.StatusCode.RESOURCE_EXHAUSTED:
                 raise
             return False
-
-
-if __name__ == "__main__":
-    parser = argument_parser(parts="latency,alone,bounded", seconds=4, outstanding=256)
-    Modes.main(parser.parse_args())

@@ -1,6 +1,5 @@
 """What the benchmarks add to the harness of tests/cluster: totals, loads, and tables of results."""
 
-import argparse
 import json
 import pathlib
 import signal
@@ -83,44 +82,39 @@ class BenchCluster(harness.Measurement):
 
 
 class Measurement:
-    """Parts, each a method, that are measured one after the other; and what was found."""
+    """A part of the suite whose steps, each a method, run in turn on one cluster.
+
+    SETTINGS has the defaults of `self.args`, which `--set` overrides. Its `steps` names the methods.
+    """
 
     NODES = 3
     FLAGS = ()
+    SETTINGS = {}
 
     def __init__(self, cluster, args):
         self.cluster = cluster
         self.args = args
-        self.rows = []
-        self.kept = True
+        self.table = cluster.run.table
 
     @classmethod
-    def main(cls, args):
-        """Measures a new cluster, and fails if a bound is not kept."""
-        with BenchCluster(args.programs, (*cls.FLAGS, *args.kvd)) as cluster:
+    def measure(cls, run):
+        with run.servers(*cls.FLAGS) as cluster:
             cluster.form_led(cls.NODES)
-            cls(cluster, args).run()
+            cls(cluster, run.settings_over(cls.SETTINGS)).run()
 
     def prepare(self):
         """Runs before the first part."""
 
     def note(self, what, value, bound=""):
-        self.rows.append((what, value, bound))
-        print(f"{what}: {value}", flush=True)
+        self.table.note(what, value, bound)
 
     def bound(self, what, value, bound, kept):
-        self.note(what, value, bound)
-        self.kept &= kept
+        self.table.note(what, value, bound, kept)
 
     def run(self):
         self.prepare()
-        for part in self.args.parts.split(","):
-            getattr(self, part)()
-        print("\n| | measured | bound |\n| --- | --- | --- |")
-        for what, value, bound in self.rows:
-            print(f"| {what} | {value} | {bound} |")
-        if not self.kept:
-            sys.exit("error: a bound is not kept")
+        for step in self.args.steps.split(","):
+            getattr(self, step)()
 
 
 class Load(Measurement):
@@ -149,14 +143,3 @@ class Load(Measurement):
     def load(self, keyspace, ops, outstanding=None, nodes=None):
         return self.cluster.load(keyspace, ops, outstanding or self.args.outstanding,
                                  self.args.seconds, nodes)  # fmt: skip
-
-
-def argument_parser(description=None, **defaults):
-    """BIN_DIRECTORY, --kvd, and those of --parts, --seconds and --outstanding that get a default."""
-    parser = argparse.ArgumentParser(description=description)
-    parser.add_argument("programs", type=pathlib.Path)
-    for name, kind in (("parts", str), ("seconds", float), ("outstanding", int)):
-        if name in defaults:
-            parser.add_argument(f"--{name}", type=kind, default=defaults[name])
-    parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")
-    return parser

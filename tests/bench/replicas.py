@@ -1,18 +1,12 @@
-#!/usr/bin/env python3
-"""Measures reads that other replicas answer than the leader's, and prints a table.
+"""The suite's part `replicas`.
 
-    tests/bench/replicas.py BIN_DIRECTORY [--parts spread,newest] [--seconds 4] [--outstanding 256]
-                            [--kvd=FLAG ...]
-
-spread: five nodes, three voters and two learners: what the leader's node, and each of the others,
-works for a read that any replica may answer, beyond what it does while there are none. newest:
-linearizable reads on the leader and, in turn, on followers. Fails when a bound is not kept. Needs
-kvd, kvctl and flotilla_bench. Data goes below a temporary directory.
+spread: with three voters and two learners, the CPU time of each node for a read that any replica may
+serve. newest: linearizable reads on the leader and, in turn, on followers.
 """
 
 import time
 
-from nodes import Load, argument_parser
+from nodes import Load
 
 LEADERS_MAX = 0.1  # of what the leader works for a read that it answers
 UNEVEN_MAX = 1.5  # the one that does the most, by the one that does the least
@@ -22,6 +16,9 @@ IDLE_S = 10
 
 
 class Replicas(Load):
+    """Reads that followers and learners serve."""
+
+    SETTINGS = {"steps": "spread,newest", "seconds": 4.0, "outstanding": 256}
     NODES = 5
 
     def create(self, keyspace, learners):
@@ -67,7 +64,3 @@ class Replicas(Load):
         self.bound("linearizable reads a second, of followers",
                    f"{rates['any_get']:,.0f}: {share:.2f} of that", f"{NEWEST_MIN}",
                    share > NEWEST_MIN)  # fmt: skip
-
-
-if __name__ == "__main__":
-    Replicas.main(argument_parser(parts="spread,newest", seconds=4, outstanding=256).parse_args())

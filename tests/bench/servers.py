@@ -11,8 +11,10 @@ import subprocess
 import sys
 
 from nodes import BenchCluster, harness
+import etcd_rig  # in tests/cluster, which `nodes` puts on sys.path
 
 WORK = harness.REPOSITORY / "build/bench"
+PROGRAMS = harness.REPOSITORY / (os.environ.get("BENCH_BIN") or "build/bin")
 
 
 def fail(error, hint):
@@ -33,7 +35,7 @@ class Servers(BenchCluster):
             os.environ["BASE_PORT"] = os.environ["BENCH_PORT_BASE"]
         # The balancer would undo the placement of leaders.
         flags += ("--balance", "false") if os.environ.get("BENCH_LEADER") else ()
-        super().__init__(os.environ.get("BENCH_BIN") or "build/bin", flags)
+        super().__init__(PROGRAMS, flags)
 
     def setUp(self):
         require_program("flotilla_bench")
@@ -68,24 +70,8 @@ class Servers(BenchCluster):
     def start_etcd(self):
         if not shutil.which("etcd"):
             fail("etcd is not installed", "apt-get install etcd-server etcd-client")
-        clients = [f"127.0.0.1:{port}" for port in harness.free_ports(3)]
-        peers = [f"http://127.0.0.1:{port}" for port in harness.free_ports(3)]
-        members = ",".join(f"e{i}={peer}" for i, peer in enumerate(peers, 1))
-        processes = [
-            self.spawn(f"etcd-{i}", "etcd", "--name", f"e{i}", "--data-dir", WORK / f"etcd-{i}",
-                       "--log-level", "error", "--listen-client-urls", f"http://{client}",
-                       "--advertise-client-urls", f"http://{client}",
-                       "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                       "--initial-cluster", members, "--initial-cluster-token", "bench",
-                       "--quota-backend-bytes", str(6 << 30),
-                       env={**os.environ, "ETCD_UNSUPPORTED_ARCH": ""})
-            for i, (client, peer) in enumerate(zip(clients, peers), 1)]
-        endpoints = ",".join(clients)
-
-        def healthy():
-            return subprocess.run(["etcdctl", "--endpoints", endpoints, "endpoint", "health"],
-                                  env={**os.environ, "ETCDCTL_API": "3"},
-                                  capture_output=True).returncode == 0
-
-        harness.wait_for(f"etcd, which logs to {WORK}/etcd-*.log", healthy, pause=0.1)
-        return ["--etcd", endpoints, "--etcd-pids", ",".join(str(one.pid) for one in processes)]
+        members = etcd_rig.start_etcd_cluster(
+            self.addCleanup, WORK, 3,
+            ("--log-level", "error", "--quota-backend-bytes", str(6 << 30)))
+        return ["--etcd", ",".join(member.address for member in members),
+                "--etcd-pids", ",".join(str(member.process.pid) for member in members)]

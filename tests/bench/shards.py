@@ -1,19 +1,13 @@
-#!/usr/bin/env python3
-"""Splits and moves a shard of 1 GiB while clients write to it; prints a table, draws pictures.
+"""The suite's part `moves`, and its pictures.
 
-    tests/bench/shards.py BIN_DIRECTORY [--parts move,split] [--gib 1] [--outstanding 64]
-                          [--pictures DIRECTORY] [--kvd=FLAG ...]
-
-Four nodes, three of which have the shard; the balancer is off. Needs kvd, kvctl and
-flotilla_timeline. Data goes below a temporary directory.
+Three of four nodes have the shard, and the balancer is off.
 """
 
 import csv
-import pathlib
 import subprocess
 import time
 
-from nodes import Measurement, argument_parser, harness, wait_for
+from nodes import Measurement, harness, wait_for
 
 VALUE_BYTES = 1024  # of what is there
 PUT_BYTES = 256  # of what is put there meanwhile
@@ -124,16 +118,18 @@ class Picture:
             self.parts.append(f"<polyline points='{line}' fill='none' "
                               f"stroke='{self.HALVES[half][1]}' stroke-width='1.3'/>")
 
-    def write(self, path):
+    def svg(self):
         height = self.TOP + 2 * self.HEIGHT + 80
-        path.write_text(
+        return (
             f"<svg xmlns='http://www.w3.org/2000/svg' width='{self.WIDTH}' height='{height}' "
             f"font-family='sans-serif' fill='#222'>\n<rect width='{self.WIDTH}' height='{height}' "
             "fill='white'/>\n" + "\n".join(self.parts) + "\n</svg>\n")
-        print(f"picture: {path}", flush=True)
 
 
 class Shards(Measurement):
+    """Puts while a shard of 1 GiB is moved and split."""
+
+    SETTINGS = {"steps": "move,split", "outstanding": 64, "gib": 1.0, "move_seconds": 25}
     NODES = 4
     FLAGS = ("--balance", "false")
 
@@ -173,7 +169,7 @@ class Shards(Measurement):
     def under_load(self, name, act, expected_s, bound_ms):
         """Lets act() happen while puts go on. What they were, and when it began and ended."""
         seconds = BEFORE_S + expected_s + AFTER_S
-        path = self.args.pictures / f"{name}.csv"
+        path = self.cluster.directory / f"{name}.csv"
         load = subprocess.Popen(
             self.timeline("--outstanding", str(self.args.outstanding), "--csv", str(path),
                           "--value-bytes", str(PUT_BYTES), "--seconds", str(seconds)))  # fmt: skip
@@ -190,7 +186,7 @@ class Shards(Measurement):
         self.note(f"{name}: longest wait of a put before", f"{puts.longest_ms(WARM_UP_S, began_s):.0f} ms")
         picture = Picture(f"{name} of a shard of {self.args.gib:g} GiB under load",
                           puts, began_s, ended_s, bound_ms)  # fmt: skip
-        picture.write(self.args.pictures / f"{name}.svg")
+        self.cluster.run.pictures[f"{name}.svg"] = picture.svg()
         return puts, began_s, ended_s
 
     def split(self):
@@ -222,17 +218,3 @@ class Shards(Measurement):
         puts, began, ended = self.under_load("move", act, self.args.move_seconds, None)
         self.note("move: puts a second before, during, after", dip(puts, began, ended), "30 % less")
         self.note("move: longest wait of a put", f"{puts.longest_ms(began, ended + 2):.0f} ms")
-
-
-def main():
-    parser = argument_parser(parts="move,split", outstanding=64)
-    parser.add_argument("--gib", type=float, default=1)
-    parser.add_argument("--move-seconds", type=int, default=25, help="that it may take")
-    parser.add_argument("--pictures", type=pathlib.Path, default=pathlib.Path("."))
-    args = parser.parse_args()
-    args.pictures.mkdir(parents=True, exist_ok=True)
-    Shards.main(args)
-
-
-if __name__ == "__main__":
-    main()

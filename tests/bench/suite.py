@@ -1,11 +1,12 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """Measures Flotilla beside its references on fresh clusters, and prints a table of medians."""
 
 import argparse
 import pathlib
+import sys
 
 from servers import WORK
-from suite_parts import PARTS
+from suite_parts import MEASUREMENTS, PARTS
 from suite_run import Run
 
 
@@ -19,11 +20,32 @@ def positive(kind):
     return parse
 
 
+def describe_parts():
+    text = "parts, and their settings:"
+    for name, part in (PARTS | MEASUREMENTS).items():
+        text += f"\n  {name:10} {part.__doc__}"
+        if name in MEASUREMENTS:
+            text += "\n" + " " * 13 + " ".join(f"{k}={v}" for k, v in part.SETTINGS.items())
+    return text
+
+
+def parse_settings(assignments, parts):
+    """Raises ValueError for a setting that none of the parts has, or that has the wrong type."""
+    known = {name: default for part in parts if part in MEASUREMENTS
+             for name, default in MEASUREMENTS[part].SETTINGS.items()}
+    settings = {}
+    for name, _, text in (assignment.partition("=") for assignment in assignments):
+        if name not in known:
+            raise ValueError(f"the chosen parts have no setting {name}")
+        settings[name] = type(known[name])(text)
+    return settings
+
+
 def main():
     parser = argparse.ArgumentParser(
         prog="./dev bench suite", description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        epilog="parts:" + "".join(f"\n  {name:10} {part.__doc__}" for name, part in PARTS.items()))
+        epilog=describe_parts())
     parser.add_argument("parts", nargs="*", metavar="PART", help="default: all")
     parser.add_argument("--rounds", type=positive(int), default=3, help="default: 3")
     parser.add_argument("--seconds", type=positive(float), default=3,
@@ -33,21 +55,30 @@ def main():
                              "the length of `sustained`; default: 1")
     parser.add_argument("--kvd", action="append", default=[], metavar="FLAG",
                         help="a further flag of kvd, as in --kvd=--threads=4")
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE",
+                        help="a setting of the parts that list it below")
     parser.add_argument("--pictures", type=pathlib.Path, default=WORK, metavar="DIR",
                         help="where the plots go; default: build/bench, with the data and logs")
     args = parser.parse_args()
-    if unknown := set(args.parts) - set(PARTS):
-        parser.error(f"there is no part {min(unknown)}; choose from {', '.join(PARTS)}")
+    parts = PARTS | {name: part.measure for name, part in MEASUREMENTS.items()}
+    if unknown := set(args.parts) - set(parts):
+        parser.error(f"there is no part {min(unknown)}; choose from {', '.join(parts)}")
+    try:
+        settings = parse_settings(args.set, args.parts or parts)
+    except ValueError as error:
+        parser.error(f"--set: {error}")
     pictures = args.pictures.resolve()
     if pictures != WORK and not pictures.is_dir():
         parser.error(f"{pictures} is not a directory")
-    run = Run(args.rounds, args.seconds, args.scale, args.kvd)
-    for name in args.parts or PARTS:
-        PARTS[name](run)
+    run = Run(args.rounds, args.seconds, args.scale, args.kvd, settings)
+    for name in args.parts or parts:
+        parts[name](run)
     print(f"\n{run.table.markdown()}")
     for name, picture in run.pictures.items():
         (pictures / name).write_text(picture)
         print(f"picture: {pictures / name}")
+    if run.table.missed:
+        sys.exit(f"error: a bound is not kept: {'; '.join(run.table.missed)}")
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ import contextlib
 import json
 import statistics
 import time
+import types
 
 from servers import WORK, Servers, harness
 
@@ -17,11 +18,20 @@ class Table:
 
     def __init__(self):
         self.rows = {}
+        self.notes = []
+        self.missed = []
 
     def add(self, case, measured, against="", reference=None, aim=""):
         self.rows.setdefault((case, against, aim), []).append((measured, reference))
         beside = f"; {against}: {number(reference)}" if against else ""
         print(f"{case}: {number(measured)}{beside}", flush=True)
+
+    def note(self, case, text, bound="", kept=True):
+        """Adds a row that is measured once."""
+        self.notes.append(f"| {case} | {text} |  |  | {bound} |")
+        if not kept:
+            self.missed.append(case)
+        print(f"{case}: {text}", flush=True)
 
     def markdown(self):
         lines = ["| case | Flotilla | reference | ratio (range) | aim |", "| --- " * 5 + "|"]
@@ -33,7 +43,7 @@ class Table:
                 cells[2] = f"{against}: {number(statistics.median(references))}"
                 cells[3] = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
             lines.append("| " + " | ".join(cells) + " |")
-        return "\n".join(lines)
+        return "\n".join(lines + self.notes)
 
 
 def number(value):
@@ -108,11 +118,15 @@ class Bench(Servers):
 class Run:
     """The settings and the results of one run of the suite."""
 
-    def __init__(self, rounds, seconds, scale, kvd_flags):
+    def __init__(self, rounds, seconds, scale, kvd_flags, settings):
         self.rounds, self.seconds = range(rounds), seconds
         self.scale, self.kvd_flags = scale, kvd_flags
+        self.settings = settings
         self.table = Table()
         self.pictures = {}
+
+    def settings_over(self, defaults):
+        return types.SimpleNamespace(**{**defaults, **self.settings})
 
     def scaled(self, keys):
         return max(1000, round(keys * self.scale))

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """The table and the picture of `./dev bench suite`."""
 
 import contextlib
@@ -7,6 +7,7 @@ import unittest
 import xml.etree.ElementTree
 
 import curve
+from suite import parse_settings
 from suite_run import Table
 
 
@@ -20,6 +21,18 @@ class Reports(unittest.TestCase):
         self.assertEqual(table.markdown().splitlines()[2:],
                          ["| puts/s | 3,000 | etcd: 2,000 | 1.23 (0.25 to 3.00) | 2 |",
                           "| memory | 12.3 |  |  |  |"])
+
+    def test_a_missed_bound_is_in_the_table_and_is_named(self):
+        table = Table()
+        with contextlib.redirect_stdout(io.StringIO()):
+            table.note("pause", "7 s", "5 s", kept=False)
+        self.assertEqual(table.markdown().splitlines()[2:], ["| pause | 7 s |  |  | 5 s |"])
+        self.assertEqual(table.missed, ["pause"])
+
+    def test_settings_are_checked_against_the_chosen_parts(self):
+        self.assertEqual(parse_settings(["shards=4"], ["groups", "disk"]), {"shards": 4})
+        for wrong in ("shards=many", "gib=1"):
+            self.assertRaises(ValueError, parse_settings, [wrong], ["groups"])
 
     def test_the_picture_has_two_lines_for_each_system(self):
         picture = xml.etree.ElementTree.fromstring(

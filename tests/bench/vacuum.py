@@ -1,22 +1,14 @@
-#!/usr/bin/env python3
-"""Overwrites the same keys over and over, and says what the data takes once old versions are gone.
+"""The suite's part `vacuum`.
 
-    tests/bench/vacuum.py BIN_DIRECTORY [--keys 10000] [--overwrites 10000000] [--value-bytes 4096]
-                          [--retention 30s] [--kvd=FLAG ...]
-
-Three nodes. Values cannot be compressed. The data directory is looked at three times: when the last
-put is answered, when the vacuums that run by themselves have come to rest, and after `kvctl vacuum
-run`. Fails unless the whole directory ends within three times the live data. The log of all groups,
-which keeps no versions, has two segments that are there before they are full: they are to be small
-beside the live data (--kvd=--wal-segment=16MiB). Needs kvd and kvctl. Data goes below a temporary
-directory.
+The values cannot be compressed. It measures the data directories after the last put, after the
+automatic vacuums, and after `kvctl vacuum run`. The log has two preallocated segments, which should
+be small beside the live data (--kvd=--wal-segment=16MiB).
 """
 
 import random
-import sys
 import time
 
-from nodes import Measurement, argument_parser
+from nodes import Measurement
 
 TIMES_MAX = 3
 FILES = 4  # of puts, in turn
@@ -41,6 +33,10 @@ def size_of(directory):
 
 
 class Overwrites(Measurement):
+    """The disk space of overwritten keys, once their old versions are gone."""
+
+    SETTINGS = {"keys": 10_000, "overwrites": 10_000_000, "value_bytes": 4096, "retention": "30s"}
+
     def __init__(self, cluster, args):
         super().__init__(cluster, args)
         self.live = args.keys * (args.value_bytes + len(self.key(0)))
@@ -101,18 +97,6 @@ class Overwrites(Measurement):
         print(f"vacuum run: {dropped:,} versions in {time.monotonic() - began:.1f} s", flush=True)
         self.settle()
         self.report("vacuumed")
-        if any(size_of(node.data) > TIMES_MAX * self.live for node in self.cluster.nodes):
-            sys.exit(f"error: more than {TIMES_MAX} times the live data is left")
-
-
-def main():
-    parser = argument_parser(description=__doc__.split("\n", maxsplit=1)[0])
-    parser.add_argument("--keys", type=int, default=10_000)
-    parser.add_argument("--overwrites", type=int, default=10_000_000)
-    parser.add_argument("--value-bytes", type=int, default=4096)
-    parser.add_argument("--retention", default="30s", help="in seconds, such as 30s")
-    Overwrites.main(parser.parse_args())
-
-
-if __name__ == "__main__":
-    main()
+        times = max(size_of(node.data) for node in self.cluster.nodes) / self.live
+        self.bound("largest data directory after the vacuum, times the live data", f"{times:.1f}",
+                   f"{TIMES_MAX}", times <= TIMES_MAX)

@@ -15,26 +15,36 @@ KEYSPACE = "etcd"
 
 
 class Etcd:
-    """A single etcd member. It can be ended and started again on the same data and ports."""
+    """An etcd member. It can be ended and started again on the same data and ports."""
 
-    def __init__(self, directory, flags=()):
+    def __init__(self, directory, flags=(), name="only"):
+        self.name = name
         self.directory = directory
         self.flags = list(flags)
         self.address, self.peer = (f"127.0.0.1:{port}" for port in harness.free_ports(2))
         self.etcd_endpoints = [self.address]
+        self.members = [self]
         self.process = None
 
     def start(self):
+        self.spawn()
+        self.wait_healthy()
+
+    def spawn(self):
+        members = ",".join(f"{one.name}=http://{one.peer}" for one in self.members)
         client, peer = f"http://{self.address}", f"http://{self.peer}"
         with open(self.directory / "etcd.log", "a") as log:
             self.process = subprocess.Popen(
-                ["etcd", "--name", "only", "--data-dir", self.directory / "data",
+                ["etcd", "--name", self.name, "--data-dir", self.directory / "data",
                  "--listen-client-urls", client, "--advertise-client-urls", client,
                  "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                 "--initial-cluster", f"only={peer}", *self.flags],
+                 "--initial-cluster", members, *self.flags],
                 stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+
+    def wait_healthy(self):
+        health = f"http://{self.address}/health"
         harness.wait_for("etcd to be healthy",
-                         lambda: not self.running() or harness.fetch(f"{client}/health")[0] == 200)
+                         lambda: not self.running() or harness.fetch(health)[0] == 200)
         if not self.running():
             raise AssertionError(f"etcd has ended:\n{self.log()[-2000:]}")
 
@@ -58,6 +68,19 @@ def start_etcd(add_cleanup, flags=()):
     add_cleanup(etcd.end)
     etcd.start()
     return etcd
+
+
+def start_etcd_cluster(add_cleanup, directory, count, flags=()):
+    """Returns the healthy members. Their data and logs stay in `directory`."""
+    members = [Etcd(directory / f"e{n}", flags, f"e{n}") for n in range(1, count + 1)]
+    for member in members:
+        member.members = members
+        member.directory.mkdir()
+        add_cleanup(member.end)
+        member.spawn()
+    for member in members:
+        member.wait_healthy()
+    return members
 
 
 def listen_for_etcd(node):

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
-from nodes import BenchCluster, argument_parser, harness, wait_for  # noqa: E402
+from nodes import BenchCluster, harness, wait_for  # noqa: E402
 
 # Requests per second, and microseconds of CPU time per request on the leader and on all voters.
 Sample = tuple[float, float, float]
@@ -99,7 +99,10 @@ def run(cluster: BenchCluster, args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parser = argument_parser(__doc__, seconds=2)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", type=pathlib.Path)
+    parser.add_argument("--seconds", type=float, default=2)
+    parser.add_argument("--kvd", action="append", default=[], help="a further flag of kvd")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--requesters", type=int, nargs="+", default=[1, 4, 16, 32],
                         help="the numbers of requesting nodes to measure")

@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
-"""Compares the throughput of a secured cluster with that of a plaintext one, in turns.
+"""The suite's part `security`.
 
-usage: auth_speed.py BIN_DIRECTORY [ROUNDS]
-
-Both have three nodes. The secured one requires TLS, and its client is a user with a password and a
-grant on a prefix. The load is `kvctl bench` with 256 requests outstanding.
+Both clusters have three nodes. The secured one requires TLS, and its client is a user with a
+password and a grant on a prefix. The load is `kvctl bench` with 256 requests in flight.
 """
 
 import json
-import statistics
-import sys
 
-import harness
+from servers import PROGRAMS, harness
 
 OPERATIONS = ("put", "get")
 
@@ -35,30 +30,22 @@ class Measured(harness.Measurement):
         self.kvctl(*root, "auth", "enable")
         self.client = (*root, "--user", "bench", "--password-file", password)
 
-    def rate(self, operation: str) -> float:
+    def rate(self, operation: str, seconds: float) -> float:
         result = self.kvctl(*self.client, "bench", "--op", operation, "--outstanding", "256",
-                            "--duration", "3s", "-o", "json")
+                            "--duration", f"{seconds}s", "-o", "json")
         return float(json.loads(result.stdout)["ops_per_s"])
 
 
-def main() -> None:
-    harness.start()
-    rounds = int(sys.argv[1]) if len(sys.argv) > 1 else 7
+def security(run):
+    """A cluster with TLS and users, beside a plaintext one."""
+    harness.start(PROGRAMS)
     with Measured() as plain, Measured() as secured:
         plain.form(3)
         secured.secure()
         for operation in OPERATIONS:
-            rates = []
-            for number in range(rounds):
+            for number in run.rounds:
                 # The second run of a round shares the CPU with the compactions of the first.
                 order = (plain, secured) if number % 2 else (secured, plain)
-                rate = {cluster.directory: cluster.rate(operation) for cluster in order}
-                rates.append((rate[plain.directory], rate[secured.directory]))
-            ratios = sorted(after / before for before, after in rates)
-            print(f"{operation}: secured / plaintext = {statistics.median(ratios):.2f} "
-                  f"({ratios[0]:.2f} to {ratios[-1]:.2f}); plaintext "
-                  f"{statistics.median(before for before, _ in rates):,.0f} per second")
-
-
-if __name__ == "__main__":
-    main()
+                rate = {one.directory: one.rate(operation, run.seconds) for one in order}
+                run.table.add(f"{operation}s/s, secured", rate[secured.directory], "plaintext",
+                              rate[plain.directory])
