@@ -135,6 +135,11 @@ class Baseline(unittest.TestCase):
         self.assertEqual(check_protos.read_descriptors(ROOT / "tests/upgrade/v1/protos.binpb"),
                          check_protos.compile_commit(BASE_COMMIT))
 
+    @unittest.skipUnless(has_commit(ROOT, "7cc27e5"), "this checkout lacks the release 0.9.0")
+    def test_the_stored_protos_are_those_of_release_0_9_0(self):
+        self.assertEqual(check_protos.read_descriptors(ROOT / "tests/upgrade/v9/protos.binpb"),
+                         check_protos.compile_commit("7cc27e5"))
+
 
 if __name__ == "__main__":
     unittest.main()
