@@ -1,7 +1,7 @@
 # The part that the client library needs. It links neither spdlog nor ISA-L.
 set(client_sources
-  address.cc backoff.cc check.cc long_work_pace.cc planted.cc process_exit.cc random.cc
-  real_clock.cc real_executor.cc session_token.cc stable_hash.cc status.cc text_input.cc
+  address.cc backoff.cc check.cc format_instances.cc long_work_pace.cc planted.cc process_exit.cc
+  random.cc real_clock.cc real_executor.cc session_token.cc stable_hash.cc status.cc text_input.cc
   thread_pool.cc)
 flotilla_client_library(flotilla_core
   SOURCES ${client_sources}

@@ -1,6 +1,7 @@
 flotilla_sources(sources FOLDERS internal/*)
 flotilla_client_library(flotilla_client
   SOURCES ${sources}
+  BATCHES internal
   DEPS flotilla_core flotilla_api flotilla_grpc_threads flotilla_tls)
 add_library(flotilla::client ALIAS flotilla_client)
 set_target_properties(flotilla_client PROPERTIES EXPORT_NAME client)

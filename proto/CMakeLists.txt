@@ -25,12 +25,11 @@ function(flotilla_generate out_sources)
   set(${out_sources} ${generated} PARENT_SCOPE)
 endfunction()
 
-# Generated code is not held to our warnings, and its files define the same static names.
+# Generated code is not held to our warnings.
 function(flotilla_generated_library name)
   flotilla_client_library(${name} ${ARGN})
   target_include_directories(${name} SYSTEM PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
   target_compile_options(${name} PRIVATE -w)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD OFF)
   if(FLOTILLA_SANITIZE AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
     # Optimizing all of it with their checks would take minutes.
     target_compile_options(${name} PRIVATE -O0 -fno-sanitize=undefined)
@@ -59,7 +58,16 @@ add_custom_command(
   DEPENDS ${api_sources} ${export_script}
   VERBATIM)
 
-flotilla_generated_library(flotilla_api SOURCES ${api_sources} ${public_stamp} DEPS flotilla_grpc)
+# The stubs share most of their templates, so they are compiled as one. The messages are not: their
+# files define the same static names, and users may link their own copy of google/rpc.
+set(stubs ${api_sources})
+list(FILTER stubs INCLUDE REGEX "[.]grpc[.]pb[.]cc$")
+set_source_files_properties(${stubs} PROPERTIES HEADER_FILE_ONLY ON)
+list(TRANSFORM stubs REPLACE ".*/(flotilla/v1/.*)" "#include \"\\1\"\n")
+string(JOIN "" text ${stubs})
+file(CONFIGURE OUTPUT stubs.cc CONTENT "${text}")
+flotilla_generated_library(flotilla_api
+  SOURCES ${api_sources} ${CMAKE_CURRENT_BINARY_DIR}/stubs.cc ${public_stamp} DEPS flotilla_grpc)
 
 if(FLOTILLA_PROGRAMS)
   file(GLOB internal_messages CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}

@@ -4,9 +4,11 @@
 usage: tidy.py BUILD_DIRECTORY [FILE...]
 
 lint.py uses the Tidy class for a subset of the files. A file that passed is checked again only when
-it, a header that it includes, its flags or .clang-tidy have changed: the build directory remembers.
+it, a header that it includes, its flags or .clang-tidy have changed: the directory
+$FLOTILLA_CACHE remembers that for all checkouts, or else the build directory does.
 """
 
+import collections
 import dataclasses
 import hashlib
 import json
@@ -24,7 +26,10 @@ from pathlib import Path
 from new_files import ROOT, source_files
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
-BATCH_FILES_MAX = 16
+CLANG_TIDY = "clang-tidy-22"
+# Files that the build compiles together cannot collide, so their batches may be larger.
+BATCH_FILES_MAX = 24
+COMPILED_BATCH_FILES_MIN = 10
 # Files that belong to no target, such as headers, get the flags of this source, which can include
 # every part of the project.
 MODEL_SOURCE = "server/server.cc"
@@ -32,14 +37,14 @@ MODEL_SOURCE = "server/server.cc"
 
 @dataclasses.dataclass(frozen=True)
 class Target:
-    """A CMake target and the flags of its sources, without the precompiled header."""
+    """A source or batch of sources that the build compiles, and its own flags."""
 
     name: str
     flags: tuple[str, ...]
 
 
 def read_targets(root: Path, build: Path) -> dict[Path, Target]:
-    """Returns the target of each source, including the sources inside unity files."""
+    """Returns the target of each source, including the sources inside batches."""
     targets: dict[Path, Target] = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
         command = re.sub(r" -Xclang \S+", "", entry["command"])
@@ -47,23 +52,26 @@ def read_targets(root: Path, build: Path) -> dict[Path, Target]:
         words = shlex.split(command.replace(" -isystem ", " -isystem"))
         compiler = next(i for i, word in enumerate(words) if "clang++" in word)
         output = words.index("-o")
-        target = Target(words[output + 1].split(".dir/")[0], tuple(words[compiler + 1:output]))
+        target = Target(words[output + 1], tuple(words[compiler + 1:output]))
         unit = Path(entry["file"])
-        sources = INCLUDE.findall(unit.read_text()) if unit.parent.name == "Unity" else [unit]
+        sources = INCLUDE.findall(unit.read_text()) if unit.parent.name == "batches" else [unit]
         for source in sources:
-            targets.setdefault(Path(source).resolve(), target)
+            targets.setdefault((root / source).resolve(), target)
     if root / MODEL_SOURCE not in targets:
         sys.exit(f"error: {build} was configured for another checkout than {root}")
     return targets
 
 
 def split_into_batches(paths: Sequence[Path], key: Callable[[Path], Hashable]) -> list[list[Path]]:
-    """Groups `paths` by `key`, and cuts large groups into batches of even size."""
+    """Groups `paths` by `key`, and cuts large groups into even batches, unless one is a Target."""
     groups: dict[Hashable, list[Path]] = {}
     for path in paths:
         groups.setdefault(key(path), []).append(path)
     batches = []
-    for group in groups.values():
+    for name, group in groups.items():
+        if isinstance(name, Target):
+            batches.append(group)
+            continue
         size = math.ceil(len(group) / math.ceil(len(group) / BATCH_FILES_MAX))
         batches += [group[first:first + size] for first in range(0, len(group), size)]
     return batches
@@ -77,29 +85,67 @@ def relocate(findings: str, joined: str, texts: Mapping[Path, str]) -> str:
     return re.sub(r"(?m)^ *\d+(?= \|)", lambda number: " " * len(number[0]), findings)
 
 
+class Includes:
+    """The includes between the project's files. It reads each file once."""
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._direct: dict[Path, list[Path]] = {}
+
+    def closure(self, path: Path) -> set[Path]:
+        """Returns `path` and the project's files that it includes, directly or not."""
+        seen: set[Path] = set()
+        todo = [path]
+        while todo:
+            current = todo.pop()
+            if current not in seen:
+                seen.add(current)
+                todo += self._included_by(current)
+        return seen
+
+    def _included_by(self, path: Path) -> list[Path]:
+        if path not in self._direct:
+            names = INCLUDE.findall(path.read_text())
+            self._direct[path] = [self._root / one for one in names if (self._root / one).exists()]
+        return self._direct[path]
+
+
 class Tidy:
     """Runs clang-tidy on `files`. Findings in headers that are not among them are not reported."""
 
     def __init__(self, root: Path, build: Path, files: Collection[Path]) -> None:
         self._root = root
+        self._includes = Includes(root)
         self._files = sorted(files)
         self._headers = {path for path in files if path.suffix == ".h"}
         self._targets = read_targets(root, build)
-        self._stamps = build / "tidy"
-        self._stamps.mkdir(exist_ok=True)
+        self._stamps = Path(os.environ.get("FLOTILLA_CACHE") or build) / "tidy"
+        self._stamps.mkdir(parents=True, exist_ok=True)
+        # What every result depends on. Generated headers follow from the protos.
+        common = hashlib.sha256(subprocess.check_output([CLANG_TIDY, "--version"]))
+        for path in (root / ".clang-tidy", Path(__file__), *sorted(root.glob("proto/**/*.proto"))):
+            common.update(path.read_bytes())
+        self._common_digest = common.digest()
 
     def run(self, batched: bool) -> bool:
         """Prints the findings and returns whether there are none.
 
         clang-tidy spends most of its time in the libraries' headers, so `batched` first checks many
         files as one. If such a batch does not compile, as when private names of its files collide,
-        its files are checked by target, and at last one by one.
+        its files are checked as the build batches them, and at last one by one.
         """
         sources = [path for path in self._files if path not in self._headers]
-        covered = {header for source in sources for header in self._closure(source)}
+        covered = {header for source in sources for header in self._includes.closure(source)}
         pending = [path for path in sources + sorted(self._headers - covered)
                    if not self._has_passed(path)]
-        keys: list[Callable[[Path], Hashable]] = [self._is_test, self._target] if batched else []
+        sizes = collections.Counter(map(self._target, pending))
+
+        def first_key(path: Path) -> Hashable:
+            target = self._target(path)
+            large = path in self._targets and sizes[target] >= COMPILED_BATCH_FILES_MIN
+            return target if large else self._is_test(path)
+
+        keys: list[Callable[[Path], Hashable]] = [first_key, self._target] if batched else []
         keys.append(str)  # Each file alone.
         passed = True
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
@@ -147,44 +193,29 @@ class Tidy:
         header_filter = "|".join(re.escape(str(header)) for header in sorted(self._headers))
         flags = dict.fromkeys(flag for path in paths for flag in self._target(path).flags)
         texts = {path: self._text_in_batch(path, i) for i, path in enumerate(paths)}
-        digests = {path: self._digest(path) for path in paths}
+        digests = [self._digest(path) for path in paths]
         with tempfile.NamedTemporaryFile("w", suffix=".cc") as joined:
             joined.writelines(texts.values())
             joined.flush()
             findings = relocate(errors(
-                ["clang-tidy-22", "--quiet", f"--config-file={self._root / '.clang-tidy'}",
+                [CLANG_TIDY, "--quiet", f"--config-file={self._root / '.clang-tidy'}",
                  f"--header-filter=^({header_filter or '-'})$", joined.name,
                  "--", *flags, "-Wno-error"]), joined.name, texts)
         if not findings:
-            for path, digest in digests.items():
-                self._stamp(path).write_text(digest)
+            for digest in digests:
+                (self._stamps / digest).touch()
         return findings
 
-    def _closure(self, path: Path) -> set[Path]:
-        """Returns `path` and the project's files that it includes, directly or not."""
-        seen: set[Path] = set()
-        todo = [path]
-        while todo:
-            current = todo.pop()
-            if current not in seen and current.exists():
-                seen.add(current)
-                todo += [self._root / name for name in INCLUDE.findall(current.read_text())]
-        return seen
-
     def _digest(self, path: Path) -> str:
-        digest = hashlib.sha256((self._root / ".clang-tidy").read_bytes())
-        digest.update(repr(self._target(path).flags).encode())
-        for part in sorted(self._closure(path)):
-            digest.update(f"{part} {part in self._headers}".encode())
+        digest = hashlib.sha256(self._common_digest)
+        digest.update(f"{path} {self._target(path).flags}".replace(str(self._root), "").encode())
+        for part in sorted(self._includes.closure(path)):
+            digest.update(f"{part.relative_to(self._root)} {part in self._headers}".encode())
             digest.update(part.read_bytes())
         return digest.hexdigest()
 
-    def _stamp(self, path: Path) -> Path:
-        return self._stamps / str(path.relative_to(self._root)).replace("/", ".")
-
     def _has_passed(self, path: Path) -> bool:
-        stamp = self._stamp(path)
-        return stamp.exists() and stamp.read_text() == self._digest(path)
+        return (self._stamps / self._digest(path)).exists()
 
 
 def errors(command: Sequence[str]) -> str:

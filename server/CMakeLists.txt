@@ -1,18 +1,15 @@
 # The API without gRPC, which the simulator links too.
 file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   auth/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
-flotilla_library(flotilla_kvd_api
+flotilla_library(flotilla_kvd_api PRECOMPILED node
   SOURCES ${api_sources}
+  BATCHES "auth metrics"
   DEPS flotilla_node flotilla_proto OpenSSL::Crypto)
 find_package(nlohmann_json 3.9 REQUIRED)
 target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)
-# Keeps the JSON library, which is slow to compile, out of the unity sources.
-set_source_files_properties(auth/audit_log.cc etcd/net/json_codec.cc
-  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 file(GLOB etcd_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} etcd/api/*.cc)
-flotilla_library(flotilla_etcd_api SOURCES ${etcd_sources} DEPS flotilla_kvd_api flotilla_etcd_proto)
-set_target_properties(flotilla_etcd_api PROPERTIES UNITY_BUILD_BATCH_SIZE 8)
+flotilla_library(flotilla_etcd_api PRECOMPILED node SOURCES ${etcd_sources} DEPS flotilla_kvd_api flotilla_etcd_proto)
 
 find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
 # libmicrohttpd hands out client certificates only through the TLS library that it uses.
@@ -22,8 +19,9 @@ add_subdirectory(console)
 add_subdirectory(health)
 
 flotilla_sources(sources FOLDERS * v1/* etcd/net EXCEPT ${api_sources} health/shortages.cc)
-flotilla_library(flotilla_kvd_lib
+flotilla_library(flotilla_kvd_lib PRECOMPILED node
   SOURCES ${sources}
+  BATCHES config v1/grpc "console diagnostics"
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
     flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}

@@ -3,11 +3,12 @@ find_package(nlohmann_json 3.9 REQUIRED)
 flotilla_sources(sources FOLDERS * EXCEPT main.cc)
 flotilla_library(flotilla_kvctl_lib
   SOURCES ${sources}
+  BATCHES commands "backup transfer"
   DEPS
     flotilla_client flotilla_base flotilla_archive flotilla_storage flotilla_health CLI11::CLI11
     PkgConfig::EDIT)
 target_link_libraries(flotilla_kvctl_lib PRIVATE flotilla_etcd_proto nlohmann_json::nlohmann_json)
-# Keeps the JSON library, which is slow to compile, out of the unity sources.
-set_source_files_properties(transfer/json_lines_reader.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_compile_definitions(flotilla_kvctl_lib PRIVATE FLOTILLA_VERSION="${PROJECT_VERSION}")
 flotilla_binary(kvctl SOURCES main.cc DEPS flotilla_kvctl_lib)
+# Most of a short command's time goes to loading shared libraries.
+set_target_properties(kvctl PROPERTIES FLOTILLA_ARCHIVES ON)

@@ -29,7 +29,7 @@ endif()
 # objects they reach their own functions and thread-local variables through tables, which shows in
 # the CPU time of every write. Sanitizers tell libraries apart by their files, and keep them shared.
 # The lists of archives below are Debian's, so only the presets turn the option on.
-option(FLOTILLA_STATIC_LIBRARIES "Link gRPC, protobuf, RocksDB and jemalloc into kvd" OFF)
+option(FLOTILLA_STATIC_LIBRARIES "Link gRPC, protobuf, RocksDB and jemalloc into the programs" OFF)
 
 function(flotilla_dependency name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SHARED;ARCHIVES")

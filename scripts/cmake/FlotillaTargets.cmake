@@ -4,6 +4,9 @@
 #   flotilla_client_library(NAME SOURCES ... DEPS ...)   one that is part of flotilla::client
 #   flotilla_binary(NAME SOURCES ... DEPS ...)     a program in build/bin
 #   flotilla_test(NAME SOURCES ... DEPS ... [LABELS ...] [ARGS ...])   a googletest program, one ctest entry
+#
+# Each also takes BATCHES, as in FlotillaBatches.cmake. All but the client libraries take
+# PRECOMPILED KIND, as in FlotillaPrecompiled.cmake.
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -27,7 +30,7 @@ if(FLOTILLA_PROGRAMS)
     -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
     -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -Wshadow -Wthread-safety
     -fno-omit-frame-pointer -pthread)
-  add_link_options(-fuse-ld=lld)
+  add_link_options(-fuse-ld=lld LINKER:--as-needed)
 endif()
 if(FLOTILLA_SANITIZE)
   set(CMAKE_CXX_FLAGS_RELEASE "-O1 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
@@ -53,10 +56,7 @@ if(FLOTILLA_PLANTED)
   add_compile_definitions(FLOTILLA_PLANTED)
 endif()
 
-# Several sources of a target are compiled as one, in half the time: they instantiate the same
-# templates. So names in unnamed namespaces must differ within a target.
-option(FLOTILLA_UNITY "Compile several sources as one" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 12 CACHE STRING "How many sources are compiled as one")
+include(FlotillaBatches)
 
 # Sets `out` to the .cc files of the current folder and of FOLDERS, without those named by EXCEPT.
 # FOLDERS may be patterns.
@@ -69,48 +69,49 @@ function(flotilla_sources out)
 endfunction()
 
 function(flotilla_library name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS")
-  add_library(${name} STATIC ${arg_SOURCES})
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PRECOMPILED" "SOURCES;DEPS;BATCHES")
+  flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
+  add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC flotilla_flags ${arg_DEPS})
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
-  flotilla_use_precompiled(${name} product)
+  flotilla_use_precompiled(${name} ${arg_PRECOMPILED} product)
 endfunction()
 
 # Users link these, so they pass on none of our flags, and they fit into a shared library.
 function(flotilla_client_library name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS")
-  add_library(${name} STATIC ${arg_SOURCES})
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PRECOMPILED" "SOURCES;DEPS;BATCHES")
+  flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
+  add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC ${arg_DEPS} PRIVATE $<BUILD_INTERFACE:flotilla_flags>)
   target_compile_features(${name} PUBLIC cxx_std_20)
-  set_target_properties(${name} PROPERTIES
-    UNITY_BUILD ${FLOTILLA_UNITY} POSITION_INDEPENDENT_CODE ON)
+  set_target_properties(${name} PROPERTIES POSITION_INDEPENDENT_CODE ON)
   if(FLOTILLA_PROGRAMS)
     flotilla_use_precompiled(${name} client)
   endif()
 endfunction()
 
 function(flotilla_binary name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "SOURCES;DEPS")
-  add_executable(${name} ${arg_SOURCES})
-  target_link_libraries(${name} PRIVATE flotilla_flags ${arg_DEPS})
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
-  flotilla_use_precompiled(${name} product)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "PRECOMPILED" "SOURCES;DEPS;BATCHES")
+  flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
+  add_executable(${name} ${sources})
+  target_link_libraries(${name} PRIVATE flotilla_flags ${arg_DEPS} flotilla_core)
+  flotilla_use_precompiled(${name} ${arg_PRECOMPILED} product)
 endfunction()
 
 function(flotilla_test name)
-  cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT" "SOURCES;DEPS;LABELS;ARGS")
-  add_executable(${name} ${arg_SOURCES})
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "TIMEOUT;PRECOMPILED" "SOURCES;DEPS;BATCHES;LABELS;ARGS")
+  flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
+  add_executable(${name} ${sources})
   target_link_libraries(${name} PRIVATE
-    flotilla_flags ${arg_DEPS} GTest::gmock GTest::gtest_main)
-  set_target_properties(${name} PROPERTIES UNITY_BUILD ${FLOTILLA_UNITY})
+    flotilla_flags ${arg_DEPS} flotilla_core GTest::gmock GTest::gtest_main)
   if(name IN_LIST FLOTILLA_OPTIMIZED_TESTS AND NOT FLOTILLA_SANITIZE)
     # A precompiled header fits one optimization level only.
     flotilla_use_precompiled(${name} product)
   else()
     target_link_libraries(${name} PRIVATE flotilla_test_flags)
-    flotilla_use_precompiled(${name} tests)
+    flotilla_use_precompiled(${name} ${arg_PRECOMPILED} tests)
   endif()
-  set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+  set_target_properties(${name} PROPERTIES
+    RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests FLOTILLA_SOURCES "${arg_SOURCES}")
   add_test(NAME ${name} COMMAND ${name} ${arg_ARGS} WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
   if(NOT arg_LABELS)
     set(arg_LABELS unit)

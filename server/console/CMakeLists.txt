@@ -42,4 +42,4 @@ add_library(flotilla_console_assets STATIC ${generated})
 target_include_directories(flotilla_console_assets PRIVATE ${PROJECT_SOURCE_DIR})
 target_compile_features(flotilla_console_assets PRIVATE cxx_std_20)
 set_target_properties(flotilla_console_assets PROPERTIES
-  POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF EXPORT_COMPILE_COMMANDS OFF)
+  POSITION_INDEPENDENT_CODE ON EXPORT_COMPILE_COMMANDS OFF)

@@ -30,17 +30,6 @@ flotilla_binary(flotilla_feed_bench SOURCES feed_bench.cc
 
 flotilla_test(bench_test SOURCES bench_test.cc DEPS flotilla_bench_lib)
 
-add_test(NAME compare_bench_test
-         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/compare.py
-                 ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} --rounds 1
-                 --apis batch --ops put --outstanding 16 --seconds 0.5 --warm-up 0 --keys 2000)
-set_tests_properties(compare_bench_test PROPERTIES LABELS cluster TIMEOUT 120 RUN_SERIAL ON
-                     PASS_REGULAR_EXPRESSION "put \\| batch \\| 16 \\| [0-9]")
-
-add_test(NAME shards_bench_test
-         COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/shards_test.py)
-set_tests_properties(shards_bench_test PROPERTIES LABELS unit TIMEOUT 60)
-
-add_test(NAME suite_bench_test
-         COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/suite_test.py)
-set_tests_properties(suite_bench_test PROPERTIES LABELS unit TIMEOUT 60)
+flotilla_script_test(compare_bench_test compare_test.py PROCESSES)
+flotilla_script_test(shards_bench_test shards_test.py)
+flotilla_script_test(suite_bench_test suite_test.py)

@@ -68,23 +68,37 @@ def caught_up(listed, lag_max=100):
         for group in listed["groups"])
 
 
-_given = set()  # ports, to nodes that perhaps do not listen yet
+# A process owns a block of ports while it holds a socket of the block's name, so tests that run
+# side by side never choose the same port, even for a node that does not listen yet.
+PORT_BLOCK = 50
+PORT_BLOCKS = range(10000, 32000, PORT_BLOCK)
+
+
+def _owned_ports():
+    first = int(os.environ.get("BASE_PORT") or PORT_BLOCKS[os.getpid() % len(PORT_BLOCKS)])
+    for block in [first, *range(first + PORT_BLOCK, PORT_BLOCKS.stop, PORT_BLOCK), *PORT_BLOCKS]:
+        with socket.socket(socket.AF_UNIX) as claim:
+            try:
+                claim.bind(f"\0flotilla-ports-{block}")
+            except OSError:
+                continue
+            claim.detach()  # It stays open until the process ends.
+        yield from range(block, block + PORT_BLOCK)
+    raise AssertionError("no block of ports is free")
+
+
+_candidates = _owned_ports()
 
 
 def free_ports(count):
-    """Ports that nobody listens on, below the range that connections are made from."""
+    """Ports that no process listens on, below the range that connections are made from."""
     ports = []
-    # BASE_PORT keeps runs that share a machine apart.
-    candidate = int(os.environ.get("BASE_PORT") or 20000 + int(time.time() * 1000) % 8000)
     while len(ports) < count:
-        candidate += 1
-        if candidate in _given:
-            continue
+        candidate = next(_candidates)
         with socket.socket() as probe:
             try:
                 probe.bind(("127.0.0.1", candidate))
                 ports.append(candidate)
-                _given.add(candidate)
             except OSError:
                 pass
     return ports

@@ -1,6 +1,6 @@
 # Random damage to data directories: ./dev corrupt.
 
-flotilla_library(flotilla_corruption_lib
+flotilla_library(flotilla_corruption_lib PRECOMPILED node
   SOURCES damage.cc image.cc subject.cc
   DEPS flotilla_lone_node)
 flotilla_binary(flotilla_corruption SOURCES main.cc

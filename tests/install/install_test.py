@@ -75,9 +75,10 @@ class Installation(harness.Cluster):
         manual.write_project(project, cmake + "add_subdirectory(neighbor)\n")
         shutil.copytree(REPOSITORY / "tests/install/neighbor", project / "neighbor")
         run("cmake", "-G", "Ninja", "-S", project, "-B", build, "-DCMAKE_CXX_COMPILER=g++",
-            "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", *options,
+            "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", "-DCMAKE_CXX_COMPILER_LAUNCHER=ccache", *options,
             *(f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in SERVER_PACKAGES))
-        run("cmake", "--build", build, "-j", "2")
+        run("cmake", "--build", build, "-j", "2",
+            env={**os.environ, "CCACHE_BASEDIR": str(self.directory), "CCACHE_DEPEND": "1"})
 
         command, = (entry["command"].split()
                     for entry in json.loads((build / "compile_commands.json").read_text())

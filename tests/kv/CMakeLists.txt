@@ -25,11 +25,12 @@ flotilla_test(kv_space_test
 # All other tests.
 set(taken machine.cc)
 foreach(test fall_back_test kv_split_test kv_space_test)
-  get_target_property(sources ${test} SOURCES)
+  get_target_property(sources ${test} FLOTILLA_SOURCES)
   list(APPEND taken ${sources})
 endforeach()
 flotilla_sources(sources FOLDERS * EXCEPT ${taken})
 flotilla_test(kv_test
   SOURCES ${sources}
+  BATCHES store
   DEPS flotilla_kv flotilla_sim_fs flotilla_kv_testing
   LABELS unit)

@@ -1,14 +1,7 @@
 # The Python client (client/python). Debian's own Python has gRPC and protobuf.
-foreach(name policy package)
-  add_test(NAME python_${name}_test
-           COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py)
-  set_tests_properties(python_${name}_test PROPERTIES TIMEOUT 120)
-endforeach()
-
-# These start real nodes.
-foreach(name api failure watch lease)
-  add_test(NAME python_${name}_test
-           COMMAND ${FLOTILLA_DEBIAN_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py
-                   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(python_${name}_test PROPERTIES LABELS cluster TIMEOUT 300 RUN_SERIAL ON)
-endforeach()
+flotilla_script_test(python_policy_test policy_test.py)
+flotilla_script_test(python_package_test package_test.py)
+flotilla_script_test(python_api_test api_test.py PROCESSES)
+flotilla_script_test(python_watch_test watch_test.py PROCESSES)
+flotilla_script_test(python_failure_test failure_test.py PROCESSES ALONE)
+flotilla_script_test(python_lease_test lease_test.py PROCESSES ALONE)

@@ -3,8 +3,10 @@
 import contextlib
 import io
 import json
+import os
 import shutil
 import unittest
+from unittest import mock
 
 import lint
 import tidy
@@ -18,12 +20,13 @@ UNTYPED = "def twice(number):\n    return 2 * number\n"
 class Lint(ScratchTest):
     def setUp(self):
         super().setUp()
+        self.enterContext(mock.patch.dict(os.environ, FLOTILLA_CACHE=str(self.root.parent)))
         for name in (".clang-format", ".clang-tidy", ".flake8"):
             shutil.copy(lint.ROOT / name, self.root)
         self.write("build/build.ninja", "build build.ninja: phony\n")
         self.write("build/compile_commands.json", json.dumps([
             {"file": str(self.root / name),
-             "command": f"clang++-19 -I{self.root} -std=c++20 -o kv.dir/{name}.o -c {name}"}
+             "command": f"clang++-19 -I{self.root} -std=c++20 -o kv.dir/batch.o -c {name}"}
             for name in (tidy.MODEL_SOURCE, "kv/a.cc", "kv/b.cc")]))
 
     def failures(self, files):

@@ -1,5 +1,5 @@
 # Whole nodes, in the simulator's world.
-flotilla_test(node_test
+flotilla_test(node_test PRECOMPILED node_tests
   SOURCES
     node_test.cc
     oracle_node_test.cc
@@ -8,7 +8,7 @@ flotilla_test(node_test
   DEPS flotilla_sim_lib
   LABELS unit)
 
-flotilla_test(shards_test
+flotilla_test(shards_test PRECOMPILED node_tests
   SOURCES
     addresses_test.cc
     jobs_test.cc
@@ -20,9 +20,9 @@ flotilla_test(shards_test
   DEPS flotilla_sim_lib
   LABELS unit)
 
-flotilla_test(async_test SOURCES async_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(async_test PRECOMPILED node_tests SOURCES async_test.cc DEPS flotilla_sim_lib LABELS unit)
 
-flotilla_test(txn_coordination_test
+flotilla_test(txn_coordination_test PRECOMPILED node_tests
   SOURCES
     blocked_commits_test.cc
     isolation_test.cc
@@ -36,9 +36,6 @@ flotilla_test(txn_coordination_test
     vacuum_test.cc
   DEPS flotilla_sim_lib
   LABELS unit)
-target_compile_definitions(
-  txn_coordination_test
-  PRIVATE FLOTILLA_ISOLATION_TABLE="${PROJECT_SOURCE_DIR}/docs/transactions.md")
 
 # Merges with faults at every moment: many worlds, one after the other.
 flotilla_test(merge_faults_test

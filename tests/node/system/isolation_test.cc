@@ -287,10 +287,9 @@ TEST_F(IsolationTest, EachLevelForbidsWhatItForbidsAndAllowsTheRest) {
     table += "\n";
   }
   std::printf("%s", table.c_str());
-  std::ifstream file(FLOTILLA_ISOLATION_TABLE);
+  std::ifstream file("docs/transactions.md");
   const std::string text{std::istreambuf_iterator<char>(file), {}};
-  EXPECT_NE(text.find(table), std::string::npos)
-      << FLOTILLA_ISOLATION_TABLE << " has another table";
+  EXPECT_NE(text.find(table), std::string::npos) << "docs/transactions.md has another table";
 }
 
 // Of what a transaction has read in one shard, while it waits for somebody's lock in another.
