@@ -44,6 +44,12 @@ NodeOptions LoneNode::SmallOptions() {
   return options;
 }
 
+NodeOptions LoneNode::NewestOptions() {
+  NodeOptions options = SmallOptions();
+  options.newest_cluster_version = kNewestClusterVersion;
+  return options;
+}
+
 LoneNode::~LoneNode() {
   // What is destroyed now changes nothing on the disk.
   if (process_) disk_->PowerOff();
@@ -53,6 +59,7 @@ LoneNode::~LoneNode() {
 void LoneNode::Destroy() {
   if (!process_) return;
   process_->Stop();
+  frontend_ = nullptr;
   node_ = nullptr;
   env_ = nullptr;
   loop_.Purge(kProcess);

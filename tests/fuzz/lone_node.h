@@ -42,6 +42,8 @@ class LoneNode {
  public:
   // Small segments, memtables and caches, so that little data makes many files.
   static NodeOptions SmallOptions();
+  // The same at the newest cluster version, without which a node refuses watches and leases.
+  static NodeOptions NewestOptions();
 
   explicit LoneNode(std::shared_ptr<sim::SimFileSystem> disk) : disk_(std::move(disk)) {}
   ~LoneNode();
@@ -63,6 +65,9 @@ class LoneNode {
   sim::EventLoop& loop() { return loop_; }
   const Clock& clock() const { return *process_; }
   // For what serves the node's clients.
+  Executor& executor() { return *process_; }
+  // It is destroyed after the executor has stopped, and before the node.
+  void Own(std::shared_ptr<void> frontend) { frontend_ = std::move(frontend); }
   std::unique_ptr<Strand> NewStrand() { return process_->NewStrand("test"); }
   // Why it gave up, if it did.
   const std::optional<Status>& fatal() const { return fatal_; }
@@ -76,6 +81,7 @@ class LoneNode {
   std::unique_ptr<sim::SimProcess> process_;
   std::unique_ptr<kv::InlineEnv> env_;
   std::unique_ptr<Node> node_;
+  std::shared_ptr<void> frontend_;
   std::optional<Status> fatal_;
 };
 

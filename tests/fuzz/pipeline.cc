@@ -22,7 +22,7 @@ void Fuzz(std::string_view input) {
   if (messages.empty()) return;
 
   LoneNode node(std::make_shared<sim::SimFileSystem>());
-  CHECK(node.Open(LoneNode::SmallOptions()).ok());
+  CHECK(node.Open(LoneNode::NewestOptions()).ok());
   CHECK(node.RunUntilReady());
   Open open;
   const auto session = std::make_shared<PipelineSession>(

@@ -22,7 +22,7 @@ void Fuzz(std::string_view input) {
   if (messages.empty()) return;
 
   LoneNode node(std::make_shared<sim::SimFileSystem>());
-  CHECK(node.Open(LoneNode::SmallOptions()).ok());
+  CHECK(node.Open(LoneNode::NewestOptions()).ok());
   CHECK(node.RunUntilReady());
   const std::unique_ptr<Strand> timers = node.NewStrand();
   std::map<std::uint64_t, int> due;  // answers, by the client's id

@@ -25,6 +25,7 @@ class CheckingWire final : public WatchSession::Wire {
       CHECK(response.ParseFromString(message));
       for (const v1::WatchUpdate& update : response.updates()) {
         CHECK(update.update_case() != v1::WatchUpdate::UPDATE_NOT_SET);
+        CHECK(update.error().message().find("cluster version") == std::string::npos);
         if (update.has_created()) created_.insert(update.watch_id());
         CHECK(!update.has_events() || created_.contains(update.watch_id()));
       }
@@ -44,7 +45,7 @@ void Fuzz(std::string_view input) {
   if (messages.empty()) return;
 
   LoneNode node(std::make_shared<sim::SimFileSystem>());
-  CHECK(node.Open(LoneNode::SmallOptions()).ok());
+  CHECK(node.Open(LoneNode::NewestOptions()).ok());
   CHECK(node.RunUntilReady());
   Feeds& feeds = node.node().feeds();
   CheckingWire wire;
