@@ -25,12 +25,12 @@ flotilla_library(flotilla_sim_list_check
 flotilla_test(list_check_test SOURCES checks/list_check_test.cc DEPS flotilla_sim_list_check LABELS unit)
 
 # Whole nodes on a simulated network.
-flotilla_library(flotilla_sim_cluster
+flotilla_library(flotilla_sim_cluster PRECOMPILED node
   SOURCES world/sim_bucket.cc world/sim_cluster.cc world/sim_network.cc
   DEPS flotilla_sim_executor flotilla_sim_fs flotilla_node flotilla_client flotilla_raft_transport_codec)
 
 # Whole nodes and clients in one simulated world.
-flotilla_library(flotilla_sim_lib
+flotilla_library(flotilla_sim_lib PRECOMPILED node
   SOURCES
     faults/administrator.cc
     checks/backup_totals.cc
@@ -78,6 +78,7 @@ flotilla_library(flotilla_sim_lib
     loads/txn_load.cc
     checks/verify_watch.cc
     loads/workload.cc
+  BATCHES checks "loads world"
   DEPS
     flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api flotilla_etcd_api)
 
@@ -88,8 +89,8 @@ set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 flotilla_test(feed_mirror_test SOURCES checks/feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(history_test SOURCES checks/history_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(ownership_watch_test SOURCES checks/ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
-flotilla_test(scenario_test SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
-flotilla_test(capacity_test SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(scenario_test PRECOMPILED node_tests SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(capacity_test PRECOMPILED node_tests SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
 # CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
 # all tests with the label `sim` at idle priority, from this folder, so their timeouts are long.
@@ -101,17 +102,15 @@ endforeach()
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT 1800)
-# Seeds that once found something.
-function(flotilla_kept_seeds world)
-  foreach(seed IN LISTS ARGN)
-    add_test(NAME sim_kept_seed_${seed} COMMAND flotilla_sim --seed ${seed} ${world} --virtual-seconds 60
-             WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-    set_tests_properties(sim_kept_seed_${seed} PROPERTIES LABELS sim TIMEOUT 1800)
-  endforeach()
-endfunction()
-flotilla_kept_seeds(--one-shard 142 436 1047 1524 1548 3524 3852)
-flotilla_kept_seeds(--sharded 99 135 393 541 2647)
-flotilla_kept_seeds(--disaster 13 15 57 68 211 316)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regression_seeds.txt)
+file(STRINGS regression_seeds.txt rows REGEX "^[a-z]")
+foreach(row IN LISTS rows)
+  separate_arguments(row)
+  list(POP_FRONT row bug)
+  add_test(NAME sim_kept_${bug} COMMAND flotilla_sim --seed ${row}
+           WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  set_tests_properties(sim_kept_${bug} PROPERTIES LABELS sim TIMEOUT 1800)
+endforeach()
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 1800)
