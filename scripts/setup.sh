@@ -73,5 +73,5 @@ install_s3_server() {
 setup() {
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
   # The build and the other tests work without it.
-  install_s3_server || echo "warning: the S3 tests will fail unless \`weed\` is on the PATH" >&2
+  install_s3_server || echo "warning: the S3 tests are skipped unless \`weed\` is on the PATH" >&2
 }

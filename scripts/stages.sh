@@ -28,6 +28,12 @@ stage() {
   stage_lines+=("$(stage_line "$name" $((SECONDS - start)) "$result")")
 }
 
+# skip_stage NAME REASON: lists a stage that cannot run. scripts/skips.py judges the reason.
+skip_stage() {
+  stage_lines+=("$(stage_line "$1" 0 skipped)")
+  printf '%s\t%s\n' "$1" "$2" >>"${reports:?}/stages"
+}
+
 # required_stage NAME COMMAND...: a stage that the later ones need. If it fails, the script ends.
 required_stage() {
   local failed_before=$failed_stages

@@ -4,7 +4,7 @@
         subprocess.run([..., server.url("nightly")], env={**os.environ, **server.environment})
 
 As a program, it prints the variables as NAME=VALUE lines and then an empty line, and serves until
-its standard input is closed.
+its standard input is closed. Without SeaweedFS, it prints only SKIPPED=REASON.
 """
 
 import ctypes
@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 
 from harness import free_ports
 
@@ -32,8 +33,8 @@ def find_weed():
     installed = ROOT / "build/tools/seaweedfs/bin"
     weed = shutil.which("weed", path=installed) or shutil.which("weed")
     if weed is None:
-        raise RuntimeError("the S3 tests need SeaweedFS: install micromamba and run `./dev setup`, "
-                           "or put `weed` on the PATH")
+        raise unittest.SkipTest("needs SeaweedFS: install micromamba and run `./dev setup`, "
+                                "or put `weed` on the PATH")
     return weed
 
 
@@ -135,6 +136,11 @@ class S3Server:
 
 
 def main():
+    try:
+        find_weed()
+    except unittest.SkipTest as skip:
+        print(f"SKIPPED={skip}\n")
+        return
     with S3Server() as server:
         for name, value in server.environment.items():
             print(f"{name}={value}")

@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Builds and installs the Python client offline, and uses it from outside the checkout."""
 
-import importlib.util
 import os
 import pathlib
 import re
@@ -92,11 +91,15 @@ class Package(unittest.TestCase):
         for steps in ((first, theirs, ours), (ours, last, theirs)):
             self.command(self.python, "-c", "; ".join(("import sys", *steps)))
 
-    @unittest.skipUnless(importlib.util.find_spec("google.rpc"), "needs googleapis-common-protos")
     def test_googleapis_works_in_any_import_order(self):
-        imports = ["import flotilla", "from google.rpc.error_details_pb2 import RetryInfo"]
+        # Debian lacks googleapis-common-protos. It consists of such modules, beside protobuf's.
+        python = self.install("with-googleapis", self.wheel)
+        packages, = (self.directory / "with-googleapis").glob("lib/*/site-packages")
+        self.command("protoc", f"-I{REPOSITORY / 'proto'}", f"--python_out={packages}",
+                     "google/rpc/status.proto", "google/rpc/error_details.proto")
+        imports = ["import flotilla", "from google.rpc.error_details_pb2 import ErrorInfo"]
         for order in (imports, imports[::-1]):
-            self.command(self.python, "-c", "; ".join(order))
+            self.command(python, "-c", "; ".join(order))
 
     def test_it_leaves_the_names_of_googleapis_free(self):
         self.command(self.python, "-c", """

@@ -61,6 +61,7 @@ class RealS3Test : public StoreTest {
   void SetUp() override {
     static const RealS3Server server;
     ASSERT_FALSE(server.variables().empty()) << "the S3 server has not started";
+    if (server.variables().contains("SKIPPED")) GTEST_SKIP() << server.variables().at("SKIPPED");
     for (const auto& [name, value] : server.variables()) SetVariable(name, value);
   }
 
@@ -78,6 +79,7 @@ class StoreContract : public RealS3Test, public testing::WithParamInterface<std:
       return;
     }
     ASSERT_NO_FATAL_FAILURE(RealS3Test::SetUp());
+    if (IsSkipped()) return;
     Open(fmt::format("s3://backups/{}/{}", scratch_.filename().native(), odd));
   }
 };

@@ -1,0 +1,98 @@
+# shellcheck shell=bash
+# ./dev test. Sourced by ./dev.
+
+# How many tests with real processes run at a time. They mostly wait.
+process_test_jobs=$(($(nproc) + 1))
+# The names of the tests to run, as a pattern.
+chosen_tests=.
+
+# run_ctest_in DIRECTORY OPTION...: within ./dev test, it leaves a report for scripts/skips.py.
+run_ctest_in() {
+  local report=()
+  [[ -z ${reports:-} ]] || report=(--output-junit "$(mktemp -u -p "$reports").xml"
+    --test-output-size-passed 10000000 --test-output-size-failed 10000000)
+  ctest --output-on-failure --no-tests=error -j "$(nproc)" "${report[@]}" --test-dir "$@"
+}
+run_ctest() { run_ctest_in build "$@"; }
+
+# has_chosen_tests OPTION...: whether CTest's options select one of the chosen tests.
+has_chosen_tests() { [[ $(ctest --test-dir build -N -R "$chosen_tests" "$@") == *'Test '*'#'* ]]; }
+
+# The newest commit before HEAD, or HEAD itself, at which the whole of ./dev test has passed here.
+last_tested_commit() {
+  local commit
+  for commit in $(git rev-list --max-count=200 HEAD); do
+    [[ ! -f ${FLOTILLA_CACHE:?}/tested/$commit ]] || { echo "$commit" && return; }
+  done
+  git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD
+}
+
+record_tested_commit() {
+  [[ -n $1 && $(clean_commit) == "$1" ]] || return 0
+  mkdir -p "$FLOTILLA_CACHE/tested"
+  touch "$FLOTILLA_CACHE/tested/$1"
+}
+
+# Prints HEAD, unless the working tree differs from it or is no repository.
+clean_commit() {
+  [[ -n $(git status --porcelain 2>&1) ]] || git rev-parse HEAD
+}
+
+# run_tests [--quick] [--strict] [--changed [COMMIT]]
+run_tests() {
+  local quick=0 strict=() base='' targets=(all) commit
+  while (($#)); do
+    case $1 in
+      --quick) quick=1 ;;
+      --strict) strict=(--strict) ;;
+      --changed)
+        quick=1
+        if [[ ${2:--} == -* ]]; then base=$(last_tested_commit); else base=$2 && shift; fi
+        git rev-parse --verify --quiet "$base^{commit}" >/dev/null ||
+          usage_error "--changed: $base is not a commit"
+        ;;
+      *) usage_error './dev test takes --quick, --strict and --changed [COMMIT]' ;;
+    esac
+    shift
+  done
+  commit=$(clean_commit)
+  reports=$PWD/build/reports
+  rm -rf "$reports" && mkdir -p "$reports"
+
+  required_stage setup configure
+  stage 'project rules' python3 scripts/check.py
+  stage protos scripts/check_protos.py
+  if [[ -n $base ]]; then
+    required_stage 'affected tests' python3 scripts/affected.py build "$base" "$reports"
+    chosen_tests="^($(paste -sd '|' "$reports/tests" | sed 's/^$/no test/'))\$"
+    mapfile -t targets <"$reports/targets"
+  fi
+  # The next two stages need the generated headers.
+  required_stage build compile build --target flotilla_api "${targets[@]}"
+  stage 'public headers' python3 scripts/check_headers.py build
+
+  # What does not depend on real time runs at idle priority, in the time that the others leave.
+  background_stage lint with_fast_heap python3 scripts/lint.py
+  local asan=0
+  if ((quick)); then
+    echo 'ASan is left out, as requested'
+  elif sanitizer_runs address,undefined; then
+    asan=1
+    background_stage 'ASan build and seeds' build_and_simulate_asan_share
+  else
+    skip_stage ASan 'this machine does not run programs with -fsanitize=address,undefined'
+  fi
+  # Two runs of CTest in one directory would share their log files.
+  ! has_chosen_tests -L '^sim$' ||
+    background_stage simulator run_ctest_in build/tests/sim -R "$chosen_tests" -L '^sim$'
+  ! has_chosen_tests -LE '^(sim|cluster)$' ||
+    stage 'unit tests' run_ctest -R "$chosen_tests" -LE '^(sim|cluster)$'
+  ! has_chosen_tests -L '^cluster$' ||
+    stage 'process tests' run_ctest -R "$chosen_tests" -L '^cluster$' -j "$process_test_jobs"
+  join_background_stages
+  ((!asan)) || stage 'ASan tests' run_asan_share
+  stage skips python3 scripts/skips.py "$reports" "${strict[@]}"
+  # shellcheck disable=SC2154  # scripts/stages.sh counts them.
+  ((quick || failed_stages)) || record_tested_commit "$commit"
+  finish_stages
+}
