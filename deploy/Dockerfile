@@ -1,5 +1,6 @@
 # The image of kvd and kvctl: Debian 12 with the package that `./dev package` builds.
 # Build it in the repository: docker build -t flotilla -f deploy/Dockerfile .
+# `./dev image` can also make it from a package that is already built.
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 # This layer depends on one file only, so that it outlives changes to the code.
@@ -18,7 +19,13 @@ COPY node node
 COPY server server
 COPY client client
 COPY cmd cmd
-RUN cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
+# npm also trusts the authorities in deploy/ca-bundle.crt, if that file exists, as a proxy with its
+# own authority needs. The image does not get them. COPY needs one file that exists.
+COPY CMakePresets.json deploy/ca-bundle.cr[t] /authorities/
+RUN if [ -f /authorities/ca-bundle.crt ]; then \
+        export NODE_EXTRA_CA_CERTS=/authorities/ca-bundle.crt; \
+    fi \
+    && cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
     && cmake --build build --target kvd kvctl
 COPY README.md ./
 COPY deploy deploy

@@ -45,6 +45,7 @@ compose_check() {
   program=$(compose_v2) # first, so that a missing micromamba is reported before the long steps
   docker_ready
   base_image
+  provide_ca_bundle
   echo "the first run builds the image, which takes minutes"
   docker build -q -t flotilla-prometheus deploy/prometheus >/dev/null
   (($#)) || set -- 3 5

@@ -10,11 +10,14 @@ sanitizer_options() {
 threaded='base_test|executor_test|task_test|raft_log_threads_test|raft_log_test|raft_transport_test'
 threaded+='|client_stress_test|client_grpc_test|kvd_parts_test|kv_test|apply_pump_test'
 threaded+='|shard_test|node_parts_test|client_parts_test|group_parts_test'
+threaded+='|group_retire_test|kv_split_test|storage_test|fuzz_direct_transport'
 # Only in real processes do a node's parts run on several threads. cluster_test is left out: it
 # has latency bounds that instrumented programs miss.
 threaded_clusters='nodes_test|transactions_test|replication_cluster_test'
 threaded_clusters+='|cluster_ops_lease_test|cluster_ops_watch_test|cluster_ops_watch_access_test'
 threaded_clusters+='|cluster_ops_etcd_operation_test|cluster_ops_etcd_auth_test|cluster_ops_etcdctl_test'
+threaded_clusters+='|cluster_ops_tls_test|cluster_ops_backup_test|cluster_ops_verify_test'
+threaded_clusters+='|cluster_ops_doctor_test|cluster_ops_etcd_import_test'
 
 # The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
 # stored corpora.
@@ -52,7 +55,8 @@ asan() {
 tsan() {
   configure_preset tsan
   run_sanitized tsan "$threaded"
-  compile build/tsan --target kvd kvctl bank lists diary flotilla_transactions_example
+  compile build/tsan --target kvd kvctl bank lists diary flotilla_transactions_example alter_replica \
+    disk_faults
   # Nodes are killed, so their exit status does not tell of a report.
   local reports=$PWD/build/tsan/reports status=0
   rm -rf "$reports" && mkdir "$reports"
@@ -74,7 +78,6 @@ sanitizer_runs() {
   "${CXX:-clang++-19}" -fsanitize="$1" "$place/probe.cc" -o "$place/probe" && "$place/probe" ||
     result=1
   rm -r "$place"
-  ((result == 0)) || echo "skipped: this machine does not run programs with -fsanitize=$1"
   return "$result"
 }
 
@@ -88,8 +91,7 @@ build_and_simulate_asan_share() {
 
 run_asan_share() {
   sanitizer_options
-  ctest --test-dir build/asan-share -R "^($(IFS='|' && echo "${asan_share[*]}"))\$" \
-    --output-on-failure --no-tests=error -j "$(nproc)"
+  run_ctest_in build/asan-share -R "^($(IFS='|' && echo "${asan_share[*]}"))\$"
 }
 
 # fuzz [NAME] [--seconds N]

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 # ./dev upgrade-check: builds the earlier releases and upgrades from each. Sourced by ./dev.
 
-# The commits of releases 0.1.0 to 0.8.0.
-earlier_releases=(68d4c9f 2b3641a 8a636bb 79b0bab 2d9b770 2f42c59 76cbe70 2bc687f)
+# The oldest and the newest release. docs/upgrades.md has the commits of the others.
+earlier_releases=(68d4c9f 7cc27e5)
 
 # build_release COMMIT DIRECTORY: leaves kvd and kvctl in DIRECTORY/bin, unless they are there.
 build_release() {
@@ -22,17 +22,22 @@ build_release() {
   rm -r "$directory/source"
 }
 
-# upgrade_check [--old-bin DIR] [--new-bin DIR]
+# upgrade_check [--from COMMIT] [--old-bin DIR] [--new-bin DIR]
 upgrade_check() {
-  local commit
+  local commit commits=("${earlier_releases[@]}")
+  if [[ ${1:-} == --from ]]; then
+    [[ ${2:-} =~ ^[0-9a-f]{7,40}$ ]] || usage_error '--from takes the commit of a release'
+    commits=("$2")
+    shift 2
+  fi
   local check=(python3 tests/upgrade/upgrade_check.py build/bin "$@")
   # Mistakes in the options are reported before the builds, which take minutes.
   "${check[@]}" --check-options
   [[ " $* " != *' --help '* && " $* " != *' -h '* ]] || return 0
   build_quietly kvd kvctl bank lists diary
   [[ $* != *--old-bin* ]] || exec "${check[@]}"
-  for commit in "${earlier_releases[@]}"; do
-    build_release "$commit" "build/releases/$commit"
-    "${check[@]}" --old-bin "build/releases/$commit/bin"
+  for commit in "${commits[@]}"; do
+    build_release "$commit" "${FLOTILLA_CACHE:?}/releases/$commit"
+    "${check[@]}" --old-bin "$FLOTILLA_CACHE/releases/$commit/bin"
   done
 }

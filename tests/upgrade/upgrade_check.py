@@ -158,7 +158,9 @@ class UpgradeCheck(harness.Measurement):
         if not self.nodes_on(self.new):
             return
         old_nodes = self.nodes_on(self.old)
-        if old_nodes:
+        # A release with the same cluster version leaves nothing to finalize.
+        newer = self.new_version > self.old_version
+        if old_nodes and newer:
             refused = self.run_kvctl(self.new, "upgrade", "finalize", nodes=self.nodes_on(self.new))
             self.assertNotEqual(refused.returncode, 0, "finalized although an old binary runs")
             for node in old_nodes:
@@ -171,7 +173,7 @@ class UpgradeCheck(harness.Measurement):
             status = self.upgrade_status()
             self.assertEqual(status["cluster_version"], self.old_version)
             versions = {node["address"]: node["max_cluster_version"] for node in status["nodes"]}
-            return versions == expected and status["can_finalize"] == (not old_nodes)
+            return versions == expected and status["can_finalize"] == (newer and not old_nodes)
 
         wait_for(f"`upgrade status` to show {expected}", is_current)
 
@@ -232,8 +234,11 @@ class UpgradeCheck(harness.Measurement):
         self.roll("roll-back", self.nodes, self.old)
         self.roll("second upgrade", self.nodes[::-1], self.new)
         self.finalize()
-        for node in self.nodes:
-            self.check_old_binary_refuses(node)
+        if self.new_version > self.old_version:
+            for node in self.nodes:
+                self.check_old_binary_refuses(node)
+        else:
+            self.roll("roll-back after finalizing", self.nodes, self.old)
         self.check_histories()
 
 
@@ -242,7 +247,7 @@ def main():
     parser = argparse.ArgumentParser(prog="./dev upgrade-check", description=__doc__,
                                      allow_abbrev=False)
     parser.add_argument("--old-bin", type=pathlib.Path, metavar="DIR",
-                        help="kvd and kvctl of one earlier release (default: each, from git)")
+                        help="kvd and kvctl of one earlier release (default: from git)")
     parser.add_argument("--new-bin", type=pathlib.Path, default=harness.program(""), metavar="DIR",
                         help="kvd and kvctl to upgrade to (default: build/bin)")
     parser.add_argument("--check-options", action="store_true", help=argparse.SUPPRESS)

@@ -1,0 +1,191 @@
+#!/usr/bin/env python3
+"""Runs the long checks that have not yet passed on this code, and records each pass.
+
+tests/release_checks.json has the commit at which each check last passed; commit it. A pass stays
+valid while only that file and Markdown files change, so a run resumes where the last one ended.
+
+Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if the budget has run out.
+"""
+
+import argparse
+import contextlib
+import dataclasses
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TypedDict
+
+from new_files import ROOT, git, has_commit
+
+RECORD = "tests/release_checks.json"
+CODE = (".", f":!{RECORD}", ":!*.md")
+SEED_PARTS, SEEDS_PER_PART = 10, 100
+FAILED, INCOMPLETE = 1, 3
+STOP_SECONDS_MAX = 30
+
+
+class Pass(TypedDict):
+    commit: str
+    date: str
+    seconds: int
+
+
+@dataclasses.dataclass(frozen=True)
+class Check:
+    name: str
+    command: tuple[str, ...]
+
+
+def all_checks(root: Path) -> list[Check]:
+    """In the order in which they run. Those that share a build follow each other."""
+    def dev(name: str, *arguments: str) -> Check:
+        return Check(name, ("./dev", *(arguments or [name])))
+
+    # Each change of the code gets seeds that no earlier run has tried.
+    first = 1_000_000 + 1_000 * int(git(root, "log", "-1", "--format=%H", "--", *CODE)[:7], 16)
+    starts = range(first, first + SEED_PARTS * SEEDS_PER_PART, SEEDS_PER_PART)
+    return [
+        dev("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
+        dev("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
+        dev("etcd-clients"), dev("kubernetes"), dev("package-check"), dev("cluster-test"),
+        *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
+          for part, start in enumerate(starts, 1)),
+        dev("planted"), dev("tsan"), dev("asan"), dev("fuzz"), dev("compose"), dev("portable"),
+    ]
+
+
+class Record:
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._path = root / RECORD
+        self.passes: dict[str, Pass] = (
+            json.loads(self._path.read_text()) if self._path.exists() else {})
+
+    def is_current(self, name: str) -> bool:
+        last = self.passes.get(name)
+        return (last is not None and has_commit(self._root, last["commit"])
+                and not git(self._root, "diff", "--name-only", last["commit"], "--", *CODE))
+
+    def add(self, name: str, commit: str, seconds: float) -> None:
+        self.passes[name] = Pass(commit=commit, date=time.strftime("%Y-%m-%d"),
+                                 seconds=round(seconds))
+        self._save()
+
+    def withdraw(self, name: str) -> None:
+        """A failure outweighs an earlier pass on the same code."""
+        if self.is_current(name):
+            del self.passes[name]
+            self._save()
+
+    def _save(self) -> None:
+        new = self._path.with_suffix(".new")
+        new.write_text(json.dumps(self.passes, indent=1, sort_keys=True) + "\n")
+        new.replace(self._path)
+
+
+def has_uncommitted_code(root: Path) -> bool:
+    return bool(git(root, "status", "--porcelain", "--", *CODE))
+
+
+def run_command(command: Sequence[str], root: Path, log: Path, seconds: float | None) -> int | None:
+    """Returns the exit status, or None at the time limit. No process of the command remains."""
+    with log.open("w") as output:
+        process = subprocess.Popen(command, cwd=root, stdin=subprocess.DEVNULL, stdout=output,
+                                   stderr=output, start_new_session=True)
+    try:
+        return process.wait(seconds)
+    except subprocess.TimeoutExpired:
+        return None
+    finally:
+        # An interrupt lets the tests remove their clusters and containers.
+        for how in (signal.SIGINT, signal.SIGKILL):
+            with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                os.killpg(process.pid, how)
+                process.wait(STOP_SECONDS_MAX)
+
+
+def run_checks(root: Path, checks: Sequence[Check], budget: float | None,
+               again: bool) -> dict[str, str]:
+    """Returns what became of each check that was due and has not passed."""
+    record = Record(root)
+    logs = root / "build/release-check"
+    logs.mkdir(parents=True, exist_ok=True)
+    commit = git(root, "rev-parse", "--short=10", "HEAD").strip()
+    end = None if budget is None else time.monotonic() + budget
+    outcomes = {}
+    for check in checks:
+        if record.is_current(check.name) and not again:
+            continue
+        began, log = time.monotonic(), logs / f"{check.name}.log"
+        last = record.passes.get(check.name)
+        if end is not None and began + (last["seconds"] if last else 0) >= end:
+            outcomes[check.name] = "not run: no time"
+            continue
+        print(f"=== {check.name}: {' '.join(check.command)} > {log.relative_to(root)}", flush=True)
+        status = run_command(check.command, root, log, None if end is None else end - began)
+        if status is None:
+            outcomes[check.name] = "interrupted: no time"
+        elif status != 0:
+            outcomes[check.name] = "FAILED"
+            record.withdraw(check.name)
+            print(*log.read_text(errors="replace").splitlines()[-30:], sep="\n", flush=True)
+        elif has_uncommitted_code(root) or git(root, "diff", "--name-only", commit, "--", *CODE):
+            outcomes[check.name] = "not recorded: the code has changed"
+        else:
+            record.add(check.name, commit, time.monotonic() - began)
+    return outcomes
+
+
+def report(root: Path, checks: Sequence[Check], outcomes: dict[str, str]) -> int:
+    record = Record(root)
+    print(f"{'check':16} {'last passed at':21} minutes  on this code")
+    states = []
+    for check in checks:
+        states.append(outcomes.get(check.name)
+                      or ("passed" if record.is_current(check.name) else "due"))
+        last = record.passes.get(check.name)
+        when = f"{last['commit']} {last['date']} {last['seconds'] / 60:7.1f}" if last else "never"
+        print(f"{check.name:16} {when:29}  {states[-1]}")
+    return FAILED if "FAILED" in states else 0 if set(states) == {"passed"} else INCOMPLETE
+
+
+def duration(text: str) -> float:
+    parts = re.fullmatch(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?", text)
+    if not text or not parts:
+        raise argparse.ArgumentTypeError("needs a unit, as in 90m or 2h30m")
+    return sum(int(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1)))
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="./dev release-check", description=__doc__,
+                                     formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("names", nargs="*", metavar="CHECK",
+                        help="a check, or `seeds` or `upgrade` for all of those; default: all")
+    parser.add_argument("--budget", type=duration, metavar="TIME",
+                        help="stop after this long, and start no check that took longer last time")
+    parser.add_argument("--status", action="store_true", help="only show the table")
+    parser.add_argument("--again", action="store_true", help="also run the checks that have passed")
+    arguments = parser.parse_args()
+    checks = all_checks(ROOT)
+    groups = {check: {check.name, check.name.split("-")[0]} for check in checks}
+    if unknown := set(arguments.names).difference(*groups.values()):
+        parser.error(f"there is no check {min(unknown)}; --status lists them")
+    if arguments.names:
+        checks = [check for check in checks if groups[check].intersection(arguments.names)]
+    if arguments.status:
+        return report(ROOT, checks, {})
+    if has_uncommitted_code(ROOT):
+        parser.error("a pass is recorded for a commit, so commit your changes first")
+    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    return report(ROOT, checks, run_checks(ROOT, checks, arguments.budget, arguments.again))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
