@@ -341,6 +341,20 @@ class Transactions(ClientTest):
                 self.client.transact(lambda txn: txn.get("k", lock=Lock.UPDATE, nowait=True),
                                      timeout=0.5)
 
+    def test_transact_reports_the_conflict_if_its_timeout_ends_a_later_attempt(self):
+        attempts = itertools.count()
+
+        def body(txn):
+            if next(attempts) > 0:
+                time.sleep(1.5)
+            txn.get("k", lock=Lock.UPDATE, nowait=True)
+
+        with self.client.transaction() as holder:
+            holder.get("k", lock=Lock.UPDATE)
+            with self.assertRaises(flotilla.LockTimeoutError):
+                self.client.transact(body, timeout=1.5)
+        self.assertEqual(next(attempts), 2)
+
     def test_transact_retries_a_deadlock_even_if_the_function_hides_it(self):
         barrier, deadlocks = threading.Barrier(2), []
 

@@ -65,10 +65,13 @@ class Attempts:
         self._failures = 0
         self._cause: FlotillaError | None = None
 
-    def cause(self, latest: FlotillaError) -> FlotillaError:
-        """Returns `latest`, or an earlier error that says more."""
+    def cause(self, latest: FlotillaError, *, expired: bool = False) -> FlotillaError:
+        """Returns `latest`, or an earlier error that says more.
+
+        `expired` says that `latest` only reports the end of the operation's time.
+        """
         # Without a quorum, the rounds over the endpoints also meet the nodes that are down.
-        symptom = isinstance(latest, errors.DeadlineExceededError) or (
+        symptom = expired or isinstance(latest, errors.DeadlineExceededError) or (
             isinstance(latest, errors.UnreachableError)
             and isinstance(self._cause, errors.NoQuorumError))
         if self._cause is None or not symptom:

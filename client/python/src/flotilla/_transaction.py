@@ -342,8 +342,10 @@ class Transact:
         if not (isinstance(error, errors.FlotillaError) and may_run_again(error)
                 and any(error is raised for raised in state.raised)):
             return False
-        cause = self._attempts.cause(error)
-        pause = self._attempts.pause(self._deadline - time.monotonic())
+        remaining = self._deadline - time.monotonic()
+        cause = self._attempts.cause(
+            error, expired=remaining <= 0 and isinstance(error, errors.TxnAbortedError))
+        pause = self._attempts.pause(remaining)
         if pause is None:
             if cause is error:
                 return False
