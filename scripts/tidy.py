@@ -8,73 +8,49 @@ it, a header that it includes, its flags or .clang-tidy have changed: the direct
 $FLOTILLA_CACHE remembers that for all checkouts, or else the build directory does.
 """
 
-import collections
-import dataclasses
 import hashlib
 import json
-import math
 import os
 import re
 import shlex
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from new_files import ROOT, source_files
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
+COMPILE_ERROR = re.compile(r"^.*\[clang-diagnostic-error]", re.M)
 CLANG_TIDY = "clang-tidy-22"
-# Files that the build compiles together cannot collide, so their batches may be larger.
-BATCH_FILES_MAX = 24
-COMPILED_BATCH_FILES_MIN = 10
+# Each of these folders is checked as one batch, and so are the other sources and the other tests.
+# The harnesses of tests/raft/core and tests/raft/log define the same name.
+BATCHES = ("cmd", "node", "server", "shard", "tests/node", "tests/raft/log", "tests/shard",
+           "tests/sim", "tests")
+# What several programs define, and a batch can have only once.
+ENTRY_POINT = re.compile(r"^(int main|void Fuzz|std::vector<std::string> Seeds)\(", re.M)
 # Files that belong to no target, such as headers, get the flags of this source, which can include
 # every part of the project.
 MODEL_SOURCE = "server/server.cc"
 
 
-@dataclasses.dataclass(frozen=True)
-class Target:
-    """A source or batch of sources that the build compiles, and its own flags."""
-
-    name: str
-    flags: tuple[str, ...]
-
-
-def read_targets(root: Path, build: Path) -> dict[Path, Target]:
-    """Returns the target of each source, including the sources inside batches."""
-    targets: dict[Path, Target] = {}
+def read_flags(root: Path, build: Path) -> dict[Path, tuple[str, ...]]:
+    """Returns the compiler flags of each source, including the sources inside batches."""
+    flags: dict[Path, tuple[str, ...]] = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
         command = re.sub(r" -Xclang \S+", "", entry["command"])
         # One word for each flag, so that the flags of several targets can be merged.
         words = shlex.split(command.replace(" -isystem ", " -isystem"))
         compiler = next(i for i, word in enumerate(words) if "clang++" in word)
-        output = words.index("-o")
-        target = Target(words[output + 1], tuple(words[compiler + 1:output]))
         unit = Path(entry["file"])
         sources = INCLUDE.findall(unit.read_text()) if unit.parent.name == "batches" else [unit]
         for source in sources:
-            targets.setdefault((root / source).resolve(), target)
-    if root / MODEL_SOURCE not in targets:
+            flags.setdefault((root / source).resolve(), tuple(words[compiler + 1:words.index("-o")]))
+    if root / MODEL_SOURCE not in flags:
         sys.exit(f"error: {build} was configured for another checkout than {root}")
-    return targets
-
-
-def split_into_batches(paths: Sequence[Path], key: Callable[[Path], Hashable]) -> list[list[Path]]:
-    """Groups `paths` by `key`, and cuts large groups into even batches, unless one is a Target."""
-    groups: dict[Hashable, list[Path]] = {}
-    for path in paths:
-        groups.setdefault(key(path), []).append(path)
-    batches = []
-    for name, group in groups.items():
-        if isinstance(name, Target):
-            batches.append(group)
-            continue
-        size = math.ceil(len(group) / math.ceil(len(group) / BATCH_FILES_MAX))
-        batches += [group[first:first + size] for first in range(0, len(group), size)]
-    return batches
+    return flags
 
 
 def relocate(findings: str, joined: str, texts: Mapping[Path, str]) -> str:
@@ -118,7 +94,7 @@ class Tidy:
         self._includes = Includes(root)
         self._files = sorted(files)
         self._headers = {path for path in files if path.suffix == ".h"}
-        self._targets = read_targets(root, build)
+        self._flags = read_flags(root, build)
         self._stamps = Path(os.environ.get("FLOTILLA_CACHE") or build) / "tidy"
         self._stamps.mkdir(parents=True, exist_ok=True)
         # What every result depends on. Generated headers follow from the protos.
@@ -130,40 +106,37 @@ class Tidy:
     def run(self, batched: bool) -> bool:
         """Prints the findings and returns whether there are none.
 
-        clang-tidy spends most of its time in the libraries' headers, so `batched` first checks many
-        files as one. If such a batch does not compile, as when private names of its files collide,
-        its files are checked as the build batches them, and at last one by one.
+        clang-tidy spends most of its time in the libraries' headers, so `batched` checks many files
+        as one. If such a batch does not compile, as when private names of its files collide, it is
+        checked again in halves.
         """
         sources = [path for path in self._files if path not in self._headers]
         covered = {header for source in sources for header in self._includes.closure(source)}
         pending = [path for path in sources + sorted(self._headers - covered)
                    if not self._has_passed(path)]
-        sizes = collections.Counter(map(self._target, pending))
-
-        def first_key(path: Path) -> Hashable:
-            target = self._target(path)
-            large = path in self._targets and sizes[target] >= COMPILED_BATCH_FILES_MIN
-            return target if large else self._is_test(path)
-
-        keys: list[Callable[[Path], Hashable]] = [first_key, self._target] if batched else []
-        keys.append(str)  # Each file alone.
+        groups: dict[str, list[Path]] = {}
+        for path in pending:
+            groups.setdefault(self._batch_of(path) if batched else str(path), []).append(path)
+        batches = sorted(groups.values(), key=len, reverse=True)
         passed = True
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-            for key in keys:
-                batches = split_into_batches(pending, key)
-                pending = []
+            while batches:
+                halves = []
                 for batch, findings in zip(batches, pool.map(self._check, batches)):
-                    if len(batch) > 1 and "[clang-diagnostic-error]" in findings:
-                        pending += batch
+                    if len(batch) > 1 and (error := COMPILE_ERROR.search(findings)):
+                        print(f"note: splitting a batch of {len(batch)} files: {error[0]}",
+                              file=sys.stderr, flush=True)
+                        halves += [batch[:len(batch) // 2], batch[len(batch) // 2:]]
                     elif findings:
                         print(findings, end="", flush=True)
                         passed = False
+                batches = halves
         return passed
 
     def compile_headers_alone(self) -> bool:
         """Prints the errors of headers that need another include before them."""
         def errors_of(header: Path) -> str:
-            return errors(["clang++-19", *self._target(header).flags, "-fsyntax-only", "-x",
+            return errors(["clang++-19", *self._flags_of(header), "-fsyntax-only", "-x",
                            "c++-header", "-Wno-pragma-once-outside-header", str(header)])
 
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
@@ -171,19 +144,21 @@ class Tidy:
         print(found, end="", flush=True)
         return not found
 
-    def _target(self, path: Path) -> Target:
-        model = self._targets[self._root / MODEL_SOURCE]
-        return self._targets.get(path, Target(path.suffix, model.flags))
+    def _flags_of(self, path: Path) -> tuple[str, ...]:
+        return self._flags.get(path, self._flags[self._root / MODEL_SOURCE])
 
-    def _is_test(self, path: Path) -> bool:
-        return path.is_relative_to(self._root / "tests")
+    def _batch_of(self, path: Path) -> str:
+        return next((name for name in BATCHES if path.is_relative_to(self._root / name)), "")
 
     def _text_in_batch(self, path: Path, position: int) -> str:
         if path in self._headers:
             return f'#include "{path}"\n'
         # A source is pasted rather than included: some checks look only at the main file.
         text = path.read_text() + "\n"
-        if position > 0 and path.name.endswith("_test.cc"):
+        if position == 0:
+            return text
+        text = ENTRY_POINT.sub(rf"\g<1>{position}(", text)
+        if path.name.endswith("_test.cc"):
             # Tests of different programs often use the same names in their unnamed namespaces.
             return text.replace("\nnamespace {\n", f"\nnamespace test_{position} {{\n")
         return text
@@ -191,7 +166,7 @@ class Tidy:
     def _check(self, paths: Sequence[Path]) -> str:
         """Checks `paths` as one translation unit and returns the findings."""
         header_filter = "|".join(re.escape(str(header)) for header in sorted(self._headers))
-        flags = dict.fromkeys(flag for path in paths for flag in self._target(path).flags)
+        flags = dict.fromkeys(flag for path in paths for flag in self._flags_of(path))
         texts = {path: self._text_in_batch(path, i) for i, path in enumerate(paths)}
         digests = [self._digest(path) for path in paths]
         with tempfile.NamedTemporaryFile("w", suffix=".cc") as joined:
@@ -208,7 +183,7 @@ class Tidy:
 
     def _digest(self, path: Path) -> str:
         digest = hashlib.sha256(self._common_digest)
-        digest.update(f"{path} {self._target(path).flags}".replace(str(self._root), "").encode())
+        digest.update(f"{path} {self._flags_of(path)}".replace(str(self._root), "").encode())
         for part in sorted(self._includes.closure(path)):
             digest.update(f"{part.relative_to(self._root)} {part in self._headers}".encode())
             digest.update(part.read_bytes())

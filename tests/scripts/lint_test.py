@@ -81,6 +81,12 @@ class Lint(ScratchTest):
         text = "static int twin;\n"
         self.assertEqual(self.failures({"kv/a.cc": text, "kv/b.cc": text}), [])
 
+    def test_programs_share_a_batch(self):
+        text = "int main() {}\n"
+        with contextlib.redirect_stderr(io.StringIO()) as notes:
+            self.assertEqual(self.failures({"kv/a.cc": text, "kv/b.cc": text}), [])
+        self.assertEqual(notes.getvalue(), "")
+
     def test_a_finding_is_reported_although_its_batch_does_not_compile(self):
         text = "static int twin;\n"
         self.assertEqual(self.failures({"kv/a.cc": text, "kv/b.cc": text + "struct bad {};\n"}),

@@ -9,12 +9,8 @@
 
 #include "tests/archive/storage/store_testing.h"
 
-namespace {
-
 // If set, runs before each fsync() and returns an errno value to inject, or zero.
-std::function<int()> before_fsync;
-
-}  // namespace
+static std::function<int()> before_fsync;
 
 extern "C" int fsync(int descriptor) {
   if (const int error = before_fsync ? before_fsync() : 0) {
