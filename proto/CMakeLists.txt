@@ -25,6 +25,29 @@ function(flotilla_generate out_sources)
   set(${out_sources} ${generated} PARENT_SCOPE)
 endfunction()
 
+# flotilla_join_generated(SOURCES NAME PATTERN): compiles the files of the list SOURCES that match
+# PATTERN as one, NAME.cc, which it adds to the list. They share most of their templates. Files under
+# google/ must stay apart, because users may link their own copies.
+function(flotilla_join_generated sources name pattern)
+  if(NOT FLOTILLA_UNITY)
+    return()
+  endif()
+  set(joined ${${sources}})
+  list(FILTER joined INCLUDE REGEX "${pattern}")
+  set_source_files_properties(${joined} PROPERTIES HEADER_FILE_ONLY ON)
+  set(text "#include <google/protobuf/generated_message_reflection.h>\n")
+  foreach(source IN LISTS joined)
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
+    string(MAKE_C_IDENTIFIER ${source} suffix)
+    # Every file of messages defines these two static names.
+    string(APPEND text "#define schemas schemas_${suffix}\n"
+      "#define file_default_instances file_default_instances_${suffix}\n"
+      "#include \"${source}\"\n#undef schemas\n#undef file_default_instances\n")
+  endforeach()
+  file(CONFIGURE OUTPUT ${name}.cc CONTENT "${text}")
+  set(${sources} ${${sources}} ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc PARENT_SCOPE)
+endfunction()
+
 # Generated code is not held to our warnings.
 function(flotilla_generated_library name)
   flotilla_client_library(${name} ${ARGN})
@@ -58,16 +81,9 @@ add_custom_command(
   DEPENDS ${api_sources} ${export_script}
   VERBATIM)
 
-# The stubs share most of their templates, so they are compiled as one. The messages are not: their
-# files define the same static names, and users may link their own copy of google/rpc.
-set(stubs ${api_sources})
-list(FILTER stubs INCLUDE REGEX "[.]grpc[.]pb[.]cc$")
-set_source_files_properties(${stubs} PROPERTIES HEADER_FILE_ONLY ON)
-list(TRANSFORM stubs REPLACE ".*/(flotilla/v1/.*)" "#include \"\\1\"\n")
-string(JOIN "" text ${stubs})
-file(CONFIGURE OUTPUT stubs.cc CONTENT "${text}")
-flotilla_generated_library(flotilla_api
-  SOURCES ${api_sources} ${CMAKE_CURRENT_BINARY_DIR}/stubs.cc ${public_stamp} DEPS flotilla_grpc)
+flotilla_join_generated(api_sources stubs "[.]grpc[.]pb[.]cc$")
+flotilla_join_generated(api_sources messages "/flotilla/v1/[a-z0-9_]+[.]pb[.]cc$")
+flotilla_generated_library(flotilla_api SOURCES ${api_sources} ${public_stamp} DEPS flotilla_grpc)
 
 if(FLOTILLA_PROGRAMS)
   file(GLOB internal_messages CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
@@ -76,12 +92,14 @@ if(FLOTILLA_PROGRAMS)
   flotilla_generate(internal_sources
     MESSAGES google/rpc/error_details.proto ${internal_messages}
     SERVICES flotilla/internal/peer.proto)
+  flotilla_join_generated(internal_sources internal_messages "/flotilla/internal/[a-z0-9_]+[.]pb[.]cc$")
   flotilla_generated_library(flotilla_proto SOURCES ${internal_sources} DEPS flotilla_api)
   target_include_directories(flotilla_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 
   # Only the messages: the front end finds the methods by their descriptors.
   flotilla_generate(etcd_sources
     MESSAGES etcd/election.proto etcd/lock.proto etcd/mvcc.proto etcd/server.proto)
+  flotilla_join_generated(etcd_sources etcd_messages "[.]pb[.]cc$")
   flotilla_generated_library(flotilla_etcd_proto SOURCES ${etcd_sources} DEPS flotilla_grpc)
   target_include_directories(flotilla_etcd_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})
 endif()
