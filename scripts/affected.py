@@ -8,7 +8,8 @@ The change is the difference between COMMIT and the working tree. It writes the 
 
 - the sources of its programs, with all that they include;
 - its scripts, with all that they import, and on every program that these name;
-- the other files of each folder whose name occurs in its own sources, such as "docs/".
+- the pages that its own sources name;
+- the other files of each folder whose name occurs in its own sources, such as "deploy/".
 
 A changed file that no test depends on affects all tests, unless it is a page, a script or a C++
 file.
@@ -48,7 +49,8 @@ class Test:
             compiles = self.name == "install_test" and name.startswith(("client/", "base/"))
             return compiles or f'"{name}"' in self.text
         if name.endswith(".md"):
-            return ".md" in self.text
+            # A page counts where a string names it, or all pages.
+            return any(f'{end}.md"' in self.text for end in (Path(name).stem, "*", "}"))
         # Nearly every test has the words "tests" and "client", so the next folder's name counts.
         return re.sub(r"^tests/|^client/(?=.*/)", "", name).split("/")[0] in self.text
 

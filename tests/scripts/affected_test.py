@@ -37,7 +37,10 @@ class Affected(unittest.TestCase):
         self.check("tests/cluster/s3_server.py", ["storage_test", "cluster_ops_backup_test"],
                    ["kv_test"])
         self.check("client/python/src/flotilla/__init__.py", ["python_api_test"], ["kv_test"])
-        self.check("docs/monitoring.md", ["cluster_ops_manual_test"], ["raft_core_test"])
+        self.check("docs/monitoring.md", ["cluster_ops_manual_test"],
+                   ["raft_core_test", "cluster_test", "fuzz_command"])
+        self.check("docs/transactions.md", ["cluster_ops_manual_test", "cluster_test"], [])
+        self.check("docs/kvctl.md", ["cluster_ops_help_test"], [])
         self.check("deploy/prometheus/alerts.yml", ["kvd_parts_test"], ["raft_core_test"])
         self.check("tests/upgrade/v4/backup.tar.xz", ["cluster_ops_backup_test"], ["kv_test"])
         self.check("server/console/web/src/pages/overview.tsx", ["nodes_test"], ["raft_core_test"])

@@ -76,7 +76,7 @@ class Help(unittest.TestCase):
                 self.assertLessEqual(max(map(len, text.splitlines())), 100)
 
     def test_no_help_or_hint_names_the_development_script(self):
-        for source in (harness.REPOSITORY / "cmd" / "kvctl").glob("*.cc"):
+        for source in (harness.REPOSITORY / "cmd" / "kvctl").rglob("*.cc"):
             self.assertNotIn("./dev", source.read_text(), source)
         refused = run("kvctl", "get", "k")
         self.assertIn("`kvd --dev`", refused.stderr)
