@@ -43,31 +43,43 @@ run_sanitized() {
   ctest --test-dir "$build" -R "^($pattern)\$" --output-on-failure -j "$(nproc)"
 }
 
-# All tests under AddressSanitizer and UndefinedBehaviorSanitizer, leaks included.
+# run_sanitized_clusters PRESET OPTION...: runs the tests with real processes that CTest's options
+# select. Nodes are killed, so their exit status does not tell of a report.
+run_sanitized_clusters() {
+  local logs=$PWD/build/$1/reports status=0
+  rm -rf "$logs" && mkdir "$logs"
+  local path="log_path=$logs/report"
+  ASAN_OPTIONS=$path UBSAN_OPTIONS+=" $path" TSAN_OPTIONS+=" $path" \
+    run_ctest_in "build/$1" -L '^cluster$' "${@:2}" || status=1
+  if compgen -G "$logs/*" >/dev/null; then
+    grep -h SUMMARY "$logs"/* | sort | uniq -c
+    echo "error: the sanitizer wrote reports to $logs" >&2
+    status=1
+  fi
+  return "$status"
+}
+
+# asan [OPTION...]: all tests under AddressSanitizer and UndefinedBehaviorSanitizer, leaks included,
+# or those that CTest's options select.
 asan() {
   configure_preset asan
-  compile build/asan
+  required_stage build compile build/asan
   sanitizer_options
-  ctest --test-dir build/asan --output-on-failure -j "$(nproc)" "$@"
+  (($# == 0)) || exec ctest --test-dir build/asan --output-on-failure -j "$(nproc)" "$@"
+  stage 'unit tests and seeds' run_ctest_in build/asan -LE '^cluster$'
+  stage 'process tests' run_sanitized_clusters asan
+  finish_stages
 }
 
 # Everything that has threads under ThreadSanitizer.
 tsan() {
   configure_preset tsan
-  run_sanitized tsan "$threaded"
-  compile build/tsan --target kvd kvctl bank lists diary flotilla_transactions_example alter_replica \
-    disk_faults
-  # Nodes are killed, so their exit status does not tell of a report.
-  local reports=$PWD/build/tsan/reports status=0
-  rm -rf "$reports" && mkdir "$reports"
-  TSAN_OPTIONS+=" log_path=$reports/report" \
-    ctest --test-dir build/tsan -R "^($threaded_clusters)\$" --output-on-failure || status=1
-  if compgen -G "$reports/*" >/dev/null; then
-    grep -h SUMMARY "$reports"/* | sort | uniq -c
-    echo "error: ThreadSanitizer wrote reports to $reports" >&2
-    status=1
-  fi
-  return "$status"
+  stage 'unit tests' run_sanitized tsan "$threaded"
+  required_stage build compile build/tsan --target kvd kvctl bank lists diary \
+    flotilla_transactions_example alter_replica disk_faults
+  sanitizer_options
+  stage 'process tests' run_sanitized_clusters tsan -R "^($threaded_clusters)\$" -j 1
+  finish_stages
 }
 
 # Whether a program with this sanitizer starts here: some kernels and containers do not let it.
@@ -108,10 +120,20 @@ fuzz() {
   [[ -n $name ]] || mapfile -t names < <(ls tests/fuzz/corpus)
   configure_preset asan
   compile build/asan --target "${names[@]/#/fuzz_}"
-  for name in "${names[@]}"; do
-    echo "--- $name"
-    tests/fuzz/run.sh "build/asan/tests/fuzz_$name" "$seconds"
-  done
+  export -f fuzz_one
+  mkdir -p build/asan/fuzz
+  # shellcheck disable=SC2016  # The inner shell expands them.
+  printf '%s\n' "${names[@]}" | xargs -n 1 -P "$(nproc)" bash -c 'fuzz_one "$1" "$0"' "$seconds"
+}
+
+# fuzz_one NAME SECONDS
+fuzz_one() {
+  local log=build/asan/fuzz/$1.log
+  if ! tests/fuzz/run.sh "build/asan/tests/fuzz_$1" "$2" >"$log" 2>&1; then
+    printf '%s\n' "$(tail -n 60 "$log")" "$1: FAILED; see $log"
+    return 1
+  fi
+  echo "$1: $(grep -a DONE "$log" | tail -n 1)"
 }
 
 corrupt() {
