@@ -29,8 +29,9 @@ endfunction()
 set(libraries
   algorithm atomic charconv chrono condition_variable coroutine deque fstream functional map memory
   mutex optional set shared_mutex span sstream string unordered_map variant vector
-  absl/functional/any_invocable.h absl/status/statusor.h google/protobuf/generated_message_bases.h
-  google/protobuf/map_field_inl.h grpcpp/grpcpp.h base/format_instances.h)
+  absl/functional/any_invocable.h absl/status/statusor.h google/protobuf/descriptor.pb.h
+  google/protobuf/generated_message_bases.h google/protobuf/map_field_inl.h grpcpp/grpcpp.h
+  base/format_instances.h)
 if(Protobuf_VERSION VERSION_GREATER_EQUAL 4)
   list(TRANSFORM libraries REPLACE map_field_inl map_field)
 endif()

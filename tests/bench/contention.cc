@@ -15,7 +15,6 @@
 // The two loads of a part take turns, so that what the machine does besides meets both.
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <atomic>
 #include <cmath>
@@ -26,6 +25,7 @@
 #include <thread>
 #include <vector>
 
+#include "base/cli11.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "client/client.h"

@@ -3,7 +3,6 @@
 
 #include <spdlog/fmt/fmt.h>
 
-#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -12,6 +11,7 @@
 #include <list>
 #include <thread>
 
+#include "base/cli11.h"
 #include "flotilla/v1/lease.grpc.pb.h"
 #include "tests/bench/feed_systems.h"
 

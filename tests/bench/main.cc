@@ -1,12 +1,12 @@
 // The load generator behind `./dev bench`: see README.md. run.py starts the servers.
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <cstdio>
 #include <fstream>
 #include <functional>
 #include <memory>
 
+#include "base/cli11.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "tests/bench/load.h"

@@ -8,7 +8,6 @@
 // the slice in which it began. Half 1 has the keys from `middle` on.
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <atomic>
 #include <condition_variable>
 #include <cstdio>
@@ -17,6 +16,7 @@
 #include <mutex>
 #include <vector>
 
+#include "base/cli11.h"
 #include "base/raise.h"
 #include "base/random.h"
 #include "client/client.h"

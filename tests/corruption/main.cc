@@ -10,7 +10,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <atomic>
 #include <cstdio>
 #include <map>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/cli11.h"
 #include "tests/corruption/subject.h"
 
 namespace flotilla::corruption {

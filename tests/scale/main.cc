@@ -2,12 +2,12 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
 #include <cstdio>
 #include <cstdlib>
 #include <string_view>
 #include <utility>
 
+#include "base/cli11.h"
 #include "tests/scale/large_cluster.h"
 
 namespace flotilla::sim {

@@ -4,12 +4,12 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
 #include <csignal>
 #include <cstdio>
 #include <optional>
 #include <string>
 
+#include "base/cli11.h"
 #include "tests/sim/hunt.h"
 #include "tests/sim/simulation.h"
 

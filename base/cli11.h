@@ -1,0 +1,27 @@
+// CLI11, compiled without optimization. Optimizing it takes seconds for each source that includes
+// it, and a program parses its arguments only once. Include this header instead of CLI11's.
+#pragma once
+
+// The pragma below must not reach the standard headers that CLI11 includes.
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <filesystem>
+#include <fstream>
+#include <functional>
+#include <iomanip>
+#include <iostream>
+#include <iterator>
+#include <locale>
+#include <map>
+#include <memory>
+#include <numeric>
+#include <set>
+#include <sstream>
+#include <string>
+#include <tuple>
+#include <vector>
+
+#pragma clang optimize off
+#include <CLI/CLI.hpp>
+#pragma clang optimize on
