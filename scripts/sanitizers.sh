@@ -52,7 +52,7 @@ run_sanitized_clusters() {
   ASAN_OPTIONS=$path UBSAN_OPTIONS+=" $path" TSAN_OPTIONS+=" $path" \
     run_ctest_in "build/$1" -L '^cluster$' "${@:2}" || status=1
   if compgen -G "$logs/*" >/dev/null; then
-    grep -h SUMMARY "$logs"/* | sort | uniq -c
+    grep -h SUMMARY "$logs"/* | sort | uniq -c || true
     echo "error: the sanitizer wrote reports to $logs" >&2
     status=1
   fi

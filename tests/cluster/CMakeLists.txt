@@ -8,6 +8,9 @@ flotilla_script_test(nodes_test faults/nodes_test.py PROCESSES)
 # Disks that hang or are full, files that decay, descriptors that run out.
 add_library(disk_faults SHARED programs/disk_faults.cc)
 target_link_libraries(disk_faults PRIVATE flotilla_flags ${CMAKE_DL_LIBS})
+# A sanitizer's symbolizer inherits LD_PRELOAD, and cannot load an instrumented library.
+target_compile_options(disk_faults PRIVATE -fno-sanitize=all)
+target_link_options(disk_faults PRIVATE -fno-sanitize=all)
 set_target_properties(disk_faults PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 flotilla_script_test(faults_test faults/faults_test.py PROCESSES)
 
