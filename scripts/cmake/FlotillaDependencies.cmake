@@ -52,6 +52,11 @@ list(TRANSFORM GRPC_LINK_LIBRARIES
 flotilla_dependency(flotilla_grpc
   SHARED gRPC::grpc++ protobuf::libprotobuf
   ARCHIVES ${grpc_archives} -l:libprotobuf.a)
+if(FLOTILLA_SANITIZE STREQUAL "thread")
+  add_library(flotilla_tsan_grpc OBJECT ${PROJECT_SOURCE_DIR}/scripts/tsan_grpc.cc)
+  target_link_libraries(flotilla_grpc INTERFACE
+    "$<BUILD_INTERFACE:$<TARGET_OBJECTS:flotilla_tsan_grpc>>" absl::synchronization)
+endif()
 
 if(FLOTILLA_PROGRAMS)
   flotilla_dependency(flotilla_grpc_reflection
