@@ -255,6 +255,8 @@ class Core {
   // ---- looking in -------------------------------------------------------------------------
 
   Role role() const;
+  // Whether this leader is transferring its leadership, during which it refuses proposals.
+  bool transferring() const;
   Term term() const;
   NodeId leader() const;
   Index commit() const;

@@ -66,6 +66,7 @@ class Core::Impl {
   std::string_view WhyImplausible(const Message& message) const;
 
   Role role() const;
+  bool transferring() const { return leading() != nullptr && leading()->transfer.has_value(); }
   Term term() const { return term_; }
   NodeId leader() const { return leader_; }
   Index commit() const { return commit_; }

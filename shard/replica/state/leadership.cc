@@ -107,7 +107,7 @@ void Leadership::PollTransfers() {
   if (!transfer_) return;
   const raft::Core& core = group_.core();
   const bool moved = !core_leads() && core.leader();
-  const bool given_up = core_leads() && !core.Status().transfer_target;
+  const bool given_up = core_leads() && !core.transferring();
   const MonoTime now = clock_.Now();
   if (!moved && now < transfer_->deadline && (!given_up || RetryTransfer(*transfer_, now))) return;
   TransferDone done = std::move(transfer_->done);
@@ -120,7 +120,7 @@ void Leadership::FailTransfers(const Status& status) {
 }
 
 void Leadership::Resign() {
-  if (!core_leads() || group_.core().Status().transfer_target) return;
+  if (!core_leads() || group_.core().transferring()) return;
   if (!resigned_) {
     resigned_ = group_.TransferLeadership(NodeId());
   } else {

@@ -67,6 +67,8 @@ void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
 }
 
 void WritePath::Propose() {
+  // The group would refuse the entry, and timestamps would be requested again without a pause.
+  if (group_.core().transferring() && !DiskFull()) return;
   ProposeWrites();
   ProposeTickIfDue();
 }

@@ -56,5 +56,34 @@ TEST_F(TransferToStoppedNode, FailsBeforeTheDeadlineAndDoesNotHoldUpWrites) {
   EXPECT_EQ(ReasonOf(result_->status()), Reason::kNoQuorum);
 }
 
+// On the directory's leader, with a lease, the oracle responds at once, so nothing else would slow
+// such a loop.
+TEST(TransferInProgress, QueuedWritesDoNotKeepRequestingTimestamps) {
+  NodeOptions options;
+  options.balance = false;
+  options.leases = true;
+  NodeWorld world(options, 3);
+  const int leader = world.AwaitLeader(-1, kDirectoryGroup);
+  const auto transfer = [&](int from, NodeId to) {
+    world.node(from).TransferLeadership(kFirstDataGroup, to, world.loop().now() + seconds(5),
+                                        [](const StatusOr<NodeId>&) {});
+  };
+  transfer(world.AwaitLeader(), world.IdentityOf(leader));
+  ASSERT_TRUE(world.Await([&] { return world.Leader() == leader; }));
+  ASSERT_TRUE(world.Put(leader, "k", "before").status.ok());
+  const int target = (leader + 1) % 3;
+  const NodeId target_id = world.IdentityOf(target);
+  world.cluster().Kill(target);
+  transfer(leader, target_id);
+  world.RunFor(milliseconds(1));
+
+  const NodeWorld::Answer put = world.Begin(leader, NodeWorld::PutCall("k", "during"));
+  const std::uint64_t events = world.loop().events();
+  world.RunFor(milliseconds(30));
+  ASSERT_FALSE(put->has_value());
+  EXPECT_LT(world.loop().events() - events, 1000u);
+  EXPECT_TRUE(world.Wait(put).status.ok());
+}
+
 }  // namespace
 }  // namespace flotilla
