@@ -48,6 +48,7 @@ TxnRegistry::TxnRegistry(World world)
     TransactionImpl::World& mine = lane_worlds_[i];
     mine.client = world_.client;
     mine.calls = &calls_;
+    mine.stopping = &stopping_;
     mine.spawn = [this, &lane](UniqueFunction<Task<>(Coordinator&)> begin) {
       if (stopping_.load()) return false;
       ++commits_in_flight_;
@@ -223,6 +224,13 @@ void TxnRegistry::Expire() {
     txn->Abort(
         Error(Reason::kTxnAborted,
               "the transaction timed out and was rolled back: retry it with a longer timeout"));
+  }
+}
+
+void TxnRegistry::Drain() {
+  stopping_.store(true);
+  for (const auto& txn : Open()) {
+    if (txn->has_locks()) txn->Abort(TxnStoppingError());
   }
 }
 

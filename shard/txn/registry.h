@@ -57,8 +57,9 @@ class TxnRegistry final : public Transactions {
   void Hurry(kv::TxnId txn);
   // Rolls back those whose time is up; from time to time.
   void Expire();
-  // Refuses new transactions and commits, so that those in flight can end before Stop().
-  void Drain() { stopping_.store(true); }
+  // Refuses new transactions, locks and commits, so that those in flight can end before Stop().
+  // Rolls back the open transactions that have locks, which others would wait for in vain.
+  void Drain();
   // Includes commits that have been acknowledged but whose intents are not resolved yet.
   bool HasCommitsInFlight() const;
   // Aborts the commits that still wait for a prepare, so that their clients learn the outcome.

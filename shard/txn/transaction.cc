@@ -321,8 +321,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
     return Commit(std::move(self), &coordinator, std::move(request), deadline, std::move(*shared));
   });
   if (begun) return;
-  const Status stopping =
-      Error(Reason::kNodeStopping, "the node is stopping: retry the transaction on another node");
+  const Status stopping = TxnStoppingError();
   {
     std::lock_guard lock(mutex_);
     locked = End(stopping);

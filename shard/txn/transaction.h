@@ -4,6 +4,7 @@
 // a flow of the coordinator's.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -22,6 +23,11 @@
 
 namespace flotilla {
 
+inline Status TxnStoppingError() {
+  return Error(Reason::kNodeStopping,
+               "the node is stopping: retry the transaction on another node");
+}
+
 class TransactionImpl final : public Transaction,
                               public std::enable_shared_from_this<TransactionImpl> {
  public:
@@ -30,6 +36,8 @@ class TransactionImpl final : public Transaction,
     TxnCalls* calls = nullptr;
     // Begins a flow; false: the node is stopping.
     std::function<bool(UniqueFunction<Task<>(Coordinator&)>)> spawn;
+    // Set when the node begins to stop.
+    const std::atomic<bool>* stopping = nullptr;
   };
   // Those that somebody holds; they take themselves out.
   struct Open {
@@ -61,6 +69,8 @@ class TransactionImpl final : public Transaction,
   TransactionInfo Info() const;
   // By somebody else's will. False: it is being committed, or has ended.
   bool Abort(const Status& why);
+  // Whether it holds locks or has requested some.
+  bool has_locks() const;
   bool ended() const;
   // As of when it reads; nothing: it reads the newest, or no more.
   std::optional<Timestamp> reads_at() const;
@@ -79,6 +89,7 @@ class TransactionImpl final : public Transaction,
   Locked End(Status why);
   // With the lock held. What prevents a call.
   Status CheckOpen() const;
+  Status CheckMayLock() const;
   Status CheckWritable() const;
   // As of when a statement reads; it begins, or `then` gets the error.
   void BeginRead(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> then);

@@ -69,10 +69,20 @@ void TransactionImpl::NoteLocked(const std::string& start, const std::string& en
   }
 }
 
+bool TransactionImpl::has_locks() const {
+  std::lock_guard lock(mutex_);
+  return !locked_.empty();
+}
+
+Status TransactionImpl::CheckMayLock() const {
+  RETURN_IF_ERROR(CheckWritable());
+  return world_->stopping->load() ? TxnStoppingError() : absl::OkStatus();
+}
+
 Status TransactionImpl::BeginLocking(kv::KeyspaceId keyspace,
                                      const std::vector<std::string>& keys) {
   std::lock_guard lock(mutex_);
-  RETURN_IF_ERROR(CheckWritable());
+  RETURN_IF_ERROR(CheckMayLock());
   for (const std::string& key : keys) NoteLocked(kv::EncodeKey(keyspace, key), {});
   ++reads_open_;
   return absl::OkStatus();
@@ -81,7 +91,7 @@ Status TransactionImpl::BeginLocking(kv::KeyspaceId keyspace,
 // Whatever comes of it, some of what it looks at may be locked then.
 Status TransactionImpl::BeginLocking(const kv::ScanRequest& request) {
   std::lock_guard lock(mutex_);
-  RETURN_IF_ERROR(CheckWritable());
+  RETURN_IF_ERROR(CheckMayLock());
   ++reads_open_;
   if (kv::IsHashed(request.keyspace)) {
     NoteLocked(kv::KeyspaceStart(request.keyspace), kv::KeyspaceEnd(request.keyspace));

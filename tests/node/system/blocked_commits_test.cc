@@ -33,6 +33,22 @@ TEST_F(BlockedCommits, LocksOfAStoppedCoordinatorDoNotDelayCommits) {
   Wait(stopped);
 }
 
+// A leader of release 0.1.0 would keep them for 5 s.
+TEST_F(BlockedCommits, AStoppingCoordinatorReleasesItsLocksAndTakesNoMore) {
+  const int leader = LeaderOf(GroupOf("a"));
+  const int coordinator = (leader + 1) % 3;
+  const Txn holder = Begin(coordinator);
+  const Txn late = Begin(coordinator);
+  EXPECT_EQ(Lock(holder, "a"), "(none)");
+  const auto stopped = std::make_shared<std::optional<bool>>();
+  world_.node(coordinator).Stop(seconds(3), [stopped] { *stopped = true; });
+  EXPECT_EQ(Lock(late, "b"), "NODE_STOPPING");
+  world_.RunFor(std::chrono::milliseconds(5));
+  EXPECT_TRUE(world_.node(leader).Locks(10).empty());
+  EXPECT_EQ(CommitReason(holder), "NODE_STOPPING");
+  Wait(stopped);
+}
+
 TEST_F(BlockedCommits, ACommitThatWaitsUntilItsDeadlineIsReportedAsAborted) {
   MakeTwoShards();
   const Txn holder = Begin(0);
