@@ -237,7 +237,8 @@ Task<> BackupWatch::Run() {
     if (!snapshots.empty() && random_.Chance(0.2)) {
       co_await Prune(snapshots[random_.Below(snapshots.size())].timestamp);
     }
-    if (newest.ok() && (snapshots.empty() || random_.Chance(0.5))) {
+    // An older snapshot may lie in no backup's time, and the end of a run waits for a comparison.
+    if (newest.ok() && (snapshots.empty() || healed_ || random_.Chance(0.5))) {
       co_await RestoreAndCompare(*std::move(newest), /*required=*/true);
     } else if (!snapshots.empty()) {
       co_await RestoreAndCompare(snapshots[random_.Below(snapshots.size())], /*required=*/false);
