@@ -9,7 +9,12 @@
 #include <dlfcn.h>
 #include <grpc/grpc.h>
 #include <grpcpp/support/server_callback.h>
-#include <sanitizer/tsan_interface.h>
+
+// From <sanitizer/tsan_interface.h>, which clang-tidy's package lacks.
+// NOLINTBEGIN(bugprone-reserved-identifier)
+extern "C" void __tsan_acquire(void* address);
+extern "C" void __tsan_release(void* address);
+// NOLINTEND(bugprone-reserved-identifier)
 
 namespace {
 
