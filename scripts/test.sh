@@ -60,19 +60,7 @@ run_tests() {
   rm -rf "$reports" && mkdir -p "$reports"
 
   required_stage setup configure
-  stage 'project rules' python3 scripts/check.py
-  stage protos scripts/check_protos.py
-  if [[ -n $base ]]; then
-    required_stage 'affected tests' python3 scripts/affected.py build "$base" "$reports"
-    chosen_tests="^($(paste -sd '|' "$reports/tests" | sed 's/^$/no test/'))\$"
-    mapfile -t targets <"$reports/targets"
-  fi
-  # The next two stages need the generated headers.
-  required_stage build compile build --target flotilla_api "${targets[@]}"
-  stage 'public headers' python3 scripts/check_headers.py build
-
   # What does not depend on real time runs at idle priority, in the time that the others leave.
-  background_stage lint with_fast_heap python3 scripts/lint.py
   local asan=0
   if ((quick)); then
     echo 'ASan is left out, as requested'
@@ -82,6 +70,17 @@ run_tests() {
   else
     skip_stage ASan 'this machine does not run programs with -fsanitize=address,undefined'
   fi
+  stage 'project rules' python3 scripts/check.py
+  stage protos scripts/check_protos.py
+  if [[ -n $base ]]; then
+    required_stage 'affected tests' python3 scripts/affected.py build "$base" "$reports"
+    chosen_tests="^($(paste -sd '|' "$reports/tests" | sed 's/^$/no test/'))\$"
+    mapfile -t targets <"$reports/targets"
+  fi
+  # The next two stages need the generated headers.
+  required_stage build compile build --target flotilla_api "${targets[@]}"
+  background_stage lint with_fast_heap python3 scripts/lint.py
+  stage 'public headers' python3 scripts/check_headers.py build
   # Two runs of CTest in one directory would share their log files.
   ! has_chosen_tests -L '^sim$' ||
     background_stage simulator run_ctest_in build/tests/sim -R "$chosen_tests" -L '^sim$'

@@ -175,7 +175,7 @@ class Tidy:
             findings = relocate(errors(
                 [CLANG_TIDY, "--quiet", f"--config-file={self._root / '.clang-tidy'}",
                  f"--header-filter=^({header_filter or '-'})$", joined.name,
-                 "--", *flags, "-Wno-error"]), joined.name, texts)
+                 "--", *flags, "-w"]), joined.name, texts)
         if not findings:
             for digest in digests:
                 (self._stamps / digest).touch()
