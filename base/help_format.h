@@ -20,14 +20,13 @@
 // type_name().
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
 #include <sstream>
 #include <string>
 #include <utility>
 #include <vector>
-
-#include "base/cli11.h"
 
 namespace flotilla {
 

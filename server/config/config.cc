@@ -5,6 +5,7 @@
 #include <toml++/toml.h>
 #include <unistd.h>
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <climits>
 #include <filesystem>
@@ -15,7 +16,6 @@
 
 #include "base/address.h"
 #include "base/arguments.h"
-#include "base/cli11.h"
 #include "base/text_input.h"
 #include "base/units.h"
 #include "server/config/config_help.h"

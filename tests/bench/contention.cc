@@ -25,7 +25,6 @@
 #include <thread>
 #include <vector>
 
-#include "base/cli11.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "client/client.h"
@@ -34,6 +33,7 @@
 #include "tests/bench/load.h"
 #include "tests/bench/system.h"
 #include "tests/bench/workload.h"
+#include "tests/cli11.h"
 
 namespace flotilla::bench {
 namespace {

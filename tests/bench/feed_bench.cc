@@ -11,9 +11,9 @@
 #include <list>
 #include <thread>
 
-#include "base/cli11.h"
 #include "flotilla/v1/lease.grpc.pb.h"
 #include "tests/bench/feed_systems.h"
+#include "tests/cli11.h"
 
 namespace flotilla::bench {
 namespace {

@@ -6,12 +6,12 @@
 #include <functional>
 #include <memory>
 
-#include "base/cli11.h"
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "tests/bench/load.h"
 #include "tests/bench/report.h"
 #include "tests/bench/workload.h"
+#include "tests/cli11.h"
 
 namespace flotilla::bench {
 namespace {

@@ -16,12 +16,12 @@
 #include <mutex>
 #include <vector>
 
-#include "base/cli11.h"
 #include "base/raise.h"
 #include "base/random.h"
 #include "client/client.h"
 #include "cmd/kvctl/output/histogram.h"
 #include "tests/bench/system.h"
+#include "tests/cli11.h"
 
 namespace flotilla::bench {
 namespace {

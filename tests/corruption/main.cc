@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "base/check.h"
-#include "base/cli11.h"
+#include "tests/cli11.h"
 #include "tests/corruption/subject.h"
 
 namespace flotilla::corruption {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <utility>
 
-#include "base/cli11.h"
+#include "tests/cli11.h"
 #include "tests/scale/large_cluster.h"
 
 namespace flotilla::sim {

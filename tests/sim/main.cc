@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "base/cli11.h"
+#include "tests/cli11.h"
 #include "tests/sim/hunt.h"
 #include "tests/sim/simulation.h"
 

@@ -1,10 +1,10 @@
 // The command line: one function that parses and runs it, and one that completes it.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
 
-#include "base/cli11.h"
 #include "cmd/kvctl/cli/command.h"
 #include "cmd/kvctl/cli/session.h"
 

@@ -2,12 +2,12 @@
 // every example, and scripts/reference.py generates docs/kvctl.md from the help.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "base/cli11.h"
 #include "base/help_format.h"
 
 namespace flotilla::kvctl {

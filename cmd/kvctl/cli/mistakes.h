@@ -1,10 +1,9 @@
 // Mistakes: what is wrong with a command line, in one short line.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <string>
 #include <vector>
-
-#include "base/cli11.h"
 
 namespace flotilla::kvctl {
 

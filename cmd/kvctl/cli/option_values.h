@@ -2,9 +2,9 @@
 // but probably not intended.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <string>
 
-#include "base/cli11.h"
 #include "cmd/kvctl/cli/session.h"
 
 namespace flotilla::kvctl {

@@ -4,10 +4,10 @@
 // otherwise be made without its guard.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <cstdint>
 #include <optional>
 
-#include "base/cli11.h"
 #include "client/fence.h"
 
 namespace flotilla::kvctl {

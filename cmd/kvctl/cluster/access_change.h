@@ -3,10 +3,10 @@
 
 #include <fmt/format.h>
 
+#include <CLI/CLI.hpp>
 #include <string>
 #include <type_traits>
 
-#include "base/cli11.h"
 #include "cmd/kvctl/cli/session.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/output/json.h"

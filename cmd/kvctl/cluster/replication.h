@@ -1,10 +1,10 @@
 // Replication: a policy as flags, and how it, and lag, are shown.
 #pragma once
 
+#include <CLI/CLI.hpp>
 #include <cstdint>
 #include <string>
 
-#include "base/cli11.h"
 #include "base/status.h"
 #include "cmd/kvctl/cli/session.h"
 #include "cmd/kvctl/output/json.h"

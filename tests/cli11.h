@@ -1,5 +1,5 @@
-// CLI11, compiled without optimization. Optimizing it takes seconds for each source that includes
-// it, and a program parses its arguments only once. Include this header instead of CLI11's.
+// CLI11 without optimization, for the simulator and the benchmarks. Optimizing it takes seconds for
+// each program, which parses its arguments only once.
 #pragma once
 
 // The pragma below must not reach the standard headers that CLI11 includes.
