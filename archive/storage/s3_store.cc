@@ -193,7 +193,6 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
   const S3Url url_;
   const std::shared_ptr<HttpClient> client_;
   const std::shared_ptr<HttpSession> session_ = std::make_shared<HttpSession>();
-  // Used on the client's thread.
 };
 
 // The key id and the token become parts of HTTP headers.
