@@ -92,7 +92,7 @@ Task<> JobRunner::Run(JobId id) {
       record.error = std::exchange(record.step, {});
     }
     // What is not noted is found out again.
-    const Status noted = co_await Note(std::move(record));
+    const Status noted = co_await Note(*job, std::move(record));
     noted.IgnoreError();
     const bool go_on = co_await SleepFor(kPause);
     if (!go_on) break;
@@ -156,12 +156,12 @@ Task<std::vector<AdminResult>> JobRunner::AskMembers(ShardDescriptor shard, Admi
   co_return results;
 }
 
-Task<Status> JobRunner::Note(JobRecord job) {
+Task<Status> JobRunner::Note(JobRecord before, JobRecord after) {
   DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    return UpdateJob(image, job, Now());
+    return RecordJobStep(image, before, after, Now());
   };
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  if (UpdateJob(*image, job, Now()).empty()) co_return absl::OkStatus();
+  if (RecordJobStep(*image, before, after, Now()).empty()) co_return absl::OkStatus();
   const Status noted = co_await Edit(std::move(change));
   co_return noted;
 }

@@ -3,7 +3,8 @@
 // A step looks at the directory and does the next thing that is missing; it keeps nothing of what
 // it did. So every step may be repeated, on this node or another: a crash at any moment resumes the
 // job, and two nodes that both believe to lead do no harm. What changes a shard carries the epoch
-// that the step saw, and has no effect if the shard has changed since.
+// that the step saw, and has no effect if the shard has changed since. Likewise, a step's outcome
+// is recorded only if the job's record is still the one that the step began with.
 //
 // On the strand of the scope.
 #pragma once
@@ -112,7 +113,7 @@ class JobRunner {
   Task<AdminResult> Ask(AdminRequest request, Duration within = kAskTimeout);
   // In the order of voters, then learners.
   Task<std::vector<AdminResult>> AskMembers(ShardDescriptor shard, AdminVerb verb, Duration within);
-  Task<Status> Note(JobRecord job);
+  Task<Status> Note(JobRecord before, JobRecord after);
   // As DirectoryEditor::Edit. What `change` refers to lives until it has ended.
   Task<Status> Edit(DirectoryEditor::Change change);
   // Of a job whose last step is an edit itself, and its end a part of that.

@@ -319,4 +319,14 @@ DirectoryEdit UpdateJob(const DirectoryImage& image, JobRecord job, Timestamp no
   return edit;
 }
 
+DirectoryEdit RecordJobStep(const DirectoryImage& image, JobRecord before, JobRecord after,
+                            Timestamp now) {
+  const JobRecord* known = image.Find(before.id);
+  if (known == nullptr) return {};
+  // These two only describe the job.
+  before.step = known->step;
+  before.updated = known->updated;
+  return before == *known ? UpdateJob(image, std::move(after), now) : DirectoryEdit();
+}
+
 }  // namespace flotilla

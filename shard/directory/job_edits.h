@@ -53,6 +53,10 @@ StatusOr<DirectoryEdit> CancelJob(const DirectoryImage& image, JobId job, Timest
 
 // The record as it now is; nothing when the directory's has ended already.
 DirectoryEdit UpdateJob(const DirectoryImage& image, JobRecord job, Timestamp now);
+// Records the outcome of a step that began with the record `before`. It is nothing if the job has
+// moved on since: a deposed leader's step may end long after its successor has acted on the job.
+DirectoryEdit RecordJobStep(const DirectoryImage& image, JobRecord before, JobRecord after,
+                            Timestamp now);
 
 // Adds `job` with the id `image.counters().next_job`.
 DirectoryEdit BeginJob(const DirectoryImage& image, JobRecord job, Timestamp now);

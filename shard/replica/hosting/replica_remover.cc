@@ -27,6 +27,12 @@ bool IsPlacedOn(const DirectoryImage& image, GroupId group, NodeId node) {
   return shard != nullptr && shard->Has(node);
 }
 
+// Whether the directory still has these keys at an older epoch, as it does just after a split.
+bool IsUnreported(const DirectoryImage& image, const kv::ShardRange& range) {
+  const ShardDescriptor* owner = range.start.empty() ? nullptr : image.Locate(range.start);
+  return owner != nullptr && !range.frozen && owner->epoch < range.epoch;
+}
+
 // Whether a job may bring the group to the node, or need it there.
 bool JobMayNeed(const DirectoryImage& image, GroupId group, NodeId node) {
   const JobRecord* job = JobAbout(image, group);
@@ -67,7 +73,8 @@ bool ReplicaRemover::IsStale(const DirectoryImage& image, Replica& replica) cons
   if (JobMayNeed(image, group, self)) return false;
   const ShardDescriptor* shard = image.Find(group);
   if (shard == nullptr) {
-    return group < image.counters().next_group && !NeededForMerge(image, replica);
+    return group < image.counters().next_group && !IsUnreported(image, replica.store().range()) &&
+           !NeededForMerge(image, replica);
   }
   if (shard->Has(self)) return false;
   return shard->epoch >= replica.store().range().epoch || Planted(Plant::kRetiredByOldMap);

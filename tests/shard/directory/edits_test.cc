@@ -50,6 +50,25 @@ class DirectoryEdits : public testing::Test {
   DirectoryImage image_;
 };
 
+// The successor has split the shard by then, so the deposed leader finds too few keys in it.
+TEST_F(DirectoryEdits, ALateStepOfADeposedLeaderDoesNotEndAJobThatHasMovedOn) {
+  Make(BeginSplit(image_, {.group = kFirstDataGroup, .key = {}}, "test", Timestamp(1)));
+  const JobRecord begun = *JobAbout(image_, kFirstDataGroup);
+  JobRecord failed = begun;
+  failed.state = JobState::kFailed;
+  JobRecord described = begun;
+  described.step = "waiting";
+  Make(RecordJobStep(image_, begun, described, Timestamp(2)));
+  EXPECT_FALSE(RecordJobStep(image_, begun, failed, Timestamp(3)).empty());
+
+  JobRecord keyed = begun;
+  keyed.key = kv::EncodeKey(kDefault, "m");
+  Make(RecordJobStep(image_, begun, keyed, Timestamp(3)));
+  EXPECT_TRUE(RecordJobStep(image_, begun, failed, Timestamp(4)).empty());
+  EXPECT_TRUE(RecordJobStep(image_, begun, described, Timestamp(4)).empty());
+  EXPECT_EQ(image_.Find(begun.id)->key, keyed.key);
+}
+
 TEST_F(DirectoryEdits, AClusterBeginsWithOneShardOnAllItsNodes) {
   EXPECT_EQ(image_.FindKeyspace("default")->id, kDefault);
   EXPECT_EQ(TheShard(kDefault).group, kFirstDataGroup);

@@ -183,6 +183,23 @@ TEST_F(HostingTest, AStaleReplicaLosesItsFilesOnceUnusedAndKeepsItsVote) {
   EXPECT_TRUE(claims_.ClaimForMessage(kFirstDataGroup));
 }
 
+TEST_F(HostingTest, AReplicaThatTheDirectoryHasNotHeardOfStaysWhileItsKeysHaveNoNewerOwner) {
+  FoundCluster();
+  const Epoch epoch = replicas_.Find(kFirstDataGroup)->store().range().epoch;
+  ShardDescriptor owner = *directory_.image()->Find(kFirstDataGroup);
+  owner.group = kNew;
+  owner.voters = {kPeer};
+  directory_.OnRows({{.key = RowKey(kFirstDataGroup), .value = std::nullopt}},
+                    directory_.image()->version().Next());
+  for (const bool newer : {false, true}) {
+    owner.epoch = newer ? epoch.Next() : epoch.Previous();
+    PutRow(owner);
+    OnControl([this] { remover_.RemoveStale(/*force=*/false); });
+    RunFor(kSettle);
+    EXPECT_EQ(replicas_.Contains(kFirstDataGroup), !newer);
+  }
+}
+
 TEST_F(HostingTest, AnIdleTickerFiresOnlyForHousekeepingUntilAReplicaWakes) {
   OnControl([this] { ticker_.Start(); });
   RunFor(75 * kBenchTick);
