@@ -114,8 +114,8 @@ class UpgradeCheck(harness.Measurement):
         for writer in self.writers:
             self.assertEqual(writer.errors, [])
 
-    def hold_locks_through(self, node):
-        """Leaves a transaction open on `node`, with locks on accounts that the bank needs."""
+    def hold_lock_through(self, node):
+        """Leaves a transaction open on `node`, with a lock on an account that the bank needs."""
         holder = self.enterContext(subprocess.Popen(
             self.command(self.new, "--keyspace", "money", "txn", "--isolation", "read-committed",
                          nodes=[node]),
@@ -126,7 +126,7 @@ class UpgradeCheck(harness.Measurement):
     def stop(self, node):
         if node.release is self.new:
             # A leader of 0.1.0 does not release the locks of a coordinator that has stopped.
-            self.hold_locks_through(node)
+            self.hold_lock_through(node)
         node.end(signal.SIGTERM)
         self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
         if node.release is self.old and self.old_version == 1:
