@@ -119,6 +119,10 @@ FLOTILLA_PLANT(kVotesWithNothing, "votes-with-nothing",
                "a node that is added again votes without what it once acknowledged")
 FLOTILLA_PLANT(kRetiredByOldMap, "retired-by-old-map",
                "a node gives up a replica that its old copy of the directory does not have")
+FLOTILLA_PLANT(kUnreportedRemoved, "unreported-removed",
+               "a node deletes the new half of a split that the directory has not recorded")
+FLOTILLA_PLANT(kStaleJobStep, "stale-job-step",
+               "a deposed leader's step overwrites the record of a job that has moved on")
 FLOTILLA_PLANT(kEditBlind, "edit-blind",
                "an edit of the directory takes effect although another came first")
 FLOTILLA_PLANT(kFoundedAnew, "founded-anew",

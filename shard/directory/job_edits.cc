@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted.h"
 #include "kv/format/key_codec.h"
 
 namespace flotilla {
@@ -323,6 +324,7 @@ DirectoryEdit RecordJobStep(const DirectoryImage& image, JobRecord before, JobRe
                             Timestamp now) {
   const JobRecord* known = image.Find(before.id);
   if (known == nullptr) return {};
+  if (Planted(Plant::kStaleJobStep)) return UpdateJob(image, std::move(after), now);
   // These two only describe the job.
   before.step = known->step;
   before.updated = known->updated;

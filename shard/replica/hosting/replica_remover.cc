@@ -29,6 +29,7 @@ bool IsPlacedOn(const DirectoryImage& image, GroupId group, NodeId node) {
 
 // Whether the directory still has these keys at an older epoch, as it does just after a split.
 bool IsUnreported(const DirectoryImage& image, const kv::ShardRange& range) {
+  if (Planted(Plant::kUnreportedRemoved)) return false;
   const ShardDescriptor* owner = range.start.empty() ? nullptr : image.Locate(range.start);
   return owner != nullptr && !range.frozen && owner->epoch < range.epoch;
 }
