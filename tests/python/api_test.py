@@ -18,7 +18,7 @@ from datetime import datetime, timedelta, timezone
 
 import grpc
 
-from support import REPOSITORY, SOURCE, ClientTest, async_client, flotilla, harness, run
+from support import REPOSITORY, SHORT, SOURCE, ClientTest, async_client, flotilla, harness, run
 
 from flotilla import (Compare, Condition, Consistency, Delete, DeleteRange, Entry, Get, Isolation,
                       Lock, Put)
@@ -304,16 +304,16 @@ class Transactions(ClientTest):
                 self.assertEqual(txn.get("b", lock=Lock.SHARE, nowait=True).value, b"v")
 
     def test_a_long_lock_wait_is_not_a_stall(self):
-        client = self.connect(stall_timeout=0.2, timeout=0.4)
+        client = self.connect(stall_timeout=0.2, timeout=SHORT)
         with self.client.transaction() as holder:
             holder.get("k", lock=Lock.UPDATE)
             started = time.monotonic()
-            with client.transaction(lock_timeout=0.6) as txn:
+            with client.transaction(lock_timeout=SHORT + 0.2) as txn:
                 self.assertRaises(flotilla.LockTimeoutError, txn.get, "k", lock=Lock.UPDATE)
-            self.assertGreaterEqual(time.monotonic() - started, 0.59)
+            self.assertGreaterEqual(time.monotonic() - started, SHORT + 0.19)
 
     def test_a_transaction_expires(self):
-        txn = self.client.transaction(timeout=0.3)
+        txn = self.client.transaction(timeout=SHORT)
         txn.get("k", lock=Lock.UPDATE)
         txn.put("k", "late")
         self.client.transact(lambda other: other.get("k", lock=Lock.UPDATE))
@@ -339,20 +339,20 @@ class Transactions(ClientTest):
             holder.get("k", lock=Lock.UPDATE)
             with self.assertRaises(flotilla.LockTimeoutError):
                 self.client.transact(lambda txn: txn.get("k", lock=Lock.UPDATE, nowait=True),
-                                     timeout=0.5)
+                                     timeout=SHORT)
 
     def test_transact_reports_the_conflict_if_its_timeout_ends_a_later_attempt(self):
         attempts = itertools.count()
 
         def body(txn):
             if next(attempts) > 0:
-                time.sleep(1.5)
+                time.sleep(SHORT)
             txn.get("k", lock=Lock.UPDATE, nowait=True)
 
         with self.client.transaction() as holder:
             holder.get("k", lock=Lock.UPDATE)
             with self.assertRaises(flotilla.LockTimeoutError):
-                self.client.transact(body, timeout=1.5)
+                self.client.transact(body, timeout=SHORT)
         self.assertEqual(next(attempts), 2)
 
     def test_transact_retries_a_deadlock_even_if_the_function_hides_it(self):

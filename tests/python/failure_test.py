@@ -14,7 +14,7 @@ import time
 import unittest
 import unittest.mock
 
-from support import ClientTest, async_client, flotilla, harness, run
+from support import SHORT, ClientTest, async_client, flotilla, harness, run
 
 from flotilla import Condition, Put
 from proxy import Proxy, error_status
@@ -59,8 +59,8 @@ class LostMessages(Proxied):
 
     def test_a_write_in_doubt_is_never_reported_as_failed(self):
         self.proxy.lose["put"] = 1
-        self.proxy.refuse["put"] = [None] + [error_status("OVERLOADED", 8, "SAFE")] * 100
-        self.assertRaises(flotilla.OutcomeUnknownError, self.proxied.put, "k", "v", timeout=0.5)
+        self.proxy.refuse["put"] = [None] + [error_status("OVERLOADED", 8, "SAFE")] * 1000
+        self.assertRaises(flotilla.OutcomeUnknownError, self.proxied.put, "k", "v", timeout=SHORT)
         self.assertEqual(self.contents(), {"k": "v"})
 
     def test_an_internal_error_leaves_a_write_in_doubt(self):
@@ -92,7 +92,8 @@ class LostMessages(Proxied):
         self.assertRaises(flotilla.OutcomeUnknownError, self.proxied.transact, add_one)
         self.assertEqual((len(self.proxy.requests("begin")), self.contents()), (1, {"n": "1"}))
         self.proxy.hold["commit"] = 1
-        self.assertRaises(flotilla.OutcomeUnknownError, self.proxied.transact, add_one, timeout=0.7)
+        self.assertRaises(flotilla.OutcomeUnknownError, self.proxied.transact, add_one,
+                          timeout=SHORT)
         self.assertEqual((len(self.proxy.requests("begin")), self.contents()), (2, {"n": "2"}))
 
     def test_repeating_a_lost_commit_does_not_report_a_failure(self):

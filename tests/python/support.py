@@ -15,6 +15,9 @@ sys.path[:0] = [str(SOURCE), str(REPOSITORY / "tests/cluster")]
 import flotilla  # noqa: E402
 import harness  # noqa: E402, F401
 
+# A timeout that a test waits out, although some requests must succeed within it, on a busy machine.
+SHORT = 2.5
+
 _LOOP = asyncio.new_event_loop()
 threading.Thread(target=_LOOP.run_forever, daemon=True).start()
 
@@ -93,6 +96,7 @@ class ClientTest(unittest.TestCase):
         self.keyspace = f"test-{ClientTest.keyspaces}"
         self.client = self.connect()
         self.client.create_keyspace(self.keyspace, split_keys=["m"])
+        self.contents()  # It waits for the new shards' elections, which a short timeout may not.
 
     def contents(self, **options):
         return {row.key.decode(): row.value.decode() for row in self.client.scan(**options)}

@@ -84,7 +84,7 @@ class OneNode(unittest.TestCase):
     def test_a_snapshot_an_expiry_and_resuming_after_ctrl_c(self):
         self.kvctl("put", "s/old", "1")
         watcher = Watcher(self, self.cluster, "--prefix", "s/", "--snapshot")
-        self.kvctl("put", "s/brief", "2", "--ttl", "200ms")
+        self.kvctl("put", "s/brief", "2", "--ttl", "1s")
         self.assertEqual(summary(watcher.wait_for(3)), [
             ("snapshot", "s/old", "1"), ("put", "s/brief", "2"), ("expired", "s/brief", None)])
         code, said = watcher.interrupt()

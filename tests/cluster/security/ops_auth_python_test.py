@@ -134,7 +134,7 @@ class Blocking(BothClients, unittest.TestCase):
 
     def test_it_waits_out_a_limit(self):
         cluster.root("user", "limit", self.user, "--transactions", "1")
-        client, hurried = self.connect(), self.connect(timeout=0.5)
+        client, hurried = self.connect(), self.connect(timeout=2.5)
         hurried.get(self.key, timeout=10)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             with client.transaction():

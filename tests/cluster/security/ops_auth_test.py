@@ -215,7 +215,7 @@ class Operator(AuthCase):
         self.assertEqual((guesses[:5], guesses[-1]), ([UNAUTHENTICATED] * 5, LIMITED))
         self.assertEqual(cluster.https("/metrics", authorization=basic("judy", PASSWORD))[0], 429)
         self.assertIn("too many failed logins", self.refusal(
-            OVER_LIMIT, "--user", "judy", "--timeout", "500ms", "get", "k", env=WITH_PASSWORD))
+            OVER_LIMIT, "--user", "judy", "--timeout", "1s", "get", "k", env=WITH_PASSWORD))
         cluster.connect(token=token).call("KV.Get", key=b"k")
         cluster.kvctl("--user", "ken", "get", "k", env=WITH_PASSWORD)
 

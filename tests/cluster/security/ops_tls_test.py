@@ -240,7 +240,7 @@ class Mistakes(TlsCase):
             UNAVAILABLE, "get", "k", client=(*self.client, "--tls-ca", foreign / "ca.crt")))
         self.assertEqual(harness.fetch(f"http://{node.http}/metrics")[0], 400)
         for tls, expected in ((None, "needs TLS"), (flotilla.Tls(foreign / "ca.crt"), "handshake")):
-            with flotilla.Client(node.address, tls=tls, timeout=1) as client:
+            with flotilla.Client(node.address, tls=tls, timeout=3) as client:
                 self.assertRaisesRegex(flotilla.UnreachableError, expected, client.put, "k", "v")
 
         self.create("certs", "--renew", "--lifetime", "4s")

@@ -20,7 +20,7 @@ class Messages(harness.Cluster):
         node.start([node.address], 3)
         wait_for("the node", lambda: harness.fetch(f"http://{node.http}/healthz")[0] == 200)
         for command in ("get a", "put a b", "keyspace list"):
-            result = self.kvctl("--timeout", "500ms", *command.split(), check=False)
+            result = self.kvctl("--timeout", "2s", *command.split(), check=False)
             self.assertRegex(result.stderr, "hint: .*the cluster has not formed yet")
 
     def test_vacuum_warns_only_while_a_node_has_just_started(self):
