@@ -310,6 +310,10 @@ def start_cluster(add_cleanup, count):
     return cluster
 
 
+# Without a pause, a Writer takes the CPU time that the tests beside it need.
+WRITE_PAUSE = 0.002
+
+
 class Writer:
     """Writes one key after another through a shell of kvctl; remembers what was acknowledged, and
     what it was told instead."""
@@ -362,6 +366,7 @@ class Writer:
                 self.longest_gap = max(self.longest_gap, now - last)
                 last = now
                 self.acknowledged.append(number)
+                time.sleep(WRITE_PAUSE)
             elif not self.stopping:
                 self.errors.append(f"put {self.key(number)}: {answer.strip() or 'no answer'}")
                 # What stays unread is the answer to nothing that comes later.

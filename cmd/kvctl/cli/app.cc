@@ -106,7 +106,8 @@ std::vector<std::string> ChoicesOf(const CLI::Option& option) {
   return SplitCommaList(type.substr(open + 1, type.find('}') - open - 1));
 }
 
-std::unique_ptr<CLI::App> BuildApp(Session& session) {
+// The global options and the commands on single keys.
+std::unique_ptr<CLI::App> BuildDataApp(Session& session) {
   auto app = std::make_unique<CLI::App>("", "kvctl");
   GlobalFlags& flags = session.flags;
   app->fallthrough();
@@ -127,6 +128,11 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
     ReviewOptions(*parsed, session);
   });
   AddDataCommands(*app, session);
+  return app;
+}
+
+std::unique_ptr<CLI::App> BuildApp(Session& session) {
+  auto app = BuildDataApp(session);
   AddScanCommand(*app, session);
   AddCountCommands(*app, session);
   AddBatchCommand(*app, session);
@@ -167,11 +173,25 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   return app;
 }
 
+// Defining all commands takes longer than a request, and a shell would do it for each line of a
+// script. A line with options gets all of them, since it may ask for help.
+std::unique_ptr<CLI::App> BuildAppFor(Session& session, const std::vector<std::string>& words) {
+  const auto is_option = [](const std::string& word) { return word.starts_with('-'); };
+  if (!session.in_shell || words.empty() || std::ranges::any_of(words, is_option)) {
+    return BuildApp(session);
+  }
+  auto app = BuildDataApp(session);
+  const auto is_named = [&](CLI::App* command) { return command->check_name(words.front()); };
+  if (app->get_subcommands(is_named).empty()) return BuildApp(session);
+  CheckWords(*app);
+  return app;
+}
+
 }  // namespace
 
 int RunCommandLine(Session& session, const std::vector<std::string>& words) {
   session.exit_code = kDone;
-  const auto app = BuildApp(session);
+  const auto app = BuildAppFor(session, words);
   if (words.empty()) {
     session.Note(HelpOf(*app));
     return session.Fail(kUsage, "no command given", "choose one of the commands above");
