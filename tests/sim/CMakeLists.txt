@@ -27,7 +27,9 @@ flotilla_test(list_check_test SOURCES checks/list_check_test.cc DEPS flotilla_si
 # Whole nodes on a simulated network.
 flotilla_library(flotilla_sim_cluster PRECOMPILED node
   SOURCES world/sim_bucket.cc world/sim_cluster.cc world/sim_network.cc
-  DEPS flotilla_sim_executor flotilla_sim_fs flotilla_node flotilla_client flotilla_raft_transport_codec)
+  DEPS
+    flotilla_sim_executor flotilla_sim_fs flotilla_node flotilla_client flotilla_raft_transport_codec
+    flotilla_allocator)
 
 # Whole nodes and clients in one simulated world.
 flotilla_library(flotilla_sim_lib PRECOMPILED node
@@ -83,7 +85,7 @@ flotilla_library(flotilla_sim_lib PRECOMPILED node
     flotilla_sim_cluster flotilla_sim_list_check flotilla_kvd_api flotilla_etcd_api)
 
 flotilla_binary(flotilla_sim SOURCES main.cc
-  DEPS flotilla_sim_lib flotilla_allocator CLI11::CLI11)
+  DEPS flotilla_sim_lib CLI11::CLI11)
 set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 
 flotilla_test(feed_mirror_test SOURCES checks/feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)

@@ -8,7 +8,11 @@
 namespace flotilla::sim {
 
 EventLoop::EventLoop(std::FILE* trace_file) : trace_file_(trace_file) {}
-EventLoop::~EventLoop() = default;
+
+EventLoop::~EventLoop() {
+  // The destructor of a closure may post another event.
+  while (!heap_.empty()) std::exchange(heap_, {});
+}
 
 void EventLoop::Trace(std::uint64_t value) {
   trace_ = (trace_ ^ value) * 0xff51afd7ed558ccdull;
@@ -21,15 +25,19 @@ void EventLoop::Trace(std::uint64_t value) {
 }
 
 void EventLoop::At(MonoTime time, ProcessId process, std::uint32_t what, Closure closure) {
-  events_queue_.emplace(Key(std::max(time, now_), next_++),
-                        Event{.process = process, .what = what, .closure = std::move(closure)});
+  heap_.push_back({.time = std::max(time, now_),
+                   .number = next_++,
+                   .event = std::make_unique<Event>(process, what, std::move(closure))});
+  std::push_heap(heap_.begin(), heap_.end());
 }
 
 void EventLoop::RunUntil(MonoTime time) {
-  while (!events_queue_.empty() && events_queue_.begin()->first.first <= time) {
-    auto node = events_queue_.extract(events_queue_.begin());
-    now_ = node.key().first;
-    Event event = std::move(node.mapped());
+  while (!heap_.empty() && heap_.front().time <= time) {
+    std::pop_heap(heap_.begin(), heap_.end());
+    const Scheduled next = std::move(heap_.back());
+    heap_.pop_back();
+    now_ = next.time;
+    Event& event = *next.event;
     if (paused_.contains(event.process)) {
       waiting_.emplace(event.process, std::move(event));
       continue;
@@ -48,14 +56,14 @@ void EventLoop::RunUntil(MonoTime time) {
 
 void EventLoop::Purge(ProcessId process) {
   std::vector<Event> doomed;
-  for (auto one = events_queue_.begin(); one != events_queue_.end();) {
-    if (one->second.process == process) {
-      doomed.push_back(std::move(one->second));
-      one = events_queue_.erase(one);
-    } else {
-      ++one;
-    }
-  }
+  const auto own = std::partition(heap_.begin(), heap_.end(), [process](const Scheduled& one) {
+    return one.event->process != process;
+  });
+  // Destructors may post events, so they run in the order of time.
+  std::sort(own, heap_.end());
+  for (auto one = heap_.end(); one != own;) doomed.push_back(std::move(*(--one)->event));
+  heap_.erase(own, heap_.end());
+  std::make_heap(heap_.begin(), heap_.end());
   const auto [first, last] = waiting_.equal_range(process);
   for (auto one = first; one != last; ++one) doomed.push_back(std::move(one->second));
   waiting_.erase(first, last);

@@ -9,10 +9,12 @@
 #include <cstdio>
 #include <functional>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/function.h"
@@ -83,7 +85,16 @@ class EventLoop {
     std::uint32_t what = 0;
     Closure closure;
   };
-  using Key = std::pair<MonoTime, std::uint64_t>;
+  struct Scheduled {
+    // For a heap that has the earliest on top.
+    bool operator<(const Scheduled& other) const {
+      return time != other.time ? time > other.time : number > other.number;
+    }
+
+    MonoTime time;
+    std::uint64_t number = 0;
+    std::unique_ptr<Event> event;
+  };
 
   std::FILE* const trace_file_;
   MonoTime now_{};
@@ -91,7 +102,7 @@ class EventLoop {
   MonoTime horizon_;
   bool charging_ = true;
   std::uint64_t next_ = 1;
-  std::map<Key, Event> events_queue_;
+  std::vector<Scheduled> heap_;
   std::multimap<ProcessId, Event> waiting_;  // of paused processes
   std::set<ProcessId> paused_;
   std::uint64_t trace_ = 0x9e3779b97f4a7c15ull;
