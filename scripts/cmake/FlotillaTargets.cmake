@@ -24,7 +24,8 @@ target_include_directories(flotilla_flags INTERFACE ${PROJECT_SOURCE_DIR})
 # A build of the client library alone keeps the flags and the linker of whoever builds it.
 if(FLOTILLA_PROGRAMS)
   # CHECK is on in every build; what libraries assert in their headers, in all but this one.
-  set(CMAKE_CXX_FLAGS_RELEASE "-O2 -gline-tables-only -DNDEBUG")
+  set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
+  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -gline-tables-only -DNDEBUG")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
   target_compile_options(flotilla_flags INTERFACE
     -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
@@ -46,7 +47,7 @@ endif()
 # sources get these flags, never a library, so no unoptimized copy of an inline function can reach
 # kvd, the simulator or a benchmark. Tests in FLOTILLA_OPTIMIZED_TESTS do not get them.
 add_library(flotilla_test_flags INTERFACE)
-target_compile_options(flotilla_test_flags INTERFACE $<$<CONFIG:Release>:-O0>)
+target_compile_options(flotilla_test_flags INTERFACE $<$<CONFIG:Release,RelWithDebInfo>:-O0>)
 if(FLOTILLA_SANITIZE)
   target_compile_options(flotilla_test_flags INTERFACE -fno-sanitize=fuzzer-no-link)
 endif()
