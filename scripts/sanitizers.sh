@@ -96,7 +96,9 @@ sanitizer_runs() {
 # The share is built without optimization: compiling it takes much longer than running it.
 build_and_simulate_asan_share() {
   configure_preset asan-share
-  compile build/asan-share -j "$(nproc)" --target flotilla_sim "${asan_share[@]}"
+  # With more jobs than the other background stages, it gets more of the idle time. Otherwise its
+  # long seeds would run last, and leave cores unused.
+  compile build/asan-share -j $(($(nproc) + 4)) --target flotilla_sim "${asan_share[@]}"
   sanitizer_options
   python3 scripts/sim.py build/asan-share/bin/flotilla_sim --seeds 1..4 --virtual-seconds 5
 }
