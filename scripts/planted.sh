@@ -2,10 +2,12 @@
 
 regression_seeds=tests/sim/regression_seeds.txt
 
-# check_regression_seeds [SPAN]: each seed must find its bug. With SPAN, a seed that does not is
-# replaced by the first of the next SPAN seeds that does.
+planted_bugs() { sed -nE 's/^FLOTILLA_PLANT\(\w+, "([a-z-]+)".*/\1/p' base/planted.inc; }
+
+# check_regression_seeds SPAN: each seed must find its bug. One that does not is replaced by the
+# first of the next SPAN seeds that does.
 check_regression_seeds() {
-  local span=${1:-0} status=0 rows row bug seed options found
+  local span=$1 status=0 rows row bug seed options found
   mapfile -t rows < <(grep '^[a-z]' "$regression_seeds")
   for row in "${rows[@]}"; do
     read -r bug seed options <<<"$row"
@@ -23,40 +25,48 @@ check_regression_seeds() {
   return "$status"
 }
 
-# planted [--planted NAME] [the simulator's options], or planted --reseed
-planted() {
-  if [[ $* == --reseed ]]; then
-    configure_preset planted
-    compile build/planted --target flotilla_sim
-    check_regression_seeds 1000
-    return
+# hunt_part I/N [OPTION...]: hunts every Nth of the bugs that have no test and no regression seed.
+hunt_part() {
+  if [[ ! $1 =~ ^([1-9][0-9]*)/([1-9][0-9]*)$ ]] || ((BASH_REMATCH[1] > BASH_REMATCH[2])); then
+    usage_error '--part takes I/N, as in 2/8'
   fi
-  local name=all options=() status=0
+  local known others
+  known=$(python3 scripts/planted_tests.py --list && grep -o '^[a-z][a-z-]*' "$regression_seeds")
+  others=$(planted_bugs | grep -vxF "$known" | sed "${1/\//\~}d")
+  build/planted/bin/flotilla_sim --planted all --seeds 1..1000 \
+    --except "$(grep . <<<"$known"$'\n'"$others" | paste -sd ,)" "${@:2}"
+}
+
+# planted [--planted NAME | --known | --part I/N | --reseed] [the simulator's options]
+planted() {
+  local mode=all argument='' options=()
   while (($#)); do
     case $1 in
-      --planted) name=$2 && shift ;;
-      --planted=*) name=${1#*=} ;;
+      --planted | --part)
+        (($# > 1)) || usage_error "$1 needs a value"
+        mode=${1#--} argument=$2 && shift
+        ;;
+      --planted=*) mode=planted argument=${1#*=} ;;
+      --known | --reseed) mode=${1#--} ;;
       *) options+=("$1") ;;
     esac
     shift
   done
+  [[ $argument != all ]] || mode=all
   configure_preset planted
-  local scripted
-  scripted=$(python3 scripts/planted_tests.py --list | paste -sd ,)
-  local has_test=0
-  [[ ,$scripted, != *,$name,* ]] || has_test=1
-  if [[ $name == all ]] || ((has_test)); then
-    python3 scripts/planted_tests.py build/planted "$name" || status=1
+  if [[ $mode == planted ]] && grep -qxF -- "$argument" <(python3 scripts/planted_tests.py --list); then
+    exec python3 scripts/planted_tests.py build/planted "$argument"
   fi
-  if ((!has_test)); then
-    compile build/planted --target flotilla_sim
-    local elsewhere=$scripted
-    if [[ $name == all ]]; then
-      check_regression_seeds || status=1
-      elsewhere+=,$(grep -o '^[a-z][a-z-]*' "$regression_seeds" | paste -sd ,)
-    fi
-    build/planted/bin/flotilla_sim --planted "$name" --except "$elsewhere" --seeds 1..1000 \
-      "${options[@]}" || status=1
-  fi
-  return "$status"
+  compile build/planted --target flotilla_sim
+  case $mode in
+    reseed) check_regression_seeds 1000 ;;
+    planted) build/planted/bin/flotilla_sim --planted "$argument" --seeds 1..1000 "${options[@]}" ;;
+    part) hunt_part "$argument" "${options[@]}" ;;
+    *)
+      stage 'scripted tests' python3 scripts/planted_tests.py build/planted all
+      stage 'regression seeds' check_regression_seeds 0
+      [[ $mode == known ]] || stage hunt hunt_part 1/1 "${options[@]}"
+      finish_stages
+      ;;
+  esac
 }

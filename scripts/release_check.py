@@ -26,6 +26,7 @@ from new_files import ROOT, git, has_commit
 RECORD = "tests/release_checks.json"
 CODE = (".", f":!{RECORD}", ":!*.md")
 SEED_PARTS, SEEDS_PER_PART = 10, 100
+HUNT_PARTS = 8
 FAILED, INCOMPLETE = 1, 3
 STOP_SECONDS_MAX = 30
 
@@ -56,7 +57,10 @@ def all_checks(root: Path) -> list[Check]:
         dev("etcd-clients"), dev("kubernetes"), dev("package-check"), dev("cluster-test"),
         *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),
-        dev("planted"), dev("tsan"), dev("asan"), dev("fuzz"), dev("compose"), dev("portable"),
+        dev("planted-known", "planted", "--known"),
+        *(dev(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
+          for part in range(1, HUNT_PARTS + 1)),
+        dev("tsan"), dev("asan"), dev("fuzz"), dev("compose"), dev("portable"),
     ]
 
 
@@ -166,7 +170,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev release-check", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="CHECK",
-                        help="a check, or `seeds` or `upgrade` for all of those; default: all")
+                        help="a check, or all of `seeds`, `planted` or `upgrade`; default: all")
     parser.add_argument("--budget", type=duration, metavar="TIME",
                         help="stop after this long, and start no check that took longer last time")
     parser.add_argument("--status", action="store_true", help="only show the table")

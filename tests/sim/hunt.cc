@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <csignal>
 #include <cstdio>
 #include <list>
 #include <map>
@@ -55,8 +56,8 @@ struct Run {
 
 class Hunter {
  public:
-  Hunter(const SimulationOptions& simulation, const HuntOptions& options)
-      : simulation_(simulation), options_(options) {}
+  Hunter(SimulationOptions simulation, const HuntOptions& options)
+      : simulation_(std::move(simulation)), options_(options) {}
 
   // The seed that saw the bug; 0: none did.
   std::uint64_t Find(Plant plant, Outcome& seen, double& cpu_seconds);
@@ -65,9 +66,11 @@ class Hunter {
   Run Begin(std::uint64_t seed, Plant plant) const;
   static Outcome End(const Run& run);
   SimulationOptions OptionsFor(std::uint64_t seed) const;
+  bool PassesWithoutBug(std::uint64_t seed);
 
-  const SimulationOptions& simulation_;
+  const SimulationOptions simulation_;
   const HuntOptions& options_;
+  std::map<std::uint64_t, bool> passes_without_bug_;
 };
 
 SimulationOptions Hunter::OptionsFor(std::uint64_t seed) const {
@@ -110,6 +113,16 @@ Outcome Hunter::End(const Run& run) {
   return outcome;
 }
 
+bool Hunter::PassesWithoutBug(std::uint64_t seed) {
+  const auto [known, is_new] = passes_without_bug_.try_emplace(seed);
+  if (is_new) {
+    const Outcome outcome = End(Begin(seed, Plant::kNone));
+    known->second = !outcome.failed;
+    if (outcome.failed) fmt::print(stderr, "seed {} fails without a bug: {}\n", seed, outcome.how);
+  }
+  return known->second;
+}
+
 std::uint64_t Hunter::Find(Plant plant, Outcome& seen, double& cpu_seconds) {
   std::list<Run> under_way;
   std::uint64_t next = options_.seeds_first;
@@ -124,12 +137,14 @@ std::uint64_t Hunter::Find(Plant plant, Outcome& seen, double& cpu_seconds) {
     under_way.pop_front();
     Outcome outcome = End(run);
     cpu_seconds += outcome.cpu_seconds;
-    if (!outcome.failed) continue;
-    if (End(Begin(run.seed, Plant::kNone)).failed) continue;  // not by this bug alone
+    if (!outcome.failed || !PassesWithoutBug(run.seed)) continue;
     found = run.seed;
     seen = std::move(outcome);
   }
-  for (const Run& run : under_way) cpu_seconds += End(run).cpu_seconds;
+  for (const Run& run : under_way) {
+    kill(run.process, SIGKILL);
+    cpu_seconds += End(run).cpu_seconds;
+  }
   return found;
 }
 
@@ -140,15 +155,17 @@ int Hunt(const SimulationOptions& simulation, const HuntOptions& options) {
     if (options.name != "all") return options.name == name;
     return std::find(options.except.begin(), options.except.end(), name) == options.except.end();
   };
+  Hunter ordinary(simulation, options);
+  SimulationOptions disaster = simulation;
+  disaster.disaster = true;
+  Hunter with_disasters(disaster, options);
   int looked_for = 0;
   int found = 0;
   fmt::print("| bug | seed | CPU, s | seen as |\n| --- | --- | --- | --- |\n");
   for (const PlantEntry& entry : kPlants) {
     if (!wanted(entry.name)) continue;
     ++looked_for;
-    SimulationOptions scenario = simulation;
-    scenario.disaster |= entry.name.starts_with("recovery-");
-    Hunter hunter(scenario, options);
+    Hunter& hunter = entry.name.starts_with("recovery-") ? with_disasters : ordinary;
     Outcome seen;
     double cpu_seconds = 0;
     const std::uint64_t seed = hunter.Find(entry.plant, seen, cpu_seconds);
