@@ -61,8 +61,10 @@ GuardedCall::GuardedCall(CallAdmission admission, const google::protobuf::Messag
 }
 
 bool GuardedCall::Refuse(const Status& status) {
-  if (!refused() && !status.ok()) End(status);
-  return refused() || !status.ok();
+  if (refused()) return true;
+  if (status.ok()) return false;
+  End(status);
+  return true;
 }
 
 void GuardedCall::End(const Status& status) {

@@ -49,7 +49,7 @@ class GuardedCall final : public grpc::ServerUnaryReactor {
   const auth::Permit& permit() const { return admission_.permit; }
   // Ends the call with the error unless it is OK. Returns whether the call has ended.
   bool Refuse(const Status& status);
-  // Ends the call. Use it in place of Finish().
+  // Ends the call, which may be deleted before this returns. Use it in place of Finish().
   void End(const Status& status);
 
   void OnDone() override { delete this; }
