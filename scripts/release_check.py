@@ -60,7 +60,11 @@ def all_checks(root: Path) -> list[Check]:
         dev("planted-known", "planted", "--known"),
         *(dev(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
           for part in range(1, HUNT_PARTS + 1)),
-        dev("tsan"), dev("asan"), dev("fuzz"), dev("compose"), dev("portable"),
+        dev("tsan"),
+        dev("asan-units", "asan", "-LE", "^(sim|cluster)$"),
+        dev("asan-seeds", "asan", "-L", "^sim$"),
+        dev("asan-processes", "asan", "--processes"),
+        dev("fuzz"), dev("compose"), dev("portable"),
     ]
 
 
@@ -170,7 +174,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./dev release-check", description=__doc__,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="CHECK",
-                        help="a check, or all of `seeds`, `planted` or `upgrade`; default: all")
+                        help="a check, or a group such as `seeds` or `asan`; default: all")
     parser.add_argument("--budget", type=duration, metavar="TIME",
                         help="stop after this long, and start no check that took longer last time")
     parser.add_argument("--status", action="store_true", help="only show the table")

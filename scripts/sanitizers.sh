@@ -4,6 +4,7 @@
 sanitizer_options() {
   export TSAN_OPTIONS="suppressions=$PWD/scripts/tsan.supp ignore_noninstrumented_modules=1"
   export UBSAN_OPTIONS="print_stacktrace=1"
+  export LSAN_OPTIONS="suppressions=$PWD/scripts/lsan.supp print_suppressions=0"
 }
 
 # Tests of what has threads. The rest has none, and would only be slow.
@@ -60,11 +61,15 @@ run_sanitized_clusters() {
 }
 
 # asan [OPTION...]: all tests under AddressSanitizer and UndefinedBehaviorSanitizer, leaks included,
-# or those that CTest's options select.
+# or those that CTest's options select. --processes selects the tests with real processes.
 asan() {
   configure_preset asan
   required_stage build compile build/asan
   sanitizer_options
+  if [[ ${1:-} == --processes ]]; then
+    run_sanitized_clusters asan "${@:2}"
+    return
+  fi
   (($# == 0)) || exec ctest --test-dir build/asan --output-on-failure -j "$(nproc)" "$@"
   stage 'unit tests and seeds' run_ctest_in build/asan -LE '^cluster$'
   stage 'process tests' run_sanitized_clusters asan
