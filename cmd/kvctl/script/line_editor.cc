@@ -110,7 +110,8 @@ LineEditor::LineEditor(std::string prompt, Completer completer, std::string file
   el_set(editor_, EL_EDITOR, "emacs");
   el_set(editor_, EL_HIST, ::history, past_);
   el_set(editor_, EL_SIGNAL, 1);
-  el_set(editor_, EL_ADDFN, "complete", "complete the word", Callbacks::Complete);
+  // el_set() would leak wide copies of the two texts.
+  el_wset(editor_, EL_ADDFN, L"complete", L"complete the word", Callbacks::Complete);
   el_set(editor_, EL_BIND, "^I", "complete", nullptr);
 }
 
