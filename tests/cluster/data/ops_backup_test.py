@@ -146,14 +146,16 @@ class Directory(BackupCase):
 
     def test_an_interrupted_backup_is_not_listed_and_resumes(self):
         self.form(1)
-        self.fill("default", 20_000)
+        self.fill("default", 32_000)
         backup = self.spawn("backup", "create", self.backups, "--rate", "1MiB")
-        wait_for("saved progress", lambda: list(self.backups.glob("progress/*.progress")), 20)
+        # On a slow machine, the first file has less than a quarter of the rows.
+        wait_for("progress to be saved twice",
+                 lambda: len(list(self.backups.glob("progress/*.progress"))) > 1, 20)
         backup.kill()
         self.assertEqual(self.listed(self.backups), [])
         self.assertIn("no complete backup", self.ctl("restore", self.backups, code=FAILED))
         resumed = json.loads(self.ctl("backup", "create", self.backups, "-o", "json"))
-        self.assertLess(int(resumed["rows"]), 15_000)
+        self.assertLess(int(resumed["rows"]), 24_000)
         self.ctl("restore", self.backups, "--keyspace", "default", "--into", "copy")
         self.assertEqual(self.dump("copy"), self.dump("default"))
 
