@@ -66,14 +66,15 @@ asan() {
   configure_preset asan
   required_stage build compile build/asan
   sanitizer_options
-  if [[ ${1:-} == --processes ]]; then
-    run_sanitized_clusters asan "${@:2}"
-    return
-  fi
-  (($# == 0)) || exec ctest --test-dir build/asan --output-on-failure -j "$(nproc)" "$@"
-  stage 'unit tests and seeds' run_ctest_in build/asan -LE '^cluster$'
-  stage 'process tests' run_sanitized_clusters asan
-  finish_stages
+  case ${1:-} in
+    --processes) run_sanitized_clusters asan "${@:2}" ;;
+    '')
+      stage 'unit tests and seeds' run_ctest_in build/asan -LE '^cluster$'
+      stage 'process tests' run_sanitized_clusters asan
+      finish_stages
+      ;;
+    *) run_ctest_in build/asan "$@" ;;
+  esac
 }
 
 # Everything that has threads under ThreadSanitizer.
