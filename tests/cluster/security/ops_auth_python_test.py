@@ -77,8 +77,8 @@ class BothClients:
         self.key = f"app/{self.user}"
         cluster.root("user", "add", self.user, "--role", "app", password=PASSWORD)
 
-    def connect(self, **options):
-        client = type(self).make(cluster.endpoints(), **{
+    def connect(self, nodes=None, **options):
+        client = type(self).make(cluster.endpoints(nodes), **{
             "tls": flotilla.Tls(cluster.certs / "ca.crt"), "user": self.user, "password": PASSWORD,
             **options})
         self.addCleanup(client.close)
@@ -134,7 +134,9 @@ class Blocking(BothClients, unittest.TestCase):
 
     def test_it_waits_out_a_limit(self):
         cluster.root("user", "limit", self.user, "--transactions", "1")
-        client, hurried = self.connect(), self.connect(timeout=2.5)
+        # Each node counts for itself, and a client would leave a slow node for another.
+        node = cluster.nodes[:1]
+        client, hurried = self.connect(node), self.connect(node, timeout=2.5)
         hurried.get(self.key, timeout=10)
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             with client.transaction():
