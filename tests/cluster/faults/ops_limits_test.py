@@ -146,6 +146,8 @@ class FewDescriptors(harness.Cluster):
         self.wait_ready()
         self.assertEqual(self.rows(keyspace="many"), {key: key for key in keys})
 
+    @unittest.skipIf("UBSAN_OPTIONS" in os.environ,
+                     "UBSan opens a pipe to check a virtual call, and aborts if it cannot")
     def test_running_out_of_descriptors_pauses_writes(self):
         self.FLAGS = (*SMALL_FILES, "--memtable", "1MiB", "--compact-after", "1MiB")
         self.form(1)
