@@ -22,15 +22,15 @@ has_chosen_tests() { [[ $(ctest --test-dir build -N -R "$chosen_tests" "$@") == 
 last_tested_commit() {
   local commit
   for commit in $(git rev-list --max-count=200 HEAD); do
-    [[ ! -f ${FLOTILLA_CACHE:?}/tested/$commit ]] || { echo "$commit" && return; }
+    [[ ! -f ${DEV_CACHE:?}/tested/$commit ]] || { echo "$commit" && return; }
   done
   git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD
 }
 
 record_tested_commit() {
   [[ -n $1 && $(clean_commit) == "$1" ]] || return 0
-  mkdir -p "$FLOTILLA_CACHE/tested"
-  touch "$FLOTILLA_CACHE/tested/$1"
+  mkdir -p "$DEV_CACHE/tested"
+  touch "$DEV_CACHE/tested/$1"
 }
 
 # Prints HEAD, unless the working tree differs from it or is no repository.

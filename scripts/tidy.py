@@ -5,7 +5,7 @@ usage: tidy.py BUILD_DIRECTORY [FILE...]
 
 lint.py uses the Tidy class for a subset of the files. A file that passed is checked again only when
 it, a header that it includes, its flags or .clang-tidy have changed: the directory
-$FLOTILLA_CACHE remembers that for all checkouts, or else the build directory does.
+$DEV_CACHE remembers that for all checkouts, or else the build directory does.
 """
 
 import hashlib
@@ -95,7 +95,7 @@ class Tidy:
         self._files = sorted(files)
         self._headers = {path for path in files if path.suffix == ".h"}
         self._flags = read_flags(root, build)
-        self._stamps = Path(os.environ.get("FLOTILLA_CACHE") or build) / "tidy"
+        self._stamps = Path(os.environ.get("DEV_CACHE") or build) / "tidy"
         self._stamps.mkdir(parents=True, exist_ok=True)
         # What every result depends on. Generated headers follow from the protos.
         common = hashlib.sha256(subprocess.check_output([CLANG_TIDY, "--version"]))

@@ -37,7 +37,7 @@ upgrade_check() {
   build_quietly kvd kvctl bank lists diary
   [[ $* != *--old-bin* ]] || exec "${check[@]}"
   for commit in "${commits[@]}"; do
-    build_release "$commit" "${FLOTILLA_CACHE:?}/releases/$commit"
-    "${check[@]}" --old-bin "$FLOTILLA_CACHE/releases/$commit/bin"
+    build_release "$commit" "${DEV_CACHE:?}/releases/$commit"
+    "${check[@]}" --old-bin "$DEV_CACHE/releases/$commit/bin"
   done
 }

@@ -20,7 +20,7 @@ UNTYPED = "def twice(number):\n    return 2 * number\n"
 class Lint(ScratchTest):
     def setUp(self):
         super().setUp()
-        self.enterContext(mock.patch.dict(os.environ, FLOTILLA_CACHE=str(self.root.parent)))
+        self.enterContext(mock.patch.dict(os.environ, DEV_CACHE=str(self.root.parent)))
         for name in (".clang-format", ".clang-tidy", ".flake8"):
             shutil.copy(lint.ROOT / name, self.root)
         self.write("build/build.ninja", "build build.ninja: phony\n")
