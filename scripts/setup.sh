@@ -47,7 +47,9 @@ install_packages() {
   echo "installing ${missing[*]}"
   "${as_root[@]}" apt-get update -qq
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq \
-    --no-install-recommends "${missing[@]}" >/dev/null
+    --no-install-recommends "${missing[@]}" >/dev/null && return 0
+  echo "hint:  APT's sources must include bookworm-security, as in Debian's installer and images" >&2
+  return 1
 }
 
 # require_micromamba WHAT: fails, saying that WHAT needs it, unless micromamba is on the PATH.
