@@ -64,7 +64,7 @@ install_s3_server() {
   # 4.18 holds back writes for 15 s after each start.
   local version=4.09 environment=$PWD/build/tools/seaweedfs
   [[ ! -f $environment/installed-$version ]] || return 0
-  require_micromamba 'installing SeaweedFS for the S3 tests' || return
+  command -v micromamba >/dev/null || return
   echo "installing seaweedfs"
   rm -rf "$environment"
   micromamba create --yes --quiet --prefix "$environment" --override-channels \
@@ -75,5 +75,6 @@ install_s3_server() {
 setup() {
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
   # The build and the other tests work without it.
-  install_s3_server || echo "warning: the S3 tests are skipped unless \`weed\` is on the PATH" >&2
+  install_s3_server ||
+    echo "warning: the S3 tests need SeaweedFS: put \`micromamba\` or \`weed\` on the PATH" >&2
 }
