@@ -29,7 +29,8 @@ endfunction()
 # PATTERN as one, NAME.cc, which it adds to the list. They share most of their templates. Files under
 # google/ must stay apart, because users may link their own copies.
 function(flotilla_join_generated sources name pattern)
-  if(NOT FLOTILLA_UNITY)
+  # The static names below are those of protoc 3.21. Later versions define others.
+  if(NOT FLOTILLA_UNITY OR NOT Protobuf_VERSION MATCHES "^3[.]21[.]")
     return()
   endif()
   set(joined ${${sources}})
