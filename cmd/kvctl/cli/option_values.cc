@@ -119,6 +119,7 @@ void ReviewOptions(const CLI::App& app, Session& session) {
   }
   flags.endpoints = std::move(endpoints);
   flags.endpoints_given |= app.count("--endpoints") > 0;
+  flags.timeout_given |= app.count("--timeout") > 0;
   flags.keyspace_given |= app.count("--keyspace") > 0;
 
   const CLI::App& command = *Innermost(&app);

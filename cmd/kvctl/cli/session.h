@@ -49,6 +49,7 @@ struct GlobalFlags {
   std::string staleness = "5s";  // of bounded reads
   std::string session;           // a token, or kBeginSession; empty: none
   std::string timeout = "5s";
+  bool timeout_given = false;
   std::string output;
   bool hex = false;
   bool no_color = false;

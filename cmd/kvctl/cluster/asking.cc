@@ -10,16 +10,11 @@
 #include "cmd/kvctl/cluster/replication.h"
 
 namespace flotilla::kvctl {
-namespace {
 
-constexpr Duration kStatusTimeoutMax = std::chrono::milliseconds(900);
-
-}  // namespace
-
-StatusOr<ClusterView> AskEveryNode(Session& session) {
+StatusOr<ClusterView> AskEveryNode(Session& session, Duration timeout_max) {
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(auto* const regular, session.Admin());  // checks the endpoints
-  client::Admin admin = regular->With(regular->endpoints(), std::min(timeout, kStatusTimeoutMax));
+  client::Admin admin = regular->With(regular->endpoints(), std::min(timeout, timeout_max));
   std::vector<NodeAnswer> answers;
   const auto ask = [&](const std::vector<std::string>& addresses) {
     auto statuses = admin.StatusOf(addresses);

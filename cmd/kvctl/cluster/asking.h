@@ -12,9 +12,11 @@
 
 namespace flotilla::kvctl {
 
-// Within a second, so that a node that is down does not hold up the answers of the others.
-// UNREACHABLE when nobody answers.
-StatusOr<ClusterView> AskEveryNode(Session& session);
+// Short, so that a node that is down does not delay the responses of the others.
+inline constexpr Duration kStatusTimeoutMax = std::chrono::milliseconds(900);
+
+// Waits for each node for --timeout, but at most `timeout_max`. UNREACHABLE if no node responds.
+StatusOr<ClusterView> AskEveryNode(Session& session, Duration timeout_max = kStatusTimeoutMax);
 
 // Addresses of the nodes that answer; says which do not.
 StatusOr<std::set<std::string>> AnsweringNodes(Session& session);

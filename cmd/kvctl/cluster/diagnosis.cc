@@ -55,12 +55,13 @@ std::ptrdiff_t ReachedMembers(const v1::DiagnoseResponse& diagnosis) {
 }  // namespace
 
 StatusOr<v1::DiagnoseResponse> FetchDiagnosis(Session& session,
+                                              const std::vector<std::string>& addresses,
                                               const v1::DiagnoseRequest& request) {
-  ASSIGN_OR_RETURN(const client::Admin* const admin, session.Admin());
+  RETURN_IF_ERROR(session.Admin().status());  // checks the endpoints
   std::optional<v1::DiagnoseResponse> best;
   std::vector<std::string> unreachable;
   Status refusal;
-  for (const std::string& endpoint : admin->endpoints()) {
+  for (const std::string& endpoint : addresses) {
     auto diagnosis = CallDiagnostics(session, endpoint, &v1::Diagnostics::Stub::Diagnose, request);
     if (diagnosis.ok()) {
       if (2 * ReachedMembers(*diagnosis) > diagnosis->snapshot().members_size()) return diagnosis;

@@ -80,7 +80,14 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
       if (members.empty() || members.count(line.address) > 0) view.problems.push_back(line.error);
       continue;
     }
-    if (HasLeft(line.node)) continue;
+    if (HasLeft(line.node)) {
+      if (RespondingMembers(view).empty()) {
+        view.problems.push_back(name +
+                                " was removed from the cluster, and no member has responded: "
+                                "give a member's address in --endpoints");
+      }
+      continue;
+    }
     if (line.node.state() == v1::NODE_STATE_SLOW_DISK) {
       view.problems.push_back(name + ": its disk does not answer; it gives its leaderships away");
     } else if (line.node_id == 0 && members.contains(line.address)) {
@@ -165,6 +172,15 @@ std::vector<NodeSummary> NodesOf(const ClusterView& view) {
   return nodes;
 }
 
+std::vector<std::string> RespondingMembers(const ClusterView& view) {
+  std::vector<std::string> addresses;
+  for (const NodeSummary& node : NodesOf(view)) {
+    if (node.first->reachable && !HasLeft(node.first->node))
+      addresses.push_back(node.first->address);
+  }
+  return addresses;
+}
+
 std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers) {
   std::vector<std::string> unasked;
   for (const auto& [address, node] : MembersOf(answers)) {
@@ -189,7 +205,6 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
   ClusterView view;
   const auto members = MembersOf(answers);
   std::map<std::uint64_t, const NodeAnswer*> seen;
-  std::set<std::uint64_t> clusters;
   for (const NodeAnswer& answer : answers) {
     StatusLine line;
     line.address = answer.address;
@@ -203,7 +218,7 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
     line.reachable = true;
     line.node = answer.status->node();
     line.node_id = line.node.node_id();
-    if (line.node.cluster_id() != 0) clusters.insert(line.node.cluster_id());
+    if (line.node.cluster_id() != 0) view.clusters[line.node.cluster_id()].push_back(line.address);
     if (const auto [first, added] = seen.emplace(line.node_id, &answer);
         !added && line.node_id != 0) {
       // One process may be named by two addresses.
@@ -243,7 +258,8 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers) {
            std::tuple(b.node_id == 0, b.node_id, b.group.group_id(), b.address);
   });
   FindProblems(view, members);
-  if (clusters.size() > 1) view.problems.push_back("the endpoints belong to different clusters");
+  if (view.clusters.size() > 1)
+    view.problems.push_back("the endpoints belong to different clusters");
   AddReportedProblems(view);
   return view;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -34,6 +35,8 @@ struct ClusterView {
   std::uint64_t leader_id = 0;
   std::uint32_t cluster_version = 0;  // 0: no member has responded
   std::vector<StatusLine> lines;
+  // The addresses that have responded, by cluster id.
+  std::map<std::uint64_t, std::vector<std::string>> clusters;
   // Kept on nodes that answer, for somebody to look at.
   std::uint64_t lost_writes = 0;
   // What keeps the cluster from being healthy; empty: it is.
@@ -55,6 +58,9 @@ struct NodeSummary {
 
 // They point into the view.
 std::vector<NodeSummary> NodesOf(const ClusterView& view);
+
+// The addresses of the nodes that have responded and were not removed from the cluster.
+std::vector<std::string> RespondingMembers(const ClusterView& view);
 
 // Addresses of members that nobody has asked yet.
 std::vector<std::string> UnaskedMembers(const std::vector<NodeAnswer>& answers);

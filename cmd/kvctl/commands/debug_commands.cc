@@ -78,7 +78,8 @@ StatusOr<std::string> CollectBundle(Session& session) {
   request.set_with_shards(true);
   request.set_history_seconds(600);
   request.set_hide_keys(true);
-  const StatusOr<v1::DiagnoseResponse> diagnosis = FetchDiagnosis(session, request);
+  const StatusOr<v1::DiagnoseResponse> diagnosis =
+      FetchDiagnosis(session, session.flags.endpoints, request);
   if (client::IsAccessRefusal(diagnosis.status()) ||
       ReasonOf(diagnosis.status()) == Reason::kUnreachable)
     return diagnosis.status();

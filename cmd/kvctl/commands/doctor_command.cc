@@ -1,10 +1,13 @@
 // doctor.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cluster/asking.h"
 #include "cmd/kvctl/cluster/diagnosis.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/output/json.h"
@@ -68,6 +71,26 @@ std::string VerdictLine(const v1::DiagnoseResponse& diagnosis) {
   return fmt::format("{}; {} more node{} may fail", found, spare, spare == 1 ? "" : "s");
 }
 
+// A node diagnoses only its own cluster, so it cannot see this fault.
+void CheckEndpoints(Session& session, v1::DiagnoseResponse& diagnosis) {
+  if (session.flags.endpoints.size() < 2) return;
+  const StatusOr<ClusterView> view = AskEveryNode(session);
+  if (!view.ok() || view->clusters.size() < 2) return;
+  v1::Finding& finding = *diagnosis.add_findings();
+  finding.set_rule("different_clusters");
+  finding.set_severity(v1::Finding::SEVERITY_CRITICAL);
+  finding.set_summary("the endpoints belong to different clusters");
+  for (const auto& [cluster, addresses] : view->clusters) {
+    finding.add_evidence(fmt::format("cluster {}: {}", cluster, fmt::join(addresses, ", ")));
+  }
+  finding.set_advice(
+      "Clients with these endpoints may use either cluster, and this report covers only one. "
+      "Correct the endpoints, or stop the node that has started a cluster of its own.");
+  finding.set_command("kvctl status");
+  auto& findings = *diagnosis.mutable_findings();
+  std::rotate(findings.begin(), findings.end() - 1, findings.end());
+}
+
 Status RunDoctor(Session& session, const std::optional<std::string>& backup_age) {
   v1::DiagnoseRequest request;
   if (backup_age) {
@@ -76,7 +99,9 @@ Status RunDoctor(Session& session, const std::optional<std::string>& backup_age)
       return Error(Reason::kBadRequest, "--backup-age must be at least 1s");
     request.set_backup_age_max_seconds(static_cast<std::uint64_t>(age / std::chrono::seconds(1)));
   }
-  ASSIGN_OR_RETURN(const v1::DiagnoseResponse diagnosis, FetchDiagnosis(session, request));
+  ASSIGN_OR_RETURN(v1::DiagnoseResponse diagnosis,
+                   FetchDiagnosis(session, session.flags.endpoints, request));
+  CheckEndpoints(session, diagnosis);
   if (session.FormatFor(true) == Format::kJson) {
     session.PrintLine(DiagnosisJson(diagnosis));
   } else {

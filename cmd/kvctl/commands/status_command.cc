@@ -7,6 +7,7 @@
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cli/interrupt.h"
 #include "cmd/kvctl/cluster/asking.h"
+#include "cmd/kvctl/cluster/diagnosis.h"
 #include "cmd/kvctl/cluster/health.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/cluster/replication.h"
@@ -105,6 +106,20 @@ std::string VersionsLine(const ClusterView& view) {
   return line;
 }
 
+// The nodes' own reports leave out some faults that the doctor finds, such as a full disk.
+Status AskForCriticalFindings(Session& session, ClusterView& view) {
+  if (!view.problems.empty()) return absl::OkStatus();
+  const auto diagnosis = FetchDiagnosis(session, RespondingMembers(view), {});
+  // Releases before 0.9.0 have no doctor.
+  if (ReasonOf(diagnosis.status()) == Reason::kVersionMismatch) return absl::OkStatus();
+  RETURN_IF_ERROR(diagnosis.status());
+  for (const v1::Finding& finding : diagnosis->findings()) {
+    if (finding.severity() != v1::Finding::SEVERITY_CRITICAL) continue;
+    view.problems.push_back(finding.summary() + "; see `kvctl doctor`");
+  }
+  return absl::OkStatus();
+}
+
 // By the directory, which may not answer while something else is wrong.
 Status AskForReplicas(Session& session, ClusterView& view) {
   if (!view.problems.empty()) return absl::OkStatus();
@@ -119,7 +134,11 @@ Status AskForReplicas(Session& session, ClusterView& view) {
 }
 
 Status Show(Session& session) {
-  ASSIGN_OR_RETURN(ClusterView view, AskEveryNode(session));
+  const Duration timeout_max = session.flags.timeout_given ? Duration::max() : kStatusTimeoutMax;
+  ASSIGN_OR_RETURN(ClusterView view, AskEveryNode(session, timeout_max));
+  if (const Status asked = AskForCriticalFindings(session, view); !asked.ok()) {
+    session.Warn(fmt::format("could not ask the doctor: {}", MessageOf(asked)));
+  }
   if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
     session.Warn(fmt::format("could not check for under-replicated shards: {}", MessageOf(asked)));
   }
@@ -171,8 +190,9 @@ void AddStatusCommand(CLI::App& app, Session& session) {
                  "metadata, SHARDS is the number of shards with a replica on it, LEADS is how many "
                  "of those it leads, and LAG is its largest replication lag in log entries. DISK "
                  "and LOG are the space that its replicas and its write-ahead log use.\n\n"
-                 "The exit code is 9 if there is a problem, such as an unreachable node or a group "
-                 "without a leader.",
+                 "The exit code is 9 if there is a problem, such as an unreachable node, a full "
+                 "disk or a group "
+                 "without a leader. A node has 0.9 s to respond, unless you give --timeout.",
                  {{"", "kvctl status"},
                   {"Get one record per replica, for a script.", "kvctl status -o json"}});
   command->add_flag("--watch", *watch, "Refresh every second until Ctrl-C.");

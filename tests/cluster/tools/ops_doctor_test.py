@@ -94,6 +94,13 @@ class Healthy(DoctorCase):
 
         wait_for("enough requests", examined_enough, pause=0.5)
 
+    def test_endpoints_of_two_clusters(self):
+        self.form_healthy(1)
+        nodes = [*self.nodes, *harness.start_cluster(self.addCleanup, 1).nodes]
+        finding = self.wait_for_finding("different_clusters", CRITICAL,
+                                        *(node.address for node in nodes), nodes=nodes)
+        self.assertIn("different clusters", self.follow(finding, UNHEALTHY, nodes=nodes))
+
     def test_mistakes(self):
         self.form_healthy(1)
         for *words, named in (("doctor", "--backup-age", "soon", "--backup-age"),

@@ -6,11 +6,14 @@ usage: ops_status_test.py BIN_DIRECTORY [TEST...]
 The link is cut with nftables in a network namespace of the test's own, which needs root.
 """
 
+import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
+import threading
 import time
 import unittest
 
@@ -88,6 +91,27 @@ class Status(Reporting):
         for node in lost:
             self.start(node)
         self.healthy_status()
+
+    def test_a_full_disk_is_unhealthy(self):
+        self.form(1)
+        self.healthy_status()
+        node = self.nodes[0]
+        node.end()
+        node.flags += ("--disk-reserve", "1000000GiB")
+        self.start(node)
+        wait_for("the problem", lambda: f"unhealthy: the disk of n1 ({node.address}) is full"
+                 in self.kvctl("status", check=False).stdout)
+        self.assertEqual(self.kvctl("status", check=False).returncode, UNHEALTHY)
+
+    def test_a_given_timeout_holds_for_each_node(self):
+        self.form(1)
+        self.nodes[0].send(signal.SIGSTOP)
+        resume = threading.Timer(2, self.nodes[0].send, [signal.SIGCONT])
+        resume.start()
+        self.addCleanup(resume.join)
+        status = self.kvctl("status", "--timeout", "30s", "-o", "json", check=False)
+        self.assertIn(status.returncode, (0, UNHEALTHY), status.stderr)
+        self.assertTrue(json.loads(status.stdout)["nodes"][0]["reachable"])
 
     def test_a_replica_that_does_not_advance_is_shown(self):
         self.form(3, env=lambda node: {"LD_PRELOAD": str(harness.library("disk_faults")),

@@ -56,6 +56,15 @@ TEST(KvctlHealth, TwoProcessesWithOneNodeIdAreAProblem) {
             std::vector<std::string>{"the endpoints belong to different clusters"});
 }
 
+TEST(KvctlHealth, ARemovedNodeAloneSaysNothingOfTheCluster) {
+  NodeAnswer removed = Up(4, v1::ROLE_FOLLOWER, 3, 100);
+  removed.status->mutable_node()->set_state(v1::NODE_STATE_LEFT);
+  const ClusterView alone = ViewOf({removed});
+  ASSERT_EQ(alone.problems.size(), 1u);
+  EXPECT_TRUE(alone.problems[0].starts_with("n4 h:4 was removed")) << alone.problems[0];
+  EXPECT_TRUE(ViewOf({removed, Up(1, v1::ROLE_LEADER, 3, 100)}).problems.empty());
+}
+
 TEST(KvctlHealth, AProblemThatBothEndsReportIsListedOnce) {
   std::vector<NodeAnswer> answers = {Up(1, v1::ROLE_LEADER, 3, 100),
                                      Up(2, v1::ROLE_FOLLOWER, 3, 100)};
