@@ -26,7 +26,12 @@ class Watch::State {
         progress_(client.keyspace, options_),
         forward_stop_(options_.stop, [this] { Cancel(); }) {}
 
-  Status Open() { return ExplainSilence(Connect(endpoints_.DefaultPlan())); }
+  Status Open() {
+    RETURN_IF_ERROR(ExplainSilence(Connect(endpoints_.DefaultPlan())));
+    // The node may fail before it sends the first update.
+    endpoints_.FollowMembers();
+    return absl::OkStatus();
+  }
 
   StatusOr<WatchBatch> Next() {
     while (error_.ok()) {

@@ -2,11 +2,15 @@
 
 #include <gtest/gtest.h>
 
+#include <memory>
+#include <stop_token>
 #include <string>
 #include <vector>
 
+#include "client/watch.h"
 #include "tests/node/system/node_world.h"
 #include "tests/sim/loads/recipe_load.h"
+#include "tests/sim/world/sim_client_world.h"
 
 namespace flotilla {
 namespace {
@@ -55,6 +59,35 @@ TEST(ClientFailover, LosesNoLeaseWhenItsOnlyEndpointDies) {
   world.cluster().Kill(0);
   ExpectProgressAndFinish(world, load);
   EXPECT_EQ(load.lost_leases(), 0U);
+}
+
+TEST(ClientFailover, AWatchLearnsTheMembersBeforeItsFirstUpdate) {
+  NodeWorld world;
+  world.Put(1, "other", "v");
+  const auto user = std::make_shared<sim::SimClientWorld>(&world.network(), &world.cluster(),
+                                                          RecipeLoad::IdOf(0), 1);
+  std::stop_source end;
+  bool opened = false;
+  bool seen = false;
+  const auto thread = user->StartThread("main", [&] {
+    const auto watch = client::Watch::OpenIn(user, {.endpoints = {SimCluster::AddressOf(0)}},
+                                             {.prefix = "k", .stop = end.get_token()});
+    opened = watch.ok();
+    while (opened && !seen) {
+      const StatusOr<client::WatchBatch> batch = (*watch)->Next();
+      if (!batch.ok()) return;
+      seen = !batch->events.empty();
+    }
+  });
+  EXPECT_TRUE(world.Await([&] { return opened; }));
+  world.RunFor(std::chrono::milliseconds(100));
+  world.cluster().Kill(0);
+  world.RunFor(seconds(3));
+  world.Put(1, "k", "v");
+  EXPECT_TRUE(world.Await([&] { return seen; }, seconds(30)));
+  end.request_stop();
+  EXPECT_TRUE(world.Await([&] { return user->idle(); }));
+  world.RunFor(seconds(1));
 }
 
 TEST(ClientFailover, AWatchMissesNothingWhileItsNodeIsSilent) {
