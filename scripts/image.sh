@@ -32,6 +32,10 @@ image() {
     esac
     shift 2
   done
+  local file
+  for file in "$package" "$bundle"; do
+    [[ -z $file || -f $file ]] || usage_error "there is no file $file"
+  done
   if [[ -n $package && $(dpkg-deb --field "$package" Package 2>/dev/null) != flotilla ]]; then
     usage_error "$package is not the package flotilla, which ./dev package builds"
   fi

@@ -4,7 +4,7 @@
 tests/release_checks.json has the commit at which each check last passed; commit it. A pass stays
 valid while only that file and Markdown files change, so a run resumes where the last one ended.
 
-Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if the budget has run out.
+Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if some are still due.
 """
 
 import argparse
@@ -80,6 +80,10 @@ class Record:
         return (last is not None and has_commit(self._root, last["commit"])
                 and not git(self._root, "diff", "--name-only", last["commit"], "--", *CODE))
 
+    def seconds(self, name: str) -> int:
+        """How long the last pass took, or 0."""
+        return self.passes[name]["seconds"] if name in self.passes else 0
+
     def add(self, name: str, commit: str, seconds: float) -> None:
         self.passes[name] = Pass(commit=commit, date=time.strftime("%Y-%m-%d"),
                                  seconds=round(seconds))
@@ -127,12 +131,15 @@ def run_checks(root: Path, checks: Sequence[Check], budget: float | None,
     commit = git(root, "rev-parse", "--short=10", "HEAD").strip()
     end = None if budget is None else time.monotonic() + budget
     outcomes = {}
-    for check in checks:
-        if record.is_current(check.name) and not again:
-            continue
-        began, log = time.monotonic(), logs / f"{check.name}.log"
-        last = record.passes.get(check.name)
-        if end is not None and began + (last["seconds"] if last else 0) >= end:
+    due = [check for check in checks if again or not record.is_current(check.name)]
+    while due:
+        began = time.monotonic()
+        # One that does not seem to fit still gets the time that is left: it may be faster today.
+        check = next((one for one in due
+                      if end is None or began + record.seconds(one.name) < end), due[0])
+        due.remove(check)
+        log = logs / f"{check.name}.log"
+        if end is not None and began >= end:
             outcomes[check.name] = "not run: no time"
             continue
         print(f"=== {check.name}: {' '.join(check.command)} > {log.relative_to(root)}", flush=True)
@@ -166,7 +173,7 @@ def report(root: Path, checks: Sequence[Check], outcomes: dict[str, str]) -> int
 def duration(text: str) -> float:
     parts = re.fullmatch(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?", text)
     if not text or not parts:
-        raise argparse.ArgumentTypeError("needs a unit, as in 90m or 2h30m")
+        raise argparse.ArgumentTypeError("takes whole hours, minutes and seconds, as in 90m or 2h30m")
     return sum(int(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1)))
 
 
@@ -176,7 +183,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="CHECK",
                         help="a check, or a group such as `seeds` or `asan`; default: all")
     parser.add_argument("--budget", type=duration, metavar="TIME",
-                        help="stop after this long, and start no check that took longer last time")
+                        help="stop after this long; checks that took longer last time come last")
     parser.add_argument("--status", action="store_true", help="only show the table")
     parser.add_argument("--again", action="store_true", help="also run the checks that have passed")
     arguments = parser.parse_args()

@@ -58,6 +58,10 @@ class Runner(ScratchTest):
         self.assertLess(time.monotonic() - began, 20)
         self.assertEqual(self.run_checks(a="true", b="true", c="true"), (0, ["b", "c"]))
 
+    def test_a_check_that_was_slow_last_time_runs_last(self):
+        release_check.Record(self.root).add("a", "0" * 10, 3600)
+        self.assertEqual(self.run_checks(60, a="true", b="true"), (0, ["b", "a"]))
+
     def test_a_failure_withdraws_a_pass_on_the_same_code(self):
         self.run_checks(a="true")
         self.assertEqual(self.run_checks(again=True, a="false"), (FAILED, ["a"]))
