@@ -310,6 +310,7 @@ TEST_F(RollingRestart, ANodeFinishesItsCommitsBeforeItStops) {
 
 TEST_F(RollingRestart, ALeaderLearnsTheOutcomeOfItsProposalsBeforeItStops) {
   for (int round = 0; round < 6; ++round) {
+    world_.RunFor(seconds(2));
     const int leader = world_.AwaitLeader();
     // The fast follower can take over before a majority has the write.
     const int fast = (leader + 1 + round % 2) % 3;
@@ -319,12 +320,12 @@ TEST_F(RollingRestart, ALeaderLearnsTheOutcomeOfItsProposalsBeforeItStops) {
     ASSERT_TRUE(world_.Put(leader, "key", "before").status.ok());
     const auto written = world_.Begin(leader, world_.PutCall("key", "value"));
     world_.RunFor(std::chrono::milliseconds(10));
+    ASSERT_EQ(world_.AwaitLeader(), leader);
     const auto stopped = std::make_shared<std::optional<bool>>();
     world_.node(leader).Stop(seconds(3), [stopped] { *stopped = true; });
     EXPECT_EQ(world_.Wait(written).status, absl::OkStatus());
     Wait(stopped);
     Install(world_, leader, kNewestClusterVersion);
-    world_.RunFor(seconds(2));
   }
 }
 
