@@ -317,6 +317,26 @@ TEST_F(Asynchronous, AShardThatTakesInAnotherAsksTheOracleAnew) {
   }
 }
 
+TEST_F(Asynchronous, AWatchGetsAWriteOnlyOnceAMajorityHasIt) {
+  MakeLoose({.time = {}, .bytes = 0});
+  const Timestamp before = world_.Wait(BeginPut(leader_, "a", "1")).origin.timestamp;
+  world_.RunFor(milliseconds(100));
+  CrashOthers(leader_);
+  ASSERT_EQ(Put(leader_, "a", "2"), "OK");
+  const kv::ChangesRequest tail{.start = kv::EncodeKey(keyspace_, "a"),
+                                .end = kv::EncodeKey(keyspace_, "b"),
+                                .after = before};
+  const auto read = world_.Begin(leader_, ChangesCall{tail}, seconds(20));
+  world_.RunFor(seconds(1));
+  EXPECT_FALSE(read->has_value());
+  StartOthers(leader_);
+  const GatewayAnswer answer = world_.Wait(read);
+  ASSERT_TRUE(answer.status.ok()) << answer.status;
+  const auto& changes = std::get<kv::ChangesPage>(answer.result).changes;
+  ASSERT_EQ(changes.size(), 1u);
+  EXPECT_EQ(changes[0].value, "2");
+}
+
 // Of two groups: nobody would know what to do with half of it.
 TEST_F(Asynchronous, ATransactionIsToldNothingThatMayBeLost) {
   MakeLoose({.time = {}, .bytes = 0}, {"m"});
