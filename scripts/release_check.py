@@ -173,7 +173,7 @@ def report(root: Path, checks: Sequence[Check], outcomes: dict[str, str]) -> int
 def duration(text: str) -> float:
     parts = re.fullmatch(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?", text)
     if not text or not parts:
-        raise argparse.ArgumentTypeError("takes whole hours, minutes and seconds, as in 90m or 2h30m")
+        raise argparse.ArgumentTypeError("takes whole numbers of h, m and s, as in 90m or 2h30m")
     return sum(int(part or 0) * unit for part, unit in zip(parts.groups(), (3600, 60, 1)))
 
 
@@ -183,7 +183,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="CHECK",
                         help="a check, or a group such as `seeds` or `asan`; default: all")
     parser.add_argument("--budget", type=duration, metavar="TIME",
-                        help="stop after this long; checks that took longer last time come last")
+                        help="stop after this long; checks that may not fit come last")
     parser.add_argument("--status", action="store_true", help="only show the table")
     parser.add_argument("--again", action="store_true", help="also run the checks that have passed")
     arguments = parser.parse_args()
