@@ -59,6 +59,8 @@ CONDITIONS: dict[str, Callable[[], bool]] = {
     "no-sanitizer": lambda: True,
     "no-ipv6": lacks_ipv6,
     "no-cgroups": lambda: " cgroup" not in Path("/proc/mounts").read_text(),
+    # As in most containers.
+    "no-sysctl": lambda: bool(os.statvfs("/proc/sys").f_flag & os.ST_RDONLY),
     "many-cores": lambda: (os.cpu_count() or 0) > 5,
     "shallow-clone": lambda: not has_commit(ROOT, "68d4c9f"),
 }

@@ -352,6 +352,8 @@ class Addresses(Host):
     def test_a_host_without_ipv6(self):
         self.set_names("127.0.0.1 both.test\n::1 both.test\n")
         switch = pathlib.Path("/proc/sys/net/ipv6/conf/lo/disable_ipv6")
+        if not os.access(switch, os.W_OK):
+            self.skipTest("/proc/sys is read-only")
         switch.write_text("1")
         self.addCleanup(switch.write_text, "0")
         for host in ("[::]", "both.test"):
