@@ -6,13 +6,26 @@ failed_stages=0
 background_pids=()
 background_logs=
 
-stage_line() { printf '%-22s %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) "$3"; }
+# stage_line NAME SECONDS CPU_SECONDS RESULT
+stage_line() {
+  printf '%-22s %4d:%02d %4d:%02d  %s' "$1" $(($2 / 60)) $(($2 % 60)) $(($3 / 60)) $(($3 % 60)) "$4"
+}
+
+# Sets `cpu_seconds` to the CPU time of the children that this shell has waited for.
+read_cpu_seconds() {
+  local stat fields
+  read -r stat <"/proc/$BASHPID/stat"
+  read -ra fields <<<"${stat##*) }"
+  cpu_seconds=$(((fields[13] + fields[14]) / $(getconf CLK_TCK)))
+}
 
 # stage NAME COMMAND...: runs COMMAND and goes on if it fails. Do not call this in a condition,
 # where bash would ignore `set -e` inside COMMAND.
 stage() {
-  local name=$1 start=$SECONDS status result=ok
+  local name=$1 start=$SECONDS status result=ok cpu_seconds cpu_start
   shift
+  read_cpu_seconds
+  cpu_start=$cpu_seconds
   echo "=== $name"
   set +e
   (
@@ -25,12 +38,13 @@ stage() {
     result=FAILED
     failed_stages=$((failed_stages + 1))
   fi
-  stage_lines+=("$(stage_line "$name" $((SECONDS - start)) "$result")")
+  read_cpu_seconds
+  stage_lines+=("$(stage_line "$name" $((SECONDS - start)) $((cpu_seconds - cpu_start)) "$result")")
 }
 
 # skip_stage NAME REASON: lists a stage that cannot run. scripts/skips.py judges the reason.
 skip_stage() {
-  stage_lines+=("$(stage_line "$1" 0 skipped)")
+  stage_lines+=("$(stage_line "$1" 0 0 skipped)")
   printf '%s\t%s\n' "$1" "$2" >>"${reports:?}/stages"
 }
 
@@ -71,9 +85,10 @@ join_background_stages() {
 # Prints the table of stages and exits, with status 1 if a stage has failed.
 finish_stages() {
   join_background_stages
-  local result=ok
+  local result=ok cpu_seconds
+  read_cpu_seconds
   ((failed_stages == 0)) || result=FAILED
-  printf '%s\n' '=== stages (minutes:seconds)' "${stage_lines[@]}" \
-    "$(stage_line total "$SECONDS" "$result")"
+  printf '%s\n' '=== stages (elapsed and CPU time, minutes:seconds)' "${stage_lines[@]}" \
+    "$(stage_line total "$SECONDS" "$cpu_seconds" "$result")"
   exit $((failed_stages > 0))
 }
