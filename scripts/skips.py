@@ -25,7 +25,7 @@ from new_files import ROOT, has_commit
 
 GTEST_SKIP = re.compile(r"^\S+: Skipped\n((?:(?!\[ RUN ).*\n)*?)\[  SKIPPED \] (\S+?),? ", re.M)
 UNITTEST_SKIP = re.compile(
-    r"^(\w+) \((?:__main__\.)?([\w.]+)\).*?(?:\n.*)?? \.\.\. skipped ['\"](.*)['\"]$", re.M)
+    r"^(\w+) \((?:__main__\.)?([\w.]+)\)(?:\n.*|.*?) \.\.\. skipped ['\"](.*)['\"]$", re.M)
 TOTALS = re.compile(r"^\[  SKIPPED \] (\d+) tests?, listed|^(?:OK|FAILED) \(.*skipped=(\d+)"
                     r"|YOU HAVE (\d+) DISABLED", re.M)
 

@@ -10,6 +10,8 @@ from scratch import ScratchTest
 
 PYTHON_TESTS = """import unittest
 class Case(unittest.TestCase):
+    def test_first(self):
+        pass
     def test_runs(self):
         pass
     @unittest.skip("takes long: ./dev cluster-test runs it")
