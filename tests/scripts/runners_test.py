@@ -38,8 +38,8 @@ class Stages(unittest.TestCase):
 
     def test_cpu_time_is_counted_for_the_stage_that_used_it(self):
         busy = "python3 -c 'import time\nwhile time.process_time() < 1.1: pass'"
-        _, output = self.stages(f"background_stage a {busy}; stage b true; finish_stages")
-        self.assertRegex(output, r"\nb +\S+ +0:00  ok\na +\S+ +0:01  ok\ntotal +\S+ +0:01  ok\n$")
+        _, output = self.stages(f"stage a {busy}; stage b true; finish_stages")
+        self.assertRegex(output, r"\na +\S+ +0:01  ok\nb +\S+ +0:00  ok\ntotal +\S+ +0:01  ok\n$")
 
     def test_a_stage_stops_at_its_first_error_and_the_next_stages_run(self):
         status, output = self.stages("f() { false; echo unreachable; }; stage a f; "
