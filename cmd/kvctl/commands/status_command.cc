@@ -191,8 +191,8 @@ void AddStatusCommand(CLI::App& app, Session& session) {
                  "of those it leads, and LAG is its largest replication lag in log entries. DISK "
                  "and LOG are the space that its replicas and its write-ahead log use.\n\n"
                  "The exit code is 9 if there is a problem, such as an unreachable node, a full "
-                 "disk or a group "
-                 "without a leader. A node has 0.9 s to respond, unless you give --timeout.",
+                 "disk or a group without a leader. A node has 0.9 s to respond, unless you give "
+                 "--timeout.",
                  {{"", "kvctl status"},
                   {"Get one record per replica, for a script.", "kvctl status -o json"}});
   command->add_flag("--watch", *watch, "Refresh every second until Ctrl-C.");
