@@ -144,6 +144,7 @@ void SimTransport::Send(std::vector<raft::PeerMessage> messages) {
     if (const auto* call = std::get_if<raft::Call>(&message.payload)) {
       network_->methods_sent_.insert(call->method);
     }
+    if (network_->drops_ && network_->drops_(message)) continue;
     per_node[message.to].push_back(std::move(message));
   }
   for (const auto& [to, batch] : per_node) {

@@ -106,6 +106,8 @@ class SimNetwork {
   SimTransport* FindTransport(const std::string& address) const;
 
   void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
+  // Loses the messages of nodes that `select` chooses, and reports it to neither end.
+  void DropIf(std::function<bool(const raft::PeerMessage&)> select) { drops_ = std::move(select); }
   // The methods of all requests and responses that were sent since the previous call.
   std::set<std::uint32_t> TakeMethodsSent() { return std::exchange(methods_sent_, {}); }
 
@@ -118,6 +120,7 @@ class SimNetwork {
   Duration keep_alive_{0};
   std::set<std::pair<ProcessId, ProcessId>> cuts_;
   MessageObserver observer_;
+  std::function<bool(const raft::PeerMessage&)> drops_;
   std::set<std::uint32_t> methods_sent_;
   std::uint64_t next_life_ = 1;
   std::map<std::string, SimTransport*> transports_;  // of running processes
