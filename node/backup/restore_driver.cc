@@ -319,6 +319,9 @@ Task<Status> RestoreDriver::IngestAll() {
     if (!status.ok()) co_return status;
     state.hold = state.heartbeat;
   }
+  // This node's copy of the directory may still lack the edit that created the keyspaces.
+  status = co_await world_.cluster->Refresh(operation_.get());
+  if (!status.ok()) co_return status;
   std::vector<Pass> passes;
   std::uint32_t plan = 0;
   std::vector<std::uint64_t> bytes_before = {0};
@@ -326,7 +329,13 @@ Task<Status> RestoreDriver::IngestAll() {
   for (const RestoreTarget& target : targets_) {
     const auto groups =
         archive::DivideIntoPasses(target.source.runs, world_.options.merge_memory_bytes);
-    const kv::KeyspaceId keyspace = image->FindKeyspace(target.policy.name)->id;
+    const KeyspaceDescriptor* const found = image->FindKeyspace(target.policy.name);
+    if (found == nullptr || (lost_at_ && found->id != target.policy.id)) {
+      co_return Error(
+          Reason::kKeyspaceNotFound,
+          fmt::format("keyspace {} was dropped during the restore", target.policy.name));
+    }
+    const kv::KeyspaceId keyspace = found->id;
     const std::vector<LostRange> whole = {
         {kv::KeyspaceStart(keyspace), kv::KeyspaceEnd(keyspace), {}}};
     for (const LostRange& range : lost_at_ ? target.lost : whole) {

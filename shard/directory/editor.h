@@ -29,8 +29,9 @@ class DirectoryEditor {
   // What is wanted of the directory; perhaps asked several times. An error ends the edit; an empty
   // edit means that all is as it should be.
   using Change = std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)>;
-  // OK once this node's copy has the change: the version from which on it is there. The error of
-  // `change`, NO_QUORUM, DEADLINE_EXCEEDED; OUTCOME_UNKNOWN: perhaps.
+  // Returns the first version that has the change. It waits until the deadline for this node's copy
+  // to reach that version, but succeeds regardless: call Refresh() before you rely on the copy.
+  // Fails with the error of `change`, NO_QUORUM, DEADLINE_EXCEEDED or OUTCOME_UNKNOWN.
   Task<StatusOr<Timestamp>> Edit(Change change, MonoTime deadline);
 
   // Until this node's copy has everything that was committed before the call. NO_QUORUM,

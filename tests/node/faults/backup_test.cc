@@ -62,10 +62,10 @@ class BackupWorld : public NodeWorld {
     run->interrupt = node(number).backups().Create(std::move(request), ObserverOf(run));
     return run;
   }
-  RunPtr StartRestore(RestoreRequest request = {}) {
+  RunPtr StartRestore(RestoreRequest request = {}, int number = 0) {
     auto run = std::make_shared<Run>();
     request.location.url = "s3://bucket";
-    run->interrupt = node(0).backups().Restore(std::move(request), ObserverOf(run));
+    run->interrupt = node(number).backups().Restore(std::move(request), ObserverOf(run));
     return run;
   }
   Status End(const RunPtr& run) {
@@ -376,6 +376,33 @@ TEST(Restore, StaysHiddenAfterDamageAndCanBeResumedOrUndone) {
     EXPECT_TRUE(world.Await([&] { return Ended(world.Job(failed->progress.job)); }, seconds(30)));
     EXPECT_EQ(world.All(), Rows());
   }
+}
+
+TEST(Restore, WaitsUntilItsNodeKnowsTheNewKeyspace) {
+  BackupWorld world;
+  const Rows rows = world.Fill(5);
+  world.BackUp();
+  const int behind = (world.AwaitLeader(-1, kDirectoryGroup) + 1) % 3;
+  const NodeId behind_id = world.IdentityOf(behind);
+  // From the edit that creates the keyspace on, that node's copy of the directory stands still.
+  bool dropping = false;
+  world.network().DropIf([&](const raft::PeerMessage& message) {
+    if (const auto* call = std::get_if<raft::Call>(&message.payload)) {
+      dropping = dropping || call->body.view().find("late-copy") != std::string_view::npos;
+      return false;
+    }
+    return dropping && message.to == behind_id &&
+           std::get<raft::GroupMessage>(message.payload).group == kDirectoryGroup;
+  });
+  const auto run =
+      world.StartRestore({.location = {}, .keyspace = "default", .into = "late-copy"}, behind);
+  ASSERT_TRUE(world.Await([&] { return dropping; }));
+  world.RunFor(seconds(4));
+  EXPECT_EQ(world.node(behind).DirectoryView()->FindKeyspace("late-copy"), nullptr);
+  world.network().DropIf(nullptr);
+  EXPECT_EQ(world.End(run), absl::OkStatus());
+  world.RunFor(seconds(1));
+  EXPECT_EQ(world.All("late-copy"), rows);
 }
 
 TEST(Restore, ALateIngestionDoesNotUndoLaterWrites) {
