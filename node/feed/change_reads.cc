@@ -1,7 +1,6 @@
 #include "node/feed/change_reads.h"
 
 #include <algorithm>
-#include <chrono>
 #include <iterator>
 
 #include "base/planted.h"
@@ -10,20 +9,17 @@
 namespace flotilla {
 namespace {
 
-constexpr Duration kChangesTimeout = std::chrono::seconds(5);
-constexpr Duration kBulkChangesTimeout = std::chrono::seconds(30);
 constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
 
 }  // namespace
 
-Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request) {
+Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
+                                            Duration timeout) {
   kv::ChangesPage all{.end = request.end, .through = request.as_of};
   std::size_t bytes = 0;
   while (request.start < request.end) {
     GatewayCall call = ChangesCall{request};
-    const MonoTime deadline =
-        client->Now() + (request.bulk ? kBulkChangesTimeout : kChangesTimeout);
-    GatewayAnswer answer = co_await client->Call(std::move(call), deadline);
+    GatewayAnswer answer = co_await client->Call(std::move(call), client->Now() + timeout);
     if (!answer.status.ok()) co_return answer.status;
     auto& page = std::get<kv::ChangesPage>(answer.result);
     all.through = std::min(all.through, page.through);

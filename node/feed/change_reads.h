@@ -1,14 +1,20 @@
 // Reads of past changes, for the tasks of watches.
 #pragma once
 
+#include <chrono>
+
 #include "base/task.h"
 #include "shard/local/local_client.h"
 
 namespace flotilla {
 
+inline constexpr Duration kChangesTimeout = std::chrono::seconds(5);
+
 // Reads the request's whole span, shard by shard, up to `as_of` or an earlier timestamp that keeps
 // the page near its size. BATCH_TOO_LARGE if one timestamp has more than 256 MiB of changes.
-Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request);
+// `timeout` applies to each shard.
+Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
+                                            Duration timeout = kChangesTimeout);
 
 // Whether repeating a read of changes or of a snapshot would fail again.
 bool EndsWatch(const Status& error);

@@ -20,6 +20,7 @@ namespace {
 constexpr Duration kFeedTick = std::chrono::seconds(1);
 constexpr Duration kWatchStartTimeout = std::chrono::seconds(10);
 constexpr Duration kSnapshotPageTimeout = std::chrono::seconds(10);
+constexpr Duration kCatchUpTimeoutMax = std::chrono::seconds(30);
 constexpr Duration kWatchRetryPause = std::chrono::milliseconds(50);
 // An asynchronous leader's timestamps may be ahead of the oracle's, so a start this close is
 // awaited.
@@ -408,7 +409,11 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   request.previous_values = watcher->spec.previous_values;
   request.bulk = MillisecondsOf(request.after) + kBulkAfterMs < MillisecondsOf(request.as_of);
   request.page_bytes = options_.catch_up_page_bytes;
-  StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request));
+  // A lost read stalls the watch until its timeout, so that grows only for reads that need it.
+  const Duration timeout = std::clamp(2 * watcher->last_read, kChangesTimeout, kCatchUpTimeoutMax);
+  const MonoTime began = client_->Now();
+  StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request), timeout);
+  watcher->last_read = client_->Now() - began;
   if (!page.ok() || watcher->outlet == nullptr) co_return page.status();
   watcher->position = page->through;
   Send(*watcher, {.changes = shared_.Share(std::move(page->changes)), .checkpoint = page->through});

@@ -37,6 +37,8 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   // Changes from the feeds that have not been sent. Those of one feed are in order.
   std::vector<std::shared_ptr<const kv::Change>> queue;
   std::size_t queue_bytes = 0;
+  // How long its latest read of missed changes took, whether or not it succeeded.
+  Duration last_read{0};
   MonoTime next_checkpoint;
   // A checkpoint that was requested and has not been sent, or zero.
   Timestamp requested;

@@ -3,12 +3,14 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "shard/wire/forward_codec.h"
 #include "tests/node/system/shards.h"
 
 namespace flotilla {
@@ -120,6 +122,31 @@ TEST_F(Coordination, TheLagNamesTheShardThatIsDownAndOtherWatchesGoOn) {
   EXPECT_GT(stats.lag, seconds(2));
   EXPECT_EQ(image->Find(stats.blocking_group)->voters, down->voters);
   EXPECT_TRUE(wide->error.ok());
+}
+
+TEST_F(Coordination, ALostReadDoesNotStallAWatchThatCatchesUp) {
+  const Timestamp start = world_.Put(0, "before", "v").origin.timestamp;
+  ASSERT_TRUE(world_.Put(0, "missed", "v").status.ok());
+  world_.RunFor(seconds(6));
+  const auto dropped = std::make_shared<bool>(false);
+  world_.network().DropIf([dropped](const raft::PeerMessage& message) {
+    const auto* call = std::get_if<raft::Call>(&message.payload);
+    if (*dropped || call == nullptr ||
+        call->method != static_cast<std::uint32_t>(raft::PeerMethod::kForwardRequests)) {
+      return false;
+    }
+    const ForwardedRequests forwarded = DecodeForwardedRequests(call->body, MonoTime()).value();
+    return *dropped = std::ranges::any_of(forwarded.requests, [](const GatewayRequest& request) {
+      const auto* changes = std::get_if<ChangesCall>(&request.call);
+      return changes != nullptr && changes->request.bulk;
+    });
+  });
+  const auto sink = std::make_shared<RecordingSink>();
+  const auto stream = world_.node((world_.AwaitLeader() + 1) % 3).feeds().Open(sink);
+  stream->Add({{.after = start}});
+  EXPECT_TRUE(world_.Await([&] { return !sink->keys.empty(); }, seconds(6)));
+  EXPECT_TRUE(*dropped);
+  EXPECT_THAT(sink->keys, testing::ElementsAre("missed"));
 }
 
 TEST_F(Coordination, AWatchEndsWithItsKeyspaceAndLeavesNothingBehind) {
