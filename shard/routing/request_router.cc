@@ -314,7 +314,7 @@ void RequestRouter::OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket
 
 void RequestRouter::OnLeader(GroupId group, NodeId leader) {
   strand_->Post([this, group, leader] {
-    if (leader) forwarder_.OnNewLeader(group, leader);
+    forwarder_.OnNewLeader(group, leader);
     retries_.Retry();
   });
 }

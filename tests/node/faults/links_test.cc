@@ -119,6 +119,21 @@ TEST(Health, ALostQuorumIsReportedAndNamesTheMissingNodes) {
   EXPECT_TRUE(AllHealthy(world));
 }
 
+TEST(Health, ARequestThatWasForwardedToAFrozenMajorityLearnsOfTheLostQuorum) {
+  NodeWorld world;
+  // The follower must notice without help from the transport.
+  world.network().SetKeepAlive(std::chrono::hours(1));
+  world.RunFor(seconds(2));
+  const int leader = world.AwaitLeader();
+  const int survivor = (leader + 1) % 3;
+  ASSERT_TRUE(world.Put(survivor, "key", "v").status.ok());
+  const int frozen[] = {leader, (leader + 2) % 3};
+  for (const int node : frozen) world.loop().Pause(world.IdOf(node));
+  const auto read = world.Begin(survivor, NodeWorld::Get("key"), seconds(60));
+  EXPECT_EQ(NodeWorld::ValueOf(world.Wait(read)), "NO_QUORUM");
+  for (const int node : frozen) world.loop().Resume(world.IdOf(node), milliseconds(1));
+}
+
 TEST(Health, AReplicaThatDoesNotAdvanceIsReportedByItselfAndItsLeader) {
   NodeWorld world;
   const int leader = world.AwaitLeader();
