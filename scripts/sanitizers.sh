@@ -3,6 +3,7 @@
 # gRPC, protobuf and RocksDB are Debian's, not instrumented; tsan.supp says what follows from that.
 sanitizer_options() {
   export TSAN_OPTIONS="suppressions=$PWD/scripts/tsan.supp ignore_noninstrumented_modules=1"
+  export ASAN_OPTIONS="handle_sigill=1"
   export UBSAN_OPTIONS="print_stacktrace=1"
   export LSAN_OPTIONS="suppressions=$PWD/scripts/lsan.supp print_suppressions=0"
 }
@@ -50,7 +51,7 @@ run_sanitized_clusters() {
   local logs=$PWD/build/$1/reports status=0
   rm -rf "$logs" && mkdir "$logs"
   local path="log_path=$logs/report"
-  ASAN_OPTIONS=$path UBSAN_OPTIONS+=" $path" TSAN_OPTIONS+=" $path" \
+  ASAN_OPTIONS+=" $path" UBSAN_OPTIONS+=" $path" TSAN_OPTIONS+=" $path" \
     run_ctest_in "build/$1" -L '^cluster$' "${@:2}" || status=1
   if compgen -G "$logs/*" >/dev/null; then
     grep -h SUMMARY "$logs"/* | sort | uniq -c || true
@@ -99,7 +100,8 @@ sanitizer_runs() {
   return "$result"
 }
 
-# The share is built without optimization: compiling it takes much longer than running it.
+# Compiling the share takes much longer than running it, so its preset generates as little code as it
+# can: no optimization, no unwinding, and a trap instead of a message for undefined behavior.
 build_and_simulate_asan_share() {
   configure_preset asan-share
   # With more jobs than the other background stages, it gets more of the idle time. Otherwise its
