@@ -35,6 +35,8 @@ GRPC_PLACES = ("raft/transport/", "server/", "cmd/", "client/", "base/grpc_threa
 FORBIDDEN = re.compile(
     r"std::this_thread|sleep_for|\busleep\(|std::random_device|system_clock::now|"
     r"steady_clock::now|\bstd::thread\b|\bstd::jthread\b")
+# They are compiled without exception handling: see scripts/cmake/FlotillaPrecompiled.cmake.
+WITHOUT_CATCH = ("node/", "shard/")
 UNDONE = re.compile(r"TODO|FIXME|XXX")
 LINES_MAX = 600
 # In the table for what is to come: nothing returns them yet.
@@ -221,6 +223,8 @@ def check(root):
                 report(f"{name}:{number}: rows are gone through by Database::Iterate()")
             if "aligned_alloc(" in line and not line.lstrip().startswith("//"):
                 report(f"{name}:{number}: conda-forge's jemalloc lacks aligned_alloc; use posix_memalign")
+            if name.startswith(WITHOUT_CATCH) and "} catch (" in line:
+                report(f"{name}:{number}: this folder is compiled without exception handling")
             if UNDONE.search(line):
                 report(f"{name}:{number}: left undone in words")
     violations += structure.layer_violations(product)
@@ -272,6 +276,7 @@ def self_test():
             "kv/store/j.h": "class Large {" + "int field;" * 31 + "};",
             "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/txn/registry.h"\n',
             "kv/f.cc": "db.NewIterator(options);\n",
+            "node/k.cc": "try { Do(); } catch (...) {}\n",
             "kv/h.cc": "std::aligned_alloc(8, 8);\n",
             "kv/g.cc": "if (Planted(Plant::kUnknown)) return;\n",
             "base/planted.inc": 'FLOTILLA_PLANT(kUnused, "unused", "")\n',
@@ -298,6 +303,7 @@ def self_test():
         found = "\n".join(check(root))
         PROMISED_REASONS.remove("PROMISED")
         for expected in ("base/ must not include raft/group.h", "the core must not include",
+                         "node/k.cc:1: this folder is compiled without exception handling",
                          "gRPC appears", "clocks, threads", "700 lines", "use posix_memalign",
                          "has no README", "the public API's messages",
                          "shard/api must not include shard/txn/registry.h", "Large has 31 fields",

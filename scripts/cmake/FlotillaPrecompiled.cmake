@@ -7,6 +7,10 @@
 #   node              also node/node.h and the API's messages, for what serves or simulates a node
 #   tests, node_tests product and node without optimization, and with GoogleTest
 #
+# Nothing in shard/ and node/ catches an exception, so one ends the process. The kind `shard`
+# therefore leaves out the code that would unwind the stack, which saves a fifth of the compile time.
+# It would also ignore a `catch`, which scripts/check.py refuses there.
+#
 # Sources still include what they use. The debug preset builds without, and `./dev check` compiles
 # each header alone.
 
@@ -24,6 +28,9 @@ endfunction()
 
 function(flotilla_use_precompiled name kind)
   target_precompile_headers(${name} REUSE_FROM flotilla_precompiled_${kind})
+  if(kind STREQUAL "shard")
+    target_compile_options(${name} PRIVATE -fignore-exceptions)
+  endif()
 endfunction()
 
 set(libraries
@@ -45,6 +52,7 @@ flotilla_precompile(product HEADERS ${libraries} DEPS spdlog::spdlog)
 flotilla_precompile(shard
   HEADERS ${libraries} base/task.h shard/replica/replica.h shard/routing/request_router.h
   DEPS spdlog::spdlog flotilla_proto)
+target_compile_options(flotilla_precompiled_shard PRIVATE -fignore-exceptions)
 flotilla_precompile(node HEADERS ${libraries} ${node_headers} DEPS spdlog::spdlog flotilla_proto)
 if(FLOTILLA_TESTS)
   set(test_libraries spdlog::spdlog flotilla_test_flags GTest::gmock)
