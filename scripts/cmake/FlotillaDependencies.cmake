@@ -44,11 +44,14 @@ function(flotilla_dependency name)
   endif()
 endfunction()
 
-if(FLOTILLA_STATIC_LIBRARIES AND FLOTILLA_PROGRAMS)
-  pkg_check_modules(GRPC REQUIRED grpc++)
+# One call of pkg-config takes over a second for gRPC, and pkg_check_modules() would make 14.
+if(FLOTILLA_STATIC_LIBRARIES AND FLOTILLA_PROGRAMS AND NOT FLOTILLA_SANITIZE)
+  execute_process(COMMAND ${PKG_CONFIG_EXECUTABLE} --libs-only-l grpc++
+    OUTPUT_VARIABLE grpc_archives COMMAND_ERROR_IS_FATAL ANY)
+  separate_arguments(grpc_archives UNIX_COMMAND "${grpc_archives}")
+  list(REMOVE_DUPLICATES grpc_archives)
+  list(TRANSFORM grpc_archives REPLACE "^-l(grpc[+]*|gpr|upb|address_sorting)$" "-l:lib\\1.a")
 endif()
-list(TRANSFORM GRPC_LINK_LIBRARIES
-  REPLACE "/lib(grpc[+]*|gpr|upb|address_sorting)[.]so$" "/lib\\1.a" OUTPUT_VARIABLE grpc_archives)
 flotilla_dependency(flotilla_grpc
   SHARED gRPC::grpc++ protobuf::libprotobuf
   ARCHIVES ${grpc_archives} -l:libprotobuf.a)
