@@ -25,10 +25,10 @@ from new_files import ROOT, source_files
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
 COMPILE_ERROR = re.compile(r"^.*\[clang-diagnostic-error]", re.M)
 CLANG_TIDY = "clang-tidy-22"
-# Each of these folders is checked as one batch, and so are the other sources and the other tests.
+# Each group of folders is checked as one batch, and so are the other sources and the other tests.
 # The harnesses of tests/raft/core and tests/raft/log define the same name.
-BATCHES = ("cmd", "node", "server", "shard", "tests/node", "tests/raft/log", "tests/shard",
-           "tests/sim", "tests")
+BATCHES = (("cmd",), ("node", "shard"), ("server",), ("tests/node", "tests/sim"),
+           ("tests/raft/log", "tests/shard"), ("tests",))
 # What several programs define, and a batch can have only once.
 ENTRY_POINT = re.compile(r"^(int main|void Fuzz|std::vector<std::string> Seeds)\(", re.M)
 # Files that belong to no target, such as headers, get the flags of this source, which can include
@@ -148,7 +148,8 @@ class Tidy:
         return self._flags.get(path, self._flags[self._root / MODEL_SOURCE])
 
     def _batch_of(self, path: Path) -> str:
-        return next((name for name in BATCHES if path.is_relative_to(self._root / name)), "")
+        return next((group[0] for group in BATCHES
+                     if any(path.is_relative_to(self._root / name) for name in group)), "")
 
     def _text_in_batch(self, path: Path, position: int) -> str:
         if path in self._headers:
