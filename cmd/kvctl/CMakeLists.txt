@@ -3,7 +3,7 @@ find_package(nlohmann_json 3.9 REQUIRED)
 flotilla_sources(sources FOLDERS * EXCEPT main.cc)
 flotilla_library(flotilla_kvctl_lib
   SOURCES ${sources}
-  BATCHES commands "backup transfer"
+  BATCHES commands
   DEPS
     flotilla_client flotilla_base flotilla_archive flotilla_storage flotilla_health CLI11::CLI11
     PkgConfig::EDIT)
