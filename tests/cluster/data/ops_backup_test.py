@@ -223,7 +223,8 @@ class Directory(BackupCase):
         self.ctl("backup", "create", self.backups)
         damaged = self.directory / "damaged"
         for pattern in ("data/*/*", "manifests/*", "FLOTILLA-BACKUP"):
-            for spoil in (lambda data: data[:-9], lambda data: data[:20] + b"\xa5" + data[21:]):
+            for spoil in (lambda data: data[:-9],
+                          lambda data: data[:20] + bytes([data[20] ^ 0xa5]) + data[21:]):
                 shutil.rmtree(damaged, ignore_errors=True)
                 shutil.copytree(self.backups, damaged)
                 file, = damaged.glob(pattern)
