@@ -13,6 +13,7 @@ import sys
 import time
 import traceback
 import unittest
+from unittest import mock
 
 import harness
 from harness import wait_for
@@ -145,6 +146,23 @@ class Blocking(BothClients, unittest.TestCase):
                 self.assertFalse(waiting.done())
             waiting.result()
         self.assertEqual(client.get(self.key).value, b"v")
+
+    def test_a_login_that_meets_the_deadline_does_not_hide_the_limit(self):
+        cluster.root("user", "limit", self.user, "--transactions", "1")
+        node = cluster.nodes[:1]
+        client, refused = self.connect(node), self.connect(node)
+        core = flotilla._core.Core
+        authenticate = core._authenticate
+        calls = itertools.count()
+
+        def too_late_after_the_first(*arguments):
+            if next(calls) > 0:
+                raise flotilla.DeadlineExceededError("the client was still logging in")
+            return authenticate(*arguments)
+
+        with client.transaction():
+            with mock.patch.object(core, "_authenticate", too_late_after_the_first):
+                self.assertRaises(flotilla.LimitExceededError, refused.transaction().get, self.key)
 
 
 class Asyncio(BothClients, unittest.TestCase):

@@ -316,7 +316,7 @@ class Core:
                 try:
                     yield from self._authenticate(login, deadline)
                 except errors.FlotillaError as refusal:
-                    raise attempts.final(refusal)
+                    raise attempts.login_failed(refusal)
             metadata = self.metadata
             connection = None if self._closed else endpoints.acquire()
             if connection is None:

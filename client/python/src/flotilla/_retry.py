@@ -112,6 +112,10 @@ class RequestAttempts:
             raise self.final(cause)
         return pause
 
+    def login_failed(self, error: FlotillaError) -> FlotillaError:
+        """Returns the error to raise if the login before the next attempt ended with `error`."""
+        return self.final(self._attempts.cause(error))
+
     def final(self, cause: FlotillaError) -> FlotillaError:
         """Returns the error to raise if the request ends because of `cause`."""
         if self.in_doubt and not isinstance(cause, _SETTLING):
