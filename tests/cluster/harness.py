@@ -48,20 +48,16 @@ def run(*command, check=True, stderr=subprocess.PIPE, **options):
     return done.stdout
 
 
-def wait_for(what, condition, seconds=60.0, pause=None):
-    """Polls; fails the test when the bound has passed. Gives back what the condition gave.
-
-    Most polls start a kvctl, so the default pause grows from 50 to 250 ms during a long wait.
-    """
-    began = time.monotonic()
-    end = began + seconds
+def wait_for(what, condition, seconds=60.0, pause=0.05):
+    """Polls; fails the test when the bound has passed. Gives back what the condition gave."""
+    end = time.monotonic() + seconds
     while True:
         met = condition()
         if met:
             return met
         if time.monotonic() >= end:
             raise AssertionError(f"waited {seconds} s for {what}")
-        time.sleep(min(max((time.monotonic() - began) / 8, 0.05), 0.25) if pause is None else pause)
+        time.sleep(pause)
 
 
 def caught_up(listed, lag_max=100):
