@@ -96,14 +96,18 @@ flotilla_test(capacity_test PRECOMPILED node_tests SOURCES capacity_test.cc DEPS
 
 # CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
 # all tests with the label `sim` at idle priority, from this folder, so their timeouts are long.
+set(sim_timeout 1800)
+if(FLOTILLA_SANITIZE)
+  set(sim_timeout 5400)
+endif()
 foreach(piece 1..6 7..12 13..18 19..24)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT 1800)
+  set_tests_properties(sim_seeds_${piece} PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 endforeach()
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT 1800)
+set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regression_seeds.txt)
 file(STRINGS regression_seeds.txt rows REGEX "^[a-z]")
 foreach(row IN LISTS rows)
@@ -111,8 +115,8 @@ foreach(row IN LISTS rows)
   list(POP_FRONT row bug)
   add_test(NAME sim_kept_${bug} COMMAND flotilla_sim --seed ${row}
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-  set_tests_properties(sim_kept_${bug} PROPERTIES LABELS sim TIMEOUT 1800)
+  set_tests_properties(sim_kept_${bug} PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 endforeach()
 add_test(NAME sim_repeats COMMAND flotilla_sim --seeds 1001..1006 --virtual-seconds 30 --twice
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT 1800)
+set_tests_properties(sim_repeats PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
