@@ -15,7 +15,7 @@ from harness import Load, wait_for
 harness.start()
 
 
-class Transactions(harness.Cluster):
+class TransactionsCase(harness.Cluster):
     def setUp(self):
         super().setUp()
         self.form(3)
@@ -58,6 +58,8 @@ class Transactions(harness.Cluster):
     def listed(self):
         return self.json("txn", "list")["transactions"]
 
+
+class Transactions(TransactionsCase):
     def test_money_is_neither_made_nor_lost_while_nodes_are_killed(self):
         bank = Load("bank", self.endpoints(), "money")
         self.addCleanup(bank.process.kill)
@@ -113,6 +115,54 @@ class Transactions(harness.Cluster):
                                          "seat 12 is ada's\n"
                                          "seat 12 was taken: it is ada's\n")
 
+    def test_a_conflict_has_its_own_exit_code(self):
+        self.txn("put a 1; put b 1; commit")
+        for level, code in (("serializable", 4), ("repeatable-read", 0)):
+            script = self.open_script("--isolation", level)
+            self.assertEqual(self.ask(script, "get a")["value_text"], "1")
+            self.say(script, "put b 2")
+            self.kvctl("--keyspace", "money", "put", "a", "1")
+            self.assertEqual(self.finish(script, "commit"), code, level)
+            if code:
+                self.assertIn("retry the transaction", script.stderr.read())
+        # Write skew is what the lower level lets through; two writers of one key it does not.
+        script = self.open_script("--isolation", "repeatable-read")
+        self.ask(script, "get b")
+        self.say(script, "put b 3")
+        self.kvctl("--keyspace", "money", "put", "b", "4")
+        self.assertEqual(self.finish(script, "commit"), 4)
+        self.assertEqual(self.rows(keyspace="money")["b"], "4")
+
+    def test_open_transactions_are_listed_and_can_be_ended(self):
+        script = self.open_script()
+        number = self.ask(script, "begin repeatable-read")["transaction_id"]
+        self.say(script, "put a 1")
+        self.ask(script, "get a")
+        (one,) = self.listed()
+        self.assertEqual((one["transaction_id"], one["isolation"], one["phase"],
+                          one["keys_written"]), (number, "repeatable read", "open", "1"))
+        self.assertLess(int(one["age_ms"]), 30_000)
+        self.assertIn(number, self.kvctl("txn", "list").stdout)
+        self.kvctl("txn", "abort", number)
+        self.assertEqual(self.listed(), [])
+        again = self.kvctl("txn", "abort", number, check=False)
+        self.assertEqual(again.returncode, 1)
+        self.assertIn("kvctl txn list", again.stderr)
+        self.assertEqual(self.finish(script, "commit"), 4)
+        self.assertIn("rolled back on request", script.stderr.read())
+
+    def test_a_client_that_dies_leaves_nothing_open(self):
+        script = self.open_script()
+        self.ask(script, "begin")
+        self.assertEqual(len(self.listed()), 1)
+        script.kill()
+        wait_for("its transaction to be rolled back", lambda: not self.listed(), seconds=10)
+
+
+class Locks(TransactionsCase):
+    # A leader that the balancer moves forgets the locks that these tests hold.
+    FLAGS = ("--balance", "false")
+
     def test_locks_are_waited_for_and_shown(self):
         self.txn("put a 1; put b 1; commit")
         holder = self.open_script("--pessimistic")
@@ -161,49 +211,6 @@ class Transactions(harness.Cluster):
         self.assertEqual(len(found), 1, found)
         self.assertEqual(sorted(step["key_text"] for step in found[0]["steps"]), list(keys))
         self.assertEqual(self.kvctl("lock", "deadlocks").stdout.count("yes"), 1)
-
-    def test_a_conflict_has_its_own_exit_code(self):
-        self.txn("put a 1; put b 1; commit")
-        for level, code in (("serializable", 4), ("repeatable-read", 0)):
-            script = self.open_script("--isolation", level)
-            self.assertEqual(self.ask(script, "get a")["value_text"], "1")
-            self.say(script, "put b 2")
-            self.kvctl("--keyspace", "money", "put", "a", "1")
-            self.assertEqual(self.finish(script, "commit"), code, level)
-            if code:
-                self.assertIn("retry the transaction", script.stderr.read())
-        # Write skew is what the lower level lets through; two writers of one key it does not.
-        script = self.open_script("--isolation", "repeatable-read")
-        self.ask(script, "get b")
-        self.say(script, "put b 3")
-        self.kvctl("--keyspace", "money", "put", "b", "4")
-        self.assertEqual(self.finish(script, "commit"), 4)
-        self.assertEqual(self.rows(keyspace="money")["b"], "4")
-
-    def test_open_transactions_are_listed_and_can_be_ended(self):
-        script = self.open_script()
-        number = self.ask(script, "begin repeatable-read")["transaction_id"]
-        self.say(script, "put a 1")
-        self.ask(script, "get a")
-        (one,) = self.listed()
-        self.assertEqual((one["transaction_id"], one["isolation"], one["phase"],
-                          one["keys_written"]), (number, "repeatable read", "open", "1"))
-        self.assertLess(int(one["age_ms"]), 30_000)
-        self.assertIn(number, self.kvctl("txn", "list").stdout)
-        self.kvctl("txn", "abort", number)
-        self.assertEqual(self.listed(), [])
-        again = self.kvctl("txn", "abort", number, check=False)
-        self.assertEqual(again.returncode, 1)
-        self.assertIn("kvctl txn list", again.stderr)
-        self.assertEqual(self.finish(script, "commit"), 4)
-        self.assertIn("rolled back on request", script.stderr.read())
-
-    def test_a_client_that_dies_leaves_nothing_open(self):
-        script = self.open_script()
-        self.ask(script, "begin")
-        self.assertEqual(len(self.listed()), 1)
-        script.kill()
-        wait_for("its transaction to be rolled back", lambda: not self.listed(), seconds=10)
 
 
 if __name__ == "__main__":

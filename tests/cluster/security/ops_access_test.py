@@ -40,7 +40,8 @@ cluster = None
 
 def setUpModule():
     global cluster
-    cluster = start_cluster(unittest.addModuleCleanup, 3)
+    # A leader that the balancer moves forgets the locks that some tests hold.
+    cluster = start_cluster(unittest.addModuleCleanup, 3, "--balance", "false")
     for fields in ({"name": "shop", "split_keys": SPLITS},
                    {"name": "hashed", "partitioning": "PARTITIONING_HASH", "shards": 2},
                    {"name": "vault"}):
