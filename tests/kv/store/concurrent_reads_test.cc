@@ -21,6 +21,9 @@ namespace {
 // Key j and key j + kPairs get the same values at the same time.
 constexpr std::size_t kPairs = 200;
 constexpr std::uint64_t kEntries = 1'000;
+// On a busy machine, the writer goes on until the readers have had their share.
+constexpr std::uint64_t kEntriesMax = 100'000;
+constexpr int kWholeScansMin = 20;
 constexpr int kReaders = 3;
 
 std::string WrittenKey(std::size_t j) { return "key" + std::to_string(1000 + j); }
@@ -128,12 +131,15 @@ TEST_F(ConcurrentReads, NeverGoBack) {
     });
   }
   Random random(99);
-  for (std::uint64_t index = 1; index <= kEntries; ++index) Write(index, random);
+  for (std::uint64_t index = 1; index <= kEntriesMax; ++index) {
+    Write(index, random);
+    if (index >= kEntries && whole_.load() > kWholeScansMin) break;
+  }
   ended = true;
   for (std::thread& reader : readers) reader.join();
   EXPECT_EQ(went_back_.load(), 0);
   EXPECT_EQ(torn_.load(), 0);
-  EXPECT_GT(whole_.load(), 20);
+  EXPECT_GT(whole_.load(), kWholeScansMin);
 }
 
 }  // namespace
