@@ -71,7 +71,7 @@ Task<StatusOr<UploadedChunk>> ChunkUploader::Upload(BackupOperation* operation, 
   }
   const archive::Pending<StatusOr<Bytes>> call;
   calls_->Call(node, raft::PeerMethod::kUploadChunk, Bytes(message.SerializeAsString()),
-               kUploadCallTimeout, {}, call.Callback());
+               kUploadCallTimeout, {}, operation->Abortable(call.Callback()));
   const StatusOr<Bytes> body = co_await call.Get();
   if (!body.ok()) co_return body.status();
   internal::UploadChunkResponse response;

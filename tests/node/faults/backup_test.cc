@@ -257,6 +257,26 @@ TEST(Backup, AnInterruptedOneEndsLikeOneWhoseNodeDied) {
   EXPECT_EQ(world.Job(run->progress.job).error, kInterruptedBackup);
 }
 
+TEST(Backup, AnInterruptedOneDoesNotWaitForASilentUploader) {
+  BackupWorld world;
+  world.Fill(50);
+  const auto dropped = std::make_shared<bool>(false);
+  world.network().DropIf([dropped](const raft::PeerMessage& message) {
+    const auto* call = std::get_if<raft::Call>(&message.payload);
+    const bool uploads = call != nullptr &&
+                         call->method == static_cast<std::uint32_t>(raft::PeerMethod::kUploadChunk);
+    *dropped = *dropped || uploads;
+    return uploads;
+  });
+  // A node that does not lead the shard leaves the uploads to another.
+  const auto run = world.StartBackup({}, (world.AwaitLeader() + 1) % 3);
+  ASSERT_TRUE(world.Await([&] { return *dropped; }));
+  run->interrupt();
+  ASSERT_TRUE(world.Await([&] { return run->end.has_value(); }, seconds(1)));
+  EXPECT_EQ(ReasonOf(*run->end), Reason::kCancelled);
+  EXPECT_EQ(world.Job(run->progress.job).error, kInterruptedBackup);
+}
+
 TEST(Backup, AFullDestinationHarmsNoEarlierBackup) {
   BackupWorld world(1);
   const Rows first = world.Fill(5);
