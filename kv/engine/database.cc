@@ -173,6 +173,12 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
     // thousand that is a hundred wake-ups a second, if it is exact.
     const CoarseTimers coarse(std::chrono::milliseconds(200));
     opened = OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
+    // RocksDB says this of any failure to open one file for direct reads, even a passing shortage.
+    if (opened.IsInvalidArgument() && opened.ToString().find("Direct I/O") != std::string::npos) {
+      db_options.use_direct_reads = false;
+      db_options.use_direct_io_for_flush_and_compaction = false;
+      opened = OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
+    }
   }
   // What the files say fits nothing that we ever wrote.
   if (opened.IsNotFound() || opened.IsInvalidArgument() || opened.IsNotSupported()) {

@@ -252,6 +252,26 @@ TEST(Engine, ALackOfFileDescriptorsAtAnyOpenPasses) {
   EXPECT_GT(skipped, 50);
 }
 
+// RocksDB opens one file twice, and takes a failure of only the first attempt as a lack of direct
+// I/O.
+TEST(Engine, OneFailedOpenIsNoCorruption) {
+  for (int skipped = 0; skipped < 10; ++skipped) {
+    std::atomic<int> opens = 0;
+    ThreadedStore one;
+    ASSERT_TRUE(one.Write(Put("a", "1")).ok());
+    ASSERT_TRUE(one.Split("a").ok());
+    one.disk().SetCallHook([&](const sim::DiskCall& call) {
+      const bool fails = call.operation == sim::DiskOperation::kOpen &&
+                         call.path.starts_with("/child") && opens++ == skipped;
+      return fails ? rocksdb::IOStatus::IOError(std::string(call.path), "Too many open files")
+                   : rocksdb::IOStatus::OK();
+    });
+    SCOPED_TRACE(skipped);
+    Repeat("open child", [&] { return one.OpenChild(); });
+    EXPECT_GT(opens.load(), skipped);
+  }
+}
+
 TEST(Engine, AnExceededQuotaPasses) { EXPECT_TRUE(SurvivesShortage("Disk quota exceeded", 0)); }
 
 bool WritesTable(const sim::DiskCall& call) {
