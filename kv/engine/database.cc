@@ -80,17 +80,22 @@ std::optional<VersionFiles> Describe(const rocksdb::ColumnFamilyMetaData& family
   return files;
 }
 
-// Some file systems refuse it (older tmpfs, some overlays).
+// Some file systems refuse it (older tmpfs, some overlays). A shortage is no refusal.
 bool SupportsDirectIo(rocksdb::Env& env, const std::string& directory) {
   const std::string path = directory + "/direct-io-probe";
   rocksdb::EnvOptions direct;
   direct.use_direct_writes = true;
   std::unique_ptr<rocksdb::WritableFile> file;
-  const bool opened =
-      env.CreateDirIfMissing(directory).ok() && env.NewWritableFile(path, &file, direct).ok();
+  rocksdb::Status opened = env.CreateDirIfMissing(directory);
+  if (opened.ok()) opened = env.NewWritableFile(path, &file, direct);
   file.reset();
   env.DeleteFile(path).PermitUncheckedError();
-  return opened;
+  return opened.ok() || IsShortage(opened);
+}
+
+// RocksDB says this of any failure to open one file for direct reads, even a passing shortage.
+bool SaysNoDirectIo(const rocksdb::Status& status) {
+  return status.IsInvalidArgument() && status.ToString().find("Direct I/O") != std::string::npos;
 }
 
 }  // namespace
@@ -172,12 +177,16 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
     // RocksDB begins a thread here, which looks after every database every ten seconds: of a
     // thousand that is a hundred wake-ups a second, if it is exact.
     const CoarseTimers coarse(std::chrono::milliseconds(200));
-    opened = OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
-    // RocksDB says this of any failure to open one file for direct reads, even a passing shortage.
-    if (opened.IsInvalidArgument() && opened.ToString().find("Direct I/O") != std::string::npos) {
+    const auto open = [&] {
+      return OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
+    };
+    opened = open();
+    if (SaysNoDirectIo(opened)) opened = open();
+    if (SaysNoDirectIo(opened)) {
+      resources.log->Warn(options.group, "direct reads failed twice: using the page cache");
       db_options.use_direct_reads = false;
       db_options.use_direct_io_for_flush_and_compaction = false;
-      opened = OpenRocksDb(db_options, path, families, &database->handles_, &database->db_);
+      opened = open();
     }
   }
   // What the files say fits nothing that we ever wrote.

@@ -48,6 +48,32 @@ class CapturedLog {
   std::shared_ptr<spdlog::logger> logger_ = std::make_shared<spdlog::logger>("test", sink_);
 };
 
+// Counts the tables that are written through the page cache, and can refuse direct reads.
+class DirectIoSpy final : public rocksdb::FileSystemWrapper {
+ public:
+  using FileSystemWrapper::FileSystemWrapper;
+  const char* Name() const override { return "DirectIoSpy"; }
+
+  rocksdb::IOStatus NewWritableFile(const std::string& path, const rocksdb::FileOptions& options,
+                                    std::unique_ptr<rocksdb::FSWritableFile>* file,
+                                    rocksdb::IODebugContext* debug) override {
+    if (path.ends_with(".sst") && !options.use_direct_writes) ++buffered_tables;
+    return target()->NewWritableFile(path, options, file, debug);
+  }
+  rocksdb::IOStatus NewRandomAccessFile(const std::string& path,
+                                        const rocksdb::FileOptions& options,
+                                        std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
+                                        rocksdb::IODebugContext* debug) override {
+    if (refuses_direct_reads && options.use_direct_reads) {
+      return rocksdb::IOStatus::IOError(path, "Invalid argument");
+    }
+    return target()->NewRandomAccessFile(path, options, file, debug);
+  }
+
+  std::atomic<int> buffered_tables = 0;
+  std::atomic<bool> refuses_direct_reads = false;
+};
+
 // RocksDB pauses for a second after each failed flush or compaction. This skips the pause.
 class HastyEnv final : public rocksdb::EnvWrapper {
  public:
@@ -81,6 +107,7 @@ class ThreadedStore {
   Store& store() { return *store_; }
   Store& child() { return *child_; }
   sim::SimFileSystem& disk() { return *disk_; }
+  DirectIoSpy& spy() { return *spy_; }
   const CapturedLog& log() const { return log_; }
 
   Status Write(const WriteOp& op) {
@@ -141,7 +168,8 @@ class ThreadedStore {
 
   CapturedLog log_;
   std::shared_ptr<sim::SimFileSystem> disk_ = std::make_shared<sim::SimFileSystem>();
-  std::unique_ptr<rocksdb::Env> env_ = std::make_unique<HastyEnv>(disk_);
+  std::shared_ptr<DirectIoSpy> spy_ = std::make_shared<DirectIoSpy>(disk_);
+  std::unique_ptr<rocksdb::Env> env_ = std::make_unique<HastyEnv>(spy_);
   StoreResources resources_ = MakeStoreResources(env_.get(), {.logger = log_.logger()});
   StoreOptions options_;
   std::shared_ptr<Store> child_;
@@ -254,22 +282,36 @@ TEST(Engine, ALackOfFileDescriptorsAtAnyOpenPasses) {
 
 // RocksDB opens one file twice, and takes a failure of only the first attempt as a lack of direct
 // I/O.
-TEST(Engine, OneFailedOpenIsNoCorruption) {
+TEST(Engine, OneFailedOpenIsNoCorruptionAndKeepsDirectIo) {
   for (int skipped = 0; skipped < 10; ++skipped) {
     std::atomic<int> opens = 0;
     ThreadedStore one;
     ASSERT_TRUE(one.Write(Put("a", "1")).ok());
     ASSERT_TRUE(one.Split("a").ok());
     one.disk().SetCallHook([&](const sim::DiskCall& call) {
-      const bool fails = call.operation == sim::DiskOperation::kOpen &&
-                         call.path.starts_with("/child") && opens++ == skipped;
+      const bool opens_file =
+          call.operation == sim::DiskOperation::kOpen ||
+          (call.operation == sim::DiskOperation::kCreate && call.path.ends_with("direct-io-probe"));
+      const bool fails = opens_file && call.path.starts_with("/child") && opens++ == skipped;
       return fails ? rocksdb::IOStatus::IOError(std::string(call.path), "Too many open files")
                    : rocksdb::IOStatus::OK();
     });
     SCOPED_TRACE(skipped);
     Repeat("open child", [&] { return one.OpenChild(); });
     EXPECT_GT(opens.load(), skipped);
+    Repeat("freeze child", [&] { return one.FreezeChild(); });
+    EXPECT_EQ(one.spy().buffered_tables.load(), 0);
   }
+}
+
+TEST(Engine, WarnsAndUsesThePageCacheIfDirectReadsAreRefused) {
+  ThreadedStore one;
+  one.spy().refuses_direct_reads = true;
+  one.Restart();
+  ASSERT_TRUE(one.Write(Put("a", "1")).ok());
+  ASSERT_TRUE(one.BeginFlush().get().ok());
+  EXPECT_GT(one.spy().buffered_tables.load(), 0);
+  EXPECT_NE(one.log().text().find("page cache"), std::string::npos) << one.log().text();
 }
 
 TEST(Engine, AnExceededQuotaPasses) { EXPECT_TRUE(SurvivesShortage("Disk quota exceeded", 0)); }
