@@ -19,6 +19,8 @@ constexpr Duration kConfirmTimeout = std::chrono::seconds(5);
 constexpr Duration kPatienceMax = std::chrono::seconds(2);
 // Between two looks at what a majority has.
 constexpr Duration kWatchPause = std::chrono::milliseconds(5);
+constexpr int kNoticeAttempts = 3;
+constexpr Duration kNoticePause = std::chrono::milliseconds(100);
 constexpr std::uint64_t kPatienceMsMax = 60'000;
 
 // On the raft strand of a leader. Its copy of the directory is as new as it must be.
@@ -205,21 +207,33 @@ Task<Status> ReplicationWatch::Follow(ReplicationNews news) {
   co_return absl::OkStatus();
 }
 
-void ReplicationWatch::Tell(NodeId node, const ReplicationNews& news,
-                            UniqueFunction<void(Status)> done) {
-  if (node == world_.self()) {
-    world_.scope->Spawn(Answer(news, std::move(done)));
-    return;
+Task<Status> ReplicationWatch::SendNotice(NodeId node, ReplicationNews news) {
+  const StatusOr<Bytes> answer =
+      co_await AwaitCallback<StatusOr<Bytes>>([&](Completion<StatusOr<Bytes>> done) {
+        world_.calls->Call(node, raft::PeerMethod::kReplication, Bytes(EncodeReplicationNews(news)),
+                           news.patience * 3 / 2, {}, std::move(done));
+      });
+  Status status = answer.status();
+  if (answer.ok() && !DecodeReplicationResponse(answer->view(), status)) status = Malformed();
+  co_return status;
+}
+
+// A notice is idempotent, and a broken connection does not show that the node is down.
+Task<> ReplicationWatch::Tell(NodeId node, ReplicationNews news,
+                              UniqueFunction<void(Status)> done) {
+  const MonoTime deadline = world_.clock->Now() + news.patience;
+  Status status;
+  for (int attempt = 1;; ++attempt) {
+    status = co_await SendNotice(node, news);
+    news.patience = deadline - world_.clock->Now() - kNoticePause;
+    if (ReasonOf(status) != Reason::kUnreachable || attempt == kNoticeAttempts ||
+        news.patience < kNoticePause) {
+      break;
+    }
+    const bool go_on = co_await SleepFor(kNoticePause);
+    if (!go_on) break;
   }
-  world_.calls->Call(node, raft::PeerMethod::kReplication, Bytes(EncodeReplicationNews(news)),
-                     news.patience * 3 / 2, {},
-                     [done = std::move(done)](const StatusOr<Bytes>& answer) mutable {
-                       Status status = answer.status();
-                       if (answer.ok() && !DecodeReplicationResponse(answer->view(), status)) {
-                         status = Malformed();
-                       }
-                       done(status);
-                     });
+  done(status);
 }
 
 Task<std::vector<UnsettledNode>> ReplicationWatch::Settle(ReplicationConcern about,
@@ -239,7 +253,8 @@ Task<std::vector<UnsettledNode>> ReplicationWatch::Settle(ReplicationConcern abo
       [&](Completion<std::vector<UnsettledNode>> done) {
         const auto answers = std::make_shared<Answers>(nodes.size(), std::move(done));
         for (const NodeId node : nodes) {
-          Tell(node, news, [answers, node](const Status& status) { answers->Take(node, status); });
+          auto take = [answers, node](const Status& status) { answers->Take(node, status); };
+          world_.scope->Spawn(node == world_.self() ? Answer(news, take) : Tell(node, news, take));
         }
       });
   co_return unsettled;

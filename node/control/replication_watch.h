@@ -90,7 +90,9 @@ class ReplicationWatch {
   // On this node.
   Task<Status> Follow(ReplicationNews news);
   Task<> Answer(ReplicationNews news, UniqueFunction<void(Status)> done);
-  void Tell(NodeId node, const ReplicationNews& news, UniqueFunction<void(Status)> done);
+  // On another node.
+  Task<> Tell(NodeId node, ReplicationNews news, UniqueFunction<void(Status)> done);
+  Task<Status> SendNotice(NodeId node, ReplicationNews news);
 
   const World world_;
   std::set<GroupId> confirming_;

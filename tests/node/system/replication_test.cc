@@ -91,6 +91,26 @@ TEST_F(Replicating, APolicyHoldsFromTheAnswerOn) {
   EXPECT_TRUE(IsAsync(leader));
 }
 
+TEST_F(Replicating, ANodeWhoseConnectionBreaksBrieflyIsNotReportedAsUnsettled) {
+  const int directory = world_.AwaitLeader(-1, kDirectoryGroup);
+  const int other = (directory + 1) % 5;
+  const NodeId other_id = IdOf(other);
+  bool broken = false;
+  world_.network().DropIf([&](const raft::PeerMessage& message) {
+    const auto* const call = std::get_if<raft::Call>(&message.payload);
+    if (broken || call == nullptr || message.to != other_id ||
+        call->method != static_cast<std::uint32_t>(raft::PeerMethod::kReplication)) {
+      return false;
+    }
+    broken = true;
+    world_.network().BreakConnection(sim::SimCluster::AddressOf(directory), other_id);
+    return true;
+  });
+  EXPECT_THAT(Alter(directory, kToAsync), IsEmpty());
+  EXPECT_TRUE(broken);
+  world_.network().DropIf(nullptr);
+}
+
 TEST_F(Replicating, ASuccessorGoesByItToo) {
   Alter(0, kToAsync);
   const int before = Leader();
