@@ -486,6 +486,8 @@ TEST(Engine, WriteStallsAreCountedAndLogged) {
     while (stuck) EXPECT_TRUE(one.Write(Put("a", std::string(8 << 10, 'v'))).ok());
   });
   EXPECT_TRUE(Eventually([&] { return one.store().Counts().write_stalled; }));
+  // RocksDB delays writes, which counts as a stall, one memtable before they stop and are logged.
+  EXPECT_TRUE(Eventually([&] { return one.log().lines() > 0; }));
   stuck = false;
   writer.join();
   EXPECT_TRUE(Eventually([&] { return !one.store().Counts().write_stalled; }));

@@ -108,11 +108,11 @@ class SimNetwork {
   void SetObserver(MessageObserver observer) { observer_ = std::move(observer); }
   // Loses the messages of nodes that `select` chooses, and reports it to neither end.
   void DropIf(std::function<bool(const raft::PeerMessage&)> select) { drops_ = std::move(select); }
-  // The methods of all requests and responses that were sent since the previous call.
   // Tells the node at this address that its connection to `peer` broke. The next one works.
   void BreakConnection(const std::string& address, NodeId peer) {
     FindTransport(address)->NoteUnreachable(peer);
   }
+  // The methods of all requests and responses that were sent since the previous call.
   std::set<std::uint32_t> TakeMethodsSent() { return std::exchange(methods_sent_, {}); }
 
  private:
