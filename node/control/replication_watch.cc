@@ -7,6 +7,7 @@
 #include <mutex>
 #include <utility>
 
+#include "base/backoff.h"
 #include "base/planted.h"
 #include "flotilla/internal/member_calls.pb.h"
 #include "shard/wire/codec_parts.h"
@@ -19,8 +20,10 @@ constexpr Duration kConfirmTimeout = std::chrono::seconds(5);
 constexpr Duration kPatienceMax = std::chrono::seconds(2);
 // Between two looks at what a majority has.
 constexpr Duration kWatchPause = std::chrono::milliseconds(5);
-constexpr int kNoticeAttempts = 3;
-constexpr Duration kNoticePause = std::chrono::milliseconds(100);
+constexpr std::uint32_t kNoticeAttempts = 3;
+// The transport reconnects within 100 ms.
+constexpr Duration kNoticePauseMin = std::chrono::milliseconds(100);
+constexpr Duration kNoticePauseMax = std::chrono::milliseconds(200);
 constexpr std::uint64_t kPatienceMsMax = 60'000;
 
 // On the raft strand of a leader. Its copy of the directory is as new as it must be.
@@ -223,14 +226,13 @@ Task<> ReplicationWatch::Tell(NodeId node, ReplicationNews news,
                               UniqueFunction<void(Status)> done) {
   const MonoTime deadline = world_.clock->Now() + news.patience;
   Status status;
-  for (int attempt = 1;; ++attempt) {
+  for (Backoff backoff(kNoticePauseMin, kNoticePauseMax, news.version.value() + node.value());;) {
     status = co_await SendNotice(node, news);
-    news.patience = deadline - world_.clock->Now() - kNoticePause;
-    if (ReasonOf(status) != Reason::kUnreachable || attempt == kNoticeAttempts ||
-        news.patience < kNoticePause) {
-      break;
-    }
-    const bool go_on = co_await SleepFor(kNoticePause);
+    if (ReasonOf(status) != Reason::kUnreachable) break;
+    const Duration pause = backoff.Next();
+    news.patience = deadline - world_.clock->Now() - pause;
+    if (backoff.failures() == kNoticeAttempts || news.patience < kNoticePauseMin) break;
+    const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
   }
   done(status);
