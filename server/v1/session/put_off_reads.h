@@ -19,9 +19,9 @@ namespace flotilla {
 
 // An answer with no more bytes always has room.
 inline constexpr std::size_t kRoomBytesMin = 1 << 10;
-// Of all that are asked again. One may have to wait, for a lock or a leader, and is not to keep all
-// others waiting.
-inline constexpr std::size_t kRoomAgainBytes = 4 * kv::kBatchBytesMax;
+// The total for the deferred reads in flight, whose responses may all stay unread. It exceeds the
+// largest response, so that one read that waits for a lock or a leader does not block all others.
+inline constexpr std::size_t kRoomAgainBytes = kv::kBatchBytesMax + 2 * kv::kValueBytesMax;
 
 // Of a read whose deadline has passed meanwhile: nobody waits for it any more.
 inline Status PutOffTooLong() {

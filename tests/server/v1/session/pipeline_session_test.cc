@@ -277,6 +277,19 @@ TEST_F(PipelineSessionTest, AReadWhoseTimeIsUpWhileItWaitsForRoomIsNotMadeAgain)
   EXPECT_EQ(session_->open(), 1u);
 }
 
+// Their responses can all arrive before the client has read one.
+TEST_F(PipelineSessionTest, DeferredReadsInFlightHaveRoomFor80MiBTogether) {
+  constexpr std::size_t kReads = 100;
+  for (std::size_t i = 0; i < kReads; ++i) Send("requests { get { key: 'k' } }");
+  for (const FakeGateway::Open& one : gateway_.Take(kReads)) PutOff(one);
+  std::size_t room = 0;
+  for (const FakeGateway::Open& one : gateway_.Take(gateway_.open())) {
+    room += one.request.answer_bytes_max;
+  }
+  EXPECT_GT(room, kv::kBatchBytesMax);
+  EXPECT_LE(room, std::size_t{80} << 20);
+}
+
 // Each time it reads all of its page.
 TEST_F(PipelineSessionTest, AScanThatIsMadeAgainHasRoomForAnyPage) {
   for (int i = 0; i < 99; ++i) Send("requests { get { key: 'k' } }");
