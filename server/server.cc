@@ -212,6 +212,8 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   parts->health = parts->executor->NewStrand("health");
   raft::PeerLinkOptions links;
   links.queue_bytes_max = std::min(links.queue_bytes_max, options.admitted_bytes_max);
+  // Forwarded requests are open requests, so they fit.
+  links.queue_call_bytes_max = options.admitted_bytes_max;
   links.direct = config.direct_peers;
   // Who is far from the others has longer elections.
   links.connect_timeout = std::max(links.connect_timeout, config.election_timeout);

@@ -1,24 +1,29 @@
 #include "raft/transport/message_queue.h"
 
-#include <algorithm>
 #include <iterator>
 #include <utility>
+#include <variant>
 
 #include "raft/transport/codec.h"
 
 namespace flotilla::raft {
 
-std::size_t MessageQueue::Push(std::vector<PeerMessage> messages) {
-  std::size_t dropped = 0;
+MessageQueue::Dropped MessageQueue::Push(std::vector<PeerMessage> messages) {
+  Dropped dropped;
   for (PeerMessage& message : messages) {
     const std::size_t bytes = WireBytes(message);
-    const bool fits = messages_.empty() || (bytes_ + bytes <= limits_.bytes_max &&
-                                            messages_.size() < limits_.messages_max);
+    const bool call = std::holds_alternative<Call>(message.payload);
+    Usage& usage = call ? calls_ : raft_;
+    const std::size_t bytes_max = call ? limits_.call_bytes_max : limits_.bytes_max;
+    const bool fits = usage.messages == 0 ||
+                      (usage.bytes + bytes <= bytes_max && usage.messages < limits_.messages_max);
     if (!fits || bytes > limits_.message_bytes_max) {
-      ++dropped;
+      ++dropped.messages;
+      dropped.call |= call && bytes <= limits_.message_bytes_max;
       continue;
     }
-    bytes_ += bytes;
+    ++usage.messages;
+    usage.bytes += bytes;
     messages_.push_back(std::move(message));
   }
   return dropped;
@@ -31,8 +36,10 @@ std::vector<PeerMessage> MessageQueue::TakeBatch() {
     const std::size_t size = WireBytes(*end);
     if (end != messages_.begin() && bytes + size > limits_.batch_bytes_max) break;
     bytes += size;
+    Usage& usage = std::holds_alternative<Call>(end->payload) ? calls_ : raft_;
+    --usage.messages;
+    usage.bytes -= size;
   }
-  bytes_ -= std::min(bytes_, bytes);
   if (end == messages_.end()) return std::exchange(messages_, {});
   std::vector<PeerMessage> batch(std::make_move_iterator(messages_.begin()),
                                  std::make_move_iterator(end));
@@ -42,7 +49,7 @@ std::vector<PeerMessage> MessageQueue::TakeBatch() {
 
 void MessageQueue::Clear() {
   messages_.clear();
-  bytes_ = 0;
+  raft_ = calls_ = {};
 }
 
 }  // namespace flotilla::raft

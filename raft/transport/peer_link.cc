@@ -83,6 +83,7 @@ PeerLink::PeerLink(const PeerLinkOptions& options, const World& world, internal:
       stub_(internal::Peer::NewStub(std::move(channel))),
       random_(world.seed),
       queue_({.bytes_max = options.queue_bytes_max,
+              .call_bytes_max = options.queue_call_bytes_max,
               .messages_max = options.queue_messages_max,
               .batch_bytes_max = options.batch_bytes_max,
               .message_bytes_max = options.message_bytes_max}),
@@ -196,13 +197,16 @@ void PeerLink::Send(std::vector<PeerMessage> messages) {
   if (direct_connected_) {
     const std::shared_ptr<DirectSender> direct = direct_;
     lock.unlock();
-    if (const std::size_t dropped = direct->Send(std::move(messages)); dropped > 0) {
-      lock.lock();
-      dropped_ += dropped;
-    }
+    const MessageQueue::Dropped dropped = direct->Send(std::move(messages));
+    if (dropped.messages == 0) return;
+    lock.lock();
+    dropped_ += dropped.messages;
+    if (dropped.call && !closed_ && direct_ == direct) EndStream(lock);
     return;
   }
-  dropped_ += queue_.Push(std::move(messages));
+  const MessageQueue::Dropped dropped = queue_.Push(std::move(messages));
+  dropped_ += dropped.messages;
+  if (dropped.call) return EndStream(lock);
   if (writing_ || queue_.empty() || std::exchange(gathering_, true)) return;
   lock.unlock();
   GatheringTurn::AtEnd([self = shared_from_this()] { self->WriteGathered(); });
@@ -286,7 +290,10 @@ void PeerLink::OnDirectConnected(const std::shared_ptr<DirectSender>& sender) {
 // Messages may have been lost, which the end of the stream reports.
 void PeerLink::OnDirectEnded(const std::shared_ptr<DirectSender>& sender) {
   std::unique_lock lock(mutex_);
-  if (closed_ || direct_ != sender) return;
+  if (!closed_ && direct_ == sender) EndStream(lock);
+}
+
+void PeerLink::EndStream(std::unique_lock<std::mutex>& lock) {
   const std::shared_ptr<Stream> stream = stream_;
   const bool idle = !std::exchange(writing_, true);
   refused_ = true;

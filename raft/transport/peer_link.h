@@ -2,6 +2,7 @@
 //
 // What is sent while a write is under way goes out together in the next one; a lone message waits
 // for nothing. The queue is bounded: what does not fit is dropped, as the network might have done.
+// A dropped call ends the stream, which tells both nodes of the loss.
 // A broken stream drops its queue, is reported, and is made again after a pause. The peer accepts a
 // stream by its initial metadata; until then the link is not reachable, however much was written.
 // If the peer offers a direct connection (direct/README.md), the messages move there.
@@ -37,6 +38,7 @@ inline constexpr char kPeerTicketKey[] = "flotilla-peer-ticket-bin";
 
 struct PeerLinkOptions {
   std::size_t queue_bytes_max = 128 << 20;
+  std::size_t queue_call_bytes_max = 512 << 20;
   std::size_t queue_messages_max = 100'000;
   // A write stops growing here; a single larger message still goes.
   std::size_t batch_bytes_max = 1 << 20;
@@ -108,6 +110,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Both do nothing unless `sender` belongs to the current stream.
   void OnDirectConnected(const std::shared_ptr<DirectSender>& sender);
   void OnDirectEnded(const std::shared_ptr<DirectSender>& sender);
+  // Ends the current stream, after which another is made. Releases the lock.
+  void EndStream(std::unique_lock<std::mutex>& lock);
   // Writes a batch of nothing now and then: gRPC says that a stream has ended, as one does whose
   // peer no longer answers keep-alives, only to who writes.
   void Pulse(const std::weak_ptr<Stream>& beating);

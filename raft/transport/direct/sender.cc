@@ -49,10 +49,10 @@ bool DirectSender::Connect() {
   return reply == std::string(1, kDirectPreface);
 }
 
-std::size_t DirectSender::Send(std::vector<PeerMessage> messages) {
+MessageQueue::Dropped DirectSender::Send(std::vector<PeerMessage> messages) {
   std::unique_lock lock(mutex_);
-  if (closed_) return messages.size();
-  const std::size_t dropped = queue_.Push(std::move(messages));
+  if (closed_) return {.messages = messages.size()};
+  const MessageQueue::Dropped dropped = queue_.Push(std::move(messages));
   if (writer_ == Writer::kNone && !std::exchange(flush_pending_, true)) {
     lock.unlock();
     GatheringTurn::AtEnd([self = shared_from_this()] { self->Flush(); });

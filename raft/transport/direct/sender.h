@@ -27,9 +27,8 @@ class DirectSender : public std::enable_shared_from_this<DirectSender> {
   bool Connect();
   void Run();
 
-  // Call it only after a successful Connect(). It never blocks, and returns how many of the
-  // messages were dropped.
-  std::size_t Send(std::vector<PeerMessage> messages);
+  // Call it only after a successful Connect(). It never blocks.
+  MessageQueue::Dropped Send(std::vector<PeerMessage> messages);
   void Close();
 
  private:

@@ -70,6 +70,7 @@ class DirectTest : public testing::TestWithParam<bool> {
   // Null if the connection is refused.
   std::shared_ptr<DirectSender> Connect(const DirectTicket& ticket) {
     const MessageQueue::Limits limits{.bytes_max = 32 << 20,
+                                      .call_bytes_max = 32 << 20,
                                       .messages_max = 100'000,
                                       .batch_bytes_max = 1 << 20,
                                       .message_bytes_max = 2 * kBatchMax};
@@ -82,8 +83,8 @@ class DirectTest : public testing::TestWithParam<bool> {
   bool SenderEnds() { return running_.back().wait_for(kTimeout) == std::future_status::ready; }
 
   static std::size_t Send(DirectSender& sender, const std::string& body) {
-    return sender.Send(
-        {{.from = NodeId(1), .to = NodeId(2), .payload = Call{.body = Bytes(body)}}});
+    return sender.Send({{.from = NodeId(1), .to = NodeId(2), .payload = Call{.body = Bytes(body)}}})
+        .messages;
   }
   std::vector<std::string> WaitForBodies(std::size_t count) {
     std::unique_lock lock(mutex_);

@@ -277,11 +277,38 @@ TEST(GrpcTransport, AFullQueueOfBytesDropsInsteadOfBlocking) {
   const SilentPeer silent;
   TransportNode a({.self = kA, .link = {.queue_bytes_max = 10 << 10}});
   a.Dial(kB, silent.address());
-  for (int i = 0; i < 100; ++i) a.transport().Send({CallTo(kB, 3 << 10, false)});
+  for (int i = 0; i < 100; ++i) a.transport().Send({Entries(1, 3 << 10)});
   EXPECT_EQ(a.transport().dropped(), 97u);
   // The bulk stream has a queue of its own.
   a.transport().Send({CallTo(kB, 3 << 10, true)});
   EXPECT_EQ(a.transport().dropped(), 97u);
+}
+
+// A deposed leader forwards a large write to the node for which it has queued that write's entry.
+TEST(GrpcTransport, QueuedEntriesDoNotDisplaceACall) {
+  TransportNode a({.self = kA, .link = {.queue_bytes_max = 12 << 20}});
+  TransportNode b(kB);
+  a.Dial(b);
+  a.WaitUntil([&] { return a.reachable == 2; });
+  a.transport().Send(
+      {Entries(1, 5 << 20), Entries(1, 5 << 20), Entries(1, 5 << 20), CallTo(kB, 5 << 20, false)});
+  ASSERT_EQ(a.transport().dropped(), 1u);
+  b.WaitUntil([&] { return b.others.size() == 3; });
+  EXPECT_TRUE(std::holds_alternative<Call>(b.others.back().payload));
+  EXPECT_EQ(a.unreachable, 0);
+}
+
+// Nobody sends a call again, and the node that waits for it may be either of the two.
+TEST(GrpcTransport, BothNodesLearnOfADroppedCall) {
+  TransportNode a({.self = kA, .link = {.queue_messages_max = 2}});
+  TransportNode b(kB);
+  a.Dial(b);
+  a.WaitUntil([&] { return a.reachable == 2; });
+  a.transport().Send(std::vector(3, CallTo(kB, 10, false)));
+  a.WaitUntil([&] { return a.unreachable > 0 && a.reachable == 3; });
+  b.WaitUntil([&] { return b.unreachable > 0; });
+  a.Send(kB, 1);
+  b.WaitForNumber(1);
 }
 
 TEST(GrpcTransport, AMessageThatNoPeerWouldTakeIsDroppedAndTheStreamLives) {
