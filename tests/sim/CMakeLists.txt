@@ -95,11 +95,9 @@ flotilla_test(scenario_test PRECOMPILED node_tests SOURCES scenario_test.cc DEPS
 flotilla_test(capacity_test PRECOMPILED node_tests SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 
 # CI's share of the 200 seeds that `./dev sim` runs, in pieces that run side by side. CI runs
-# all tests with the label `sim` at idle priority, from this folder, so their timeouts are long.
-set(sim_timeout 1800)
-if(FLOTILLA_SANITIZE)
-  set(sim_timeout 5400)
-endif()
+# all tests with the label `sim` at idle priority, from this folder. The first ones get hardly any CPU
+# time until the other stages have ended, so the timeout must exceed a whole run on a slow machine.
+set(sim_timeout 5400)
 foreach(piece 1..6 7..12 13..18 19..24)
   add_test(NAME sim_seeds_${piece} COMMAND flotilla_sim --seeds ${piece} --virtual-seconds 60
            WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
