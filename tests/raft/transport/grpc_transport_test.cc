@@ -394,6 +394,8 @@ TEST(GrpcTransport, ALostPeerIsSaidOnceInTheLog) {
     a.Dial(b);
     a.Send(kB, 1);
     b.WaitForNumber(1);
+    // The bulk stream logs nothing, so its failed attempts must not come first.
+    a.WaitUntil([&] { return a.reachable == 2; });
   }
   // Every failed attempt is reported to the handler, and one of them to people.
   a.Send(kB, 2);
