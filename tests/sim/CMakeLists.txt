@@ -39,6 +39,7 @@ flotilla_library(flotilla_sim_lib PRECOMPILED node
     checks/backup_watch.cc
     loads/checked_lease.cc
     faults/climate.cc
+    loads/busy_clients.cc
     disaster.cc
     faults/disk_faults.cc
     faults/drills.cc
@@ -62,6 +63,8 @@ flotilla_library(flotilla_sim_lib PRECOMPILED node
     faults/node_copy.cc
     faults/operator.cc
     checks/ownership_watch.cc
+    progress.cc
+    checks/progress_watch.cc
     checks/raft_watch.cc
     rare_events.cc
     checks/read_watch.cc
@@ -106,6 +109,9 @@ endforeach()
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
+add_test(NAME sim_progress COMMAND flotilla_sim --progress --seeds 1..28
+         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+set_tests_properties(sim_progress PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regression_seeds.txt)
 file(STRINGS regression_seeds.txt rows REGEX "^[a-z]")
 foreach(row IN LISTS rows)

@@ -72,6 +72,7 @@ int main(int argc, char** argv) {
       "--sharded", [&] { sharded = true; }, "many shards; by default the seed decides");
   app.add_flag_callback("--one-shard", [&] { sharded = false; }, "one shard");
   app.add_flag("--disaster", options.disaster, "lose nodes for good, and recover");
+  app.add_flag("--progress", options.progress, "check how long clients wait under one condition");
   app.add_option("--virtual-seconds", seconds, "of faults, before healing");
   app.add_flag("--twice", twice, "run every seed twice and compare the traces");
   app.add_flag("--verbose", options.verbose, "show the nodes' logs");
@@ -109,6 +110,7 @@ int main(int argc, char** argv) {
     replay = fmt::format("./dev sim --seed {} --nodes {} {} --virtual-seconds {}", seed,
                          options.nodes, options.sharded ? "--sharded" : "--one-shard", seconds);
     if (options.disaster) replay += " --disaster";
+    if (options.progress) replay += " --progress";
     SimulationResult result = RunSimulation(options);
     rare += result.rare;
     virtual_time += result.time;

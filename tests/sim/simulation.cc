@@ -30,6 +30,7 @@
 #include "tests/sim/loads/long_reader.h"
 #include "tests/sim/loads/txn_load.h"
 #include "tests/sim/loads/workload.h"
+#include "tests/sim/progress.h"
 #include "tests/sim/world/sim_cluster.h"
 
 namespace flotilla::sim {
@@ -586,6 +587,7 @@ class Simulation {
 }  // namespace
 
 SimulationResult RunSimulation(const SimulationOptions& options) {
+  if (options.progress) return RunProgress(options);
   return options.disaster ? RunDisaster(options) : Simulation(options).Run();
 }
 

@@ -18,6 +18,8 @@ struct SimulationOptions {
   bool faults = true;
   // The scenario of disaster.h instead of the usual one.
   bool disaster = false;
+  // Likewise, the scenario of progress.h.
+  bool progress = false;
   // The nodes' logs go to standard error.
   bool verbose = false;
   // Every event, for finding where two runs part; null: none.
