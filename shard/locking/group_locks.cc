@@ -30,8 +30,9 @@ GroupLocks::Taken GroupLocks::Acquire(const LockRequest& request, std::vector<Lo
     waiting_.emplace(outcome.number,
                      Waited{.ticket = ticket, .came = one_key ? came : raft::LogEnd()});
   }
-  Note();
-  return {.answer = outcome.answer, .blocker = std::move(outcome.blocker)};
+  return {.answer = outcome.answer,
+          .blocker = std::move(outcome.blocker),
+          .freed = Take(outcome.freed)};
 }
 
 GroupLocks::Taken GroupLocks::Pass(const Ticket& ticket, MonoTime now) {
@@ -45,8 +46,7 @@ GroupLocks::Taken GroupLocks::Pass(const Ticket& ticket, MonoTime now) {
     waiting_.emplace(outcome.number, Waited{.ticket = ticket, .came = {}});
     passing_.emplace(KeyOf(ticket), outcome.number);
   }
-  Note();
-  return {.answer = outcome.answer};
+  return {.answer = outcome.answer, .freed = Take(outcome.freed)};
 }
 
 bool GroupLocks::Holds(kv::TxnId txn, const LockSpan& span) const {

@@ -25,10 +25,6 @@ namespace flotilla {
 class GroupLocks {
  public:
   using Blocker = LockTable::Blocker;
-  struct Taken {
-    LockTable::Answer answer = LockTable::Answer::kHeld;
-    Blocker blocker = {};  // kRefused
-  };
   // A read that waited for one key, and has it. Where the group's log ended when it came.
   struct Waited {
     Ticket ticket;
@@ -41,6 +37,11 @@ class GroupLocks {
     std::vector<Ticket> dropped;
 
     void Add(Freed more);
+  };
+  struct Taken {
+    LockTable::Answer answer = LockTable::Answer::kHeld;
+    Blocker blocker = {};  // kRefused
+    Freed freed = {};      // kWaits
   };
 
   // Nobody has a lock, and nothing waits.

@@ -1,6 +1,8 @@
 #include "shard/locking/lock_table.h"
 
 #include <algorithm>
+#include <ranges>
+#include <tuple>
 #include <utility>
 
 namespace flotilla {
@@ -13,6 +15,15 @@ bool Overlap(std::string_view start, std::string_view end, const LockSpan& span)
   return start < span.end && span.start < end;
 }
 
+// The entries of a map by keys that lie in the span.
+template <class Map>
+auto Within(Map& map, const LockSpan& span) {
+  const auto first = map.lower_bound(span.start);
+  const bool range = span.end > span.start;
+  return std::ranges::subrange(first,
+                               range ? map.lower_bound(span.end) : map.upper_bound(span.start));
+}
+
 bool Exclude(LockStrength a, LockStrength b) {
   return a == LockStrength::kUpdate || b == LockStrength::kUpdate;
 }
@@ -21,24 +32,19 @@ bool Exclude(LockStrength a, LockStrength b) {
 
 // ---- who is in the way ------------------------------------------------------------------------
 
-bool LockTable::SameOwner(const Request& request, Number number, const Held& held) {
-  if (held.passing != 0 && held.passing == number) return true;
-  return request.owner.txn && held.owner.txn == request.owner.txn;
+bool LockTable::Conflicts(const Queued& wanted, bool early, const Held& held) {
+  if (held.committing && early) return false;
+  return Conflicts(wanted, {held.strength, held.owner.txn, held.passing != 0});
 }
 
-bool LockTable::Conflicts(const Request& request, Number number, const LockSpan& span,
-                          const Held& held) const {
-  if (held.committing && request.early) return false;
-  return Exclude(span.strength, held.strength) && !SameOwner(request, number, held);
+bool LockTable::Conflicts(const Queued& a, const Queued& b) {
+  if ((a.passing && b.passing) || (a.txn && a.txn == b.txn)) return false;
+  return Exclude(a.strength, b.strength);
 }
 
-bool LockTable::Conflicts(const Request& request, const LockSpan& span, Number earlier) const {
-  const Request& other = requests_.at(earlier);
-  if (request.owner.txn && other.owner.txn == request.owner.txn) return false;
-  const LockSpan& wanted = other.spans[other.next];
-  if (!Exclude(span.strength, wanted.strength)) return false;
-  return IsRange(span) ? Overlap(span.start, span.end, wanted)
-                       : !IsRange(wanted) || Covers(wanted.start, wanted.end, span.start);
+bool LockTable::HoldsAny(kv::TxnId txn) const {
+  const auto found = txns_.find(txn);
+  return found != txns_.end() && (!found->second.points.empty() || found->second.ranges);
 }
 
 bool LockTable::HoldsKey(const Request& request, std::string_view key) const {
@@ -54,56 +60,120 @@ bool LockTable::HoldsKey(const Request& request, std::string_view key) const {
   });
 }
 
+template <class Found>
+bool LockTable::FindHolder(const Request& request, const LockSpan& span, Found found) const {
+  const Queued wanted = request.In(span);
+  for (const auto& [key, point] : Within(points_, span)) {
+    for (const Held& held : point.held) {
+      if (Conflicts(wanted, request.early, held) && found(key, held.owner)) return true;
+    }
+  }
+  return std::ranges::any_of(ranges_, [&](const Range& range) {
+    return Overlap(range.start, range.end, span) && Conflicts(wanted, request.early, range.held) &&
+           found(std::max(range.start, span.start), range.held.owner);
+  });
+}
+
+template <class Found>
+bool LockTable::FindEarlier(const Request& request, Number number, const LockSpan& span,
+                            Found found) const {
+  if (waiting_ == 0 || (!IsRange(span) && HoldsKey(request, span.start))) return false;
+  const Queued wanted = request.In(span);
+  std::optional<std::set<Number>> dependents;
+  const auto blocks = [&](Number earlier, const Queued& queued) {
+    if (!Conflicts(wanted, queued)) return false;
+    if (!dependents) dependents = DependentsOf(request.owner.txn);
+    return !dependents->contains(earlier);
+  };
+  for (const auto& [key, point] : Within(points_, span)) {
+    for (auto one = point.queue.lower_bound(number); one != point.queue.begin();) {
+      --one;
+      if (blocks(one->first, one->second) && found(key, one->first)) return true;
+    }
+  }
+  for (auto one = range_queue_.lower_bound(number); one != range_queue_.begin();) {
+    const auto& [earlier, range] = *--one;
+    if (Overlap(range.span.start, range.span.end, span) && blocks(earlier, range.queued) &&
+        found(span.start, earlier)) {
+      return true;
+    }
+  }
+  return false;
+}
+
+template <class Visit>
+void LockTable::ForEachQueued(const LockSpan& span, Number after, Number before,
+                              Visit visit) const {
+  for (const auto& [key, point] : Within(points_, span)) {
+    for (auto one = point.queue.upper_bound(after); one != point.queue.end() && one->first < before;
+         ++one) {
+      visit(one->first, one->second);
+    }
+  }
+  for (auto one = range_queue_.upper_bound(after); one != range_queue_.end() && one->first < before;
+       ++one) {
+    const QueuedRange& range = one->second;
+    if (Overlap(range.span.start, range.span.end, span)) visit(one->first, range.queued);
+  }
+}
+
+std::set<LockTable::Number> LockTable::DependentsOf(kv::TxnId txn) const {
+  std::set<Number> dependents;
+  if (!HoldsAny(txn)) return dependents;
+  std::vector<Number> unvisited;
+  const auto add_waiters_of_lock = [&](const LockSpan& span, const Held& held) {
+    ForEachQueued(span, 0, next_, [&](Number number, const Queued& queued) {
+      const bool waits = Conflicts(queued, requests_.at(number).early, held);
+      if (waits && dependents.insert(number).second) unvisited.push_back(number);
+    });
+  };
+  std::set<kv::TxnId> holders;
+  const auto add_waiters_of_txn = [&](kv::TxnId holder) {
+    if (!HoldsAny(holder) || !holders.insert(holder).second) return;
+    for (const std::string& key : txns_.at(holder).points) {
+      for (const Held& held : points_.at(key).held) {
+        if (held.owner.txn == holder) add_waiters_of_lock({.start = key}, held);
+      }
+    }
+    for (const Range& range : ranges_) {
+      if (range.held.owner.txn != holder) continue;
+      add_waiters_of_lock({.start = range.start, .end = range.end}, range.held);
+    }
+  };
+  // From which request on the queue of a span was scanned, so that a long one is scanned only once.
+  std::map<std::tuple<std::string_view, std::string_view, LockStrength, bool>, Number> scanned;
+  add_waiters_of_txn(txn);
+  while (!unvisited.empty()) {
+    const Number number = unvisited.back();
+    unvisited.pop_back();
+    const Request& request = requests_.at(number);
+    add_waiters_of_txn(request.owner.txn);
+    for (const LockSpan& span : request.wanted()) {
+      Number& from =
+          scanned.try_emplace({span.start, span.end, span.strength, request.passing}, next_)
+              .first->second;
+      ForEachQueued(span, number, from, [&](Number later, const Queued& queued) {
+        const bool waits = Conflicts(queued, request.In(span));
+        if (waits && dependents.insert(later).second) unvisited.push_back(later);
+      });
+      from = std::min(from, number);
+    }
+  }
+  return dependents;
+}
+
 std::optional<LockTable::Blocker> LockTable::BlockedAt(const Request& request, Number number,
                                                        const LockSpan& span) const {
-  return IsRange(span) ? BlockedAtRange(request, number, span)
-                       : BlockedAtKey(request, number, span);
-}
-
-std::optional<LockTable::Blocker> LockTable::BlockedAtKey(const Request& request, Number number,
-                                                          const LockSpan& span) const {
-  const auto point = points_.find(span.start);
-  if (point != points_.end()) {
-    for (const Held& held : point->second.held) {
-      if (Conflicts(request, number, span, held)) return Blocker{span.start, held.owner};
-    }
-  }
-  for (const Range& range : ranges_) {
-    if (Covers(range.start, range.end, span.start) &&
-        Conflicts(request, number, span, range.held)) {
-      return Blocker{span.start, range.held.owner};
-    }
-  }
-  if (HoldsKey(request, span.start)) return std::nullopt;
-  const auto behind = [&](const std::set<Number>& queue) -> std::optional<Blocker> {
-    for (auto one = queue.begin(); one != queue.end() && *one < number; ++one) {
-      if (Conflicts(request, span, *one)) return Blocker{span.start, requests_.at(*one).owner};
-    }
-    return std::nullopt;
+  std::optional<Blocker> blocker;
+  const auto note = [&](const std::string& key, const LockOwner& owner) {
+    blocker = Blocker{key, owner};
+    return true;
   };
-  if (point != points_.end()) {
-    if (auto blocker = behind(point->second.queue)) return blocker;
-  }
-  return behind(range_queue_);
-}
-
-std::optional<LockTable::Blocker> LockTable::BlockedAtRange(const Request& request, Number number,
-                                                            const LockSpan& span) const {
-  for (auto point = points_.lower_bound(span.start);
-       point != points_.end() && point->first < span.end; ++point) {
-    for (const Held& held : point->second.held) {
-      if (Conflicts(request, number, span, held)) return Blocker{point->first, held.owner};
-    }
-  }
-  for (const Range& range : ranges_) {
-    if (Overlap(range.start, range.end, span) && Conflicts(request, number, span, range.held)) {
-      return Blocker{std::max(range.start, span.start), range.held.owner};
-    }
-  }
-  for (auto one = range_queue_.begin(); one != range_queue_.end() && *one < number; ++one) {
-    if (Conflicts(request, span, *one)) return Blocker{span.start, requests_.at(*one).owner};
-  }
-  return std::nullopt;
+  if (FindHolder(request, span, note)) return blocker;
+  FindEarlier(request, number, span, [&](const std::string& key, Number earlier) {
+    return note(key, requests_.at(earlier).owner);
+  });
+  return blocker;
 }
 
 // ---- taking -----------------------------------------------------------------------------------
@@ -145,17 +215,51 @@ void LockTable::Grant(const Request& request, Number number, const LockSpan& spa
 }
 
 void LockTable::Enqueue(const Request& request, Number number) {
-  const LockSpan& span = request.spans[request.next];
-  (IsRange(span) ? range_queue_ : points_[span.start].queue).insert(number);
+  for (const LockSpan& span : request.wanted()) {
+    if (IsRange(span)) {
+      range_queue_.emplace(number, QueuedRange{span, request.In(span)});
+    } else {
+      Queued& queued =
+          points_[span.start].queue.try_emplace(number, request.In(span)).first->second;
+      queued.strength = std::max(queued.strength, span.strength);
+    }
+  }
+  reorder_due_ = reorder_due_ || HoldsAny(request.owner.txn);
 }
 
 void LockTable::Dequeue(const Request& request, Number number) {
-  const LockSpan& span = request.spans[request.next];
-  if (IsRange(span)) {
-    range_queue_.erase(number);
-  } else {
+  range_queue_.erase(number);
+  for (const LockSpan& span : request.wanted()) {
+    if (IsRange(span)) continue;
     points_[span.start].queue.erase(number);
     EraseIfEmpty(span.start);
+  }
+}
+
+bool LockTable::MustWait(Request& write, Number number) const {
+  // It starts at the span that blocked last, which probably still does.
+  for (std::size_t left = write.spans.size(); left > 0; --left) {
+    if (BlockedAt(write, number, write.spans[write.next])) return true;
+    write.next = (write.next + 1) % write.spans.size();
+  }
+  return false;
+}
+
+LockTable::Outcome LockTable::StartWaiting(Request request, Number number) {
+  Enqueue(requests_.emplace(number, std::move(request)).first->second, number);
+  ++waiting_;
+  Outcome outcome{.answer = Answer::kWaits, .number = number};
+  Reorder(outcome.freed);
+  return outcome;
+}
+
+void LockTable::Reorder(Freed& freed) {
+  while (std::exchange(reorder_due_, false)) {
+    std::vector<Number> holding;
+    for (const auto& [number, request] : requests_) {
+      if (request.waits() && HoldsAny(request.owner.txn)) holding.push_back(number);
+    }
+    for (const Number number : holding) TryAgain(number, freed);
   }
 }
 
@@ -188,13 +292,10 @@ LockTable::Outcome LockTable::Acquire(const LockRequest& wanted, std::vector<Loc
     return {.answer = Answer::kRefused,
             .blocker = *BlockedAt(request, number, request.spans[request.next])};
   }
-  Enqueue(request, number);
   Txn& txn = txns_[wanted.owner.txn];
   txn.owner = wanted.owner;
   txn.requests.insert(number);
-  requests_.emplace(number, std::move(request));
-  ++waiting_;
-  return {.answer = Answer::kWaits, .number = number};
+  return StartWaiting(std::move(request), number);
 }
 
 bool LockTable::IsFree(const LockRequest& wanted, const LockSpan& span) const {
@@ -212,17 +313,10 @@ LockTable::Outcome LockTable::Pass(const LockOwner& owner, std::vector<LockSpan>
                   .early = true,
                   .since = now,
                   .until = MonoTime::max()};
-  const bool blocked = std::any_of(
-      request.spans.begin(), request.spans.end(),
-      [&](const LockSpan& span) { return BlockedAt(request, number, span).has_value(); });
-  if (!blocked) return {};
+  if (!MustWait(request, number)) return {};
   if (size() + request.spans.size() > locks_max_) return {.answer = Answer::kFull};
   ++next_;
-  GoOn(request, number);
-  Enqueue(request, number);
-  requests_.emplace(number, std::move(request));
-  ++waiting_;
-  return {.answer = Answer::kWaits, .number = number};
+  return StartWaiting(std::move(request), number);
 }
 
 // ---- letting go -------------------------------------------------------------------------------
@@ -262,14 +356,15 @@ void LockTable::Forget(Number number, Woken& woken) {
   const auto found = requests_.find(number);
   if (found == requests_.end()) return;
   const Request request = std::move(found->second);
-  if (request.next < request.spans.size()) {
+  if (request.waits()) {
     Dequeue(request, number);
     --waiting_;
-    const LockSpan& span = request.spans[request.next];
-    if (IsRange(span)) {
-      woken.ranges = true;
-    } else {
-      woken.points.insert(span.start);
+    for (const LockSpan& span : request.wanted()) {
+      if (IsRange(span)) {
+        woken.ranges = true;
+      } else {
+        woken.points.insert(span.start);
+      }
     }
   }
   requests_.erase(found);
@@ -278,10 +373,9 @@ void LockTable::Forget(Number number, Woken& woken) {
     ForgetTxn(request.owner.txn);
     return;
   }
-  for (std::size_t i = 0; i < request.next; ++i) {
-    if (!IsRange(request.spans[i])) {
-      RemoveHeld(request.spans[i].start, request.owner.txn, number, woken);
-    }
+  if (request.waits()) return;
+  for (const LockSpan& span : request.spans) {
+    if (!IsRange(span)) RemoveHeld(span.start, request.owner.txn, number, woken);
   }
   RemoveRanges(request.owner.txn, number, woken);
 }
@@ -290,14 +384,17 @@ void LockTable::TryAgain(Number number, Freed& freed) {
   const auto found = requests_.find(number);
   if (found == requests_.end()) return;
   Request& request = found->second;
-  if (request.next == request.spans.size() ||
-      BlockedAt(request, number, request.spans[request.next])) {
-    return;
-  }
-  Dequeue(request, number);
-  if (!GoOn(request, number)) {
-    Enqueue(request, number);
-    return;
+  if (!request.waits()) return;
+  if (request.passing) {
+    if (MustWait(request, number)) return;
+    Dequeue(request, number);
+    for (const LockSpan& span : request.spans) Grant(request, number, span);
+    request.next = request.spans.size();
+  } else {
+    if (BlockedAt(request, number, request.spans[request.next])) return;
+    Dequeue(request, number);
+    Grant(request, number, request.spans[request.next++]);
+    if (!GoOn(request, number)) return Enqueue(request, number);
   }
   --waiting_;
   freed.granted.push_back(number);
@@ -308,20 +405,20 @@ void LockTable::TryAgain(Number number, Freed& freed) {
   ForgetTxn(txn);
 }
 
-// Behind one that waits to update, only those that hold the key already can go on.
+// Behind a lock request that waits to update, only transactions with locks here can go on.
 void LockTable::WakePoint(const std::string& key, Freed& freed) {
   const auto point = points_.find(key);
   if (point == points_.end()) return;
-  const std::vector<Number> queue(point->second.queue.begin(), point->second.queue.end());
+  const std::vector<std::pair<Number, Queued>> queue(point->second.queue.begin(),
+                                                     point->second.queue.end());
   bool closed = false;
-  for (const Number number : queue) {
-    const Request& request = requests_.at(number);
-    if (closed && !HoldsKey(request, key)) continue;
-    const LockStrength strength = request.spans[request.next].strength;
+  for (const auto& [number, queued] : queue) {
+    if (closed && !HoldsAny(queued.txn)) continue;
     TryAgain(number, freed);
     const auto left = points_.find(key);
     if (left == points_.end()) return;
-    closed |= left->second.queue.contains(number) && strength == LockStrength::kUpdate;
+    closed |= left->second.queue.contains(number) && !queued.passing &&
+              queued.strength == LockStrength::kUpdate;
   }
   EraseIfEmpty(key);
 }
@@ -332,9 +429,10 @@ void LockTable::Wake(Woken woken, Freed& freed) {
   if (woken.ranges) {
     for (const auto& [number, request] : requests_) others.push_back(number);
   } else {
-    others.assign(range_queue_.begin(), range_queue_.end());
+    for (const auto& [number, range] : range_queue_) others.push_back(number);
   }
   for (const Number number : others) TryAgain(number, freed);
+  Reorder(freed);
 }
 
 LockTable::Freed LockTable::Release(kv::TxnId txn) {
@@ -397,7 +495,7 @@ LockTable::Freed LockTable::KeepOnly(std::string_view start, std::string_view en
   Woken woken;
   std::vector<Number> misplaced;
   for (const auto& [number, request] : requests_) {
-    if (request.next == request.spans.size()) continue;
+    if (!request.waits()) continue;
     if (!std::all_of(request.spans.begin(), request.spans.end(), inside)) {
       misplaced.push_back(number);
     }
@@ -419,6 +517,8 @@ LockTable::Freed LockTable::KeepOnly(std::string_view start, std::string_view en
   locks_ -= std::erase_if(ranges_, [&](const Range& range) {
     return range.held.passing == 0 && (range.end <= start || (!end.empty() && range.start >= end));
   });
+  // Parallel requests of one transaction can close a cycle without any new wait.
+  reorder_due_ = true;
   std::erase_if(txns_, [](const auto& txn) {
     return txn.second.points.empty() && !txn.second.ranges && txn.second.requests.empty();
   });
@@ -430,7 +530,7 @@ LockTable::Freed LockTable::KeepOnly(std::string_view start, std::string_view en
 std::vector<LockTable::Number> LockTable::Clear() {
   std::vector<Number> waiting;
   for (const auto& [number, request] : requests_) {
-    if (request.next < request.spans.size()) waiting.push_back(number);
+    if (request.waits()) waiting.push_back(number);
   }
   points_.clear();
   ranges_.clear();
@@ -448,7 +548,7 @@ std::vector<LockTable::Late> LockTable::LateAt(MonoTime now) const {
   std::vector<Late> late;
   if (waiting_ == 0) return late;
   for (const auto& [number, request] : requests_) {
-    if (request.until > now || request.next == request.spans.size()) continue;
+    if (request.until > now || !request.waits()) continue;
     auto blocker = BlockedAt(request, number, request.spans[request.next]);
     if (!blocker) continue;
     late.push_back(
@@ -475,42 +575,36 @@ bool LockTable::Holds(kv::TxnId txn, const LockSpan& span) const {
   });
 }
 
-// The nearest ones: who waits to update stands for all that are ahead of it. A write that is no
-// transaction's stands for nobody.
-void LockTable::AddOwners(const Request& request, Number number,
+// The nearest request that waits to update a key stands for everything ahead of it. A plain write
+// is no node of the wait-for graph, so the nearest one is replaced by the transactions that it
+// waits for.
+void LockTable::AddOwners(const Request& request, Number number, std::set<kv::TxnId>& seen,
                           std::vector<LockOwner>& owners) const {
-  const LockSpan& span = request.spans[request.next];
-  const auto add = [&](const LockOwner& owner) {
-    if (!owner.txn || owner.txn == request.owner.txn) return;
-    if (std::find(owners.begin(), owners.end(), owner) == owners.end()) owners.push_back(owner);
+  const auto add = [&](const std::string&, const LockOwner& owner) {
+    if (owner.txn && seen.insert(owner.txn).second) owners.push_back(owner);
+    return false;
   };
-  bool behind_writes = false;
-  bool behind_update = false;
-  const auto add_queue = [&](const std::set<Number>& queue) {
-    for (auto one = queue.lower_bound(number); one != queue.begin() && !behind_update;) {
-      --one;
-      if (!Conflicts(request, span, *one)) continue;
-      const Request& other = requests_.at(*one);
-      add(other.owner);
-      behind_writes |= !other.owner.txn;
-      behind_update = other.owner.txn && !IsRange(span) &&
-                      other.spans[other.next].strength == LockStrength::kUpdate;
-    }
-  };
-  if (IsRange(span) || !HoldsKey(request, span.start)) add_queue(range_queue_);
-  auto point = points_.lower_bound(span.start);
-  const auto last = IsRange(span) ? points_.lower_bound(span.end) : points_.upper_bound(span.start);
-  for (; point != last; ++point) {
-    if (!IsRange(span) && !HoldsKey(request, span.start)) add_queue(point->second.queue);
-    if (behind_update) break;
-    for (const Held& held : point->second.held) {
-      if (behind_writes || Conflicts(request, number, span, held)) add(held.owner);
-    }
+  bool behind_write = false;
+  for (const LockSpan& span : request.wanted()) {
+    const bool covered =
+        FindEarlier(request, number, span, [&](const std::string& key, Number earlier) {
+          const Request& other = requests_.at(earlier);
+          add(key, other.owner);
+          if (!other.owner.txn && !std::exchange(behind_write, true)) {
+            AddOwners(other, earlier, seen, owners);
+          }
+          return !other.passing && !IsRange(span) &&
+                 other.spans[other.next].strength == LockStrength::kUpdate;
+        });
+    if (!covered) FindHolder(request, span, add);
   }
-  for (const Range& range : ranges_) {
-    if (behind_update || !Overlap(range.start, range.end, span)) continue;
-    if (behind_writes || Conflicts(request, number, span, range.held)) add(range.held.owner);
-  }
+}
+
+std::vector<LockOwner> LockTable::OwnersAwaitedBy(const Request& request, Number number) const {
+  std::set<kv::TxnId> seen{request.owner.txn};
+  std::vector<LockOwner> owners;
+  AddOwners(request, number, seen, owners);
+  return owners;
 }
 
 std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
@@ -518,13 +612,12 @@ std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
   if (waiting_ == 0) return waits;
   for (const auto& [number, request] : requests_) {
     if (waits.size() >= count) break;
-    if (!request.owner.txn || request.next == request.spans.size()) continue;
+    if (!request.owner.txn || !request.waits()) continue;
     Wait wait{.number = number,
               .owner = request.owner,
               .key = request.spans[request.next].start,
               .since = request.since,
-              .for_whom = {}};
-    AddOwners(request, number, wait.for_whom);
+              .for_whom = OwnersAwaitedBy(request, number)};
     if (!wait.for_whom.empty()) waits.push_back(std::move(wait));
   }
   return waits;
@@ -533,10 +626,8 @@ std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
 std::vector<LockTable::Holder> LockTable::Holders() const {
   std::set<kv::TxnId> wanted;
   for (const auto& [number, request] : requests_) {
-    if (request.next == request.spans.size()) continue;
-    std::vector<LockOwner> owners;
-    AddOwners(request, number, owners);
-    for (const LockOwner& owner : owners) wanted.insert(owner.txn);
+    if (!request.waits()) continue;
+    for (const LockOwner& owner : OwnersAwaitedBy(request, number)) wanted.insert(owner.txn);
   }
   std::vector<Holder> holders;
   for (const auto& [txn, one] : txns_) {

@@ -2,15 +2,19 @@
 //
 // Purpose: strict two-phase locks (Eswaran, Gray, Lorie, Traiger: The Notions of Consistency and
 // Predicate Locks in a Database System, 1976) with queues in the order of arrival, so that nobody
-// starves: whoever comes later and is in conflict with somebody who waits, waits as well. A request
-// takes its spans one by one, and keeps those that it has while it waits for the next. A
-// transaction that holds a key to share it and wants to update it does not queue for it.
+// starves: a request also waits for the earlier requests that conflict with it. A lock request
+// takes its spans one by one, and keeps those that it has while it waits for the next.
 //
 // Early requests, and writes, do not wait for a transaction whose commit is under way: what they do
 // comes after it, or to nothing (Graefe et al.: Controlled Lock Violation, 2013).
 //
-// Requests that pass are writes which are about to be proposed: they hold what they had to wait
-// for until they are done, each by itself.
+// Requests that pass are writes which are about to be proposed. Such a write waits for all its
+// spans at once and holds none meanwhile. It never waits for another write, because the log orders
+// them. After a wait it holds its spans until it is done.
+//
+// A transaction does not queue behind a request that waits for it, directly or through others in
+// this table. Every cycle of waits here therefore runs through locks that transactions hold, and
+// Waits() reports it.
 //
 // Pure; one thread.
 #pragma once
@@ -20,6 +24,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -46,15 +51,17 @@ class LockTable {
     kRefused,  // kNoWait: `blocker` is in the way
     kFull,     // there are too many locks here
   };
+  // What a change has brought about.
+  struct Freed {
+    std::vector<Number> granted = {};
+    std::vector<Number> dropped = {};
+  };
   struct Outcome {
     Answer answer = Answer::kHeld;
     Number number = 0;
     Blocker blocker = {};
-  };
-  // What a change has brought about.
-  struct Freed {
-    std::vector<Number> granted;
-    std::vector<Number> dropped;
+    // kWaits: the requests that no longer queue, because others now wait for them through this one.
+    Freed freed = {};
   };
 
   explicit LockTable(std::size_t locks_max = 200'000) : locks_max_(locks_max) {}
@@ -131,9 +138,19 @@ class LockTable {
     MonoTime since;
     bool committing = false;
   };
+  // A request's place in the queue of one span.
+  struct Queued {
+    LockStrength strength = LockStrength::kUpdate;
+    kv::TxnId txn;
+    bool passing = false;
+  };
+  struct QueuedRange {
+    LockSpan span;
+    Queued queued;
+  };
   struct Point {
     std::vector<Held> held;
-    std::set<Number> queue;
+    std::map<Number, Queued> queue;
     bool empty() const { return held.empty() && queue.empty(); }
   };
   struct Range {
@@ -144,11 +161,18 @@ class LockTable {
   struct Request {
     LockOwner owner;
     std::vector<LockSpan> spans;
-    std::size_t next = 0;  // that it waits for; all: it passes
+    std::size_t next = 0;  // a span that it waits for, or their number once it has all
     bool passing = false;
     bool early = false;
     MonoTime since;
     MonoTime until;
+
+    bool waits() const { return next < spans.size(); }
+    // The spans in whose queues it waits.
+    std::span<const LockSpan> wanted() const {
+      return passing ? std::span(spans) : std::span(spans).subspan(next, 1);
+    }
+    Queued In(const LockSpan& span) const { return {span.strength, owner.txn, passing}; }
   };
   struct Txn {
     LockOwner owner;
@@ -162,22 +186,35 @@ class LockTable {
   static bool Covers(std::string_view start, std::string_view end, std::string_view key) {
     return key >= start && key < end;
   }
-  static bool SameOwner(const Request& request, Number number, const Held& held);
-  bool Conflicts(const Request& request, Number number, const LockSpan& span,
-                 const Held& held) const;
-  bool Conflicts(const Request& request, const LockSpan& span, Number earlier) const;
+  static bool Conflicts(const Queued& wanted, bool early, const Held& held);
+  static bool Conflicts(const Queued& a, const Queued& b);
+  bool HoldsAny(kv::TxnId txn) const;
   bool HoldsKey(const Request& request, std::string_view key) const;
+  // These two call `found(key, blocker)` until it returns true, and then return true. The first
+  // finds the locks that conflict with the span. The second finds the numbers of the earlier
+  // requests that the request queues behind, from the nearest on.
+  template <class Found>
+  bool FindHolder(const Request& request, const LockSpan& span, Found found) const;
+  template <class Found>
+  bool FindEarlier(const Request& request, Number number, const LockSpan& span, Found found) const;
+  // Calls `visit(number, queued)` for the requests in (`after`, `before`) that want part of the
+  // span.
+  template <class Visit>
+  void ForEachQueued(const LockSpan& span, Number after, Number before, Visit visit) const;
+  // The requests that wait for the transaction, directly or through others in this table.
+  std::set<Number> DependentsOf(kv::TxnId txn) const;
   std::optional<Blocker> BlockedAt(const Request& request, Number number,
                                    const LockSpan& span) const;
-  std::optional<Blocker> BlockedAtKey(const Request& request, Number number,
-                                      const LockSpan& span) const;
-  std::optional<Blocker> BlockedAtRange(const Request& request, Number number,
-                                        const LockSpan& span) const;
   void Grant(const Request& request, Number number, const LockSpan& span);
   void Enqueue(const Request& request, Number number);
   void Dequeue(const Request& request, Number number);
   // Takes what is free; false: it waits for its next span.
   bool GoOn(Request& request, Number number);
+  // Whether a write has to wait. It then sets `next` to a span that is not free.
+  bool MustWait(Request& write, Number number) const;
+  Outcome StartWaiting(Request request, Number number);
+  // Retries the transactions that may now be queued behind a request that waits for them.
+  void Reorder(Freed& freed);
   // Takes out all locks that fit, and wakes who has waited for them.
   struct Woken {
     std::set<std::string> points;
@@ -192,17 +229,22 @@ class LockTable {
   void TryAgain(Number number, Freed& freed);
   void EraseIfEmpty(const std::string& key);
   void ForgetTxn(kv::TxnId txn);
-  void AddOwners(const Request& request, Number number, std::vector<LockOwner>& owners) const;
+  // Adds the transactions that the request waits for: enough of them to show any cycle.
+  void AddOwners(const Request& request, Number number, std::set<kv::TxnId>& seen,
+                 std::vector<LockOwner>& owners) const;
+  std::vector<LockOwner> OwnersAwaitedBy(const Request& request, Number number) const;
 
   const std::size_t locks_max_;
   Number next_ = 1;
   Points points_;
   std::vector<Range> ranges_;
-  std::set<Number> range_queue_;
+  std::multimap<Number, QueuedRange> range_queue_;
   std::map<Number, Request> requests_;
   std::map<kv::TxnId, Txn> txns_;
   std::size_t locks_ = 0;
   std::size_t waiting_ = 0;
+  // A transaction with locks here has begun to wait since the last Reorder().
+  bool reorder_due_ = false;
 };
 
 }  // namespace flotilla

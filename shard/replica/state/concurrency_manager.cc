@@ -51,12 +51,13 @@ void ConcurrencyManager::Resubmit(std::vector<Ticket> tickets) {
 
 bool ConcurrencyManager::Acquire(const Ticket& read, std::vector<LockSpan> spans,
                                  AnswerCollector& answers, const raft::LogEnd& arrival) {
-  const GroupLocks::Taken taken =
+  GroupLocks::Taken taken =
       locks_.Acquire(*LockOf(read.request()), std::move(spans), clock_.Now(), read, arrival);
   switch (taken.answer) {
     case LockTable::Answer::kHeld:
       return true;
     case LockTable::Answer::kWaits:
+      Resume(std::move(taken.freed));
       host_.OnLockWait();
       return false;
     case LockTable::Answer::kRefused:
@@ -82,12 +83,13 @@ bool ConcurrencyManager::AcquireKeys(const Ticket& read, AnswerCollector& answer
 
 bool ConcurrencyManager::AdmitWrite(const Ticket& write) {
   if (locks_.empty()) return true;
-  const GroupLocks::Taken taken = locks_.Pass(write, clock_.Now());
+  GroupLocks::Taken taken = locks_.Pass(write, clock_.Now());
   if (taken.answer == LockTable::Answer::kHeld) return true;
   if (taken.answer == LockTable::Answer::kFull) {
     AnswerCollector answers;
     answers.Fail(write, TooManyLocks(leadership_.id()));
   } else {
+    Resume(std::move(taken.freed));
     host_.OnLockWait();
   }
   return false;

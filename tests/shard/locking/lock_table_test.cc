@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <map>
 #include <random>
 #include <set>
@@ -140,6 +141,113 @@ TEST_F(LockTableTest, AWritePassesWhenNobodyIsInItsWay) {
   EXPECT_THAT(table_.Done(write.number).granted, ElementsAre(next));
 }
 
+TEST_F(LockTableTest, WritesOfTheSameKeysInAnyOrderGoOnTogether) {
+  ASSERT_EQ(Take(1, {Key("b"), Key("c")}).answer, Answer::kHeld);
+  const Number first = table_.Pass({}, {Key("c"), Key("a")}, At(0)).number;
+  const Number second = table_.Pass({}, {Key("a"), Key("b"), Key("c")}, At(0)).number;
+  EXPECT_THAT(Release(1), UnorderedElementsAre(first, second));
+  EXPECT_EQ(table_.Pass({}, {Key("a")}, At(0)).answer, Answer::kHeld);
+}
+
+TEST_F(LockTableTest, AWaitingWriteIsOvertakenOnlyByTransactionsThatItWaitsFor) {
+  ASSERT_EQ(TakeKey(1, "b"), Answer::kHeld);
+  ASSERT_EQ(TakeKey(2, "z"), Answer::kHeld);
+  const Number write = table_.Pass({}, {Key("a"), Key("b")}, At(0)).number;
+  const Number later = Waiting(2, {Key("a")});
+  EXPECT_EQ(TakeKey(1, "a"), Answer::kHeld);
+  EXPECT_THAT(Release(1), ElementsAre(write));
+  EXPECT_THAT(table_.Done(write).granted, ElementsAre(later));
+}
+
+TEST_F(LockTableTest, AWaitThatClosesACycleThroughAQueueReordersIt) {
+  ASSERT_EQ(TakeKey(1, "a"), Answer::kHeld);
+  ASSERT_EQ(TakeKey(2, "b"), Answer::kHeld);
+  const Number write = table_.Pass({}, {Key("a"), Key("c")}, At(0)).number;
+  const Number queued = Waiting(2, {Key("c")});
+  const LockTable::Outcome closing = Take(1, {Key("b")});
+  EXPECT_THAT(closing.freed.granted, ElementsAre(queued));
+  EXPECT_THAT(Release(2), ElementsAre(closing.number));
+  EXPECT_THAT(Release(1), ElementsAre(write));
+}
+
+// The cycle may close in another shard.
+TEST_F(LockTableTest, AWaitBehindAWriteIsReportedAsAWaitForItsBlocker) {
+  ASSERT_EQ(TakeKey(1, "b"), Answer::kHeld);
+  ASSERT_EQ(table_.Pass({}, {Key("a"), Key("b")}, At(0)).answer, Answer::kWaits);
+  Waiting(2, {Key("a")});
+  const std::vector<LockTable::Wait> waits = table_.Waits(100);
+  ASSERT_EQ(waits.size(), 1u);
+  EXPECT_THAT(waits[0].for_whom, ElementsAre(Txn(1)));
+}
+
+TEST_F(LockTableTest, SharedRangesDoNotStarveAWrite) {
+  ASSERT_EQ(Take(1, {Range("a", "z")}).answer, Answer::kHeld);
+  const Number write = table_.Pass({}, {Key("k")}, At(0)).number;
+  const Number range = Waiting(2, {Range("a", "z")});
+  EXPECT_THAT(Release(1), ElementsAre(write));
+  EXPECT_THAT(table_.Done(write).granted, ElementsAre(range));
+}
+
+// Once all that can finish have finished, any request that still waits must be behind a cycle that
+// the deadlock detector is told of.
+TEST_F(LockTableTest, EveryStandstillIsAReportedCycle) {
+  std::mt19937_64 random(11);
+  const auto spans = [&] {
+    std::vector<LockSpan> some(1 + random() % 3);
+    for (LockSpan& span : some) {
+      span = Key({static_cast<char>('a' + random() % 8)}, random() % 3 == 0 ? kShare : kUpdate);
+      if (random() % 5 == 0) span.end = {static_cast<char>(span.start[0] + 1 + random() % 3)};
+    }
+    return some;
+  };
+  constexpr std::uint64_t kTxns = 6;
+  for (int round = 0; round < 3'000; ++round) {
+    LockTable table;
+    std::map<Number, std::uint64_t> waiting;  // Zero stands for a plain write.
+    std::set<Number> writes;
+    const auto blocked = [&](std::uint64_t txn) {
+      return std::ranges::any_of(waiting, [&](const auto& one) { return one.second == txn; });
+    };
+    const std::function<void(const LockTable::Freed&)> free = [&](const LockTable::Freed& freed) {
+      for (const Number number : freed.dropped) waiting.erase(number);
+      for (const Number number : freed.granted) {
+        ASSERT_EQ(waiting.erase(number), 1u);
+        if (writes.contains(number)) free(table.Done(number));
+      }
+    };
+    for (int step = 0; step < 20; ++step) {
+      const std::uint64_t txn = random() % 3 == 0 ? 0 : 1 + random() % kTxns;
+      if (txn != 0 && blocked(txn)) continue;
+      const bool passes = txn == 0 || random() % 5 == 0;
+      const LockTable::Outcome outcome =
+          passes ? table.Pass(Txn(txn), spans(), At(0))
+                 : table.Acquire({.owner = Txn(txn)}, spans(), At(0), MonoTime::max());
+      if (outcome.answer != Answer::kWaits) continue;
+      waiting[outcome.number] = txn;
+      if (passes) writes.insert(outcome.number);
+      free(outcome.freed);
+    }
+    while (table.size() > 0) {
+      for (std::uint64_t i = 0; i <= kTxns * kTxns; ++i) {
+        const std::uint64_t txn = 1 + i % kTxns;
+        if (!blocked(txn)) free(table.Release(kv::TxnId(txn)));
+      }
+      if (waiting.empty()) break;
+      std::map<kv::TxnId, kv::TxnId> graph;
+      for (const LockTable::Wait& wait : table.Waits(100))
+        graph[wait.owner.txn] = wait.for_whom[0].txn;
+      ASSERT_FALSE(graph.empty()) << round;
+      kv::TxnId victim = graph.begin()->first;
+      for (std::uint64_t i = 0; i < kTxns; ++i) {
+        ASSERT_TRUE(graph.contains(victim)) << round;
+        victim = graph[victim];
+      }
+      free(table.Release(victim));
+    }
+    EXPECT_THAT(waiting, IsEmpty()) << round;
+  }
+}
+
 TEST_F(LockTableTest, WhoGivesUpLetsOthersThrough) {
   ASSERT_EQ(TakeKey(1, "k", kShare), Answer::kHeld);
   const Number writer = Waiting(2, {Key("k")});
@@ -275,6 +383,7 @@ TEST_F(LockTableTest, AtRandom) {
                                                          spans, At(step), MonoTime::max());
         if (outcome.answer == Answer::kWaits) {
           waiting[outcome.number] = {txn, spans};
+          free(outcome.freed);
         } else {
           for (const LockSpan& one : spans) held[txn].push_back(one);
         }
