@@ -45,7 +45,7 @@ Task<std::vector<GatewayAnswer>> LocalClient::CallAll(std::vector<GatewayCall> c
 }
 
 Task<StatusOr<std::vector<kv::ScanRow>>> PagedScan::Next() {
-  GatewayCall call = ScanCall{.request = request_};
+  GatewayCall call = ScanCall{.request = request_, .reader = reader_};
   GatewayAnswer answer = co_await client_->Call(std::move(call), deadline_);
   if (!answer.status.ok()) co_return answer.status;
   auto& page = std::get<kv::ScanPage>(answer.result);

@@ -68,8 +68,10 @@ class LocalClient {
 // Reads a range in ascending order, a page at a time.
 class PagedScan {
  public:
-  PagedScan(const LocalClient* client, kv::ScanRequest request, MonoTime deadline)
-      : client_(client), request_(std::move(request)), deadline_(deadline) {}
+  // `reader` is as in ScanCall.
+  PagedScan(const LocalClient* client, kv::ScanRequest request, MonoTime deadline,
+            LockOwner reader = {})
+      : client_(client), request_(std::move(request)), deadline_(deadline), reader_(reader) {}
 
   bool more() const { return more_; }
   // The scan must outlive the task.
@@ -79,6 +81,7 @@ class PagedScan {
   const LocalClient* const client_;
   kv::ScanRequest request_;
   const MonoTime deadline_;
+  const LockOwner reader_;
   bool more_ = true;
 };
 

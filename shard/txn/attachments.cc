@@ -18,7 +18,7 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
                           .end = std::move(end),
                           .as_of = as_of_,
                           .keys_only = true};
-  for (PagedScan scan(client_, std::move(request), deadline_); scan.more();) {
+  for (PagedScan scan(client_, std::move(request), deadline_, reader_); scan.more();) {
     StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
     for (kv::ScanRow& row : *rows) {
@@ -38,7 +38,8 @@ Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) c
   });
   std::size_t at_once = kv::kScanRowsDefault;
   for (auto next = attachments->begin(); next != attachments->end();) {
-    BatchGetCall get{.keyspace = next->target.keyspace, .keys = {}, .as_of = as_of_};
+    BatchGetCall get{
+        .keyspace = next->target.keyspace, .keys = {}, .as_of = as_of_, .reader = reader_};
     for (auto one = next; one != attachments->end() && one->target.keyspace == get.keyspace &&
                           get.keys.size() < at_once;
          ++one) {

@@ -24,9 +24,10 @@ struct Attachment {
 
 class AttachmentReader {
  public:
+  // `reader` is the transaction that holds locks while it reads, if there is one.
   AttachmentReader(const LocalClient* client, kv::KeyspaceId leases, Timestamp as_of,
-                   MonoTime deadline)
-      : client_(client), leases_(leases), as_of_(as_of), deadline_(deadline) {}
+                   MonoTime deadline, LockOwner reader = {})
+      : client_(client), leases_(leases), as_of_(as_of), deadline_(deadline), reader_(reader) {}
 
   // The rows in [start, end), or the first `limit` of them.
   Task<StatusOr<std::vector<Attachment>>> Read(std::string start, std::string end,
@@ -39,6 +40,7 @@ class AttachmentReader {
   const kv::KeyspaceId leases_;
   const Timestamp as_of_;
   const MonoTime deadline_;
+  const LockOwner reader_;
 };
 
 }  // namespace flotilla

@@ -89,7 +89,8 @@ StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments(
 }
 
 Task<StatusOr<Timestamp>> CommitGuards::ReadVersion(kv::KeyspaceId keyspace, std::string key) {
-  GatewayCall call = GetCall{.keyspace = keyspace, .key = std::move(key), .as_of = now_};
+  GatewayCall call =
+      GetCall{.keyspace = keyspace, .key = std::move(key), .as_of = now_, .reader = reader_};
   const GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline_);
   if (!answer.status.ok()) co_return answer.status;
   const auto& result = std::get<kv::GetResult>(answer.result);
@@ -163,7 +164,7 @@ Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, std::vector<Attachmen
 }
 
 AttachmentReader CommitGuards::ReaderOf(kv::KeyspaceId leases) const {
-  return {&calls_->client(), leases, now_, deadline_};
+  return {&calls_->client(), leases, now_, deadline_, reader_};
 }
 
 }  // namespace flotilla

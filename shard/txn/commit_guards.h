@@ -25,9 +25,11 @@ class CommitGuards {
  public:
   static bool AreNeeded(const std::optional<Fence>& fence, const CommitRequest& request);
 
-  // It reads as of `now`, a fresh timestamp. The pointers outlive its tasks.
-  CommitGuards(TxnCalls* calls, CommitRequest* request, Timestamp now, MonoTime deadline)
-      : calls_(calls), request_(request), now_(now), deadline_(deadline) {}
+  // It reads as of `now`, a fresh timestamp. `reader` is the transaction if it holds locks, so that
+  // deadlock detection sees these reads wait. The pointers outlive its tasks.
+  CommitGuards(TxnCalls* calls, CommitRequest* request, Timestamp now, MonoTime deadline,
+               LockOwner reader = {})
+      : calls_(calls), request_(request), now_(now), deadline_(deadline), reader_(reader) {}
 
   // LOCK_LOST, LEASE_NOT_FOUND, BATCH_TOO_LARGE, BAD_REQUEST, KEY_TOO_LARGE, or a read's error.
   Task<Status> Add(std::optional<Fence> fence);
@@ -50,6 +52,7 @@ class CommitGuards {
   CommitRequest* const request_;
   const Timestamp now_;
   const MonoTime deadline_;
+  const LockOwner reader_;
 };
 
 }  // namespace flotilla

@@ -357,7 +357,7 @@ Task<> TransactionImpl::Commit(std::shared_ptr<TransactionImpl> self, Coordinato
 Task<Status> TransactionImpl::AddGuards(CommitRequest* request, MonoTime deadline) const {
   const StatusOr<Timestamp> now = co_await world_->client->FreshTimestamp(deadline);
   if (!now.ok()) co_return now.status();
-  CommitGuards guards(world_->calls, request, *now, deadline);
+  CommitGuards guards(world_->calls, request, *now, deadline, Reader());
   Status added = co_await guards.Add(options_.fence);
   co_return added;
 }
