@@ -77,6 +77,7 @@ bool Core::HasReady() const { return impl_->HasReady(); }
 Ready Core::TakeReady() { return impl_->TakeReady(); }
 
 Role Core::role() const { return impl_->role(); }
+bool Core::FollowersOutpaceDisk() const { return impl_->FollowersOutpaceDisk(); }
 bool Core::transferring() const { return impl_->transferring(); }
 Term Core::term() const { return impl_->term(); }
 NodeId Core::leader() const { return impl_->leader(); }

@@ -257,6 +257,9 @@ class Core {
   Role role() const;
   // Whether this leader is transferring its leadership, during which it refuses proposals.
   bool transferring() const;
+  // Whether this leader has waited for its own disk for an election timeout, while a majority
+  // without it has stored the entries in less than half that time.
+  bool FollowersOutpaceDisk() const;
   Term term() const;
   NodeId leader() const;
   Index commit() const;

@@ -6,6 +6,11 @@
 #include "raft/core/impl.h"
 
 namespace flotilla::raft {
+namespace {
+
+constexpr int kElectionDoublingsMax = 3;
+
+}  // namespace
 
 Role Core::Impl::role() const {
   if (leading()) return Role::kLeader;
@@ -37,7 +42,16 @@ void Core::Impl::ResetElectionTimer() {
   timer_.timeout = static_cast<int>(timeout + random_.Below(timeout));
 }
 
+// A vote comes only after the voter's sync, which probably takes as long as this node's own has.
+// For voters that are slower still, or far away, each failed campaign doubles the timeout.
+int Core::Impl::ElectionTimeout() const {
+  if (role() != Role::kCandidate) return timer_.timeout;
+  const int doublings = std::clamp(timer_.campaigns - 1, 0, kElectionDoublingsMax);
+  return (timer_.timeout << doublings) + 2 * disk_latency_.last();
+}
+
 void Core::Impl::SetLeader(NodeId leader) {
+  if (leader) timer_.campaigns = 0;
   if (leader == leader_) return;
   leader_ = leader;
   owed_.reset();
@@ -86,6 +100,7 @@ void Core::Impl::Campaign(bool transfer) {
   term_ = term_.Next();
   heard_round_ = 0;
   vote_ = options_.self;
+  ++timer_.campaigns;
   disk_.HardStateChanged();
   SetLeader(NodeId{});
   ResetElectionTimer();

@@ -73,6 +73,7 @@ class Core::Impl {
   const LogTerms& log() const { return log_; }
   const Configuration& configuration() const { return configurations_.current(); }
   bool MembersChanging() const;
+  bool FollowersOutpaceDisk() const;
   // Needs no ticks: it sleeps, and no read waits.
   bool quiescent() const { return quiescent_ && !ReadsWait(); }
 
@@ -83,6 +84,7 @@ class Core::Impl {
     int timeout = 0;       // when to campaign; drawn anew each time
     int since_leader = 0;  // since a leader was heard; beyond the election timeout all the same
     int promised = 0;      // until the last promise not to vote runs out
+    int campaigns = 0;     // since a leader was last known; pre-votes do not count
   };
 
   // What gathers for the next Ready, apart from the log.
@@ -132,6 +134,8 @@ class Core::Impl {
   void OnVoteRequest(const Message& message, const VoteRequest& request);
   void OnVoteReply(const Message& message, const VoteReply& reply);
   void ResetElectionTimer();
+  // How long this node waits before it campaigns, or campaigns again.
+  int ElectionTimeout() const;
   // Lets others go first: a leader that is there, or candidates.
   void HoldBack() { timer_.elapsed = -2 * options_.election_timeout_ticks; }
 
@@ -221,6 +225,7 @@ class Core::Impl {
   LogTerms log_;
   ConfigurationTracker configurations_;
   PersistQueue disk_;
+  LatencySampler disk_latency_;
   Term term_;
   NodeId vote_;
   LogEnd forgotten_;

@@ -48,13 +48,14 @@ void Core::Impl::Tick() {
 }
 
 void Core::Impl::TickFollower() {
-  ++timer_.elapsed;
+  // While the term or the vote is being written, the other nodes have not heard this one's part.
+  if (disk_.hard_state_durable()) ++timer_.elapsed;
   ++timer_.since_leader;
   for (std::uint64_t context : forwarded_.Tick()) {
     out_.reads_refused.push_back({context});
     work_ = true;
   }
-  if (timer_.elapsed < timer_.timeout || timer_.promised > 0) return;
+  if (timer_.elapsed < ElectionTimeout() || timer_.promised > 0) return;
   if (MayCampaign()) {
     PreCampaign();
   } else {
@@ -190,6 +191,7 @@ void Core::Impl::Send(NodeId to, OutgoingBody body) {
 void Core::Impl::Persisted(const PersistToken& token) {
   const Index before = disk_.durable();
   disk_.Completed(token, log_);
+  disk_latency_.Completed(token.sequence, ticks_);
   if (Campaigning* campaign = campaigning()) {
     // The own vote counts once a crash cannot take it back.
     if (!campaign->pre_vote && disk_.hard_state_durable()) RecordVote(options_.self, true);

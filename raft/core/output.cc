@@ -45,6 +45,7 @@ Ready Core::Impl::TakeReady() {
   }
 
   ready.persist = disk_.Take({term_, vote_, commit_, forgotten_});
+  if (ready.persist) disk_latency_.Begun(ready.persist->token.sequence, ticks_);
   EmitReply(ready);
   EmitWaiting(ready);
   ready.send_now = std::exchange(out_.now, {});

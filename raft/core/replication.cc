@@ -46,6 +46,7 @@ Index Core::Impl::AppendLocal(EntryKind kind, Bytes payload) {
   log_.Append(term_, static_cast<std::uint32_t>(payload.size()));
   disk_.Append({term_, index, kind, std::move(payload)});
   if (kind == EntryKind::kControl) leading()->control = index;
+  leading()->commit_latency.Begun(index.value(), ticks_);
   work_ = true;
   return index;
 }
@@ -58,6 +59,7 @@ void Core::Impl::CommitReached() {
   if (reached <= commit_) return;
   if (log_.TermAt(reached) != term_ && !Planted(Plant::kOldTermCounted)) return;
   commit_ = reached;
+  lead->commit_latency.Completed(commit_.value(), ticks_);
   work_ = true;
   ConfigurationCommitted();
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/planted.h"
+#include "raft/core/latency_sampler.h"
 #include "raft/core/lease.h"
 #include "raft/core/progress.h"
 #include "raft/core/quorum.h"
@@ -43,6 +44,7 @@ struct Leading {
   std::uint64_t round = 0;       // of heartbeats; the newest
   std::vector<Progress*> asked;  // by the newest round of reads; kept for its memory
   Lease lease;
+  LatencySampler commit_latency;
   std::optional<Transfer> transfer;
   int ticks_since_heartbeat = 0;
   int ticks_since_quorum_check = 0;

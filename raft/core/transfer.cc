@@ -1,7 +1,12 @@
+#include <algorithm>
+
 #include "raft/core/impl.h"
 
 namespace flotilla::raft {
 namespace {
+
+// In election timeouts. Proposals are refused during a transfer.
+constexpr int kTransferExtensionMax = 10;
 
 // The voter that needs least to catch up; one that was heard lately before any other.
 const Progress* BestSuccessor(const Leading& lead) {
@@ -47,7 +52,18 @@ void Core::Impl::AdvanceTransfer(Leading& lead) {
 
 void Core::Impl::TickTransfer(Leading& lead) {
   if (!lead.transfer) return;
-  if (++lead.transfer->ticks >= options_.election_timeout_ticks) lead.transfer.reset();
+  // The target needs up to two syncs to catch up, and another to campaign.
+  const int syncs = std::min(3 * lead.commit_latency.last(),
+                             kTransferExtensionMax * options_.election_timeout_ticks);
+  if (++lead.transfer->ticks >= options_.election_timeout_ticks + syncs) lead.transfer.reset();
+}
+
+bool Core::Impl::FollowersOutpaceDisk() const {
+  const Leading* const lead = leading();
+  if (lead == nullptr || commit_ <= disk_.durable()) return false;
+  const int own = disk_latency_.Pending(ticks_);
+  const int others = std::max(lead->commit_latency.last(), lead->commit_latency.Pending(ticks_));
+  return own >= options_.election_timeout_ticks && own > 2 * others;
 }
 
 void Core::Impl::OnTimeoutNow() {
