@@ -88,8 +88,11 @@ void Core::Impl::ReplicateTo(Progress& follower) {
       break;
     }
     const bool empty = !has_entries || (!probing && follower.empty_probe_due);
-    const Index end =
-        empty ? follower.next : log_.EndWithin(follower.next, options_.append_bytes_max);
+    Index end = empty ? follower.next : log_.EndWithin(follower.next, options_.append_bytes_max);
+    // A probe is repeated with every heartbeat, so it does not carry an oversized entry.
+    if (probing && log_.BytesIn({follower.next, end}) > options_.append_bytes_max) {
+      end = follower.next;
+    }
     SendRange(follower, *previous_term, end);
     if (probing) break;
   }

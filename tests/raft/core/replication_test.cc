@@ -236,6 +236,21 @@ TEST(RaftCore, AnUnreachableFollowerIsProbedNotFlooded) {
   EXPECT_EQ(cluster.core(2).commit(), I(7));
 }
 
+TEST(RaftCore, AProbeDoesNotCarryAnOversizedEntry) {
+  Cluster cluster;
+  cluster.Elect(1);
+  cluster.Propose(1, std::string(2 << 20, 'x'));
+  cluster.network().clear();
+  cluster.core(1).ReportUnreachable(N(2));
+  for (int tick = 0; tick < 5; ++tick) cluster.core(1).Tick();
+  cluster.Deliver(From(2, 1, cluster.core(1).term().value(), HeartbeatReply{.read_round = 1}));
+  const auto probes = Sent<AppendRequest>(cluster, 2);
+  ASSERT_EQ(probes.size(), 1u);
+  EXPECT_TRUE(probes[0].entries.empty());
+  cluster.Round(20);
+  EXPECT_EQ(cluster.core(2).commit(), I(2));
+}
+
 TEST(RaftCore, AMalformedRequestIsIgnored) {
   Cluster cluster;
   cluster.Deliver(From(2, 1, 3, Append(0, 0, 0, {MakeEntry(1, 2)})));  // a gap
