@@ -109,7 +109,7 @@ struct NodeOptions {
   bool leases = false;
   Duration quiesce_after = std::chrono::seconds(0);  // 0: never
   // A write or sync of the log that takes longer makes the node look slow (kSlowDisk, not Ready())
-  // and give its leaderships away.
+  // and give its leaderships to nodes with faster disks.
   Duration slow_disk_after = std::chrono::seconds(1);
 
   std::size_t block_cache_bytes = 256 << 20;
@@ -210,6 +210,8 @@ class Node {
 
   // True when the node is a member, its groups are open, and it knows the directory and its leader.
   virtual bool Ready() const = 0;
+  // The same, but also true while the node's disk is slow.
+  virtual bool HasLeader() const { return Ready(); }
   virtual NodeState state() const = 0;
   // Zero until the node belongs to a cluster.
   virtual ClusterId cluster_id() const = 0;

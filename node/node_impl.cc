@@ -159,8 +159,10 @@ void NodeImpl::Housekeep(bool full) {
 
 // ---- status ----------------------------------------------------------------------------------
 
-bool NodeImpl::Ready() const {
-  return state() == NodeState::kServing && core_->replicas()->LeaderOf(kDirectoryGroup) &&
+bool NodeImpl::HasLeader() const {
+  const NodeState now = state();
+  return (now == NodeState::kServing || now == NodeState::kSlowDisk) &&
+         core_->replicas()->LeaderOf(kDirectoryGroup) &&
          !core_->directory()->image()->shards().empty();
 }
 

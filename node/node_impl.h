@@ -65,7 +65,8 @@ class NodeImpl final : public Node, private ReplicaHost {
   std::vector<FoundDeadlock> Deadlocks() const override {
     return core_->txns()->lock_watch().Deadlocks();
   }
-  bool Ready() const override;
+  bool Ready() const override { return state() == NodeState::kServing && HasLeader(); }
+  bool HasLeader() const override;
   NodeState state() const override { return core_->lifecycle()->state(); }
   ClusterId cluster_id() const override { return core_->storage()->identity()->Get().cluster; }
   NodeHealth Health() const override { return verify_->WithFindings(core_->health()->Report()); }

@@ -163,7 +163,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
     leadership_.Transfer(target, deadline, std::move(done));
   }
   // Offers leadership to the best other voter, and steps down if that has failed. Call it again
-  // until it has happened. It does nothing if there is no other voter.
+  // until it has happened. It does nothing unless the others write much faster than this node.
   void GiveLeadershipAway() { leadership_.Resign(); }
   // Proposes a change of the group itself. Fails with NOT_LEADER, SHARD_BUSY or OUTCOME_UNKNOWN.
   using ControlDone = UniqueFunction<void(StatusOr<kv::ControlResult>)>;

@@ -97,7 +97,7 @@ Task<Status> Frontend::Run(Invocation* invocation, Context* context, Message* re
   const MethodInfo& method = *invocation->method;
   if (method.lasts() && draining_) co_return ErrorOf(Failure::kStopped);
   if (invocation->require_leader) {
-    if (!world_.node->Ready()) co_return ErrorOf(Failure::kNoLeader);
+    if (!world_.node->HasLeader()) co_return ErrorOf(Failure::kNoLeader);
     if (method.lasts() && !std::exchange(monitoring_, true)) scope_.Spawn(MonitorLeader());
   }
   context->keyspace = shared_->backend.FindKeyspace().value_or(Keyspace());
@@ -112,7 +112,7 @@ Task<> Frontend::MonitorLeader() {
   for (int polls = 0; !lasting_.empty();) {
     const bool go_on = co_await SleepFor(kLeaderPollPeriod);
     if (!go_on) break;
-    polls = world_.node->Ready() ? 0 : polls + 1;
+    polls = world_.node->HasLeader() ? 0 : polls + 1;
     if (polls < kPollsWithoutLeaderMax) continue;
     for (const auto& [serial, invocation] : lasting_) {
       if (invocation->require_leader) invocation->call->Abort(ErrorOf(Failure::kNoLeader));

@@ -8,9 +8,9 @@
 namespace flotilla {
 namespace {
 
-// A disk counts as slow for this many times the limit, so that the state does not flap if every
-// other sync is slow.
-constexpr int kSlowDiskLingers = 10;
+// A disk counts as slow for this many times the limit, so that the state does not flap if syncs
+// are slow one after the other. It is short, because all nodes may stall together.
+constexpr int kSlowDiskLingers = 2;
 // By the next search for successors, gossip has reported which nodes lack space. Leaderships
 // therefore do not circulate when no node has any.
 constexpr Duration kSpaceTransferPeriod = std::chrono::seconds(10);
@@ -58,7 +58,7 @@ void ResourceMonitor::ApplySpaceLimit(Replica& replica) const {
   replica.SetSpaceIsLow(space_is_low_.load() && replica.id() != kDirectoryGroup);
 }
 
-// A node whose disk hangs must not look healthy, and leaves leadership to other nodes.
+// A node whose disk hangs must not look healthy, and leaves leadership to nodes that are faster.
 void ResourceMonitor::CheckLatency() {
   const MonoTime now = world_.clock->Now();
   if (world_.log->Stats().io_under_way > options_.slow_disk_after) {
@@ -71,7 +71,8 @@ void ResourceMonitor::CheckLatency() {
     return;
   }
   if (world_.lifecycle->Transition(NodeState::kServing, NodeState::kSlowDisk)) {
-    world_.logger->error("the disk is not responding: transferring leadership to other nodes");
+    world_.logger->error(
+        "the disk is not responding: leadership moves to nodes whose disks are faster");
   }
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
     if (replica->leads()) replica->group().Post([replica] { replica->GiveLeadershipAway(); });

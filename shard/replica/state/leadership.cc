@@ -121,7 +121,9 @@ void Leadership::FailTransfers(const Status& status) {
 
 void Leadership::Resign() {
   if (!core_leads() || group_.core().transferring()) return;
-  if (!resigned_) {
+  if (!group_.core().FollowersOutpaceDisk()) {
+    resigned_ = false;
+  } else if (!resigned_) {
     resigned_ = group_.TransferLeadership(NodeId());
   } else {
     group_.StepDown();  // The voter that was offered leadership did not take it.
