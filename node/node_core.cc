@@ -92,17 +92,19 @@ void NodeCore::MakeRequestPath() {
                      .directory = directory_.copy(),
                      .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, router_.get()),
                      .seed = random_.Next()});
-  MakePart(txns_, options_.admitted_requests_max,
-           {.executor = world_.executor,
-            .clock = world_.clock,
-            .store_clock = &oracle_->store_clock(),
-            .control = control_.get(),
-            .calls = calls_.get(),
-            .router = router_.get(),
-            .client = client_.get(),
-            .replicas = &replicas_,
-            .gossip = callbacks_.gossip,
-            .resolver_paused = [this] { return storage_.recovery()->run() != 0; }});
+  MakePart(
+      txns_,
+      {.open_max = options_.admitted_requests_max, .probe_timeout = 2 * options_.election_timeout},
+      {.executor = world_.executor,
+       .clock = world_.clock,
+       .store_clock = &oracle_->store_clock(),
+       .control = control_.get(),
+       .calls = calls_.get(),
+       .router = router_.get(),
+       .client = client_.get(),
+       .replicas = &replicas_,
+       .gossip = callbacks_.gossip,
+       .resolver_paused = [this] { return storage_.recovery()->run() != 0; }});
   admin_ = std::make_unique<Admin>(
       world_.clock, control_.get(), calls_.get(), world_.transport,
       [this](GroupId group) { return replicas_.Find(group); },

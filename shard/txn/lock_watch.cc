@@ -62,6 +62,12 @@ void LockWatch::Tick() {
     if (!replica->leads()) continue;
     replica->TendLocks(now);
     some_wait |= replica->locks().waits();
+    if (replica->locks().waits()) {
+      for (const LockTable::Holder& holder : replica->locks().Holders()) {
+        if (holder.wanted && now - holder.since >= kWatchPeriod)
+          world_.probe(holder.owner.coordinator);
+      }
+    }
     for (ReportedWait& wait :
          replica->TxnWaits(now, kReportedAfter, kReportedWaitsMax - waits.size())) {
       waits.push_back(std::move(wait));
@@ -177,12 +183,18 @@ void LockWatch::OnOpen(NodeId coordinator, std::vector<kv::TxnId> asked,
 }
 
 void LockWatch::ReleaseLocksOfStoppedNodes() {
-  const std::set<NodeId> stopped = world_.stopped_nodes();
-  if (stopped.empty()) return;
+  for (const NodeId node : world_.stopped_nodes()) ReleaseLocksOf(node);
+}
+
+void LockWatch::ReleaseLocksOf(NodeId coordinator) {
   for (const std::shared_ptr<Replica>& replica : world_.replicas()) {
     if (replica->locks().empty()) continue;
+    // The waiters go first, or they would get the locks.
+    for (const ReportedWait& wait : replica->locks().Waits(world_.clock->Now(), {}, SIZE_MAX)) {
+      if (wait.waiter.coordinator == coordinator) replica->Unlock(wait.waiter.txn);
+    }
     for (const LockTable::Holder& holder : replica->locks().Holders()) {
-      if (stopped.contains(holder.owner.coordinator)) replica->Unlock(holder.owner.txn);
+      if (holder.owner.coordinator == coordinator) replica->Unlock(holder.owner.txn);
     }
   }
 }

@@ -45,6 +45,8 @@ class LockWatch {
     std::function<std::vector<kv::TxnId>(const std::vector<kv::TxnId>&)> open;
     // The nodes that have announced their shutdown.
     std::function<std::set<NodeId>()> stopped_nodes;
+    // Somebody has waited for a while for a transaction of this coordinator, which may be down.
+    std::function<void(NodeId)> probe;
   };
   // Answers the questions of other nodes, too.
   explicit LockWatch(World world);
@@ -53,6 +55,8 @@ class LockWatch {
   void OnWait();
   // Locks that nobody waits for; now and then.
   void Look();
+  // Releases the locks of the node's transactions, and drops their requests that wait.
+  void ReleaseLocksOf(NodeId coordinator);
   // Those of the last deadlocks whose victims waited here; the newest last. Any thread.
   std::vector<FoundDeadlock> Deadlocks() const;
 

@@ -64,6 +64,7 @@ TxnRegistry::TxnRegistry(World world)
                                                       .held = world_.held,
                                                       .lingers = world_.lingers,
                                                       .hurry = world_.hurry,
+                                                      .probe = world_.probe,
                                                       .paused = world_.resolver_paused});
 }
 

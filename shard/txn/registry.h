@@ -31,6 +31,7 @@ class TxnRegistry final : public Transactions {
     std::function<std::optional<kv::ShardRange>(GroupId group, kv::TxnId txn)> held;
     std::function<void(GroupId group, const kv::Obstacle& obstacle)> lingers;
     std::function<void(const kv::LockHolder& holder)> hurry;
+    std::function<void(NodeId coordinator)> probe;
     std::function<bool()> resolver_paused = [] { return false; };
     std::size_t open_max = 100'000;
   };

@@ -59,6 +59,26 @@ void Settler::Meet(GroupId group, const kv::Obstacle& obstacle) {
   });
 }
 
+void Settler::TakeOver(GroupId group, const kv::Obstacle& obstacle) {
+  {
+    std::lock_guard lock(mutex_);
+    if (orphans_.size() >= kWatchedMax || !orphans_.emplace(group, obstacle.holder.txn).second)
+      return;
+  }
+  world_.scope->strand().Post([this, met = Met{group, obstacle, Now(), true}]() mutable {
+    if (!world_.scope->stopping()) world_.scope->Spawn(SettleOrphan(std::move(met)));
+  });
+}
+
+// One attempt. If it fails, the next probe of the coordinator brings another.
+Task<> Settler::SettleOrphan(Met met) {
+  const Known known(met.group, met.obstacle.holder.txn);
+  std::optional<kv::ShardRange> held = world_.held(known.first, known.second);
+  if (held && !world_.paused()) co_await Settle(std::move(met), *std::move(held));
+  std::lock_guard lock(mutex_);
+  orphans_.erase(known);
+}
+
 void Settler::Leave(std::string anchor, kv::TxnId txn) {
   {
     std::lock_guard lock(mutex_);
@@ -78,6 +98,7 @@ Task<> Settler::Watch(Met met) {
     std::optional<kv::ShardRange> held = world_.held(met.group, known.second);
     if (!held || world_.paused()) break;
     world_.lingers(met.group, met.obstacle);
+    world_.probe(met.obstacle.holder.coordinator);
     const bool settled = co_await Settle(met, *std::move(held));
     if (settled) break;
   }
@@ -100,7 +121,7 @@ Task<bool> Settler::Settle(Met met, kv::ShardRange held) {
   std::string anchor = holder.anchor;
   const StatusOr<std::optional<kv::TxnRecord>> known =
       co_await world_.calls->Record(holder.txn, std::move(anchor));
-  const bool up = IsUp(met);
+  const bool up = met.orphaned || IsUp(met);
   Timestamp commit;
   if (up && Planted(Plant::kSettledByClock)) {
     // Rolled back.

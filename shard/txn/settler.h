@@ -41,6 +41,8 @@ class Settler {
     std::function<void(GroupId group, const kv::Obstacle& obstacle)> lingers;
     // Somebody waits: its coordinator need not gather more before it resolves it.
     std::function<void(const kv::LockHolder& holder)> hurry;
+    // The transaction lingers, so its coordinator may be down.
+    std::function<void(NodeId coordinator)> probe;
     // While it returns true, no transaction is decided or resolved.
     std::function<bool()> paused = [] { return false; };
   };
@@ -48,6 +50,8 @@ class Settler {
 
   // A transaction's lock, in a group that is led here.
   void Meet(GroupId group, const kv::Obstacle& obstacle);
+  // The same, but the coordinator does not respond: recovers the transaction before its deadline.
+  void TakeOver(GroupId group, const kv::Obstacle& obstacle);
   // A record, whose transaction may have locks elsewhere.
   void Leave(std::string anchor, kv::TxnId txn);
 
@@ -56,10 +60,12 @@ class Settler {
     GroupId group;
     kv::Obstacle obstacle;
     MonoTime since;
+    bool orphaned = false;
   };
   using Known = std::pair<GroupId, kv::TxnId>;
 
   Task<> Watch(Met met);
+  Task<> SettleOrphan(Met met);
   Task<> Clear(std::string anchor, kv::TxnId txn);
   // One look at the anchor, and what follows from it. False: it is not over yet.
   Task<bool> Settle(Met met, kv::ShardRange held);
@@ -71,6 +77,7 @@ class Settler {
   const World world_;
   std::mutex mutex_;
   std::set<Known> met_;
+  std::set<Known> orphans_;
 };
 
 }  // namespace flotilla

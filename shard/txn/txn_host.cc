@@ -15,13 +15,24 @@ namespace {
 
 // Per group and sweep.
 constexpr std::size_t kSweptLocksMax = 100;
+// Per group and failed probe.
+constexpr std::size_t kTakenOverMax = 2'000;
 // How long after a transaction record's time it is left to its coordinator.
 constexpr std::uint64_t kRecordLingersMs = 2'000;
 
 }  // namespace
 
-TxnHost::TxnHost(std::size_t open_max, const World& world)
-    : world_(world), registry_(RegistryWorld(open_max)), lock_watch_(LockWatchWorld()) {
+TxnHost::TxnHost(const Options& options, const World& world)
+    : world_(world),
+      probe_(options.probe_timeout,
+             {.clock = world.clock,
+              .calls = world.calls,
+              .on_silent =
+                  [this](NodeId node) {
+                    world_.control->Post([this, node] { TakeOverFrom(node); });
+                  }}),
+      registry_(RegistryWorld(options.open_max)),
+      lock_watch_(LockWatchWorld()) {
   world_.calls->Handle(raft::PeerMethod::kHurry, [this](NodeId, std::uint64_t, const Bytes& body,
                                                         const raft::PeerCalls::Reply&) {
     std::uint64_t txn = 0;
@@ -44,6 +55,7 @@ TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
     if (const auto replica = world_.replicas->Find(group)) replica->RefuseYounger(obstacle);
   };
   world.hurry = [this](const kv::LockHolder& holder) { Hurry(holder); };
+  world.probe = [this](NodeId coordinator) { Probe(coordinator); };
   world.resolver_paused = world_.resolver_paused;
   world.open_max = open_max;
   return world;
@@ -57,7 +69,8 @@ LockWatch::World TxnHost::LockWatchWorld() {
           .directory_leader = [this] { return world_.replicas->LeaderOf(kDirectoryGroup); },
           .replicas = [this] { return world_.replicas->All(); },
           .open = [this](const std::vector<kv::TxnId>& txns) { return registry_.OpenOf(txns); },
-          .stopped_nodes = [this] { return StoppedNodes(); }};
+          .stopped_nodes = [this] { return StoppedNodes(); },
+          .probe = [this](NodeId coordinator) { Probe(coordinator); }};
 }
 
 std::set<NodeId> TxnHost::StoppedNodes() const {
@@ -76,6 +89,20 @@ void TxnHost::Hurry(const kv::LockHolder& holder) {
     std::string body;
     AppendFixed64(body, holder.txn.value());
     world_.calls->Notify(holder.coordinator, raft::PeerMethod::kHurry, 0, Bytes(body));
+  }
+}
+
+void TxnHost::Probe(NodeId coordinator) {
+  if (coordinator && coordinator != world_.router->self()) probe_.Probe(coordinator);
+}
+
+void TxnHost::TakeOverFrom(NodeId coordinator) {
+  lock_watch_.ReleaseLocksOf(coordinator);
+  for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
+    if (!replica->leads()) continue;
+    for (const kv::Obstacle& one : replica->store().locks().Holders(kTakenOverMax)) {
+      if (one.holder.coordinator == coordinator) registry_.settler().TakeOver(replica->id(), one);
+    }
   }
 }
 

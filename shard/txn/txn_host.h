@@ -19,6 +19,7 @@
 #include "shard/locking/lock_info.h"
 #include "shard/replica/hosting/replica_registry.h"
 #include "shard/routing/request_router.h"
+#include "shard/txn/coordinator_probe.h"
 #include "shard/txn/lock_watch.h"
 #include "shard/txn/registry.h"
 
@@ -40,8 +41,13 @@ class TxnHost {
     // See Settler::World::paused.
     std::function<bool()> resolver_paused = [] { return false; };
   };
+  struct Options {
+    std::size_t open_max = 0;
+    // A coordinator that blocks others and does not respond within this counts as down.
+    Duration probe_timeout{};
+  };
   // Handles PeerMethod::kHurry, and the router's writes that span shards.
-  TxnHost(std::size_t open_max, const World& world);
+  TxnHost(const Options& options, const World& world);
 
   TxnRegistry& registry() { return registry_; }
   LockWatch& lock_watch() { return lock_watch_; }
@@ -61,8 +67,12 @@ class TxnHost {
   std::set<NodeId> StoppedNodes() const;
   // Asks the transaction's coordinator to resolve its intents without delay.
   void Hurry(const kv::LockHolder& holder);
+  void Probe(NodeId coordinator);
+  // Ends the transactions of a silent coordinator in the groups that this node leads.
+  void TakeOverFrom(NodeId coordinator);
 
   const World world_;
+  CoordinatorProbe probe_;
   TxnRegistry registry_;
   LockWatch lock_watch_;
 };

@@ -18,7 +18,7 @@ class TxnHostTest : public ReplicaBench {
        .gateway = &router_,
        .directory = &directory_,
        .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, &router_)}};
-  TxnHost host_{/*open_max=*/1,
+  TxnHost host_{{.open_max = 1, .probe_timeout = std::chrono::milliseconds(300)},
                 {.executor = &process_,
                  .clock = &process_,
                  .store_clock = &process_,
