@@ -66,6 +66,8 @@ enum class PeerMethod : std::uint32_t {
   kRecovery = 30,
   // At any cluster version; flotilla/internal/inspection.proto.
   kInspect = 31,
+  // One way, from cluster version 9 on; shard/routing/leader_announcer.h.
+  kLeads = 32,
 };
 
 class PeerCalls {

@@ -63,7 +63,11 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                 .misplaced_timeout = options.misplaced_timeout,
                 .missing_quorum = options.missing_quorum},
                clock, strand, &admission_, this),
-      forwarder_(options.first_forward, clock, calls, &leaders_, &retries_) {
+      forwarder_(options.first_forward, clock, calls, &leaders_, &retries_),
+      announcer_({.strand = strand,
+                  .calls = calls,
+                  .directory = directory,
+                  .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}) {
   ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this));
   LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
 }
@@ -312,7 +316,17 @@ void RequestRouter::OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket
   if (!tickets.empty()) ForwardOrPark(group, leader, std::move(tickets));
 }
 
+void RequestRouter::OnAnnounced(NodeId leader, const std::vector<GroupId>& groups) {
+  for (const GroupId group : groups) {
+    // Without a cached leader, no request has gone to the old one.
+    if (FindMember(group) || !leaders_.Find(group)) continue;
+    leaders_.Update(group, leader);
+    OnLeader(group, leader);
+  }
+}
+
 void RequestRouter::OnLeader(GroupId group, NodeId leader) {
+  if (leader && leader == self()) announcer_.Announce(group);
   strand_->Post([this, group, leader] {
     forwarder_.OnNewLeader(group, leader);
     retries_.Retry();

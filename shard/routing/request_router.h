@@ -32,6 +32,7 @@
 #include "shard/routing/cross_shard_requests.h"
 #include "shard/routing/forwarder.h"
 #include "shard/routing/gathered_submits.h"
+#include "shard/routing/leader_announcer.h"
 #include "shard/routing/leader_cache.h"
 #include "shard/routing/retry_queue.h"
 
@@ -140,6 +141,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   std::vector<Ticket> ReadLocally(const std::shared_ptr<Replica>& replica,
                                   std::vector<Ticket> tickets);
   void ForwardOrPark(GroupId group, NodeId leader, std::vector<Ticket> tickets);
+  void OnAnnounced(NodeId leader, const std::vector<GroupId>& groups);
   bool IsOtherNode(NodeId node) const { return node && node != self(); }
 
   const Clock* const clock_;
@@ -160,6 +162,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   LeaderCache leaders_;
   RetryQueue retries_;
   Forwarder forwarder_;
+  LeaderAnnouncer announcer_;
 };
 
 }  // namespace flotilla
