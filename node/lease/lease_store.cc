@@ -11,6 +11,7 @@
 #include "flotilla/internal/lease_rows.pb.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
+#include "shard/request/pending_batch.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -55,6 +56,11 @@ Duration EstimateRemaining(const std::string& renewal_row, Timestamp written, Ti
 }
 
 Status NoSuchLease() { return GuardError(GuardFailure::kLeaseNotFound); }
+
+Status KeysRemain() {
+  return Error(Reason::kOutcomeUnknown,
+               "the lease has ended, and its keys will be deleted once their shards respond");
+}
 
 // `ended` is the version of the ending row, which tells the lease from a later one with its id.
 OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended,
@@ -139,6 +145,8 @@ Task<GatewayAnswer> LeaseStore::WriteUntilKnown(WriteCall write, MonoTime deadli
   for (;;) {
     GatewayCall call = write;
     GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
+    if (!answer.status.ok() && backoff.failures() > 0)
+      answer.status = ErrorAfterLoss(answer.status);
     if (ReasonOf(answer.status) != Reason::kOutcomeUnknown) co_return answer;
     const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on || world_.client->Now() >= deadline) co_return answer;
@@ -244,7 +252,8 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
   }
   if (live || rows->back().found) {
     const Status deleted = co_await DeleteKeys(id, caller.deadline);
-    if (!deleted.ok()) co_return deleted;
+    // Another error would say that the lease is still alive.
+    if (!deleted.ok()) co_return KeysRemain();
   }
   co_return live ? Status() : NoSuchLease();
 }
@@ -326,9 +335,7 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
     if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
     const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) co_return StoppingError();
-    if (world_.client->Now() < deadline) continue;
-    co_return Error(Reason::kOutcomeUnknown,
-                    "the lease has ended, and its keys will be deleted once their shards respond");
+    if (world_.client->Now() >= deadline) co_return KeysRemain();
   }
 }
 

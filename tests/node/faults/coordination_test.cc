@@ -159,6 +159,18 @@ TEST_F(Coordination, AWatchEndsWithItsKeyspaceAndLeavesNothingBehind) {
   EXPECT_EQ(world_.node(0).feeds().stats().shards, 0U);
 }
 
+TEST_F(Coordination, ARevocationThatEndsTheLeaseDoesNotClaimToHaveNoEffect) {
+  const kv::KeyspaceId keyspace = Make({.name = "a", .replicas = 1, .split_keys = {"h", "p"}});
+  const LeaseId lease = Grant(minutes(10));
+  WriteCall write = Puts(keyspace, {{"a", "v"}, {"i", "v"}, {"q", "v"}});
+  write.guards = std::make_shared<const WriteGuards>(WriteGuards{.leases = {lease, lease, lease}});
+  ASSERT_TRUE(Ask(0, write).status.ok());
+  world_.RunFor(seconds(1));
+  world_.cluster().Kill(2);
+  world_.RunFor(seconds(3));
+  EXPECT_EQ(ReasonOf(Revoke(lease)), Reason::kOutcomeUnknown);
+}
+
 TEST_F(Coordination, ALeaseHoldsTenThousandKeysAndStaleOnesMakeRoom) {
   const LeaseId lease = Grant(minutes(10));
   ASSERT_TRUE(Attach(lease, 0, 10'000).ok());

@@ -62,12 +62,18 @@ Task<bool> CheckedLease::Revoke() {
   const NodeCaller::Target target = co_await caller_->AnyNode();
   const bool first = !revoked_at_;
   if (first) revoked_at_ = caller_->now();
+  const std::uint64_t number = ++revocations_;
   const Status status = co_await caller_->Call<Status>(
       target, [&](Node& node, MonoTime deadline, NodeCaller::Reply<Status> reply) {
         node.leases().Revoke(id_, {.deadline = deadline}, std::move(reply));
       });
   caller_->CheckStatus("Revoke", status);
   if (status.ok()) NoteEnded("it was revoked");
+  // The error promises that nothing has happened, so the lease must last as if it was never sent.
+  if (first && !status.ok() && !MayTakeEffect(status) && revocations_ == number) {
+    revoked_at_.reset();
+    CheckNotEarly();
+  }
   if (ReasonOf(status) == Reason::kLeaseNotFound) {
     if (first && caller_->now() < safe_until()) {
       caller_->Fail(fmt::format("lease {:x} was alive, but Revoke did not find it", id_.value()));

@@ -51,6 +51,7 @@ class CheckedLease {
   MonoTime renewed_at_;
   // When a revocation was first sent.
   std::optional<MonoTime> revoked_at_;
+  std::uint64_t revocations_ = 0;
   // When it was first seen to have ended, and how.
   std::optional<MonoTime> ended_at_;
   std::string evidence_;
