@@ -19,7 +19,16 @@ constexpr int kDriftDivisor = 50;
 constexpr Duration kRecordEvery = seconds(60);
 // How long a lease that is due or ending is left to another node.
 constexpr Duration kStandbyDelay = seconds(1);
-// After an outage, clients have about the difference of these two to renew their leases.
+// A watch that is silent for this long shows an outage.
+constexpr Duration kOutageAfter = seconds(2);
+// This much of each outage counts nevertheless, so that frequent ones keep no lease for ever.
+constexpr Duration kCountedPerOutage = std::chrono::milliseconds(500);
+// After the first outage since a renewal, the holder has at least this long to reconnect.
+constexpr Duration kOutageGrace = seconds(3);
+constexpr Duration kAvailableWithin = std::chrono::milliseconds(500);
+// Without leases the watch is closed after this long, and the first lease is polled for.
+constexpr Duration kIdleAfter = seconds(3);
+constexpr Duration kIdlePollPeriod = std::chrono::milliseconds(200);
 constexpr Duration kMarkTimeout = seconds(1);
 constexpr Duration kFailedActionPause = seconds(3);
 constexpr Duration kDeleteKeysTimeout = seconds(15);
@@ -38,22 +47,10 @@ void LeaseMonitor::Start(kv::KeyspaceId leases) {
 
 Task<> LeaseMonitor::Follow(kv::KeyspaceId leases) {
   while (world_.duty() != Duty::kNone) {
-    const auto queue = std::make_shared<WatchQueue>();
-    const std::unique_ptr<WatchStream> stream = world_.feeds->Open(queue);
-    stream->Add({{.range = {.keyspace = leases,
-                            .start = std::string(kLeaseRowsStart),
-                            .end = std::string(kLeaseRowsEnd)},
-                  .snapshot_from = ""}});
-    for (bool failed = false; !failed && world_.duty() != Duty::kNone;) {
-      const WatchQueue::Batch batch = co_await queue->Next();
-      for (const WatchUpdate& update : batch.updates) {
-        for (const auto& change : update.changes) OnChange(*change);
-        failed = failed || update.kind == WatchUpdate::Kind::kFailed;
-      }
-      stream->Consumed(batch.bytes);
-      Run();
-    }
-    const bool go_on = co_await SleepFor(kStandbyDelay);
+    bool idle = false;
+    if (timers_.empty()) idle = co_await HasNoLeases(leases);
+    if (!idle) co_await Watch(leases);
+    const bool go_on = co_await SleepFor(timers_.empty() ? kIdlePollPeriod : kStandbyDelay);
     if (!go_on) break;
   }
   timers_.clear();
@@ -61,6 +58,64 @@ Task<> LeaseMonitor::Follow(kv::KeyspaceId leases) {
   timed_.store(0);
   Run();
   running_.store(false);
+}
+
+Task<bool> LeaseMonitor::HasNoLeases(kv::KeyspaceId leases) const {
+  GatewayCall call = ScanCall{.request = {.keyspace = leases,
+                                          .start = std::string(kLeaseRowsStart),
+                                          .end = std::string(kLeaseRowsEnd),
+                                          .limit = 1,
+                                          .keys_only = true}};
+  const GatewayAnswer answer =
+      co_await world_.client->Call(std::move(call), world_.client->Now() + kAvailableWithin);
+  const auto* const page = std::get_if<kv::ScanPage>(&answer.result);
+  co_return page != nullptr && page->rows.empty() && !page->more;
+}
+
+Task<> LeaseMonitor::Watch(kv::KeyspaceId leases) {
+  const auto queue = std::make_shared<WatchQueue>();
+  const std::unique_ptr<WatchStream> stream = world_.feeds->Open(queue);
+  stream->Add({{.range = {.keyspace = leases,
+                          .start = std::string(kLeaseRowsStart),
+                          .end = std::string(kLeaseRowsEnd)},
+                .snapshot_from = "",
+                .checkpoint_interval = seconds(1)}});
+  if (timers_.empty()) last_update_ = Now();
+  for (MonoTime last_busy = Now(); world_.duty() != Duty::kNone;) {
+    const WatchQueue::Batch batch = co_await queue->Next();
+    for (const WatchUpdate& update : batch.updates) {
+      if (update.kind == WatchUpdate::Kind::kFailed) co_return;
+      OnUpdate();
+      for (const auto& change : update.changes) OnChange(*change);
+      if (!timers_.empty() || update.kind != WatchUpdate::Kind::kChanges ||
+          !update.changes.empty()) {
+        last_busy = Now();
+      }
+    }
+    stream->Consumed(batch.bytes);
+    Run();
+    if (timers_.empty() && Now() - last_busy >= kIdleAfter) break;
+  }
+}
+
+void LeaseMonitor::OnUpdate() {
+  const MonoTime now = Now();
+  const Duration silence = now - std::exchange(last_update_, now);
+  if (silence < kOutageAfter) return;
+  for (const auto& [id, stored] : timers_) {
+    if (!stored.renewal) continue;
+    Timer timer = stored;
+    timer.expiry += silence - kCountedPerOutage;
+    timer.due += silence - kCountedPerOutage;
+    timer.deferred = false;
+    if (timer.expiry < now + kOutageGrace && !timer.had_grace) GiveGrace(timer, now);
+    Set(id, timer);
+  }
+}
+
+void LeaseMonitor::GiveGrace(Timer& timer, MonoTime now) {
+  timer.expiry = timer.due = now + kOutageGrace;
+  timer.had_grace = true;
 }
 
 void LeaseMonitor::OnChange(const kv::Change& change) {
@@ -100,6 +155,7 @@ void LeaseMonitor::Run() {
   Strand& strand = world_.scope->strand();
   if (alarm_ != 0) strand.Cancel(std::exchange(alarm_, 0));
   const MonoTime now = Now();
+  if (now - last_update_ >= kOutageAfter) return;  // The next update runs this again.
   while (!schedule_.empty() && actions_ < kLeaseActionsMax && !world_.scope->stopping()) {
     const auto [due, id] = *schedule_.begin();
     if (due > now) {
@@ -118,12 +174,28 @@ void LeaseMonitor::Run() {
   }
 }
 
+// A read at a fresh timestamp waits for the writes in flight, so it also finds a stalled disk.
+Task<bool> LeaseMonitor::IsAvailable(LeaseId id) const {
+  const MonoTime deadline = world_.client->Now() + kAvailableWithin;
+  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(deadline);
+  if (!now.ok()) co_return false;
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kRenewal)};
+  const auto rows = co_await world_.store->Get(std::move(keys), *now, deadline);
+  co_return rows.ok();
+}
+
 Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   LeaseStore& store = *world_.store;
-  const MonoTime start = world_.client->Now();
   const Duration left = timer.expiry - Now();
+  // An outage may have begun since the last update. A write would take effect at its end.
+  bool available = true;
+  if (left <= Duration(0) && timer.renewal && !timer.had_grace)
+    available = co_await IsAvailable(id);
+  const MonoTime start = world_.client->Now();
   Status status;
-  if (left > Duration(0)) {
+  if (!available) {
+    GiveGrace(timer, Now());
+  } else if (left > Duration(0)) {
     const Duration remaining = left - left / (kDriftDivisor + 1);
     status = co_await store.RecordRemaining(id, timer.renewal, remaining, start + kMarkTimeout);
   } else {
@@ -138,10 +210,13 @@ Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   // A timer that the watch has replaced meanwhile stays as it is.
   const auto current = timers_.find(id);
   if (current != timers_.end() && current->second.renewal == timer.renewal) {
-    if (status.ok() || ReasonOf(status) == Reason::kConditionFailed) {
+    if (available && (status.ok() || ReasonOf(status) == Reason::kConditionFailed)) {
       Erase(id);  // The row has changed, and the watch will report how.
     } else {
+      // An outage may have postponed the stored timer meanwhile.
+      timer.expiry = std::max(timer.expiry, current->second.expiry);
       timer.due = Now() + kFailedActionPause;
+      if (left <= Duration(0)) timer.due = std::max(timer.due, timer.expiry);
       Set(id, timer);
     }
   }

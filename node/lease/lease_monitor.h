@@ -5,6 +5,9 @@
 // moment that the client counts from. A lease ends only by a write on condition that its renewal
 // row is unchanged, so a monitor that is behind or cut off does no harm.
 //
+// The watch gets a checkpoint every second, which needs the oracle and the leaders of @leases, as
+// a renewal does. A longer silence is therefore an outage, and does not count against any lease.
+//
 // Lease strand, except for stats().
 #pragma once
 
@@ -56,21 +59,33 @@ class LeaseMonitor {
     MonoTime due;
     // A standby monitor has left the leader its time.
     bool deferred = false;
+    // An outage has already given the holder time to reconnect since this renewal.
+    bool had_grace = false;
   };
 
   MonoTime Now() const;
   Task<> Follow(kv::KeyspaceId leases);
+  // Returns when the watch has failed, the duty has ended, or there has long been no lease.
+  Task<> Watch(kv::KeyspaceId leases);
+  // Returns true if it found that there is no lease. Unlike a watch, it causes no writes.
+  Task<bool> HasNoLeases(kv::KeyspaceId leases) const;
+  // Notes an update of the watch, and postpones all timers if it ends an outage.
+  void OnUpdate();
+  static void GiveGrace(Timer& timer, MonoTime now);
   void OnChange(const kv::Change& change);
   void Set(LeaseId id, const Timer& timer);
   void Erase(LeaseId id);
   // Starts the actions that are due, and sets the strand's timer for the next one.
   void Run();
   Task<> Act(LeaseId id, Timer timer);
+  // Whether a renewal could be served now.
+  Task<bool> IsAvailable(LeaseId id) const;
 
   const World world_;
   std::map<LeaseId, Timer> timers_;
   // The timers whose action is not in flight.
   std::set<std::pair<MonoTime, LeaseId>> schedule_;
+  MonoTime last_update_;
   TimerId alarm_ = 0;
   int actions_ = 0;
 

@@ -171,6 +171,34 @@ TEST_F(Coordination, ARevocationThatEndsTheLeaseDoesNotClaimToHaveNoEffect) {
   EXPECT_EQ(ReasonOf(Revoke(lease)), Reason::kOutcomeUnknown);
 }
 
+TEST_F(Coordination, AnIdleClusterWritesNothingAfterItsLastLease) {
+  ASSERT_TRUE(Revoke(Grant(minutes(10))).ok());
+  world_.RunFor(seconds(10));
+  const auto log_ends = [this] {
+    std::vector<raft::Index> ends;
+    const auto info = Await<StatusOr<NodeInfo>>([&](auto done) { world_.node(0).Info(done); });
+    for (const GroupInfo& group : info->groups) ends.push_back(group.core.last);
+    return ends;
+  };
+  const std::vector<raft::Index> before = log_ends();
+  world_.RunFor(seconds(20));
+  EXPECT_EQ(log_ends(), before);
+  ASSERT_TRUE(Attach(Grant(seconds(1)), 0, 1).ok());
+  world_.RunFor(std::chrono::milliseconds(1'400));
+  EXPECT_EQ(world_.Read(0, "k0"), "(none)");
+}
+
+TEST_F(Coordination, FrequentOutagesDoNotKeepAnAbandonedLease) {
+  ASSERT_TRUE(Attach(Grant(seconds(3)), 0, 1).ok());
+  for (int outage = 0; outage < 12; ++outage) {
+    for (const int node : {1, 2}) world_.loop().Pause(sim::SimCluster::IdOf(node));
+    world_.RunFor(seconds(3));
+    for (const int node : {1, 2}) world_.loop().Resume(sim::SimCluster::IdOf(node), {});
+    world_.RunFor(seconds(2));
+  }
+  EXPECT_EQ(world_.Read(0, "k0"), "(none)");
+}
+
 TEST_F(Coordination, ALeaseHoldsTenThousandKeysAndStaleOnesMakeRoom) {
   const LeaseId lease = Grant(minutes(10));
   ASSERT_TRUE(Attach(lease, 0, 10'000).ok());
