@@ -125,7 +125,7 @@ struct NodeOptions {
   std::size_t admitted_requests_max = 100'000;
   std::size_t admitted_bytes_max = 512 << 20;
   // While the data directory has less space free, others that have more lead in this node's place,
-  // and what it leads nevertheless refuses writes with DISK_FULL, so that what was accepted can be
+  // and what it leads nevertheless refuses puts with DISK_FULL, so that what was accepted can be
   // finished and reads go on; 0: no such look.
   std::uint64_t disk_reserve_bytes = 0;
   // Payload bytes of one message of entries between nodes; a larger entry travels alone.
@@ -213,6 +213,8 @@ class Node {
   // The same, but also true while the node's disk is slow.
   virtual bool HasLeader() const { return Ready(); }
   virtual NodeState state() const = 0;
+  // The free space is below NodeOptions::disk_reserve_bytes.
+  virtual bool DiskIsFull() const { return false; }
   // Zero until the node belongs to a cluster.
   virtual ClusterId cluster_id() const = 0;
   // At most a second old. Any thread.

@@ -134,6 +134,7 @@ void NodeHosting::MakeUpkeep() {
             .log = core_->storage()->log(),
             .data = core_->storage()->data(),
             .resources = core_->storage()->resources(),
+            .directory = core_->directory()->copy(),
             .identity = core_->storage()->identity(),
             .lifecycle = core_->lifecycle(),
             .replicas = core_->replicas(),

@@ -47,6 +47,7 @@ class NodeHosting {
   void OnDirectoryChange();
   // Retries the replicas that could not be opened or removed.
   void Reconcile(bool full);
+  bool space_is_low() const { return resources_->space_is_low(); }
   void RelieveLog() { resources_->RelieveLog(); }
 
   ReplicaTicker* ticker() const { return ticker_.get(); }

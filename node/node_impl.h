@@ -67,6 +67,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   }
   bool Ready() const override { return state() == NodeState::kServing && HasLeader(); }
   bool HasLeader() const override;
+  bool DiskIsFull() const override { return hosting_->space_is_low(); }
   NodeState state() const override { return core_->lifecycle()->state(); }
   ClusterId cluster_id() const override { return core_->storage()->identity()->Get().cluster; }
   NodeHealth Health() const override { return verify_->WithFindings(core_->health()->Report()); }

@@ -98,7 +98,7 @@ void Replica::OnRun() {
 void Replica::Dispatch(Ticket&& ticket) {
   switch (ExecutionPathOf(ticket.request())) {
     case ExecutionPath::kWrite:
-      return queue_.Add(std::move(ticket));
+      return write_path_.Add(std::move(ticket));
     case ExecutionPath::kRead:
     case ExecutionPath::kTxnRecord:
       return read_path_.AddRead(std::move(ticket));

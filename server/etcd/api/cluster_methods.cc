@@ -53,8 +53,13 @@ Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmRespons
   }
   const Timestamp now = co_await PresentIfQuick(&context->backend());
   context->FillHeader(now, *response);
-  if (request->action() != pb::AlarmRequest::GET || request->alarm() == pb::NOSPACE)
-    co_return absl::OkStatus();
+  if (request->action() != pb::AlarmRequest::GET) co_return absl::OkStatus();
+  if (request->alarm() != pb::CORRUPT && context->backend().node().DiskIsFull()) {
+    pb::AlarmMember& alarm = *response->add_alarms();
+    alarm.set_memberid(response->header().member_id());
+    alarm.set_alarm(pb::NOSPACE);
+  }
+  if (request->alarm() == pb::NOSPACE) co_return absl::OkStatus();
   const NodeHealth health = context->backend().node().Health();
   for (const Problem& problem : health.problems) {
     if (problem.kind != ProblemKind::kReplicaDiffers) continue;

@@ -23,7 +23,8 @@ Endpoint::Endpoint(Options options, World world)
       gateway_({.frontend = &frontend_,
                 .tls = world_.tls,
                 .requires_tls = options_.requires_tls,
-                .healthy = world_.healthy}),
+                .healthy = world_.healthy,
+                .disk_is_full = [this] { return world_.frontend.node->DiskIsFull(); }}),
       sniffer_(*world_.frontend.executor, world_.clock, GreetingBytes) {}
 
 Status Endpoint::Open() {

@@ -115,6 +115,10 @@ MHD_Result Exchange::OnComplete(std::string_view verb, std::string_view path) {
                                             kServerVersion, kClusterVersion));
   }
   if (path == "/livez") return Respond(MHD_HTTP_OK, "ok\n", kText);
+  // A full node stays ready, because it serves the deletions that make room.
+  if (path == "/health" && world_->disk_is_full()) {
+    return Respond(MHD_HTTP_SERVICE_UNAVAILABLE, R"({"health":"false","reason":"ALARM NOSPACE"})");
+  }
   if (path == "/health" || path == "/readyz") {
     const bool healthy = world_->healthy();
     const unsigned code = healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;

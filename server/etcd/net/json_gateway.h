@@ -23,6 +23,7 @@ class JsonGateway {
     ServerTls* tls = nullptr;
     bool requires_tls = false;
     std::function<bool()> healthy;
+    std::function<bool()> disk_is_full;
   };
   explicit JsonGateway(World world);
 

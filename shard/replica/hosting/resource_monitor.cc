@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "shard/api/leases.h"
 #include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/replica/replica.h"
 
@@ -53,9 +54,14 @@ void ResourceMonitor::RelieveLog() const {
 }
 
 // The directory is exempt: without it there are no timestamps, no keyspace can be dropped, and a
-// new node gets no replicas.
+// new node gets no replicas. So are the leases, which would expire without renewals.
 void ResourceMonitor::ApplySpaceLimit(Replica& replica) const {
-  replica.SetSpaceIsLow(space_is_low_.load() && replica.id() != kDirectoryGroup);
+  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+  const ShardDescriptor* const shard = image->Find(replica.id());
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  const bool exempt = replica.id() == kDirectoryGroup ||
+                      (shard != nullptr && leases != nullptr && shard->keyspace == leases->id);
+  replica.SetSpaceIsLow(space_is_low_.load() && !exempt);
 }
 
 // A node whose disk hangs must not look healthy, and leaves leadership to nodes that are faster.

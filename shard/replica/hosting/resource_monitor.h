@@ -21,6 +21,7 @@
 #include "shard/api/node_lifecycle.h"
 #include "shard/datadir/data_directory.h"
 #include "shard/datadir/local_identity.h"
+#include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
 #include "shard/replica/hosting/replica_registry.h"
 
@@ -47,6 +48,7 @@ class ResourceMonitor {
     raft::Log* log = nullptr;
     const DataDirectory* data = nullptr;
     const kv::StoreResources* resources = nullptr;
+    const Directory* directory = nullptr;
     const LocalIdentity* identity = nullptr;
     NodeLifecycle* lifecycle = nullptr;
     const ReplicaRegistry* replicas = nullptr;
@@ -62,6 +64,8 @@ class ResourceMonitor {
   void RelieveLog() const;
   // Tells the replica whether to refuse writes for lack of space. Any thread.
   void ApplySpaceLimit(Replica& replica) const;
+  // Whether the free space is below the reserve. Any thread.
+  bool space_is_low() const { return space_is_low_.load(); }
 
  private:
   void CheckLatency();

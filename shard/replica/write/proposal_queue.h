@@ -51,6 +51,8 @@ class ProposalQueue {
   // Proposes an empty entry.
   void ProposeTick(Timestamp at) { ProposeEntry(at, {}, {}); }
 
+  // Fails a write that is not in the queue, and releases its locks.
+  void Fail(const Ticket& write, const Status& status, AnswerCollector& answers);
   void FailAll(const Status& status);
   // Fails the steps of transactions. No request to the oracle may be open.
   void FailTxns(const Status& status);
@@ -61,7 +63,6 @@ class ProposalQueue {
  private:
   // Returns false if no further entry should be tried in this run.
   bool ProposeEntry(Timestamp first, std::vector<Ticket> writes, Duration behind);
-  void Fail(const Ticket& write, const Status& status, AnswerCollector& answers);
 
   const GroupId id_;
   raft::Group& group_;

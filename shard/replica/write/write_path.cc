@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "kv/format/command.h"
 #include "kv/format/txn_command.h"
 #include "shard/oracle/timestamp_oracle.h"
 
@@ -23,6 +24,19 @@ constexpr Duration kOracleProbeWithin = std::chrono::seconds(1);
 // The next probe must have failed before the last failure is forgotten.
 static_assert(2 * kOracleProbeWithin <= OracleLead::kSilence);
 
+// Deletions, and the steps that finish a transaction, are how space gets freed.
+bool AddsData(std::string_view encoded) {
+  if (!kv::IsTxnCommand(encoded)) {
+    kv::CommandView command;
+    return !kv::DecodeCommand(encoded, command).ok() ||
+           std::ranges::count(command.ops, kv::WriteKind::kPut, &kv::WriteOp::kind) > 0;
+  }
+  kv::TxnCommand command;
+  if (kv::IsIngestCommand(encoded) || !kv::DecodeTxnCommand(encoded, command).ok()) return true;
+  const auto* const prepare = std::get_if<kv::TxnPrepare>(&command.step);
+  return prepare != nullptr && !std::ranges::all_of(prepare->writes, &kv::TxnWrite::deletes);
+}
+
 }  // namespace
 
 WritePath::WritePath(Oracle oracle, raft::Group& group, const Leadership& leadership,
@@ -37,6 +51,22 @@ WritePath::WritePath(Oracle oracle, raft::Group& group, const Leadership& leader
       ttl_(ttl),
       locks_(locks),
       clock_(clock) {}
+
+void WritePath::Add(Ticket write) {
+  if (space_is_low_.load(std::memory_order_relaxed) && leadership_.core_leads() &&
+      AddsData(write.command())) {
+    AnswerCollector answers;
+    return queue_.Fail(write, DiskFullError(), answers);
+  }
+  queue_.Add(std::move(write));
+}
+
+Status WritePath::DiskFullError() const {
+  return Error(Reason::kDiskFull,
+               fmt::format("the disk of node {}, the leader of group {}, is full: free disk space "
+                           "there; reads are still served",
+                           leadership_.self().value(), leadership_.id().value()));
+}
 
 void WritePath::FinishRequest(const std::optional<TimestampSequencer::Grant>& grant) {
   if (grant) UseGrant(*grant);
@@ -58,7 +88,7 @@ void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
           if (!group_.disk_full()) Tick(*grant.first);
           return false;
         }
-        if (DiskFull()) return false;
+        if (group_.disk_full()) return false;
         const std::uint64_t commits = queue_.MoveUpCommits(grant.count, *grant.first, grant.spare);
         queue_.Propose(*grant.first, grant.count + commits);
         return true;
@@ -68,17 +98,14 @@ void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
 
 void WritePath::Propose() {
   // The group would refuse the entry, and timestamps would be requested again without a pause.
-  if (group_.core().transferring() && !DiskFull()) return;
+  if (group_.core().transferring() && !group_.disk_full()) return;
   ProposeWrites();
   ProposeTickIfDue();
 }
 
 void WritePath::ProposeWrites() {
-  if (DiskFull()) {
-    queue_.FailAll(Error(Reason::kDiskFull,
-                         fmt::format("the disk of node {}, the leader of group {}, is "
-                                     "full: free disk space there; reads are still served",
-                                     leadership_.self().value(), leadership_.id().value())));
+  if (group_.disk_full()) {
+    queue_.FailAll(DiskFullError());
     return;
   }
   ProposeWithSpares();

@@ -39,7 +39,9 @@ class WritePath {
             TimestampSequencer& sequencer, ProposalQueue& queue, TtlTicker& ttl,
             const GroupLocks& locks, const Clock& clock);
 
-  // While the node's disk is nearly full, writes are refused.
+  // Queues a write, or refuses it for lack of space.
+  void Add(Ticket write);
+  // While the node's disk is nearly full, writes that add data are refused.
   void SetSpaceIsLow(bool low) { space_is_low_.store(low, std::memory_order_relaxed); }
 
   // Uses the grant, if one has arrived. An asynchronous leader stops waiting for a slow oracle.
@@ -47,9 +49,7 @@ class WritePath {
   void Propose();
 
  private:
-  bool DiskFull() const {
-    return space_is_low_.load(std::memory_order_relaxed) || group_.disk_full();
-  }
+  Status DiskFullError() const;
   raft::Index log_end() const { return group_.core().last_index(); }
 
   void ProposeWrites();

@@ -40,6 +40,25 @@ class OneNode(unittest.TestCase):
                                      check=False)
         self.assertIn("must replicate synchronously", refused.stderr)
 
+    def test_a_full_store_says_so_and_can_be_emptied(self):
+        lease = self.etcd.call("lease/grant", TTL=600)["ID"]
+        self.etcd.put(b"leased", lease=lease)
+        self.etcd.put(b"plain")
+        self.node.end()
+        self.node.flags += ["--disk-reserve", "1000000GiB"]
+        self.cluster.start(self.node)
+        self.cluster.wait_ready()
+        alarms = harness.wait_for(
+            "the alarm", lambda: self.etcd.call("maintenance/alarm").get("alarms"))
+        self.assertEqual([alarm["alarm"] for alarm in alarms], ["NOSPACE"])
+        self.assertEqual(harness.fetch(f"http://{self.node.etcd}/health")[0], 503)
+        with self.assertRaisesRegex(Refused, "database space exceeded"):
+            self.etcd.put(b"more")
+        self.assertEqual(self.etcd.call("lease/keepalive", ID=lease)["result"]["TTL"], "600")
+        self.etcd.call("lease/revoke", ID=lease)
+        self.assertEqual(self.etcd.call("kv/deleterange", key=b"plain")["deleted"], "1")
+        self.assertEqual(self.kvctl("scan", "--keys-only").stdout, "")
+
     def test_a_keyspace_without_revisions_is_left_alone(self):
         self.cluster.kvctl("keyspace", "create", "etcd", "--partitioning", "hash")
         with self.assertRaisesRegex(Refused, "412 .*without revisions.*--etcd-keyspace"):

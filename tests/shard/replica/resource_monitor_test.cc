@@ -17,11 +17,11 @@ class ResourceMonitorTest : public ReplicaBench {
  protected:
   static constexpr std::uint64_t kReserveBytes = 1 << 30;
 
-  Status Write() {
+  Status Write(kv::WriteKind kind = kv::WriteKind::kPut) {
     std::vector<GatewayRequest> requests(1);
     requests[0].deadline = process_.Now() + std::chrono::seconds(2);
     requests[0].call =
-        WriteCall{.command = Bytes(kv::EncodeCommand({.ops = {{.key = "k", .value = "v"}}}))};
+        WriteCall{.command = Bytes(kv::EncodeCommand({.ops = {{.kind = kind, .key = "k"}}}))};
     std::optional<Status> status;
     router_.Submit(
         std::move(requests),
@@ -42,6 +42,7 @@ class ResourceMonitorTest : public ReplicaBench {
                             .log = storage_.log(),
                             .data = storage_.data(),
                             .resources = storage_.resources(),
+                            .directory = &directory_,
                             .identity = storage_.identity(),
                             .lifecycle = &lifecycle_,
                             .replicas = &replicas_,
@@ -54,6 +55,7 @@ TEST_F(ResourceMonitorTest, ALeaderWithoutASuccessorRefusesWritesWhileSpaceIsLow
   disk_->SetCapacity(kReserveBytes);
   Check();
   EXPECT_EQ(ReasonOf(Write()), Reason::kDiskFull);
+  EXPECT_EQ(Write(kv::WriteKind::kDelete), absl::OkStatus());
   disk_->SetCapacity(2 * kReserveBytes);
   Check();
   EXPECT_EQ(Write(), absl::OkStatus());

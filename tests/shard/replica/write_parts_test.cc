@@ -76,7 +76,7 @@ class WritePathTest : public ReplicaPartsTest {
     return first;
   }
   Sent Queue(Sent write) {
-    queue_.Add(write.ticket);
+    write_path_.Add(write.ticket);
     RunWritePath();
     return write;
   }
