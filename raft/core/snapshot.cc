@@ -47,7 +47,10 @@ void Core::Impl::WantSnapshot(Progress& follower) {
   // at a kControl entry. A voter may be needed for what is to be applied.
   Leading* lead = leading();
   const bool learner = !follower.voter && !follower.outgoing;
-  if (learner && applied_ < std::max(lead->term_start, follower.joined)) {
+  // A leader that has replayed the log from its start knows no members before the first
+  // configuration entry, and the follower would drop such a snapshot.
+  if (configurations_.At(applied_).voters.empty() ||
+      (learner && applied_ < std::max(lead->term_start, follower.joined))) {
     lead->snapshot_waits = true;
     return;
   }
