@@ -17,6 +17,15 @@ constexpr int kSlowDiskLingers = 2;
 constexpr Duration kSpaceTransferPeriod = std::chrono::seconds(10);
 constexpr Duration kSpaceTransferTimeout = std::chrono::seconds(1);
 
+// Without the directory there are no timestamps, no keyspace can be dropped, and a new node gets no
+// replicas. Leases would expire without renewals.
+bool MayUseReserve(const DirectoryImage& image, GroupId group) {
+  const ShardDescriptor* const shard = image.Find(group);
+  const KeyspaceDescriptor* const leases = image.FindKeyspace(kLeaseKeyspaceName);
+  return group == kDirectoryGroup ||
+         (shard != nullptr && leases != nullptr && shard->keyspace == leases->id);
+}
+
 void ReleaseLogSoon(const std::shared_ptr<Replica>& replica) {
   replica->group().Post([replica] { replica->group().GiveLog(); });
 }
@@ -53,15 +62,17 @@ void ResourceMonitor::RelieveLog() const {
   }
 }
 
-// The directory is exempt: without it there are no timestamps, no keyspace can be dropped, and a
-// new node gets no replicas. So are the leases, which would expire without renewals.
 void ResourceMonitor::ApplySpaceLimit(Replica& replica) const {
+  replica.SetSpaceIsLow(space_is_low_.load() &&
+                        !MayUseReserve(*world_.directory->image(), replica.id()));
+}
+
+void ResourceMonitor::LiftLimitOfExempt() {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  const ShardDescriptor* const shard = image->Find(replica.id());
-  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
-  const bool exempt = replica.id() == kDirectoryGroup ||
-                      (shard != nullptr && leases != nullptr && shard->keyspace == leases->id);
-  replica.SetSpaceIsLow(space_is_low_.load() && !exempt);
+  if (std::exchange(exempted_at_, image->version()) == image->version()) return;
+  for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
+    if (MayUseReserve(*image, replica->id())) replica->SetSpaceIsLow(false);
+  }
 }
 
 // A node whose disk hangs must not look healthy, and leaves leadership to nodes that are faster.
@@ -95,6 +106,7 @@ void ResourceMonitor::CheckSpace() {
   const bool low = *free_bytes < options_.disk_reserve_bytes;
   const MonoTime now = world_.clock->Now();
   const bool changed = space_is_low_.exchange(low) != low;
+  if (low) LiftLimitOfExempt();
   if (!changed && (!low || now < next_transfers_)) return;
   next_transfers_ = now + kSpaceTransferPeriod;
   if (changed && low) {

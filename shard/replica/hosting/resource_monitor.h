@@ -70,6 +70,8 @@ class ResourceMonitor {
  private:
   void CheckLatency();
   void CheckSpace();
+  // The directory may name a replica's keyspace only after the limit was applied, as at a start.
+  void LiftLimitOfExempt();
   void CheckMemtables() const;
   NodeId SuccessorWithSpace(const Replica& replica) const;
   void TransferForSpace(const std::shared_ptr<Replica>& replica, NodeId successor) const;
@@ -79,6 +81,7 @@ class ResourceMonitor {
   MonoTime slow_until_{};
   std::atomic<bool> space_is_low_{false};
   MonoTime next_transfers_{};  // while space is low
+  Timestamp exempted_at_;      // a version of the directory
 };
 
 }  // namespace flotilla

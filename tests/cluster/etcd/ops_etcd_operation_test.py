@@ -54,7 +54,7 @@ class OneNode(unittest.TestCase):
         self.assertEqual(harness.fetch(f"http://{self.node.etcd}/health")[0], 503)
         with self.assertRaisesRegex(Refused, "database space exceeded"):
             self.etcd.put(b"more")
-        self.assertEqual(self.etcd.call("lease/keepalive", ID=lease)["result"]["TTL"], "600")
+        self.assertIn('"TTL":"600"', self.etcd.fetch("/v3/lease/keepalive", {"ID": lease})[1])
         self.etcd.call("lease/revoke", ID=lease)
         self.assertEqual(self.etcd.call("kv/deleterange", key=b"plain")["deleted"], "1")
         self.assertEqual(self.kvctl("scan", "--keys-only").stdout, "")
