@@ -183,6 +183,7 @@ class LockTable {
   };
   using Points = std::map<std::string, Point, std::less<>>;
 
+  static bool IsRange(const LockSpan& span) { return !span.end.empty(); }
   static bool Covers(std::string_view start, std::string_view end, std::string_view key) {
     return key >= start && key < end;
   }
