@@ -18,8 +18,9 @@ constexpr std::uint64_t kHotKeys = 12;
 constexpr std::int64_t kLongLease = 7;
 constexpr Duration kBusyPauseMax = std::chrono::milliseconds(20);
 
-constexpr std::array kBusyKindNames{"batch",      "locking transaction", "etcd transaction", "put",
-                                    "leased put", "list",                "watch event",      ""};
+constexpr std::array kBusyKindNames{
+    "batch", "locking transaction", "etcd transaction", "put", "leased put", "list", "watch event",
+    ""};
 
 }  // namespace
 
@@ -50,7 +51,8 @@ Task<> BusyClients::RunPrepare(bool sharded) {
 void BusyClients::Start(Kind kind, int node) {
   Client client{.target = {.node = node, .life = caller_.cluster().life(node)}};
   if (kind == Kind::kHoldLease) return caller_.Spawn(HoldLease(client));
-  client.id = progress_->Add(kBusyKindNames.at(static_cast<std::size_t>(kind)), node, caller_.now());
+  client.id =
+      progress_->Add(kBusyKindNames.at(static_cast<std::size_t>(kind)), node, caller_.now());
   caller_.Spawn(kind == Kind::kWatch ? Watch(client) : Repeat(kind, client));
 }
 
@@ -199,9 +201,10 @@ Task<> BusyClients::HoldLease(Client client) {
           node.leases().KeepAlive({lease->id}, {.deadline = deadline}, std::move(reply));
         });
     if (ttls.ok() && ttls->front() == Duration(0)) {
-      co_return caller_.Fail(fmt::format("a lease ended before {:.3f} s, although its holder kept "
-                                         "trying to renew it",
-                                         InSeconds(caller_.now().time_since_epoch())));
+      co_return caller_.Fail(
+          fmt::format("a lease ended before {:.3f} s, although its holder kept "
+                      "trying to renew it",
+                      InSeconds(caller_.now().time_since_epoch())));
     }
     // After a slow attempt it still pauses, as a client does that reconnects.
     next = std::max(next + kLeaseTtl / 3, caller_.now() + kLeaseTtl / 10);
