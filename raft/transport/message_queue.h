@@ -14,10 +14,10 @@ namespace flotilla::raft {
 class MessageQueue {
  public:
   struct Limits {
-    // Of the messages of Raft groups.
+    // `bytes_max` bounds the messages of Raft groups.
     std::size_t bytes_max = 0;
     std::size_t call_bytes_max = 0;
-    // Of each of the two kinds.
+    // This bound applies to each of the two kinds.
     std::size_t messages_max = 0;
     // A batch stops growing here, but has at least one message.
     std::size_t batch_bytes_max = 0;

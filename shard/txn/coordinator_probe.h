@@ -1,7 +1,7 @@
 // CoordinatorProbe: finds out whether a node still responds while its transactions block others.
 //
-// Its verdict need not be right. Whoever acts on a wrong one only aborts transactions, which are
-// retried. Any thread.
+// Safety does not depend on the result: a false alarm only aborts transactions, which are retried.
+// Any thread.
 #pragma once
 
 #include <functional>

@@ -45,7 +45,7 @@ class LockWatch {
     std::function<std::vector<kv::TxnId>(const std::vector<kv::TxnId>&)> open;
     // The nodes that have announced their shutdown.
     std::function<std::set<NodeId>()> stopped_nodes;
-    // Somebody has waited for a while for a transaction of this coordinator, which may be down.
+    // A transaction of this coordinator has blocked a request, so the coordinator may be down.
     std::function<void(NodeId)> probe;
   };
   // Answers the questions of other nodes, too.
