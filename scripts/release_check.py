@@ -72,8 +72,11 @@ class Record:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._path = root / RECORD
-        self.passes: dict[str, Pass] = (
-            json.loads(self._path.read_text()) if self._path.exists() else {})
+
+    @property
+    def passes(self) -> dict[str, Pass]:
+        """Read each time, because another run may have recorded a pass meanwhile."""
+        return json.loads(self._path.read_text()) if self._path.exists() else {}
 
     def is_current(self, name: str) -> bool:
         last = self.passes.get(name)
@@ -85,19 +88,17 @@ class Record:
         return self.passes[name]["seconds"] if name in self.passes else 0
 
     def add(self, name: str, commit: str, seconds: float) -> None:
-        self.passes[name] = Pass(commit=commit, date=time.strftime("%Y-%m-%d"),
-                                 seconds=round(seconds))
-        self._save()
+        new = Pass(commit=commit, date=time.strftime("%Y-%m-%d"), seconds=round(seconds))
+        self._save(self.passes | {name: new})
 
     def withdraw(self, name: str) -> None:
         """A failure outweighs an earlier pass on the same code."""
         if self.is_current(name):
-            del self.passes[name]
-            self._save()
+            self._save({other: last for other, last in self.passes.items() if other != name})
 
-    def _save(self) -> None:
+    def _save(self, passes: dict[str, Pass]) -> None:
         new = self._path.with_suffix(".new")
-        new.write_text(json.dumps(self.passes, indent=1, sort_keys=True) + "\n")
+        new.write_text(json.dumps(passes, indent=1, sort_keys=True) + "\n")
         new.replace(self._path)
 
 

@@ -67,6 +67,12 @@ class Runner(ScratchTest):
         self.assertEqual(self.run_checks(again=True, a="false"), (FAILED, ["a"]))
         self.assertEqual(self.run_checks(a="true"), (0, ["a"]))
 
+    def test_two_runs_in_one_checkout_keep_each_other_s_passes(self):
+        first, second = release_check.Record(self.root), release_check.Record(self.root)
+        first.add("a", "0" * 10, 1)
+        second.add("b", "0" * 10, 1)
+        self.assertEqual(set(release_check.Record(self.root).passes), {"a", "b"})
+
     def test_a_pass_on_code_that_changed_meanwhile_is_not_recorded(self):
         self.assertEqual(self.run_checks(a="touch a.cc")[0], INCOMPLETE)
         self.assertEqual(release_check.Record(self.root).passes, {})
