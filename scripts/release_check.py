@@ -76,7 +76,7 @@ class Record:
     @property
     def passes(self) -> dict[str, Pass]:
         """Read each time, because another run may have recorded a pass meanwhile."""
-        return json.loads(self._path.read_text()) if self._path.exists() else {}
+        return dict(json.loads(self._path.read_text())) if self._path.exists() else {}
 
     def is_current(self, name: str) -> bool:
         last = self.passes.get(name)
