@@ -91,6 +91,7 @@ flotilla_binary(flotilla_sim SOURCES main.cc
   DEPS flotilla_sim_lib CLI11::CLI11)
 set_target_properties(flotilla_sim PROPERTIES FLOTILLA_ARCHIVES ON)
 
+flotilla_test(watchdog_test SOURCES watchdog_test.cc DEPS flotilla_base LABELS unit)
 flotilla_test(feed_mirror_test SOURCES checks/feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(history_test SOURCES checks/history_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(ownership_watch_test SOURCES checks/ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)

@@ -16,6 +16,7 @@
 
 #include "base/check.h"
 #include "base/planted.h"
+#include "tests/sim/watchdog.h"
 
 namespace flotilla::sim {
 
@@ -23,7 +24,7 @@ namespace flotilla::sim {
 
 namespace {
 
-// A run that takes this much CPU, or much more time, does not end.
+// A run counts as hung after this much CPU time, or when it has been blocked for this long.
 constexpr rlim_t kSecondsMax = 120;
 constexpr unsigned kWaitSecondsMax = 300;
 
@@ -31,7 +32,7 @@ constexpr unsigned kWaitSecondsMax = 300;
 [[noreturn]] void RunAlone(const SimulationOptions& options, Plant plant, int out) {
   const rlimit limit{.rlim_cur = kSecondsMax, .rlim_max = kSecondsMax};
   setrlimit(RLIMIT_CPU, &limit);
-  alarm(kWaitSecondsMax);
+  EndProcessWhenBlocked(kWaitSecondsMax);
   dup2(out, STDERR_FILENO);
   planted = plant;
   const SimulationResult result = RunSimulation(options);
