@@ -43,6 +43,9 @@ class Etcdctl(unittest.TestCase):
     def test_check_perf(self):
         # Its keys continue with a random varint, whose first byte is at least 0x80.
         server = store.Store(self.addCleanup, [b"perf/%c" % byte for byte in range(0x90, 256, 16)])
+        # etcdctl skips each request that it has no CPU for within a millisecond of its turn, so
+        # servers that compete with it would lower the load that they are offered.
+        server.use_only_idle_cpu()
         output = server.etcdctl("check", "perf", "--load", "m", "--prefix", "perf/", timeout=180)
         print("", *output.splitlines()[-4:], sep="\n")
         self.assertEqual(output.split()[-1], "PASS")

@@ -3,6 +3,7 @@
 The store is Flotilla, unless the command line has --etcd. A test that fails on both is wrong.
 """
 
+import contextlib
 import itertools
 import json
 import os
@@ -73,13 +74,22 @@ class Store:
         if etcd:
             self.cluster = None
             server = etcd_rig.start_etcd(add_cleanup)
+            self.members = [server]
         else:
             server = self.cluster = etcd_rig.start_flotilla(add_cleanup, 3, sorted(split_at))
+            self.members = self.cluster.nodes
             assert len(self.shards()) >= SHARDS_MIN
             self.cluster.healthy_status()
         self.directory = server.directory
         self.endpoints = server.etcd_endpoints
         self.urls = [f"http://{endpoint}" for endpoint in self.endpoints]
+
+    def use_only_idle_cpu(self):
+        """From now on, every other program preempts the servers."""
+        for member in self.members:
+            for thread in os.listdir(f"/proc/{member.process.pid}/task"):
+                with contextlib.suppress(ProcessLookupError):
+                    os.sched_setscheduler(int(thread), os.SCHED_IDLE, os.sched_param(0))
 
     def etcdctl_command(self, *arguments):
         return ["etcdctl", "--endpoints", ",".join(self.endpoints), "--dial-timeout", "30s",
