@@ -107,7 +107,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // Asks the leader to advance the group's time to about `ms`, the current time. Best effort.
   void MoveTimeTo(std::uint64_t ms);
   // While the node's disk is nearly full, writes are refused.
-  void SetSpaceIsLow(bool low) { write_path_.SetSpaceIsLow(low); }
+  void SetSpaceLimit(const SpaceLimit* limit) { write_path_.SetSpaceLimit(limit); }
 
   // How the group replicates while this node leads it, from the next write on. A change of
   // leadership resets it to kSync.

@@ -17,15 +17,6 @@ constexpr int kSlowDiskLingers = 2;
 constexpr Duration kSpaceTransferPeriod = std::chrono::seconds(10);
 constexpr Duration kSpaceTransferTimeout = std::chrono::seconds(1);
 
-// Without the directory there are no timestamps, no keyspace can be dropped, and a new node gets no
-// replicas. Leases would expire without renewals.
-bool MayUseReserve(const DirectoryImage& image, GroupId group) {
-  const ShardDescriptor* const shard = image.Find(group);
-  const KeyspaceDescriptor* const leases = image.FindKeyspace(kLeaseKeyspaceName);
-  return group == kDirectoryGroup ||
-         (shard != nullptr && leases != nullptr && shard->keyspace == leases->id);
-}
-
 void ReleaseLogSoon(const std::shared_ptr<Replica>& replica) {
   replica->group().Post([replica] { replica->group().GiveLog(); });
 }
@@ -63,16 +54,18 @@ void ResourceMonitor::RelieveLog() const {
 }
 
 void ResourceMonitor::ApplySpaceLimit(Replica& replica) const {
-  replica.SetSpaceIsLow(space_is_low_.load() &&
-                        !MayUseReserve(*world_.directory->image(), replica.id()));
+  const SpaceLimit* const limit = this;
+  replica.SetSpaceLimit(space_is_low_.load() ? limit : nullptr);
 }
 
-void ResourceMonitor::LiftLimitOfExempt() {
+// Without the directory there are no timestamps, no keyspace can be dropped, and a new node gets no
+// replicas. Leases would expire without renewals.
+bool ResourceMonitor::AppliesTo(GroupId group) const {
+  if (group == kDirectoryGroup) return false;
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  if (std::exchange(exempted_at_, image->version()) == image->version()) return;
-  for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
-    if (MayUseReserve(*image, replica->id())) replica->SetSpaceIsLow(false);
-  }
+  const ShardDescriptor* const shard = image->Find(group);
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  return shard == nullptr || leases == nullptr || shard->keyspace != leases->id;
 }
 
 // A node whose disk hangs must not look healthy, and leaves leadership to nodes that are faster.
@@ -106,7 +99,6 @@ void ResourceMonitor::CheckSpace() {
   const bool low = *free_bytes < options_.disk_reserve_bytes;
   const MonoTime now = world_.clock->Now();
   const bool changed = space_is_low_.exchange(low) != low;
-  if (low) LiftLimitOfExempt();
   if (!changed && (!low || now < next_transfers_)) return;
   next_transfers_ = now + kSpaceTransferPeriod;
   if (changed && low) {

@@ -24,6 +24,7 @@
 #include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
 #include "shard/replica/hosting/replica_registry.h"
+#include "shard/replica/write/write_path.h"
 
 namespace flotilla {
 
@@ -32,7 +33,7 @@ namespace flotilla {
 NodeId NodeWithMostSpace(const std::set<NodeId>& candidates, const gossip::GossipView& gossip,
                          std::uint64_t reserve_bytes);
 
-class ResourceMonitor {
+class ResourceMonitor final : private SpaceLimit {
  public:
   // See NodeOptions.
   struct Options {
@@ -68,10 +69,10 @@ class ResourceMonitor {
   bool space_is_low() const { return space_is_low_.load(); }
 
  private:
+  // Asked for each write: after a start, the directory names a replica's keyspace only later.
+  bool AppliesTo(GroupId group) const override;
   void CheckLatency();
   void CheckSpace();
-  // The directory may name a replica's keyspace only after the limit was applied, as at a start.
-  void LiftLimitOfExempt();
   void CheckMemtables() const;
   NodeId SuccessorWithSpace(const Replica& replica) const;
   void TransferForSpace(const std::shared_ptr<Replica>& replica, NodeId successor) const;
@@ -81,7 +82,6 @@ class ResourceMonitor {
   MonoTime slow_until_{};
   std::atomic<bool> space_is_low_{false};
   MonoTime next_transfers_{};  // while space is low
-  Timestamp exempted_at_;      // a version of the directory
 };
 
 }  // namespace flotilla

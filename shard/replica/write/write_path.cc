@@ -53,7 +53,8 @@ WritePath::WritePath(Oracle oracle, raft::Group& group, const Leadership& leader
       clock_(clock) {}
 
 void WritePath::Add(Ticket write) {
-  if (space_is_low_.load(std::memory_order_relaxed) && leadership_.core_leads() &&
+  const SpaceLimit* const limit = space_limit_.load();
+  if (limit != nullptr && leadership_.core_leads() && limit->AppliesTo(leadership_.id()) &&
       AddsData(write.command())) {
     AnswerCollector answers;
     return queue_.Fail(write, DiskFullError(), answers);

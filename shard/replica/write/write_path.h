@@ -5,7 +5,7 @@
 // decides whether a timestamp is safe to use; this class decides whether it is worth trying, and
 // talks to the oracle.
 //
-// SetSpaceIsLow() may be called from any thread. FinishRequest() and Propose() are steps of
+// SetSpaceLimit() may be called from any thread. FinishRequest() and Propose() are steps of
 // TimestampSequencer::Run(), on the raft strand.
 #pragma once
 
@@ -26,6 +26,16 @@
 
 namespace flotilla {
 
+// Says which groups refuse writes that add data while the node's disk is nearly full.
+class SpaceLimit {
+ public:
+  // Any thread.
+  virtual bool AppliesTo(GroupId group) const = 0;
+
+ protected:
+  ~SpaceLimit() = default;
+};
+
 class WritePath {
  public:
   struct Oracle {
@@ -41,8 +51,8 @@ class WritePath {
 
   // Queues a write, or refuses it for lack of space.
   void Add(Ticket write);
-  // While the node's disk is nearly full, writes that add data are refused.
-  void SetSpaceIsLow(bool low) { space_is_low_.store(low, std::memory_order_relaxed); }
+  // Null while there is enough space. The limit must outlive the last call of Add().
+  void SetSpaceLimit(const SpaceLimit* limit) { space_limit_.store(limit); }
 
   // Uses the grant, if one has arrived. An asynchronous leader stops waiting for a slow oracle.
   void FinishRequest(const std::optional<TimestampSequencer::Grant>& grant);
@@ -74,7 +84,7 @@ class WritePath {
   const GroupLocks& locks_;
   const Clock& clock_;
 
-  std::atomic<bool> space_is_low_{false};
+  std::atomic<const SpaceLimit*> space_limit_{nullptr};
 };
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "kv/format/command.h"
+#include "shard/api/leases.h"
 #include "shard/api/one_answer.h"
 #include "tests/shard/part_bench.h"
 
@@ -58,6 +59,18 @@ TEST_F(ResourceMonitorTest, ALeaderWithoutASuccessorRefusesWritesWhileSpaceIsLow
   EXPECT_EQ(Write(kv::WriteKind::kDelete), absl::OkStatus());
   disk_->SetCapacity(2 * kReserveBytes);
   Check();
+  EXPECT_EQ(Write(), absl::OkStatus());
+}
+
+TEST_F(ResourceMonitorTest, LeasesMayUseTheReserveAsSoonAsTheDirectoryNamesThem) {
+  FoundCluster();
+  disk_->SetCapacity(kReserveBytes);
+  Check();
+  ASSERT_EQ(ReasonOf(Write()), Reason::kDiskFull);
+  KeyspaceDescriptor leases;
+  leases.id = directory_.image()->Find(kFirstDataGroup)->keyspace;
+  leases.name = kLeaseKeyspaceName;
+  PutRow(leases);
   EXPECT_EQ(Write(), absl::OkStatus());
 }
 

@@ -109,7 +109,11 @@ TEST_F(WritePathTest, AGrantForADestroyedReplicaIsDropped) {
 }
 
 TEST_F(WritePathTest, LowSpaceRefusesWritesButNotTicks) {
-  write_path_.SetSpaceIsLow(true);
+  struct Everywhere final : SpaceLimit {
+    bool AppliesTo(GroupId) const override { return true; }
+  };
+  const Everywhere limit;
+  write_path_.SetSpaceLimit(&limit);
   EXPECT_TRUE(Queue(Put("a", "1")).FailedWith(Reason::kDiskFull));
   process_.SetWallOffset(std::chrono::seconds(200));
   ttl_.AdvanceTo(100'000);
