@@ -18,6 +18,7 @@ constexpr std::size_t kPartItemsMax = 4'000;
 
 constexpr std::uint64_t kCommitMs = 5'000;
 constexpr std::uint64_t kCommitMsPerMiB = 500;
+constexpr std::uint64_t kCommitMsPerThousandKeys = 250;
 
 // A write, a key or a part of a range that was read, in the order of keys.
 struct Item {
@@ -169,7 +170,9 @@ class Parting {
 }  // namespace
 
 void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun, MonoTime now) {
-  const std::uint64_t within_ms = kCommitMs + kCommitMsPerMiB * (bytes >> 20);
+  const std::size_t keys = request.writes.size() + request.reads.size();
+  const std::uint64_t within_ms =
+      kCommitMs + kCommitMsPerMiB * (bytes >> 20) + kCommitMsPerThousandKeys * (keys / 1'000);
   const auto age = std::chrono::duration_cast<std::chrono::milliseconds>(now - begun);
   request.valid_until_ms = MillisecondsOf(Timestamp(request.txn.value())) +
                            static_cast<std::uint64_t>(age.count()) + within_ms;

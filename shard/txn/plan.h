@@ -48,8 +48,9 @@ struct CommitRequest {
   MonoTime expires = MonoTime::max();
 };
 
-// Sets `valid_until_ms` and `expires`, after which others may abort the commit. It starts `now` and
-// writes `bytes`. `begun` is when the coordinator got the timestamp in `request.txn`.
+// Sets `valid_until_ms` and `expires`, after which others may abort the commit. It starts `now`.
+// The request must have its reads and its writes, which take `bytes`. `begun` is when the
+// coordinator got the timestamp in `request.txn`.
 void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun, MonoTime now);
 
 // KEYSPACE_NOT_FOUND: it was dropped. BATCH_TOO_LARGE: too many parts.

@@ -174,9 +174,10 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   // What it has not read may be as it will.
   request.isolation =
       attempt->reads.empty() ? kv::Isolation::kReadCommitted : kv::Isolation::kSerializable;
-  SetCommitDeadline(request, effects.writes().bytes(), attempt->begun, calls_->client().Now());
+  const std::size_t bytes = effects.writes().bytes();
   request.writes = effects.writes().TakeWrites();
   request.reads = std::move(attempt->reads);
+  SetCommitDeadline(request, bytes, attempt->begun, calls_->client().Now());
   request.anchor = kv::EncodeKey(command.keyspace, anchor);
   request.session = {.session = command.session, .affected = effects.affected()};
   GatewayAnswer answer = co_await Commit(std::move(attempt), std::move(request), deadline);

@@ -303,11 +303,12 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       commits = true;
       keys_committing_ = writes_.writes().size();
       keys_checked_ = reads_.size();
-      SetCommitDeadline(request, writes_.bytes(), begun_, world_->client->Now());
+      const std::size_t bytes = writes_.bytes();
       request.reads_at = reads_at_;
       request.holds_locks = found_locked_;
       request.writes = writes_.TakeWrites();
       request.reads = std::move(reads_);
+      SetCommitDeadline(request, bytes, begun_, world_->client->Now());
     }
   }
   if (!commits) {

@@ -252,6 +252,19 @@ TEST(CommitDeadline, CountsFromTheCommitAndGrowsWithItsSize) {
   EXPECT_EQ(request.expires, now + std::chrono::seconds(7));
 }
 
+TEST(CommitDeadline, GrowsWithTheKeysHoweverShortTheyAre) {
+  std::vector<TxnMutation> deletions;
+  deletions.reserve(6'000);
+  for (int i = 0; i < 6'000; ++i) deletions.push_back(Delete(std::to_string(i)));
+  CommitRequest request = Request(std::move(deletions));
+  for (int i = 0; i < 2'000; ++i) {
+    ASSERT_TRUE(request.reads.AddKey(kv::EncodeKey(kSpace, "r" + std::to_string(i))).ok());
+  }
+  const MonoTime now{std::chrono::hours(1)};
+  SetCommitDeadline(request, 24'000, now, now);
+  EXPECT_EQ(request.expires, now + std::chrono::seconds(7));
+}
+
 TEST(CommitPlan, OfOneShardIsOneEntry) {
   const DirectoryImage image = TwoShards();
   CommitRequest request = Request({PutOf("b", "1"), Delete("a")});
