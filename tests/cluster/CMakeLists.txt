@@ -36,6 +36,10 @@ flotilla_script_test(restart_check long/restart_check.py PROCESSES ALONE NO_UNIT
 
 # A client that is not ours; Debian's own Python has its gRPC.
 flotilla_script_test(python_client_test data/python_client_test.py PROCESSES)
+# Its large scans run at low priority. Instrumented, they miss their deadline beside another test.
+if(FLOTILLA_SANITIZE)
+  set_tests_properties(python_client_test PROPERTIES RUN_SERIAL ON)
+endif()
 
 # Makes a replica differ, for tools/ops_verify_test.py.
 flotilla_binary(alter_replica SOURCES programs/alter_replica.cc DEPS flotilla_kv)
