@@ -95,6 +95,7 @@ flotilla_test(watchdog_test SOURCES watchdog_test.cc DEPS flotilla_base LABELS u
 flotilla_test(feed_mirror_test SOURCES checks/feed_mirror_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(history_test SOURCES checks/history_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(ownership_watch_test SOURCES checks/ownership_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
+flotilla_test(raft_watch_test SOURCES checks/raft_watch_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(scenario_test PRECOMPILED node_tests SOURCES scenario_test.cc DEPS flotilla_sim_lib LABELS unit)
 flotilla_test(capacity_test PRECOMPILED node_tests SOURCES capacity_test.cc DEPS flotilla_sim_lib LABELS unit)
 

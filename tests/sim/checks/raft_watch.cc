@@ -126,12 +126,11 @@ void GroupWatch::NoteAppend(NodeId from, raft::Term term, const raft::AppendRequ
   Leadership& leadership = leaderships_[term];
   raft::Index last = append.previous_index;
   raft::Term last_term = append.previous_term;
+  if (last_term < term) leadership.last_inherited = std::max(leadership.last_inherited, last);
   for (const raft::Entry& entry : append.entries) {
     last = entry.index;
     last_term = entry.term;
-    if (entry.term == term && (!leadership.first_own || entry.index < leadership.first_own)) {
-      leadership.first_own = entry.index;
-    }
+    if (last_term < term) leadership.last_inherited = std::max(leadership.last_inherited, last);
     if (entry.term == term && entry.kind == raft::EntryKind::kConfiguration) {
       const auto place = leadership.configurations.insert(entry.index).first;
       if (place != leadership.configurations.begin() && *std::prev(place) > append.commit) {
@@ -153,9 +152,10 @@ void GroupWatch::NoteAppend(NodeId from, raft::Term term, const raft::AppendRequ
     NoteCommitted(append.previous_index, append.previous_term, term);
   }
   NoteCommit(term, append.commit);
-  if (leadership.first_own && append.commit >= leadership.first_own) return;
-  // What was committed before has come with the log; the rest waits for an entry of the term
-  // (5.4.2).
+  // A leader's commit index must not move to an entry of an earlier term (Raft 5.4.2). Its first
+  // append to a follower shows where those entries end. The first entry of its own term is no
+  // guide: a sole voter commits entries that it has sent to no one.
+  if (append.commit > leadership.last_inherited) return;
   if (!leadership.commit_taken) leadership.commit_taken = append.commit;
   if (leadership.commit_taken == append.commit) return;
   Fail(fmt::format("the leader of term {} counts: its commit index goes from {} to {}",

@@ -64,7 +64,7 @@ class GroupWatch {
   std::map<Place, raft::Term> in_log_of_;
   struct Leadership {
     std::set<raft::Index> configurations;  // the entries of this term that change the members
-    raft::Index first_own;                 // entry of its term; zero: none was sent yet
+    raft::Index last_inherited;            // the last entry of an earlier term seen in its log
     raft::Index commit_taken;              // over from earlier terms; zero: not seen
     raft::Index commit;                    // up to which the log's entries are noted
   };
