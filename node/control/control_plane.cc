@@ -1,10 +1,12 @@
 #include "node/control/control_plane.h"
 
+#include <chrono>
 #include <cstdint>
 #include <string>
 #include <utility>
 
 #include "base/coding.h"
+#include "shard/directory/job_edits.h"
 #include "shard/request/answers.h"
 
 namespace flotilla {
@@ -13,6 +15,7 @@ namespace {
 // After news the balancer runs at this many steps in a row, and then once in kQuietStepsPerRun.
 constexpr int kEagerSteps = 10;
 constexpr int kQuietStepsPerRun = 10;
+constexpr Duration kRecordTimeout = std::chrono::seconds(5);
 
 DirectoryMembers DirectoryMembersOf(const ReplicaRegistry& replicas) {
   const std::shared_ptr<Replica> directory = replicas.Find(kDirectoryGroup);
@@ -88,7 +91,32 @@ bool ControlPlane::Step(const NodeStats& stats) {
   const std::uint64_t edition = world_.directory->image()->counters().edition;
   if (balance_ && !world_.paused() && BalancerIsDue()) balancing_.Look();
   seen_edition_ = edition;
+  NoteRemovals();
   return true;
+}
+
+Members ControlPlane::CommittedMembers() const {
+  const std::shared_ptr<Replica> directory = world_.replicas->Find(kDirectoryGroup);
+  if (!directory) return {};
+  return DecodeMembers(directory->store().mark().configuration.context).value_or(Members());
+}
+
+void ControlPlane::NoteRemovals() {
+  if (recording_removals_ || world_.paused() || world_.scope->stopping()) return;
+  Members members = CommittedMembers();
+  if (NoteAllRemoved(*world_.directory->image(), members).empty()) return;
+  recording_removals_ = true;
+  world_.scope->Spawn(RecordRemovals(std::move(members)));
+}
+
+Task<> ControlPlane::RecordRemovals(Members members) {
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) {
+    return StatusOr<DirectoryEdit>(NoteAllRemoved(image, members));
+  };
+  const StatusOr<Timestamp> edited =
+      co_await world_.editor->Edit(std::move(change), world_.clock->Now() + kRecordTimeout);
+  edited.IgnoreError();  // The next step retries.
+  recording_removals_ = false;
 }
 
 bool ControlPlane::HasUnseenEdits() const {

@@ -65,6 +65,9 @@ class ControlPlane {
   // Whether this node leads and the balancer has had news lately.
   bool busy() const;
 
+  // The cluster's members as of the last entry that this node has applied to the directory.
+  Members CommittedMembers() const;
+
   // The load of all shards, and the balancer's plan, as the directory's leader has them.
   void Survey(MonoTime deadline, Done done);
   void Plan(const PlanCall& call, MonoTime deadline, Done done);
@@ -72,6 +75,9 @@ class ControlPlane {
  private:
   void HandlePeerCalls();
   bool BalancerIsDue();
+  // Decommissions the nodes that left the cluster without a job, so that no job waits for them.
+  void NoteRemovals();
+  Task<> RecordRemovals(Members members);
   // Calls the directory's leader, which is another node. `decode` fills in the response.
   void AskLeader(raft::PeerMethod method, Bytes body, MonoTime deadline,
                  Status (*decode)(const Bytes&, DirectoryAnswer&), Done done);
@@ -86,6 +92,7 @@ class ControlPlane {
   bool leading_ = false;  // at the last step
   int quiet_steps_ = 0;   // since the last news
   std::uint64_t seen_edition_ = 0;
+  bool recording_removals_ = false;
 };
 
 }  // namespace flotilla

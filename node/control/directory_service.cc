@@ -2,6 +2,7 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <utility>
@@ -123,24 +124,47 @@ StatusOr<DirectoryEdit> DirectoryCallService::PlanEdit(const DirectoryCall& call
   return edit;
 }
 
+Task<AdminResult> DirectoryCallService::AskRegistry(AdminVerb verb, NodeId node,
+                                                    MonoTime deadline) {
+  AdminRequest request;
+  request.verb = verb;
+  request.group = kDirectoryGroup;
+  request.node = node;
+  AdminResult result = co_await AwaitCallback<AdminResult>([&](Completion<AdminResult> done) {
+    world_.admin->Execute(std::move(request), deadline, std::move(done));
+  });
+  co_return result;
+}
+
+Task<Status> DirectoryCallService::BeginDecommission(NodeId node, MonoTime deadline) {
+  for (;;) {
+    DirectoryEditor::Change change = [&](const DirectoryImage& image) {
+      return BeginRemoval(image, world_.control_plane->CommittedMembers(), node, "by hand",
+                          TimestampAt(world_.clock->WallNow()));
+    };
+    const StatusOr<Timestamp> begun = co_await world_.editor->Edit(std::move(change), deadline);
+    if (ReasonOf(begun.status()) != Reason::kNodeNotFound) co_return begun.status();
+    const AdminResult listed = co_await AskRegistry(AdminVerb::kListMembers, {}, deadline);
+    if (!listed.status.ok()) co_return listed.status;
+    if (std::ranges::count(listed.members, node, &MemberInfo::node) == 0) co_return begun.status();
+    // This node has not applied the admission yet.
+    if (world_.clock->Now() + kDecommissionPollPeriod >= deadline) {
+      co_return Error(Reason::kDeadlineExceeded,
+                      fmt::format("node {} is still joining the cluster: try again", node.value()));
+    }
+    const bool running = co_await SleepFor(kDecommissionPollPeriod);
+    if (!running) co_return StoppingError();
+  }
+}
+
 Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) {
-  DirectoryEditor::Change change = [&](const DirectoryImage& image) {
-    return BeginRole(image, {.node = node, .role = NodeRole::kDecommissioned}, "by hand",
-                     TimestampAt(world_.clock->WallNow()));
-  };
-  const StatusOr<Timestamp> begun = co_await world_.editor->Edit(std::move(change), deadline);
-  if (ReasonOf(begun.status()) == Reason::kNodeNotFound) {
-    // The node has never recorded itself in the directory, so it has no shards.
-    AdminRequest request;
-    request.verb = AdminVerb::kRemove;
-    request.group = kDirectoryGroup;
-    request.node = node;
-    AdminResult removed = co_await AwaitCallback<AdminResult>([&](Completion<AdminResult> done) {
-      world_.admin->Execute(std::move(request), deadline, std::move(done));
-    });
+  const Status begun = co_await BeginDecommission(node, deadline);
+  if (ReasonOf(begun) == Reason::kNodeNotFound) {
+    // The registry tells a node that was removed earlier from one that never existed.
+    AdminResult removed = co_await AskRegistry(AdminVerb::kRemove, node, deadline);
     co_return std::move(removed.status);
   }
-  if (!begun.ok()) co_return begun.status();
+  if (!begun.ok()) co_return begun;
   for (;;) {
     if (!world_.addresses->MemberIds().contains(node)) co_return absl::OkStatus();
     // A removed node gets no more entries of the directory, and may learn it from its peers only.

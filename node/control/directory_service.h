@@ -56,6 +56,10 @@ class DirectoryCallService {
                                    DirectoryAnswer& answer, Timestamp present = {}) const;
 
  private:
+  // Starts the job that removes the node. NODE_NOT_FOUND if it is no member and has no record.
+  Task<Status> BeginDecommission(NodeId node, MonoTime deadline);
+  Task<AdminResult> AskRegistry(AdminVerb verb, NodeId node, MonoTime deadline);
+
   const std::uint32_t replicas_max_;
   const World world_;
 };

@@ -77,6 +77,15 @@ DirectoryEdit Begin(const DirectoryImage& image, JobRecord job, Counters counter
   return edit;
 }
 
+DirectoryEdit BeginDrain(const DirectoryImage& image, NodeId node, std::string_view reason,
+                         Timestamp now) {
+  JobRecord job;
+  job.kind = JobKind::kDrain;
+  job.from = node;
+  job.reason = reason;
+  return Begin(image, std::move(job), image.counters(), now);
+}
+
 // Without the refusals of SetNodeRole().
 DirectoryEdit ForceRole(const DirectoryImage& image, NodeId node, NodeRole role) {
   DirectoryEdit edit;
@@ -244,18 +253,31 @@ StatusOr<DirectoryEdit> BeginRole(const DirectoryImage& image, const SetNodeRole
     edit.Add(UpdateJob(image, std::move(ended), now));
     return edit;
   }
-  JobRecord job;
   if (running != nullptr) {
     // Who asks again learns which job it is.
-    job = *running;
+    JobRecord job = *running;
     job.updated = now;
     edit.put.emplace_back(std::move(job));
     return edit;
   }
-  job.kind = JobKind::kDrain;
-  job.from = call.node;
-  job.reason = reason;
-  edit.Add(Begin(image, std::move(job), image.counters(), now));
+  edit.Add(BeginDrain(image, call.node, reason, now));
+  return edit;
+}
+
+StatusOr<DirectoryEdit> BeginRemoval(const DirectoryImage& image, const Members& members,
+                                     NodeId node, std::string_view reason, Timestamp now) {
+  const auto member = std::ranges::find(members.records, node, &MemberRecord::node);
+  if (member == members.records.end() || image.Find(node) != nullptr) {
+    return BeginRole(image, {.node = node, .role = NodeRole::kDecommissioned}, reason, now);
+  }
+  DirectoryEdit edit = BeginDrain(image, node, reason, now);
+  // If the job is cancelled, the node gets no replicas until it has recorded its own weight.
+  edit.put.emplace_back(NodeRecord{.node = node,
+                                   .uuid = member->uuid,
+                                   .address = member->address,
+                                   .labels = {},
+                                   .weight = 0,
+                                   .role = NodeRole::kDecommissioned});
   return edit;
 }
 
@@ -277,6 +299,16 @@ DirectoryEdit CancelDrain(const DirectoryImage& image, JobId id, Timestamp now) 
 
 DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node) {
   return ForceRole(image, node, NodeRole::kDecommissioned);
+}
+
+DirectoryEdit NoteAllRemoved(const DirectoryImage& image, const Members& members) {
+  DirectoryEdit edit;
+  for (const auto& [id, node] : image.nodes()) {
+    const bool listed = std::ranges::count(members.records, id, &MemberRecord::node) > 0;
+    // `members` may be older than the image, and then lacks the nodes that joined since.
+    if (id < members.next_node && !listed) edit.Add(NoteRemoved(image, id));
+  }
+  return edit;
 }
 
 bool RemovesNode(const DirectoryImage& image, const JobRecord& job) {

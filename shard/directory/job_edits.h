@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/status.h"
+#include "shard/api/members.h"
 #include "shard/directory/calls.h"
 #include "shard/directory/edits.h"
 
@@ -33,6 +34,11 @@ StatusOr<DirectoryEdit> BeginDrop(const DirectoryImage& image, const DropKeyspac
 // be active again.
 StatusOr<DirectoryEdit> BeginRole(const DirectoryImage& image, const SetNodeRoleCall& call,
                                   std::string_view reason, Timestamp now);
+// Decommissions the node as BeginRole() does. If it is one of the committed `members` and has not
+// recorded itself yet, the edit creates its record, so that the node cannot add an active one
+// later.
+StatusOr<DirectoryEdit> BeginRemoval(const DirectoryImage& image, const Members& members,
+                                     NodeId node, std::string_view reason, Timestamp now);
 // The running job that empties the node; null: none does.
 const JobRecord* DrainOf(const DirectoryImage& image, NodeId node);
 // Whether the job is to end as cancelled. From a node that is empty and is to leave the cluster,
@@ -44,6 +50,8 @@ DirectoryEdit CancelDrain(const DirectoryImage& image, JobId id, Timestamp now);
 // The node has been taken off the registry: it takes no replicas, even if its job was cancelled
 // while that happened.
 DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node);
+// NoteRemoved() for every node that the committed `members` once had and no longer have.
+DirectoryEdit NoteAllRemoved(const DirectoryImage& image, const Members& members);
 // Of the job of a node that was decommissioned: it is removed from the cluster, too.
 bool RemovesNode(const DirectoryImage& image, const JobRecord& job);
 // Shards with a replica on the node.

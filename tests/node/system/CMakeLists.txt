@@ -14,6 +14,7 @@ flotilla_test(shards_test PRECOMPILED node_tests
     jobs_test.cc
     members_test.cc
     merge_test.cc
+    removal_test.cc
     replication_test.cc
     shards_test.cc
     voters_test.cc

@@ -234,6 +234,22 @@ TEST_F(Decommissioning, ANodeThatWasRemovedAfterAllTakesNoReplicas) {
   EXPECT_EQ(role(), NodeRole::kDecommissioned);
 }
 
+TEST_F(Decommissioning, ANodeThatJoinedAfterTheListOfMembersIsNotTakenForRemoved) {
+  Members members{.next_node = kLeaves, .records = {}, .removed = {}};
+  Make(NoteAllRemoved(image_, members));
+  EXPECT_EQ(role(), NodeRole::kActive);
+
+  members.next_node = kLeaves.Next();
+  members.records.push_back({.node = kLeaves, .uuid = {}, .address = {}});
+  Make(NoteAllRemoved(image_, members));
+  EXPECT_EQ(role(), NodeRole::kActive);
+
+  members.records.clear();
+  Make(NoteAllRemoved(image_, members));
+  EXPECT_EQ(role(), NodeRole::kDecommissioned);
+  EXPECT_TRUE(NoteAllRemoved(image_, members).empty());
+}
+
 TEST_F(DirectoryEdits, ASplitIsTakenWholeOrNotAtAll) {
   ShardDescriptor left = TheShard(kDefault);
   ShardDescriptor right = left;
