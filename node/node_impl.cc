@@ -30,14 +30,6 @@ std::vector<BackupLag> BackupLagsOf(const DirectoryImage& image, std::chrono::mi
   return lags;
 }
 
-AdminRequest AdminRequestFor(AdminVerb verb, GroupId group, NodeId node = {}) {
-  AdminRequest request;
-  request.verb = verb;
-  request.group = group;
-  request.node = node;
-  return request;
-}
-
 Admin::Done WithStatusOnly(UniqueFunction<void(Status)> done) {
   return [done = std::move(done)](const AdminResult& result) mutable { done(result.status); };
 }

@@ -69,10 +69,8 @@ Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
 
 Task<Status> ClusterAccess::ExplainTimeout(GroupId group, Status timeout) const {
   const archive::Pending<AdminResult> listing;
-  AdminRequest request;
-  request.verb = AdminVerb::kListMembers;
-  request.group = group;
-  world_.admin->Execute(std::move(request), Now() + kMemberListTimeout, listing.Callback());
+  world_.admin->Execute(AdminRequestFor(AdminVerb::kListMembers, group), Now() + kMemberListTimeout,
+                        listing.Callback());
   const AdminResult listed = co_await listing.Get();
   if (!listed.status.ok()) {
     co_return Error(Reason::kNoQuorum,

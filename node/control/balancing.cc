@@ -80,10 +80,8 @@ Task<> Balancing::Start(Action action) {
   const MonoTime deadline = world_.clock->Now() + kTimeout;
   const bool replace = action.kind == ActionKind::kReplaceVoter;
   if (replace || action.kind == ActionKind::kTransferLeader) {
-    AdminRequest request;
-    request.verb = replace ? AdminVerb::kReplaceVoter : AdminVerb::kTransfer;
-    request.group = action.group;
-    request.node = action.to;
+    AdminRequest request = AdminRequestFor(
+        replace ? AdminVerb::kReplaceVoter : AdminVerb::kTransfer, action.group, action.to);
     if (replace) request.replaced = action.from;
     // If it does not succeed, the next plan has it again.
     const AdminResult changed =

@@ -126,12 +126,8 @@ StatusOr<DirectoryEdit> DirectoryCallService::PlanEdit(const DirectoryCall& call
 
 Task<AdminResult> DirectoryCallService::AskRegistry(AdminVerb verb, NodeId node,
                                                     MonoTime deadline) {
-  AdminRequest request;
-  request.verb = verb;
-  request.group = kDirectoryGroup;
-  request.node = node;
   AdminResult result = co_await AwaitCallback<AdminResult>([&](Completion<AdminResult> done) {
-    world_.admin->Execute(std::move(request), deadline, std::move(done));
+    world_.admin->Execute(AdminRequestFor(verb, kDirectoryGroup, node), deadline, std::move(done));
   });
   co_return result;
 }

@@ -48,16 +48,8 @@ class Gathering {
 
 }  // namespace
 
-AdminRequest JobRunner::Request(AdminVerb verb, GroupId group, NodeId node) {
-  AdminRequest request;
-  request.verb = verb;
-  request.group = group;
-  request.node = node;
-  return request;
-}
-
 AdminRequest JobRunner::Control(GroupId group, kv::ControlCommand command) {
-  AdminRequest request = Request(AdminVerb::kControl, group);
+  AdminRequest request = AdminRequestFor(AdminVerb::kControl, group);
   request.control = kv::EncodeControl(command);
   return request;
 }
@@ -149,7 +141,7 @@ Task<std::vector<AdminResult>> JobRunner::AskMembers(ShardDescriptor shard, Admi
         const auto gathering = std::make_shared<Gathering>(nodes.size(), std::move(done));
         for (std::size_t i = 0; i < nodes.size(); ++i) {
           world_.admin->Execute(
-              Request(verb, shard.group, nodes[i]), deadline,
+              AdminRequestFor(verb, shard.group, nodes[i]), deadline,
               [gathering, i](AdminResult result) { gathering->Take(i, std::move(result)); });
         }
       });
@@ -190,7 +182,7 @@ Task<JobRunner::Step> JobRunner::DoSplit(JobRecord job) {
     co_return cancelled;
   }
   if (job.key.empty()) {
-    const AdminResult middle = co_await Ask(Request(AdminVerb::kMiddle, job.group));
+    const AdminResult middle = co_await Ask(AdminRequestFor(AdminVerb::kMiddle, job.group));
     if (!middle.status.ok()) co_return Again(Failed(middle.status));
     if (middle.key.empty()) {
       co_return End(JobState::kFailed, "the shard has too few keys to be split");
@@ -288,7 +280,7 @@ std::uint64_t JobRunner::LeastLag(JobId id, const std::vector<MemberInfo>& membe
 
 // The new replica, for so long that somebody else must have the chance to take its place.
 Task<bool> JobRunner::IsSilent(JobRecord job) {
-  const AdminResult asked = co_await Ask(Request(AdminVerb::kListMembers, job.group));
+  const AdminResult asked = co_await Ask(AdminRequestFor(AdminVerb::kListMembers, job.group));
   const auto member = std::ranges::find(asked.members, job.to, &MemberInfo::node);
   const bool active = member != asked.members.end() && member->active;
   std::string what;
@@ -302,7 +294,7 @@ Task<bool> JobRunner::IsSilent(JobRecord job) {
 
 Task<JobRunner::Step> JobRunner::ChangeMembers(GroupId group, MemberStep change) {
   std::string waits = StepText(change);
-  const AdminResult asked = co_await Ask(Request(change.verb, group, change.node));
+  const AdminResult asked = co_await Ask(AdminRequestFor(change.verb, group, change.node));
   if (!asked.status.ok() && ReasonOf(asked.status) != Reason::kMembershipRefused) {
     waits += ": " + Failed(asked.status);
   }
@@ -312,7 +304,7 @@ Task<JobRunner::Step> JobRunner::ChangeMembers(GroupId group, MemberStep change)
 Task<JobRunner::Step> JobRunner::CancelMove(JobRecord job, ShardDescriptor shard, Step end) {
   if (!job.to) co_return end;
   // Also when it is not there: it may have been asked for.
-  const AdminResult removed = co_await Ask(Request(AdminVerb::kRemove, job.group, job.to));
+  const AdminResult removed = co_await Ask(AdminRequestFor(AdminVerb::kRemove, job.group, job.to));
   if (!removed.status.ok()) co_return Again(Failed(removed.status));
   // The next step would ask for it again, if only its silence spoke against it.
   const MonoTime until = world_.clock->Now() + kAskTimeout;
@@ -354,7 +346,8 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
     if (done) co_return End(JobState::kDone);
     co_return Again("the node has no replicas left");
   }
-  const AdminResult removed = co_await Ask(Request(AdminVerb::kRemove, kDirectoryGroup, job.from));
+  const AdminResult removed =
+      co_await Ask(AdminRequestFor(AdminVerb::kRemove, kDirectoryGroup, job.from));
   if (!removed.status.ok() && ReasonOf(removed.status) != Reason::kNodeNotFound) {
     co_return Again(Failed(removed.status));
   }

@@ -58,7 +58,6 @@ class JobRunner {
     return {.kind = Step::Kind::kEnded, .state = state, .text = std::move(error)};
   }
 
-  static AdminRequest Request(AdminVerb verb, GroupId group, NodeId node = {});
   static AdminRequest Control(GroupId group, kv::ControlCommand command);
   // Raises the epoch: no command that counts on that of `shard` has any effect afterwards.
   static AdminRequest Fence(const ShardDescriptor& shard);

@@ -118,10 +118,7 @@ void JoinService::OnJoin(const Bytes& body, Reply reply) {
     reply(Bytes(EncodeAdmission(admission)));
     return;
   }
-  AdminRequest request;
-  request.verb = AdminVerb::kAddMember;
-  request.group = kDirectoryGroup;
-  request.node = call->member;
+  AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, call->member);
   request.uuid = call->uuid;
   request.address = std::move(call->address);
   request.promote = call->promote;

@@ -257,10 +257,9 @@ class RecoveryRun {
   Task<Status> RemoveMembers(std::vector<std::pair<GroupId, NodeId>> members) {
     const std::vector<archive::Pending<AdminResult>> results(members.size());
     for (std::size_t i = 0; i < members.size(); ++i) {
-      AdminRequest request;
-      request.verb = AdminVerb::kRemove;
-      std::tie(request.group, request.node) = members[i];
-      services_.admin->Execute(std::move(request), Soon(), results[i].Callback());
+      const auto [group, node] = members[i];
+      services_.admin->Execute(AdminRequestFor(AdminVerb::kRemove, group, node), Soon(),
+                               results[i].Callback());
     }
     Status status;
     for (const archive::Pending<AdminResult>& pending : results) {

@@ -49,6 +49,14 @@ struct AdminRequest {
   NodeId replaced;      // kReplaceVoter
 };
 
+inline AdminRequest AdminRequestFor(AdminVerb verb, GroupId group, NodeId node = {}) {
+  AdminRequest request;
+  request.verb = verb;
+  request.group = group;
+  request.node = node;
+  return request;
+}
+
 struct AdminResult {
   Status status;
   NodeId node;                      // kAdd*: the new id; kTransfer: the new leader

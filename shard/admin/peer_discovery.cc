@@ -87,10 +87,7 @@ void PeerDiscovery::PublishPeersIfServing() const {
 
 void PeerDiscovery::RecordOwnAddress(const Greeter::Options& self) const {
   if (!world_.replicas->Leads(kDirectoryGroup)) return;
-  AdminRequest request;
-  request.verb = AdminVerb::kAddMember;
-  request.group = kDirectoryGroup;
-  request.node = self.node;
+  AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, self.node);
   request.uuid = self.uuid;
   request.address = self.address;
   world_.admin->Execute(std::move(request), world_.clock->Now() + kAdmissionTimeout,

@@ -1,31 +1,8 @@
 #include "shard/api/members.h"
 
-#include <algorithm>
-
 #include "base/coding.h"
 
 namespace flotilla {
-namespace {
-
-template <class Predicate>
-const MemberRecord* FindIf(const Members& members, Predicate predicate) {
-  const auto found = std::find_if(members.records.begin(), members.records.end(), predicate);
-  return found == members.records.end() ? nullptr : &*found;
-}
-
-}  // namespace
-
-const MemberRecord* Members::Find(NodeId node) const {
-  return FindIf(*this, [&](const MemberRecord& record) { return record.node == node; });
-}
-
-const MemberRecord* Members::FindUuid(NodeUuid uuid) const {
-  return FindIf(*this, [&](const MemberRecord& record) { return record.uuid == uuid; });
-}
-
-const MemberRecord* Members::FindAddress(std::string_view address) const {
-  return FindIf(*this, [&](const MemberRecord& record) { return record.address == address; });
-}
 
 std::string EncodeMembers(const Members& members) {
   std::string out;

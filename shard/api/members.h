@@ -37,11 +37,22 @@ struct Members {
   // late makes no other node of them.
   std::vector<NodeUuid> removed;
 
-  const MemberRecord* Find(NodeId node) const;
-  const MemberRecord* FindUuid(NodeUuid uuid) const;
-  const MemberRecord* FindAddress(std::string_view address) const;
+  const MemberRecord* Find(NodeId node) const { return FindBy(&MemberRecord::node, node); }
+  const MemberRecord* FindUuid(NodeUuid uuid) const { return FindBy(&MemberRecord::uuid, uuid); }
+  const MemberRecord* FindAddress(std::string_view address) const {
+    return FindBy(&MemberRecord::address, address);
+  }
 
   bool operator==(const Members&) const = default;
+
+ private:
+  template <class Field, class Value>
+  const MemberRecord* FindBy(Field MemberRecord::* field, const Value& value) const {
+    for (const MemberRecord& record : records) {
+      if (record.*field == value) return &record;
+    }
+    return nullptr;
+  }
 };
 
 std::string EncodeMembers(const Members& members);

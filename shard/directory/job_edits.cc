@@ -266,8 +266,8 @@ StatusOr<DirectoryEdit> BeginRole(const DirectoryImage& image, const SetNodeRole
 
 StatusOr<DirectoryEdit> BeginRemoval(const DirectoryImage& image, const Members& members,
                                      NodeId node, std::string_view reason, Timestamp now) {
-  const auto member = std::ranges::find(members.records, node, &MemberRecord::node);
-  if (member == members.records.end() || image.Find(node) != nullptr) {
+  const MemberRecord* member = members.Find(node);
+  if (member == nullptr || image.Find(node) != nullptr) {
     return BeginRole(image, {.node = node, .role = NodeRole::kDecommissioned}, reason, now);
   }
   DirectoryEdit edit = BeginDrain(image, node, reason, now);
@@ -304,7 +304,7 @@ DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node) {
 DirectoryEdit NoteAllRemoved(const DirectoryImage& image, const Members& members) {
   DirectoryEdit edit;
   for (const auto& [id, node] : image.nodes()) {
-    const bool listed = std::ranges::count(members.records, id, &MemberRecord::node) > 0;
+    const bool listed = members.Find(id) != nullptr;
     // `members` may be older than the image, and then lacks the nodes that joined since.
     if (id < members.next_node && !listed) edit.Add(NoteRemoved(image, id));
   }
