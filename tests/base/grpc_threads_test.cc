@@ -72,15 +72,27 @@ TEST(GrpcThreads, OfTwoOneWorks) {
   EXPECT_EQ(Meeting(2).Hold(), 2) << "both work again";
 }
 
+std::chrono::steady_clock::duration CallbackDelayAfter(std::chrono::milliseconds pause) {
+  std::this_thread::sleep_for(pause);
+  const auto begun = std::chrono::steady_clock::now();
+  Meeting(1, /*patience=*/{}).Hold();
+  return std::chrono::steady_clock::now() - begun;
+}
+
 TEST(GrpcThreads, AfterAPauseACallbackRunsAtOnce) {
   if (gpr_cpu_num_cores() > 5) GTEST_SKIP() << "with more cores some may sleep";
+  constexpr std::chrono::milliseconds kDelayMax(20);
+  constexpr int kSamplesMax = 10;
   const GrpcThreads threads;
   // Each ends in another part of the 1,100 ms by which gRPC's threads would wait and sleep.
   for (int i = 1; i <= 4; ++i) {
-    std::this_thread::sleep_for(std::chrono::milliseconds(1'000 + 20 * i));
-    const auto begun = std::chrono::steady_clock::now();
-    Meeting(1, /*patience=*/{}).Hold();
-    EXPECT_LT(std::chrono::steady_clock::now() - begun, std::chrono::milliseconds(20));
+    const std::chrono::milliseconds pause(1'000 + 20 * i);
+    // gRPC's sleep delays every sample with the same pause. A busy machine delays only some.
+    auto delay = CallbackDelayAfter(pause);
+    for (int samples = 1; delay >= kDelayMax && samples < kSamplesMax; ++samples) {
+      delay = CallbackDelayAfter(pause);
+    }
+    EXPECT_LT(delay, kDelayMax) << "after a pause of " << pause.count() << " ms";
   }
 }
 
