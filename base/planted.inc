@@ -320,6 +320,12 @@ FLOTILLA_PLANT(kLockByLeaseOrder, "lock-by-lease-order",
                "the contender with the smallest key holds a lock, not the oldest")
 FLOTILLA_PLANT(kIntentLosesLease, "intent-loses-lease",
                "the resolution of an intent leaves the lease out of the key's metadata")
+FLOTILLA_PLANT(kBranchPassesIntents, "branch-passes-intents",
+               "a branching command compares and reads keys without waiting for their intents")
+FLOTILLA_PLANT(kBranchRefusalForgotten, "branch-refusal-forgotten",
+               "the session does not record that a branching command spans shards")
+FLOTILLA_PLANT(kBlockedWriteOvertaken, "blocked-write-overtaken",
+               "later prepares lock the keys of a write that waits for earlier ones")
 FLOTILLA_PLANT(kEtcdStaleRevision, "etcd-stale-revision",
                "an etcd read uses the newest timestamp that its node knows, not a fresh one")
 FLOTILLA_PLANT(kEtcdCompareUnchecked, "etcd-compare-unchecked",

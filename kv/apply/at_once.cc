@@ -34,10 +34,16 @@ bool AtOnce::Applies(std::string_view payload, std::uint64_t next_expiry_ms) {
 }
 
 bool AtOnce::Applies(const CommandView& command) {
-  return std::all_of(command.ops.begin(), command.ops.end(), [&](const WriteOp& op) {
-    if (op.kind == WriteKind::kPut && op.condition == ConditionKind::kNone) return true;
-    return op.kind != WriteKind::kDeleteRange && IsRead(EncodeKey(command.keyspace, op.key));
-  });
+  const auto is_cached = [&](const KeySpan& span) {
+    return !span.is_range && IsRead(EncodeKey(command.keyspace, span.key));
+  };
+  const auto applies = [&](const WriteOp& op) {
+    return (op.kind == WriteKind::kPut && op.condition == ConditionKind::kNone) ||
+           is_cached(op.keys());
+  };
+  return std::ranges::all_of(command.ops, applies) &&
+         !AnySpan(command,
+                  [&](const KeySpan& span, bool written) { return !written && !is_cached(span); });
 }
 
 bool AtOnce::Applies(const TxnCommand& command) {

@@ -7,11 +7,11 @@
 #include "base/coding.h"
 #include "base/planted.h"
 #include "kv/apply/txn_steps.h"
+#include "kv/apply/write_commands.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
 #include "kv/mvcc/expiry_index.h"
 #include "kv/mvcc/visible_rows.h"
-#include "kv/types/limits.h"
 
 namespace flotilla::kv {
 namespace {
@@ -32,13 +32,6 @@ constexpr std::size_t kRowsExpected = 64;
 constexpr std::size_t kKeyBytesExpected = 48;
 
 rocksdb::Slice ToSlice(std::string_view text) { return {text.data(), text.size()}; }
-
-WriteResult Refused(Timestamp timestamp) {
-  WriteResult result;
-  result.outcome = WriteOutcome::kWrongShard;
-  result.timestamp = timestamp;
-  return result;
-}
 
 }  // namespace
 
@@ -168,6 +161,7 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
     RETURN_IF_ERROR(ExpireDue(reader.first(), slice));
   }
   TxnSteps(*this, range_, locks_, sessions_).ForgetNeedless(reader.first());
+  WriteCommands writes(*this, range_, locks_, sessions_);
   std::string_view encoded;
   Timestamp timestamp;
   while (reader.Next(encoded, timestamp)) {
@@ -179,20 +173,7 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
       continue;
     }
     RETURN_IF_ERROR(DecodeCommand(encoded, command_));
-    // Before its session is looked at: whoever has the keys has the session's newest state as well.
-    if (const Share share = ShareOf(command_); share != Share::kAll) {
-      results.push_back(Refuse(command_, share, timestamp));
-      continue;
-    }
-    if (!command_.session.client || Planted(Plant::kRetryExecutedTwice)) {
-      results.push_back(Evaluate(command_, timestamp));
-    } else if (std::optional<WriteResult> first = sessions_.Recall(command_.session, timestamp)) {
-      results.push_back(*first);
-    } else {
-      results.push_back(Evaluate(command_, timestamp));
-      if (results.back().outcome == WriteOutcome::kLocked) continue;
-      sessions_.Record(command_.session, timestamp, results.back());
-    }
+    results.push_back(writes.Apply(command_, timestamp));
   }
   RETURN_IF_ERROR(reader.status());
   TxnSteps(*this, range_, locks_, sessions_).EndEntry(reader.first());
@@ -203,120 +184,13 @@ Status Evaluator::RefuseBatch(std::string_view payload, std::vector<WriteResult>
   ASSIGN_OR_RETURN(CommandBatchReader reader, CommandBatchReader::Open(payload));
   std::string_view encoded;
   Timestamp timestamp;
-  while (reader.Next(encoded, timestamp)) results.push_back(Refused(timestamp));
+  while (reader.Next(encoded, timestamp)) {
+    results.push_back({.outcome = WriteOutcome::kWrongShard, .timestamp = timestamp});
+  }
   return reader.status();
 }
 
-Evaluator::Share Evaluator::ShareOf(const CommandView& command) {
-  if (range_.unbounded() || command.ops.empty() || Planted(Plant::kWritesUnowned)) {
-    return Share::kAll;
-  }
-  const Share first = ShareOf(command.keyspace, command.ops.front());
-  const bool alike =
-      std::all_of(command.ops.begin() + 1, command.ops.end(), [&](const WriteOp& op) {
-        return first != Share::kSome && ShareOf(command.keyspace, op) == first;
-      });
-  return alike ? first : Share::kSome;
-}
-
-Evaluator::Share Evaluator::ShareOf(KeyspaceId keyspace, const WriteOp& op) {
-  if (op.kind == WriteKind::kDeleteRange) {
-    const UserRange doomed(keyspace, op.key, op.end);
-    if (range_.ContainsAll(doomed.first(), doomed.past_last())) return Share::kAll;
-    const bool apart =
-        doomed.past_last() <= range_.start || (!range_.end.empty() && doomed.first() >= range_.end);
-    return apart ? Share::kNone : Share::kSome;
-  }
-  key_.clear();
-  AppendEncodedKey(key_, keyspace, op.key);
-  return range_.Contains(key_) ? Share::kAll : Share::kNone;
-}
-
-WriteResult Evaluator::Refuse(const CommandView& command, Share share, Timestamp timestamp) const {
-  // It may have been applied when the range had all of it, and then nobody else can say so: each
-  // part of the range has the sessions, and none has all keys.
-  if (share == Share::kSome && command.session.client) {
-    const std::optional<WriteResult> first = sessions_.Recall(command.session, timestamp);
-    if (first && first->outcome != WriteOutcome::kSessionExpired) return *first;
-  }
-  return Refused(timestamp);
-}
-
-WriteResult Evaluator::Evaluate(const CommandView& command, Timestamp timestamp) {
-  WriteResult result;
-  result.timestamp = timestamp;
-  if (std::optional<Obstacle> obstacle = ObstacleTo(command)) {
-    result.outcome = WriteOutcome::kLocked;
-    result.obstacle = std::make_shared<const Obstacle>(*std::move(obstacle));
-    return result;
-  }
-  const std::uint64_t now_ms = MillisecondsOf(timestamp);
-  // All conditions first: a batch takes effect as a whole or not at all. They look at the state
-  // before the batch.
-  for (std::size_t i = 0; i < command.ops.size(); ++i) {
-    const WriteOp& op = command.ops[i];
-    if (op.condition == ConditionKind::kNone) continue;
-    const Newest newest =
-        Read(EncodeKey(command.keyspace, op.key), op.condition == ConditionKind::kValueIs);
-    if (ConditionHolds(op, newest, now_ms)) continue;
-    result.outcome = WriteOutcome::kConditionFailed;
-    result.failed_op = static_cast<std::uint32_t>(i);
-    result.actual_version = newest.Exists(now_ms) ? newest.timestamp : Timestamp();
-    return result;
-  }
-  std::vector<std::string> doomed;
-  for (const WriteOp& op : command.ops) {
-    if (op.kind != WriteKind::kDeleteRange) continue;
-    AddDoomed(command.keyspace, op, now_ms, doomed, kBatchOpsMax);
-    if (doomed.size() <= kBatchOpsMax) continue;
-    result.outcome = WriteOutcome::kTooLarge;
-    return result;
-  }
-  for (const WriteOp& op : command.ops) {
-    switch (op.kind) {
-      case WriteKind::kPut:
-        Put(command, op, timestamp);
-        break;
-      case WriteKind::kDelete: {
-        const std::string encoded = EncodeKey(command.keyspace, op.key);
-        if (Read(encoded, false).Exists(now_ms)) {
-          Tombstone(encoded, timestamp);
-          ++result.affected;
-        }
-        break;
-      }
-      case WriteKind::kDeleteRange:
-        if (command.ops.size() > 1) {  // others may have changed what is there
-          doomed.clear();
-          AddDoomed(command.keyspace, op, now_ms, doomed, SIZE_MAX);
-        }
-        for (const std::string& encoded : doomed) Tombstone(encoded, timestamp);
-        result.affected += doomed.size();
-        break;
-    }
-  }
-  return result;
-}
-
-bool Evaluator::ConditionHolds(const WriteOp& op, const Newest& newest,
-                               std::uint64_t now_ms) const {
-  const bool exists = newest.Exists(now_ms);
-  switch (op.condition) {
-    case ConditionKind::kNone:
-      return true;
-    case ConditionKind::kAbsent:
-      return !exists;
-    case ConditionKind::kExists:
-      return exists;
-    case ConditionKind::kVersionIs:
-      return exists ? newest.timestamp == op.condition_version : !op.condition_version;
-    case ConditionKind::kValueIs:
-      return exists && newest.value == op.condition_value;
-  }
-  return false;
-}
-
-void Evaluator::Put(const CommandView& command, const WriteOp& op, Timestamp timestamp) {
+void Evaluator::Put(KeyspaceId keyspace, const WriteOp& op, Timestamp timestamp) {
   std::uint64_t expires_at_ms = op.ttl_ms == 0 ? 0 : MillisecondsOf(timestamp) + op.ttl_ms;
   if (Planted(Plant::kTtlByLocalClock) && op.ttl_ms != 0) {
     std::int64_t seconds = 0;
@@ -324,7 +198,7 @@ void Evaluator::Put(const CommandView& command, const WriteOp& op, Timestamp tim
     expires_at_ms = static_cast<std::uint64_t>(seconds) * 1000 + op.ttl_ms;
   }
   key_.clear();
-  AppendEncodedKey(key_, command.keyspace, op.key);
+  AppendEncodedKey(key_, keyspace, op.key);
   AddPut(key_, timestamp, expires_at_ms, TxnId(), op.value);
 }
 
@@ -427,22 +301,6 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
   return std::nullopt;
 }
 
-std::optional<Obstacle> Evaluator::ObstacleTo(const CommandView& command) const {
-  if (locks_.empty() || Planted(Plant::kPlainWritesPass)) return std::nullopt;
-  for (const WriteOp& op : command.ops) {
-    if (op.kind != WriteKind::kDeleteRange) {
-      if (auto found = locks_.AgainstWrite(EncodeKey(command.keyspace, op.key), TxnId())) {
-        return found;
-      }
-      continue;
-    }
-    // Of a hashed keyspace, with what lies between the slots' parts of it.
-    const UserRange doomed(command.keyspace, op.key, op.end);
-    if (auto found = locks_.AgainstWriteIn(doomed.first(), doomed.past_last())) return found;
-  }
-  return std::nullopt;
-}
-
 void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn,
                           std::uint64_t expired_at_ms) {
   AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {});
@@ -521,24 +379,24 @@ void Evaluator::Take(Timestamp timestamp, std::string_view stored, Newest& newes
   if (want_value) newest.value = version.value;
 }
 
-void Evaluator::AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t now_ms,
-                          std::vector<std::string>& doomed, std::size_t doomed_max) {
-  const UserRange range(keyspace, op.key, op.end);
+bool Evaluator::AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool want_value,
+                           absl::FunctionRef<bool(std::string_view, const Newest&)> visit) {
   // What the batch has written lies over what the database has.
   const RowsByKey& written = Written();
   for (auto one = written.lower_bound(range.first());
        one != written.end() && one->first < range.past_last(); ++one) {
-    const bool inside = range.PlaceOf(one->first) == UserRange::Place::kInside;
-    if (inside && ReadWritten(one->second, false).Exists(now_ms)) doomed.push_back(one->first);
+    if (range.PlaceOf(one->first) != UserRange::Place::kInside) continue;
+    const Newest newest = ReadWritten(one->second, want_value);
+    if (newest.Exists(now_ms) && visit(one->first, newest)) return true;
   }
   VersionIterator& rows = Rows();
   VisibleRows newest_rows(rows);
   rows.Seek(range.first());
-  while (rows.Valid() && rows.key().compare(range.past_last()) < 0 && doomed.size() <= doomed_max) {
+  while (rows.Valid() && rows.key().compare(range.past_last()) < 0) {
     std::string_view encoded;
     Timestamp version_timestamp;
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, version_timestamp)) {
-      Check(rocksdb::Status::Corruption("a version key is malformed"), "deleting a range");
+      Check(rocksdb::Status::Corruption("a version key is malformed"), "reading a range");
       break;
     }
     if (const auto place = range.PlaceOf(encoded); place != UserRange::Place::kInside) {
@@ -547,12 +405,13 @@ void Evaluator::AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t 
     }
     if (!written.contains(encoded)) {
       Newest newest;
-      ReadAt(rows, newest, false);
-      if (newest.Exists(now_ms)) doomed.emplace_back(encoded);
+      ReadAt(rows, newest, want_value);
+      if (newest.Exists(now_ms) && visit(encoded, newest)) return true;
     }
     newest_rows.Next();
   }
-  Check(rows.status(), "deleting a range");
+  Check(rows.status(), "reading a range");
+  return false;
 }
 
 Status Evaluator::ExpireDue(Timestamp now, std::size_t slice_max) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <absl/container/btree_map.h>
+#include <absl/functional/function_ref.h>
 #include <rocksdb/iterator.h>
 #include <rocksdb/write_batch.h>
 
@@ -117,7 +118,8 @@ class Evaluator {
   void DropIntent(const std::string& row_key) { intents_.Take(row_key); }
   void Damaged(std::string_view what) { Check(rocksdb::Status::Corruption(std::string(what)), ""); }
 
- private:
+  // ---- for plain and branching commands (kv/apply/write_commands.h) ----------------------------
+
   // The newest version of a key: in the batch, or else in the database.
   struct Newest {
     bool present = false;  // any version at all
@@ -136,6 +138,17 @@ class Evaluator {
     }
   };
 
+  Newest Read(std::string_view encoded, bool want_value);
+  // Calls `visit(encoded, newest)` for the keys of the range that exist, until that returns true.
+  // Returns whether it did. The order differs between replicas. `visit` must not write.
+  bool AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool want_value,
+                  absl::FunctionRef<bool(std::string_view, const Newest&)> visit);
+  void Put(KeyspaceId keyspace, const WriteOp& op, Timestamp timestamp);
+  // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
+  void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
+                 std::uint64_t expired_at_ms = 0);
+
+ private:
   // A version to be written. They are sorted before they go into the batch: neighbours in a
   // memtable are found from each other faster than from its head.
   struct Row {
@@ -172,22 +185,6 @@ class Evaluator {
   // Keys whose time has come by `now` become tombstones of that timestamp; so many of them at most.
   // Readers hide the rest by themselves.
   Status ExpireDue(Timestamp now, std::size_t slice_max);
-  // How many of the keys and ranges of the command are the group's.
-  enum class Share : std::uint8_t { kNone, kSome, kAll };
-  Share ShareOf(const CommandView& command);
-  Share ShareOf(KeyspaceId keyspace, const WriteOp& op);
-  // Answers a command that is not all ours.
-  WriteResult Refuse(const CommandView& command, Share share, Timestamp timestamp) const;
-  WriteResult Evaluate(const CommandView& command, Timestamp timestamp);
-  bool ConditionHolds(const WriteOp& op, const Newest& newest, std::uint64_t now_ms) const;
-  void Put(const CommandView& command, const WriteOp& op, Timestamp timestamp);
-  // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
-  void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
-                 std::uint64_t expired_at_ms = 0);
-  // Keys that a deletion of a range has to delete; once there are more than so many, not all.
-  void AddDoomed(KeyspaceId keyspace, const WriteOp& op, std::uint64_t now_ms,
-                 std::vector<std::string>& doomed, std::size_t doomed_max);
-  Newest Read(std::string_view encoded, bool want_value);
   void ReadAt(VersionIterator& rows, Newest& newest, bool want_value);
   void Take(Timestamp timestamp, std::string_view stored, Newest& newest, bool want_value);
   // For ranges of keys.
@@ -195,8 +192,6 @@ class Evaluator {
   void AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
               std::string_view value);
   void Check(const rocksdb::Status& status, std::string_view what);
-  // A command some of whose keys somebody has locked.
-  std::optional<Obstacle> ObstacleTo(const CommandView& command) const;
   // A key gets a value, or loses it.
   void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
               std::string_view value, std::uint64_t lease = 0);

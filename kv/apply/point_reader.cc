@@ -52,6 +52,10 @@ void AddKeys(const CommandView& command, std::vector<std::string>& keys) {
       keys.push_back(EncodeKey(command.keyspace, op.key));
     }
   }
+  AnySpan(command, [&](const KeySpan& span, bool written) {
+    if (!written && !span.is_range) keys.push_back(EncodeKey(command.keyspace, span.key));
+    return false;
+  });
 }
 
 void AddKeys(const TxnCommand& command, const ChangeTable& changes,

@@ -145,7 +145,9 @@ void Sessions::Record(const Session& session, Timestamp now, const WriteResult& 
   sequences.push_back(session.sequence);
   client.last_active = now;
   client.acknowledged_below = std::max(client.acknowledged_below, session.acknowledged_below);
-  client.results.insert_or_assign(client.results.end(), session.sequence, result);
+  const auto stored =
+      client.results.insert_or_assign(client.results.end(), session.sequence, result);
+  stored->second.reads = nullptr;
 }
 
 void Sessions::Prune(Client& client) const {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/coding.h"
+#include "kv/format/branch_codec.h"
 #include "kv/format/txn_command.h"
 #include "kv/types/limits.h"
 
@@ -14,6 +15,8 @@ namespace {
 constexpr std::uint8_t kVersion = 1;
 constexpr std::uint8_t kHasSession = 1;
 constexpr std::uint8_t kHasSince = 2;
+constexpr std::uint8_t kHasBranches = 4;
+constexpr std::uint8_t kReadsRequired = 8;
 
 Status MalformedCommand(std::string_view what) {
   return Error(Reason::kBadRequest, fmt::format("malformed command: {}", what));
@@ -58,18 +61,24 @@ bool ReadOp(Reader& reader, WriteOp& op) {
   return ReadCondition(reader, op);
 }
 
-// All but the operations.
+// Whether a command has branches, without decoding it.
+bool HasBranches(std::string_view encoded) {
+  return encoded.size() > 1 && encoded[0] == kVersion && (encoded[1] & kHasBranches) != 0;
+}
+
+// All before the operations.
 Status ReadHead(Reader& reader, CommandView& command, std::uint64_t& ops) {
   command.session = {};
   std::uint8_t version = 0;
   std::uint8_t flags = 0;
   std::uint64_t keyspace = 0;
   if (!reader.Byte(version) || version != kVersion) return MalformedCommand("unknown version");
-  if (!reader.Byte(flags) || flags > (kHasSession | kHasSince) || !reader.Varint(keyspace) ||
+  if (!reader.Byte(flags) || flags >= 2 * kReadsRequired || !reader.Varint(keyspace) ||
       keyspace > UINT32_MAX) {
     return MalformedCommand("invalid header");
   }
   command.keyspace = KeyspaceId(static_cast<std::uint32_t>(keyspace));
+  command.reads_required = (flags & kReadsRequired) != 0;
   if ((flags & kHasSession) != 0) {
     std::uint64_t client = 0;
     if (!reader.Fixed64(client) || !reader.Varint(command.session.sequence) ||
@@ -111,27 +120,48 @@ Status CheckKey(std::string_view key, std::string_view what) {
                            kKeyBytesMax));
 }
 
-Status CheckOp(const WriteOp& op) {
-  if (op.kind == WriteKind::kDeleteRange) {
-    RETURN_IF_ERROR(CheckKey(op.key, "the start of the range"));
-    RETURN_IF_ERROR(CheckKey(op.end, "the end of the range"));
-    if (!op.end.empty() && op.end <= op.key) {
-      return Error(Reason::kBadRange,
-                   "the range is empty: its end (exclusive) must be greater than its start");
-    }
-    if (op.condition != ConditionKind::kNone) {
-      return Error(Reason::kBadRequest, "a range delete cannot have a condition");
-    }
-    return absl::OkStatus();
-  }
-  if (op.key.empty())
+Status CheckSpan(const KeySpan& span) {
+  if (!span.is_range) {
+    if (!span.key.empty()) return CheckKey(span.key, "the key");
     return Error(Reason::kBadRequest, "the key is empty: a key must have at least one byte");
-  RETURN_IF_ERROR(CheckKey(op.key, "the key"));
-  if (op.value.size() > kValueBytesMax || op.condition_value.size() > kValueBytesMax) {
-    return Error(
-        Reason::kValueTooLarge,
-        fmt::format("the value has {} bytes; at most {} are allowed: split it across several keys",
-                    std::max(op.value.size(), op.condition_value.size()), kValueBytesMax));
+  }
+  RETURN_IF_ERROR(CheckKey(span.key, "the start of the range"));
+  RETURN_IF_ERROR(CheckKey(span.end, "the end of the range"));
+  if (span.end.empty() || span.end > span.key) return absl::OkStatus();
+  return Error(Reason::kBadRange,
+               "the range is empty: its end (exclusive) must be greater than its start");
+}
+
+Status CheckValueSize(std::size_t bytes) {
+  if (bytes <= kValueBytesMax) return absl::OkStatus();
+  return Error(
+      Reason::kValueTooLarge,
+      fmt::format("the value has {} bytes; at most {} are allowed: split it across several keys",
+                  bytes, kValueBytesMax));
+}
+
+Status CheckOp(const WriteOp& op) {
+  RETURN_IF_ERROR(CheckSpan(op.keys()));
+  if (op.kind != WriteKind::kDeleteRange) {
+    return CheckValueSize(std::max(op.value.size(), op.condition_value.size()));
+  }
+  if (op.condition == ConditionKind::kNone) return absl::OkStatus();
+  return Error(Reason::kBadRequest, "a range delete cannot have a condition");
+}
+
+// Adds the size of the comparisons and reads to `bytes`.
+Status CheckBranches(const CommandView& command, std::size_t& bytes) {
+  if (!BranchesAreWellFormed(command)) return MalformedCommand("invalid branches");
+  for (const Predicate& predicate : command.predicates) {
+    for (const Comparison& one : predicate.comparisons) {
+      RETURN_IF_ERROR(CheckSpan(one.keys));
+      RETURN_IF_ERROR(CheckValueSize(one.value.size()));
+      bytes += one.keys.key.size() + one.keys.end.size() + one.value.size();
+    }
+  }
+  for (const BranchRead& read : command.reads) {
+    RETURN_IF_ERROR(CheckSpan({read.key}));
+    bytes += read.key.size();
   }
   return absl::OkStatus();
 }
@@ -150,6 +180,7 @@ Status ValidateCommand(const CommandView& command) {
     RETURN_IF_ERROR(CheckOp(op));
     bytes += op.key.size() + op.value.size() + op.end.size() + op.condition_value.size();
   }
+  RETURN_IF_ERROR(CheckBranches(command, bytes));
   if (bytes > kBatchBytesMax) {
     return Error(Reason::kBatchTooLarge,
                  fmt::format("the batch has {} bytes of keys and values; at most {} are allowed: "
@@ -191,11 +222,20 @@ bool DeletesRanges(std::string_view encoded) {
   return false;
 }
 
+bool ComparesRanges(std::string_view encoded) {
+  CommandView command;
+  return HasBranches(encoded) && DecodeCommand(encoded, command).ok() &&
+         AnySpan(command,
+                 [](const KeySpan& span, bool written) { return span.is_range && !written; });
+}
+
 void AppendCommand(std::string& out, const CommandView& command) {
   const bool session = static_cast<bool>(command.session.client);
   out.push_back(static_cast<char>(kVersion));
   const bool since = session && command.session.since;
-  out.push_back(static_cast<char>((session ? kHasSession : 0) | (since ? kHasSince : 0)));
+  out.push_back(static_cast<char>((session ? kHasSession : 0) | (since ? kHasSince : 0) |
+                                  (command.branches() ? kHasBranches : 0) |
+                                  (command.reads_required ? kReadsRequired : 0)));
   AppendVarint(out, command.keyspace.value());
   if (session) {
     AppendFixed64(out, command.session.client.value());
@@ -205,6 +245,7 @@ void AppendCommand(std::string& out, const CommandView& command) {
   if (since) AppendFixed64(out, command.session.since.value());
   AppendVarint(out, command.ops.size());
   for (const WriteOp& op : command.ops) AppendOp(out, op);
+  if (command.branches()) AppendBranches(out, command);
 }
 
 std::string EncodeCommand(const CommandView& command) {
@@ -220,11 +261,16 @@ std::string EncodeCommand(const CommandView& command) {
 
 Status DecodeCommand(std::string_view bytes, CommandView& command) {
   command.ops.clear();
+  command.predicates.clear();
+  command.reads.clear();
   Reader reader(bytes);
   std::uint64_t count = 0;
   RETURN_IF_ERROR(ReadHead(reader, command, count));
   for (std::uint64_t i = 0; i < count; ++i) {
     if (!ReadOp(reader, command.ops.emplace_back())) return MalformedCommand("invalid operation");
+  }
+  if (HasBranches(bytes) && !ReadBranches(reader, command)) {
+    return MalformedCommand("invalid branches");
   }
   if (!reader.empty()) return MalformedCommand("trailing bytes");
   return absl::OkStatus();

@@ -5,11 +5,14 @@
 //   | since fixed64 (if flags&2) | op count | ops
 //   op: u8 kind | u8 condition | prefixed key | by kind: prefixed value, ttl_ms / - / prefixed end
 //       | by condition: version fixed64 / prefixed value
+//   With flags&4, from cluster version 10 on, kv/format/branch_codec.h follows the ops.
+//   flags&8 is CommandView::reads_required.
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
 // Command i of the batch has the timestamp first + i.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -28,7 +31,33 @@ struct CommandView {
   KeyspaceId keyspace = kDefaultKeyspace;
   Session session = {};
   std::vector<WriteOp> ops = {};
+
+  // A command with predicates is a branching command (kv/types/branches.h). The group of its first
+  // key evaluates it in one log entry, or refuses it for good with kTooLarge: if that group does
+  // not hold all its keys, or if it exceeds a limit. The caller then runs a transaction instead.
+  std::vector<Predicate> predicates = {};
+  std::vector<BranchRead> reads = {};
+  // Whether reads above kBranchReadBytesMax refuse the command. Otherwise they are left out.
+  bool reads_required = false;
+
+  bool branches() const { return !predicates.empty(); }
 };
+
+// Calls `visit(span, written)` for all that the command may write, compare or read, in any branch,
+// until that returns true. Returns whether it did.
+template <class Visit>
+bool AnySpan(const CommandView& command, Visit visit) {
+  for (const WriteOp& op : command.ops) {
+    if (visit(op.keys(), true)) return true;
+  }
+  for (const Predicate& predicate : command.predicates) {
+    for (const Comparison& comparison : predicate.comparisons) {
+      if (visit(comparison.keys, false)) return true;
+    }
+  }
+  return std::ranges::any_of(
+      command.reads, [&](const BranchRead& read) { return visit(KeySpan{read.key}, false); });
+}
 
 // Checks limits and shape: KEY_TOO_LARGE, VALUE_TOO_LARGE, BATCH_TOO_LARGE, BAD_RANGE, BAD_REQUEST.
 Status ValidateCommand(const CommandView& command);
@@ -39,6 +68,8 @@ bool PeekCommand(std::string_view encoded, KeyspaceId& keyspace, std::string_vie
 
 // Whether it deletes ranges, and so more than it names. False when it is no command.
 bool DeletesRanges(std::string_view encoded);
+// Whether it is a branching command with a comparison of a range.
+bool ComparesRanges(std::string_view encoded);
 
 // Appends the encoded form; the command must be valid.
 void AppendCommand(std::string& out, const CommandView& command);

@@ -23,6 +23,7 @@ constexpr std::uint8_t kOnePhase = 1;
 constexpr std::uint8_t kTxnHasSession = 2;
 constexpr std::uint8_t kNarrow = 4;   // its ranges have user's keys
 constexpr std::uint8_t kExpires = 8;  // some of what it writes does
+constexpr std::uint8_t kNoWait = 16;
 
 struct Encoder {
   std::string& out;
@@ -34,6 +35,7 @@ struct Encoder {
     const bool expires = std::any_of(prepare.writes.begin(), prepare.writes.end(),
                                      [](const TxnWrite& write) { return write.ttl_ms != 0; });
     out.push_back(static_cast<char>((prepare.one_phase ? kOnePhase : 0) |
+                                    (prepare.no_wait ? kNoWait : 0) |
                                     (prepare.session ? kTxnHasSession : 0) |
                                     (narrow ? kNarrow : 0) | (expires ? kExpires : 0)));
     AppendPrefixed(out, prepare.anchor);
@@ -193,10 +195,11 @@ bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
     return false;
   }
   prepare.isolation = static_cast<Isolation>(isolation);
-  if (!reader.Byte(flags) || flags > (kOnePhase | kTxnHasSession | kNarrow | kExpires)) {
+  if (!reader.Byte(flags) || flags > (kOnePhase | kTxnHasSession | kNarrow | kExpires | kNoWait)) {
     return false;
   }
   prepare.one_phase = (flags & kOnePhase) != 0;
+  prepare.no_wait = (flags & kNoWait) != 0;
   return reader.Prefixed(prepare.anchor) && ReadPart(reader, prepare.part) &&
          reader.Varint(prepare.valid_until_ms) && ReadNode(reader, prepare.coordinator) &&
          ReadTimestamp(reader, prepare.as_of);

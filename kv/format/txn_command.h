@@ -69,6 +69,8 @@ struct TxnPrepare {
   Timestamp as_of = {};
   // All of the transaction: it commits here and now.
   bool one_phase = false;
+  // The leader refuses it if it would have to wait in the lock table. From cluster version 10 on.
+  bool no_wait = false;
   std::vector<TxnWrite> writes = {};
   std::vector<TxnCheck> checks = {};
   std::vector<TxnRange> ranges = {};

@@ -7,6 +7,7 @@
 #include <mutex>
 
 #include "base/planted.h"
+#include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
 
@@ -119,6 +120,26 @@ bool Locks::IsFree(std::string_view key) const {
   if (empty()) return true;
   std::shared_lock lock(mutex_);
   return !AgainstWrite(key, {}).has_value();
+}
+
+std::optional<Obstacle> Locks::ObstacleTo(const CommandView& command) const {
+  if (empty() || Planted(Plant::kPlainWritesPass)) return std::nullopt;
+  std::shared_lock lock(mutex_);
+  std::optional<Obstacle> found;
+  AnySpan(command, [&](const KeySpan& span, bool written) {
+    if (!written && Planted(Plant::kBranchPassesIntents)) return false;
+    if (span.is_range) {
+      // A deletion in a hashed keyspace also meets the locks between the slots' parts of the range.
+      const UserRange keys(command.keyspace, span.key, span.end);
+      found = written ? AgainstWriteIn(keys.first(), keys.past_last())
+                      : AgainstReadIn(keys.first(), keys.past_last(), TxnId(), &keys);
+    } else {
+      const std::string key = EncodeKey(command.keyspace, span.key);
+      found = written ? AgainstWrite(key, TxnId()) : AgainstRead(key, TxnId());
+    }
+    return found.has_value();
+  });
+  return found;
 }
 
 bool Locks::in_use() const {

@@ -37,6 +37,7 @@
 namespace flotilla::kv {
 
 class UserRange;
+struct CommandView;
 
 // What is in the way of a read or a write.
 struct Obstacle {
@@ -74,6 +75,8 @@ class Locks {
   bool Holds(TxnId txn) const;
   // Nobody's lock forbids a write of the key.
   bool IsFree(std::string_view key) const;
+  // Any lock on what the command may write, or an intent on what it may compare or read.
+  std::optional<Obstacle> ObstacleTo(const CommandView& command) const;
   // Of locks that were ever added: between two equal looks none was.
   std::uint64_t added() const { return added_.load(); }
   // Every transaction that may be committed up to this timestamp is no transaction with intents

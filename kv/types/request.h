@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "kv/types/branches.h"
 #include "kv/types/key_metadata.h"
 
 namespace flotilla::kv {
@@ -60,6 +61,10 @@ struct WriteOp {
   std::string_view condition_value = {};
   // kPut: milliseconds until the key expires, counted in replicated time; 0: never.
   std::uint64_t ttl_ms = 0;
+  // The operation and its condition are ignored unless this branch is taken.
+  Branch branch = {};
+
+  KeySpan keys() const { return {key, kind == WriteKind::kDeleteRange, end}; }
 };
 
 // Exactly once (Raft thesis, 6.3). A client numbers its writes 1, 2, 3, ...; a write without a
@@ -91,20 +96,29 @@ enum class WriteOutcome : std::uint8_t {
   kTxnTooLate = 8,
   kTxnTooOld = 9,
   kRepeated = 10,  // of a client's write that was applied before; all else is of the first time
-  kTooLarge = 11,  // it changes too much at once
+  // It changes too much at once, or it is a branching command that one entry cannot evaluate.
+  kTooLarge = 11,
 };
 
 struct Obstacle;  // kv/txn/locks.h
+struct GetResult;
 
 // Small and flat: kept per session, sent between nodes.
 struct WriteResult {
   WriteOutcome outcome = WriteOutcome::kApplied;
-  Timestamp timestamp = {};       // of the commit; of the first time, for a repeated write
-  std::uint64_t affected = 0;     // keys that were deleted; for puts, not counted
-  std::uint32_t failed_op = 0;    // kConditionFailed: which operation of the batch
+  Timestamp timestamp = {};    // of the commit; of the first time, for a repeated write
+  std::uint64_t affected = 0;  // keys that were deleted; for puts, not counted
+  // kConditionFailed: which operation of the batch. kApplied: see HasFailed().
+  std::uint32_t failed_op = 0;
   Timestamp actual_version = {};  // kConditionFailed, kConflict: the version found; 0: absent
   // kLocked, kConflict; of a resolve: has the key where it is to go on.
   std::shared_ptr<const Obstacle> obstacle = {};
+  // The reads of the branches that were taken, in their order. Null if there are none, if they are
+  // too large, or if this result comes from the session, which does not store them.
+  std::shared_ptr<const std::vector<GetResult>> reads = {};
+
+  // Whether an applied branching command has reached this predicate, and taken its second branch.
+  bool HasFailed(std::size_t predicate) const { return ((failed_op >> predicate) & 1) != 0; }
 };
 
 struct GetResult {

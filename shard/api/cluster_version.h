@@ -32,10 +32,13 @@ inline constexpr ClusterVersion kSeparateValuesVersion{7};
 inline constexpr ClusterVersion kFeedVersion{8};
 // Keyspaces with revisions, and leases with chosen ids.
 inline constexpr ClusterVersion kRevisionsVersion{9};
-inline constexpr ClusterVersion kNewestClusterVersion = kRevisionsVersion;
+// Branching commands, and prepares that do not wait for locks.
+inline constexpr ClusterVersion kBranchesVersion{10};
+inline constexpr ClusterVersion kNewestClusterVersion = kBranchesVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kBranchesVersion) return "0.10.0";
   if (version >= kRevisionsVersion) return "0.9.0";
   if (version >= kFeedVersion) return "0.8.0";
   if (version >= kSeparateValuesVersion) return "0.7.0";

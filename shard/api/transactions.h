@@ -55,6 +55,9 @@ struct TxnOptions {
   Duration timeout = std::chrono::seconds(60);
   // A commit with writes fails with LOCK_LOST unless it holds.
   std::optional<Fence> fence = {};
+  // For a caller that retries with OrderedLocks. A commit in several parts fails with TXN_CONFLICT
+  // instead of waiting for a lock, because the intents of its other parts could cause a deadlock.
+  bool no_wait_commit = false;
 };
 
 struct TxnMutation {
@@ -72,6 +75,8 @@ struct TxnLock {
   LockStrength strength = LockStrength::kUpdate;
   LockPatience patience = LockPatience::kWait;
   Duration within{0};  // zero: as the transaction's options say
+  // A get returns no values.
+  bool keys_only = false;
 };
 
 // How a transaction stands.

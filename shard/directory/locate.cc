@@ -32,13 +32,15 @@ bool HasAll(const ShardDescriptor& shard, kv::KeyspaceId keyspace) {
   return shard.start <= kv::KeyspaceStart(keyspace) && shard.end >= kv::KeyspaceEnd(keyspace);
 }
 
-bool HasAll(const ShardDescriptor& shard, kv::KeyspaceId keyspace, const kv::WriteOp& op) {
-  if (op.kind != kv::WriteKind::kDeleteRange) {
-    return shard.Contains(kv::EncodeKey(keyspace, op.key));
-  }
-  // Of a hashed keyspace every slot has a part of a range.
-  return !kv::IsHashed(keyspace) && kv::RangeStart(keyspace, op.key) >= shard.start &&
-         kv::RangeEnd(keyspace, op.end) <= shard.end;
+bool HasAll(const ShardDescriptor& shard, const kv::CommandView& command) {
+  const kv::KeyspaceId keyspace = command.keyspace;
+  const auto is_outside = [&](const kv::KeySpan& span, bool /*written*/) {
+    if (!span.is_range) return !shard.Contains(kv::EncodeKey(keyspace, span.key));
+    // Of a hashed keyspace every slot has a part of a range.
+    return kv::IsHashed(keyspace) || kv::RangeStart(keyspace, span.key) < shard.start ||
+           kv::RangeEnd(keyspace, span.end) > shard.end;
+  };
+  return HasAll(shard, keyspace) || !kv::AnySpan(command, is_outside);
 }
 
 // Has one overload for each type of target in shard/request/request_traits.h.
@@ -59,10 +61,8 @@ class Locator {
     if (HasAll(*shard, keyspace)) return In(*shard);
     thread_local kv::CommandView command;
     if (!kv::DecodeCommand(target.command, command).ok()) return In(*shard);
-    const bool whole =
-        std::all_of(command.ops.begin(), command.ops.end(),
-                    [&](const kv::WriteOp& op) { return HasAll(*shard, keyspace, op); });
-    return whole ? In(*shard) : Scattered();
+    // Only a group can tell whether an earlier attempt of a branching command was applied.
+    return command.branches() || HasAll(*shard, command) ? In(*shard) : Scattered();
   }
 
   Location operator()(const KeyTarget& target) const {
@@ -153,6 +153,16 @@ Status CheckRevisionsVersion(const DirectoryImage& image) {
 
 Status CheckFeedVersion(const DirectoryImage& image) {
   return CheckClusterVersion(image, kFeedVersion, "watches, leases and locks need");
+}
+
+bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command) {
+  if (image.cluster_version() < kBranchesVersion || !kv::ValidateCommand(command).ok()) {
+    return false;
+  }
+  const ShardDescriptor* const shard =
+      image.Locate(kv::EncodeKey(command.keyspace, command.ops.front().key));
+  return shard != nullptr && HasAll(*shard, command) &&
+         !image.ReplicationOf(shard->group).asynchronous();
 }
 
 Location Locate(const DirectoryImage& image, const GatewayRequest& request) {

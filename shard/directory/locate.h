@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/status.h"
+#include "kv/format/command.h"
 #include "shard/api/gateway.h"
 #include "shard/directory/image.h"
 
@@ -16,6 +17,11 @@ struct Location {
 // Where the image knows nothing (it is empty until this node has heard of the directory) the first
 // data group, which answers or says who knows better.
 Location Locate(const DirectoryImage& image, const GatewayRequest& request);
+
+// Whether a branching command may be sent: the cluster version has them, it is valid, and one shard
+// holds all its keys. That shard must be synchronous, because an asynchronous one acknowledges a
+// command before it is replicated, and a transaction must survive the loss of the leader.
+bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command);
 
 // VERSION_MISMATCH unless the cluster version allows backup and restore.
 Status CheckBackupVersion(const DirectoryImage& image);

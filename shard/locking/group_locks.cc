@@ -41,12 +41,12 @@ GroupLocks::Taken GroupLocks::Pass(const Ticket& ticket, MonoTime now) {
   std::lock_guard lock(mutex_);
   if (!open_ || passing_.contains(KeyOf(ticket))) return {};
   const LockOwner owner{.txn = write.txn, .coordinator = {}, .since = write.txn};
-  const LockTable::Outcome outcome = table_.Pass(owner, std::move(write.spans), now);
+  const LockTable::Outcome outcome = table_.Pass(owner, std::move(write.spans), now, write.no_wait);
   if (outcome.answer == LockTable::Answer::kWaits) {
     waiting_.emplace(outcome.number, Waited{.ticket = ticket, .came = {}});
     passing_.emplace(KeyOf(ticket), outcome.number);
   }
-  return {.answer = outcome.answer, .freed = Take(outcome.freed)};
+  return {.answer = outcome.answer, .blocker = outcome.blocker, .freed = Take(outcome.freed)};
 }
 
 bool GroupLocks::Holds(kv::TxnId txn, const LockSpan& span) const {

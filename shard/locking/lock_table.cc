@@ -134,7 +134,7 @@ bool LockTable::IsFree(const LockRequest& wanted, const LockSpan& span) const {
 }
 
 LockTable::Outcome LockTable::Pass(const LockOwner& owner, std::vector<LockSpan> spans,
-                                   MonoTime now) {
+                                   MonoTime now, bool no_wait) {
   const Number number = next_;
   Request request{.owner = owner,
                   .spans = std::move(spans),
@@ -143,6 +143,10 @@ LockTable::Outcome LockTable::Pass(const LockOwner& owner, std::vector<LockSpan>
                   .since = now,
                   .until = MonoTime::max()};
   if (!MustWait(request, number)) return {};
+  if (no_wait) {
+    return {.answer = Answer::kRefused,
+            .blocker = *BlockedAt(request, number, request.spans[request.next])};
+  }
   if (size() + request.spans.size() > locks_max_) return {.answer = Answer::kFull};
   ++next_;
   return StartWaiting(std::move(request), number);

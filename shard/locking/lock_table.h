@@ -70,8 +70,9 @@ class LockTable {
   Outcome Acquire(const LockRequest& request, std::vector<LockSpan> spans, MonoTime now,
                   MonoTime until);
   // For a write: kHeld means that nobody is in its way, and that it holds nothing. Otherwise it
-  // holds its spans from when it is granted until Done().
-  Outcome Pass(const LockOwner& owner, std::vector<LockSpan> spans, MonoTime now);
+  // holds its spans from when it is granted until Done(). With `no_wait` it is refused instead.
+  Outcome Pass(const LockOwner& owner, std::vector<LockSpan> spans, MonoTime now,
+               bool no_wait = false);
 
   // All that the transaction holds or waits for.
   Freed Release(kv::TxnId txn);

@@ -18,6 +18,7 @@ WriteSpans OfStep(std::string_view bytes) {
   const auto* prepare = std::get_if<kv::TxnPrepare>(&command.step);
   if (prepare == nullptr) return spans;
   spans.txn = command.txn;
+  spans.no_wait = prepare->no_wait;
   for (const kv::TxnWrite& write : prepare->writes) {
     spans.spans.push_back({.start = std::string(write.key)});
   }
@@ -39,18 +40,22 @@ WriteSpans SpansOf(std::string_view bytes) {
   WriteSpans spans;
   kv::CommandView command;
   if (!kv::DecodeCommand(bytes, command).ok()) return spans;
-  for (const kv::WriteOp& op : command.ops) {
-    if (op.kind != kv::WriteKind::kDeleteRange) {
-      spans.spans.push_back({.start = kv::EncodeKey(command.keyspace, op.key)});
-    } else if (kv::IsHashed(command.keyspace)) {
+  const kv::KeyspaceId keyspace = command.keyspace;
+  kv::AnySpan(command, [&](const kv::KeySpan& keys, bool written) {
+    LockSpan& span = spans.spans.emplace_back();
+    span.strength = written ? LockStrength::kUpdate : LockStrength::kShare;
+    if (!keys.is_range) {
+      span.start = kv::EncodeKey(keyspace, keys.key);
+    } else if (kv::IsHashed(keyspace)) {
       // Of a hashed keyspace every slot has a part of the range.
-      spans.spans.push_back(
-          {.start = kv::KeyspaceStart(command.keyspace), .end = kv::KeyspaceEnd(command.keyspace)});
+      span.start = kv::KeyspaceStart(keyspace);
+      span.end = kv::KeyspaceEnd(keyspace);
     } else {
-      spans.spans.push_back({.start = kv::RangeStart(command.keyspace, op.key),
-                             .end = kv::RangeEnd(command.keyspace, op.end)});
+      span.start = kv::RangeStart(keyspace, keys.key);
+      span.end = kv::RangeEnd(keyspace, keys.end);
     }
-  }
+    return false;
+  });
   return spans;
 }
 

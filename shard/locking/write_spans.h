@@ -12,6 +12,8 @@ namespace flotilla {
 struct WriteSpans {
   kv::TxnId txn = {};  // zero: it is no transaction's
   std::vector<LockSpan> spans;
+  // See kv::TxnPrepare.
+  bool no_wait = false;
 };
 
 // Of an encoded write (kv::EncodeCommand, kv::EncodeTxnCommand). None: it is in nobody's way.

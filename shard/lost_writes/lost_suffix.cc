@@ -34,7 +34,7 @@ bool ReadPlain(std::string_view command, Timestamp timestamp, std::vector<LostWr
     write.value = op.value;
     write.end = op.end;
     write.ttl_ms = op.ttl_ms;
-    write.conditional = op.condition != kv::ConditionKind::kNone;
+    write.conditional = op.condition != kv::ConditionKind::kNone || view.branches();
   }
   return true;
 }

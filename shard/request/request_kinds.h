@@ -59,7 +59,12 @@ struct RequestTraits<WriteCall> {
     if (kv::PeekCommand(call.command.view(), keyspace, key)) return kv::EncodeKey(keyspace, key);
     return {};
   }
-  static std::size_t ResultWeight(const Result&) { return 0; }
+  static std::size_t ResultWeight(const Result& result) {
+    if (result.reads == nullptr) return 0;
+    std::size_t weight = 0;
+    for (const kv::GetResult& read : *result.reads) weight += kResultRowWeight + read.value.size();
+    return weight;
+  }
   static bool Matches(const WriteCall&, const Result&) { return true; }
 };
 

@@ -92,6 +92,7 @@ Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, 
                                                          AnswerOrigin* origin) {
   const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
   request.coordinator = calls_->client().self();
+  if (image->cluster_version() < kBranchesVersion) request.no_wait = false;
   StatusOr<CommitPlan> plan = PlanCommit(request, *image);
   if (!plan.ok()) co_return plan.status();
   Finisher::Ending ending{.txn = request.txn,

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "kv/types/request.h"
 #include "shard/api/transactions.h"
+#include "shard/directory/image.h"
 
 namespace flotilla {
 
@@ -42,6 +43,14 @@ struct OneShotTxn {
 
   // Whether either list has a Get.
   bool Reads() const;
+  // Calls `visit(keyspace, key)` for the comparisons and both lists.
+  template <class Visit>
+  void ForEachKey(Visit visit) const {
+    const auto visit_key = [&](const auto& one) { visit(one.keyspace, one.key); };
+    for (const Comparison& one : compare) visit_key(one);
+    for (const Operation& one : success) std::visit(visit_key, one);
+    for (const Operation& one : failure) std::visit(visit_key, one);
+  }
 };
 
 struct OneShotResult {
@@ -62,5 +71,17 @@ struct OneShotResult {
 // comparisons are many, repeat a key or name a key that is not written. `failure` is ignored. The
 // write may span shards; see spanning_write.h.
 std::optional<Bytes> AsOneWrite(const OneShotTxn& txn);
+
+struct BranchingOneShot {
+  Bytes command;
+  // An upper bound for the total size of the values in its result.
+  std::size_t result_bytes_max = 0;
+};
+// Encodes the whole transaction as one branching command. Returns nothing if it has a fence or a
+// lease, if it writes nothing, or if AllowsBranches() says no.
+std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
+                                                 const DirectoryImage& image);
+// The result of the transaction, from that of its branching command. It leaves `home` empty.
+OneShotResult ResultOfBranches(const OneShotTxn& txn, const kv::WriteResult& written);
 
 }  // namespace flotilla

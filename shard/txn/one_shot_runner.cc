@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
+#include "shard/txn/ordered_locks.h"
 
 namespace flotilla {
 namespace {
@@ -32,21 +33,27 @@ OneShotRunner::OneShotRunner(const World& world, OneShotTxn plan, MonoTime deadl
 
 void OneShotRunner::Begin() {
   ++attempts_;
-  if (std::optional<Bytes> command = AsOneWrite(plan_)) {
-    Write(*std::move(command));
+  std::optional<Bytes> plain = AsOneWrite(plan_);
+  std::optional<BranchingOneShot> branching;
+  if (attempts_ == 1 && (!plain || !plan_.failure.empty())) {
+    branching = AsBranchingWrite(plan_, *world_.image());
+  }
+  if (branching) {
+    if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok()) return End(room);
+    Write(std::move(branching->command), &OneShotRunner::Branched);
+  } else if (plain) {
+    Write(*std::move(plain), &OneShotRunner::Written);
   } else {
     Transact();
   }
 }
 
-void OneShotRunner::Write(Bytes command) {
+void OneShotRunner::Write(Bytes command, void (OneShotRunner::*then)(const GatewayAnswer&)) {
   std::vector<GatewayRequest> requests(1);
   requests.front().deadline = deadline_;
   requests.front().call = WriteCall{.command = std::move(command)};
-  world_.gateway->Submit(
-      std::move(requests),
-      std::make_shared<OneAnswer>(
-          [self = shared_from_this()](const GatewayAnswer& answer) { self->Written(answer); }));
+  world_.gateway->Submit(std::move(requests),
+                         std::make_shared<OneAnswer>(std::bind_front(then, shared_from_this())));
 }
 
 void OneShotRunner::Written(const GatewayAnswer& answer) {
@@ -58,9 +65,22 @@ void OneShotRunner::Written(const GatewayAnswer& answer) {
       .succeeded = !failed, .timestamp = answer.origin.timestamp, .home = HomeOf(answer.origin)});
 }
 
+void OneShotRunner::Branched(const GatewayAnswer& answer) {
+  // A full disk refuses a put in either list, but a transaction may only delete.
+  const Reason reason = ReasonOf(answer.status);
+  if (reason == Reason::kBatchTooLarge || reason == Reason::kDiskFull) return Transact();
+  if (!answer.status.ok()) return Failed(answer.status);
+  OneShotResult result = ResultOfBranches(plan_, std::get<kv::WriteResult>(answer.result));
+  result.home = HomeOf(answer.origin);
+  End(std::move(result));
+}
+
 void OneShotRunner::Transact() {
   result_ = {.succeeded = true};
   TxnOptions options;
+  if (first_try_) options.locking = Locking::kPessimistic;
+  options.first_try = first_try_;
+  options.no_wait_commit = !first_try_;
   options.fence = plan_.fence;
   options.timeout = std::clamp<Duration>(deadline_ - world_.clock->Now(),
                                          std::chrono::milliseconds(1), std::chrono::minutes(10));
@@ -69,8 +89,21 @@ void OneShotRunner::Transact() {
       [self = shared_from_this()](StatusOr<std::shared_ptr<Transaction>> begun) {
         if (!begun.ok()) return self->Failed(begun.status());
         self->txn_ = *std::move(begun);
+        if (self->first_try_) return self->LockKeys();
+        self->first_try_ = self->txn_->id();
         self->Compare(0, self->plan_.compare.size());
       });
+}
+
+void OneShotRunner::LockKeys() {
+  OrderedLocks locks;
+  plan_.ForEachKey(
+      [&](kv::KeyspaceId keyspace, const std::string& key) { locks.Add(keyspace, {key}); });
+  std::move(locks).Acquire(txn_, *world_.image(), deadline_,
+                           [self = shared_from_this()](const Status& status) {
+                             if (!status.ok()) return self->Failed(status);
+                             self->Compare(0, self->plan_.compare.size());
+                           });
 }
 
 void OneShotRunner::Compare(std::size_t next, std::size_t batch) {
@@ -124,15 +157,15 @@ void OneShotRunner::Run(std::size_t next) {
             [self = shared_from_this(), next](StatusOr<Got> got) {
               if (!got.ok()) return self->Failed(got.status());
               for (kv::GetResult& one : *got) self->result_.results.push_back(std::move(one));
-              if (const Status fits = self->CheckResultSize(); !fits.ok())
-                return self->Failed(fits);
+              const Status fits = self->CheckRoom(kv::CheckedValueBytes(self->result_.results));
+              if (!fits.ok()) return self->Failed(fits);
               self->Run(next);
             });
 }
 
-Status OneShotRunner::CheckResultSize() const {
-  ASSIGN_OR_RETURN(const std::size_t bytes, kv::CheckedValueBytes(result_.results));
-  if (!world_.has_room || world_.has_room(bytes)) return absl::OkStatus();
+Status OneShotRunner::CheckRoom(const StatusOr<std::size_t>& bytes) const {
+  RETURN_IF_ERROR(bytes.status());
+  if (!world_.has_room || world_.has_room(*bytes)) return absl::OkStatus();
   return Error(Reason::kOverloaded,
                "too many responses are waiting on this stream: read them, then retry");
 }

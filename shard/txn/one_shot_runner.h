@@ -1,7 +1,12 @@
 // OneShotRunner: runs a OneShotTxn, and retries it after conflicts until its deadline.
 //
-//   txn ── one atomic write? ──▶ gateway ── a comparison fails, and `failure` is not empty ──┐
-//    └──── no ──▶ transaction: read and compare ──▶ run one list ──▶ commit ◀────────────────┘
+// It takes the first of these ways that can run the transaction:
+//
+//   one conditional write, if `failure` is empty
+//   one branching command, if one shard holds all keys
+//   one conditional write, and a transaction if a comparison fails
+//   a transaction: read and compare, run one list, commit. After a conflict it locks all keys
+//   first.
 //
 // Start() may be called on any thread. One step runs at a time, so the runner needs no lock. An
 // attempt with an unknown outcome is never retried.
@@ -34,6 +39,7 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
     Gateway* gateway = nullptr;
     Strand* timers = nullptr;
     const Clock* clock = nullptr;
+    std::function<std::shared_ptr<const DirectoryImage>()> image;
     HasRoom has_room = {};  // Null means that there is always room.
   };
   using Callback = UniqueFunction<void(StatusOr<OneShotResult>)>;
@@ -49,15 +55,17 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   using Got = std::vector<kv::GetResult>;
 
   void Begin();
-  void Write(Bytes command);
+  void Write(Bytes command, void (OneShotRunner::*then)(const GatewayAnswer&));
   void Written(const GatewayAnswer& answer);
+  void Branched(const GatewayAnswer& answer);
   void Transact();
+  void LockKeys();
   // Reads the keys of at most `batch` comparisons from `next` on. Halves `batch` if their values
   // are too large for one read.
   void Compare(std::size_t next, std::size_t batch);
   void Run(std::size_t next);
-  // Fails if the results so far would not fit into the response.
-  Status CheckResultSize() const;
+  // Fails if values of this size would not fit into the response.
+  Status CheckRoom(const StatusOr<std::size_t>& bytes) const;
   void Commit();
   // Retries if that may help and there is time. Otherwise `status` is the result.
   void Failed(const Status& status);
@@ -72,6 +80,8 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   std::shared_ptr<Transaction> txn_;
   OneShotResult result_;
   std::uint32_t attempts_ = 0;
+  // The first transaction that it began.
+  kv::TxnId first_try_;
 };
 
 }  // namespace flotilla

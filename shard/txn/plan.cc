@@ -145,6 +145,7 @@ class Parting {
       kv::TxnPrepare& prepare = parts_[i];
       prepare.anchor = anchor_;
       prepare.one_phase = one_phase;
+      prepare.no_wait = request_.no_wait && !one_phase;
       if (!one_phase && i == anchored_) prepare.parts = spans_;
       if (i == anchored_) prepare.session = request_.session;
       plan.parts.push_back(

@@ -44,7 +44,7 @@ TxnRegistry::TxnRegistry(World world)
     lane.strand = std::make_unique<GatheringStrand>(world_.executor->NewStrand("transactions"));
     lane.scope = std::make_unique<TaskScope>(lane.strand.get());
     lane.coordinator = std::make_unique<Coordinator>(&calls_, lane.scope.get());
-    lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get());
+    lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), this);
     TransactionImpl::World& mine = lane_worlds_[i];
     mine.client = world_.client;
     mine.calls = &calls_;

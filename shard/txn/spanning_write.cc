@@ -14,6 +14,7 @@
 #include "shard/request/answers.h"
 #include "shard/txn/commit_guards.h"
 #include "shard/txn/condition.h"
+#include "shard/txn/ordered_locks.h"
 
 namespace flotilla {
 namespace {
@@ -100,16 +101,16 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   const WriteGuards no_guards;
   const LocalClient& client = calls_->client();
   Backoff backoff = client.NewBackoff(kFirstPause, kPauseMax);
-  for (;;) {
-    const StatusOr<Timestamp> start = co_await client.FreshTimestamp(deadline);
-    if (!start.ok()) co_return FailedWrite(start.status());
+  for (kv::TxnId first_try;;) {
     auto attempt = std::make_shared<Attempt>();
-    attempt->start = *start;
-    attempt->begun = client.Now();
     const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
     attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
     if (!decoded.ok()) co_return FailedWrite(decoded);
-    GatewayAnswer answer = co_await Try(std::move(attempt), deadline);
+    GatewayAnswer answer;
+    answer.status = co_await Begin(attempt, first_try, deadline);
+    if (answer.status.ok()) answer = co_await Try(attempt, deadline);
+    if (!first_try) first_try = attempt->txn;
+    attempt = nullptr;
     if (!RunsAgain(answer.status)) co_return answer;
     const Duration pause = backoff.Next();
     if (client.Now() + pause >= deadline) {
@@ -122,6 +123,40 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
     const bool go_on = co_await SleepFor(pause);
     if (!go_on) co_return FailedWrite(StoppingError());
   }
+}
+
+Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, kv::TxnId first_try,
+                                  MonoTime deadline) {
+  const LocalClient& client = calls_->client();
+  if (first_try) {
+    using Begun = StatusOr<std::shared_ptr<Transaction>>;
+    Begun begun = co_await AwaitCallback<Begun>([&](Completion<Begun> done) {
+      transactions_->Begin({.first_try = first_try}, deadline, std::move(done));
+    });
+    // A node that is stopping begins no transactions, but still finishes its writes.
+    if (begun.ok()) attempt->locks = *std::move(begun);
+  }
+  if (attempt->locks != nullptr) {
+    attempt->txn = attempt->locks->id();
+    attempt->begun = client.Now();
+    attempt->owner = {.txn = attempt->txn, .coordinator = client.self(), .since = first_try};
+    OrderedLocks locks;
+    for (const kv::WriteOp& op : attempt->command.ops) {
+      locks.Add(attempt->command.keyspace, op.keys());
+    }
+    const Status locked = co_await AwaitCallback<Status>([&](Completion<Status> done) {
+      std::move(locks).Acquire(attempt->locks, *client.image(), deadline, std::move(done));
+    });
+    if (!locked.ok()) co_return locked;
+  }
+  const StatusOr<Timestamp> start = co_await client.FreshTimestamp(deadline);
+  if (!start.ok()) co_return start.status();
+  attempt->start = *start;
+  if (attempt->locks == nullptr) {
+    attempt->txn = kv::TxnId(attempt->start.value());
+    attempt->begun = client.Now();
+  }
+  co_return absl::OkStatus();
 }
 
 Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTime deadline) {
@@ -170,7 +205,10 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   const std::string anchor = AnchorOf(command);
   effects.writes().Anchor({command.keyspace, anchor});
   CommitRequest request;
-  request.txn = kv::TxnId(attempt->start.value());
+  request.txn = attempt->txn;
+  request.holds_locks = attempt->locks != nullptr;
+  request.no_wait = !request.holds_locks;
+  if (request.holds_locks) request.reads_at = attempt->start;
   // What it has not read may be as it will.
   request.isolation =
       attempt->reads.empty() ? kv::Isolation::kReadCommitted : kv::Isolation::kSerializable;
@@ -187,7 +225,7 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
 Task<GatewayAnswer> SpanningWrite::Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
                                           MonoTime deadline) {
   if (CommitGuards::AreNeeded(attempt->guards->fence, request)) {
-    CommitGuards guards(calls_, &request, attempt->start, deadline);
+    CommitGuards guards(calls_, &request, attempt->start, deadline, attempt->owner);
     const Status added = co_await guards.Add(attempt->guards->fence);
     if (const std::optional<GuardFailure> failure = GuardFailureOf(added)) {
       const kv::TxnDecline decline{.session = attempt->command.session,
@@ -223,7 +261,8 @@ Task<Status> SpanningWrite::ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime 
   }
   std::size_t at_once = kKeysAtOnce;
   for (auto next = attempt->found.begin(); next != attempt->found.end();) {
-    BatchGetCall call{.keyspace = keyspace, .keys = {}, .as_of = attempt->start};
+    BatchGetCall call{
+        .keyspace = keyspace, .keys = {}, .as_of = attempt->start, .reader = attempt->owner};
     auto first = next;
     for (; next != attempt->found.end() && call.keys.size() < at_once; ++next) {
       call.keys.push_back(next->first);
@@ -268,7 +307,8 @@ Task<Status> SpanningWrite::ReadRanges(std::shared_ptr<Attempt> attempt, MonoTim
                             .as_of = attempt->start,
                             .limit = kv::kScanRowsMax,
                             .keys_only = true};
-    for (PagedScan scan(&calls_->client(), std::move(request), deadline); scan.more();) {
+    for (PagedScan scan(&calls_->client(), std::move(request), deadline, attempt->owner);
+         scan.more();) {
       StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
       if (!rows.ok()) co_return rows.status();
       for (kv::ScanRow& row : *rows) keys.push_back(std::move(row.key));
@@ -293,8 +333,7 @@ Task<GatewayAnswer> SpanningWrite::Decline(std::shared_ptr<Attempt> attempt, kv:
     co_return answer;
   }
   std::string anchor = kv::EncodeKey(attempt->command.keyspace, AnchorOf(attempt->command));
-  const kv::TxnId txn(attempt->start.value());
-  GatewayAnswer answer = co_await calls_->Step(txn, std::move(anchor), decline, deadline);
+  GatewayAnswer answer = co_await calls_->Step(attempt->txn, std::move(anchor), decline, deadline);
   if (auto* result = std::get_if<kv::WriteResult>(&answer.result)) {
     result->outcome = kv::WriteOutcome::kApplied;  // an earlier try was
   }

@@ -3,7 +3,7 @@
 //
 //   command ──▶ what it must know, as of a fresh timestamp ──▶ conditions hold? ──▶ Coordinator
 //                  ▲                                                │ no
-//                  └── TXN_CONFLICT: begun anew, in time            └─▶ CONDITION_FAILED
+//                  └── TXN_CONFLICT: lock all keys, and retry       └─▶ CONDITION_FAILED
 //
 // Puts without a condition read nothing, so that no conflict is in their way.
 //
@@ -26,6 +26,7 @@
 #include "base/bytes.h"
 #include "base/task.h"
 #include "kv/format/command.h"
+#include "shard/api/transactions.h"
 #include "shard/txn/calls.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/read_set.h"
@@ -36,8 +37,8 @@ namespace flotilla {
 class SpanningWrite {
  public:
   // All outlive its tasks.
-  SpanningWrite(TxnCalls* calls, Coordinator* coordinator)
-      : calls_(calls), coordinator_(coordinator) {}
+  SpanningWrite(TxnCalls* calls, Coordinator* coordinator, Transactions* transactions)
+      : calls_(calls), coordinator_(coordinator), transactions_(transactions) {}
 
   // Its command is a kv::CommandView. Answers as a group does whose are all of its keys.
   // TXN_CONFLICT: it was refused until its time was up; nothing happened, but for what earlier
@@ -47,8 +48,14 @@ class SpanningWrite {
  private:
   // One try.
   struct Attempt {
-    Timestamp start;
+    kv::TxnId txn;
+    // When `txn` was given out.
     MonoTime begun;
+    // It reads as of this timestamp.
+    Timestamp start;
+    // In a retry, the transaction `txn`. It only holds the locks, until it is destroyed.
+    std::shared_ptr<Transaction> locks;
+    LockOwner owner;
     kv::CommandView command;              // views into the encoded one
     const WriteGuards* guards = nullptr;  // Run() owns them.
     std::map<std::string, kv::GetResult, std::less<>> found;
@@ -56,6 +63,8 @@ class SpanningWrite {
     std::vector<std::vector<std::string>> ranges;
     ReadSet reads;
   };
+  // Sets the attempt's timestamps. `first_try` is zero for the first one, which takes no locks.
+  Task<Status> Begin(std::shared_ptr<Attempt> attempt, kv::TxnId first_try, MonoTime deadline);
   Task<GatewayAnswer> Try(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
                              MonoTime deadline);
@@ -66,6 +75,7 @@ class SpanningWrite {
 
   TxnCalls* const calls_;
   Coordinator* const coordinator_;
+  Transactions* const transactions_;
 };
 
 }  // namespace flotilla

@@ -111,7 +111,7 @@ void TransactionImpl::Get(kv::KeyspaceId keyspace, std::vector<std::string> keys
                           std::optional<TxnLock> lock, MonoTime deadline, GetDone done) {
   if (!lock && LocksReads()) lock = TxnLock{.strength = LockStrength::kShare};
   if (lock) {
-    GetLocked(keyspace, std::move(keys), *lock, /*keys_only=*/false, deadline, std::move(done));
+    GetLocked(keyspace, std::move(keys), *lock, deadline, std::move(done));
     return;
   }
   Got results(keys.size());
@@ -283,6 +283,7 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
   CommitRequest request;
   request.txn = id_;
   request.isolation = options_.isolation;
+  request.no_wait = options_.no_wait_commit;
   StatusOr<Timestamp> at_once = start_;
   bool commits = false;
   Locked locked;

@@ -135,7 +135,7 @@ class TransactionImpl final : public Transaction,
   Status NotePage(const kv::ScanRequest& request, const TxnLock& lock, const kv::ScanPage& page,
                   Timestamp seen_by);
   void GetLocked(kv::KeyspaceId keyspace, std::vector<std::string> keys, const TxnLock& lock,
-                 bool keys_only, MonoTime deadline, GetDone done);
+                 MonoTime deadline, GetDone done);
   void ScanLocked(kv::ScanRequest request, const TxnLock& lock, MonoTime deadline, ScanDone done);
   // Skipping what is locked in a hash keyspace: rows that are free are found, and then locked.
   struct LockedScan;

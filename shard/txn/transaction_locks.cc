@@ -184,8 +184,7 @@ Status TransactionImpl::NotePage(const kv::ScanRequest& request, const TxnLock& 
 }
 
 void TransactionImpl::GetLocked(kv::KeyspaceId keyspace, std::vector<std::string> keys,
-                                const TxnLock& lock, bool keys_only, MonoTime deadline,
-                                GetDone done) {
+                                const TxnLock& lock, MonoTime deadline, GetDone done) {
   const Status begun = BeginLocking(keyspace, keys);
   if (!begun.ok() || keys.empty()) {
     if (begun.ok()) EndRead();
@@ -193,7 +192,7 @@ void TransactionImpl::GetLocked(kv::KeyspaceId keyspace, std::vector<std::string
     return;
   }
   BatchGetCall call{.keyspace = keyspace, .keys = keys, .lock = RequestOf(lock)};
-  call.lock->keys_only = keys_only;
+  call.lock->keys_only = lock.keys_only;
   Read(std::move(call), deadline,
        [self = shared_from_this(), keyspace, keys = std::move(keys), strength = lock.strength,
         done = std::move(done)](GatewayAnswer answer) mutable {
@@ -322,7 +321,7 @@ void TransactionImpl::LockToWrite(std::shared_ptr<LockedWrite> write) {
   }
   auto next = write->keys.extract(write->keys.begin());
   const MonoTime deadline = write->deadline;
-  GetLocked(next.key(), std::move(next.mapped()), {}, /*keys_only=*/true, deadline,
+  GetLocked(next.key(), std::move(next.mapped()), {.keys_only = true}, deadline,
             [self = shared_from_this(), write = std::move(write)](const StatusOr<Got>& got) {
               if (got.ok()) {
                 self->LockToWrite(write);

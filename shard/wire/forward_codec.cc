@@ -268,6 +268,9 @@ struct ResultWriter {
     if (result.obstacle) write.set_conflict_key(result.obstacle->key);
     write.set_repeated(result.outcome == kv::WriteOutcome::kRepeated);
     write.set_tried_before(tried_before);
+    write.set_failed_predicates(result.failed_op);
+    if (result.reads == nullptr) return;
+    for (const kv::GetResult& read : *result.reads) WriteGet(read, *write.add_reads());
   }
   void operator()(const kv::GetResult& result) const { WriteGet(result, *out.mutable_get()); }
   void operator()(const std::vector<kv::GetResult>& results) const {
@@ -360,8 +363,7 @@ struct ResultReader {
         return true;
       case ResponseMessage::kWrite:
         answer.tried_before = in.write().tried_before();
-        result = ReadWriteResult(in.write());
-        return true;
+        return ReadWriteResult(in.write(), result.emplace<kv::WriteResult>());
       case ResponseMessage::kGet:
         return (*this)(in.get(), result.emplace<kv::GetResult>());
       case ResponseMessage::kBatchGet:
@@ -427,14 +429,19 @@ struct ResultReader {
   }
 
  private:
-  static kv::WriteResult ReadWriteResult(const ResponseMessage::Write& in) {
-    kv::WriteResult result{.timestamp = Timestamp(in.timestamp()), .affected = in.affected()};
+  bool ReadWriteResult(const ResponseMessage::Write& in, kv::WriteResult& result) const {
+    result = {.timestamp = Timestamp(in.timestamp()),
+              .affected = in.affected(),
+              .failed_op = in.failed_predicates()};
     if (in.repeated()) result.outcome = kv::WriteOutcome::kRepeated;
     if (!in.conflict_key().empty()) {
       result.obstacle =
           std::make_shared<const kv::Obstacle>(kv::Obstacle{.key = in.conflict_key()});
     }
-    return result;
+    if (in.reads().empty()) return true;
+    const auto reads = std::make_shared<std::vector<kv::GetResult>>();
+    result.reads = reads;
+    return ReadRepeated(in.reads(), kv::kBatchOpsMax, *reads, *this);
   }
   template <class Row>
   bool ReadValue(const ResponseMessage::Value& in, Row& row) const {

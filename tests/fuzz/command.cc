@@ -60,10 +60,15 @@ std::vector<std::string> Seeds() {
              {.kind = kv::WriteKind::kDeleteRange, .key = "a", .end = "z"}};
   kv::CommandView plain;
   plain.ops = {{.key = "k", .value = "v", .condition = kv::ConditionKind::kAbsent}};
+  const kv::CommandView branching{
+      .ops = {{.key = "k", .value = "v", .branch = {1, true}}},
+      .predicates = {{.comparisons = {{.keys = {"a", true, "z"}, .number = 7}}},
+                     {{0, true}, {{.keys = {"k"}, .field = kv::Comparison::Field::kValue}}}},
+      .reads = {{{0, false}, "k"}}};
   kv::CommandBatchWriter batch(Timestamp(1 << 20));
   batch.Add(kv::EncodeCommand(all));
   batch.Add(kv::EncodeCommand(plain));
-  return {kv::EncodeCommand(all), kv::EncodeCommand(plain),
+  return {kv::EncodeCommand(all), kv::EncodeCommand(plain), kv::EncodeCommand(branching),
           std::string(std::move(batch).Finish().view())};
 }
 

@@ -35,6 +35,7 @@ void Fuzz(std::string_view input) {
                               .gateway = &node.node().gateway(),
                               .timers = timers.get(),
                               .clock = &node.clock(),
+                              .image = [&node] { return node.node().DirectoryView(); },
                               .has_room = std::move(has_room)},
                              std::move(plan), deadline, Random(1), std::move(done));
       },

@@ -111,8 +111,7 @@ endforeach()
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
-# Seeds 7, 21 and so on have contention across shards, which fails: see docs/known-issues.md.
-add_test(NAME sim_progress COMMAND flotilla_sim --progress --seeds 8..20
+add_test(NAME sim_progress COMMAND flotilla_sim --progress --seeds 7..21
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_progress PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regression_seeds.txt)

@@ -148,6 +148,12 @@ class Generator(fixture.SingleNode, harness.Measurement):
             revision = etcd.put(key.encode(), value, lease=lease if key == phase else 0)
             self.values.setdefault("etcd", {})[key] = fixture.describe(value)
         etcd.call("kv/compaction", revision=revision)
+        # From release 0.10.0 on, this is a branching command.
+        etcd.call("kv/txn", compare=[{"key": b"a", "range_end": b"z", "target": "LEASE"}],
+                  success=[{"request_put": {"key": b"absent"}}],
+                  failure=[{"request_put": {"key": b"else", "value": phase.encode()}},
+                           {"request_range": {"key": b"updated"}}])
+        self.values["etcd"]["else"] = phase
         self.absent["etcd"] = ["absent"]
         return etcd.everything()
 

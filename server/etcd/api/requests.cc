@@ -189,7 +189,6 @@ std::vector<Span> DecisiveSpans(const pb::TxnRequest& request) {
         std::ranges::move(DecisiveSpans(op.request_txn()), std::back_inserter(spans));
     }
   }
-  std::ranges::sort(spans, {}, &Span::start);
   return spans;
 }
 

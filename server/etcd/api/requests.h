@@ -48,7 +48,7 @@ Status Validate(const pb::TxnRequest& request);
 Status Authorize(const pb::TxnRequest& request, const auth::Permit& permit,
                  std::string_view keyspace);
 bool MayWrite(const pb::TxnRequest& request);
-// All that it may compare or write, ordered by start.
+// All that it may compare or write.
 std::vector<Span> DecisiveSpans(const pb::TxnRequest& request);
 
 // Moves the row's key and value.

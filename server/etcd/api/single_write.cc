@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "kv/format/key_codec.h"
 #include "server/etcd/api/requests.h"
+#include "shard/directory/locate.h"
 
 namespace flotilla::etcd {
 namespace {
 
-// Both functions return false if a command cannot express their argument.
+// These functions return false if a command cannot express their argument.
 
 bool AddOperation(const pb::RequestOp& op, bool alone, SingleWrite& write) {
   std::vector<kv::WriteOp>& ops = write.command.ops;
@@ -55,29 +55,106 @@ bool SetCondition(const pb::Compare& compare, const Revisions& revisions, kv::Wr
          (equal || compare.result() == Compare::GREATER || compare.result() == Compare::NOT_EQUAL);
 }
 
-// A write with a lease or over several shards is an optimistic transaction. Other writers can make
-// it retry for ever, unless it reads nothing, or their writes make its conditions fail.
-bool MayStarve(const SingleWrite& write, const DirectoryImage& image) {
-  using enum kv::ConditionKind;
-  const std::vector<kv::WriteOp>& ops = write.command.ops;
-  const auto retries = [](const kv::WriteOp& op) {
-    return op.condition == kNone ? op.kind != kv::WriteKind::kPut
-                                 : op.condition == kExists || op.condition == kValueIs;
+bool AddComparison(const pb::Compare& compare, const Revisions& revisions,
+                   kv::Predicate& predicate) {
+  using Compare = pb::Compare;
+  using kv::Comparison;
+  using enum Comparison::Field;
+  if (!Compare::CompareResult_IsValid(compare.result())) return false;
+  Comparison& added = predicate.comparisons.emplace_back();
+  const Span span = Span::Of(compare);
+  added.keys = {.key = compare.key(), .is_range = !span.is_key()};
+  if (!span.is_key() && !span.end.empty()) added.keys.end = compare.range_end();
+  added.orders = compare.result() == Compare::EQUAL     ? Comparison::kEqual
+                 : compare.result() == Compare::LESS    ? Comparison::kLess
+                 : compare.result() == Compare::GREATER ? Comparison::kGreater
+                                                        : Comparison::kLess | Comparison::kGreater;
+  const auto set = [&added](Comparison::Field field, std::int64_t number) {
+    added.field = field;
+    added.number = number;
+    return true;
   };
-  if (std::ranges::none_of(ops, retries)) return false;
-  const kv::KeyspaceId keyspace = write.command.keyspace;
-  const ShardDescriptor* const first = image.Locate(kv::EncodeKey(keyspace, ops.front().key));
-  return write.guards != nullptr || std::ranges::any_of(ops, [&](const kv::WriteOp& op) {
-           return image.Locate(kv::EncodeKey(keyspace, op.key)) != first ||
-                  (op.kind == kv::WriteKind::kDeleteRange &&
-                   image.LocateBelow(kv::RangeEnd(keyspace, op.end)) != first);
-         });
+  // Both are zero for a missing key, and have the same order for all others.
+  const auto timestamp_of = [&revisions](std::int64_t revision) {
+    if (revision <= 0) return revision;
+    return static_cast<std::int64_t>(
+        std::clamp<std::uint64_t>(revisions.TimestampOf(revision).value(), 1, INT64_MAX));
+  };
+  switch (compare.target()) {
+    case Compare::VALUE:
+      added.value = compare.value();
+      return set(kValue, 0);
+    case Compare::MOD:
+      return set(kVersion, timestamp_of(compare.mod_revision()));
+    case Compare::CREATE:
+      return set(kCreated, timestamp_of(compare.create_revision()));
+    case Compare::VERSION:
+      return set(kPuts, compare.version());
+    case Compare::LEASE:
+      return set(kLease, compare.lease());
+    default:
+      return false;
+  }
+}
+
+bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revisions& revisions,
+                    SingleWrite& write) {
+  kv::CommandView& command = write.command;
+  const std::size_t number = command.predicates.size();
+  if (number == kv::kPredicatesMax) return false;
+  write.predicates.push_back(&txn);
+  command.predicates.push_back({.branch = parent});
+  for (const pb::Compare& compare : txn.compare()) {
+    if (!AddComparison(compare, revisions, command.predicates.back())) return false;
+  }
+  for (const bool passed : {true, false}) {
+    const auto& list = passed ? txn.success() : txn.failure();
+    const kv::Branch branch(number, passed);
+    for (const pb::RequestOp& op : list) {
+      if (op.has_request_txn()) {
+        if (!AddTransaction(op.request_txn(), branch, revisions, write)) return false;
+        continue;
+      }
+      if (!AddOperation(op, number == 0 && list.size() == 1, write)) return false;
+      if (!op.has_request_range()) command.ops.back().branch = branch;
+      if (const std::string* const key = KeyReadBy(op)) command.reads.push_back({branch, *key});
+    }
+  }
+  return write.guards == nullptr;
 }
 
 }  // namespace
 
-std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
-                                         const DirectoryImage& image) {
+const std::string* KeyReadBy(const pb::RequestOp& op) {
+  if (op.request_put().prev_kv()) return &op.request_put().key();
+  if (const pb::DeleteRangeRequest& removal = op.request_delete_range(); removal.prev_kv()) {
+    return removal.range_end().empty() ? &removal.key() : nullptr;
+  }
+  const pb::RangeRequest& range = op.request_range();
+  return op.has_request_range() && range.range_end().empty() ? &range.key() : nullptr;
+}
+
+std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                            const DirectoryImage& image) {
+  const auto is_plain = [](const pb::RequestOp& op) {
+    return !op.has_request_txn() && KeyReadBy(op) == nullptr;
+  };
+  if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain)) {
+    return std::nullopt;
+  }
+  SingleWrite write{.command = {.keyspace = keyspace.id}};
+  if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
+      write.command.ops.empty()) {
+    return std::nullopt;
+  }
+  if (AllowsBranches(image, write.command)) return write;
+  // Keys of other shards can be read afterwards.
+  write.command.reads.clear();
+  if (AllowsBranches(image, write.command)) return write;
+  return std::nullopt;
+}
+
+std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   for (const pb::RequestOp& op : request.success()) {
     if (!AddOperation(op, request.success_size() == 1, write)) return std::nullopt;
@@ -90,7 +167,7 @@ std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Ke
                       op->condition == kv::ConditionKind::kNone;
     if (!fits || !SetCondition(compare, keyspace.revisions, *op)) return std::nullopt;
   }
-  if (ops.empty() || MayStarve(write, image)) return std::nullopt;
+  if (ops.empty()) return std::nullopt;
   return write;
 }
 

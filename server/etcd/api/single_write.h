@@ -1,9 +1,9 @@
-// The transactions that are one conditional write, and so need no reads before their commit. Most
-// are: plain puts and deletions, Kubernetes' updates, and entering the queue of a lock.
+// The transactions that are one write of the store, and so need no reads before their commit.
 #pragma once
 
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "server/etcd/api/backend.h"
 
@@ -13,10 +13,19 @@ struct SingleWrite {
   // It points into the request.
   kv::CommandView command;
   std::shared_ptr<WriteGuards> guards = nullptr;
+  // The transaction that each predicate of the command stands for.
+  std::vector<const pb::TxnRequest*> predicates = {};
 };
 
+// The whole request as a branching command, with a read for each key that KeyReadBy() names, or
+// with no reads at all. Returns nothing if a plain command will do, if its keys span shards, or if
+// it names a lease or a past revision, or keeps a value or a lease.
+std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                            const DirectoryImage& image);
+// The key whose state before the transaction the operation's response needs, if it is just one.
+const std::string* KeyReadBy(const pb::RequestOp& op);
+
 // The writes of the `success` branch, with conditions that hold exactly if the comparisons do.
-std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
-                                         const DirectoryImage& image);
+std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace);
 
 }  // namespace flotilla::etcd

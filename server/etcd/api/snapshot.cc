@@ -35,7 +35,9 @@ Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool key
 Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(std::string key) const {
   const Backend& backend = context_->backend();
   kv::GetResult found;
-  if (txn_ != nullptr) {
+  if (const auto provided = provided_.find(key); provided != provided_.end()) {
+    found = provided->second;
+  } else if (txn_ != nullptr) {
     using Got = StatusOr<std::vector<kv::GetResult>>;
     Got got = co_await AwaitCallback<Got>([&](Completion<Got> done) {
       txn_->Get(context_->keyspace.id, {key}, lock_, backend.Deadline(), std::move(done));

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/etcd/api/context.h"
@@ -24,6 +25,9 @@ class Snapshot {
 
   Context& context() const { return *context_; }
   Timestamp at() const { return at_; }
+
+  // Saves a later read of the key, by giving its state at at(). The view must stay valid.
+  void Provide(std::string_view key, kv::GetResult state) { provided_[key] = std::move(state); }
 
   // Later reads show these writes. Puts have the timestamp after at(). The views must stay valid.
   void Put(std::string_view key, std::string_view value, std::int64_t lease) {
@@ -54,6 +58,7 @@ class Snapshot {
   const Timestamp at_;
   Transaction* const txn_;
   const std::optional<TxnLock> lock_;
+  std::map<std::string_view, kv::GetResult> provided_;
   // A put hides the deletions, because a later deletion removes it from here.
   std::map<std::string_view, PendingPut> puts_;
   std::vector<Span> deletes_;

@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "server/etcd/api/range.h"
 #include "server/etcd/api/single_write.h"
+#include "shard/txn/ordered_locks.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -28,12 +29,12 @@ Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compa
   co_return Holds(*compare, found);
 }
 
-Task<Status> LockInOrder(const Snapshot* locking, std::vector<Span> spans) {
-  for (Span& span : spans) {
-    const StatusOr<std::int64_t> counted = co_await locking->Count(std::move(span));
-    CO_RETURN_IF_ERROR(counted.status());
+OrderedLocks LocksFor(const pb::TxnRequest& request, kv::KeyspaceId keyspace) {
+  OrderedLocks locks;
+  for (const Span& span : DecisiveSpans(request)) {
+    if (!span.empty()) locks.Add(keyspace, {span.start, !span.is_key(), span.end});
   }
-  co_return absl::OkStatus();
+  return locks;
 }
 
 Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
@@ -75,8 +76,7 @@ Task<Status> TxnRunner::Run() {
   std::optional<Backoff> backoff;
   while (!outcome) {
     CO_RETURN_IF_ERROR(context_->call->aborted());
-    const Locking locking = backoff ? Locking::kPessimistic : Locking::kOptimistic;
-    const StatusOr<Outcome> attempt = co_await Attempt(locking, deadline);
+    const StatusOr<Outcome> attempt = co_await Attempt(deadline);
     if (attempt.ok()) {
       outcome = *attempt;
       break;
@@ -92,45 +92,76 @@ Task<Status> TxnRunner::Run() {
 }
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
+  Backend& backend = context_->backend();
   std::optional<SingleWrite> write =
-      AsSingleWrite(*request_, context_->keyspace, *context_->backend().client().image());
+      AsBranchingWrite(*request_, context_->keyspace, *backend.client().image());
+  if (!write) write = AsSingleWrite(*request_, context_->keyspace);
   if (!write) co_return std::nullopt;
   const GatewayAnswer answer =
-      co_await context_->backend().Write(std::move(write->command), std::move(write->guards));
-  if (ReasonOf(answer.status) == Reason::kConditionFailed) co_return std::nullopt;
+      co_await backend.Write(std::move(write->command), std::move(write->guards));
+  const Reason refusal =
+      write->predicates.empty() ? Reason::kConditionFailed : Reason::kBatchTooLarge;
+  if (ReasonOf(answer.status) == refusal) co_return std::nullopt;
   CO_RETURN_IF_ERROR(answer.status);
   const auto& result = std::get<kv::WriteResult>(answer.result);
-  const auto deletions =
-      std::ranges::count_if(request_->success(), &pb::RequestOp::has_request_delete_range);
-  response_->set_succeeded(true);
-  for (const pb::RequestOp& op : request_->success()) {
-    steps_.push_back({.request = &op, .response = response_->add_responses()});
-    if (deletions == 1) steps_.back().deleted = static_cast<std::int64_t>(result.affected);
+  FollowBranches(write->predicates, result, *request_, *response_);
+  const auto deletes = [](const Step& step) { return step.request->has_request_delete_range(); };
+  if (std::ranges::count_if(steps_, deletes) == 1) {
+    std::ranges::find_if(steps_, deletes)->deleted = static_cast<std::int64_t>(result.affected);
   }
-  co_return Outcome{.at = result.timestamp, .committed = true};
+  const auto reads = [](const Step& step) { return step.request->has_request_range(); };
+  co_return Outcome{.at = result.timestamp,
+                    .committed = !std::ranges::all_of(steps_, reads),
+                    .reads = result.reads};
 }
 
-Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(Locking locking, MonoTime deadline) {
+void TxnRunner::FollowBranches(const std::vector<const pb::TxnRequest*>& predicates,
+                               const kv::WriteResult& result, const pb::TxnRequest& request,
+                               pb::TxnResponse& response) {
+  // A plain write has no predicates, and reports none as failed.
+  const auto number = std::ranges::find(predicates, &request) - predicates.begin();
+  const bool holds = !result.HasFailed(static_cast<std::size_t>(number));
+  response.mutable_header();
+  response.set_succeeded(holds);
+  for (const pb::RequestOp& op : holds ? request.success() : request.failure()) {
+    pb::ResponseOp* const added = response.add_responses();
+    if (op.has_request_txn()) {
+      FollowBranches(predicates, result, op.request_txn(), *added->mutable_response_txn());
+    } else {
+      steps_.push_back({.request = &op, .response = added});
+    }
+  }
+}
+
+Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   Backend& backend = context_->backend();
   response_->Clear();
   context_->ReleaseResponses();
   steps_.clear();
   std::shared_ptr<Transaction> txn;
   Timestamp start;
+  std::optional<TxnLock> lock;
+  if (first_try_) lock.emplace();
   if (MayWrite(*request_)) {
+    const TxnOptions options{.locking = lock ? Locking::kPessimistic : Locking::kOptimistic,
+                             .first_try = first_try_,
+                             .no_wait_commit = !lock};
     const auto begin = [&](auto done) {
-      backend.node().transactions().Begin({.locking = locking}, deadline, std::move(done));
+      backend.node().transactions().Begin(options, deadline, std::move(done));
     };
     CO_ASSIGN_OR_RETURN(txn, co_await AwaitResult<std::shared_ptr<Transaction>>(begin));
     start = txn->start();
+    if (!first_try_) first_try_ = txn->id();
   } else {
     CO_ASSIGN_OR_RETURN(start, co_await backend.Present());
   }
-  std::optional<TxnLock> lock;
-  if (txn != nullptr && locking == Locking::kPessimistic) lock.emplace();
   const Snapshot snapshot(context_, start,
                           Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get(), lock);
-  if (lock) CO_RETURN_IF_ERROR(co_await LockInOrder(&snapshot, DecisiveSpans(*request_)));
+  const auto acquire = [&](auto done) {
+    LocksFor(*request_, context_->keyspace.id)
+        .Acquire(txn, *backend.client().image(), deadline, std::move(done));
+  };
+  if (lock) CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(acquire));
   CO_RETURN_IF_ERROR(co_await ChooseSteps(&snapshot, request_, response_));
   CO_RETURN_IF_ERROR(co_await Prepare(&snapshot));
   CO_ASSIGN_OR_RETURN(std::vector<TxnMutation> mutations, co_await Mutations(&snapshot));
@@ -238,6 +269,10 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
 
 Task<Status> TxnRunner::Respond(Outcome outcome) {
   Snapshot snapshot(context_, outcome.committed ? outcome.at.Previous() : outcome.at);
+  for (std::size_t next = 0; const Step& step : steps_) {
+    const std::string* const key = outcome.reads ? KeyReadBy(*step.request) : nullptr;
+    if (key != nullptr) snapshot.Provide(*key, outcome.reads->at(next++));
+  }
   // The steps before the first change report the revision that they have seen.
   bool changed = false;
   for (const Step& step : steps_) {

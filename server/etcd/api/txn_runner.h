@@ -1,16 +1,21 @@
 // TxnRunner: runs one valid TxnRequest.
 //
-//   one conditional write ── a comparison fails ──┐
-//   anything else ──▶ serializable transaction: compare, choose the steps, write, commit
+// It takes the first of these ways that can run the request:
 //
-// The commit checks only what has decided the writes. Ranges and previous values are read after it,
-// just below its timestamp, so the contenders for a lock do not conflict over their prefix. etcd
-// never refuses a request for contention, so after a conflict the keys are locked first.
+//   one branching command, which the shard that holds all its keys evaluates
+//   one conditional write, unless a comparison fails
+//   a serializable transaction: compare, choose the steps, write, commit
+//
+// A commit checks only what has decided the writes. Ranges and previous values that it does not
+// return are read after it, just below its timestamp, so the contenders for a lock do not conflict
+// over their prefix. etcd never refuses a request for contention, so after a conflict the keys are
+// locked first.
 //
 // Front end's strand. It must outlive its task.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -43,11 +48,17 @@ class TxnRunner {
     Timestamp at;
     // Whether `at` is the timestamp of a commit, and not of a snapshot.
     bool committed = false;
+    // If not null, the earlier state of each key that KeyReadBy() names for a step.
+    std::shared_ptr<const std::vector<kv::GetResult>> reads = {};
   };
 
-  // Nothing if the request is no single write, or if a comparison fails.
+  // Nothing if the request has to run as a transaction.
   Task<StatusOr<std::optional<Outcome>>> TrySingleWrite();
-  Task<StatusOr<Outcome>> Attempt(Locking locking, MonoTime deadline);
+  // Adds the steps that the write has taken in this transaction, and in those nested in it.
+  void FollowBranches(const std::vector<const pb::TxnRequest*>& predicates,
+                      const kv::WriteResult& result, const pb::TxnRequest& request,
+                      pb::TxnResponse& response);
+  Task<StatusOr<Outcome>> Attempt(MonoTime deadline);
   // All comparisons see the state before the transaction, also the nested ones.
   Task<Status> ChooseSteps(const Snapshot* snapshot, const pb::TxnRequest* request,
                            pb::TxnResponse* response);
@@ -64,6 +75,8 @@ class TxnRunner {
   const pb::TxnRequest* const request_;
   pb::TxnResponse* const response_;
   std::vector<Step> steps_;
+  // The first transaction that it began. Later ones lock.
+  kv::TxnId first_try_;
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.

@@ -55,6 +55,7 @@ void TransactionsService::Run(OneShotTxn plan, MonoTime deadline, OneShotRunner:
                         .gateway = &node_->gateway(),
                         .timers = timers_.get(),
                         .clock = clock_,
+                        .image = [node = node_] { return node->DirectoryView(); },
                         .has_room = std::move(has_room)},
                        std::move(plan), deadline, NextRandom(), std::move(done));
 }

@@ -6,8 +6,11 @@
 #include <string>
 #include <utility>
 
+#include "base/planted.h"
+#include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
+#include "shard/locking/write_spans.h"
 #include "shard/request/answers.h"
 #include "shard/request/request_kinds.h"
 
@@ -40,6 +43,7 @@ void ConcurrencyManager::OnDeposed() {
 }
 
 void ConcurrencyManager::Stop(const Status& status, AnswerCollector& answers) {
+  blocked_writes_.Clear();
   for (const Ticket& ticket : intent_waits_.TakeAll()) answers.Fail(ticket, status);
   for (const Ticket& ticket : locks_.Close()) answers.Fail(ticket, status);
 }
@@ -82,12 +86,48 @@ bool ConcurrencyManager::AcquireKeys(const Ticket& read, AnswerCollector& answer
 }
 
 bool ConcurrencyManager::AdmitWrite(const Ticket& write) {
+  if (blocked_writes_.empty()) return PassLocks(write);
+  const bool passes = PassLocks(write);
+  const std::optional<kv::Obstacle> obstacle = passes ? FindIntentAhead(write) : std::nullopt;
+  if (!obstacle) {
+    blocked_writes_.Remove(write);
+    return passes;
+  }
+  OnWriteEnded(write);
+  WaitForIntent(*obstacle, write);
+  return false;
+}
+
+std::optional<kv::Obstacle> ConcurrencyManager::FindIntentAhead(const Ticket& write) {
+  // Prepares that follow the write in the log would take new locks if it failed there again.
+  if (kv::CommandView command; blocked_writes_.Contains(write)) {
+    return kv::DecodeCommand(write.command(), command).ok() ? store_.locks().ObstacleTo(command)
+                                                            : std::nullopt;
+  }
+  // Plain writes and one-phase commits leave no locks.
+  kv::TxnId txn;
+  if (!kv::PeekTxnId(write.command(), txn) || kv::PeekOnePhase(write.command(), txn) ||
+      Planted(Plant::kBlockedWriteOvertaken)) {
+    return std::nullopt;
+  }
+  // The blocked write may wait for what this transaction has already.
+  if (store_.locks().Holds(txn)) return std::nullopt;
+  std::vector<LockSpan> spans = SpansOf(write.command()).spans;
+  std::erase_if(spans, [&](const LockSpan& span) { return locks_.Holds(txn, span); });
+  return blocked_writes_.FindAhead(std::move(spans), store_.locks(), clock_.Now());
+}
+
+bool ConcurrencyManager::PassLocks(const Ticket& write) {
   if (locks_.empty()) return true;
   GroupLocks::Taken taken = locks_.Pass(write, clock_.Now());
   if (taken.answer == LockTable::Answer::kHeld) return true;
   if (taken.answer == LockTable::Answer::kFull) {
     AnswerCollector answers;
     answers.Fail(write, TooManyLocks(leadership_.id()));
+  } else if (taken.answer == LockTable::Answer::kRefused) {
+    const Status locked = LockedError(taken.blocker.key, taken.blocker.owner, Duration(0));
+    AnswerCollector answers;
+    answers.Fail(write, Error(Reason::kTxnConflict, MessageOf(locked)));
   } else {
     Resume(std::move(taken.freed));
     host_.OnLockWait();
@@ -167,6 +207,9 @@ void ConcurrencyManager::WaitForIntent(const kv::Obstacle& obstacle, const Ticke
     return;
   }
   const kv::TxnId txn = obstacle.holder.txn;
+  if (ticket.is_write() && !kv::IsTxnCommand(ticket.command())) {
+    blocked_writes_.Add(ticket, obstacle);
+  }
   intent_waits_.Wait(txn, ticket);
   host_.OnObstacle(leadership_.id(), obstacle);
   host_.OnLockWait();
@@ -179,6 +222,16 @@ void ConcurrencyManager::WaitForIntent(const kv::Obstacle& obstacle, const Ticke
 void ConcurrencyManager::OnIntentsResolved(kv::TxnId txn) {
   Resubmit(intent_waits_.Take(txn));
   if (!locks_.empty()) Unlock(txn);
+}
+
+void ConcurrencyManager::RetryIntentWaiters() {
+  blocked_writes_.Clear();
+  Resubmit(intent_waits_.TakeAll());
+}
+
+void ConcurrencyManager::DropAnswered() {
+  intent_waits_.DropAnswered();
+  blocked_writes_.DropAnswered();
 }
 
 void ConcurrencyManager::RefuseYounger(const kv::Obstacle& obstacle) {

@@ -8,16 +8,18 @@
 // A parked request is resubmitted to the inbox or failed. Every write that has passed AdmitWrite()
 // must be reported to OnWriteEnded() or OnWriteApplied(), because it may hold a place in the table.
 //
-// Any thread. The two tables have their own mutexes, which are never held together or while a
+// Any thread. The tables have their own mutexes, which are never held together or while a
 // request is resubmitted or failed.
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <vector>
 
 #include "base/clock.h"
 #include "kv/store.h"
 #include "raft/group.h"
+#include "shard/locking/blocked_writes.h"
 #include "shard/locking/group_locks.h"
 #include "shard/locking/lock_waits.h"
 #include "shard/replica/state/leadership.h"
@@ -48,7 +50,7 @@ class ConcurrencyManager {
                const raft::LogEnd& arrival = {});
   // Acquire() for the keys of a ExecutionPath::kLockingGet.
   bool AcquireKeys(const Ticket& read, AnswerCollector& answers, const raft::LogEnd& arrival);
-  // Whether no lock conflicts with the write. Returns false if it was parked or has failed.
+  // Whether the write may be proposed now. Returns false if it was parked or has failed.
   bool AdmitWrite(const Ticket& write);
   // The write has had no effect, or is about to wait for an intent.
   void OnWriteEnded(const Ticket& write);
@@ -68,10 +70,10 @@ class ConcurrencyManager {
   void WaitForIntent(const kv::Obstacle& obstacle, const Ticket& ticket);
   // The store holds nothing of the transaction any more.
   void OnIntentsResolved(kv::TxnId txn);
-  void RetryIntentWaiters() { Resubmit(intent_waits_.TakeAll()); }
+  void RetryIntentWaiters();
   // See Replica::RefuseYounger().
   void RefuseYounger(const kv::Obstacle& obstacle);
-  void DropAnswered() { intent_waits_.DropAnswered(); }
+  void DropAnswered();
 
   // ---- deadlock detection --------------------------------------------------------------------
 
@@ -81,6 +83,10 @@ class ConcurrencyManager {
   bool RefuseWaits(kv::TxnId txn, const Status& status);
 
  private:
+  // The two steps of AdmitWrite().
+  bool PassLocks(const Ticket& write);
+  // What a write that was blocked before still meets, or what a prepare has to queue for.
+  std::optional<kv::Obstacle> FindIntentAhead(const Ticket& write);
   // Whether everything proposed up to `then` is applied, and no other node has led since.
   bool LedSince(const raft::LogEnd& then) const;
   void Resubmit(std::vector<Ticket> tickets);
@@ -93,6 +99,7 @@ class ConcurrencyManager {
   const Clock& clock_;
 
   LockWaits intent_waits_;
+  BlockedWrites blocked_writes_;
   GroupLocks locks_;
 };
 

@@ -19,6 +19,8 @@ constexpr std::size_t kEntryCommandsMax = 2048;
 // The size that a range deletion counts as. An entry is applied in one piece, and each range
 // deletion may write as many rows as a command is allowed to.
 constexpr std::size_t kRangesBytes = kEntryBytesMax / 8;
+// The same for a comparison of a range, which reads far fewer rows at most.
+constexpr std::size_t kComparedRangesBytes = kEntryBytesMax / 128;
 // With this many entries in flight, small batches wait: what arrives while the disk is busy goes
 // into the next entry.
 constexpr std::uint64_t kEntriesInFlight = 2;
@@ -26,7 +28,8 @@ constexpr std::uint64_t kEntriesInFlight = 2;
 // How much of an entry the command uses up. An ingestion must be alone in its entry.
 std::size_t EntryBytesOf(std::string_view command) {
   if (kv::IsIngestCommand(command)) return kEntryBytesMax + 1;
-  return std::max(command.size(), kv::DeletesRanges(command) ? kRangesBytes : 0);
+  if (kv::DeletesRanges(command)) return std::max(command.size(), kRangesBytes);
+  return std::max(command.size(), kv::ComparesRanges(command) ? kComparedRangesBytes : 0);
 }
 
 bool IsTxnStep(const Ticket& write) { return kv::IsTxnCommand(write.command()); }

@@ -44,6 +44,7 @@ class ExecutionTest : public ::testing::Test {
                           .gateway = &gateway_,
                           .timers = &strand_,
                           .clock = &clock_,
+                          .image = [] { return std::make_shared<DirectoryImage>(); },
                           .has_room = std::move(has_room)},
                          std::move(plan), clock_.now + std::chrono::seconds(1), Random(1),
                          [this](StatusOr<OneShotResult> result) { result_ = std::move(result); });
@@ -207,7 +208,10 @@ TEST_F(ExecutionTest, AConflictIsTriedAgainUntilTheDeadline) {
   EXPECT_FALSE(result_);
   ASSERT_EQ(strand_.timers.size(), 1u);
   std::exchange(strand_.timers, {}).front()();
-  EXPECT_EQ(transactions_.begun.size(), 2u);
+  ASSERT_EQ(transactions_.begun.size(), 2u);
+  EXPECT_EQ(transactions_.begun.back().locking, Locking::kPessimistic);
+  EXPECT_TRUE(transactions_.journal.back().ends_with(" for update"));
+  Give({});
   Give({{.found = true}});
   clock_.now += std::chrono::seconds(1);
   Commit(Error(Reason::kTxnConflict, "a key has changed"));
