@@ -21,7 +21,8 @@ const resources = 100
 
 var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
-	mode      = flag.String("mode", "", "fill, put, get or update")
+	mode      = flag.String("mode", "", "fill, put, get, update or hot")
+	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested or leased")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
 	size      = flag.Int("bytes", 256, "the size of a value")
@@ -105,6 +106,39 @@ func closedLoop(client *clientv3.Client) map[string]float64 {
 	return map[string]float64{"requests": count, "per_s": count / time.Since(begun).Seconds()}
 }
 
+// All workers send transactions on one key. A swap counts even if its comparison fails.
+func hotKey(client *clientv3.Client) map[string]float64 {
+	name := key(0)
+	put, get := clientv3.OpPut(name, "v"), clientv3.OpGet(name)
+	if *shape == "leased" {
+		put = clientv3.OpPut(name, "v", clientv3.WithLease(must(client.Grant(background, 600)).ID))
+	}
+	must(client.Do(background, put))
+	unchanged := clientv3.Compare(clientv3.Value(name), "=", "v")
+	if *shape == "nested" {
+		exists := clientv3.Compare(clientv3.Version(name).WithPrefix(), ">", 0)
+		put = clientv3.OpTxn([]clientv3.Cmp{exists}, []clientv3.Op{put, get}, nil)
+	}
+	var took latencies
+	begun := time.Now()
+	inParallel(*workers, func(int) {
+		var revision int64
+		for start := time.Now(); start.Sub(begun).Seconds() < *seconds; start = time.Now() {
+			condition := unchanged
+			if *shape == "swap" {
+				condition = clientv3.Compare(clientv3.ModRevision(name), "=", revision)
+			}
+			response := must(client.Txn(background).If(condition).Then(put).Else(get).Commit())
+			if revision = response.Header.Revision; !response.Succeeded {
+				revision = response.Responses[0].GetResponseRange().Kvs[0].ModRevision
+			}
+			took.addSince(start)
+		}
+	})
+	return map[string]float64{"per_s": float64(len(took.all)) / time.Since(begun).Seconds(),
+		"p99_us": took.microseconds(99)}
+}
+
 // Updates distinct keys as kube-apiserver does, at a fixed rate. Each watcher has its own client.
 // It fails unless all events arrive.
 func updates(client *clientv3.Client) map[string]float64 {
@@ -166,6 +200,8 @@ func main() {
 	measure := closedLoop
 	if *mode == "update" {
 		measure = updates
+	} else if *mode == "hot" {
+		measure = hotKey
 	}
 	must(os.Stdout.Write(must(json.Marshal(measure(connect())))))
 }

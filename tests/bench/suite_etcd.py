@@ -1,6 +1,7 @@
 """The parts of `./dev bench suite` for the etcd API. docs/performance.md has the method."""
 
 import functools
+import itertools
 import json
 import os
 import statistics
@@ -59,6 +60,18 @@ def etcd_api(run):
                 run.table.add(f"{mode}s/s", ours["per_s"], "etcd", etcd["per_s"], aim)
                 run.table.add(f"server CPU per {mode}, µs", ours["cpu_us"] / ours["requests"],
                               "etcd", etcd["cpu_us"] / etcd["requests"])
+
+
+def etcd_hot(run):
+    """Transactions of many clients on one key."""
+    with run.servers() as bench:
+        systems = start_both(bench, keys=run.scaled(1_000))
+        for _, shape, workers in itertools.product(
+                run.rounds, ("swap", "refresh", "nested", "leased"), (2, 500)):
+            ours, etcd = (one.measure("hot", shape=shape, workers=workers, seconds=run.seconds)
+                          for one in systems)
+            run.table.add(f"{shape}, {workers} clients: transactions/s", ours["per_s"], "etcd",
+                          etcd["per_s"], "1")
 
 
 def etcd_kube(run):
