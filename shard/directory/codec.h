@@ -61,9 +61,8 @@ struct ActiveVersion {
   bool operator==(const ActiveVersion&) const = default;
 };
 
-using DirectoryRow =
-    std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord, Counters,
-                 TimestampWindow, ActiveVersion, RecoveryRecord, AccessRecord>;
+using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
+                                  Counters, TimestampWindow, ActiveVersion, RecoveryRecord, AccessRecord>;
 
 enum class RowKind : std::uint8_t {
   kKeyspace,

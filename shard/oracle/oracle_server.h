@@ -98,7 +98,7 @@ class OracleServer {
   const World world_;
   std::mutex mutex_;
   TimestampOracle oracle_;
-  raft::Term term_;      // in which it has what it has
+  raft::Term term_;  // in which it has what it has
   bool moving_ = false;  // the row, or waiting until it may
   OracleTime time_;
   bool asking_ = false;  // for the voters' clocks
