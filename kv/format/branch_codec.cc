@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "kv/format/read_all.h"
+
 namespace flotilla::kv {
 namespace {
 
@@ -48,20 +50,9 @@ bool ReadBranch(Reader& reader, Branch& branch) {
   return true;
 }
 
-// A count, and as many items. Each takes input, so a false count ends with the input.
-template <class Item, class ReadItem>
-bool ReadCounted(Reader& reader, std::vector<Item>& items, ReadItem read) {
-  std::uint64_t count = 0;
-  if (!reader.Varint(count)) return false;
-  for (; count > 0; --count) {
-    if (!read(reader, items.emplace_back())) return false;
-  }
-  return true;
-}
-
 bool ReadPredicate(Reader& reader, Predicate& predicate) {
   return ReadBranch(reader, predicate.branch) &&
-         ReadCounted(reader, predicate.comparisons, ReadComparison);
+         ReadAll(reader, predicate.comparisons, ReadComparison);
 }
 
 bool ReadBranchRead(Reader& reader, BranchRead& read) {
@@ -87,11 +78,11 @@ void AppendBranches(std::string& out, const CommandView& command) {
 }
 
 bool ReadBranches(Reader& reader, CommandView& command) {
-  if (!ReadCounted(reader, command.predicates, ReadPredicate)) return false;
+  if (!ReadAll(reader, command.predicates, ReadPredicate)) return false;
   for (WriteOp& op : command.ops) {
     if (!ReadBranch(reader, op.branch)) return false;
   }
-  return ReadCounted(reader, command.reads, ReadBranchRead) && command.branches() &&
+  return ReadAll(reader, command.reads, ReadBranchRead) && command.branches() &&
          BranchesAreWellFormed(command);
 }
 

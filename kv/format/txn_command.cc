@@ -6,6 +6,7 @@
 #include "base/coding.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
+#include "kv/format/read_all.h"
 #include "kv/format/txn_parts.h"
 #include "kv/types/limits.h"
 
@@ -175,16 +176,6 @@ bool ReadRange(Reader& reader, TxnRange& range) {
 bool ReadNarrowRange(Reader& reader, TxnRange& range) {
   return ReadRange(reader, range) && reader.Prefixed(range.user_start) &&
          reader.Prefixed(range.user_end);
-}
-
-template <class One>
-bool ReadAll(Reader& reader, std::vector<One>& all, bool (*read)(Reader&, One&)) {
-  std::uint64_t count = 0;
-  if (!reader.Varint(count) || count > kBatchOpsMax) return false;
-  for (std::uint64_t i = 0; i < count; ++i) {
-    if (!read(reader, all.emplace_back())) return false;
-  }
-  return true;
 }
 
 // What comes before its rows.
