@@ -306,6 +306,12 @@ FLOTILLA_PLANT(kFeedFastestShard, "feed-fastest-shard",
                "a watch advances with the fastest of its shards, not the slowest")
 FLOTILLA_PLANT(kFeedJoinsWithGap, "feed-joins-with-gap",
                "a resumed watch joins the live feed without catching up")
+FLOTILLA_PLANT(kWatchSkipsCollected, "watch-skips-collected",
+               "a watch resumes although a version that it has missed may be collected")
+FLOTILLA_PLANT(kWatchSkipsDeletions, "watch-skips-deletions",
+               "a watch resumes although a deletion that it has missed may be collected")
+FLOTILLA_PLANT(kDeletionsNotMerged, "deletions-not-merged",
+               "a merge drops the right group's summary of deletions")
 FLOTILLA_PLANT(kLeaseRenewalIgnored, "lease-renewal-ignored",
                "a lease is expired without a check that it was not renewed meanwhile")
 FLOTILLA_PLANT(kLeaseByWallClock, "lease-by-wall-clock",
@@ -314,6 +320,14 @@ FLOTILLA_PLANT(kLeaseAttachUnchecked, "lease-attach-unchecked",
                "a key is attached to a lease that ends before the commit")
 FLOTILLA_PLANT(kLeaseDeletesDetached, "lease-deletes-detached",
                "the end of a lease deletes a key that was overwritten since")
+FLOTILLA_PLANT(kSealIgnored, "seal-ignored", "a shard accepts puts with a lease that it has sealed")
+FLOTILLA_PLANT(kSealNotSplit, "seal-not-split", "a split drops the seals of leases")
+FLOTILLA_PLANT(kRegistrationLasts, "registration-lasts",
+               "a shard accepts a put whose registration is older than its seals")
+FLOTILLA_PLANT(kLeaseGoneUnsealed, "lease-gone-unsealed",
+               "a lease is reported as ended while its shards still accept puts")
+FLOTILLA_PLANT(kLeasedKeysNotMerged, "leased-keys-not-merged",
+               "a merge drops the right group's index of leased keys")
 FLOTILLA_PLANT(kFenceUnchecked, "fence-unchecked",
                "a fence is checked when it is read, but not at the commit")
 FLOTILLA_PLANT(kLockByLeaseOrder, "lock-by-lease-order",

@@ -24,6 +24,7 @@
 #include "kv/types/captures.h"
 #include "kv/types/changes.h"
 #include "kv/types/export.h"
+#include "kv/types/leases.h"
 #include "kv/types/limits.h"
 #include "kv/types/memory_only_reads.h"
 #include "kv/types/request.h"
@@ -143,8 +144,10 @@ class Store : public raft::StateMachine {
                                             InTheWay obstacle = nullptr) = 0;
   // A page ends before an intent, if anything lies before that.
   virtual StatusOr<ExportPage> Export(const ExportRequest& request, InTheWay obstacle) = 0;
-  // TIMESTAMP_TOO_OLD if `request.after` is. A tail read needs no `obstacle`; any other does.
+  // TIMESTAMP_TOO_OLD if a change after `request.after` may be gone. A tail read needs no
+  // `obstacle`; any other does.
   virtual StatusOr<ChangesPage> Changes(const ChangesRequest& request, InTheWay obstacle) = 0;
+  virtual StatusOr<LeasedKeysPage> LeasedKeys(const LeasedKeysRequest& request) = 0;
   // All versions of a key that are there.
   virtual StatusOr<HistoryPage> History(const HistoryRequest& request,
                                         InTheWay obstacle = nullptr) = 0;

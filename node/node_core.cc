@@ -128,9 +128,9 @@ void NodeCore::OnClusterVersion(ClusterVersion active) {
   translator_.SetClusterVersion(active);
   peer_transport_.SetStrict(active >= kVerifiedPeersVersion);
   // The identity must already refuse older binaries.
-  if (std::min(active, storage_.identity()->Get().data_version) >= kSeparateValuesVersion) {
-    storage_.resources()->separate_values->store(true);
-  }
+  const ClusterVersion stored = std::min(active, storage_.identity()->Get().data_version);
+  if (stored >= kSeparateValuesVersion) storage_.resources()->separate_values->store(true);
+  if (stored >= kLeasedPutsVersion) storage_.resources()->summarize_deletions->store(true);
 }
 
 void NodeCore::WithAdmission(UniqueFunction<void(const Status&)> start) {

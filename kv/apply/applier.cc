@@ -57,6 +57,7 @@ Status Applier::Reload() {
   session_count_.store(sessions_.size());
   applied_.Reset(record);
   safe_point_.Reset(record.safe_point);
+  RETURN_IF_ERROR(deletions_.Load(database));
   RETURN_IF_ERROR(ReloadLocks());
   return ReloadNextExpiry();
 }
@@ -64,7 +65,7 @@ Status Applier::Reload() {
 Status Applier::ReloadLocks() {
   RETURN_IF_ERROR(LoadLocks(engine_.strand_database(), engine_.path(), locks_));
   intents_.Clear();
-  return absl::OkStatus();
+  return leases_.Load(engine_.strand_database());
 }
 
 Status Applier::ReloadNextExpiry() {
@@ -113,7 +114,7 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     PointReader points(database, {caches_.rows, changes_}, engine_.resources().post_disk_read,
                        std::span(entries).subspan(committed, end - committed));
     Evaluator evaluator(database, points, {caches_.rows, caches_.ranges, changes_, intents_},
-                        engine_.strand_range(), sessions_, locks_,
+                        engine_.strand_range(), sessions_, locks_, {leases_, deletions_},
                         listener_ != nullptr ? &followed_ : nullptr);
     evaluator.Reserve(bytes);
     for (; next < end; ++next) {
@@ -130,6 +131,7 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
       ASSIGN_OR_RETURN(const bool needs_new_batch,
                        evaluator.MustStartAfresh(entry.payload.view(), next_expiry_ms()));
       if (needs_new_batch) break;
+      BeginDeletionSummary(entry.payload.view(), timestamp);
       RETURN_IF_ERROR(engine_.LocateCorruption(
           evaluator.ApplyBatch(entry.payload.view(), results[next], timestamp)));
       sessions_.FinishEntry(timestamp, database, evaluator.batch());
@@ -147,6 +149,17 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     }
   }
   return absl::OkStatus();
+}
+
+void Applier::BeginDeletionSummary(std::string_view payload, Timestamp last) {
+  if (!engine_.resources().summarize_deletions->load(std::memory_order_relaxed)) return;
+  if (last) return deletions_.Begin(last);
+  // Watches may precede the first entry. A position from long before is of another keyspace.
+  constexpr std::uint64_t kEmptyForMsMax = 7ull * 24 * 3600 * 1000;
+  const StatusOr<CommandBatchReader> batch = CommandBatchReader::Open(payload);
+  const std::uint64_t first_ms = batch.ok() ? MillisecondsOf(batch->first()) : 0;
+  deletions_.Begin(
+      Timestamp((first_ms - std::min(first_ms, kEmptyForMsMax)) << kTimestampCounterBits));
 }
 
 Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft::Entry& last) {
@@ -173,6 +186,7 @@ Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft
   }
   if (!followed.empty()) listener_->OnRows(std::move(followed), applied_.last_timestamp());
   RETURN_IF_ERROR(FinishWrite(evaluator.batch(), last));
+  RETURN_IF_ERROR(leases_.Settle(database));
   if (!evaluator.expired_some()) return absl::OkStatus();
   ASSIGN_OR_RETURN(const std::uint64_t next, FirstExpiry(database, next_expiry_ms()));
   next_expiry_ms_.store(next);
@@ -182,6 +196,7 @@ Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft
 Status Applier::Write(rocksdb::WriteBatch& batch, const raft::Entry& last) {
   Database& database = engine_.strand_database();
   safe_point_.Advance(applied_.last_timestamp(), locks_.CompleteUpTo());
+  RETURN_IF_ERROR(deletions_.AddToBatch(database, batch));
   RETURN_IF_ERROR(applied_.AddToBatch(database, last, safe_point_.value(), batch));
   if (Planted(Plant::kAppliedBeforeEffects)) {
     const std::string row = EncodeAppliedRow(last, applied_.last_timestamp(), safe_point_.value());
@@ -218,6 +233,10 @@ Status Applier::MergeFrom(const Engine& right, Timestamp last_timestamp, Timesta
     RETURN_IF_ERROR(CopyLocks(right.database(), right.path(), database, batch));
   }
   RETURN_IF_ERROR(CopyExpiries(right.database(), database, batch));
+  if (!Planted(Plant::kLeasedKeysNotMerged)) {
+    RETURN_IF_ERROR(CopyLeasedKeys(right.database(), database, batch));
+  }
+  RETURN_IF_ERROR(deletions_.Absorb(right.database(), last_timestamp));
   Sessions sessions(sessions_.options());
   if (!Planted(Plant::kSessionsNotMerged)) RETURN_IF_ERROR(sessions.Load(right.database()));
   const Timestamp now = std::max(applied_.last_timestamp(), last_timestamp);
@@ -259,6 +278,7 @@ StatusOr<std::uint64_t> Applier::StateHash() const {
   AppendFixed64(rest, sessions_.Hash());
   ASSIGN_OR_RETURN(const std::uint32_t locks, HashLocks(database, engine_.path()));
   AppendFixed32(rest, locks);
+  ASSIGN_OR_RETURN(crc, HashLeasedKeys(database, crc));
   AppendFixed64(rest, applied_.last_timestamp().value());
   AppendFixed64(rest, applied_.index().value());
   rest += raft::EncodeConfiguration(applied_.mark().configuration);

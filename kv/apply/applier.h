@@ -16,7 +16,9 @@
 #include <vector>
 
 #include "kv/apply/applied_state.h"
+#include "kv/apply/deletion_summary.h"
 #include "kv/apply/followed_rows.h"
+#include "kv/apply/lease_index.h"
 #include "kv/apply/sessions.h"
 #include "kv/cache/change_index.h"
 #include "kv/cache/change_table.h"
@@ -44,6 +46,7 @@ class Applier {
   std::uint64_t session_count() const { return session_count_.load(); }
   // Any thread.
   ChangeIndex& change_index() { return change_index_; }
+  const DeletionSummary& deletions() const { return deletions_; }
 
   // `listener` is called for each transaction that has released its last lock in this group.
   void OnUnlocked(std::function<void(TxnId)> listener) { on_unlocked_ = std::move(listener); }
@@ -66,7 +69,7 @@ class Applier {
   // Publishes `last` as applied. Call it after Write(), once the locks and the range match the
   // batch.
   Status FinishWrite(const rocksdb::WriteBatch& batch, const raft::Entry& last);
-  // These two follow a change of the range.
+  // These two follow a change of the range. The first also reloads the index of leased keys.
   Status ReloadLocks();
   Status ReloadNextExpiry();
   // Versions at `timestamp` were added to the database without passing through this class.
@@ -74,8 +77,8 @@ class Applier {
     changes_.Reset();
     change_index_.RaiseFloor(timestamp);
   }
-  // Adds a merged group's locks, expiries and sessions to the batch, and adopts its time and safe
-  // point where they are later. Its versions must have been ingested.
+  // Adds a merged group's locks, expiries, leased keys and sessions to the batch, and adopts its
+  // time and safe point where they are later. Its versions must have been ingested.
   Status MergeFrom(const Engine& right, Timestamp last_timestamp, Timestamp safe_point,
                    rocksdb::WriteBatch& batch) ABSL_SHARED_LOCKS_REQUIRED(right.mutex());
 
@@ -89,6 +92,8 @@ class Applier {
   // Writes the evaluator's effects in one batch. `range` differs from the engine's at most in its
   // epoch.
   Status Commit(Evaluator& evaluator, const ShardRange& range, const raft::Entry& last);
+  // Call it before an entry with commands is applied. `last` is the group's time.
+  void BeginDeletionSummary(std::string_view payload, Timestamp last);
   FlushTracker::Commit CommitAt(raft::Index index) const;
 
   Engine& engine_;
@@ -101,6 +106,8 @@ class Applier {
 
   FollowedRows followed_;
   Sessions sessions_;
+  LeaseIndex leases_;
+  DeletionSummary deletions_{safe_point_};
   ChangeTable changes_;
   RecentIntents intents_;
   ChangeIndex change_index_;

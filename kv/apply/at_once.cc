@@ -38,7 +38,8 @@ bool AtOnce::Applies(const CommandView& command) {
     return !span.is_range && IsRead(EncodeKey(command.keyspace, span.key));
   };
   const auto applies = [&](const WriteOp& op) {
-    return (op.kind == WriteKind::kPut && op.condition == ConditionKind::kNone) ||
+    return (op.kind == WriteKind::kPut && op.condition == ConditionKind::kNone &&
+            !op.needs_previous()) ||
            is_cached(op.keys());
   };
   return std::ranges::all_of(command.ops, applies) &&

@@ -41,7 +41,7 @@ bool ExpiryIsDue(const CommandBatchReader& batch, std::uint64_t next_expiry_ms) 
 
 Evaluator::Evaluator(const Database& database, PointReader& points, const Caches& caches,
                      const ShardRange& range, Sessions& sessions, Locks& locks,
-                     FollowedRows* followed)
+                     const Indexes& indexes, FollowedRows* followed)
     : database_(database),
       points_(points),
       cache_(caches.rows),
@@ -51,7 +51,9 @@ Evaluator::Evaluator(const Database& database, PointReader& points, const Caches
       range_(range),
       followed_(followed),
       sessions_(sessions),
-      locks_(locks) {}
+      locks_(locks),
+      leases_(indexes.leases),
+      deletions_(indexes.deletions) {}
 
 Evaluator::~Evaluator() = default;
 
@@ -199,23 +201,44 @@ void Evaluator::Put(KeyspaceId keyspace, const WriteOp& op, Timestamp timestamp)
   }
   key_.clear();
   AppendEncodedKey(key_, keyspace, op.key);
-  AddPut(key_, timestamp, expires_at_ms, TxnId(), op.value);
+  std::string_view value = op.value;
+  std::uint64_t lease = op.lease;
+  if (op.keeps_value || op.keeps_lease) {
+    Newest kept = Read(key_, op.keeps_value);
+    if (!kept.Exists(MillisecondsOf(timestamp))) kept = {};
+    if (op.keeps_value) value = taken_.emplace_front(std::move(kept.value));
+    if (op.keeps_lease) lease = kept.metadata.lease;
+  }
+  AddPut(key_, timestamp, expires_at_ms, TxnId(), value, lease);
 }
 
-KeyMetadata Evaluator::MetadataOfPut(std::string_view encoded, Timestamp timestamp,
-                                     std::uint64_t lease) {
-  if (!HasRevisions(KeyspaceOf(encoded))) return {};
-  // An intent keeps other writes away, so this is the predecessor of a transaction's put too.
-  const Newest before = Read(encoded, /*want_value=*/false);
-  if (!before.Exists(MillisecondsOf(timestamp))) return {.lease = lease};
-  // A command that puts a key twice stores one version.
-  if (before.timestamp == timestamp) return before.metadata;
-  return before.metadata.OfNextPut(before.timestamp, lease);
+std::size_t Evaluator::CountLeasedKeys(std::uint64_t lease) {
+  const StatusOr<std::size_t> count = leases_.Count(database_, lease);
+  failure_.Update(count.status());
+  return count.value_or(0);
 }
 
 void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms,
                        TxnId txn, std::string_view value, std::uint64_t lease) {
-  const KeyMetadata metadata = MetadataOfPut(encoded, timestamp, lease);
+  const bool revisions = HasRevisions(KeyspaceOf(encoded));
+  KeyMetadata metadata{.lease = lease};
+  std::uint64_t indexed = 0;
+  if (revisions || leases_.MayHave(encoded)) {
+    // An intent keeps other writes away, so this is the predecessor of a transaction's put too.
+    const Newest before = Read(encoded, /*want_value=*/false);
+    indexed = before.indexed_lease();
+    if (revisions && before.Exists(MillisecondsOf(timestamp))) {
+      // A command that puts a key twice stores one version.
+      metadata = before.timestamp == timestamp ? before.metadata
+                                               : before.metadata.OfNextPut(before.timestamp, lease);
+      metadata.lease = lease;
+    } else if (revisions && before.present && !before.tombstone) {
+      deletions_.Note(encoded, before.ChangedAt(MillisecondsOf(timestamp)));  // It has expired.
+    }
+  }
+  if (const std::uint64_t next = txn ? 0 : lease; next != indexed) {
+    failure_.Update(leases_.Move(database_, encoded, indexed, next, batch_));
+  }
   AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value(), metadata),
          value);
   if (expires_at_ms != 0) {
@@ -303,6 +326,12 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
 
 void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn,
                           std::uint64_t expired_at_ms) {
+  deletions_.Note(
+      encoded, expired_at_ms != 0 ? Timestamp(expired_at_ms << kTimestampCounterBits) : timestamp);
+  if (leases_.MayHave(encoded)) {
+    const std::uint64_t indexed = Read(encoded, /*want_value=*/false).indexed_lease();
+    failure_.Update(leases_.Move(database_, encoded, indexed, 0, batch_));
+  }
   AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {});
 }
 
@@ -376,6 +405,7 @@ void Evaluator::Take(Timestamp timestamp, std::string_view stored, Newest& newes
   newest.tombstone = version.tombstone;
   newest.expires_at_ms = version.expires_at_ms;
   newest.metadata = version.metadata;
+  newest.by_transaction = version.transaction != 0;
   if (want_value) newest.value = version.value;
 }
 

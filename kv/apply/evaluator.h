@@ -1,7 +1,7 @@
 // Evaluator: what commands do, given the state and the log alone.
 //
 // One object per call of Store::Apply. It reads the database as it was before the call and its own
-// effects on top, and gathers everything into one WriteBatch. Unconditional puts read nothing.
+// effects on top, and gathers everything into one WriteBatch. Most unconditional puts read nothing.
 // Apply strand.
 #pragma once
 
@@ -19,7 +19,9 @@
 #include <vector>
 
 #include "base/timestamp.h"
+#include "kv/apply/deletion_summary.h"
 #include "kv/apply/followed_rows.h"
+#include "kv/apply/lease_index.h"
 #include "kv/apply/point_reader.h"
 #include "kv/apply/sessions.h"
 #include "kv/cache/change_index.h"
@@ -48,10 +50,16 @@ class Evaluator {
     ChangeTable& changes;
     RecentIntents& intents;
   };
+  // What is kept in step with the versions.
+  struct Indexes {
+    LeaseIndex& leases;
+    DeletionSummary& deletions;
+  };
   // A command some of whose keys are not in `range` is refused as a whole, and leaves no trace.
   // `followed`: null when nobody listens.
   Evaluator(const Database& database, PointReader& points, const Caches& caches,
-            const ShardRange& range, Sessions& sessions, Locks& locks, FollowedRows* followed);
+            const ShardRange& range, Sessions& sessions, Locks& locks, const Indexes& indexes,
+            FollowedRows* followed);
   ~Evaluator();
 
   // Reserves memory for an entry's payload; a hint.
@@ -128,7 +136,10 @@ class Evaluator {
     std::uint64_t expires_at_ms = 0;
     std::string value;
     KeyMetadata metadata;
+    bool by_transaction = false;
 
+    // The lease under which the LeaseIndex has the key, or zero.
+    std::uint64_t indexed_lease() const { return by_transaction ? 0 : metadata.lease; }
     bool Exists(std::uint64_t now_ms) const {
       return present && !tombstone && (expires_at_ms == 0 || expires_at_ms > now_ms);
     }
@@ -144,6 +155,8 @@ class Evaluator {
   bool AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool want_value,
                   absl::FunctionRef<bool(std::string_view, const Newest&)> visit);
   void Put(KeyspaceId keyspace, const WriteOp& op, Timestamp timestamp);
+  // How many keys commands have attached to the lease.
+  std::size_t CountLeasedKeys(std::uint64_t lease);
   // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
   void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
                  std::uint64_t expired_at_ms = 0);
@@ -195,7 +208,6 @@ class Evaluator {
   // A key gets a value, or loses it.
   void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
               std::string_view value, std::uint64_t lease = 0);
-  KeyMetadata MetadataOfPut(std::string_view encoded, Timestamp timestamp, std::uint64_t lease);
 
   const Database& database_;
   PointReader& points_;
@@ -207,6 +219,8 @@ class Evaluator {
   FollowedRows* const followed_;
   Sessions& sessions_;
   Locks& locks_;
+  LeaseIndex& leases_;
+  DeletionSummary& deletions_;
   rocksdb::WriteBatch batch_;
   std::vector<Row> rows_to_write_;
   std::vector<RangeCache::Write> range_writes_;
@@ -224,7 +238,7 @@ class Evaluator {
   std::string key_;  // reused
   CommandView command_;
   TxnCommand txn_command_;
-  std::forward_list<std::string> taken_;  // rows of intents
+  std::forward_list<std::string> taken_;  // rows of intents, and values that puts have kept
 };
 
 // Keys may have expired by the time of the batch. `next_expiry_ms`: as the store has it.

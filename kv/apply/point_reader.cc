@@ -48,7 +48,7 @@ class SharedReads {
 void AddKeys(const CommandView& command, std::vector<std::string>& keys) {
   for (const WriteOp& op : command.ops) {
     if (op.kind == WriteKind::kDelete || op.condition != ConditionKind::kNone ||
-        (op.kind == WriteKind::kPut && HasRevisions(command.keyspace))) {
+        op.needs_previous() || (op.kind == WriteKind::kPut && HasRevisions(command.keyspace))) {
       keys.push_back(EncodeKey(command.keyspace, op.key));
     }
   }

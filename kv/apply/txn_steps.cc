@@ -402,12 +402,26 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnIngest&) {
   return Answer(WriteOutcome::kTxnTooLate, context.at);
 }
 
+WriteResult TxnSteps::Apply(const Context& context, const TxnSeal& seal) {
+  if (!range_.Contains(context.key)) return Answer(WriteOutcome::kWrongShard, context.at);
+  // By then every earlier registration is too old anyway.
+  const std::uint64_t valid_until_ms =
+      MillisecondsOf(std::max(context.at, Timestamp(context.txn.value()))) + kRegistrationValidMs;
+  const std::string key = SealKey(seal.lease);
+  locks_.SetSeal(key, context.txn, valid_until_ms);
+  Put(LockTag::kSeal, key, context.txn, EncodeFence(valid_until_ms));
+  const WriteResult result = Answer(WriteOutcome::kApplied, context.at);
+  return range_.end.empty() ? result : GoesOnAt(range_.end, result);
+}
+
 void TxnSteps::ForgetNeedless(Timestamp at) {
   for (const Locks::Needless& one : locks_.NeedlessAt(MillisecondsOf(at), kForgottenMax)) {
     if (one.tag == LockTag::kRecord) {
       locks_.RemoveRecord(one.key, one.txn);
     } else if (one.tag == LockTag::kCommits) {
       locks_.RemoveCommits(Timestamp(one.txn.value()));
+    } else if (one.tag == LockTag::kSeal) {
+      locks_.RemoveSeal(one.key, one.txn);
     } else {
       locks_.RemoveFence(one.key, one.txn);
     }

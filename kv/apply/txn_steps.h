@@ -43,6 +43,7 @@ class TxnSteps {
   WriteResult Apply(const Context& context, const TxnForget& forget);
   WriteResult Apply(const Context& context, const TxnDecline& decline);
   WriteResult Apply(const Context& context, const TxnIngest& ingest);
+  WriteResult Apply(const Context& context, const TxnSeal& seal);
   // Of what the group holds from the routing key to `last`; `commit` zero: it goes.
   WriteResult Resolve(const Context& context, std::string_view last, Timestamp commit);
   // Of a transaction that is over.

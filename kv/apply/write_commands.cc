@@ -1,5 +1,7 @@
 #include "kv/apply/write_commands.h"
 
+#include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -32,6 +34,12 @@ WriteResult TooLargeAt(Timestamp at) {
   return {.outcome = WriteOutcome::kTooLarge, .timestamp = at};
 }
 
+WriteResult GuardFailed(GuardFailure failure, Timestamp at) {
+  return {.outcome = WriteOutcome::kConditionFailed,
+          .timestamp = at,
+          .failed_op = static_cast<std::uint32_t>(failure)};
+}
+
 }  // namespace
 
 WriteResult WriteCommands::Apply(const CommandView& command, Timestamp at) {
@@ -43,13 +51,47 @@ WriteResult WriteCommands::Apply(const CommandView& command, Timestamp at) {
   if (share == Share::kNone || (share == Share::kSome && !is_final)) {
     return Redirect(command, share, at);
   }
-  if (!command.session.client || Planted(Plant::kRetryExecutedTwice)) {
-    return Evaluate(command, share, at);
+  const bool has_session = command.session.client && !Planted(Plant::kRetryExecutedTwice);
+  if (has_session) {
+    if (std::optional<WriteResult> first = sessions_.Recall(command.session, at)) return *first;
   }
-  if (std::optional<WriteResult> first = sessions_.Recall(command.session, at)) return *first;
+  // It looks at all branches, so that no later copy of a refused command can be applied.
+  if (HasStaleRegistration(command, at)) return GuardFailed(GuardFailure::kRegistrationStale, at);
   WriteResult result = Evaluate(command, share, at);
-  if (result.outcome != WriteOutcome::kLocked) sessions_.Record(command.session, at, result);
+  if (has_session && result.outcome != WriteOutcome::kLocked) {
+    sessions_.Record(command.session, at, result);
+  }
   return result;
+}
+
+bool WriteCommands::HasStaleRegistration(const CommandView& command, Timestamp at) const {
+  return std::ranges::any_of(command.ops, [&](const WriteOp& op) {
+    if (!op.registered_at) return false;
+    const bool old = MillisecondsOf(at) > MillisecondsOf(op.registered_at) + kRegistrationValidMs;
+    return (old && !Planted(Plant::kRegistrationLasts)) ||
+           (locks_.IsSealed(op.lease, op.registered_at) && !Planted(Plant::kSealIgnored));
+  });
+}
+
+std::optional<WriteResult> WriteCommands::CheckLeases(const CommandView& command,
+                                                      const BranchChoice& choice, Timestamp at) {
+  std::map<std::uint64_t, std::size_t> added;
+  for (const WriteOp& op : command.ops) {
+    if ((op.lease == 0 && !op.keeps_lease) || !choice.Takes(op.branch)) continue;
+    const Evaluator::Newest newest =
+        versions_.Read(EncodeKey(command.keyspace, op.key), /*want_value=*/false);
+    if (op.keeps_lease) {
+      // Only a transaction can renew the attachment of a transaction, or report a lease's end.
+      const std::uint64_t kept = newest.metadata.lease;
+      if (kept != newest.indexed_lease() || locks_.IsSealed(kept, {})) return TooLargeAt(at);
+    } else if (!op.registered_at) {
+      return GuardFailed(GuardFailure::kLeaseNotFound, at);
+    } else if (newest.indexed_lease() != op.lease &&
+               versions_.CountLeasedKeys(op.lease) + ++added[op.lease] > kLeasedKeysPerGroupMax) {
+      return GuardFailed(GuardFailure::kLeaseFull, at);
+    }
+  }
+  return std::nullopt;
 }
 
 WriteCommands::Share WriteCommands::ShareOf(const CommandView& command) {
@@ -121,6 +163,7 @@ WriteResult WriteCommands::Write(const CommandView& command, const BranchChoice&
             .failed_op = static_cast<std::uint32_t>(i),
             .actual_version = newest.Exists(now_ms) ? newest.timestamp : Timestamp()};
   }
+  if (std::optional<WriteResult> refused = CheckLeases(command, choice, at)) return *refused;
   std::vector<std::string> deleted;
   for (const WriteOp& op : command.ops) {
     if (op.kind != WriteKind::kDeleteRange || !choice.Takes(op.branch)) continue;

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,10 @@ class WriteCommands {
   // The result of a command that belongs to another group, or to several.
   WriteResult Redirect(const CommandView& command, Share share, Timestamp at) const;
   WriteResult Evaluate(const CommandView& command, Share share, Timestamp at);
+  bool HasStaleRegistration(const CommandView& command, Timestamp at) const;
+  // The result, if the leases of the puts that are taken refuse the command.
+  std::optional<WriteResult> CheckLeases(const CommandView& command, const BranchChoice& choice,
+                                         Timestamp at);
   WriteResult Write(const CommandView& command, const BranchChoice& choice, Timestamp at);
   // Adds the keys that a range deletion removes. It stops once there are more than `limit`.
   void AddDeleted(KeyspaceId keyspace, const WriteOp& op, Timestamp at, std::size_t limit,

@@ -17,6 +17,10 @@ constexpr std::uint8_t kHasSession = 1;
 constexpr std::uint8_t kHasSince = 2;
 constexpr std::uint8_t kHasBranches = 4;
 constexpr std::uint8_t kReadsRequired = 8;
+// Flags in the kind of a put.
+constexpr std::uint8_t kHasLease = 16;
+constexpr std::uint8_t kKeepsValue = 32;
+constexpr std::uint8_t kKeepsLease = 64;
 
 Status MalformedCommand(std::string_view what) {
   return Error(Reason::kBadRequest, fmt::format("malformed command: {}", what));
@@ -40,15 +44,30 @@ bool ReadCondition(Reader& reader, WriteOp& op) {
   return false;
 }
 
+bool ReadPut(Reader& reader, std::uint8_t flags, WriteOp& op) {
+  std::uint64_t registered_at = 0;
+  op.lease = 0;
+  if (!reader.Prefixed(op.value) || !reader.Varint(op.ttl_ms)) return false;
+  if ((flags & kHasLease) != 0 && !(reader.Fixed64(op.lease) && reader.Fixed64(registered_at))) {
+    return false;
+  }
+  op.registered_at = Timestamp(registered_at);
+  op.keeps_value = (flags & kKeepsValue) != 0;
+  op.keeps_lease = (flags & kKeepsLease) != 0;
+  return op.ttl_ms == 0 || (op.lease == 0 && !op.keeps_lease);
+}
+
 bool ReadOp(Reader& reader, WriteOp& op) {
   std::uint8_t kind = 0;
   std::uint8_t condition = 0;
   if (!reader.Byte(kind) || !reader.Byte(condition) || !reader.Prefixed(op.key)) return false;
-  op.kind = static_cast<WriteKind>(kind);
+  const std::uint8_t flags = kind & (kHasLease | kKeepsValue | kKeepsLease);
+  op.kind = static_cast<WriteKind>(kind - flags);
+  if (flags != 0 && op.kind != WriteKind::kPut) return false;
   op.condition = static_cast<ConditionKind>(condition);
   switch (op.kind) {
     case WriteKind::kPut:
-      if (!reader.Prefixed(op.value) || !reader.Varint(op.ttl_ms)) return false;
+      if (!ReadPut(reader, flags, op)) return false;
       break;
     case WriteKind::kDelete:
       break;
@@ -97,12 +116,18 @@ Status ReadHead(Reader& reader, CommandView& command, std::uint64_t& ops) {
 }
 
 void AppendOp(std::string& out, const WriteOp& op) {
-  out.push_back(static_cast<char>(op.kind));
+  out.push_back(
+      static_cast<char>(static_cast<std::uint8_t>(op.kind) | (op.lease != 0 ? kHasLease : 0) |
+                        (op.keeps_value ? kKeepsValue : 0) | (op.keeps_lease ? kKeepsLease : 0)));
   out.push_back(static_cast<char>(op.condition));
   AppendPrefixed(out, op.key);
   if (op.kind == WriteKind::kPut) {
     AppendPrefixed(out, op.value);
     AppendVarint(out, op.ttl_ms);
+    if (op.lease != 0) {
+      AppendFixed64(out, op.lease);
+      AppendFixed64(out, op.registered_at.value());
+    }
   } else if (op.kind == WriteKind::kDeleteRange) {
     AppendPrefixed(out, op.end);
   }

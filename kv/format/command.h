@@ -6,7 +6,9 @@
 //   op: u8 kind | u8 condition | prefixed key | by kind: prefixed value, ttl_ms / - / prefixed end
 //       | by condition: version fixed64 / prefixed value
 //   With flags&4, from cluster version 10 on, kv/format/branch_codec.h follows the ops.
-//   flags&8 is CommandView::reads_required.
+//   From cluster version 11 on, a put's kind may have 16 (lease and registered_at follow its
+//   ttl_ms, as fixed64), 32 (keeps_value) and 64 (keeps_lease). flags&8 is
+//   CommandView::reads_required.
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
 // Command i of the batch has the timestamp first + i.

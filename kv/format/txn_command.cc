@@ -8,6 +8,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/format/read_all.h"
 #include "kv/format/txn_parts.h"
+#include "kv/types/leases.h"
 #include "kv/types/limits.h"
 
 namespace flotilla::kv {
@@ -15,7 +16,16 @@ namespace {
 
 constexpr std::uint8_t kTxnVersion = 2;
 
-enum Kind : std::uint8_t { kPrepare = 0, kFence, kDecide, kResolve, kForget, kDecline, kIngest };
+enum Kind : std::uint8_t {
+  kPrepare = 0,
+  kFence,
+  kDecide,
+  kResolve,
+  kForget,
+  kDecline,
+  kIngest,
+  kSeal
+};
 
 constexpr std::uint8_t kDeletes = 1;
 // A put whose lease is stored in place of the TTL.
@@ -103,6 +113,7 @@ struct Encoder {
     AppendVarint(out, ingest.valid_until_ms);
     AppendPrefixed(out, ingest.block);
   }
+  void operator()(const TxnSeal& seal) const { AppendFixed64(out, seal.lease); }
 };
 
 // Enough for most, so that values are copied once.
@@ -227,7 +238,9 @@ bool Read(Reader& reader, TxnDecline& decline) {
   std::uint64_t failed_op = 0;
   if (!ReadSession(reader, decline.session) || !reader.Byte(outcome) ||
       !ReadTimestamp(reader, decline.seen_at) || !reader.Varint(failed_op) ||
-      (failed_op >= kBatchOpsMax && (failed_op < kFirstGuardFailure || failed_op > UINT32_MAX))) {
+      (failed_op >= kBatchOpsMax &&
+       (failed_op < static_cast<std::uint32_t>(GuardFailure::kLeaseFull) ||
+        failed_op > UINT32_MAX))) {
     return false;
   }
   decline.outcome = static_cast<WriteOutcome>(outcome);
@@ -243,6 +256,8 @@ bool Read(Reader& reader, TxnIngest& ingest) {
   return reader.Prefixed(ingest.last) && reader.Varint(ingest.valid_until_ms) &&
          reader.Prefixed(ingest.block);
 }
+
+bool Read(Reader& reader, TxnSeal& seal) { return reader.Fixed64(seal.lease); }
 
 template <class Step>
 bool ReadStep(Reader& reader, TxnCommand& command) {
@@ -276,6 +291,8 @@ bool ReadStepOf(std::uint8_t kind, Reader& reader, TxnCommand& command) {
       return ReadStep<TxnDecline>(reader, command);
     case kIngest:
       return command.key.size() > kKeyspaceBytes && ReadStep<TxnIngest>(reader, command);
+    case kSeal:
+      return ReadStep<TxnSeal>(reader, command);
     default:
       return false;
   }

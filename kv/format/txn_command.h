@@ -123,9 +123,6 @@ struct TxnForget {
   bool operator==(const TxnForget&) const = default;
 };
 
-// From cluster version 8 on, the largest numbers of a failed operation stand for failed guards.
-inline constexpr std::uint32_t kFirstGuardFailure = 0xfffffffd;
-
 // A session's write is not carried out; the routing key is the anchor that it would have had. The
 // outcome, which is remembered as its answer; unless it has one: then that, as a prepare has it.
 // kLocked: another try may be about to commit.
@@ -150,11 +147,20 @@ struct TxnIngest {
   bool operator==(const TxnIngest&) const = default;
 };
 
+// A lease has ended, at the timestamp that takes the place of the transaction id. From here on, the
+// group refuses the puts that rely on an earlier registration of it. The response's `obstacle` has
+// the end of the group's range, if it has one. It needs cluster version 11.
+struct TxnSeal {
+  std::uint64_t lease = 0;
+  bool operator==(const TxnSeal&) const = default;
+};
+
 struct TxnCommand {
   std::string_view key = {};  // decides which group it belongs to
   TxnId txn = {};
-  std::variant<TxnPrepare, TxnFence, TxnDecide, TxnResolve, TxnForget, TxnDecline, TxnIngest> step =
-      {};
+  std::variant<TxnPrepare, TxnFence, TxnDecide, TxnResolve, TxnForget, TxnDecline, TxnIngest,
+               TxnSeal>
+      step = {};
   bool operator==(const TxnCommand&) const = default;
 };
 

@@ -102,6 +102,12 @@ bool ReadTxnSession(Reader& reader, TxnSession& session) {
   return ReadSession(reader, session.session) && reader.Varint(session.affected);
 }
 
+std::string SealKey(std::uint64_t lease) {
+  std::string key;
+  AppendOrdered64(key, lease);
+  return key;
+}
+
 std::string LockRowKey(LockTag tag, std::string_view key, TxnId txn) {
   std::string out = BeginWith(tag, key.size() + kTxnBytes);
   out.append(key);

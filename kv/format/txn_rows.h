@@ -8,13 +8,16 @@
 //   varint
 //       | parts [| session, see txn_parts.h]
 //   'f' fence, at a part's first key: valid until varint
+//   's' seal, with the lease (8 bytes big-endian) in place of the key and its end in place of the
+//       transaction: valid until varint
 //   'c' commits of one phase, those of one log entry, at no key; the entry's first timestamp in the
 //   place of the transaction: valid until varint | count | of each: transaction, timestamp (fixed64
 //   each)
 //   holder: prepared fixed64 | valid until varint | part varint | coordinator varint | prefixed
 //   anchor [| first expiry varint, if 4096 was added to the part]
 //
-// Each lies at a key, so that splits and merges take it along; commits go with both halves.
+// Each lies at a key, so that splits and merges take it along; commits and seals go with both
+// halves.
 #pragma once
 
 #include <cstdint>
@@ -30,9 +33,12 @@ enum class LockTag : char {
   kFence = 'f',
   kLock = 'l',
   kRange = 'r',
+  kSeal = 's',
   kRecord = 't'
 };
 
+// What stands for the key in the row of a seal.
+std::string SealKey(std::uint64_t lease);
 std::string LockRowKey(LockTag tag, std::string_view key, TxnId txn);
 // False when it is none. A view into the row's key.
 bool SplitLockRowKey(std::string_view row_key, LockTag& tag, std::string_view& key, TxnId& txn);

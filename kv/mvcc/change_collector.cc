@@ -69,6 +69,8 @@ Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& ro
     }
     if (timestamp <= request_.after) break;
     const bool marks_expiry = version.tombstone && version.expires_at_ms != 0;
+    // The put that has expired may be gone, and an older one may lie beneath it.
+    if (marks_expiry && ExpiryOf(version) <= request_.after) break;
     replaced_at = marks_expiry ? kEndOfTime : timestamp;
     if (marks_expiry || !InWindow(timestamp)) continue;
     newer = Change{.kind = ChangeKind::kDeleted, .timestamp = timestamp, .key = key};

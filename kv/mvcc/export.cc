@@ -77,9 +77,8 @@ Status ExportPageOf(VersionIterator& rows, const ExportRequest& request, ExportP
     }
     VersionView version;
     if (!rows.Decode(version)) return Malformed();
-    // A backup has no leases, so a key that is known to have one would never expire after a
-    // restore.
-    const bool leased = version.metadata.lease != 0;
+    // A backup has no leases, and etcd's clients rely on a leased key to expire.
+    const bool leased = version.metadata.lease != 0 && HasRevisions(KeyspaceOf(key));
     version.tombstone = version.tombstone || leased;
     bool exported = IsExported(request, version);
     if (exported && !leased && !request.keys_only) {

@@ -38,7 +38,8 @@ class FirstRows {
          .shown = true,
          .row = {.value = keys_only_ ? std::string() : std::string(version.value),
                  .version = timestamp,
-                 .expires_at_ms = version.expires_at_ms}});
+                 .expires_at_ms = version.expires_at_ms,
+                 .metadata = version.metadata}});
     return absl::OkStatus();
   }
   // It was looked at, and has nothing to show.

@@ -12,6 +12,7 @@
 #include "kv/engine/table_profile.h"
 #include "kv/format/key_codec.h"
 #include "kv/mvcc/expiry_index.h"
+#include "kv/mvcc/intact_history.h"
 #include "kv/mvcc/visible_rows.h"
 
 namespace flotilla::kv {
@@ -22,6 +23,15 @@ constexpr std::size_t kDueExpiriesMax = 20'000;
 // These bound the time and the memory of one page's scan.
 constexpr std::size_t kScannedKeysMax = 500'000;
 constexpr std::size_t kFoundKeyBytesMax = 8 << 20;
+
+// The encoded key, if the request is for exactly one.
+std::optional<std::string> OnlyKeyOf(const ChangesRequest& request) {
+  const KeyspaceId keyspace = KeyspaceOf(request.start);
+  const std::string key = IsHashed(keyspace) ? request.user_start : UserKeyAt(request.start);
+  const bool one = IsHashed(keyspace) ? request.user_end == key + '\0'
+                                      : request.end == RangeEnd(keyspace, key + '\0');
+  return one && !key.empty() ? std::optional(EncodeKey(keyspace, key)) : std::nullopt;
+}
 
 }  // namespace
 
@@ -70,7 +80,7 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
   }
   if (expiring) keys.insert(keys.end(), expiring->begin(), expiring->end());
   RETURN_IF_ERROR(
-      engine_.LocateCorruption(Collect(request, std::move(keys), std::move(puts), page)));
+      engine_.LocateCorruption(Collect(request, span, std::move(keys), std::move(puts), page)));
   return page;
 }
 
@@ -144,7 +154,38 @@ Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
   return FromRocks(rows->status(), "scanning for changes");
 }
 
-Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, Puts puts,
+Status ChangeReader::CheckNothingLost(const ChangesRequest& request, const Span& span,
+                                      const Keys& keys, VersionIterator* rows) const {
+  const Status too_old = safe_point_.CheckReadable(request.after);
+  if (too_old.ok()) return too_old;
+  const Timestamp safe_point = safe_point_.value();
+  for (const std::string& key : keys) {
+    ASSIGN_OR_RETURN(const Intact intact, FindIntact(key, request, safe_point, *rows));
+    if (intact == Intact::kUnknown && !Planted(Plant::kWatchSkipsCollected)) return too_old;
+  }
+  const KeyspaceId keyspace = KeyspaceOf(request.start);
+  const KeyspaceId ranged(keyspace.value() & ~kHashedBit);
+  const std::string start =
+      IsHashed(keyspace) ? RangeStart(ranged, request.user_start) : span.start;
+  const std::string end = IsHashed(keyspace) ? RangeEnd(ranged, request.user_end) : span.end;
+  // The end of a keyspace has nothing after the keyspace's bytes.
+  const auto escaped = [](std::string_view bound) {
+    return bound.substr(std::min(bound.size(), kKeyspaceBytes));
+  };
+  if (!applier_.deletions().MayHave(escaped(start), escaped(end), request.after, safe_point) ||
+      Planted(Plant::kWatchSkipsDeletions)) {
+    return absl::OkStatus();
+  }
+  // One key may have versions that prove more than the summary.
+  const std::optional<std::string> only = OnlyKeyOf(request);
+  if (!only || !span.Contains(*only)) return too_old;
+  const std::unique_ptr<VersionIterator> own =
+      engine_.database().IterateVersions(WithReadTier(PointReads()));
+  ASSIGN_OR_RETURN(const Intact intact, FindIntact(*only, request, safe_point_.value(), *own));
+  return intact == Intact::kYes ? Status() : too_old;
+}
+
+Status ChangeReader::Collect(const ChangesRequest& request, const Span& span, Keys keys, Puts puts,
                              ChangesPage& page) const {
   std::ranges::sort(keys);
   keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
@@ -158,7 +199,7 @@ Status ChangeReader::Collect(const ChangesRequest& request, Keys keys, Puts puts
 
   const std::unique_ptr<VersionIterator> rows =
       keys.empty() ? nullptr : engine_.database().IterateVersions(WithReadTier(PointReads()));
-  RETURN_IF_ERROR(safe_point_.CheckReadable(request.after));
+  RETURN_IF_ERROR(CheckNothingLost(request, span, keys, rows.get()));
   ChangeCollector collector(request, page.through);
   auto put = puts.begin();
   for (auto read = keys.begin(); read != keys.end() || put != puts.end();) {

@@ -9,6 +9,9 @@
 // change passes before the place of the next step: the applied time, intents, the expiry index, the
 // change index, and then the versions.
 //
+// A read from below the safe point is served if its keys provably have lost no change
+// (kv/mvcc/intact_history.h, kv/apply/deletion_summary.h).
+//
 // Any thread. It has no state of its own.
 #pragma once
 
@@ -66,8 +69,13 @@ class ChangeReader {
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
   // Fills the page with the changes of `keys`, and the `puts` of other keys. It may lower the
   // page's `end` and `through`.
-  Status Collect(const ChangesRequest& request, Keys keys, Puts puts, ChangesPage& page) const
-      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  Status Collect(const ChangesRequest& request, const Span& span, Keys keys, Puts puts,
+                 ChangesPage& page) const ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+
+  // TIMESTAMP_TOO_OLD if the span may have lost a change after `request.after`. `keys` are those
+  // that have changed. `rows` is null if there are none.
+  Status CheckNothingLost(const ChangesRequest& request, const Span& span, const Keys& keys,
+                          VersionIterator* rows) const ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
 
   Engine& engine_;
   const Locks& locks_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "kv/apply/lease_index.h"
 #include "kv/engine/table_profile.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/row_block.h"
@@ -194,6 +195,13 @@ StatusOr<std::optional<TxnRecord>> MvccReader::Record(std::string_view anchor, T
   RETURN_IF_ERROR(engine_.CheckOpen());
   if (engine_.range().frozen || !engine_.range().Contains(anchor)) return NotOwned();
   return locks_.Record(anchor, txn);
+}
+
+StatusOr<LeasedKeysPage> MvccReader::LeasedKeys(const LeasedKeysRequest& request) {
+  const ReaderMutexLock lock(engine_.mutex());
+  RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().frozen || !engine_.range().Contains(request.start)) return NotOwned();
+  return ReadLeasedKeys(engine_.database(), engine_.range(), request);
 }
 
 StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::InTheWay obstacle) {

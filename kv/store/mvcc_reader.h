@@ -49,6 +49,7 @@ class MvccReader {
                                                   Store::InTheWay obstacle);
   StatusOr<HistoryPage> History(const HistoryRequest& request, Store::InTheWay obstacle);
   StatusOr<std::optional<TxnRecord>> Record(std::string_view anchor, TxnId txn);
+  StatusOr<LeasedKeysPage> LeasedKeys(const LeasedKeysRequest& request);
 
   StatusOr<ScanPage> Scan(const ScanRequest& request, Store::InTheWay obstacle);
   StatusOr<ScanPage> ProvisionalScan(const ScanRequest& request, Store::InTheWay obstacle);

@@ -159,6 +159,7 @@ Status RangeOps::RemoveOutside(const ShardRange& range, rocksdb::WriteBatch& bat
   const Database& database = engine_.strand_database();
   RETURN_IF_ERROR(database.RemoveOutside(range, batch));
   RETURN_IF_ERROR(RemoveLocksOutside(database, engine_.path(), range, batch));
+  RETURN_IF_ERROR(RemoveLeasedKeysOutside(database, range, batch));
   return RemoveExpiriesOutside(database, range, batch);
 }
 

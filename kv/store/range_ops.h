@@ -49,7 +49,7 @@ class RangeOps {
   Status MergeRight(const Absorb& merge, rocksdb::WriteBatch& batch);
   // Writes the batch together with the range and the removal of what lies outside it.
   Status ChangeRange(const ShardRange& range, const raft::Entry& entry, rocksdb::WriteBatch& batch);
-  // Adds the deletion of the versions, locks and expiries outside the range to the batch.
+  // Adds the deletion of the versions, locks and index rows outside the range to the batch.
   Status RemoveOutside(const ShardRange& range, rocksdb::WriteBatch& batch) const;
 
   const StoreOptions& options_;

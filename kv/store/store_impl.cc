@@ -104,6 +104,9 @@ class StoreImpl final : public Store {
   StatusOr<ChangesPage> Changes(const ChangesRequest& request, InTheWay obstacle) override {
     return change_reader_.Read(request, obstacle);
   }
+  StatusOr<LeasedKeysPage> LeasedKeys(const LeasedKeysRequest& request) override {
+    return reader_.LeasedKeys(request);
+  }
   StatusOr<HistoryPage> History(const HistoryRequest& request, InTheWay obstacle) override {
     return reader_.History(request, obstacle);
   }

@@ -259,6 +259,12 @@ std::optional<std::uint64_t> Locks::FenceAt(std::string_view key, TxnId txn) con
   return found == fences_.end() ? std::nullopt : std::optional(found->second);
 }
 
+bool Locks::IsSealed(std::uint64_t lease, Timestamp since) const {
+  const Place first(SealKey(lease), TxnId(since.value()));
+  const auto found = seals_.lower_bound(first);
+  return found != seals_.end() && found->first.first == first.first;
+}
+
 const TxnRecord* Locks::OwnRecord(std::string_view anchor, TxnId txn) const {
   for (const Records* const records : {&open_, &ended_}) {
     const auto found = Find(*records, anchor, txn);
@@ -352,6 +358,18 @@ void Locks::SetFence(std::string_view key, TxnId txn, std::uint64_t valid_until_
   const Place place(key, txn);
   fences_.emplace(place, valid_until_ms);
   expiring_.emplace(valid_until_ms, LockTag::kFence, place);
+}
+
+void Locks::SetSeal(std::string_view key, TxnId ended, std::uint64_t valid_until_ms) {
+  RemoveSeal(key, ended);
+  const Place place(key, ended);
+  seals_.emplace(place, valid_until_ms);
+  expiring_.emplace(valid_until_ms, LockTag::kSeal, place);
+}
+
+void Locks::RemoveSeal(std::string_view key, TxnId ended) {
+  const auto seal = seals_.extract({std::string(key), ended});
+  if (seal) expiring_.erase({seal.mapped(), LockTag::kSeal, seal.key()});
 }
 
 void Locks::RemoveLock(std::string_view key, TxnId txn) {
@@ -472,6 +490,7 @@ void Locks::Become(Locks&& other) {
   commits_ = std::move(other.commits_);
   entries_ = std::move(other.entries_);
   fences_ = std::move(other.fences_);
+  seals_ = std::move(other.seals_);
   expiring_ = std::move(other.expiring_);
   keys_leaving_.clear();
   ranges_leaving_.clear();

@@ -105,6 +105,8 @@ class Locks {
   // The transaction's own lock that begins with this key.
   std::optional<LockHolder> PartAt(std::string_view first, TxnId txn, std::uint32_t part) const;
   std::optional<std::uint64_t> FenceAt(std::string_view key, TxnId txn) const;
+  // Whether the lease is known to have ended at `since` or later.
+  bool IsSealed(std::uint64_t lease, Timestamp since) const;
   // As Record(), of those that have a row of their own; null: none. Good until it is set or
   // removed.
   const TxnRecord* OwnRecord(std::string_view anchor, TxnId txn) const;
@@ -117,13 +119,17 @@ class Locks {
   // There are no more. What the entry has committed; null: nothing.
   const TxnCommits* EndCommits(Timestamp entry);
   void SetFence(std::string_view key, TxnId txn, std::uint64_t valid_until_ms);
+  // `key` and `ended` are as in the key of the seal's row.
+  void SetSeal(std::string_view key, TxnId ended, std::uint64_t valid_until_ms);
+  void RemoveSeal(std::string_view key, TxnId ended);
   // They go with Publish().
   void RemoveLock(std::string_view key, TxnId txn);
   void RemoveRange(std::string_view start, TxnId txn);
   void RemoveRecord(std::string_view anchor, TxnId txn);
   void RemoveFence(std::string_view key, TxnId txn);
   void RemoveCommits(Timestamp entry);
-  // Records, commits and fences that nobody needs after this time, as their rows' keys have them.
+  // Records, commits, fences and seals that nobody needs after this time, as their rows' keys have
+  // them.
   struct Needless {
     LockTag tag;
     std::string key;
@@ -189,6 +195,7 @@ class Locks {
   absl::btree_map<TxnId, Commit> commits_;
   std::map<Timestamp, TxnCommits> entries_;  // what each has committed
   std::map<Place, std::uint64_t> fences_;
+  std::map<Place, std::uint64_t> seals_;
   std::set<Expiry> expiring_;
   std::vector<Place> keys_leaving_;
   std::vector<Place> ranges_leaving_;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/crc32c.h"
+#include "base/planted.h"
 #include "kv/format/txn_rows.h"
 
 namespace flotilla::kv {
@@ -74,6 +75,12 @@ bool LoadRow(const Row& row, Locks& locks) {
       locks.SetFence(row.key, row.txn, valid_until_ms);
       return true;
     }
+    case LockTag::kSeal: {
+      std::uint64_t valid_until_ms = 0;
+      if (!DecodeFence(row.value, valid_until_ms)) return false;
+      locks.SetSeal(row.key, row.txn, valid_until_ms);
+      return true;
+    }
   }
   return false;
 }
@@ -93,7 +100,9 @@ Status LoadLocks(const Database& database, const std::string& path, Locks& locks
 Status RemoveLocksOutside(const Database& database, const std::string& path,
                           const ShardRange& range, rocksdb::WriteBatch& batch) {
   return ForEachRow(database, path, [&](const Row& row) {
-    if (row.tag == LockTag::kCommits || range.Contains(row.key)) return absl::OkStatus();
+    const bool everywhere = row.tag == LockTag::kCommits ||
+                            (row.tag == LockTag::kSeal && !Planted(Plant::kSealNotSplit));
+    if (everywhere || range.Contains(row.key)) return absl::OkStatus();
     rocksdb::Status done = batch.Delete(database.locks(), LockRowKey(row.tag, row.key, row.txn));
     LockHolder holder;
     std::string_view end;

@@ -7,7 +7,8 @@
 
 namespace flotilla::kv {
 
-// All fields are zero for the put that creates a key without a lease, and in other keyspaces.
+// All fields are zero for the put that creates a key without a lease. Other keyspaces store only
+// the lease, and only for the puts of commands.
 struct KeyMetadata {
   // The put that created the key, if that is an earlier one. A deletion or an expiry ends a key.
   Timestamp created = {};

@@ -64,6 +64,17 @@ struct WriteOp {
   // The operation and its condition are ignored unless this branch is taken.
   Branch branch = {};
 
+  // These are for kPut, from cluster version 11 on.
+  // The lease to attach the key to. It excludes a TTL.
+  std::uint64_t lease = 0;
+  // A timestamp at which that lease was live, and had a span with this key. Zero if it has ended.
+  Timestamp registered_at = {};
+  // In a branching command: the put keeps the key's value, or its lease.
+  bool keeps_value = false;
+  bool keeps_lease = false;
+
+  // Whether the put depends on the key's newest version, even without a condition.
+  bool needs_previous() const { return lease != 0 || keeps_value || keeps_lease; }
   KeySpan keys() const { return {key, kind == WriteKind::kDeleteRange, end}; }
 };
 

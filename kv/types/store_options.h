@@ -56,6 +56,8 @@ struct StoreResources {
   int compaction_threads = 1;
   // Set once the cluster version allows kv/format/large_version.h.
   std::shared_ptr<std::atomic<bool>> separate_values;
+  // Set once no binary that would leave kv/apply/deletion_summary.h out of date can open the data.
+  std::shared_ptr<std::atomic<bool>> summarize_deletions;
   // Runs a function on a thread that may wait for the disk. It may be empty.
   std::function<void(std::function<void()>)> post_disk_read;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <memory>
 #include <numeric>
 #include <utility>
@@ -21,8 +22,8 @@ using std::chrono::milliseconds;
 
 // Old renewals are of use only to a lease monitor whose watch has fallen behind.
 constexpr Duration kLeaseRowsRetention = std::chrono::minutes(1);
-// More than a lease can have, and few enough for one transaction.
-constexpr std::size_t kDeletedAttachmentsMax = 20'000;
+// Few enough for one transaction, even with the longest keys.
+constexpr std::size_t kDeletedAttachmentsMax = 40'000;
 constexpr Duration kLeaseWritePauseMin = milliseconds(10);
 constexpr Duration kLeaseWritePauseMax = milliseconds(40);
 
@@ -63,7 +64,7 @@ Status KeysRemain() {
 }
 
 // `ended` is the version of the ending row, which tells the lease from a later one with its id.
-OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended,
+OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended, const LeaseSpans& spans,
                       std::vector<Attachment> attachments) {
   OneShotTxn txn;
   const auto remove = [&](kv::KeyspaceId keyspace, std::string key) {
@@ -73,14 +74,17 @@ OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended,
   const std::string ending = LeaseRowKey(id, LeaseRow::kEnding);
   txn.compare.push_back(
       {.keyspace = leases, .key = ending, .kind = kv::ConditionKind::kVersionIs, .version = ended});
-  if (attachments.size() < kDeletedAttachmentsMax) remove(leases, ending);
+  if (attachments.size() < kDeletedAttachmentsMax) {
+    remove(leases, ending);
+    for (const std::string& row : spans.rows()) remove(leases, row);
+  }
   for (Attachment& one : attachments) {
-    remove(leases, std::move(one.row));
-    if (one.stale) continue;
+    if (!one.row.empty()) remove(leases, std::move(one.row));
+    if (one.stale()) continue;
     txn.compare.push_back({.keyspace = one.target.keyspace,
                            .key = one.target.key,
                            .kind = kv::ConditionKind::kVersionIs,
-                           .version = one.version});
+                           .version = one.key_version});
     remove(one.target.keyspace, std::move(one.target.key));
   }
   return txn;
@@ -198,6 +202,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
   std::vector<Duration> ttls(ids.size());
   std::vector<std::size_t> open(ids.size());
   std::iota(open.begin(), open.end(), 0);
+  std::vector<LeaseId> ended;
   while (!open.empty()) {
     std::vector<std::string> keys;
     for (const std::size_t i : open) {
@@ -214,6 +219,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
       const kv::GetResult& renewal = *row++;
       const auto lease = LeaseOf(ids[i], state.found && renewal.found, state.value, caller);
       ttls[i] = lease ? lease->ttl : Duration(0);
+      if (!state.found) ended.push_back(ids[i]);
       if (!lease) continue;
       renewed.push_back(i);
       // Comparing the value keeps a late write from shortening a later lease with the same id.
@@ -236,7 +242,16 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
       }
     }
   }
+  const Status confirmed =
+      co_await ConfirmLeasesEnded(world_.client, std::move(ended), caller.deadline);
+  if (!confirmed.ok()) co_return confirmed;
   co_return ttls;
+}
+
+Task<Status> LeaseStore::ReportEnded(LeaseId id, MonoTime deadline) const {
+  std::vector<LeaseId> ended{id};
+  const Status confirmed = co_await ConfirmLeasesEnded(world_.client, std::move(ended), deadline);
+  co_return confirmed.ok() ? NoSuchLease() : confirmed;
 }
 
 Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
@@ -297,21 +312,29 @@ Task<Status> LeaseStore::RecordRemaining(LeaseId id, Timestamp renewal, Duration
 }
 
 Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::KeyspaceId keyspace,
-                                                                    LeaseId id, Timestamp as_of,
+                                                                    LeaseId id,
+                                                                    const LeaseSpans* spans,
+                                                                    std::size_t limit,
                                                                     MonoTime deadline) const {
-  const AttachmentReader reader(world_.client, keyspace, as_of, deadline);
+  // This comes first. A key that a command takes over afterwards still has its row in @leases.
+  StatusOr<std::vector<Attachment>> attachments = co_await spans->ListKeys(limit);
+  if (!attachments.ok()) co_return attachments;
+  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(deadline);
+  if (!now.ok()) co_return now.status();
+  const AttachmentReader reader(world_.client, keyspace, *now, deadline);
   std::string start = AttachmentBucketStart(id, 0);
   std::string end = AttachmentBucketStart(id, kAttachmentBuckets);
-  StatusOr<std::vector<Attachment>> attachments =
-      co_await reader.Read(std::move(start), std::move(end), kDeletedAttachmentsMax);
-  if (!attachments.ok()) co_return attachments;
-  const Status read = co_await reader.FindStale(&*attachments);
+  StatusOr<std::vector<Attachment>> rows =
+      co_await reader.Read(std::move(start), std::move(end), limit - attachments->size());
+  if (!rows.ok()) co_return rows;
+  std::ranges::move(*rows, std::back_inserter(*attachments));
+  const Status read = co_await reader.FindStale(id, &*attachments);
   if (!read.ok()) co_return read;
   co_return attachments;
 }
 
-// No key can be attached any more. So each attempt that fails, because a key was overwritten,
-// leaves fewer keys for the next.
+// After the seals no key can be attached. So each attempt that fails, because a key was
+// overwritten, leaves fewer keys for the next.
 Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   Backoff backoff = world_.client->NewBackoff(kLeaseWritePauseMin, kLeaseWritePauseMax);
   for (;;) {
@@ -320,17 +343,20 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
     if (!ending.ok() || !ending->front().found) co_return ending.status();
     const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
     if (!keyspace.ok()) co_return keyspace.status();
-    const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(deadline);
-    if (!now.ok()) co_return now.status();
-    auto attachments = co_await ReadAttachments(*keyspace, id, *now, deadline);
+    LeaseSpans spans(world_.client, id, deadline);
+    Status sealed = co_await spans.Load(*keyspace);
+    if (sealed.ok()) sealed = co_await spans.Seal(ending->front().version);
+    if (!sealed.ok()) co_return sealed;
+    auto attachments =
+        co_await ReadAttachments(*keyspace, id, &spans, kDeletedAttachmentsMax, deadline);
     if (!attachments.ok()) co_return attachments.status();
     const bool is_last = attachments->size() < kDeletedAttachmentsMax;
     const StatusOr<OneShotResult> result = co_await AwaitCallback<StatusOr<OneShotResult>>(
         [&](Completion<StatusOr<OneShotResult>> done) {
           OneShotRunner::Start(
               world_.transactions,
-              DeletionOf(*keyspace, id, ending->front().version, *std::move(attachments)), deadline,
-              random_.Fork(), std::move(done));
+              DeletionOf(*keyspace, id, ending->front().version, spans, *std::move(attachments)),
+              deadline, random_.Fork(), std::move(done));
         });
     if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
     const bool go_on = co_await SleepFor(backoff.Next());
@@ -346,17 +372,24 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
                                 LeaseRowKey(id, LeaseRow::kRenewal)};
   const auto rows = co_await Get(std::move(keys), *now, caller.deadline);
   if (!rows.ok()) co_return rows.status();
-  std::optional<LeaseInfo> lease = LeaseOf(id, rows->front().found, rows->front().value, caller);
+  if (!rows->front().found) {
+    const Status ended = co_await ReportEnded(id, caller.deadline);
+    co_return ended;
+  }
+  std::optional<LeaseInfo> lease = LeaseOf(id, /*found=*/true, rows->front().value, caller);
   if (!lease) co_return NoSuchLease();
   LeaseInfo info = *std::move(lease);
   info.remaining = EstimateRemaining(rows->back().value, rows->back().version, *now);
   if (!with_keys) co_return info;
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (!keyspace.ok()) co_return keyspace.status();
-  auto attachments = co_await ReadAttachments(*keyspace, id, *now, caller.deadline);
+  LeaseSpans spans(world_.client, id, caller.deadline);
+  const Status loaded = co_await spans.Load(*keyspace);
+  if (!loaded.ok()) co_return loaded;
+  auto attachments = co_await ReadAttachments(*keyspace, id, &spans, SIZE_MAX, caller.deadline);
   if (!attachments.ok()) co_return attachments.status();
   for (Attachment& one : *attachments) {
-    if (!one.stale) info.keys.push_back(std::move(one.target));
+    if (!one.stale()) info.keys.push_back(std::move(one.target));
   }
   co_return info;
 }

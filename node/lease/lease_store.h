@@ -18,6 +18,7 @@
 #include "shard/directory/calls.h"
 #include "shard/local/local_client.h"
 #include "shard/txn/attachments.h"
+#include "shard/txn/lease_spans.h"
 #include "shard/txn/one_shot_runner.h"
 #include "shard/wire/lease_rows.h"
 
@@ -44,13 +45,17 @@ class LeaseStore {
   enum class Phase : std::uint8_t { kLive, kEnding, kGone };
   Task<StatusOr<Phase>> PhaseOf(LeaseId id, MonoTime deadline);
 
+  // LEASE_NOT_FOUND for a lease without a state row, once that may be reported.
+  Task<Status> ReportEnded(LeaseId id, MonoTime deadline) const;
+
   // Ends the lease, but leaves its keys to DeleteKeys(). CONDITION_FAILED unless its state or
   // renewal row, `row`, still has this version.
   Task<Status> MarkEnding(LeaseId id, LeaseRow row, Timestamp version, MonoTime deadline);
   // CONDITION_FAILED unless the renewal row still has the version `renewal`.
   Task<Status> RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
                                MonoTime deadline);
-  // Deletes the keys and the remaining rows of a lease that is ending, in one transaction.
+  // Seals the spans of a lease that is ending, and deletes its keys and remaining rows. That is one
+  // transaction, unless the keys are very many.
   Task<Status> DeleteKeys(LeaseId id, MonoTime deadline);
 
   // Reads rows of @leases. They are absent if there is no such keyspace.
@@ -63,8 +68,11 @@ class LeaseStore {
   // KEYSPACE_NOT_FOUND if no lease was ever granted.
   Task<StatusOr<kv::KeyspaceId>> FindKeyspace(MonoTime deadline) const;
   Task<StatusOr<kv::KeyspaceId>> FindOrCreateKeyspace(MonoTime deadline) const;
+  // At most `limit` attachments, stale ones included. `spans` must be loaded.
   Task<StatusOr<std::vector<Attachment>>> ReadAttachments(kv::KeyspaceId keyspace, LeaseId id,
-                                                          Timestamp as_of, MonoTime deadline) const;
+                                                          const LeaseSpans* spans,
+                                                          std::size_t limit,
+                                                          MonoTime deadline) const;
 
   const World world_;
   Random random_;

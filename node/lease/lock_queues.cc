@@ -5,8 +5,10 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
 #include "base/planted.h"
@@ -33,8 +35,16 @@ Status CheckContender(const LockName& lock, LeaseId lease) {
   return Error(Reason::kBadRequest, "a lock needs a lease: grant one first");
 }
 
-WriteCall LockWrite(const LockName& lock, const kv::WriteOp& op) {
-  return {.command = Bytes(kv::EncodeCommand({.keyspace = lock.keyspace, .ops = {op}}))};
+WriteCall LockWrite(kv::KeyspaceId keyspace, const kv::WriteOp& op) {
+  return {.command = Bytes(kv::EncodeCommand({.keyspace = keyspace, .ops = {op}}))};
+}
+
+// Whether the key's version shows that it is attached to the lease in its name, in either spelling.
+bool NamesItsLease(const LockName& lock, const kv::ScanRow& row) {
+  const std::uint64_t lease = row.metadata.lease;
+  return lease != 0 &&
+         (row.key == ContenderKey(lock.name, LeaseId(lease)) ||
+          row.key == fmt::format("{}/{:x}", lock.name, static_cast<std::int64_t>(lease)));
 }
 
 }  // namespace
@@ -46,33 +56,39 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
   const MonoTime now = world_.client->Now();
   const MonoTime until =
       request.wait < MonoTime::max() - now ? now + request.wait : MonoTime::max();
-  Status status = co_await Enqueue(request);
+  const kv::KeyspaceId keyspace = request.lock.keyspace;
+  const bool queued = !request.queued_key.empty();
+  const std::string key =
+      queued ? request.queued_key : ContenderKey(request.lock.name, request.lease);
+  Status status;
+  if (!queued) status = co_await Enqueue(request);
   while (status.ok() && !wait->cancelled.load()) {
-    StatusOr<LockQueue> queue = co_await ReadQueue(request.lock, Timestamp(), StepDeadline());
+    StatusOr<Queue> queue =
+        co_await ReadQueue(request.lock, /*all_keys=*/queued, Timestamp(), StepDeadline());
     if (!queue.ok()) co_return queue.status();
-    const std::vector<LockContender>& contenders = queue->contenders;
-    const auto own = std::ranges::find(contenders, request.lease, &LockContender::lease);
-    if (own == contenders.end() || own == contenders.begin()) {
-      StatusOr<AcquireResult> result = co_await Conclude(std::move(request), *std::move(queue));
+    const auto own = std::ranges::find(queue->keys, key, &Queued::key);
+    if (own == queue->keys.end() || own == queue->keys.begin()) {
+      StatusOr<AcquireResult> result =
+          co_await Conclude(std::move(request), key, *std::move(queue));
       co_return result;
     }
-    const LockContender before = *std::prev(own);
-    const auto phase = co_await world_.store->PhaseOf(before.lease, StepDeadline());
+    const Queued before = *std::prev(own);
+    StatusOr<LeaseStore::Phase> phase = LeaseStore::Phase::kLive;
+    if (before.contender.lease) {
+      phase = co_await world_.store->PhaseOf(before.contender.lease, StepDeadline());
+    }
     if (!phase.ok()) co_return phase.status();
     if (*phase == LeaseStore::Phase::kGone) {
       // Unless it was just deleted, a recovery has lost the lease but not the key's attachment.
       const StatusOr<bool> removed =
-          co_await Release(request.lock, before.lease, before.token, StepDeadline());
+          co_await Remove(keyspace, before.key, before.version, StepDeadline());
       status = removed.status();
     } else if (world_.client->Now() >= until) {
-      StatusOr<AcquireResult> result = co_await GiveUp(std::move(request), *std::move(queue));
+      StatusOr<AcquireResult> result = co_await GiveUp(keyspace, *own, *queue);
       co_return result;
     } else {
-      std::vector<WatchRange> keys;
-      for (const LeaseId lease : {before.lease, request.lease}) {
-        keys.push_back(
-            WatchRange::OfKey(request.lock.keyspace, ContenderKey(request.lock.name, lease)));
-      }
+      std::vector<WatchRange> keys{WatchRange::OfKey(keyspace, before.key),
+                                   WatchRange::OfKey(keyspace, key)};
       status = co_await AwaitChange(std::move(keys), queue->as_of, until, wait);
     }
   }
@@ -87,9 +103,10 @@ Task<Status> LockQueues::Enqueue(AcquireRequest request) {
                     fmt::format("a contender's value has {} bytes; the limit is {}",
                                 request.value.size(), kLockValueBytesMax));
   }
-  WriteCall write = LockWrite(request.lock, {.key = ContenderKey(request.lock.name, request.lease),
-                                             .value = request.value,
-                                             .condition = kv::ConditionKind::kAbsent});
+  WriteCall write =
+      LockWrite(request.lock.keyspace, {.key = ContenderKey(request.lock.name, request.lease),
+                                        .value = request.value,
+                                        .condition = kv::ConditionKind::kAbsent});
   write.guards = std::make_shared<const WriteGuards>(WriteGuards{.leases = {request.lease}});
   const GatewayAnswer answer =
       co_await world_.store->WriteUntilKnown(std::move(write), StepDeadline());
@@ -98,30 +115,35 @@ Task<Status> LockQueues::Enqueue(AcquireRequest request) {
   co_return answer.status;
 }
 
-Task<StatusOr<AcquireResult>> LockQueues::Conclude(AcquireRequest request, LockQueue queue) {
-  const auto phase = co_await world_.store->PhaseOf(request.lease, StepDeadline());
+Task<StatusOr<AcquireResult>> LockQueues::Conclude(AcquireRequest request, std::string key,
+                                                   Queue queue) {
+  const bool queued = !request.queued_key.empty();
+  StatusOr<LeaseStore::Phase> phase = LeaseStore::Phase::kLive;
+  if (!queued) phase = co_await world_.store->PhaseOf(request.lease, StepDeadline());
   if (!phase.ok()) co_return phase.status();
-  if (*phase != LeaseStore::Phase::kLive) co_return GuardError(GuardFailure::kLeaseNotFound);
-  if (queue.contenders.empty() || queue.contenders.front().lease != request.lease) {
+  if (*phase != LeaseStore::Phase::kLive) {
+    const Status ended = co_await world_.store->ReportEnded(request.lease, StepDeadline());
+    co_return ended;
+  }
+  if (queue.keys.empty() || queue.keys.front().key != key) {
     co_return Error(Reason::kLockLost,
                     "this contender was removed from the lock's queue: acquire the lock again");
   }
-  const Status read = co_await ReadValues(request.lock, 1, &queue, StepDeadline());
-  if (!read.ok()) co_return read;
-  const Fence fence{.keyspace = request.lock.keyspace,
-                    .key = ContenderKey(request.lock.name, request.lease),
-                    .token = queue.contenders.front().token};
-  co_return AcquireResult{.fence = fence, .holder = std::move(queue.contenders.front())};
+  const kv::KeyspaceId keyspace = request.lock.keyspace;
+  StatusOr<std::vector<LockContender>> first = std::vector{queue.keys.front().contender};
+  if (!queued) first = co_await ReadFirst(keyspace, &queue, 1, StepDeadline());
+  if (!first.ok()) co_return first.status();
+  const Fence fence{.keyspace = keyspace, .key = std::move(key), .token = first->front().token};
+  co_return AcquireResult{
+      .fence = fence, .holder = std::move(first->front()), .as_of = queue.as_of};
 }
 
-Task<StatusOr<AcquireResult>> LockQueues::GiveUp(AcquireRequest request, LockQueue queue) {
-  const Timestamp token =
-      std::ranges::find(queue.contenders, request.lease, &LockContender::lease)->token;
-  const StatusOr<bool> left = co_await Release(request.lock, request.lease, token, StepDeadline());
+Task<StatusOr<AcquireResult>> LockQueues::GiveUp(kv::KeyspaceId keyspace, Queued own, Queue queue) {
+  const StatusOr<bool> left = co_await Remove(keyspace, own.key, own.version, StepDeadline());
   if (!left.ok()) co_return left.status();
-  const Status read = co_await ReadValues(request.lock, 1, &queue, StepDeadline());
-  if (!read.ok()) co_return read;
-  co_return AcquireResult{.holder = std::move(queue.contenders.front())};
+  auto first = co_await ReadFirst(keyspace, &queue, 1, StepDeadline());
+  if (!first.ok()) co_return first.status();
+  co_return AcquireResult{.holder = std::move(first->front()), .as_of = queue.as_of};
 }
 
 Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp after, MonoTime until,
@@ -152,62 +174,74 @@ Task<Status> LockQueues::AwaitChange(std::vector<WatchRange> keys, Timestamp aft
   co_return status;
 }
 
-Task<StatusOr<LockQueue>> LockQueues::ReadQueue(LockName lock, Timestamp as_of, MonoTime deadline) {
+Task<StatusOr<LockQueues::Queue>> LockQueues::ReadQueue(LockName lock, bool all_keys,
+                                                        Timestamp as_of, MonoTime deadline) {
   StatusOr<Timestamp> at = as_of;
   if (!as_of) at = co_await world_.client->FreshTimestamp(deadline);
   if (!at.ok()) co_return at.status();
-  LockQueue queue{.as_of = *at};
-  // A lease's id begins with a digit, because it is below 2^63.
+  Queue queue{.as_of = *at};
+  // With leading zeros, a lease's id begins with a digit, because it is below 2^63.
+  const bool any_spelling = kv::HasRevisions(lock.keyspace);
   kv::ScanRequest request{.keyspace = lock.keyspace,
-                          .start = lock.name + "/0",
-                          .end = lock.name + "/8",
+                          .start = lock.name + (any_spelling ? "/" : "/0"),
+                          .end = lock.name + (any_spelling ? "0" : "/8"),
                           .as_of = *at,
                           .keys_only = true};
   for (PagedScan scan(world_.client, std::move(request), deadline); scan.more();) {
     StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
-    const Status added = co_await AddContenders(lock, *std::move(rows), &queue, deadline);
+    const Status added = co_await AddContenders(lock, all_keys, *std::move(rows), &queue, deadline);
     if (!added.ok()) co_return added;
   }
-  std::ranges::sort(queue.contenders, [](const LockContender& a, const LockContender& b) {
-    if (Planted(Plant::kLockByLeaseOrder)) return a.lease < b.lease;
-    return std::pair(a.token, a.lease) < std::pair(b.token, b.lease);
+  std::ranges::sort(queue.keys, [](const Queued& a, const Queued& b) {
+    if (Planted(Plant::kLockByLeaseOrder)) return a.key < b.key;
+    return std::tie(a.contender.token, a.key) < std::tie(b.contender.token, b.key);
   });
-  queue.count = queue.contenders.size();
   co_return queue;
 }
 
-Task<Status> LockQueues::AddContenders(LockName lock, std::vector<kv::ScanRow> rows,
-                                       LockQueue* queue, MonoTime deadline) {
-  std::vector<LockContender> candidates;
-  std::vector<std::string> keys;
+Task<Status> LockQueues::AddContenders(LockName lock, bool all_keys, std::vector<kv::ScanRow> rows,
+                                       Queue* queue, MonoTime deadline) {
+  // A transaction may have attached these.
+  std::vector<Queued> candidates;
+  std::vector<std::string> attachment_keys;
   for (const kv::ScanRow& row : rows) {
-    const LeaseId lease = LeaseInContenderKey(row.key);
+    Queued one{row.key, row.version, {.token = row.metadata.CreatedOr(row.version)}};
+    if (NamesItsLease(lock, row)) one.contender.lease = LeaseId(row.metadata.lease);
+    if (one.contender.lease || all_keys) {
+      queue->keys.push_back(std::move(one));
+      continue;
+    }
+    one.contender.lease = LeaseInContenderKey(row.key);
     // A longer key may belong to the lock NAME/OTHER.
-    if (!lease || row.key != ContenderKey(lock.name, lease)) continue;
-    candidates.push_back({.lease = lease, .token = row.version});
-    keys.push_back(AttachmentKey(lease, lock.keyspace, row.key));
+    if (!one.contender.lease || row.key != ContenderKey(lock.name, one.contender.lease)) continue;
+    attachment_keys.push_back(AttachmentKey(one.contender.lease, lock.keyspace, row.key));
+    candidates.push_back(std::move(one));
   }
-  if (keys.empty()) co_return absl::OkStatus();
-  const auto attachments = co_await world_.store->Get(std::move(keys), queue->as_of, deadline);
+  if (candidates.empty()) co_return absl::OkStatus();
+  const auto attachments =
+      co_await world_.store->Get(std::move(attachment_keys), queue->as_of, deadline);
   if (!attachments.ok()) co_return attachments.status();
   for (std::size_t i = 0; i < candidates.size(); ++i) {
     const kv::GetResult& attachment = (*attachments)[i];
-    if (attachment.found && attachment.version == candidates[i].token) {
-      queue->contenders.push_back(candidates[i]);
+    if (attachment.found && attachment.version == candidates[i].version) {
+      queue->keys.push_back(std::move(candidates[i]));
     }
   }
   co_return absl::OkStatus();
 }
 
-Task<Status> LockQueues::ReadValues(LockName lock, std::size_t count, LockQueue* queue,
-                                    MonoTime deadline) {
-  std::vector<LockContender>& contenders = queue->contenders;
-  contenders.resize(std::min(contenders.size(), count));
-  if (contenders.empty()) co_return absl::OkStatus();
-  BatchGetCall get{.keyspace = lock.keyspace, .keys = {}, .as_of = queue->as_of};
-  for (const LockContender& one : contenders)
-    get.keys.push_back(ContenderKey(lock.name, one.lease));
+Task<StatusOr<std::vector<LockContender>>> LockQueues::ReadFirst(kv::KeyspaceId keyspace,
+                                                                 const Queue* queue,
+                                                                 std::size_t count,
+                                                                 MonoTime deadline) {
+  std::vector<LockContender> contenders;
+  BatchGetCall get{.keyspace = keyspace, .keys = {}, .as_of = queue->as_of};
+  for (const Queued& one : std::span(queue->keys).first(std::min(queue->keys.size(), count))) {
+    contenders.push_back(one.contender);
+    get.keys.push_back(one.key);
+  }
+  if (contenders.empty()) co_return contenders;
   GatewayCall call = std::move(get);
   const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
   if (!answer.status.ok()) co_return answer.status;
@@ -215,13 +249,13 @@ Task<Status> LockQueues::ReadValues(LockName lock, std::size_t count, LockQueue*
   for (std::size_t i = 0; i < contenders.size(); ++i) {
     contenders[i].value = results[i].value.substr(0, kLockValueBytesMax);
   }
-  co_return absl::OkStatus();
+  co_return contenders;
 }
 
 Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp token,
                                          MonoTime deadline) {
   if (Status bad = CheckContender(lock, lease); !bad.ok()) co_return bad;
-  const std::string key = ContenderKey(lock.name, lease);
+  std::string key = ContenderKey(lock.name, lease);
   // The condition keeps a late attempt from deleting the key of a later call.
   if (!token) {
     GatewayCall call = GetCall{.keyspace = lock.keyspace, .key = key};
@@ -231,10 +265,16 @@ Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp
     if (!current.found) co_return false;
     token = current.version;
   }
-  WriteCall write = LockWrite(lock, {.kind = kv::WriteKind::kDelete,
-                                     .key = key,
-                                     .condition = kv::ConditionKind::kVersionIs,
-                                     .condition_version = token});
+  StatusOr<bool> removed = co_await Remove(lock.keyspace, std::move(key), token, deadline);
+  co_return removed;
+}
+
+Task<StatusOr<bool>> LockQueues::Remove(kv::KeyspaceId keyspace, std::string key, Timestamp version,
+                                        MonoTime deadline) {
+  WriteCall write = LockWrite(keyspace, {.kind = kv::WriteKind::kDelete,
+                                         .key = key,
+                                         .condition = kv::ConditionKind::kVersionIs,
+                                         .condition_version = version});
   const GatewayAnswer answer = co_await world_.store->WriteUntilKnown(std::move(write), deadline);
   if (ReasonOf(answer.status) == Reason::kConditionFailed) co_return false;
   if (!answer.status.ok()) co_return answer.status;
@@ -243,12 +283,12 @@ Task<StatusOr<bool>> LockQueues::Release(LockName lock, LeaseId lease, Timestamp
 
 Task<StatusOr<LockQueue>> LockQueues::Describe(LockName lock, Timestamp as_of, MonoTime deadline) {
   if (Status bad = CheckLockName(lock); !bad.ok()) co_return bad;
-  StatusOr<LockQueue> queue = co_await ReadQueue(lock, as_of, deadline);
-  if (!queue.ok()) co_return queue;
-  const Status read =
-      co_await ReadValues(std::move(lock), kDescribedContendersMax, &*queue, deadline);
-  if (!read.ok()) co_return read;
-  co_return queue;
+  const StatusOr<Queue> queue = co_await ReadQueue(lock, /*all_keys=*/false, as_of, deadline);
+  if (!queue.ok()) co_return queue.status();
+  auto first = co_await ReadFirst(lock.keyspace, &*queue, kDescribedContendersMax, deadline);
+  if (!first.ok()) co_return first.status();
+  co_return LockQueue{
+      .contenders = *std::move(first), .count = queue->keys.size(), .as_of = queue->as_of};
 }
 
 }  // namespace flotilla

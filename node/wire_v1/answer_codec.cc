@@ -117,6 +117,7 @@ struct AnswerEncoder {
   // The old form has no such kind, so a receiver would refuse the message.
   void operator()(const kv::ExportPage&) const { out.push_back('\xff'); }
   void operator()(const kv::ChangesPage&) const { out.push_back('\xff'); }
+  void operator()(const kv::LeasedKeysPage&) const { out.push_back('\xff'); }
 
   void operator()(const kv::HistoryPage& page) const {
     Kind(AnswerKind::kHistory);

@@ -93,6 +93,7 @@ struct RequestEncoder {
   // The old form has no such kind, so a receiver would refuse the message.
   void operator()(const ExportCall&) const { out.push_back('\xff'); }
   void operator()(const ChangesCall&) const { out.push_back('\xff'); }
+  void operator()(const LeasedKeysCall&) const { out.push_back('\xff'); }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
     Head(RequestKind::kHistory, request.keyspace, call.consistency, request.before);

@@ -34,10 +34,13 @@ inline constexpr ClusterVersion kFeedVersion{8};
 inline constexpr ClusterVersion kRevisionsVersion{9};
 // Branching commands, and prepares that do not wait for locks.
 inline constexpr ClusterVersion kBranchesVersion{10};
-inline constexpr ClusterVersion kNewestClusterVersion = kBranchesVersion;
+// Commands that attach keys to leases, or keep their values or leases. Summaries of deletions.
+inline constexpr ClusterVersion kLeasedPutsVersion{11};
+inline constexpr ClusterVersion kNewestClusterVersion = kLeasedPutsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kLeasedPutsVersion) return "0.11.0";
   if (version >= kBranchesVersion) return "0.10.0";
   if (version >= kRevisionsVersion) return "0.9.0";
   if (version >= kFeedVersion) return "0.8.0";

@@ -23,6 +23,7 @@
 #include "base/types.h"
 #include "kv/types/changes.h"
 #include "kv/types/export.h"
+#include "kv/types/leases.h"
 #include "kv/types/limits.h"
 #include "kv/types/request.h"
 #include "kv/types/txn_types.h"
@@ -35,7 +36,8 @@ namespace flotilla {
 // kv::EncodeTxnCommand; validated.
 struct WriteCall {
   Bytes command;
-  // With guards, the gateway runs the write as a transaction. They never leave the node.
+  // With guards, the gateway hands the write to shard/txn/leased_write.h. They never leave the
+  // node.
   std::shared_ptr<const WriteGuards> guards = nullptr;
 };
 
@@ -91,6 +93,11 @@ struct ChangesCall {
   kv::ChangesRequest request;
 };
 
+// Needs cluster version 11.
+struct LeasedKeysCall {
+  kv::LeasedKeysRequest request;
+};
+
 // What the anchor, an encoded key, has of a transaction (kv/txn).
 struct TxnRecordCall {
   std::string anchor;
@@ -110,13 +117,14 @@ struct UnlockCall {
 // moment that it stands for: they see exactly what was committed at it or before, in all groups.
 //
 // Each alternative has a description in shard/request/request_kinds.h.
-using GatewayCall = std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall,
-                                 TxnRecordCall, UnlockCall, HistoryCall, ExportCall, ChangesCall>;
+using GatewayCall =
+    std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall, TxnRecordCall,
+                 UnlockCall, HistoryCall, ExportCall, ChangesCall, LeasedKeysCall>;
 
 using GatewayResult =
     std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
                  kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage, kv::ExportPage,
-                 kv::ChangesPage>;
+                 kv::ChangesPage, kv::LeasedKeysPage>;
 
 // Who may answer a read.
 enum class ReadBy : std::uint8_t {

@@ -27,6 +27,7 @@ inline constexpr std::string_view kLeaseKeyspaceName = "@leases";
 inline constexpr Duration kLeaseTtlMin = std::chrono::seconds(1);
 inline constexpr Duration kLeaseTtlMax = std::chrono::hours(365 * 24);
 inline constexpr std::size_t kLeasedKeyBytesMax = 1024;
+inline constexpr std::size_t kLeasesPerWriteMax = 100;
 // Of one call of KeepAlive() or List().
 inline constexpr std::size_t kLeasesPerCallMax = 10'000;
 inline constexpr std::size_t kLockNameBytesMax = 1000;
@@ -108,12 +109,17 @@ struct AcquireRequest {
   std::string value = {};
   // After this long the contender leaves the queue.
   Duration wait = Duration::max();
+  // If it is not empty, the caller has put this key under NAME/ itself, as etcd's clients do. Every
+  // key there then counts as a contender, and the result has no holder's value.
+  std::string queued_key = {};
 };
 
 struct AcquireResult {
   // Present if the lock was acquired.
   std::optional<Fence> fence = {};
   LockContender holder = {};
+  // A timestamp at which that was the holder.
+  Timestamp as_of = {};
 };
 
 struct LockQueue {

@@ -156,7 +156,9 @@ Status CheckFeedVersion(const DirectoryImage& image) {
 }
 
 bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command) {
-  if (image.cluster_version() < kBranchesVersion || !kv::ValidateCommand(command).ok()) {
+  const bool leased = std::ranges::any_of(command.ops, &kv::WriteOp::needs_previous);
+  if (image.cluster_version() < (leased ? kLeasedPutsVersion : kBranchesVersion) ||
+      !kv::ValidateCommand(command).ok()) {
     return false;
   }
   const ShardDescriptor* const shard =

@@ -18,9 +18,10 @@ struct Location {
 // data group, which answers or says who knows better.
 Location Locate(const DirectoryImage& image, const GatewayRequest& request);
 
-// Whether a branching command may be sent: the cluster version has them, it is valid, and one shard
-// holds all its keys. That shard must be synchronous, because an asynchronous one acknowledges a
-// command before it is replicated, and a transaction must survive the loss of the leader.
+// Whether a command with branches or leases may be sent: the cluster version has them, it is valid,
+// and one shard holds all its keys. That shard must be synchronous, because an asynchronous one
+// acknowledges a command before it is replicated, and a transaction must survive the loss of the
+// leader.
 bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command);
 
 // VERSION_MISMATCH unless the cluster version allows backup and restore.

@@ -14,6 +14,8 @@ namespace flotilla {
 
 Status GuardError(GuardFailure failure) {
   switch (failure) {
+    case GuardFailure::kRegistrationStale:
+      return Error(Reason::kConditionFailed, "the registration with the lease is stale");
     case GuardFailure::kLeaseFull:
       return Error(Reason::kBatchTooLarge,
                    "the lease has too many keys (it holds at least 10,000): use another lease");
@@ -30,8 +32,8 @@ Status GuardError(GuardFailure failure) {
 }
 
 std::optional<GuardFailure> GuardFailureOf(const Status& status) {
-  for (const GuardFailure failure :
-       {GuardFailure::kLeaseFull, GuardFailure::kLeaseNotFound, GuardFailure::kLockLost}) {
+  for (const GuardFailure failure : {GuardFailure::kRegistrationStale, GuardFailure::kLeaseFull,
+                                     GuardFailure::kLeaseNotFound, GuardFailure::kLockLost}) {
     if (status == GuardError(failure)) return failure;
   }
   return std::nullopt;
@@ -44,7 +46,7 @@ Status Declined(const kv::WriteResult& result) {
                              "shards): split it, or delete smaller ranges",
                              kv::kBatchOpsMax, kv::kBatchBytesMax >> 20));
   }
-  if (result.failed_op >= static_cast<std::uint32_t>(GuardFailure::kLeaseFull)) {
+  if (result.failed_op >= static_cast<std::uint32_t>(GuardFailure::kRegistrationStale)) {
     return GuardError(static_cast<GuardFailure>(result.failed_op));
   }
   const std::string found =

@@ -12,15 +12,13 @@
 
 namespace flotilla {
 
-// Why the guards of a write have refused it. A session stores the number in place of that of the
-// operation whose condition failed.
-enum class GuardFailure : std::uint32_t {
-  kLeaseFull = kv::kFirstGuardFailure,
-  kLeaseNotFound = kv::kFirstGuardFailure + 1,
-  kLockLost = kv::kFirstGuardFailure + 2,
-};
+using kv::GuardFailure;
 Status GuardError(GuardFailure failure);
 std::optional<GuardFailure> GuardFailureOf(const Status& status);
+// Whether a branching command was refused, and a transaction should run in its place.
+inline bool IsTooLargeForOneEntry(const Status& status) {
+  return ReasonOf(status) == Reason::kBatchTooLarge && !GuardFailureOf(status);
+}
 
 // What a write gets whose outcome is kConditionFailed or kTooLarge.
 Status Declined(const kv::WriteResult& result);

@@ -354,6 +354,42 @@ struct RequestTraits<ChangesCall> {
 };
 
 template <>
+struct RequestTraits<LeasedKeysCall> {
+  using Result = kv::LeasedKeysPage;
+  static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kLeasedPutsVersion;
+
+  static ExecutionPath Path(const LeasedKeysCall&) { return ExecutionPath::kRead; }
+  static EncodedKeyTarget<std::string_view> Target(const LeasedKeysCall& call) {
+    return {call.request.start};
+  }
+  static std::size_t Weight(const LeasedKeysCall& call) {
+    return call.request.start.size() + call.request.end.size();
+  }
+  static std::size_t BulkWeight(const LeasedKeysCall&) { return 0; }
+  static bool IsIdempotent(const LeasedKeysCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const LeasedKeysCall&) { return std::nullopt; }
+  static std::string SampleKey(const LeasedKeysCall&) { return {}; }
+  static std::size_t ResultWeight(const Result& page) {
+    std::size_t bytes = 0;
+    for (const std::string& key : page.keys) bytes += kResultRowWeight + key.size();
+    return bytes;
+  }
+  static bool Matches(const LeasedKeysCall& call, const Result& page) {
+    return page.resume > call.request.start && page.resume <= call.request.end;
+  }
+
+  static ReadView View(const LeasedKeysCall&) {
+    return {kv::Consistency::kLinearizable, Timestamp(), nullptr};
+  }
+  static ReadLength Length(const LeasedKeysCall&) { return ReadLength::kShort; }
+  static StatusOr<Result> Evaluate(const LeasedKeysCall& call, kv::Store& store,
+                                   const EvaluationContext& /*context*/) {
+    return store.LeasedKeys(call.request);
+  }
+};
+
+template <>
 struct RequestTraits<TxnRecordCall> {
   using Result = TxnRecordResult;
   static constexpr bool kReadsStore = false;

@@ -32,7 +32,8 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
   co_return attachments;
 }
 
-Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) const {
+Task<Status> AttachmentReader::FindStale(LeaseId lease,
+                                         std::vector<Attachment>* attachments) const {
   std::ranges::sort(*attachments, [](const Attachment& a, const Attachment& b) {
     return std::tie(a.target.keyspace, a.target.key) < std::tie(b.target.keyspace, b.target.key);
   });
@@ -56,10 +57,18 @@ Task<Status> AttachmentReader::FindStale(std::vector<Attachment>* attachments) c
     if (!answer.status.ok() && reason != Reason::kKeyspaceNotFound) co_return answer.status;
     const auto* const results = std::get_if<std::vector<kv::GetResult>>(&answer.result);
     for (std::size_t i = 0; i < count; ++i, ++next) {
-      const bool found = results != nullptr && (*results)[i].found;
-      if (found && Planted(Plant::kLeaseDeletesDetached)) next->version = (*results)[i].version;
-      next->stale = !found || (*results)[i].version != next->version;
+      if (results == nullptr || !(*results)[i].found) continue;
+      const kv::GetResult& key = (*results)[i];
+      const bool attached = key.version == next->version || key.metadata.lease == lease.value();
+      if (attached || Planted(Plant::kLeaseDeletesDetached)) next->key_version = key.version;
     }
+  }
+  for (std::size_t i = 1; i < attachments->size(); ++i) {
+    Attachment& before = (*attachments)[i - 1];
+    Attachment& one = (*attachments)[i];
+    if (before.target.keyspace != one.target.keyspace || before.target.key != one.target.key)
+      continue;
+    one.key_version = std::max(one.key_version, std::exchange(before.key_version, {}));
   }
   co_return absl::OkStatus();
 }

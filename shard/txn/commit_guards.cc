@@ -11,12 +11,11 @@
 #include "kv/format/key_codec.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
+#include "shard/txn/lease_spans.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
 namespace {
-
-constexpr std::size_t kLeasesPerCommitMax = 100;
 
 Status CheckSynchronous(kv::KeyspaceId keyspace, std::string_view key,
                         const DirectoryImage& image) {
@@ -83,45 +82,50 @@ StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments(
     attachments[write.lease][AttachmentBucketOf(key.second)].insert(
         AttachmentKey(write.lease, key.first, key.second));
   }
-  if (attachments.size() <= kLeasesPerCommitMax) return attachments;
+  if (attachments.size() <= kLeasesPerWriteMax) return attachments;
   return Error(Reason::kBadRequest,
-               fmt::format("one write may name at most {} leases: split it", kLeasesPerCommitMax));
+               fmt::format("one write may name at most {} leases: split it", kLeasesPerWriteMax));
 }
 
-Task<StatusOr<Timestamp>> CommitGuards::ReadVersion(kv::KeyspaceId keyspace, std::string key) {
+Task<StatusOr<kv::GetResult>> CommitGuards::Read(kv::KeyspaceId keyspace, std::string key) {
   GatewayCall call =
       GetCall{.keyspace = keyspace, .key = std::move(key), .as_of = now_, .reader = reader_};
   const GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline_);
   if (!answer.status.ok()) co_return answer.status;
-  const auto& result = std::get<kv::GetResult>(answer.result);
-  co_return result.found ? result.version : Timestamp();
+  co_return std::get<kv::GetResult>(answer.result);
 }
 
 Task<Status> CommitGuards::AddFence(Fence fence, const KeyspaceDescriptor* leases) {
-  const StatusOr<Timestamp> version = co_await ReadVersion(fence.keyspace, fence.key);
-  if (!version.ok()) co_return version.status();
-  if (!*version || *version != fence.token) co_return GuardError(GuardFailure::kLockLost);
+  const StatusOr<kv::GetResult> key = co_await Read(fence.keyspace, fence.key);
+  if (!key.ok()) co_return key.status();
+  if (!key->found || key->version != fence.token) co_return GuardError(GuardFailure::kLockLost);
   // The lock's queue passes over a key whose attachment is missing, as after a recovery. Otherwise
   // the two change together, so the commit need only check the key.
   if (const LeaseId lease = LeaseInContenderKey(fence.key);
-      lease && fence.key.size() <= kLeasedKeyBytesMax) {
+      lease && lease.value() != key->metadata.lease && fence.key.size() <= kLeasedKeyBytesMax) {
     if (leases == nullptr) co_return GuardError(GuardFailure::kLockLost);
-    const StatusOr<Timestamp> attached =
-        co_await ReadVersion(leases->id, AttachmentKey(lease, fence.keyspace, fence.key));
-    if (!attached.ok()) co_return attached.status();
-    if (*attached != fence.token) co_return GuardError(GuardFailure::kLockLost);
+    const StatusOr<kv::GetResult> row =
+        co_await Read(leases->id, AttachmentKey(lease, fence.keyspace, fence.key));
+    if (!row.ok()) co_return row.status();
+    if (!row->found || row->version != fence.token) co_return GuardError(GuardFailure::kLockLost);
   }
   if (Planted(Plant::kFenceUnchecked)) co_return absl::OkStatus();
-  co_return request_->reads.AddLocked(kv::EncodeKey(fence.keyspace, fence.key), *version);
+  co_return request_->reads.AddLocked(kv::EncodeKey(fence.keyspace, fence.key), fence.token);
 }
 
 Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets) {
-  const std::string state = LeaseRowKey(lease, LeaseRow::kState);
-  const StatusOr<Timestamp> version = co_await ReadVersion(leases, state);
-  if (!version.ok()) co_return version.status();
-  if (!*version) co_return GuardError(GuardFailure::kLeaseNotFound);
+  const std::string state_key = LeaseRowKey(lease, LeaseRow::kState);
+  const StatusOr<kv::GetResult> state = co_await Read(leases, state_key);
+  if (!state.ok()) co_return state.status();
+  if (!state->found) {
+    std::vector<LeaseId> ended{lease};
+    const Status confirmed =
+        co_await ConfirmLeasesEnded(&calls_->client(), std::move(ended), deadline_);
+    co_return confirmed.ok() ? GuardError(GuardFailure::kLeaseNotFound) : confirmed;
+  }
   if (!Planted(Plant::kLeaseAttachUnchecked)) {
-    const Status noted = request_->reads.AddLocked(kv::EncodeKey(leases, state), *version);
+    const Status noted =
+        request_->reads.AddLocked(kv::EncodeKey(leases, state_key), state->version);
     if (!noted.ok()) co_return noted;
   }
   const AttachmentReader reader = ReaderOf(leases);
@@ -139,20 +143,20 @@ Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, Buckets 
     }
     for (const std::string& row : added) request_->writes[{leases, row}] = {};
     if (rows->size() + added.size() <= kBucketAttachmentsMax) continue;
-    const Status made = co_await MakeRoom(leases, *std::move(rows), added.size());
+    const Status made = co_await MakeRoom(leases, lease, *std::move(rows), added.size());
     if (!made.ok()) co_return made;
   }
   co_return absl::OkStatus();
 }
 
-Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, std::vector<Attachment> rows,
-                                    std::size_t added) {
+Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, LeaseId lease,
+                                    std::vector<Attachment> rows, std::size_t added) {
   const AttachmentReader reader = ReaderOf(leases);
-  const Status read = co_await reader.FindStale(&rows);
+  const Status read = co_await reader.FindStale(lease, &rows);
   if (!read.ok()) co_return read;
   std::size_t kept = added;
   for (Attachment& one : rows) {
-    if (!one.stale) {
+    if (!one.stale()) {
       ++kept;
       continue;
     }

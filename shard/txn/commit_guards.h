@@ -39,13 +39,13 @@ class CommitGuards {
   using Buckets = std::map<std::uint32_t, std::set<std::string>>;
 
   StatusOr<std::map<LeaseId, Buckets>> NewAttachments() const;
-  // The key's version, or zero if it does not exist.
-  Task<StatusOr<Timestamp>> ReadVersion(kv::KeyspaceId keyspace, std::string key);
+  Task<StatusOr<kv::GetResult>> Read(kv::KeyspaceId keyspace, std::string key);
   // `leases` is null if no lease was ever granted.
   Task<Status> AddFence(Fence fence, const KeyspaceDescriptor* leases);
   Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets);
   // Removes the stale rows of a bucket that has no room for `added` more.
-  Task<Status> MakeRoom(kv::KeyspaceId leases, std::vector<Attachment> rows, std::size_t added);
+  Task<Status> MakeRoom(kv::KeyspaceId leases, LeaseId lease, std::vector<Attachment> rows,
+                        std::size_t added);
   AttachmentReader ReaderOf(kv::KeyspaceId leases) const;
 
   TxnCalls* const calls_;

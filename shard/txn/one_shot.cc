@@ -123,13 +123,19 @@ std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
     predicate.comparisons.push_back(ComparisonOf(one));
   }
   std::size_t result_bytes_max = 0;
+  std::shared_ptr<WriteGuards> guards;
   for (const bool passed : {true, false}) {
     const std::vector<OneShotTxn::Operation>& list = passed ? txn.success : txn.failure;
     const kv::Branch branch(0, passed);
     for (const OneShotTxn::Operation& operation : list) {
       const auto* const write = std::get_if<TxnMutation>(&operation);
-      if (write != nullptr && write->lease) return std::nullopt;
-      if (write != nullptr) command.ops.push_back(WriteOpOf(*write, branch));
+      if (write == nullptr) continue;
+      if (write->lease) {
+        if (guards == nullptr) guards = std::make_shared<WriteGuards>();
+        guards->leases.resize(command.ops.size());
+        guards->leases.push_back(write->lease);
+      }
+      command.ops.push_back(WriteOpOf(*write, branch));
     }
     ForEachGet(list, [&](const OneShotTxn::Get& get, const TxnMutation* write) {
       if (write == nullptr) command.reads.push_back({.branch = branch, .key = get.key});
@@ -141,7 +147,7 @@ std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
       !AllowsBranches(image, command)) {
     return std::nullopt;
   }
-  return BranchingOneShot{Bytes(kv::EncodeCommand(command)), result_bytes_max};
+  return BranchingOneShot{{Bytes(kv::EncodeCommand(command)), std::move(guards)}, result_bytes_max};
 }
 
 OneShotResult ResultOfBranches(const OneShotTxn& txn, const kv::WriteResult& written) {

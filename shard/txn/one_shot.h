@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "kv/types/request.h"
+#include "shard/api/gateway.h"
 #include "shard/api/transactions.h"
 #include "shard/directory/image.h"
 
@@ -73,12 +74,12 @@ struct OneShotResult {
 std::optional<Bytes> AsOneWrite(const OneShotTxn& txn);
 
 struct BranchingOneShot {
-  Bytes command;
+  WriteCall write;
   // An upper bound for the total size of the values in its result.
   std::size_t result_bytes_max = 0;
 };
-// Encodes the whole transaction as one branching command. Returns nothing if it has a fence or a
-// lease, if it writes nothing, or if AllowsBranches() says no.
+// Encodes the whole transaction as one branching command. Returns nothing if it has a fence, if it
+// writes nothing, or if AllowsBranches() says no.
 std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
                                                  const DirectoryImage& image);
 // The result of the transaction, from that of its branching command. It leaves `home` empty.

@@ -7,6 +7,7 @@
 #include "base/backoff.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
+#include "shard/request/answers.h"
 #include "shard/txn/ordered_locks.h"
 
 namespace flotilla {
@@ -40,18 +41,18 @@ void OneShotRunner::Begin() {
   }
   if (branching) {
     if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok()) return End(room);
-    Write(std::move(branching->command), &OneShotRunner::Branched);
+    Write(std::move(branching->write), &OneShotRunner::Branched);
   } else if (plain) {
-    Write(*std::move(plain), &OneShotRunner::Written);
+    Write({*std::move(plain)}, &OneShotRunner::Written);
   } else {
     Transact();
   }
 }
 
-void OneShotRunner::Write(Bytes command, void (OneShotRunner::*then)(const GatewayAnswer&)) {
+void OneShotRunner::Write(WriteCall write, void (OneShotRunner::*then)(const GatewayAnswer&)) {
   std::vector<GatewayRequest> requests(1);
   requests.front().deadline = deadline_;
-  requests.front().call = WriteCall{.command = std::move(command)};
+  requests.front().call = std::move(write);
   world_.gateway->Submit(std::move(requests),
                          std::make_shared<OneAnswer>(std::bind_front(then, shared_from_this())));
 }
@@ -68,7 +69,7 @@ void OneShotRunner::Written(const GatewayAnswer& answer) {
 void OneShotRunner::Branched(const GatewayAnswer& answer) {
   // A full disk refuses a put in either list, but a transaction may only delete.
   const Reason reason = ReasonOf(answer.status);
-  if (reason == Reason::kBatchTooLarge || reason == Reason::kDiskFull) return Transact();
+  if (reason == Reason::kDiskFull || IsTooLargeForOneEntry(answer.status)) return Transact();
   if (!answer.status.ok()) return Failed(answer.status);
   OneShotResult result = ResultOfBranches(plan_, std::get<kv::WriteResult>(answer.result));
   result.home = HomeOf(answer.origin);

@@ -55,7 +55,7 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   using Got = std::vector<kv::GetResult>;
 
   void Begin();
-  void Write(Bytes command, void (OneShotRunner::*then)(const GatewayAnswer&));
+  void Write(WriteCall write, void (OneShotRunner::*then)(const GatewayAnswer&));
   void Written(const GatewayAnswer& answer);
   void Branched(const GatewayAnswer& answer);
   void Transact();

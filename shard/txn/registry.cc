@@ -45,6 +45,7 @@ TxnRegistry::TxnRegistry(World world)
     lane.scope = std::make_unique<TaskScope>(lane.strand.get());
     lane.coordinator = std::make_unique<Coordinator>(&calls_, lane.scope.get());
     lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), this);
+    lane.leased_writes = std::make_unique<LeasedWrite>(world_.client, this, lane.strand.get());
     TransactionImpl::World& mine = lane_worlds_[i];
     mine.client = world_.client;
     mine.calls = &calls_;
@@ -179,17 +180,20 @@ Status TxnRegistry::Abort(kv::TxnId id) {
 
 namespace {
 
-Task<> Answer(SpanningWrite* writes, WriteCall write, MonoTime deadline,
+Task<> Answer(LeasedWrite* leased, SpanningWrite* spanning, WriteCall write, MonoTime deadline,
               UniqueFunction<void(GatewayAnswer)> done) {
-  GatewayAnswer answer = co_await writes->Run(std::move(write), deadline);
-  done(std::move(answer));
+  std::optional<GatewayAnswer> answer = co_await leased->Run(write, deadline);
+  if (!answer) answer = co_await spanning->Run(std::move(write), deadline);
+  done(*std::move(answer));
 }
 
 }  // namespace
 
 void TxnRegistry::Write(WriteCall write, MonoTime deadline,
                         UniqueFunction<void(GatewayAnswer)> done) {
-  Lane& lane = lanes_[next_write_++ % kLanes];
+  // The writes with one lease share its registrations.
+  const bool leased = write.guards != nullptr && !write.guards->leases.empty();
+  Lane& lane = lanes_[(leased ? write.guards->leases.back().value() : next_write_++) % kLanes];
   lane.strand->Post(
       [this, &lane, write = std::move(write), deadline, done = std::move(done)]() mutable {
         if (stopping_.load()) {
@@ -199,8 +203,8 @@ void TxnRegistry::Write(WriteCall write, MonoTime deadline,
           return;
         }
         ++commits_in_flight_;
-        lane.scope->Spawn(
-            Counted(Answer(lane.writes.get(), std::move(write), deadline, std::move(done))));
+        lane.scope->Spawn(Counted(Answer(lane.leased_writes.get(), lane.writes.get(),
+                                         std::move(write), deadline, std::move(done))));
       });
 }
 

@@ -14,6 +14,7 @@
 #include "shard/api/transactions.h"
 #include "shard/txn/calls.h"
 #include "shard/txn/coordinator.h"
+#include "shard/txn/leased_write.h"
 #include "shard/txn/settler.h"
 #include "shard/txn/spanning_write.h"
 #include "shard/txn/transaction.h"
@@ -44,8 +45,7 @@ class TxnRegistry final : public Transactions {
   std::vector<TransactionInfo> List() const override;
   Status Abort(kv::TxnId txn) override;
 
-  // An atomic write whose keys lie in several shards (shard/txn/spanning_write.h); `done` on any
-  // thread.
+  // An atomic write that has guards, or whose keys lie in several shards; `done` on any thread.
   void Write(WriteCall write, MonoTime deadline, UniqueFunction<void(GatewayAnswer)> done);
   // Of those that are open for so long, the one that reads as of the earliest time; its node is not
   // filled in.
@@ -74,6 +74,7 @@ class TxnRegistry final : public Transactions {
     std::unique_ptr<TaskScope> scope;
     std::unique_ptr<Coordinator> coordinator;
     std::unique_ptr<SpanningWrite> writes;
+    std::unique_ptr<LeasedWrite> leased_writes;
   };
   // Runs a commit that has been counted in commits_in_flight_.
   Task<> Counted(Task<> commit);

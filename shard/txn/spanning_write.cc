@@ -186,7 +186,8 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   for (std::size_t i = 0; i < command.ops.size(); ++i) {
     const kv::WriteOp& op = command.ops[i];
     if (op.kind == kv::WriteKind::kPut) {
-      added = effects.Put(op, attempt->guards->LeaseOf(i));
+      // The command names its leases if it was meant for one shard, which has split since.
+      added = effects.Put(op, op.lease != 0 ? LeaseId(op.lease) : attempt->guards->LeaseOf(i));
     } else if (op.kind == kv::WriteKind::kDelete) {
       added = effects.Delete(std::string(op.key), attempt->found.find(op.key)->second.found);
     } else {

@@ -1,4 +1,4 @@
-// SpanningWrite: atomic writes whose keys lie in several shards or that have guards, each as a
+// SpanningWrite: atomic writes whose keys lie in several shards or that have a fence, each as a
 // transaction.
 //
 //   command ──▶ what it must know, as of a fresh timestamp ──▶ conditions hold? ──▶ Coordinator

@@ -12,6 +12,7 @@
 #include "shard/wire/codec_parts.h"
 #include "shard/wire/export_codec.h"
 #include "shard/wire/framed_message.h"
+#include "shard/wire/leased_keys_codec.h"
 #include "shard/wire/metadata_codec.h"
 
 namespace flotilla {
@@ -77,6 +78,9 @@ struct CallWriter {
   }
   void operator()(const ChangesCall& call) const {
     ToMessage(call.request, *out.mutable_changes_span());
+  }
+  void operator()(const LeasedKeysCall& call) const {
+    ToMessage(call.request, *out.mutable_leased_keys_span());
   }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
@@ -146,6 +150,8 @@ struct CallReader {
         return in.export_span().as_of() != 0 && in.export_span().start() < in.export_span().end();
       case RequestMessage::kChangesSpan:
         return FromMessage(in.changes_span(), out.call.emplace<ChangesCall>().request);
+      case RequestMessage::kLeasedKeysSpan:
+        return FromMessage(in.leased_keys_span(), out.call.emplace<LeasedKeysCall>().request);
       case RequestMessage::kHistory:
         return Read(in.history(), out.call.emplace<HistoryCall>());
       case RequestMessage::CALL_NOT_SET:
@@ -312,6 +318,9 @@ struct ResultWriter {
   void operator()(const kv::ChangesPage& page) const {
     ToMessage(page, *out.mutable_changed_page());
   }
+  void operator()(const kv::LeasedKeysPage& page) const {
+    ToMessage(page, *out.mutable_leased_keys_page());
+  }
   void operator()(const kv::HistoryPage& page) const {
     ResponseMessage::History& history = *out.mutable_history();
     for (const kv::HistoryVersion& version : page.versions) {
@@ -390,6 +399,9 @@ struct ResultReader {
       }
       case ResponseMessage::kChangedPage:
         return FromMessage(in.changed_page(), result.emplace<kv::ChangesPage>());
+      case ResponseMessage::kLeasedKeysPage:
+        result = FromMessage(in.leased_keys_page());
+        return true;
       case ResponseMessage::kHistory: {
         kv::HistoryPage& page = result.emplace<kv::HistoryPage>();
         page.more = in.history().more();

@@ -36,6 +36,29 @@ inline std::optional<std::pair<LeaseId, LeaseRow>> ParseLeaseRowKey(std::string_
   return std::pair(LeaseId(LoadOrdered64(&key[1])), static_cast<LeaseRow>(key.back()));
 }
 
+// The bounds of the rows of a lease's spans.
+inline std::string LeaseSpansStart(LeaseId lease) { return LeaseRowKey(lease, LeaseRow{'p'}); }
+inline std::string LeaseSpansEnd(LeaseId lease) { return LeaseRowKey(lease, LeaseRow{'q'}); }
+
+// Encoded keys of one keyspace, among which commands may attach keys to a lease.
+struct LeaseSpan {
+  std::string start;
+  std::string end;
+};
+
+inline std::string LeaseSpanKey(LeaseId lease, const LeaseSpan& span) {
+  std::string key = LeaseSpansStart(lease);
+  AppendPrefixed(key, span.start);
+  return key.append(span.end);
+}
+
+inline std::optional<LeaseSpan> ParseLeaseSpanKey(std::string_view row) {
+  Reader reader(row.substr(std::min(row.size(), LeaseSpansStart(LeaseId()).size())));
+  std::string_view start;
+  if (!reader.Prefixed(start) || start.empty() || start >= reader.rest()) return std::nullopt;
+  return LeaseSpan{std::string(start), std::string(reader.rest())};
+}
+
 // A lease's attachments are spread over buckets of bounded size. That bounds their number without a
 // counter, at which all attaching writes would conflict.
 inline constexpr std::uint32_t kAttachmentBuckets = 64;

@@ -61,7 +61,8 @@ std::vector<std::string> Seeds() {
   kv::CommandView plain;
   plain.ops = {{.key = "k", .value = "v", .condition = kv::ConditionKind::kAbsent}};
   const kv::CommandView branching{
-      .ops = {{.key = "k", .value = "v", .branch = {1, true}}},
+      .ops = {{.key = "l", .lease = 7, .registered_at = Timestamp(1 << 19), .keeps_value = true},
+              {.key = "k", .value = "v", .branch = {1, true}}},
       .predicates = {{.comparisons = {{.keys = {"a", true, "z"}, .number = 7}}},
                      {{0, true}, {{.keys = {"k"}, .field = kv::Comparison::Field::kValue}}}},
       .reads = {{{0, false}, "k"}}};

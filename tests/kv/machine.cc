@@ -74,6 +74,7 @@ Status Machine::PowerOn() {
       env_.get(),
       {.cache_bytes = 1 << 20, .write_buffer_bytes = 1 << 20, .inline_background_work = true});
   *resources_.separate_values = separate_values_;
+  *resources_.summarize_deletions = true;
   return OpenAll();
 }
 

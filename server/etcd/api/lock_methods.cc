@@ -1,7 +1,10 @@
 // Locks and elections use the keys that etcd's client libraries do, so the two exclude each other:
-// a contender puts NAME/LEASE, and the key that was created first is the holder.
+// a contender puts NAME/LEASE, and the key that was created first is the holder. It waits in the
+// node's lock queues (node/lease/lock_queues.h), so it also excludes the native API's contenders.
 #include <fmt/format.h>
 
+#include <atomic>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -29,13 +32,13 @@ Status WithoutCode(const Status& error) {
 
 Span QueueOf(const std::string& name) { return {name + '/', name + '0'}; }
 
-pb::RangeRequest ByCreation(const std::string& name, pb::RangeRequest::SortOrder order) {
+pb::RangeRequest FirstCreated(const std::string& name) {
   const Span queue = QueueOf(name);
   pb::RangeRequest request;
   request.set_key(queue.start);
   request.set_range_end(queue.end);
   request.set_sort_target(pb::RangeRequest::CREATE);
-  request.set_sort_order(order);
+  request.set_sort_order(pb::RangeRequest::ASCEND);
   request.set_limit(1);
   return request;
 }
@@ -64,18 +67,15 @@ Task<StatusOr<pb::TxnResponse>> WriteContender(Context* context, const LeaderKey
   co_return response;
 }
 
-// Returns the timestamp of a change after `after`: of the first one, if there is one span.
-Task<StatusOr<Timestamp>> AwaitChange(Context* context, std::vector<Span> spans, Timestamp after) {
+// Returns the timestamp of the first change after `after`.
+Task<StatusOr<Timestamp>> AwaitChange(Context* context, Span span, Timestamp after) {
   const auto inbox = std::make_shared<UpdateInbox>(context->call);
   const std::unique_ptr<WatchStream> stream = context->backend().node().feeds().Open(inbox);
-  for (std::size_t i = 0; i < spans.size(); ++i) {
-    stream->Add(
-        {{.id = i, .range = {context->keyspace.id, spans[i].start, spans[i].end}, .after = after}});
-  }
+  stream->Add({{.range = {context->keyspace.id, span.start, span.end}, .after = after}});
   for (;;) {
     CO_RETURN_IF_ERROR(co_await context->call->Wait());
     CO_RETURN_IF_ERROR(context->RenewPermit());
-    CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, spans.front()));
+    CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, span));
     std::vector<WatchUpdate> updates;
     stream->Consumed(inbox->MoveTo(updates));
     for (const WatchUpdate& update : updates) {
@@ -85,24 +85,37 @@ Task<StatusOr<Timestamp>> AwaitChange(Context* context, std::vector<Span> spans,
   }
 }
 
+// The result of a wait for a lock, which comes on any thread.
+struct Turn {
+  StatusOr<AcquireResult> result;
+  std::atomic<bool> done{false};
+};
+
 // Returns a timestamp at which the contender's key exists and is the oldest.
 Task<StatusOr<Timestamp>> AwaitTurn(Context* context, const LeaderKey* contender) {
-  pb::RangeRequest request = ByCreation(contender->name(), pb::RangeRequest::DESCEND);
-  request.set_max_create_revision(contender->rev());
-  request.set_limit(2);
-  request.set_keys_only(true);
-  for (;;) {
-    pb::RangeResponse last;
-    CO_RETURN_IF_ERROR(co_await Range(context, &request, &last));
-    const Timestamp at = context->keyspace.revisions.TimestampOf(last.header().revision());
-    if (last.kvs().empty() || last.kvs(0).key() != contender->key()) {
-      co_return RecipeError("mutex: session is expired");
-    }
-    if (last.kvs_size() == 1) co_return at;
-    std::vector<Span> keys{Span::OfKey(last.kvs(1).key()), Span::OfKey(contender->key())};
-    const StatusOr<Timestamp> changed = co_await AwaitChange(context, std::move(keys), at);
-    CO_RETURN_IF_ERROR(changed.status());
+  const auto turn = std::make_shared<Turn>();
+  const NamedLocks::Interrupt interrupt = context->backend().node().named_locks().Acquire(
+      {.lock = {context->keyspace.id, contender->name()}, .queued_key = contender->key()},
+      [turn, call = context->call](StatusOr<AcquireResult> result) {
+        turn->result = std::move(result);
+        turn->done = true;
+        call->Wake();
+      });
+  while (!turn->done) {
+    Status allowed = co_await context->call->Wait();
+    if (allowed.ok()) allowed = context->RenewPermit();
+    if (allowed.ok()) allowed = context->Check(auth::Permission::kRead, QueueOf(contender->name()));
+    if (allowed.ok()) continue;
+    interrupt();
+    co_return allowed;
   }
+  const StatusOr<AcquireResult>& result = turn->result;
+  if (!result.ok() && ReasonOf(result.status()) != Reason::kLockLost) co_return result.status();
+  // The key may have been deleted, and put again by another call.
+  if (!result.ok() || context->keyspace.revisions.Of(result->holder.token) != contender->rev()) {
+    co_return RecipeError("mutex: session is expired");
+  }
+  co_return result->as_of;
 }
 
 // Takes the name and the lease from `contender`, and fills in the rest. Without a value, a key that
@@ -146,7 +159,7 @@ Task<StatusOr<Timestamp>> Contend(Context* context, LeaderKey* contender,
 // Leaves `response` without a key if there is no leader.
 Task<Status> ReadLeader(Context* context, const std::string* name, Timestamp at,
                         v3electionpb::LeaderResponse* response) {
-  const pb::RangeRequest request = ByCreation(*name, pb::RangeRequest::ASCEND);
+  const pb::RangeRequest request = FirstCreated(*name);
   CO_RETURN_IF_ERROR(Validate(request));
   CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, QueueOf(*name)));
   const Snapshot snapshot(context, at);
@@ -231,7 +244,7 @@ Task<Status> Observe(Context* context) {
     v3electionpb::LeaderResponse leader;
     CO_RETURN_IF_ERROR(co_await ReadLeader(context, &name, at, &leader));
     if (leader.has_kv()) CO_RETURN_IF_ERROR(co_await context->call->Send(&leader));
-    std::vector<Span> watched{leader.has_kv() ? Span::OfKey(leader.kv().key()) : QueueOf(name)};
+    Span watched = leader.has_kv() ? Span::OfKey(leader.kv().key()) : QueueOf(name);
     CO_ASSIGN_OR_RETURN(at, co_await AwaitChange(context, std::move(watched), at));
   }
 }

@@ -21,8 +21,13 @@ bool AddOperation(const pb::RequestOp& op, bool alone, SingleWrite& write) {
       write.guards->leases.resize(ops.size());
       write.guards->leases.emplace_back(static_cast<std::uint64_t>(put.lease()));
     }
-    ops.push_back({.key = put.key(), .value = put.value()});
-    return !put.ignore_value() && !put.ignore_lease();
+    const bool keeps = put.ignore_value() || put.ignore_lease();
+    ops.push_back({.key = put.key(),
+                   .value = put.value(),
+                   .condition = keeps ? kv::ConditionKind::kExists : kv::ConditionKind::kNone,
+                   .keeps_value = put.ignore_value(),
+                   .keeps_lease = put.ignore_lease()});
+    return !keeps || write.command.branches();
   }
   const pb::DeleteRangeRequest& removal = op.request_delete_range();
   const Span span = Span::Of(removal);
@@ -120,13 +125,21 @@ bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revision
       if (const std::string* const key = KeyReadBy(op)) command.reads.push_back({branch, *key});
     }
   }
-  return write.guards == nullptr;
+  return true;
+}
+
+// Only a nested transaction may delete a key that is also put. The put then has nothing to keep.
+bool MayKeepDeleted(const kv::CommandView& command) {
+  const auto deletes = [](const kv::WriteOp& op) { return op.kind != kv::WriteKind::kPut; };
+  return command.predicates.size() > 1 && std::ranges::any_of(command.ops, deletes) &&
+         std::ranges::any_of(command.ops, &kv::WriteOp::needs_previous);
 }
 
 }  // namespace
 
 const std::string* KeyReadBy(const pb::RequestOp& op) {
-  if (op.request_put().prev_kv()) return &op.request_put().key();
+  const pb::PutRequest& put = op.request_put();
+  if (put.prev_kv() || put.ignore_value() || put.ignore_lease()) return &put.key();
   if (const pb::DeleteRangeRequest& removal = op.request_delete_range(); removal.prev_kv()) {
     return removal.range_end().empty() ? &removal.key() : nullptr;
   }
@@ -144,7 +157,7 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   }
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
-      write.command.ops.empty()) {
+      write.command.ops.empty() || MayKeepDeleted(write.command)) {
     return std::nullopt;
   }
   if (AllowsBranches(image, write.command)) return write;

@@ -19,7 +19,7 @@ struct SingleWrite {
 
 // The whole request as a branching command, with a read for each key that KeyReadBy() names, or
 // with no reads at all. Returns nothing if a plain command will do, if its keys span shards, or if
-// it names a lease or a past revision, or keeps a value or a lease.
+// it names a past revision.
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image);
 // The key whose state before the transaction the operation's response needs, if it is just one.

@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "server/etcd/api/range.h"
 #include "server/etcd/api/single_write.h"
+#include "shard/request/answers.h"
 #include "shard/txn/ordered_locks.h"
 
 namespace flotilla::etcd {
@@ -59,6 +60,10 @@ Task<Status> CheckLeaseExists(Context* context, std::int64_t lease) {
   co_return info.status();
 }
 
+bool TxnRunner::Step::keeps() const {
+  return request->request_put().ignore_value() || request->request_put().ignore_lease();
+}
+
 const std::string& TxnRunner::Step::value() const {
   return request->request_put().ignore_value() ? kept.value : request->request_put().value();
 }
@@ -99,9 +104,11 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
   if (!write) co_return std::nullopt;
   const GatewayAnswer answer =
       co_await backend.Write(std::move(write->command), std::move(write->guards));
-  const Reason refusal =
-      write->predicates.empty() ? Reason::kConditionFailed : Reason::kBatchTooLarge;
-  if (ReasonOf(answer.status) == refusal) co_return std::nullopt;
+  // In a branching command, a failed condition is a missing key whose value or lease is to be kept.
+  if (ReasonOf(answer.status) == Reason::kConditionFailed ||
+      (!write->predicates.empty() && IsTooLargeForOneEntry(answer.status))) {
+    co_return std::nullopt;
+  }
   CO_RETURN_IF_ERROR(answer.status);
   const auto& result = std::get<kv::WriteResult>(answer.result);
   FollowBranches(write->predicates, result, *request_, *response_);
@@ -200,7 +207,7 @@ Task<Status> TxnRunner::ChooseSteps(const Snapshot* snapshot, const pb::TxnReque
 Task<Status> TxnRunner::Prepare(const Snapshot* snapshot) {
   for (std::size_t i = 0; i < steps_.size(); ++i) {
     const pb::PutRequest& put = steps_[i].request->request_put();
-    if (!put.ignore_value() && !put.ignore_lease()) continue;
+    if (!steps_[i].keeps()) continue;
     Snapshot::Cursor key = Span::OfKey(put.key());
     CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&key, /*keys_only=*/false));
     const bool deleted = std::ranges::any_of(std::span(steps_).first(i), [&](const Step& earlier) {
@@ -275,7 +282,7 @@ Task<Status> TxnRunner::Respond(Outcome outcome) {
   }
   // The steps before the first change report the revision that they have seen.
   bool changed = false;
-  for (const Step& step : steps_) {
+  for (Step& step : steps_) {
     const pb::RequestOp& op = *step.request;
     pb::ResponseHeader* header = nullptr;
     if (op.has_request_range()) {
@@ -288,6 +295,11 @@ Task<Status> TxnRunner::Respond(Outcome outcome) {
       pb::PutResponse* const put = step.response->mutable_response_put();
       if (op.request_put().prev_kv()) {
         CO_RETURN_IF_ERROR(co_await ReadPrevious(&snapshot, &op.request_put(), put));
+      }
+      if (step.keeps() && step.kept.key.empty()) {
+        Snapshot::Cursor key = Span::OfKey(op.request_put().key());
+        CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot.Next(&key, /*keys_only=*/false));
+        if (!rows.empty()) step.kept = std::move(rows.front());
       }
       snapshot.Put(op.request_put().key(), step.value(), step.lease());
       changed = true;

@@ -41,6 +41,7 @@ class TxnRunner {
     // Of a deletion, if the write has told.
     std::optional<std::int64_t> deleted = {};
 
+    bool keeps() const;
     const std::string& value() const;
     std::int64_t lease() const;
   };

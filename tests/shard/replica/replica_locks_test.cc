@@ -86,6 +86,9 @@ class Interrupted final : public Store {
   kv::StoreSizes Sizes() const override { return {}; }
   kv::StoreCounts Counts() const override { return {}; }
   void SetHold(Timestamp) override {}
+  StatusOr<kv::LeasedKeysPage> LeasedKeys(const kv::LeasedKeysRequest&) override {
+    return kv::LeasedKeysPage();
+  }
   StatusOr<kv::ChangesPage> Changes(const kv::ChangesRequest&, InTheWay) override {
     return kv::ChangesPage();
   }

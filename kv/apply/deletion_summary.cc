@@ -1,0 +1,173 @@
+#include "kv/apply/deletion_summary.h"
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <utility>
+
+#include "base/coding.h"
+#include "base/planted.h"
+#include "kv/format/key_codec.h"
+
+namespace flotilla::kv {
+namespace {
+
+constexpr char kDeletionsSinceKey[] = "deletions";
+constexpr char kDeletionsPrefix = 'e';
+constexpr std::size_t kDeletionEntriesMax = 512;
+constexpr std::size_t kDeletedPrefixBytesMax = 128;
+
+std::string DeletionsRow(std::string_view prefix) { return kDeletionsPrefix + std::string(prefix); }
+
+}  // namespace
+
+void DeletionSummary::Times::Add(Times other, Timestamp safe_point) {
+  older = std::max(older, other.older);
+  if (other.first < first) {
+    std::swap(first, other.first);
+    std::swap(last, other.last);
+  }
+  if (first <= safe_point) {
+    older = std::max(older, last);
+    first = other.first;
+    last = other.last;
+  } else {
+    last = std::max(last, other.last);
+  }
+}
+
+Status DeletionSummary::Load(const Database& database) {
+  constexpr std::string_view kAction = "reading the summary of deletions";
+  const Status malformed = Error(Reason::kDataDamaged, "the summary of deletions is malformed");
+  ASSIGN_OR_RETURN(const std::optional<std::string> since,
+                   database.ReadMeta(kDeletionsSinceKey, std::string(kAction)));
+  if (since && since->size() != sizeof(std::uint64_t)) return malformed;
+  static constexpr char kPastPrefix = kDeletionsPrefix + 1;
+  const rocksdb::Slice end(&kPastPrefix, 1);
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  options.iterate_upper_bound = &end;
+  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.meta());
+  Entries entries;
+  for (rows->Seek(DeletionsRow("")); rows->Valid(); rows->Next()) {
+    if (rows->value().size() != 3 * sizeof(std::uint64_t)) return malformed;
+    const auto time = [&](std::size_t number) {
+      return Timestamp(LoadFixed64(rows->value().data() + number * sizeof(std::uint64_t)));
+    };
+    entries.emplace(rows->key().ToStringView().substr(1), Times{time(0), time(1), time(2)});
+  }
+  RETURN_IF_ERROR(FromRocks(rows->status(), kAction));
+  changed_.clear();
+  const MutexLock lock(mutex_);
+  since_ = since ? std::optional(Timestamp(LoadFixed64(since->data()))) : std::nullopt;
+  entries_ = std::move(entries);
+  return absl::OkStatus();
+}
+
+void DeletionSummary::Begin(Timestamp since) {
+  const MutexLock lock(mutex_);
+  if (since_) return;
+  since_ = since;
+  changed_.insert(kDeletionsSinceKey);
+}
+
+void DeletionSummary::Note(std::string_view encoded_key, Timestamp at) {
+  const MutexLock lock(mutex_);
+  if (!since_) return;
+  const std::size_t head = std::min(encoded_key.size(), PrefixBytes(KeyspaceOf(encoded_key)));
+  Add(encoded_key.substr(head, kDeletedPrefixBytesMax), {.first = at, .last = at});
+  if (entries_.size() > kDeletionEntriesMax) Shrink();
+}
+
+Status DeletionSummary::Absorb(const Database& other, Timestamp last_timestamp) {
+  DeletionSummary merged(safe_point_);
+  RETURN_IF_ERROR(merged.Load(other));
+  std::optional<Timestamp> since;
+  Entries entries;
+  {
+    const MutexLock lock(merged.mutex_);
+    since = merged.since_;
+    entries = std::move(merged.entries_);
+  }
+  const MutexLock lock(mutex_);
+  if (!since_ || Planted(Plant::kDeletionsNotMerged)) return absl::OkStatus();
+  since_ = std::max(*since_, since.value_or(last_timestamp));
+  changed_.insert(kDeletionsSinceKey);
+  for (const auto& [prefix, times] : entries) Add(prefix, times);
+  if (entries_.size() > kDeletionEntriesMax) Shrink();
+  return absl::OkStatus();
+}
+
+void DeletionSummary::Add(std::string_view prefix, Times times) {
+  auto next = entries_.upper_bound(prefix);
+  if (next != entries_.begin() && prefix.starts_with(std::prev(next)->first)) {
+    std::prev(next)->second.Add(times, safe_point_.value());
+    changed_.insert(DeletionsRow(std::prev(next)->first));
+    return;
+  }
+  for (; next != entries_.end() && next->first.starts_with(prefix); next = entries_.erase(next)) {
+    times.Add(next->second, safe_point_.value());
+    changed_.insert(DeletionsRow(next->first));
+  }
+  entries_.emplace_hint(next, prefix, times);
+  changed_.insert(DeletionsRow(prefix));
+}
+
+void DeletionSummary::Shrink() {
+  constexpr std::size_t kLeftMax = kDeletionEntriesMax / 2;
+  for (std::size_t crowd = kLeftMax / 4; entries_.size() > kLeftMax; crowd /= 2) {
+    JoinCrowds(entries_.begin(), entries_.end(), crowd);
+  }
+}
+
+std::size_t DeletionSummary::JoinCrowds(Entries::iterator begin, Entries::iterator end,
+                                        std::size_t crowd) {
+  if (std::next(begin) == end) return 1;
+  const std::string& first = begin->first;
+  const std::string common(first.begin(), std::ranges::mismatch(first, std::prev(end)->first).in1);
+  std::size_t left = 0;
+  while (begin != end) {
+    const char branch = begin->first[common.size()];
+    const auto next = std::find_if(
+        begin, end, [&](const auto& entry) { return entry.first[common.size()] != branch; });
+    left += JoinCrowds(std::exchange(begin, next), next, crowd);
+  }
+  if (left < crowd) return left;
+  Add(common, std::prev(end)->second);
+  return 1;
+}
+
+Status DeletionSummary::AddToBatch(const Database& database, rocksdb::WriteBatch& batch) {
+  if (changed_.empty()) return absl::OkStatus();
+  const MutexLock lock(mutex_);
+  for (const std::string& row : std::exchange(changed_, {})) {
+    std::string value;
+    if (row == kDeletionsSinceKey) {
+      AppendFixed64(value, since_.value_or(Timestamp()).value());
+    } else if (const auto entry = entries_.find(row.substr(1)); entry != entries_.end()) {
+      const Times& times = entry->second;
+      for (const Timestamp time : {times.older, times.first, times.last}) {
+        AppendFixed64(value, time.value());
+      }
+    }
+    RETURN_IF_ERROR(FromRocks(
+        value.empty() ? batch.Delete(database.meta(), row) : batch.Put(database.meta(), row, value),
+        "building a write batch"));
+  }
+  return absl::OkStatus();
+}
+
+bool DeletionSummary::MayHave(std::string_view start, std::string_view end, Timestamp after,
+                              Timestamp through) const {
+  const MutexLock lock(mutex_);
+  if (!since_ || after < *since_) return true;
+  auto entry = entries_.upper_bound(start);
+  if (entry != entries_.begin() && start.starts_with(std::prev(entry)->first)) --entry;
+  for (; entry != entries_.end() && (end.empty() || entry->first < end); ++entry) {
+    const Times& times = entry->second;
+    if (times.older > after || (times.first <= through && times.last > after)) return true;
+  }
+  return false;
+}
+
+}  // namespace flotilla::kv

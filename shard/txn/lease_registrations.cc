@@ -1,0 +1,115 @@
+#include "shard/txn/lease_registrations.h"
+
+#include <chrono>
+#include <utility>
+
+#include "shard/request/answers.h"
+#include "shard/txn/lease_spans.h"
+
+namespace flotilla {
+namespace {
+
+// It leaves each put the other half to reach its shard.
+constexpr Duration kRegistrationSharedFor = std::chrono::milliseconds(kv::kRegistrationValidMs / 2);
+constexpr std::size_t kRegistrationsMax = 16'384;
+constexpr Duration kRegisterRetryPause = std::chrono::milliseconds(10);
+
+}  // namespace
+
+LeaseRegistrations::LeaseRegistrations(const LocalClient* client, Transactions* transactions,
+                                       Strand* strand)
+    : client_(client),
+      one_shots_{.transactions = transactions,
+                 .gateway = client->gateway(),
+                 .timers = strand,
+                 .clock = &client->clock(),
+                 .image = [client] { return client->image(); }} {}
+
+Task<StatusOr<Timestamp>> LeaseRegistrations::Get(LeaseId lease, LeaseSpan span, Timestamp refused,
+                                                  MonoTime deadline) {
+  const std::string row = LeaseSpanKey(lease, span);
+  if (entries_.size() >= kRegistrationsMax) entries_.clear();
+  std::shared_ptr<Entry>& stored = entries_[row];
+  if (stored == nullptr) stored = std::make_shared<Entry>();
+  const std::shared_ptr<Entry> entry = stored;
+  // An earlier check may have missed the lease's grant.
+  const std::uint64_t first_own_check = entry->checks_begun + 1;
+  for (;;) {
+    const Timestamp known = entry->result.value_or(Timestamp());
+    if (known > refused && client_->Now() < entry->shared_until) co_return known;
+    // Another caller's deadline may have been shorter.
+    const bool timed_out = ReasonOf(entry->result.status()) == Reason::kDeadlineExceeded;
+    if (entry->checks_ended >= first_own_check && !timed_out) co_return entry->result;
+    if (client_->Now() >= deadline) {
+      co_return GivenUp(/*in_flight_write=*/false, "the lease's shard did not respond");
+    }
+    if (entry->checks_begun > entry->checks_ended) {
+      co_await AwaitCallback<bool>(
+          [&](Completion<bool> done) { entry->waiters.push_back(std::move(done)); });
+      continue;
+    }
+    ++entry->checks_begun;
+    const MonoTime begun = client_->Now();
+    entry->result = co_await Check(lease, row, static_cast<bool>(known), deadline);
+    entry->shared_until = begun + kRegistrationSharedFor;
+    ++entry->checks_ended;
+    for (Completion<bool>& waiter : std::exchange(entry->waiters, {})) waiter(true);
+    co_return entry->result;
+  }
+}
+
+Task<StatusOr<Timestamp>> LeaseRegistrations::Check(LeaseId lease, std::string row,
+                                                    bool probably_exists, MonoTime deadline) {
+  // The lease may have been granted through another node.
+  if (client_->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    const Status refreshed = co_await client_->RefreshDirectory(deadline);
+    if (!refreshed.ok()) co_return refreshed;
+  }
+  const std::shared_ptr<const DirectoryImage> image = client_->image();
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  StatusOr<Timestamp> at = Timestamp();
+  if (leases == nullptr) co_return at;
+  if (probably_exists) at = co_await Read(leases->id, lease, row, deadline);
+  if (at.ok() && !*at) at = co_await Register(leases->id, lease, row, deadline);
+  if (!at.ok() || *at) co_return at;
+  std::vector<LeaseId> ended{lease};
+  const Status confirmed = co_await ConfirmLeasesEnded(client_, std::move(ended), deadline);
+  co_return confirmed.ok() ? at : confirmed;
+}
+
+Task<StatusOr<Timestamp>> LeaseRegistrations::Read(kv::KeyspaceId leases, LeaseId lease,
+                                                   std::string row, MonoTime deadline) const {
+  const StatusOr<Timestamp> now = co_await client_->FreshTimestamp(deadline);
+  if (!now.ok()) co_return now;
+  GatewayCall call = BatchGetCall{.keyspace = leases,
+                                  .keys = {std::move(row), LeaseRowKey(lease, LeaseRow::kState)},
+                                  .as_of = *now};
+  const GatewayAnswer answer = co_await client_->Call(std::move(call), deadline);
+  if (!answer.status.ok()) co_return answer.status;
+  const auto& rows = std::get<std::vector<kv::GetResult>>(answer.result);
+  co_return rows.front().found&& rows.back().found ? *now : Timestamp();
+}
+
+Task<StatusOr<Timestamp>> LeaseRegistrations::Register(kv::KeyspaceId leases, LeaseId lease,
+                                                       std::string row, MonoTime deadline) const {
+  OneShotTxn txn;
+  txn.compare.push_back({.keyspace = leases,
+                         .key = LeaseRowKey(lease, LeaseRow::kState),
+                         .kind = kv::ConditionKind::kExists});
+  txn.success.emplace_back(TxnMutation{.keyspace = leases, .key = std::move(row)});
+  using Result = StatusOr<OneShotResult>;
+  while (client_->Now() < deadline) {
+    const Result result = co_await AwaitCallback<Result>([&](Completion<Result> done) {
+      OneShotRunner::Start(one_shots_, txn, deadline,
+                           Random(lease.value() + client_->self().value()), std::move(done));
+    });
+    if (result.ok()) co_return result->succeeded ? result->timestamp : Timestamp();
+    // A registration without a put has no effect that a client can see.
+    if (ReasonOf(result.status()) != Reason::kOutcomeUnknown) co_return result.status();
+    const bool go_on = co_await SleepFor(kRegisterRetryPause);
+    if (!go_on) co_return StoppingError();
+  }
+  co_return GivenUp(/*in_flight_write=*/false, "the lease's shard did not respond");
+}
+
+}  // namespace flotilla
