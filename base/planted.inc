@@ -47,6 +47,8 @@ FLOTILLA_PLANT(kLeaseAcrossPause, "lease-across-pause",
                "a leader that was paused counts its lease by the ticks that it got")
 FLOTILLA_PLANT(kLeaseByOwnTimeout, "lease-by-own-timeout",
                "a leader counts its lease by its own election timeout, not by what followers promise")
+FLOTILLA_PLANT(kRoundTripIgnored, "round-trip-ignored",
+               "timeouts do not grow with the delay between nodes")
 FLOTILLA_PLANT(kRowOutlivesWrite, "row-outlives-write",
                "a write leaves the row that it replaces in the cache")
 FLOTILLA_PLANT(kRangeOutlivesWrite, "range-outlives-write",
@@ -205,6 +207,8 @@ FLOTILLA_PLANT(kDroppedInUse, "dropped-in-use",
 // Timestamps.
 FLOTILLA_PLANT(kOracleWindowNotDurable, "oracle-window-not-durable",
                "the oracle gives out timestamps of a window that the directory does not have yet")
+FLOTILLA_PLANT(kHandoverRepeated, "handover-repeated",
+               "the oracle takes over the rest of a window again when the message is duplicated")
 FLOTILLA_PLANT(kOracleStartsAhead, "oracle-starts-ahead",
                "a new oracle starts at the end of the old window at once, so that keys expire early")
 FLOTILLA_PLANT(kOracleAskerSuffices, "oracle-asker-suffices",
@@ -328,6 +332,8 @@ FLOTILLA_PLANT(kLeaseGoneUnsealed, "lease-gone-unsealed",
                "a lease is reported as ended while its shards still accept puts")
 FLOTILLA_PLANT(kLeasedKeysNotMerged, "leased-keys-not-merged",
                "a merge drops the right group's index of leased keys")
+FLOTILLA_PLANT(kEffectDenied, "effect-denied",
+               "a call that has queued a contender or granted a lease reports that it had no effect")
 FLOTILLA_PLANT(kFenceUnchecked, "fence-unchecked",
                "a fence is checked when it is read, but not at the commit")
 FLOTILLA_PLANT(kLockByLeaseOrder, "lock-by-lease-order",

@@ -56,6 +56,7 @@ void NodeCore::MakeRequestPath() {
   calls_ = std::make_unique<raft::PeerCalls>(world_.transport, world_.clock, control_.get(),
                                              Planted(Plant::kNumberedAnew) ? 1 : first_call);
   calls_->SetTranslator(&translator_);
+  calls_->SetRoundTrips(std::bind_front(&PeerTransport::RoundTrip, &peer_transport_));
   peer_transport_.SetTranslator(&translator_);
   MakePart(oracle_, {.clock = world_.clock,
                      .control = control_.get(),

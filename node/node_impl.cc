@@ -133,7 +133,7 @@ void NodeImpl::OnLeader(GroupId group, NodeId leader, bool self) {
   if (self && core_->lifecycle()->started()) {
     core_->control()->Post([this, group] { management_->OnLeadership(group); });
   }
-  if (group == kDirectoryGroup) core_->oracle()->OnDirectoryLeader(self);
+  if (group == kDirectoryGroup) core_->oracle()->OnDirectoryLeader(leader, self);
 }
 
 void NodeImpl::Housekeep(bool full) {

@@ -22,6 +22,11 @@ class CoreTicker {
   // Returns how many of the timer ticks in one batch of input count.
   int CountedTicks(int ticks, bool batch_has_messages) const;
 
+  // Rounded down, and zero if the length of a tick is not known.
+  int TicksIn(Duration time) const {
+    return tick_ > Duration(0) ? static_cast<int>(time / tick_) : 0;
+  }
+
   // Handles one timer tick.
   void Tick();
 

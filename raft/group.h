@@ -160,6 +160,8 @@ class Group final : private Mailbox::Handler {
   // Somebody waits for the quorum: followers get what there is in this run, not at the next tick.
   void Hurry() { flush_appends_ = true; }
   bool TransferLeadership(NodeId target);
+  // See Core::SetRoundTrip().
+  void SetRoundTrip(Duration time) { core_.SetRoundTrip(ticker_.TicksIn(time)); }
   void StepDown() { core_.StepDown(); }
   // Fails the proposals that were not applied with OUTCOME_UNKNOWN: others may finish them.
   void AbandonProposals();

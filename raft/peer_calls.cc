@@ -27,6 +27,7 @@ void PeerCalls::Call(NodeId to, PeerMethod method, Bytes body, Duration timeout,
                      UniqueFunction<void(StatusOr<Bytes>)> done) {
   raft::Call call;
   const LegacyForm* const legacy = SetRequest(call, method, std::move(body));
+  timeout += 2 * RoundTrip(to);
   {
     std::unique_lock lock(mutex_);
     if (stopped_) {

@@ -68,6 +68,8 @@ enum class PeerMethod : std::uint32_t {
   kInspect = 31,
   // One way, from cluster version 9 on; shard/routing/leader_announcer.h.
   kLeads = 32,
+  // One way, from cluster version 11 on; shard/replica/hosting/oracle_host.h.
+  kOracleHandover = 33,
 };
 
 class PeerCalls {
@@ -83,6 +85,9 @@ class PeerCalls {
   // Lets this node exchange calls with older releases; callers and handlers see only the current
   // forms. Call it before the first message is sent or received. `translator` outlives this object.
   void SetTranslator(const CallTranslator* translator) { translator_ = translator; }
+  // Each call's timeout grows by twice the round trip to its peer. Set it before the first call.
+  void SetRoundTrips(std::function<Duration(NodeId)> of) { round_trip_ = std::move(of); }
+  Duration RoundTrip(NodeId to) const { return round_trip_ ? round_trip_(to) : Duration(0); }
 
   using Reply = UniqueFunction<void(Bytes body)>;
   // Runs on the transport's thread: it must hand over and return. One handler per method, set
@@ -131,6 +136,7 @@ class PeerCalls {
   Strand* const strand_;
   NodeId self_;
   const CallTranslator* translator_ = nullptr;
+  std::function<Duration(NodeId)> round_trip_;
   std::map<std::uint32_t, Handler> handlers_;  // fixed once messages arrive
 
   std::mutex mutex_;

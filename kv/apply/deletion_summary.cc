@@ -38,7 +38,7 @@ void DeletionSummary::Times::Add(Times other, Timestamp safe_point) {
 
 Status DeletionSummary::Load(const Database& database) {
   constexpr std::string_view kAction = "reading the summary of deletions";
-  const Status malformed = Error(Reason::kDataDamaged, "the summary of deletions is malformed");
+  Status malformed = Error(Reason::kDataDamaged, "the summary of deletions is malformed");
   ASSIGN_OR_RETURN(const std::optional<std::string> since,
                    database.ReadMeta(kDeletionsSinceKey, std::string(kAction)));
   if (since && since->size() != sizeof(std::uint64_t)) return malformed;

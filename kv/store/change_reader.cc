@@ -156,7 +156,7 @@ Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,
 
 Status ChangeReader::CheckNothingLost(const ChangesRequest& request, const Span& span,
                                       const Keys& keys, VersionIterator* rows) const {
-  const Status too_old = safe_point_.CheckReadable(request.after);
+  Status too_old = safe_point_.CheckReadable(request.after);
   if (too_old.ok()) return too_old;
   const Timestamp safe_point = safe_point_.value();
   for (const std::string& key : keys) {

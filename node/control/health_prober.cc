@@ -1,5 +1,6 @@
 #include "node/control/health_prober.h"
 
+#include <algorithm>
 #include <memory>
 
 #include "shard/replica/replica.h"
@@ -33,6 +34,11 @@ void HealthProber::Probe() {
   world_.versions->Follow();
   for (const auto& [group, replica] : world_.ticker->active()) {
     replica->group().Post([this, replica] {
+      Duration farthest{0};
+      for (const NodeId voter : replica->group().core().configuration().voters) {
+        farthest = std::max(farthest, world_.transport->RoundTrip(voter));
+      }
+      replica->group().SetRoundTrip(farthest);
       world_.health->Sample(replica->id(), replica->group().core().Status(),
                             replica->group().applied(), world_.clock->Now());
     });

@@ -1,5 +1,6 @@
 // HealthProber: once per LinkTable::kProbePeriod, gives the HealthMonitor the state of the links
-// and the replicas, and has the transport and the IdentityGuard send their probes.
+// and the replicas, and has the transport and the IdentityGuard send their probes. It also tells
+// each active group the round trip to its voters.
 //
 // All methods run on the control strand.
 #pragma once

@@ -92,6 +92,11 @@ OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended, const 
 
 }  // namespace
 
+Status ErrorAfterEffect(const Status& error) {
+  const bool is_final = InfoOf(ReasonOf(error)).retry == Retry::kNever;
+  return is_final || Planted(Plant::kEffectDenied) ? error : ErrorAfterLoss(error);
+}
+
 Duration RemainingOf(const std::string& renewal_row) {
   internal::LeaseRenewalRow row;
   return milliseconds(row.ParseFromString(renewal_row) ? row.remaining_ms() : 0);
@@ -173,7 +178,7 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
     co_return refused;
   }
   // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
-  for (;;) {
+  for (bool in_doubt = false;;) {
     if (!chosen) lease.id = LeaseId(random_.Between(1, INT64_MAX));
     GatewayCall call = LeaseWrite(*keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
                                                .value = state_row,
@@ -190,7 +195,10 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
       co_return Error(reason, "a lease with this id exists, or its keys are still being deleted");
     }
     const bool retries = reason == Reason::kConditionFailed || reason == Reason::kOutcomeUnknown;
-    if (chosen || !retries || world_.client->Now() >= deadline) co_return answer.status;
+    if (chosen || !retries || world_.client->Now() >= deadline) {
+      co_return in_doubt ? ErrorAfterEffect(answer.status) : answer.status;
+    }
+    in_doubt = in_doubt || reason == Reason::kOutcomeUnknown;
   }
 }
 
@@ -203,6 +211,10 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
   std::vector<std::size_t> open(ids.size());
   std::iota(open.begin(), open.end(), 0);
   std::vector<LeaseId> ended;
+  bool any_renewed = false;
+  const auto failed = [&](const Status& error) {
+    return any_renewed ? ErrorAfterEffect(error) : error;
+  };
   while (!open.empty()) {
     std::vector<std::string> keys;
     for (const std::size_t i : open) {
@@ -210,7 +222,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
       keys.push_back(LeaseRowKey(ids[i], LeaseRow::kRenewal));
     }
     const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
-    if (!rows.ok()) co_return rows.status();
+    if (!rows.ok()) co_return failed(rows.status());
     const std::shared_ptr<const DirectoryImage> image = world_.client->image();
     std::vector<GatewayCall> calls;
     std::vector<std::size_t> renewed;
@@ -232,19 +244,22 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
     if (calls.empty()) break;
     const std::vector<GatewayAnswer> answers =
         co_await world_.client->CallAll(std::move(calls), caller.deadline);
+    any_renewed = any_renewed || std::ranges::any_of(answers, [](const GatewayAnswer& answer) {
+                    return answer.status.ok() || ReasonOf(answer.status) == Reason::kOutcomeUnknown;
+                  });
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const Reason reason = ReasonOf(answers[i].status);
       if (reason == Reason::kConditionFailed ||
           (reason == Reason::kOutcomeUnknown && world_.client->Now() < caller.deadline)) {
         open.push_back(renewed[i]);
       } else if (!answers[i].status.ok()) {
-        co_return answers[i].status;
+        co_return failed(answers[i].status);
       }
     }
   }
   const Status confirmed =
       co_await ConfirmLeasesEnded(world_.client, std::move(ended), caller.deadline);
-  if (!confirmed.ok()) co_return confirmed;
+  if (!confirmed.ok()) co_return failed(confirmed);
   co_return ttls;
 }
 

@@ -78,6 +78,10 @@ class LeaseStore {
   Random random_;
 };
 
+// The error for a call that has failed after an earlier step may have taken effect. It is
+// OUTCOME_UNKNOWN in place of one that would promise that nothing has happened.
+Status ErrorAfterEffect(const Status& error);
+
 // What a renewal row says; zero if it is malformed.
 Duration RemainingOf(const std::string& renewal_row);
 

@@ -56,12 +56,23 @@ Task<StatusOr<AcquireResult>> LockQueues::Acquire(AcquireRequest request,
   const MonoTime now = world_.client->Now();
   const MonoTime until =
       request.wait < MonoTime::max() - now ? now + request.wait : MonoTime::max();
+  const bool queued = !request.queued_key.empty();
+  if (!queued) {
+    const Status entered = co_await Enqueue(request);
+    if (!entered.ok()) co_return entered;
+  }
+  StatusOr<AcquireResult> result = co_await AwaitTurn(std::move(request), until, std::move(wait));
+  if (!result.ok() && !queued) co_return ErrorAfterEffect(result.status());
+  co_return result;
+}
+
+Task<StatusOr<AcquireResult>> LockQueues::AwaitTurn(AcquireRequest request, MonoTime until,
+                                                    std::shared_ptr<Wait> wait) {
   const kv::KeyspaceId keyspace = request.lock.keyspace;
   const bool queued = !request.queued_key.empty();
   const std::string key =
       queued ? request.queued_key : ContenderKey(request.lock.name, request.lease);
   Status status;
-  if (!queued) status = co_await Enqueue(request);
   while (status.ok() && !wait->cancelled.load()) {
     StatusOr<Queue> queue =
         co_await ReadQueue(request.lock, /*all_keys=*/queued, Timestamp(), StepDeadline());

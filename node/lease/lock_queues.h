@@ -64,6 +64,8 @@ class LockQueues {
 
   MonoTime StepDeadline() const;
   Task<Status> Enqueue(AcquireRequest request);
+  Task<StatusOr<AcquireResult>> AwaitTurn(AcquireRequest request, MonoTime until,
+                                          std::shared_ptr<Wait> wait);
   // The contenders in order, or with `all_keys`, all keys under NAME/. A timestamp of zero means
   // now.
   Task<StatusOr<Queue>> ReadQueue(LockName lock, bool all_keys, Timestamp as_of, MonoTime deadline);

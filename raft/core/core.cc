@@ -62,6 +62,8 @@ void Core::SnapshotSent(NodeId to, bool delivered, Index mark_index) {
 }
 void Core::SnapshotInstalled(Index index) { impl_->SnapshotInstalled(index); }
 void Core::Returned() { impl_->Returned(); }
+void Core::SetRoundTrip(int ticks) { impl_->SetRoundTrip(ticks); }
+std::size_t Core::ExtraInFlight() const { return impl_->ExtraInFlight(); }
 void Core::Wake() { impl_->Wake(); }
 void Core::KeepAwake() { impl_->KeepAwake(); }
 void Core::ReportUnreachable(NodeId node) { impl_->ReportUnreachable(node); }

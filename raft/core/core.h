@@ -219,6 +219,11 @@ class Core {
   // The process was paused or has just begun: whoever led may lead on, even without a quorum, and
   // needs a moment to be heard again.
   void Returned();
+  // The measured round trip to the farthest voter. The election timeout grows by it, except as a
+  // promise for leader leases.
+  void SetRoundTrip(int ticks);
+  // How many more entries or rounds of reads may be in flight because of it. Zero within a rack.
+  std::size_t ExtraInFlight() const;
 
   // Forget the quiescence: the group has work, or the leader's node is suspected.
   void Wake();

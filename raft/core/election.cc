@@ -38,7 +38,8 @@ bool Core::Impl::Sticky() const {
 
 void Core::Impl::ResetElectionTimer() {
   timer_.elapsed = 0;
-  const auto timeout = static_cast<std::uint64_t>(options_.election_timeout_ticks);
+  timer_.deferred = false;
+  const auto timeout = static_cast<std::uint64_t>(PeerTimeout());
   timer_.timeout = static_cast<int>(timeout + random_.Below(timeout));
 }
 
@@ -156,6 +157,16 @@ void Core::Impl::BecomeLeader() {
   AppendLocal(EntryKind::kNoop, Bytes());
 }
 
+// Its request for votes is a round trip away, and a second campaign meanwhile would split them. A
+// follower defers once for each timeout, so a node that cannot win does not keep it waiting.
+void Core::Impl::DeferTo(NodeId candidate, bool longer_log) {
+  if (role() == Role::kPreCandidate && (longer_log || candidate < options_.self)) {
+    BecomeFollower(term_, NodeId{});
+  }
+  if (role() != Role::kFollower || std::exchange(timer_.deferred, true)) return;
+  timer_.timeout = std::max(timer_.timeout, timer_.elapsed + 2 * round_trip_ticks_);
+}
+
 void Core::Impl::OnVoteRequest(const Message& message, const VoteRequest& request) {
   // Within the term a promised lease binds too: the term may have been entered without a vote.
   if ((options_.leases || timer_.promised > 0) && !request.transfer && Sticky()) return;
@@ -173,6 +184,10 @@ void Core::Impl::OnVoteRequest(const Message& message, const VoteRequest& reques
     if (granted) {
       // Promises nothing, so it waits for nothing.
       out_.now.push_back({message.from, message.term, VoteReply{true, true}});
+      if (round_trip_ticks_ > 0) {
+        DeferTo(message.from, LogEnd{log_.last_term(), log_.last()} <
+                                  LogEnd{request.last_term, request.last_index});
+      }
     } else {
       Send(message.from, VoteReply{.pre_vote = true, .granted = false});
     }

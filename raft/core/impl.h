@@ -52,6 +52,8 @@ class Core::Impl {
   void SnapshotSent(NodeId to, bool delivered, Index mark_index);
   void SnapshotInstalled(Index index);
   void Returned() { HoldBack(); }
+  void SetRoundTrip(int ticks) { round_trip_ticks_ = ticks; }
+  std::size_t ExtraInFlight() const { return static_cast<std::size_t>(round_trip_ticks_); }
   void Wake();
   void KeepAwake();
   void ReportUnreachable(NodeId node);
@@ -80,11 +82,12 @@ class Core::Impl {
  private:
   // Time since this or that, in ticks.
   struct ElectionTimer {
-    int elapsed = 0;       // since a leader was heard, a vote given or a campaign begun
-    int timeout = 0;       // when to campaign; drawn anew each time
-    int since_leader = 0;  // since a leader was heard; beyond the election timeout all the same
-    int promised = 0;      // until the last promise not to vote runs out
-    int campaigns = 0;     // since a leader was last known; pre-votes do not count
+    int elapsed = 0;        // since a leader was heard, a vote given or a campaign begun
+    int timeout = 0;        // when to campaign; drawn anew each time
+    int since_leader = 0;   // since a leader was heard; beyond the election timeout all the same
+    int promised = 0;       // until the last promise not to vote runs out
+    int campaigns = 0;      // since a leader was last known; pre-votes do not count
+    bool deferred = false;  // the timeout was extended for another node's campaign
   };
 
   // What gathers for the next Ready, apart from the log.
@@ -131,13 +134,17 @@ class Core::Impl {
   void AskForVotes(Term term, bool pre_vote, bool transfer);
   void RecordVote(NodeId from, bool granted);
   void BecomeLeader();
+  // This node has granted a pre-vote to a distant node, whose log may be longer.
+  void DeferTo(NodeId candidate, bool longer_log);
   void OnVoteRequest(const Message& message, const VoteRequest& request);
   void OnVoteReply(const Message& message, const VoteReply& reply);
   void ResetElectionTimer();
+  // How long another voter may take to answer, or to be heard.
+  int PeerTimeout() const { return options_.election_timeout_ticks + round_trip_ticks_; }
   // How long this node waits before it campaigns, or campaigns again.
   int ElectionTimeout() const;
   // Lets others go first: a leader that is there, or candidates.
-  void HoldBack() { timer_.elapsed = -2 * options_.election_timeout_ticks; }
+  void HoldBack() { timer_.elapsed = -2 * PeerTimeout(); }
 
   // replication.cc
   Index AppendLocal(EntryKind kind, Bytes payload);
@@ -237,6 +244,7 @@ class Core::Impl {
   RoleState role_;
   ElectionTimer timer_;
   std::uint64_t ticks_ = 0;
+  int round_trip_ticks_ = 0;
   bool quiescent_ = false;
   int dozing_ticks_ = 0;           // that reads have waited while it sleeps
   bool work_ = false;              // TakeReady has followers to serve or reads to start

@@ -69,7 +69,7 @@ void Core::Impl::TickFollower() {
 }
 
 void Core::Impl::TickLeader(Leading& lead) {
-  if (++lead.ticks_since_quorum_check >= options_.election_timeout_ticks) {
+  if (++lead.ticks_since_quorum_check >= PeerTimeout()) {
     // Check-quorum (thesis, 6.2): who cannot reach a majority does not lead.
     lead.ticks_since_quorum_check = 0;
     const bool active =

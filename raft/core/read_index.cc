@@ -38,7 +38,7 @@ void Core::Impl::StartReads(Leading& lead) {
     lead.reads.ConfirmWaiting([&](const ReadWaiter& waiter) { AnswerRead(waiter, commit_); });
     return;
   }
-  if (!lead.reads.may_start()) return;
+  if (!lead.reads.may_start(ExtraInFlight())) return;
   AskQuorum(lead);
   lead.reads.Start(lead.round, commit_, ticks_);
   ConfirmReads(lead);  // alone, a leader is its own quorum
@@ -150,8 +150,8 @@ void Core::Impl::OnReadIndexRequest(NodeId from, const ReadIndexRequest& request
 
 // On a follower: who waits shares a request, and a few requests may be under way.
 void Core::Impl::ForwardReads() {
-  if (!leader_ || !forwarded_.may_start()) return;
-  const std::uint64_t wire_id = forwarded_.Start(options_.election_timeout_ticks);
+  if (!leader_ || !forwarded_.may_start(ExtraInFlight())) return;
+  const std::uint64_t wire_id = forwarded_.Start(PeerTimeout() + round_trip_ticks_);
   Send(leader_, ReadIndexRequest{wire_id});
 }
 

@@ -38,7 +38,9 @@ class ReadQueue {
   }
   bool empty() const { return count_ == 0; }
   bool waiting() const { return !waiting_.empty(); }
-  bool may_start() const { return !waiting_.empty() && rounds_.size() < kReadRoundsInFlightMax; }
+  bool may_start(std::size_t extra = 0) const {
+    return !waiting_.empty() && rounds_.size() < kReadRoundsInFlightMax + extra;
+  }
 
   // Everyone who waits shares this round, of few voters, and gets `index` once it is confirmed.
   void Start(std::uint64_t round, Index index, std::uint64_t tick) {
@@ -111,7 +113,9 @@ class ForwardedReads {
   // False when full.
   bool Add(std::uint64_t context);
   bool empty() const { return count_ == 0; }
-  bool may_start() const { return !waiting_.empty() && requests_.size() < kReadRoundsInFlightMax; }
+  bool may_start(std::size_t extra = 0) const {
+    return !waiting_.empty() && requests_.size() < kReadRoundsInFlightMax + extra;
+  }
 
   // The number of a request that everyone waiting shares; it lapses after so many ticks.
   std::uint64_t Start(int ticks);

@@ -55,7 +55,7 @@ void Core::Impl::TickTransfer(Leading& lead) {
   // The target needs up to two syncs to catch up, and another to campaign.
   const int syncs = std::min(3 * lead.commit_latency.last(),
                              kTransferExtensionMax * options_.election_timeout_ticks);
-  if (++lead.transfer->ticks >= options_.election_timeout_ticks + syncs) lead.transfer.reset();
+  if (++lead.transfer->ticks >= PeerTimeout() + round_trip_ticks_ + syncs) lead.transfer.reset();
 }
 
 bool Core::Impl::FollowersOutpaceDisk() const {

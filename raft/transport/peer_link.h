@@ -44,9 +44,9 @@ struct PeerLinkOptions {
   std::size_t batch_bytes_max = 1 << 20;
   // A larger one would break the stream for all others: it is dropped.
   std::size_t message_bytes_max = kPeerMessageBytesMax - (1 << 20);
-  // Of one attempt to connect, which takes two round trips. A peer that comes back is missed for as
-  // long at most.
-  Duration connect_timeout = std::chrono::milliseconds(200);
+  // Of one attempt to connect, which takes two round trips. None is measured before that, so it
+  // allows for 300 ms each. A peer whose host comes back is missed for as long at most.
+  Duration connect_timeout = std::chrono::milliseconds(700);
   Duration reconnect_pause_min = std::chrono::milliseconds(50);
   // Sooner than a node that is back campaigns: its leader may have gone on without it.
   Duration reconnect_pause_max = std::chrono::milliseconds(100);

@@ -382,7 +382,8 @@ std::vector<ConfigOption> TimingTopic() {
       {"request-timeout", "DURATION", "10s",
        "Timeout for requests that have no deadline of their own.", Time(&Config::request_timeout)},
       {"election-timeout", "DURATION", "150ms",
-       "A follower starts an election after one to two times this long without a leader. At least "
+       "A follower starts an election after one to two times this long without a leader. The "
+       "measured round trip between the nodes is added to it. At least "
        "15ms, and at least twice --heartbeat-interval.",
        Time(&Config::election_timeout)},
       {"heartbeat-interval", "DURATION", "50ms",

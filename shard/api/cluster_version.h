@@ -34,7 +34,8 @@ inline constexpr ClusterVersion kFeedVersion{8};
 inline constexpr ClusterVersion kRevisionsVersion{9};
 // Branching commands, and prepares that do not wait for locks.
 inline constexpr ClusterVersion kBranchesVersion{10};
-// Commands that attach keys to leases, or keep their values or leases. Summaries of deletions.
+// Commands that attach keys to leases, or keep their values or leases. Summaries of deletions, and
+// the handover of the timestamp window.
 inline constexpr ClusterVersion kLeasedPutsVersion{11};
 inline constexpr ClusterVersion kNewestClusterVersion = kLeasedPutsVersion;
 

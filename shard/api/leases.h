@@ -79,7 +79,8 @@ class Leases {
   // Takes the TTL, the owner and the id from `lease`, and chooses an id if that is zero.
   // BAD_REQUEST if the TTL is out of bounds, and CONDITION_FAILED if the id is in use.
   virtual void Grant(LeaseInfo lease, MonoTime deadline, Done<LeaseInfo> done) = 0;
-  // The TTL of each lease, or zero if it has ended. After an error, any of them may be renewed.
+  // The TTL of each lease, or zero if it has ended. After OUTCOME_UNKNOWN, any of them may be
+  // renewed.
   virtual void KeepAlive(std::vector<LeaseId> ids, LeaseCaller caller,
                          Done<std::vector<Duration>> done) = 0;
   // LEASE_NOT_FOUND.
@@ -135,7 +136,8 @@ class NamedLocks {
 
   // Ends the wait with CANCELLED. The contender keeps its place. It must not outlive the node.
   using Interrupt = std::function<void()>;
-  // LEASE_NOT_FOUND, LOCK_LOST, BAD_REQUEST. After any other error, the contender may be queued.
+  // LEASE_NOT_FOUND, LOCK_LOST, BAD_REQUEST. After OUTCOME_UNKNOWN or CANCELLED, the contender may
+  // be queued.
   virtual Interrupt Acquire(AcquireRequest request, Leases::Done<AcquireResult> done) = 0;
   // Whether a contender was removed. A token of zero matches any.
   virtual void Release(LockName lock, LeaseId lease, Timestamp token, MonoTime deadline,

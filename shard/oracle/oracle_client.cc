@@ -13,6 +13,8 @@ namespace {
 
 // Until a leader that does not answer is given up; about as long as it takes to elect another.
 constexpr Duration kCallTimeout = std::chrono::milliseconds(300);
+// One more request may be under way for each such part of the round trip.
+constexpr Duration kRoundTripPerRequest = std::chrono::milliseconds(10);
 constexpr Duration kRetryPause = std::chrono::milliseconds(10);
 
 Status Stopping() { return Error(Reason::kNodeStopping, "the node is stopping: try another node"); }
@@ -80,7 +82,7 @@ void OracleClient::Add(Waiting waiting, bool later) {
   waiting_.push_back(std::move(waiting));
   if (later) {
     SendLater();
-  } else if (!timer_ && !under_way_) {
+  } else if (!timer_ && under_way_ < under_way_max_) {
     lock.unlock();
     // The groups of one turn ask together.
     GatheringTurn::AtEnd([this, alive = std::weak_ptr<bool>(alive_)] {
@@ -90,7 +92,7 @@ void OracleClient::Add(Waiting waiting, bool later) {
 }
 
 void OracleClient::Send(std::unique_lock<std::mutex> lock) {
-  if (under_way_ || waiting_.empty() || stopped_) return;
+  if (under_way_ >= under_way_max_ || waiting_.empty() || stopped_) return;
   std::vector<Waiting> asked;
   std::uint64_t count = 0;
   auto next = waiting_.begin();
@@ -99,7 +101,7 @@ void OracleClient::Send(std::unique_lock<std::mutex> lock) {
     asked.push_back(std::move(*next++));
   }
   waiting_.erase(waiting_.begin(), next);
-  under_way_ = true;
+  ++under_way_;
   lock.unlock();
   Ask(count, [this, asked = std::move(asked)](const StatusOr<Timestamp>& first) mutable {
     OnAnswer(std::move(asked), first);
@@ -129,8 +131,10 @@ void OracleClient::Ask(std::uint64_t count, Done done) {
 }
 
 void OracleClient::OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first) {
+  const Duration round_trip = world_.calls->RoundTrip(world_.leader());
   std::unique_lock lock(mutex_);
-  under_way_ = false;
+  --under_way_;
+  under_way_max_ = 1 + round_trip / kRoundTripPerRequest;
   if (first.ok()) {
     const GatheringTurn gathering;
     Send(std::move(lock));

@@ -1,8 +1,8 @@
 // OracleClient: a node's way to the oracle, wherever that is.
 //
-// One request at a time is under way to the directory's leader; what is asked meanwhile goes with
-// the next, in one. On the node that leads the directory there is no request at all: everyone asks
-// its OracleServer.
+// One request at a time is under way to the directory's leader, or a few if that is far away; what
+// is asked meanwhile goes with the next, in one. On the node that leads the directory there is no
+// request at all: everyone asks its OracleServer.
 //
 //   Take() ─┬─ the leader is here ──▶ OracleServer
 //           └─ waiting ──▶ one request ──▶ OracleServer of the leader's node
@@ -62,7 +62,7 @@ class OracleClient final : public TimestampSource {
   };
 
   void Add(Waiting waiting, bool later);
-  // Sends what waits, unless a request is under way. Lets go of the lock.
+  // Sends what waits, unless enough requests are under way. Lets go of the lock.
   void Send(std::unique_lock<std::mutex> lock);
   void Ask(std::uint64_t count, Done done);
   void OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first);
@@ -74,7 +74,9 @@ class OracleClient final : public TimestampSource {
   const World world_;
   std::mutex mutex_;
   bool stopped_ = false;
-  bool under_way_ = false;
+  std::int64_t under_way_ = 0;
+  // More than one if the oracle is far away.
+  std::int64_t under_way_max_ = 1;
   bool timer_ = false;
   std::vector<Waiting> waiting_;
   // Timers may outlive this object by a moment; they ask here first.

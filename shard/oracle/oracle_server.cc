@@ -40,9 +40,10 @@ void OracleServer::OnConfirmed(StatusOr<raft::Term> term, Waiting waiting) {
   if (*term != term_) {
     term_ = *term;
     oracle_.Forget();
-    moving_ = asking_ = false;
+    moving_ = waits_ = asking_ = false;
     ask_next_ = world_.clock->Now();
     time_.Begin(world_.row(), ask_next_);
+    TakeHandover();
   }
   std::optional<Timestamp> first;
   waiting.since = Time();
@@ -53,7 +54,7 @@ void OracleServer::OnConfirmed(StatusOr<raft::Term> term, Waiting waiting) {
 }
 
 void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
-  if (moving_ || asking_) return;
+  if (moving_ || waits_ || asking_) return;
   const raft::Term term = term_;
   const MonoTime now = world_.clock->Now();
   const std::chrono::microseconds wall = world_.clock->WallNow();
@@ -73,9 +74,11 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
   const TimestampOracle::Move move = oracle_.NextMove(row, time);
   const Duration early = OracleTime::Of(move.from) - time;
   const bool skips = !oracle_.Continues(move.from) && early > Duration(0);
-  moving_ = true;
+  const bool waits = skips && !Planted(Plant::kOracleStartsAhead);
+  (waits ? waits_ : moving_) = true;
+  moving_since_ = now;
   lock.unlock();
-  if (skips && !Planted(Plant::kOracleStartsAhead)) {
+  if (waits) {
     world_.after(std::max(early, kWaitMin), [this, term, alive = std::weak_ptr<bool>(alive_)] {
       if (!alive.expired()) OnWaited(term);
     });
@@ -90,9 +93,33 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
 
 void OracleServer::OnWaited(raft::Term term) {
   std::unique_lock lock(mutex_);
-  if (term != term_) return;
-  moving_ = false;
+  if (term != term_ || !std::exchange(waits_, false)) return;
   if (!waiting_.empty()) Extend(std::move(lock));
+}
+
+std::optional<TimestampOracle::Rest> OracleServer::GiveUpBefore(raft::Term term) {
+  const std::lock_guard lock(mutex_);
+  return term_ < term ? oracle_.GiveUp() : std::nullopt;
+}
+
+void OracleServer::OnHandover(raft::Term term, const TimestampOracle::Rest& rest) {
+  std::unique_lock lock(mutex_);
+  // A copy of the message may come after this node has used the window and given it up.
+  if (term <= handover_term_ && !Planted(Plant::kHandoverRepeated)) return;
+  handover_term_ = term;
+  handover_ = rest;
+  if (!TakeHandover()) return;
+  waits_ = false;
+  Serve(std::move(lock), absl::OkStatus());
+}
+
+bool OracleServer::TakeHandover() {
+  // While its clock is in doubt, it does not know which of the timestamps are due.
+  if (!handover_ || handover_term_ != term_ ||
+      time_.Doubts(world_.clock->WallNow(), world_.clock->Now())) {
+    return false;
+  }
+  return oracle_.TakeOver(*std::exchange(handover_, std::nullopt), world_.row());
 }
 
 void OracleServer::OnRow() {
@@ -123,25 +150,35 @@ void OracleServer::OnClocks(raft::Term term, std::optional<std::chrono::microsec
 
 void OracleServer::OnMoved(raft::Term term, const TimestampOracle::Move& move,
                            const Status& status) {
+  std::unique_lock lock(mutex_);
+  // In a later term others may have given out timestamps above these.
+  if (term != term_) return;
+  moving_ = false;
+  if (status.ok()) {
+    oracle_.Moved(move);
+    oracle_.NoteLatency(
+        std::chrono::ceil<std::chrono::microseconds>(world_.clock->Now() - moving_since_));
+  }
+  Serve(std::move(lock), status);
+}
+
+void OracleServer::Serve(std::unique_lock<std::mutex> lock, const Status& status) {
   std::vector<std::pair<Done, StatusOr<Timestamp>>> answers;
-  {
-    std::unique_lock lock(mutex_);
-    // In a later term others may have given out timestamps above these.
-    if (term != term_) return;
-    moving_ = false;
-    if (status.ok()) oracle_.Moved(move);
-    while (!waiting_.empty()) {
-      Waiting& waiting = waiting_.front();
-      if (!status.ok()) {
-        answers.emplace_back(std::move(waiting.done), status);
-      } else if (const auto first = AllocateFor(waiting)) {
-        answers.emplace_back(std::move(waiting.done), *first);
-      } else {
-        break;
-      }
-      waiting_.pop_front();
+  while (!waiting_.empty()) {
+    Waiting& waiting = waiting_.front();
+    if (!status.ok()) {
+      answers.emplace_back(std::move(waiting.done), status);
+    } else if (const auto first = AllocateFor(waiting)) {
+      answers.emplace_back(std::move(waiting.done), *first);
+    } else {
+      break;
     }
-    if (!waiting_.empty()) Extend(std::move(lock));
+    waiting_.pop_front();
+  }
+  if (waiting_.empty()) {
+    lock.unlock();
+  } else {
+    Extend(std::move(lock));
   }
   for (auto& [done, answer] : answers) done(std::move(answer));
 }

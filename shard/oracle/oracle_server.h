@@ -25,6 +25,10 @@
 // TimestampOracle::kAhead. Starting at once would make the time jump and keys expire early. Neither
 // promise depends on this wait.
 //
+// A predecessor that is alive spares it the wait, by handing over the rest of its window. That goes
+// to one node for one term, and counts only while the row is that window's end, so both promises
+// hold.
+//
 // Place in the picture: on every node, beside its replica of group 1; asked by OracleClients, the
 // one of its own node included.
 #pragma once
@@ -73,6 +77,11 @@ class OracleServer {
   // This node leads the directory no more: who waits is turned away. Any thread.
   void OnDeposed();
 
+  // The rest of its window, for the leader of a later term than `term`. Any thread.
+  std::optional<TimestampOracle::Rest> GiveUpBefore(raft::Term term);
+  // Another node has given this one the rest of its window, for use in `term`. Any thread.
+  void OnHandover(raft::Term term, const TimestampOracle::Rest& rest);
+
   // The row may have changed. To be called on every node, leading or not. Any thread.
   void OnRow();
 
@@ -87,9 +96,12 @@ class OracleServer {
   // Extends the window if it is time to. Lets go of the lock.
   void Extend(std::unique_lock<std::mutex> lock);
   void OnMoved(raft::Term term, const TimestampOracle::Move& move, const Status& status);
+  // Answers those who wait, with `status` if that is an error. Lets go of the lock.
+  void Serve(std::unique_lock<std::mutex> lock, const Status& status);
   void OnClocks(raft::Term term, std::optional<std::chrono::microseconds> reached);
   void OnWaited(raft::Term term);
   // With the lock held.
+  bool TakeHandover();
   std::optional<Timestamp> AllocateFor(const Waiting& waiting);
   std::chrono::microseconds Time() {
     return time_.Advance(world_.clock->WallNow(), world_.clock->Now());
@@ -99,7 +111,11 @@ class OracleServer {
   std::mutex mutex_;
   TimestampOracle oracle_;
   raft::Term term_;  // in which it has what it has
-  bool moving_ = false;  // the row, or waiting until it may
+  bool moving_ = false;  // the row
+  MonoTime moving_since_{};
+  bool waits_ = false;  // until it may move the row
+  raft::Term handover_term_;  // the last for which it was given one
+  std::optional<TimestampOracle::Rest> handover_;
   OracleTime time_;
   bool asking_ = false;  // for the voters' clocks
   MonoTime ask_next_{};

@@ -46,8 +46,8 @@ class OracleTime {
   // Leadership begins with this row. Zero: there is none yet, and no clock is believed.
   void Begin(Timestamp row, MonoTime now) {
     NoteRow(row, now);
-    // The row was kAhead ahead of the time when it was written, which was before it was seen here.
-    known_ = Of(row) - TimestampOracle::kAhead;
+    // The row was ahead of the time when it was written, which was before it was seen here.
+    known_ = Of(row) - TimestampOracle::LeadOf(row);
     known_at_ = row && row == row_ ? row_seen_at_ : now;
   }
 

@@ -26,14 +26,41 @@ std::optional<Timestamp> TimestampOracle::Allocate(std::uint64_t count,
   return first;
 }
 
+std::optional<TimestampOracle::Rest> TimestampOracle::GiveUp() {
+  const Rest rest{.next = next_, .end = end_};
+  Forget();
+  return rest.next < rest.end ? std::optional(rest) : std::nullopt;
+}
+
+bool TimestampOracle::TakeOver(const Rest& rest, Timestamp row) {
+  if (end_ || rest.end != row) return false;
+  next_ = std::max(next_, rest.next);
+  end_ = rest.end;
+  return true;
+}
+
+std::chrono::milliseconds TimestampOracle::LeadOf(Timestamp row) {
+  const std::chrono::milliseconds lead = kAhead - std::chrono::milliseconds(CounterOf(row));
+  return lead >= kAheadOfFastMoves ? lead : kAhead;
+}
+
+void TimestampOracle::NoteLatency(std::chrono::microseconds latency) {
+  // It grows at once, and shrinks over several moves.
+  const auto needed = kAheadOfFastMoves + 4 * std::chrono::ceil<std::chrono::milliseconds>(latency);
+  ahead_ = std::min(kAhead, std::max(needed, ahead_ * 7 / 8));
+}
+
 bool TimestampOracle::WantsMore(std::chrono::microseconds wall) const {
-  return end_ < TimestampAt(wall) + Span(kAheadMin) || end_ < next_ + kStep / 2;
+  const std::chrono::milliseconds left_min = ahead_ * kAheadMin.count() / kAhead.count();
+  return end_ < TimestampAt(wall) + Span(left_min) || end_ < next_ + kStep / 2;
 }
 
 TimestampOracle::Move TimestampOracle::NextMove(Timestamp row,
                                                 std::chrono::microseconds wall) const {
-  return {.from = row,
-          .to = std::max(TimestampAt(wall) + Span(kAhead), std::max(row, next_) + kStep)};
+  const auto shortfall = static_cast<std::uint64_t>((kAhead - ahead_).count());
+  return {
+      .from = row,
+      .to = std::max(TimestampAt(wall) + Span(ahead_) + shortfall, std::max(row, next_) + kStep)};
 }
 
 void TimestampOracle::Moved(const Move& move) {

@@ -11,6 +11,7 @@
 //
 // The row runs kAhead before the wall clock and is moved on when less than kAheadMin are left.
 // kAhead is short because a new leader waits until its clock has passed the row (OracleServer).
+// Both shrink while the row's moves are fast. The row's counter says by how many milliseconds.
 // Where the row is ahead of the clock anyway (a clock was set back, or
 // there were several leaders in a short time) it moves in steps of kStep, so that it never is more
 // than max(wall clock + kAhead, the row found + kStep).
@@ -36,11 +37,22 @@ class TimestampOracle {
  public:
   static constexpr std::chrono::milliseconds kAhead{800};
   static constexpr std::chrono::milliseconds kAheadMin{500};
+  static constexpr std::chrono::milliseconds kAheadOfFastMoves{400};
   static constexpr std::uint64_t kStep = 1 << 22;  // timestamps: 16 ms of them
   static_assert(kTimestampsTakenMax <= kStep / 4);
 
   // Owns nothing any more. What is allocated next is still above all that was.
   void Forget() { end_ = Timestamp(); }
+
+  // The part of a window that was not given out.
+  struct Rest {
+    Timestamp next;
+    Timestamp end;
+  };
+  // Forgets what it owns, so that one other leader may own it.
+  std::optional<Rest> GiveUp();
+  // Takes it over, if it owns nothing and `row` is still the end of that window.
+  bool TakeOver(const Rest& rest, Timestamp row);
 
   // `count` timestamps, at most kTimestampsTakenMax, the first of which is returned; nothing when
   // what is owned does not reach.
@@ -60,10 +72,15 @@ class TimestampOracle {
   Move NextMove(Timestamp row, std::chrono::microseconds wall) const;
   // The row was moved so, and that is durable.
   void Moved(const Move& move);
+  // How far ahead of the time the row was when it was written.
+  static std::chrono::milliseconds LeadOf(Timestamp row);
+  // A move took this long to become durable.
+  void NoteLatency(std::chrono::microseconds latency);
 
  private:
   Timestamp next_;
   Timestamp end_;
+  std::chrono::milliseconds ahead_ = kAhead;
 };
 
 }  // namespace flotilla

@@ -111,6 +111,7 @@ void PeerTransport::SetPeers(const std::vector<raft::PeerAddress>& peers) {
       nodes.insert(peer.node);
     }
     links_.SetPeers(nodes, clock_->Now());
+    std::erase_if(round_trips_, [&](const auto& one) { return !nodes.contains(one.first); });
   }
   inner_->SetPeers(peers);
 }
@@ -237,6 +238,7 @@ void PeerTransport::OnProbe(NodeId from, const raft::Call& call) {
   for (const std::uint64_t node : probe.linked_nodes()) linked.emplace(node);
   const MutexLock lock(mutex_);
   links_.NoteProbe(from, probe.hears_recipient(), std::move(linked));
+  round_trips_[from].NoteProbe({probe.sent_us(), probe.echo_us()}, clock_->Now());
   reported_stalled_.erase(from);
   for (const std::uint64_t group : probe.stalled_groups()) reported_stalled_[from].emplace(group);
 }
@@ -320,6 +322,9 @@ void PeerTransport::Tick(const StalledReplicas& stalled) {
       if (!gate_.strict() && (!gate_.Accepted(node).incarnation || gate_.Unstamped(node))) continue;
       internal::LinkProbe& probe = probes.emplace_back(node, internal::LinkProbe()).second;
       probe.set_hears_recipient(links_.Hears(node, now));
+      const RoundTripMeter::Stamps stamps = round_trips_[node].ForProbe(now);
+      probe.set_sent_us(stamps.sent_us);
+      probe.set_echo_us(stamps.echo_us);
       for (const NodeId other : linked) probe.add_linked_nodes(other.value());
       const auto groups = stalled.find(node);
       if (groups == stalled.end()) continue;
@@ -395,6 +400,13 @@ std::map<NodeId, std::string> PeerTransport::Addresses() const {
 std::vector<LinkStatus> PeerTransport::Links() const {
   const MutexLock lock(mutex_);
   return links_.Statuses(clock_->Now());
+}
+
+Duration PeerTransport::RoundTrip(NodeId node) const {
+  const MutexLock lock(mutex_);
+  const auto found = round_trips_.find(node);
+  const bool known = found != round_trips_.end() && !Planted(Plant::kRoundTripIgnored);
+  return known ? found->second.value() : Duration(0);
 }
 
 StalledReplicas PeerTransport::ReportedStalled() const {

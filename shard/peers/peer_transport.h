@@ -22,6 +22,7 @@
 #include "raft/transport/transport.h"
 #include "shard/peers/incarnation_gate.h"
 #include "shard/peers/link_table.h"
+#include "shard/peers/round_trip_meter.h"
 
 namespace flotilla {
 
@@ -76,6 +77,8 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   // The address at which each peer is dialed.
   std::map<NodeId, std::string> Addresses() const;
   std::vector<LinkStatus> Links() const;
+  // Of the direct link. Zero until it is measured.
+  Duration RoundTrip(NodeId node) const;
   // For each leader that is heard, the replicas of this node that it calls stalled.
   StalledReplicas ReportedStalled() const;
 
@@ -106,6 +109,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   std::map<NodeId, std::string> addresses_ ABSL_GUARDED_BY(mutex_);
   std::set<NodeId> fenced_ ABSL_GUARDED_BY(mutex_);
   LinkTable links_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, RoundTripMeter> round_trips_ ABSL_GUARDED_BY(mutex_);
   IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
   StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);
 };

@@ -54,22 +54,35 @@ NodeId LeaderCache::LeaderOrVoter(GroupId group) {
 }
 
 void LeaderCache::StartLookup(GroupId group) {
-  const NodeId member = LeaderOrVoter(group);
-  if (!member) return;
+  const std::shared_ptr<const DirectoryImage> image = directory_->image();
+  const ShardDescriptor* const shard = image->Find(group);
+  if (shard == nullptr) return;
+  for (const NodeId voter : shard->voters) {
+    {
+      const MutexLock lock(mutex_);
+      if (!lookups_in_flight_.emplace(group, voter).second) continue;
+    }
+    calls_->Call(voter, raft::PeerMethod::kWhoLeads, EncodeLookupId(group.value()),
+                 kLeaderLookupTimeout, {},
+                 std::bind_front(&LeaderCache::OnLookup, this, group, voter));
+  }
+}
+
+void LeaderCache::OnLookup(GroupId group, NodeId voter, const StatusOr<Bytes>& response) {
+  const NodeId leader(response.ok() ? DecodeLookupId(*response) : 0);
   {
     const MutexLock lock(mutex_);
-    if (!lookups_in_flight_.insert(group).second) return;
+    lookups_in_flight_.erase({group, voter});
+    // An entry that has come meanwhile may be newer.
+    if (!peers_.contains(leader) || !leaders_.try_emplace(group, leader).second) return;
   }
-  calls_->Call(member, raft::PeerMethod::kWhoLeads, EncodeLookupId(group.value()),
-               kLeaderLookupTimeout, {}, [this, group](const StatusOr<Bytes>& response) {
-                 const NodeId leader(response.ok() ? DecodeLookupId(*response) : 0);
-                 Update(group, leader);
-                 {
-                   const MutexLock lock(mutex_);
-                   lookups_in_flight_.erase(group);
-                 }
-                 if (leader) on_found_();
-               });
+  on_found_();
+}
+
+bool LeaderCache::IsInUse(GroupId group) const {
+  const MutexLock lock(mutex_);
+  const auto lookup = lookups_in_flight_.lower_bound({group, NodeId()});
+  return leaders_.contains(group) || (lookup != lookups_in_flight_.end() && lookup->first == group);
 }
 
 void LeaderCache::Update(GroupId group, NodeId leader) {

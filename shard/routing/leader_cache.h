@@ -1,9 +1,9 @@
 // LeaderCache: the last known leaders of the groups that have no replica on this node. It learns
-// them from NOT_LEADER responses, and by asking a group's voters in turn (PeerMethod::kWhoLeads).
+// them from NOT_LEADER responses, and by asking a group's voters (PeerMethod::kWhoLeads).
 //
 // Any thread. An entry is a hint: a stale one costs a NOT_LEADER response and a retry. Every cached
-// leader is a current peer, and at most one lookup per group is in flight. The mutex is never held
-// during a call to another component.
+// leader is a current peer, and at most one lookup per group and voter is in flight. The mutex is
+// never held during a call to another component.
 #pragma once
 
 #include <cstdint>
@@ -36,8 +36,10 @@ class LeaderCache {
   // Returns the leader if it is known, or else each of the group's voters in turn. Returns zero if
   // the directory has none.
   NodeId LeaderOrVoter(GroupId group) ABSL_LOCKS_EXCLUDED(mutex_);
-  // Asks a member of the group for its leader, unless such a lookup is in flight.
+  // Asks all voters of the group for its leader, so that a silent one delays nothing.
   void StartLookup(GroupId group) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Whether the group has an entry, or a lookup in flight.
+  bool IsInUse(GroupId group) const ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Records a hint. A `leader` that is zero or not a peer erases the entry.
   void Update(GroupId group, NodeId leader) ABSL_LOCKS_EXCLUDED(mutex_);
@@ -47,6 +49,9 @@ class LeaderCache {
   std::set<NodeId> SetPeers(std::set<NodeId> peers) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  void OnLookup(GroupId group, NodeId voter, const StatusOr<Bytes>& response)
+      ABSL_LOCKS_EXCLUDED(mutex_);
+
   raft::PeerCalls* const calls_;
   const Directory* const directory_;
   const std::function<void()> on_found_;
@@ -54,7 +59,7 @@ class LeaderCache {
   mutable Mutex mutex_;
   std::map<GroupId, NodeId> leaders_ ABSL_GUARDED_BY(mutex_);
   std::set<NodeId> peers_ ABSL_GUARDED_BY(mutex_);
-  std::set<GroupId> lookups_in_flight_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::pair<GroupId, NodeId>> lookups_in_flight_ ABSL_GUARDED_BY(mutex_);
   // The round-robin position, shared by all groups.
   std::uint64_t next_voter_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -318,8 +318,7 @@ void RequestRouter::OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket
 
 void RequestRouter::OnAnnounced(NodeId leader, const std::vector<GroupId>& groups) {
   for (const GroupId group : groups) {
-    // Without a cached leader, no request has gone to the old one.
-    if (FindMember(group) || !leaders_.Find(group)) continue;
+    if (FindMember(group) || !leaders_.IsInUse(group)) continue;
     leaders_.Update(group, leader);
     OnLeader(group, leader);
   }

@@ -285,7 +285,7 @@ class ReplicaBench : public StorageBench, private ReplicaHost {
   }
   void OnLeader(GroupId group, NodeId leader, bool self) override {
     router_.OnLeader(group, leader);
-    if (group == kDirectoryGroup) oracle_.OnDirectoryLeader(self);
+    if (group == kDirectoryGroup) oracle_.OnDirectoryLeader(leader, self);
   }
   void OnAwake(GroupId) override {}
   void OnMembers(GroupId, const raft::Configuration&, bool) override {}

@@ -111,7 +111,7 @@ endforeach()
 add_test(NAME sim_disasters COMMAND flotilla_sim --disaster --seeds 1..10
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_disasters PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
-add_test(NAME sim_progress COMMAND flotilla_sim --progress --seeds 7..21
+add_test(NAME sim_progress COMMAND flotilla_sim --progress --seeds 9..26
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_tests_properties(sim_progress PROPERTIES LABELS sim TIMEOUT ${sim_timeout})
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS regression_seeds.txt)

@@ -4,8 +4,8 @@
 #include <initializer_list>
 #include <utility>
 
-#include "base/logger.h"
 #include "tests/sim/loads/busy_clients.h"
+#include "tests/sim/world/sim_logger.h"
 
 namespace flotilla::sim {
 namespace {
@@ -18,8 +18,13 @@ constexpr Duration kDefaultElection = std::chrono::milliseconds(150);
 constexpr Duration kHealthyBound = 10 * kDefaultElection;
 // After a minority has failed, or a fault has ended.
 constexpr Duration kFailoverBound = 7 * kDefaultElection;
+// The old leader hands over its window of timestamps, which would otherwise have to run out.
+constexpr Duration kTransferBound = 2 * kDefaultElection;
 // A failover on slow disks, in syncs.
 constexpr int kSlowFailoverSyncs = 30;
+// A request, and a failover, between distant nodes, in round trips.
+constexpr int kDistantRoundTrips = 16;
+constexpr int kDistantFailoverRoundTrips = 30;
 
 class ProgressScenario {
  public:
@@ -44,7 +49,9 @@ class ProgressScenario {
         std::pair("slow disks", &ProgressScenario::SlowDisks),
         std::pair("a stall of all disks", &ProgressScenario::StallAllDisks),
         std::pair("a stall of one disk", &ProgressScenario::StallOneDisk),
-        std::pair("a lost quorum", &ProgressScenario::LoseQuorum)};
+        std::pair("a lost quorum", &ProgressScenario::LoseQuorum),
+        std::pair("distant nodes", &ProgressScenario::Distance),
+        std::pair("transfers of the directory", &ProgressScenario::TransferDirectory)};
     const auto [name, condition] = kConditions.at(options_.seed % kConditions.size());
     if (Form()) (this->*condition)();
     SimulationResult result;
@@ -61,8 +68,7 @@ class ProgressScenario {
     options.founders = options_.nodes;
     options.seed = random_.Next();
     options.syncs_take_their_time = true;
-    options.logger =
-        options_.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
+    options.logger = options_.verbose ? MakeSimLogger(&loop_) : NullLogger();
     options.node.log.segment_bytes = 4 << 20;
     options.node.block_cache_bytes = 1 << 20;
     return options;
@@ -191,6 +197,30 @@ class ProgressScenario {
     for (int node = 1; node < cluster_.size(); ++node) cluster_.Start(node);
     progress_.Require(2 * kFailoverBound, loop_.now());
     RunFor(3 * BusyClients::kLeaseTtl);
+  }
+
+  void Distance() {
+    const Duration round_trip = std::chrono::milliseconds(random_.Between(100, 300));
+    network_.SetWeather({.latency_min = round_trip * 9 / 20, .latency_max = round_trip * 11 / 20});
+    // The nodes measure the new delay, and replace the leaders that it has deposed.
+    if (!RunFor(std::chrono::seconds(8))) return;
+    StartOnAllNodes({Busy::kPut, Busy::kLeasedPut, Busy::kList, Busy::kWatch});
+    progress_.Require(kDistantRoundTrips * round_trip, loop_.now());
+    if (!RunFor(std::chrono::seconds(8))) return;
+    const int victim = AnyLeader();
+    cluster_.Kill(victim);
+    ExpectFailover(victim, kDistantFailoverRoundTrips * round_trip);
+  }
+
+  void TransferDirectory() {
+    if (!WarmUp()) return;
+    progress_.Require(kTransferBound, loop_.now());
+    for (int node = 0; node < cluster_.size(); ++node) {
+      if (!cluster_.Leads(node, kDirectoryGroup)) continue;
+      cluster_.node(node)->TransferLeadership(kDirectoryGroup, NodeId(), MonoTime::max(),
+                                              [](const auto& /*result*/) {});
+      if (!RunFor(std::chrono::seconds(1))) return;
+    }
   }
 
   const SimulationOptions options_;

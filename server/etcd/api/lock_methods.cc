@@ -151,7 +151,12 @@ Task<StatusOr<Timestamp>> Contend(Context* context, LeaderKey* contender,
          .key = contender->key(),
          .condition = kv::ConditionKind::kVersionIs,
          .condition_version = context->keyspace.revisions.TimestampOf(contender->rev())});
-    co_await context->backend().Write(std::move(leave), nullptr);
+    const GatewayAnswer left = co_await context->backend().Write(std::move(leave), nullptr);
+    const bool may_remain = !left.status.ok() && ReasonOf(left.status) != Reason::kConditionFailed;
+    // `no leader` would tell the client that it is not in the queue.
+    if (may_remain && absl::IsUnavailable(ToEtcdError(turn.status()))) {
+      co_return ErrorOf(Failure::kTimedOut);
+    }
   }
   co_return turn;
 }

@@ -1,6 +1,7 @@
 #include "server/etcd/api/single_write.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "server/etcd/api/requests.h"
 #include "shard/directory/locate.h"
@@ -10,9 +11,12 @@ namespace {
 
 // These functions return false if a command cannot express their argument.
 
-bool AddOperation(const pb::RequestOp& op, bool alone, SingleWrite& write) {
+bool AddOperation(const pb::RequestOp& op, SingleWrite& write) {
   std::vector<kv::WriteOp>& ops = write.command.ops;
-  if (op.has_request_range()) return op.request_range().revision() == 0;
+  if (op.has_request_range()) {
+    if (op.request_range().revision() > 0) write.past_ranges.push_back(&op.request_range());
+    return op.request_range().revision() >= 0;
+  }
   if (op.has_request_txn()) return false;
   if (op.has_request_put()) {
     const pb::PutRequest& put = op.request_put();
@@ -35,8 +39,7 @@ bool AddOperation(const pb::RequestOp& op, bool alone, SingleWrite& write) {
   added.key = removal.key();
   added.kind = span.is_key() ? kv::WriteKind::kDelete : kv::WriteKind::kDeleteRange;
   if (!span.is_key() && !span.end.empty()) added.end = removal.range_end();
-  // A range without an end may contain a key that is also put.
-  return !span.empty() && (alone || !span.end.empty());
+  return !span.empty();
 }
 
 bool SetCondition(const pb::Compare& compare, const Revisions& revisions, kv::WriteOp& op) {
@@ -120,7 +123,7 @@ bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revision
         if (!AddTransaction(op.request_txn(), branch, revisions, write)) return false;
         continue;
       }
-      if (!AddOperation(op, number == 0 && list.size() == 1, write)) return false;
+      if (!AddOperation(op, write)) return false;
       if (!op.has_request_range()) command.ops.back().branch = branch;
       if (const std::string* const key = KeyReadBy(op)) command.reads.push_back({branch, *key});
     }
@@ -128,11 +131,34 @@ bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revision
   return true;
 }
 
-// Only a nested transaction may delete a key that is also put. The put then has nothing to keep.
-bool MayKeepDeleted(const kv::CommandView& command) {
-  const auto deletes = [](const kv::WriteOp& op) { return op.kind != kv::WriteKind::kPut; };
-  return command.predicates.size() > 1 && std::ranges::any_of(command.ops, deletes) &&
-         std::ranges::any_of(command.ops, &kv::WriteOp::needs_previous);
+// The branch must not be the root.
+std::size_t PredicateOf(kv::Branch branch) { return (branch.code() - 1u) / 2; }
+
+// Whether one evaluation of the command can take both branches.
+bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
+  while (a != b) {
+    if (a.code() < b.code()) std::swap(a, b);
+    if (b != kv::Branch() && PredicateOf(a) == PredicateOf(b)) return false;
+    a = command.predicates[PredicateOf(a)].branch;
+  }
+  return true;
+}
+
+// etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
+bool DeletesWhatItPuts(const kv::CommandView& command) {
+  for (const kv::WriteOp& removal : command.ops) {
+    if (removal.kind == kv::WriteKind::kPut) continue;
+    const auto is_removed = [&](const kv::WriteOp& put) {
+      const bool inside =
+          removal.kind == kv::WriteKind::kDelete
+              ? put.key == removal.key
+              : put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
+      return put.kind == kv::WriteKind::kPut && inside &&
+             AreCompatible(command, put.branch, removal.branch);
+    };
+    if (std::ranges::any_of(command.ops, is_removed)) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -144,7 +170,8 @@ const std::string* KeyReadBy(const pb::RequestOp& op) {
     return removal.range_end().empty() ? &removal.key() : nullptr;
   }
   const pb::RangeRequest& range = op.request_range();
-  return op.has_request_range() && range.range_end().empty() ? &range.key() : nullptr;
+  const bool is_one = op.has_request_range() && range.range_end().empty() && range.revision() == 0;
+  return is_one ? &range.key() : nullptr;
 }
 
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
@@ -157,7 +184,7 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   }
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
-      write.command.ops.empty() || MayKeepDeleted(write.command)) {
+      write.command.ops.empty() || DeletesWhatItPuts(write.command)) {
     return std::nullopt;
   }
   if (AllowsBranches(image, write.command)) return write;
@@ -170,7 +197,7 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
 std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   for (const pb::RequestOp& op : request.success()) {
-    if (!AddOperation(op, request.success_size() == 1, write)) return std::nullopt;
+    if (!AddOperation(op, write)) return std::nullopt;
   }
   std::vector<kv::WriteOp>& ops = write.command.ops;
   for (const pb::Compare& compare : request.compare()) {
@@ -180,7 +207,7 @@ std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Ke
                       op->condition == kv::ConditionKind::kNone;
     if (!fits || !SetCondition(compare, keyspace.revisions, *op)) return std::nullopt;
   }
-  if (ops.empty()) return std::nullopt;
+  if (ops.empty() || DeletesWhatItPuts(write.command)) return std::nullopt;
   return write;
 }
 

@@ -15,11 +15,13 @@ struct SingleWrite {
   std::shared_ptr<WriteGuards> guards = nullptr;
   // The transaction that each predicate of the command stands for.
   std::vector<const pb::TxnRequest*> predicates = {};
+  // The ranges of all branches that name a revision. The command does not read them.
+  std::vector<const pb::RangeRequest*> past_ranges = {};
 };
 
 // The whole request as a branching command, with a read for each key that KeyReadBy() names, or
 // with no reads at all. Returns nothing if a plain command will do, if its keys span shards, or if
-// it names a past revision.
+// it deletes a key that it also puts.
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image);
 // The key whose state before the transaction the operation's response needs, if it is just one.

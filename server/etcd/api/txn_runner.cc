@@ -1,6 +1,7 @@
 #include "server/etcd/api/txn_runner.h"
 
 #include <algorithm>
+#include <map>
 #include <span>
 #include <utility>
 
@@ -102,6 +103,13 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
       AsBranchingWrite(*request_, context_->keyspace, *backend.client().image());
   if (!write) write = AsSingleWrite(*request_, context_->keyspace);
   if (!write) co_return std::nullopt;
+  // These come first, because they may fail. A transaction then finds out whether that matters.
+  std::map<const pb::RangeRequest*, pb::RangeResponse> past;
+  for (const pb::RangeRequest* const range : write->past_ranges) {
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+    const Status read = co_await ReadPastRange(context_, now, range, &past[range]);
+    if (!read.ok()) co_return std::nullopt;
+  }
   const GatewayAnswer answer =
       co_await backend.Write(std::move(write->command), std::move(write->guards));
   // In a branching command, a failed condition is a missing key whose value or lease is to be kept.
@@ -112,6 +120,10 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
   CO_RETURN_IF_ERROR(answer.status);
   const auto& result = std::get<kv::WriteResult>(answer.result);
   FollowBranches(write->predicates, result, *request_, *response_);
+  for (const Step& step : steps_) {
+    const auto read = past.find(&step.request->request_range());
+    if (read != past.end()) step.response->mutable_response_range()->Swap(&read->second);
+  }
   const auto deletes = [](const Step& step) { return step.request->has_request_delete_range(); };
   if (std::ranges::count_if(steps_, deletes) == 1) {
     std::ranges::find_if(steps_, deletes)->deleted = static_cast<std::int64_t>(result.affected);

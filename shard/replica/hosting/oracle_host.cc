@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/coding.h"
 #include "shard/api/one_answer.h"
 #include "shard/directory/edits.h"
 #include "shard/oracle/voters_clocks.h"
@@ -21,7 +22,17 @@ OracleHost::OracleHost(World world)
     : world_(std::move(world)),
       store_clock_(world_.clock),
       server_(ServerWorld()),
-      client_(ClientWorld()) {}
+      client_(ClientWorld()) {
+  world_.calls->Handle(
+      raft::PeerMethod::kOracleHandover,
+      [this](NodeId, std::uint64_t, const Bytes& body, const raft::PeerCalls::Reply&) {
+        if (body.size() != 3 * sizeof(std::uint64_t)) return;
+        const auto field = [&](std::size_t number) {
+          return LoadFixed64(body.view().data() + number * sizeof(std::uint64_t));
+        };
+        server_.OnHandover(raft::Term(field(0)), {Timestamp(field(1)), Timestamp(field(2))});
+      });
+}
 
 void OracleHost::OnDirectoryChange() {
   server_.OnRow();
@@ -30,9 +41,23 @@ void OracleHost::OnDirectoryChange() {
   if (end > lead) store_clock_.Note(Timestamp(end - lead));
 }
 
-void OracleHost::OnDirectoryLeader(bool self) {
+void OracleHost::OnDirectoryLeader(NodeId leader, bool self) {
   if (!self) server_.OnDeposed();
+  if (!self && leader) HandOverTo(leader);
   client_.OnLeader();
+}
+
+void OracleHost::HandOverTo(NodeId leader) {
+  const std::shared_ptr<Replica> replica = world_.replicas->Find(kDirectoryGroup);
+  if (!replica || world_.directory->image()->cluster_version() < kLeasedPutsVersion) return;
+  const raft::Term term = replica->group().term();
+  const std::optional<TimestampOracle::Rest> rest = server_.GiveUpBefore(term);
+  if (!rest) return;
+  std::string body;
+  for (const std::uint64_t field : {term.value(), rest->next.value(), rest->end.value()}) {
+    AppendFixed64(body, field);
+  }
+  world_.calls->Notify(leader, raft::PeerMethod::kOracleHandover, 0, Bytes(std::move(body)));
 }
 
 OracleServer::World OracleHost::ServerWorld() {

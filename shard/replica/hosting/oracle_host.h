@@ -1,6 +1,9 @@
 // OracleHost: runs the timestamp oracle (shard/oracle) on this node's replica of the directory's
 // group. It owns the server, the client, and the clock that follows the oracle's time.
 //
+// When the directory has a new leader, the old one sends it the rest of its window. The body of
+// PeerMethod::kOracleHandover is the new term, the first timestamp and the end, as fixed64.
+//
 // It must outlive all replicas, which use the client and the clock. Any thread may call any method.
 #pragma once
 
@@ -43,12 +46,13 @@ class OracleHost {
 
   // The node's copy of the directory, which holds the timestamp window, has changed.
   void OnDirectoryChange();
-  // The leader of the directory's group has changed; `self` if it is this node.
-  void OnDirectoryLeader(bool self);
+  // The leader of the directory's group has changed. It is zero if there is none.
+  void OnDirectoryLeader(NodeId leader, bool self);
 
  private:
   OracleServer::World ServerWorld();
   OracleClient::World ClientWorld();
+  void HandOverTo(NodeId leader);
   void MoveWindow(const TimestampOracle::Move& move, UniqueFunction<void(const Status&)> done);
   void AskVotersClocks(UniqueFunction<void(std::optional<std::chrono::microseconds>)> done);
 

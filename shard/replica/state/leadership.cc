@@ -16,7 +16,7 @@ constexpr auto kTransferRetryPeriod = std::chrono::seconds(2);
 constexpr int kMaxTransferRetries = 2;
 
 Status TransferTimedOut() {
-  return Error(Reason::kNoQuorum,
+  return Error(Reason::kOutcomeUnknown,
                "the leader transfer did not complete in time: the target may be down or "
                "lagging (see `kvctl status`); a paused target may still take over when it resumes");
 }

@@ -104,7 +104,8 @@ std::uint64_t ProposalQueue::EntriesInFlight() const {
 }
 
 bool ProposalQueue::AdmitEntry() {
-  if (EntriesInFlight() >= kEntriesInFlight && writes_.size() < kEntryCommandsMax) return false;
+  const std::uint64_t in_flight_max = kEntriesInFlight + group_.core().ExtraInFlight();
+  if (EntriesInFlight() >= in_flight_max && writes_.size() < kEntryCommandsMax) return false;
   if (!async_.LagBoundReached()) return true;
   group_.Hurry();
   if (const Status refusal = async_.LagRefusal(); !refusal.ok()) FailAll(refusal);

@@ -53,7 +53,7 @@ TEST_F(TransferToStoppedNode, FailsBeforeTheDeadlineAndDoesNotHoldUpWrites) {
   EXPECT_TRUE(world_.Put(leader_, "k", "v").status.ok());
   EXPECT_LT(world_.loop().now() - start, milliseconds(100));
   ASSERT_TRUE(world_.Await([&] { return result_.has_value(); }, seconds(2)));
-  EXPECT_EQ(ReasonOf(result_->status()), Reason::kNoQuorum);
+  EXPECT_EQ(ReasonOf(result_->status()), Reason::kOutcomeUnknown);
 }
 
 // On the directory's leader, with a lease, the oracle responds at once, so nothing else would slow

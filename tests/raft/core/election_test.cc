@@ -19,6 +19,28 @@ TEST(RaftCore, ThreeNodesElectOneLeader) {
   }
 }
 
+TEST(RaftCore, DistantNodesThatCampaignTogetherDoNotSplitTheVotes) {
+  Cluster cluster;
+  cluster.Isolate({3});
+  for (const std::uint64_t id : {1, 2}) {
+    cluster.core(id).SetRoundTrip(20);
+    while (cluster.core(id).role() != Role::kPreCandidate) cluster.Tick(id);
+  }
+  cluster.DeliverAll();
+  EXPECT_EQ(cluster.leader(), 1u);
+}
+
+TEST(RaftCore, ALeaderWaitsForTheRoundTripBeforeItMissesItsQuorum) {
+  Cluster cluster;
+  cluster.Elect(1);
+  cluster.core(1).SetRoundTrip(60);
+  cluster.Isolate({1});
+  cluster.Tick(1, 60);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  cluster.Tick(1, 120);
+  EXPECT_NE(cluster.core(1).role(), Role::kLeader);
+}
+
 TEST(RaftCore, ALoneVoterLeadsOnceItsVoteIsDurable) {
   Cluster cluster({.voters = {1}, .instant_disks = false});
   cluster.Tick(1, 30);

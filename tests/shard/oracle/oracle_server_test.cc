@@ -164,6 +164,66 @@ TEST_F(OracleServerTest, NewLeadersWaitForTheOldWindowInsteadOfJumping) {
   }
 }
 
+TEST_F(OracleServerTest, FastMovesShortenTheWindowAndASlowOneRestoresIt) {
+  const auto ahead = [&] { return OracleTime::Of(row.end) - directory.clock.wall; };
+  for (int i = 0; i < 10; ++i) {
+    directory.Pass(std::chrono::seconds(1));
+    Take();
+  }
+  EXPECT_EQ(ahead(), TimestampOracle::kAheadOfFastMoves);
+  directory.at_once = false;
+  directory.Pass(std::chrono::seconds(1));
+  server.Take(1, {}, taken.Sink());
+  directory.ConfirmAll();
+  directory.Pass(std::chrono::milliseconds(200));
+  directory.MoveAll();
+  directory.at_once = true;
+  Take();
+  EXPECT_EQ(ahead(), TimestampOracle::kAhead);
+}
+
+TEST_F(OracleServerTest, ASuccessorThatIsHandedTheWindowDoesNotWait) {
+  FakeDirectory second(&row);
+  OracleServer successor(second.World());
+  second.term = raft::Term(2);
+  const Timestamp last = Take();
+  EXPECT_FALSE(server.GiveUpBefore(directory.term));
+  successor.OnHandover(second.term, server.GiveUpBefore(second.term).value());
+  EXPECT_FALSE(server.GiveUpBefore(raft::Term(3)));
+  successor.Take(1, {}, taken.Sink());
+  EXPECT_EQ(taken.last(), last + 1);
+  EXPECT_EQ(second.waited, Duration(0));
+}
+
+TEST_F(OracleServerTest, ARepeatedHandoverIsOfNoUse) {
+  FakeDirectory second(&row);
+  OracleServer successor(second.World());
+  second.term = raft::Term(2);
+  Take();
+  const TimestampOracle::Rest rest = server.GiveUpBefore(second.term).value();
+  successor.OnHandover(second.term, rest);
+  successor.Take(1, {}, taken.Sink());
+  // This request was confirmed before the successor lost its leadership.
+  second.at_once = false;
+  successor.Take(1, {}, taken.Sink());
+  directory.term = raft::Term(3);
+  server.OnHandover(directory.term, successor.GiveUpBefore(directory.term).value());
+  const Timestamp third = Take();
+  successor.OnHandover(second.term, rest);
+  second.at_once = true;
+  second.ConfirmAll();
+  EXPECT_NE(taken.last(), third);
+}
+
+TEST_F(OracleServerTest, AHandoverCountsOnlyWhileNobodyHasMovedTheRow) {
+  Take();
+  const TimestampOracle::Rest rest = server.GiveUpBefore(raft::Term(3)).value();
+  const Timestamp moved = row.end = rest.end + 1;
+  directory.term = raft::Term(3);
+  server.OnHandover(directory.term, rest);
+  EXPECT_GE(Take(), moved);
+}
+
 TEST_F(OracleServerTest, AWindowFarAheadCostsNoLongerWaitAndItsLeadIsWorkedOff) {
   row.end = TimestampAt(directory.clock.wall + std::chrono::seconds(5));
   const Timestamp old_end = row.end;

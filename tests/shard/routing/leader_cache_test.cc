@@ -34,11 +34,11 @@ TEST_F(LeaderCacheTest, EvictsOneNode) {
   EXPECT_EQ(cache_.LeaderOrVoter(kSecondGroup), kNode3);
 }
 
-TEST_F(LeaderCacheTest, SendsOneLookupAtATimeAndReportsItsResult) {
+TEST_F(LeaderCacheTest, AsksEachVoterOnceAndReportsItsResult) {
   cache_.StartLookup(kGroup);
   cache_.StartLookup(kGroup);
   cache_.StartLookup(GroupId(99));  // The directory has no voters to ask.
-  ASSERT_EQ(transport.sent.size(), 1u);
+  ASSERT_EQ(transport.sent.size(), 2u);
   raft::Call response = transport.sent[0].call;
   response.answer = true;
   response.body = Bytes(std::string("\3"));
@@ -47,13 +47,20 @@ TEST_F(LeaderCacheTest, SendsOneLookupAtATimeAndReportsItsResult) {
   EXPECT_EQ(found_, 1);
 }
 
-TEST_F(LeaderCacheTest, AsksTheNextVoterAfterATimeout) {
-  cache_.StartLookup(kGroup);
-  loop.RunFor(std::chrono::seconds(1));
+TEST_F(LeaderCacheTest, ASilentVoterDelaysNoOtherAndErasesNothing) {
   cache_.StartLookup(kGroup);
   ASSERT_EQ(transport.sent.size(), 2u);
-  EXPECT_EQ(transport.sent[0].to, kNode2);
-  EXPECT_EQ(transport.sent[1].to, kNode3);
+  raft::Call no_leader = transport.sent[1].call;
+  no_leader.answer = true;
+  no_leader.body = Bytes(std::string(1, '\0'));
+  calls.OnCall(kNode3, no_leader);
+  cache_.StartLookup(kGroup);
+  ASSERT_EQ(transport.sent.size(), 3u);
+  EXPECT_EQ(transport.sent[2].to, kNode3);
+  EXPECT_TRUE(cache_.IsInUse(kGroup));
+  cache_.Update(kGroup, kNode3);
+  loop.RunFor(std::chrono::seconds(1));
+  EXPECT_EQ(cache_.Find(kGroup), kNode3);
   EXPECT_EQ(found_, 0);
 }
 

@@ -24,17 +24,31 @@ Task<bool> CheckedLease::Grant(Duration ttl) {
   using Result = StatusOr<LeaseInfo>;
   const NodeCaller::Target target = co_await caller_->AnyNode();
   const MonoTime sent = caller_->now();
+  const std::string owner = std::to_string(caller_->random().Next());
   const Result granted = co_await caller_->Call<Result>(
       target, [&](Node& node, MonoTime deadline, NodeCaller::Reply<Result> reply) {
-        node.leases().Grant({.ttl = ttl}, deadline, std::move(reply));
+        node.leases().Grant({.ttl = ttl, .owner = owner}, deadline, std::move(reply));
       });
   caller_->CheckStatus("Grant", granted.status());
+  if (!granted.ok() && !MayTakeEffect(granted.status())) co_await CheckNoLeaseOf(owner);
   if (!granted.ok()) co_return false;
   if (!granted->id || granted->ttl != ttl) caller_->Fail("a grant returned a wrong id or TTL");
   id_ = granted->id;
   ttl_ = ttl;
   renewed_at_ = sent;
   co_return true;
+}
+
+Task<> CheckedLease::CheckNoLeaseOf(std::string owner) {
+  using Result = StatusOr<LeasePage>;
+  const NodeCaller::Target target = co_await caller_->AnyNode();
+  const Result page = co_await caller_->Call<Result>(
+      target, [](Node& node, MonoTime deadline, NodeCaller::Reply<Result> reply) {
+        node.leases().List(LeaseId(), kLeasesPerCallMax, {.deadline = deadline}, std::move(reply));
+      });
+  if (page.ok() && std::ranges::count(page->leases, owner, &LeaseInfo::owner) > 0) {
+    caller_->Fail("a grant that was refused has made a lease");
+  }
 }
 
 Task<bool> CheckedLease::Renew() {

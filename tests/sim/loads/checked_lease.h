@@ -42,6 +42,7 @@ class CheckedLease {
   MonoTime safe_until() const;
 
  private:
+  Task<> CheckNoLeaseOf(std::string owner);
   void CheckNotEarly();
 
   NodeCaller* const caller_;

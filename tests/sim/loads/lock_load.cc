@@ -76,7 +76,8 @@ Task<bool> LockLoad::Acquire(Contender* contender) {
   const bool waits = request.wait == Duration::max();
   const Timestamp earlier_token = lock.newest_token;
   StatusOr<AcquireResult> result;
-  for (;; co_await SleepFor(caller_.UpTo(kLockThinkMax))) {
+  const std::string key = fmt::format("{}/{:016x}", lock.name.name, lease.id().value());
+  for (bool may_be_queued = false;; co_await SleepFor(caller_.UpTo(kLockThinkMax))) {
     result = co_await CallAcquire(request);
     caller_.CheckStatus("Acquire", result.status());
     const Reason reason = ReasonOf(result.status());
@@ -84,10 +85,16 @@ Task<bool> LockLoad::Acquire(Contender* contender) {
       lease.NoteEnded(fmt::format("Acquire failed with {}", InfoOf(reason).name));
     }
     if (result.ok()) break;
+    may_be_queued |= MayTakeEffect(result.status()) || InfoOf(reason).retry == Retry::kNever;
+    if (!may_be_queued) {
+      const StatusOr<kv::GetResult> read = co_await caller_.Get(lock.name.keyspace, key);
+      if (read.ok() && read->found) {
+        caller_.Fail(fmt::format("'{}' is queued after {}", key, InfoOf(reason).name));
+      }
+    }
     // A failed call with a bounded wait may still take the contender out of the queue.
     if (!waits || lease.ended()) co_return false;
   }
-  const std::string key = fmt::format("{}/{:016x}", lock.name.name, lease.id().value());
   if (!result->fence) {
     if (waits) caller_.Fail(fmt::format("'{}' stopped waiting for its lock", key));
     co_return false;
