@@ -11,6 +11,12 @@ run_etcd_test() {
   exec /usr/bin/python3 "tests/etcd/$1" build/bin "${@:2}"
 }
 
+beside_etcd() {
+  install_packages python3 etcd-server golang-go golang-etcd-server-dev strace
+  build_programs
+  PYTHONPATH=tests/cluster exec /usr/bin/python3 tests/beside/beside_etcd.py build/bin "$@"
+}
+
 etcd_clients() {
   install_packages golang-go golang-etcd-server-dev golang-github-stretchr-testify-dev \
     golang-golang-x-sync-dev patroni python3-etcd postgresql-15

@@ -1,9 +1,7 @@
 """The parts of `./dev bench suite` for the etcd API. docs/performance.md has the method."""
 
-import functools
 import itertools
 import json
-import os
 import statistics
 import time
 
@@ -14,15 +12,6 @@ import etcd_rig
 OBJECT_BYTES = 16_000
 
 
-@functools.cache
-def load_program():
-    tools = harness.REPOSITORY / "build/tools"
-    harness.run("go", "build", "-o", tools / "etcd_load", "tests/bench/etcd_load.go",
-                env={**os.environ, "GO111MODULE": "off", "CGO_ENABLED": "0",
-                     "GOPATH": "/usr/share/gocode", "GOCACHE": tools / "go-cache"}, timeout=600)
-    return tools / "etcd_load"
-
-
 class System:
     def __init__(self, endpoints, pids):
         self.endpoints, self.pids = endpoints, pids.split(",")
@@ -31,7 +20,7 @@ class System:
         def cpu_seconds():
             return sum(map(harness.cpu_seconds_of, self.pids))
 
-        program, before = load_program(), cpu_seconds()
+        program, before = etcd_rig.go_program("tests/bench/etcd_load.go"), cpu_seconds()
         result = harness.run(program, "-endpoints", self.endpoints, "-mode", mode,
                              *(f"-{name}={value}" for name, value in options.items()), timeout=3600)
         return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}

@@ -4,6 +4,8 @@ Both have `etcd_endpoints`, a list of HOST:PORT. `add_cleanup` registers a serve
 TestCase.addCleanup, addClassCleanup or ExitStack.callback.
 """
 
+import functools
+import os
 import pathlib
 import shutil
 import subprocess
@@ -14,6 +16,17 @@ import harness
 KEYSPACE = "etcd"
 
 
+@functools.cache
+def go_program(source):
+    """Builds a Go file of the repository against Debian's copy of etcd's client."""
+    tools = harness.REPOSITORY / "build/tools"
+    program = tools / pathlib.Path(source).stem
+    harness.run("go", "build", "-o", program, source, cwd=harness.REPOSITORY, timeout=600,
+                env={**os.environ, "GO111MODULE": "off", "CGO_ENABLED": "0",
+                     "GOPATH": "/usr/share/gocode", "GOCACHE": tools / "go-cache"})
+    return program
+
+
 class Etcd:
     """An etcd member. It can be ended and started again on the same data and ports."""
 
@@ -22,6 +35,7 @@ class Etcd:
         self.directory = directory
         self.flags = list(flags)
         self.address, self.peer = (f"127.0.0.1:{port}" for port in harness.free_ports(2))
+        self.advertised_peer = self.peer
         self.etcd_endpoints = [self.address]
         self.members = [self]
         self.process = None
@@ -31,13 +45,14 @@ class Etcd:
         self.wait_healthy()
 
     def spawn(self):
-        members = ",".join(f"{one.name}=http://{one.peer}" for one in self.members)
-        client, peer = f"http://{self.address}", f"http://{self.peer}"
+        members = ",".join(f"{one.name}=http://{one.advertised_peer}" for one in self.members)
+        client = f"http://{self.address}"
         with open(self.directory / "etcd.log", "a") as log:
             self.process = subprocess.Popen(
                 ["etcd", "--name", self.name, "--data-dir", self.directory / "data",
                  "--listen-client-urls", client, "--advertise-client-urls", client,
-                 "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+                 "--listen-peer-urls", f"http://{self.peer}",
+                 "--initial-advertise-peer-urls", f"http://{self.advertised_peer}",
                  "--initial-cluster", members, *self.flags],
                 stdout=log, stderr=log, stdin=subprocess.DEVNULL)
 
@@ -70,9 +85,11 @@ def start_etcd(add_cleanup, flags=()):
     return etcd
 
 
-def start_etcd_cluster(add_cleanup, directory, count, flags=()):
+def start_etcd_cluster(add_cleanup, directory, count, flags=(), prepare=lambda member: None):
     """Returns the healthy members. Their data and logs stay in `directory`."""
     members = [Etcd(directory / f"e{n}", flags, f"e{n}") for n in range(1, count + 1)]
+    for member in members:
+        prepare(member)
     for member in members:
         member.members = members
         member.directory.mkdir()
