@@ -134,7 +134,11 @@ class Generator(fixture.SingleNode, harness.Measurement):
         self.put("ranged", "leased", b"attached", "--lease", lease)
         refused = self.kvctl("put", "refused", "1", "--lease", "1", check=False)
         self.assertIn("never existed", refused.stderr)
-        self.absent["default"].append("refused")
+        # From release 0.11.0 on, this leaves a seal in the log.
+        revoked = self.kvctl("lease", "grant", "1h").stdout.strip()
+        self.kvctl("put", "revoked", "1", "--lease", revoked)
+        self.kvctl("lease", "revoke", revoked)
+        self.absent["default"] += ["refused", "revoked"]
         return lease
 
     def write_etcd(self, phase):
