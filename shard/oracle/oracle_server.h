@@ -22,7 +22,7 @@
 //
 // Timestamps also measure time. A new leader must start above its predecessor's window, which ends
 // in the future, so it first waits until its own time has reached that end: at most about
-// TimestampOracle::kAhead. Starting at once would make the time jump and keys expire early. Neither
+// the window's lead. Starting at once would make the time jump and keys expire early. Neither
 // promise depends on this wait.
 //
 // A predecessor that is alive spares it the wait, by handing over the rest of its window. That goes

@@ -54,8 +54,10 @@ class OracleTime {
   // A restore moves the row ahead, past the timestamps of its backup. The time follows such a row,
   // which is further ahead than any oracle puts it, instead of waiting for it.
   void FollowRaisedRow(Timestamp row, MonoTime now) {
-    if (Of(row) - Known(now) <= 2 * TimestampOracle::kAhead) return;
-    known_ = Of(row) - TimestampOracle::kAhead;
+    const Wall written_at =
+        Of(row) - std::max(TimestampOracle::LeadOf(row), TimestampOracle::kAhead);
+    if (written_at - Known(now) <= TimestampOracle::kAhead) return;
+    known_ = written_at;
     known_at_ = now;
   }
 

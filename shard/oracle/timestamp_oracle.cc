@@ -1,6 +1,7 @@
 #include "shard/oracle/timestamp_oracle.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/check.h"
 #include "base/timestamp.h"
@@ -39,15 +40,19 @@ bool TimestampOracle::TakeOver(const Rest& rest, Timestamp row) {
   return true;
 }
 
+// A lead below kAhead is stored as the difference, so that the rows of earlier releases mean
+// kAhead.
 std::chrono::milliseconds TimestampOracle::LeadOf(Timestamp row) {
-  const std::chrono::milliseconds lead = kAhead - std::chrono::milliseconds(CounterOf(row));
-  return lead >= kAheadOfFastMoves ? lead : kAhead;
+  const std::chrono::milliseconds counter(CounterOf(row));
+  const std::chrono::milliseconds lead = counter > kAhead ? counter : kAhead - counter;
+  return lead >= kAheadOfFastMoves && lead <= kAheadOfSlowMoves ? lead : kAhead;
 }
 
 void TimestampOracle::NoteLatency(std::chrono::microseconds latency) {
-  // It grows at once, and shrinks over several moves.
   const auto needed = kAheadOfFastMoves + 4 * std::chrono::ceil<std::chrono::milliseconds>(latency);
-  ahead_ = std::min(kAhead, std::max(needed, ahead_ * 7 / 8));
+  // One stall does not take it beyond kAhead, which would prolong the next failover.
+  const auto limit = std::clamp(std::exchange(last_needed_, needed), kAhead, kAheadOfSlowMoves);
+  ahead_ = std::min(limit, std::max(needed, ahead_ * 7 / 8));
 }
 
 bool TimestampOracle::WantsMore(std::chrono::microseconds wall) const {
@@ -57,10 +62,10 @@ bool TimestampOracle::WantsMore(std::chrono::microseconds wall) const {
 
 TimestampOracle::Move TimestampOracle::NextMove(Timestamp row,
                                                 std::chrono::microseconds wall) const {
-  const auto shortfall = static_cast<std::uint64_t>((kAhead - ahead_).count());
-  return {
-      .from = row,
-      .to = std::max(TimestampAt(wall) + Span(ahead_) + shortfall, std::max(row, next_) + kStep)};
+  const auto counter =
+      static_cast<std::uint64_t>((ahead_ > kAhead ? ahead_ : kAhead - ahead_).count());
+  return {.from = row,
+          .to = std::max(TimestampAt(wall) + Span(ahead_) + counter, std::max(row, next_) + kStep)};
 }
 
 void TimestampOracle::Moved(const Move& move) {

@@ -11,7 +11,8 @@
 //
 // The row runs kAhead before the wall clock and is moved on when less than kAheadMin are left.
 // kAhead is short because a new leader waits until its clock has passed the row (OracleServer).
-// Both shrink while the row's moves are fast. The row's counter says by how many milliseconds.
+// Both shrink while the row's moves are fast, and grow while they are slow, so that requests do not
+// wait for the disk. The row's counter says how far ahead it is (LeadOf()).
 // Where the row is ahead of the clock anyway (a clock was set back, or
 // there were several leaders in a short time) it moves in steps of kStep, so that it never is more
 // than max(wall clock + kAhead, the row found + kStep).
@@ -38,6 +39,7 @@ class TimestampOracle {
   static constexpr std::chrono::milliseconds kAhead{800};
   static constexpr std::chrono::milliseconds kAheadMin{500};
   static constexpr std::chrono::milliseconds kAheadOfFastMoves{400};
+  static constexpr std::chrono::milliseconds kAheadOfSlowMoves{5000};
   static constexpr std::uint64_t kStep = 1 << 22;  // timestamps: 16 ms of them
   static_assert(kTimestampsTakenMax <= kStep / 4);
 
@@ -81,6 +83,7 @@ class TimestampOracle {
   Timestamp next_;
   Timestamp end_;
   std::chrono::milliseconds ahead_ = kAhead;
+  std::chrono::milliseconds last_needed_{0};
 };
 
 }  // namespace flotilla

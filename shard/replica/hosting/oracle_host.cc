@@ -15,6 +15,7 @@ namespace {
 
 // No release writes the window's end further ahead of the store's time than this.
 constexpr std::chrono::seconds kWindowLeadMax{5};
+static_assert(TimestampOracle::kAheadOfSlowMoves <= kWindowLeadMax);
 
 }  // namespace
 

@@ -182,6 +182,25 @@ TEST_F(OracleServerTest, FastMovesShortenTheWindowAndASlowOneRestoresIt) {
   EXPECT_EQ(ahead(), TimestampOracle::kAhead);
 }
 
+TEST_F(OracleServerTest, OnASlowDiskTheWindowOutlastsItsMoveAndTimeDoesNotJump) {
+  directory.at_once = false;
+  for (int i = 0; i < 3; ++i) {
+    server.Take(1, {}, taken.Sink());
+    directory.ConfirmAll();
+    directory.Pass(std::chrono::milliseconds(1'200));
+    directory.MoveAll();
+  }
+  const std::size_t answered = taken.answers.size();
+  server.Take(1, {}, taken.Sink());
+  directory.ConfirmAll();
+  EXPECT_EQ(taken.answers.size(), answered + 1);
+  FakeDirectory second(&row);
+  OracleServer successor(second.World());
+  second.clock.wall = directory.clock.wall - std::chrono::milliseconds(1'200);
+  successor.Take(1, {}, taken.Sink());
+  EXPECT_EQ(MillisecondsOf(taken.last()), MillisecondsOf(second.clock.wall));
+}
+
 TEST_F(OracleServerTest, ASuccessorThatIsHandedTheWindowDoesNotWait) {
   FakeDirectory second(&row);
   OracleServer successor(second.World());
