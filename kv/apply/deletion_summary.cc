@@ -15,6 +15,7 @@ namespace {
 constexpr char kDeletionsSinceKey[] = "deletions";
 constexpr char kDeletionsPrefix = 'e';
 constexpr std::size_t kDeletionEntriesMax = 512;
+constexpr std::ptrdiff_t kCrowdedEntries = 16;
 constexpr std::size_t kDeletedPrefixBytesMax = 128;
 
 std::string DeletionsRow(std::string_view prefix) { return kDeletionsPrefix + std::string(prefix); }
@@ -76,7 +77,7 @@ void DeletionSummary::Note(std::string_view encoded_key, Timestamp at) {
   if (!since_) return;
   const std::size_t head = std::min(encoded_key.size(), PrefixBytes(KeyspaceOf(encoded_key)));
   Add(encoded_key.substr(head, kDeletedPrefixBytesMax), {.first = at, .last = at});
-  if (entries_.size() > kDeletionEntriesMax) Shrink();
+  ShrinkIfFull();
 }
 
 Status DeletionSummary::Absorb(const Database& other, Timestamp last_timestamp) {
@@ -94,7 +95,7 @@ Status DeletionSummary::Absorb(const Database& other, Timestamp last_timestamp) 
   since_ = std::max(*since_, since.value_or(last_timestamp));
   changed_.insert(kDeletionsSinceKey);
   for (const auto& [prefix, times] : entries) Add(prefix, times);
-  if (entries_.size() > kDeletionEntriesMax) Shrink();
+  ShrinkIfFull();
   return absl::OkStatus();
 }
 
@@ -113,28 +114,24 @@ void DeletionSummary::Add(std::string_view prefix, Times times) {
   changed_.insert(DeletionsRow(prefix));
 }
 
-void DeletionSummary::Shrink() {
-  constexpr std::size_t kLeftMax = kDeletionEntriesMax / 2;
-  for (std::size_t crowd = kLeftMax / 4; entries_.size() > kLeftMax; crowd /= 2) {
-    JoinCrowds(entries_.begin(), entries_.end(), crowd);
-  }
+void DeletionSummary::ShrinkIfFull() {
+  if (entries_.size() <= kDeletionEntriesMax) return;
+  while (entries_.size() > kDeletionEntriesMax / 2) JoinCrowds(entries_.begin(), entries_.end());
 }
 
-std::size_t DeletionSummary::JoinCrowds(Entries::iterator begin, Entries::iterator end,
-                                        std::size_t crowd) {
-  if (std::next(begin) == end) return 1;
+bool DeletionSummary::JoinCrowds(Entries::iterator begin, Entries::iterator end) {
+  if (std::distance(begin, end) < kCrowdedEntries) return false;
   const std::string& first = begin->first;
   const std::string common(first.begin(), std::ranges::mismatch(first, std::prev(end)->first).in1);
-  std::size_t left = 0;
+  bool joined = false;
   while (begin != end) {
     const char branch = begin->first[common.size()];
     const auto next = std::find_if(
         begin, end, [&](const auto& entry) { return entry.first[common.size()] != branch; });
-    left += JoinCrowds(std::exchange(begin, next), next, crowd);
+    joined = JoinCrowds(std::exchange(begin, next), next) || joined;
   }
-  if (left < crowd) return left;
-  Add(common, std::prev(end)->second);
-  return 1;
+  if (!joined) Add(common, std::prev(end)->second);
+  return true;
 }
 
 Status DeletionSummary::AddToBatch(const Database& database, rocksdb::WriteBatch& batch) {

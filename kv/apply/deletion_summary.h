@@ -62,10 +62,10 @@ class DeletionSummary {
   using Entries = std::map<std::string, Times, std::less<>>;
 
   void Add(std::string_view prefix, Times times) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Shrink() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Joins the entries under each prefix that has `crowd` of them, the longest prefixes first.
-  // Returns how many of [begin, end) are left.
-  std::size_t JoinCrowds(Entries::iterator begin, Entries::iterator end, std::size_t crowd)
+  void ShrinkIfFull() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Joins the entries under each crowded prefix that has no longer one. Returns whether there was
+  // any.
+  bool JoinCrowds(Entries::iterator begin, Entries::iterator end)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const SafePoint& safe_point_;

@@ -83,6 +83,16 @@ TEST_P(OldChanges, AQuietRangeResumesBesideABusyOne) {
   EXPECT_TRUE(Read("/app/events/kept", std::string("/app/events/kept") + '\0', seen).ok());
 }
 
+TEST_P(OldChanges, ManyBusyPrefixesDoNotCoverTheirParent) {
+  const Timestamp seen = Now();
+  for (int i = 0; i < 1'000; ++i) {
+    const std::string key = static_cast<char>('A' + i % 20) + std::to_string(i);
+    machine_.Write(kParent, {{.keyspace = GetParam(), .ops = {Put(key, ""), Delete(key)}}});
+  }
+  Age();
+  EXPECT_EQ(CountUnder("quiet/", seen), 0);
+}
+
 TEST_P(OldChanges, ALostVersionIsRefused) {
   const Timestamp seen = Write(Put("a", "1"));
   Write(Put("a", "2"));
