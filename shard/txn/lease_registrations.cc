@@ -9,19 +9,25 @@
 namespace flotilla {
 namespace {
 
-// It leaves each put the other half to reach its shard.
-constexpr Duration kRegistrationSharedFor = std::chrono::milliseconds(kv::kRegistrationValidMs / 2);
+// A put with an older registration starts the next check, but does not wait for it.
+constexpr Duration kRegistrationRefreshAfter =
+    std::chrono::milliseconds(kv::kRegistrationValidMs / 4);
+// It leaves each put the rest to reach its shard.
+constexpr Duration kRegistrationSharedFor = 3 * kRegistrationRefreshAfter;
+// A check outlasts the call that has started it, so that the next attempt finds its result.
+constexpr Duration kRegistrationCheckTimeout = std::chrono::seconds(10);
 constexpr std::size_t kRegistrationsMax = 16'384;
 constexpr Duration kRegisterRetryPause = std::chrono::milliseconds(10);
 
 }  // namespace
 
 LeaseRegistrations::LeaseRegistrations(const LocalClient* client, Transactions* transactions,
-                                       Strand* strand)
+                                       TaskScope* scope)
     : client_(client),
+      scope_(scope),
       one_shots_{.transactions = transactions,
                  .gateway = client->gateway(),
-                 .timers = strand,
+                 .timers = &scope->strand(),
                  .clock = &client->clock(),
                  .image = [client] { return client->image(); }} {}
 
@@ -35,27 +41,35 @@ Task<StatusOr<Timestamp>> LeaseRegistrations::Get(LeaseId lease, LeaseSpan span,
   // An earlier check may have missed the lease's grant.
   const std::uint64_t first_own_check = entry->checks_begun + 1;
   for (;;) {
-    const Timestamp known = entry->result.value_or(Timestamp());
-    if (known > refused && client_->Now() < entry->shared_until) co_return known;
-    // Another caller's deadline may have been shorter.
-    const bool timed_out = ReasonOf(entry->result.status()) == Reason::kDeadlineExceeded;
-    if (entry->checks_ended >= first_own_check && !timed_out) co_return entry->result;
-    if (client_->Now() >= deadline) {
+    const MonoTime now = client_->Now();
+    const bool usable = entry->known > refused && now < entry->known_since + kRegistrationSharedFor;
+    if (usable && now < entry->known_since + kRegistrationRefreshAfter) co_return entry->known;
+    if (entry->checks_ended >= first_own_check) co_return usable ? entry->known : entry->result;
+    if (scope_->stopping()) co_return StoppingError();
+    if (now >= deadline) {
       co_return GivenUp(/*in_flight_write=*/false, "the lease's shard did not respond");
     }
-    if (entry->checks_begun > entry->checks_ended) {
-      co_await AwaitCallback<bool>(
-          [&](Completion<bool> done) { entry->waiters.push_back(std::move(done)); });
+    if (entry->checks_begun == entry->checks_ended) {
+      ++entry->checks_begun;
+      scope_->Spawn(Refresh(lease, row, entry));
       continue;
     }
-    ++entry->checks_begun;
-    const MonoTime begun = client_->Now();
-    entry->result = co_await Check(lease, row, static_cast<bool>(known), deadline);
-    entry->shared_until = begun + kRegistrationSharedFor;
-    ++entry->checks_ended;
-    for (Completion<bool>& waiter : std::exchange(entry->waiters, {})) waiter(true);
-    co_return entry->result;
+    if (usable) co_return entry->known;
+    co_await AwaitCallback<bool>(
+        [&](Completion<bool> done) { entry->waiters.push_back(std::move(done)); });
   }
+}
+
+Task<> LeaseRegistrations::Refresh(LeaseId lease, std::string row, std::shared_ptr<Entry> entry) {
+  const MonoTime begun = client_->Now();
+  entry->result = co_await Check(lease, std::move(row), static_cast<bool>(entry->known),
+                                 begun + kRegistrationCheckTimeout);
+  if (entry->result.ok()) {
+    entry->known = *entry->result;
+    entry->known_since = begun;
+  }
+  ++entry->checks_ended;
+  for (Completion<bool>& waiter : std::exchange(entry->waiters, {})) waiter(true);
 }
 
 Task<StatusOr<Timestamp>> LeaseRegistrations::Check(LeaseId lease, std::string row,

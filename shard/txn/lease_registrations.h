@@ -19,8 +19,8 @@ namespace flotilla {
 
 class LeaseRegistrations {
  public:
-  // The pointers outlive its tasks. `strand` is that of its scope.
-  LeaseRegistrations(const LocalClient* client, Transactions* transactions, Strand* strand);
+  // The pointers outlive its tasks. Its checks run in `scope`.
+  LeaseRegistrations(const LocalClient* client, Transactions* transactions, TaskScope* scope);
 
   // A recent timestamp after `refused` at which the lease was live and had the span. Zero if the
   // lease has ended, as ConfirmLeasesEnded() means it.
@@ -32,12 +32,15 @@ class LeaseRegistrations {
   struct Entry {
     // Of the last check.
     StatusOr<Timestamp> result = Timestamp();
-    MonoTime shared_until;
+    // The result of the last one without an error, and when that began.
+    Timestamp known;
+    MonoTime known_since;
     std::uint64_t checks_begun = 0;
     std::uint64_t checks_ended = 0;
     std::vector<Completion<bool>> waiters;
   };
 
+  Task<> Refresh(LeaseId lease, std::string row, std::shared_ptr<Entry> entry);
   // If the row probably exists, a read will do.
   Task<StatusOr<Timestamp>> Check(LeaseId lease, std::string row, bool probably_exists,
                                   MonoTime deadline);
@@ -48,6 +51,7 @@ class LeaseRegistrations {
                                      MonoTime deadline) const;
 
   const LocalClient* const client_;
+  TaskScope* const scope_;
   const OneShotRunner::World one_shots_;
   // By the key of the span's row.
   std::map<std::string, std::shared_ptr<Entry>> entries_;

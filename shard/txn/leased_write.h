@@ -17,9 +17,9 @@ namespace flotilla {
 
 class LeasedWrite {
  public:
-  // The pointers outlive its tasks. `strand` is that of its scope.
-  LeasedWrite(const LocalClient* client, Transactions* transactions, Strand* strand)
-      : client_(client), registrations_(client, transactions, strand) {}
+  // The pointers outlive its tasks.
+  LeasedWrite(const LocalClient* client, Transactions* transactions, TaskScope* scope)
+      : client_(client), registrations_(client, transactions, scope) {}
 
   // Returns nothing if the write has to run as a SpanningWrite. A branching command cannot, and
   // fails with BATCH_TOO_LARGE instead.

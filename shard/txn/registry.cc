@@ -45,7 +45,7 @@ TxnRegistry::TxnRegistry(World world)
     lane.scope = std::make_unique<TaskScope>(lane.strand.get());
     lane.coordinator = std::make_unique<Coordinator>(&calls_, lane.scope.get());
     lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), this);
-    lane.leased_writes = std::make_unique<LeasedWrite>(world_.client, this, lane.strand.get());
+    lane.leased_writes = std::make_unique<LeasedWrite>(world_.client, this, lane.scope.get());
     TransactionImpl::World& mine = lane_worlds_[i];
     mine.client = world_.client;
     mine.calls = &calls_;
