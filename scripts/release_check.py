@@ -58,6 +58,7 @@ def all_checks(root: Path) -> list[Check]:
         dev("cluster-test"),
         *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),
+        dev("progress", "sim", "--progress", "--seeds", f"{first}..{starts.stop - 1}"),
         dev("planted-known", "planted", "--known"),
         *(dev(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
           for part in range(1, HUNT_PARTS + 1)),

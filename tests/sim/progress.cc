@@ -4,6 +4,7 @@
 #include <initializer_list>
 #include <utility>
 
+#include "server/etcd/api/frontend.h"
 #include "tests/sim/loads/busy_clients.h"
 #include "tests/sim/world/sim_logger.h"
 
@@ -14,7 +15,7 @@ using Busy = BusyClients::Kind;
 
 constexpr Duration kProgressSlice = std::chrono::milliseconds(10);
 constexpr Duration kDefaultElection = std::chrono::milliseconds(150);
-// A request's deadline is 2 s, so no request waits one out within this.
+// A native request's deadline is 2 s, so no request waits one out within this.
 constexpr Duration kHealthyBound = 10 * kDefaultElection;
 // After a minority has failed, or a fault has ended.
 constexpr Duration kFailoverBound = 7 * kDefaultElection;
@@ -22,9 +23,9 @@ constexpr Duration kFailoverBound = 7 * kDefaultElection;
 constexpr Duration kTransferBound = 2 * kDefaultElection;
 // A failover on slow disks, in syncs.
 constexpr int kSlowFailoverSyncs = 30;
-// A request, and a failover, between distant nodes, in round trips.
-constexpr int kDistantRoundTrips = 16;
-constexpr int kDistantFailoverRoundTrips = 30;
+// In round trips. A write takes up to eight, and a node's first leased put has three steps.
+constexpr int kDistantRoundTrips = 24;
+constexpr int kDistantFailoverRoundTrips = 36;
 
 class ProgressScenario {
  public:
@@ -68,6 +69,7 @@ class ProgressScenario {
     options.founders = options_.nodes;
     options.seed = random_.Next();
     options.syncs_take_their_time = true;
+    options.etcd_timeout = etcd::Frontend::Options().timeout;
     options.logger = options_.verbose ? MakeSimLogger(&loop_) : NullLogger();
     options.node.log.segment_bytes = 4 << 20;
     options.node.block_cache_bytes = 1 << 20;

@@ -32,6 +32,8 @@ class SimCluster {
     std::uint64_t seed = 1;
     double apply_stalls = 0;             // as SimProcess::StallApply
     bool syncs_take_their_time = false;  // as SimProcess::SyncsTakeTheirTime
+    // Of the etcd API. The default is short, so that faults make requests time out.
+    Duration etcd_timeout = std::chrono::seconds(2);
     // The founders begin with `old_binary`; all others have the newest.
     bool old_founders = false;
     ClusterVersion old_binary = kFirstClusterVersion;
@@ -55,6 +57,7 @@ class SimCluster {
   SimBucket& bucket() { return bucket_; }
   int founders() const { return options_.founders; }
   static ProcessId IdOf(int node) { return static_cast<ProcessId>(node) + 1; }
+  Duration etcd_timeout() const { return options_.etcd_timeout; }
   static std::string AddressOf(int node) { return "n" + std::to_string(node + 1) + ":1"; }
 
   // Starts a node on whatever its disk holds. False when it refuses, which `failure()` reports
