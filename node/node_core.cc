@@ -176,8 +176,9 @@ void NodeCore::Abandon() {
   if (calls_) calls_->Stop();
   if (router_) router_->Stop();
   if (oracle_) oracle_->client().Stop();
+  // A replica's destructor fails its open requests, whose callbacks must not find that replica.
+  replicas_.RetireAll();
   // A simulated node dies with work in its queues, some of which holds its replica.
-  for (const std::shared_ptr<Replica>& replica : replicas_.All()) replica->group().Abandon();
   for (const std::shared_ptr<Replica>& replica : replicas_.AllRetired()) replica->group().Abandon();
 }
 
