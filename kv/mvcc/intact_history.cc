@@ -11,7 +11,7 @@ namespace flotilla::kv {
 
 StatusOr<Intact> FindIntact(std::string_view encoded_key, const ChangesRequest& request,
                             Timestamp safe_point, VersionIterator& rows) {
-  // Of the put that was visited last. Its count of updates tells whether a version is missing.
+  // The metadata of the put visited last. Its count of updates tells whether a version is missing.
   std::optional<KeyMetadata> newer;
   for (SeekVersion(rows, encoded_key, safe_point); rows.Valid(); rows.Next()) {
     std::string_view current;

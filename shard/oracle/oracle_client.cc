@@ -13,7 +13,7 @@ namespace {
 
 // Until a leader that does not answer is given up; about as long as it takes to elect another.
 constexpr Duration kCallTimeout = std::chrono::milliseconds(300);
-// One more request may be under way for each such part of the round trip.
+// One more request may be in flight for each such part of the round trip.
 constexpr Duration kRoundTripPerRequest = std::chrono::milliseconds(10);
 constexpr Duration kRetryPause = std::chrono::milliseconds(10);
 

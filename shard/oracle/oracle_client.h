@@ -1,6 +1,6 @@
 // OracleClient: a node's way to the oracle, wherever that is.
 //
-// One request at a time is under way to the directory's leader, or a few if that is far away; what
+// One request at a time is in flight to the directory's leader, or a few if that is far away; what
 // is asked meanwhile goes with the next, in one. On the node that leads the directory there is no
 // request at all: everyone asks its OracleServer.
 //
@@ -62,7 +62,7 @@ class OracleClient final : public TimestampSource {
   };
 
   void Add(Waiting waiting, bool later);
-  // Sends what waits, unless enough requests are under way. Lets go of the lock.
+  // Sends what waits, unless enough requests are in flight. Releases the lock.
   void Send(std::unique_lock<std::mutex> lock);
   void Ask(std::uint64_t count, Done done);
   void OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first);

@@ -77,7 +77,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   // The address at which each peer is dialed.
   std::map<NodeId, std::string> Addresses() const;
   std::vector<LinkStatus> Links() const;
-  // Of the direct link. Zero until it is measured.
+  // The round-trip time of the direct link. Zero until it is measured.
   Duration RoundTrip(NodeId node) const;
   // For each leader that is heard, the replicas of this node that it calls stalled.
   StalledReplicas ReportedStalled() const;

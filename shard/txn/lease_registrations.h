@@ -30,7 +30,7 @@ class LeaseRegistrations {
  private:
   // One check of a span is in flight at a time.
   struct Entry {
-    // Of the last check.
+    // The result of the last check.
     StatusOr<Timestamp> result = Timestamp();
     // The result of the last one without an error, and when that began.
     Timestamp known;

@@ -32,7 +32,7 @@ class SimCluster {
     std::uint64_t seed = 1;
     double apply_stalls = 0;             // as SimProcess::StallApply
     bool syncs_take_their_time = false;  // as SimProcess::SyncsTakeTheirTime
-    // Of the etcd API. The default is short, so that faults make requests time out.
+    // The timeout of etcd requests. The default is short, so that faults make requests time out.
     Duration etcd_timeout = std::chrono::seconds(2);
     // The founders begin with `old_binary`; all others have the newest.
     bool old_founders = false;
