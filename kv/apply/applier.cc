@@ -159,7 +159,7 @@ void Applier::BeginDeletionSummary(std::string_view payload, Timestamp last) {
   const StatusOr<CommandBatchReader> batch = CommandBatchReader::Open(payload);
   const std::uint64_t first_ms = batch.ok() ? MillisecondsOf(batch->first()) : 0;
   deletions_.Begin(
-      Timestamp((first_ms - std::min(first_ms, kEmptyForMsMax)) << kTimestampCounterBits));
+      TimestampAt(std::chrono::milliseconds(first_ms - std::min(first_ms, kEmptyForMsMax))));
 }
 
 Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft::Entry& last) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <memory>
 #include <utility>
 
 #include "base/coding.h"
@@ -43,21 +42,19 @@ Status DeletionSummary::Load(const Database& database) {
   ASSIGN_OR_RETURN(const std::optional<std::string> since,
                    database.ReadMeta(kDeletionsSinceKey, std::string(kAction)));
   if (since && since->size() != sizeof(std::uint64_t)) return malformed;
-  static constexpr char kPastPrefix = kDeletionsPrefix + 1;
-  const rocksdb::Slice end(&kPastPrefix, 1);
-  rocksdb::ReadOptions options;
-  options.total_order_seek = true;
-  options.iterate_upper_bound = &end;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.meta());
   Entries entries;
-  for (rows->Seek(DeletionsRow("")); rows->Valid(); rows->Next()) {
-    if (rows->value().size() != 3 * sizeof(std::uint64_t)) return malformed;
+  bool valid = true;
+  const auto add = [&](std::string_view row, std::string_view value) {
     const auto time = [&](std::size_t number) {
-      return Timestamp(LoadFixed64(rows->value().data() + number * sizeof(std::uint64_t)));
+      return Timestamp(LoadFixed64(&value[number * sizeof(std::uint64_t)]));
     };
-    entries.emplace(rows->key().ToStringView().substr(1), Times{time(0), time(1), time(2)});
-  }
-  RETURN_IF_ERROR(FromRocks(rows->status(), kAction));
+    valid = value.size() == 3 * sizeof(std::uint64_t);
+    if (valid) entries.emplace(row.substr(1), Times{time(0), time(1), time(2)});
+    return valid;
+  };
+  const std::string end(1, kDeletionsPrefix + 1);
+  RETURN_IF_ERROR(FromRocks(database.ScanMeta({}, DeletionsRow(""), end, add), kAction));
+  if (!valid) return malformed;
   changed_.clear();
   const MutexLock lock(mutex_);
   since_ = since ? std::optional(Timestamp(LoadFixed64(since->data()))) : std::nullopt;

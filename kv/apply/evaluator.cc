@@ -236,9 +236,7 @@ void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint6
       deletions_.Note(encoded, before.ChangedAt(MillisecondsOf(timestamp)));  // It has expired.
     }
   }
-  if (const std::uint64_t next = txn ? 0 : lease; next != indexed) {
-    failure_.Update(leases_.Move(database_, encoded, indexed, next, batch_));
-  }
+  failure_.Update(leases_.Move(database_, encoded, indexed, txn ? 0 : lease, batch_));
   AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value(), metadata),
          value);
   if (expires_at_ms != 0) {
@@ -326,8 +324,9 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
 
 void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn,
                           std::uint64_t expired_at_ms) {
-  deletions_.Note(
-      encoded, expired_at_ms != 0 ? Timestamp(expired_at_ms << kTimestampCounterBits) : timestamp);
+  deletions_.Note(encoded, expired_at_ms != 0
+                               ? TimestampAt(std::chrono::milliseconds(expired_at_ms))
+                               : timestamp);
   if (leases_.MayHave(encoded)) {
     const std::uint64_t indexed = Read(encoded, /*want_value=*/false).indexed_lease();
     failure_.Update(leases_.Move(database_, encoded, indexed, 0, batch_));

@@ -3,7 +3,6 @@
 #include <absl/functional/function_ref.h>
 
 #include <algorithm>
-#include <memory>
 #include <string>
 
 #include "base/coding.h"
@@ -33,20 +32,16 @@ std::string LeaseIndexRow(std::uint64_t lease, std::string_view encoded_key) {
 }
 
 // Calls `visit(row)` for the rows in [start, end), until that returns false.
-rocksdb::Status VisitLeaseIndex(const Database& database, rocksdb::ReadOptions options,
+rocksdb::Status VisitLeaseIndex(const Database& database, const rocksdb::ReadOptions& options,
                                 std::string_view start, std::string_view end,
                                 absl::FunctionRef<bool(std::string_view)> visit) {
-  const rocksdb::Slice bound(end);
-  options.total_order_seek = true;
-  options.iterate_upper_bound = &bound;
-  const std::unique_ptr<rocksdb::Iterator> rows = database.Iterate(options, database.meta());
-  for (rows->Seek(start); rows->Valid(); rows->Next()) {
-    if (rows->key().size() <= kLeaseIndexHeadBytes) {
-      return rocksdb::Status::Corruption("a row is malformed");
-    }
-    if (!visit(rows->key().ToStringView())) break;
-  }
-  return rows->status();
+  bool valid = true;
+  const rocksdb::Status read =
+      database.ScanMeta(options, start, end, [&](std::string_view row, std::string_view /*value*/) {
+        valid = row.size() > kLeaseIndexHeadBytes;
+        return valid && visit(row);
+      });
+  return valid ? read : rocksdb::Status::Corruption("a row is malformed");
 }
 
 // Calls `use(row)` for all rows, until that fails.

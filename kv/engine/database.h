@@ -82,6 +82,19 @@ class Database {
 
   // The row of `meta` with this key, or nothing if there is none. An error names `path`.
   StatusOr<std::optional<std::string>> ReadMeta(const char* key, const std::string& path) const;
+  // Calls `visit(key, value)` for the rows of `meta` in [start, end), until that returns false.
+  template <class Visit>
+  rocksdb::Status ScanMeta(rocksdb::ReadOptions options, std::string_view start,
+                           std::string_view end, Visit visit) const {
+    const rocksdb::Slice bound(end);
+    options.total_order_seek = true;
+    options.iterate_upper_bound = &bound;
+    const std::unique_ptr<rocksdb::Iterator> rows = Iterate(std::move(options), meta_);
+    for (rows->Seek(start); rows->Valid(); rows->Next()) {
+      if (!visit(rows->key().ToStringView(), rows->value().ToStringView())) break;
+    }
+    return rows->status();
+  }
   // Whether it can be told without a look at the disk what this row is, or that there is none.
   bool IsInMemory(rocksdb::ColumnFamilyHandle* family, std::string_view key) const;
 

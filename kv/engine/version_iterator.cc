@@ -1,6 +1,7 @@
 #include "kv/engine/version_iterator.h"
 
 #include "kv/engine/engine_errors.h"
+#include "kv/format/key_codec.h"
 
 namespace flotilla::kv {
 
@@ -93,6 +94,20 @@ Status VersionIterator::ReadBody(VersionView& version) {
 std::string_view VersionIterator::stored() const {
   if (position_ == Position::kWhole) return value_.ToStringView();
   return position_ == Position::kBody ? rows_->value().ToStringView() : std::string_view();
+}
+
+bool KeyVersions::Next(Timestamp& timestamp, VersionView& version) {
+  if (std::exchange(begun_, true)) rows_.Next();
+  if (!rows_.Valid()) return false;
+  std::string_view current;
+  version = {};
+  malformed_ = !SplitVersionKey(rows_.key().ToStringView(), current, timestamp) ||
+               (current == encoded_key_ && !rows_.Decode(version));
+  return !malformed_ && current == encoded_key_;
+}
+
+Status KeyVersions::status() const {
+  return malformed_ ? Malformed() : FromRocks(rows_.status(), "reading the versions of a key");
 }
 
 }  // namespace flotilla::kv

@@ -73,4 +73,21 @@ class VersionIterator final : public rocksdb::Iterator {
   std::string head_;
 };
 
+// Decodes the versions of one key, from the iterator's position to the oldest.
+class KeyVersions {
+ public:
+  KeyVersions(VersionIterator& rows, std::string_view encoded_key)
+      : rows_(rows), encoded_key_(encoded_key) {}
+
+  // Returns false after the last version, or after an error. The iterator stays at the version.
+  bool Next(Timestamp& timestamp, VersionView& version);
+  Status status() const;
+
+ private:
+  VersionIterator& rows_;
+  const std::string_view encoded_key_;
+  bool begun_ = false;
+  bool malformed_ = false;
+};
+
 }  // namespace flotilla::kv

@@ -8,7 +8,6 @@
 
 #include "base/timestamp.h"
 #include "kv/engine/database.h"
-#include "kv/engine/engine_errors.h"
 #include "kv/format/key_codec.h"
 
 namespace flotilla::kv {
@@ -47,13 +46,10 @@ Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& ro
   if (!DecodeKey(encoded_key, keyspace, key)) return Malformed();
   std::optional<Change> newer;
   Timestamp replaced_at = kEndOfTime;
-  for (SeekVersion(rows, encoded_key, page_.through); rows.Valid(); rows.Next()) {
-    std::string_view current;
-    Timestamp timestamp;
-    VersionView version;
-    if (!SplitVersionKey(rows.key().ToStringView(), current, timestamp)) return Malformed();
-    if (current != encoded_key) break;
-    if (!rows.Decode(version)) return Malformed();
+  SeekVersion(rows, encoded_key, page_.through);
+  KeyVersions versions(rows, encoded_key);
+  Timestamp timestamp;
+  for (VersionView version; versions.Next(timestamp, version);) {
     // A restore may write a key that has already expired.
     const bool was_visible = version.Exists(MillisecondsOf(timestamp));
     const Timestamp expiry = was_visible ? ExpiryOf(version) : kEndOfTime;
@@ -81,7 +77,7 @@ Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& ro
     newer->expires_at_ms = version.expires_at_ms;
     newer->metadata = version.metadata;
   }
-  RETURN_IF_ERROR(FromRocks(rows.status(), "reading changes"));
+  RETURN_IF_ERROR(versions.status());
   if (newer) AddFirst(*std::move(newer));
   return absl::OkStatus();
 }

@@ -4,7 +4,6 @@
 
 #include "base/timestamp.h"
 #include "kv/engine/database.h"
-#include "kv/engine/engine_errors.h"
 #include "kv/format/key_codec.h"
 
 namespace flotilla::kv {
@@ -13,18 +12,15 @@ StatusOr<Intact> FindIntact(std::string_view encoded_key, const ChangesRequest& 
                             Timestamp safe_point, VersionIterator& rows) {
   // The metadata of the put visited last. Its count of updates tells whether a version is missing.
   std::optional<KeyMetadata> newer;
-  for (SeekVersion(rows, encoded_key, safe_point); rows.Valid(); rows.Next()) {
-    std::string_view current;
-    Timestamp timestamp;
-    VersionView version;
-    if (!SplitVersionKey(rows.key().ToStringView(), current, timestamp)) return Malformed();
-    if (current != encoded_key) break;
-    if (!rows.Decode(version)) return Malformed();
+  SeekVersion(rows, encoded_key, safe_point);
+  KeyVersions versions(rows, encoded_key);
+  Timestamp timestamp;
+  for (VersionView version; versions.Next(timestamp, version);) {
     // The tombstone of an expired key is written after the change.
     const bool marks_expiry = version.tombstone && version.expires_at_ms != 0;
     const bool seen =
         request.after >=
-        (marks_expiry ? Timestamp(version.expires_at_ms << kTimestampCounterBits) : timestamp);
+        (marks_expiry ? TimestampAt(std::chrono::milliseconds(version.expires_at_ms)) : timestamp);
     if (newer && newer->updates == 0) {
       return version.tombstone && seen ? Intact::kUnlessDeleted : Intact::kUnknown;
     }
@@ -36,7 +32,7 @@ StatusOr<Intact> FindIntact(std::string_view encoded_key, const ChangesRequest& 
     if (version.tombstone || !HasRevisions(KeyspaceOf(encoded_key))) return Intact::kUnknown;
     newer = version.metadata;
   }
-  RETURN_IF_ERROR(FromRocks(rows.status(), "reading changes"));
+  RETURN_IF_ERROR(versions.status());
   if (!newer || newer->updates == 0) return Intact::kUnlessDeleted;
   // Only the put that created the key is missing.
   const bool seen = newer->updates == 1 && newer->created <= request.after;
