@@ -37,6 +37,7 @@ void NodeManagement::MakeControl(GossipService* gossip) {
             .editor = core_->editor(),
             .admin = core_->admin(),
             .replicas = core_->replicas(),
+            .log_stats = [this] { return core_->storage()->log()->Stats(); },
             .paused = std::bind_front(&NodeCore::PausedByRecovery, core_)});
   MakePart(service_, core_->options().capacity.replicas_max,
            {.clock = core_->world().clock,

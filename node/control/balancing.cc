@@ -10,6 +10,9 @@ namespace flotilla {
 namespace {
 
 constexpr Duration kTimeout = std::chrono::seconds(5);
+// A transfer stops its shard for up to ten syncs. With slower syncs than this, even leadership is
+// not worth that.
+constexpr Duration kSlowSync = std::chrono::milliseconds(50);
 
 // Nothing when the shard has changed since the plan: the next one knows better.
 StatusOr<DirectoryEdit> Begin(const Action& action, const DirectoryImage& image, Timestamp now) {
@@ -53,6 +56,13 @@ void Balancing::Look() {
   world_.scope->Spawn(PlanAndStart());
 }
 
+bool Balancing::SampleSlowDisk() {
+  const raft::LogStats before = std::exchange(sampled_, world_.log_stats());
+  const auto syncs = static_cast<std::int64_t>(sampled_.syncs - before.syncs);
+  return sampled_.io_under_way > kSlowSync ||
+         sampled_.sync_time_total - before.sync_time_total > syncs * kSlowSync;
+}
+
 Task<> Balancing::PlanAndStart() {
   // A plan for so few shards takes less time than waking another thread.
   constexpr std::size_t kShardsPlannedInline = 8;
@@ -68,6 +78,9 @@ Task<> Balancing::PlanAndStart() {
                 done(MakePlan(view, options).actions);
               });
         });
+  }
+  if (SampleSlowDisk()) {
+    std::erase_if(actions, [](const Action& one) { return one.purpose == Purpose::kLeaders; });
   }
   for (Action& action : actions) {
     if (world_.scope->stopping() || !world_.leads()) break;

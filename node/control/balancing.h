@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/task.h"
 #include "node/control/cluster_watch.h"
+#include "raft/log/log.h"
 #include "shard/admin/admin.h"
 #include "shard/directory/editor.h"
 #include "shard/placement/balancer.h"
@@ -32,6 +33,7 @@ class Balancing {
     std::function<std::set<NodeId>()> registered;  // the cluster's nodes
     std::function<DirectoryMembers()> members;     // of whom, who votes on the directory
     std::function<std::shared_ptr<const gossip::GossipView>()> gossip;
+    std::function<raft::LogStats()> log_stats;
   };
   // All outlive the object.
   Balancing(const BalancerOptions& options, World world)
@@ -45,12 +47,15 @@ class Balancing {
 
  private:
   ClusterView View() const;
+  // Whether the syncs of this node's log were slow since the last call.
+  bool SampleSlowDisk();
   Task<> PlanAndStart();
   Task<> Start(Action action);
 
   const BalancerOptions options_;
   const World world_;
   bool under_way_ = false;
+  raft::LogStats sampled_;
 };
 
 }  // namespace flotilla

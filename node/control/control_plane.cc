@@ -50,7 +50,8 @@ ControlPlane::ControlPlane(const Options& options, const World& world)
                   .leads = [this] { return leads() && !world_.paused(); },
                   .registered = [this] { return world_.addresses->MemberIds(); },
                   .members = [this] { return DirectoryMembersOf(*world_.replicas); },
-                  .gossip = [this] { return world_.gossip->View(); }}) {
+                  .gossip = [this] { return world_.gossip->View(); },
+                  .log_stats = world.log_stats}) {
   HandlePeerCalls();
 }
 

@@ -44,6 +44,7 @@ class ControlPlane {
     DirectoryEditor* editor = nullptr;
     Admin* admin = nullptr;
     const ReplicaRegistry* replicas = nullptr;
+    std::function<raft::LogStats()> log_stats = [] { return raft::LogStats(); };
     // While it returns true, jobs and the balancer stand still.
     std::function<bool()> paused = [] { return false; };
   };

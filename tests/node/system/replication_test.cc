@@ -179,6 +179,33 @@ TEST_F(Replicating, ALearnerStaysOneWhereverItGoes) {
   EXPECT_THAT(Shard().learners, IsEmpty());
 }
 
+TEST(Leaderships, AreEvenedOutOnlyWhileTheDisksAreFast) {
+  NodeWorld world;
+  const KeyspaceSpec spec{
+      .name = "t", .retention = std::chrono::minutes(10), .split_keys = {"b", "c", "d", "e"}};
+  ASSERT_TRUE(world.Change(0, CreateKeyspaceCall{spec}).status.ok());
+  const auto image = world.node(0).DirectoryView();
+  for (const auto& [group, shard] : image->shards()) {
+    world.node(world.AwaitLeader(-1, group))
+        .TransferLeadership(group, world.IdentityOf(0), MonoTime::max(), [](const auto&) {});
+  }
+  const auto leads_all = [&] {
+    return std::ranges::all_of(image->shards(),
+                               [&](const auto& shard) { return world.node(0).Leads(shard.first); });
+  };
+  ASSERT_TRUE(world.Await(leads_all));
+  for (const int sync_ms : {200, 1}) {
+    for (int node = 0; node < 3; ++node) {
+      world.cluster().SetSyncTime(node, std::chrono::milliseconds(sync_ms));
+    }
+    for (int i = 0; i < 80; ++i) {
+      world.Begin(0, NodeWorld::PutCall("k", "v"));
+      world.RunFor(std::chrono::milliseconds(500));
+    }
+    EXPECT_EQ(leads_all(), sync_ms == 200);
+  }
+}
+
 TEST(ReplicasForReads, TheBalancerPlacesAsManyAsTheKeyspaceAsksForAndLeavesOthersAlone) {
   Cluster cluster(5);
   const auto alter = [&](std::uint32_t learners) {
