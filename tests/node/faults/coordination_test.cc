@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "kv/format/txn_command.h"
 #include "shard/wire/forward_codec.h"
 #include "tests/node/system/shards.h"
 
@@ -34,6 +35,15 @@ struct RecordingSink final : WatchSink {
   std::vector<std::string> keys;
   std::size_t unconsumed = 0;
 };
+
+std::vector<GatewayRequest> RequestsForwardedIn(const raft::PeerMessage& message) {
+  const auto* call = std::get_if<raft::Call>(&message.payload);
+  if (call == nullptr ||
+      call->method != static_cast<std::uint32_t>(raft::PeerMethod::kForwardRequests)) {
+    return {};
+  }
+  return DecodeForwardedRequests(call->body, MonoTime()).value().requests;
+}
 
 class Coordination : public Shards {
  protected:
@@ -130,16 +140,12 @@ TEST_F(Coordination, ALostReadDoesNotStallAWatchThatCatchesUp) {
   world_.RunFor(seconds(6));
   const auto dropped = std::make_shared<bool>(false);
   world_.network().DropIf([dropped](const raft::PeerMessage& message) {
-    const auto* call = std::get_if<raft::Call>(&message.payload);
-    if (*dropped || call == nullptr ||
-        call->method != static_cast<std::uint32_t>(raft::PeerMethod::kForwardRequests)) {
-      return false;
-    }
-    const ForwardedRequests forwarded = DecodeForwardedRequests(call->body, MonoTime()).value();
-    return *dropped = std::ranges::any_of(forwarded.requests, [](const GatewayRequest& request) {
-      const auto* changes = std::get_if<ChangesCall>(&request.call);
-      return changes != nullptr && changes->request.bulk;
-    });
+    if (*dropped) return false;
+    return *dropped =
+               std::ranges::any_of(RequestsForwardedIn(message), [](const GatewayRequest& request) {
+                 const auto* changes = std::get_if<ChangesCall>(&request.call);
+                 return changes != nullptr && changes->request.bulk;
+               });
   });
   const auto sink = std::make_shared<RecordingSink>();
   const auto stream = world_.node((world_.AwaitLeader() + 1) % 3).feeds().Open(sink);
@@ -169,6 +175,43 @@ TEST_F(Coordination, ARevocationThatEndsTheLeaseDoesNotClaimToHaveNoEffect) {
   world_.cluster().Kill(2);
   world_.RunFor(seconds(3));
   EXPECT_EQ(ReasonOf(Revoke(lease)), Reason::kOutcomeUnknown);
+}
+
+TEST_F(Coordination, AnAcquisitionThatHasQueuedDoesNotClaimToHaveNoEffect) {
+  ASSERT_TRUE(TryLock("lock", Grant(minutes(1))).value().fence);
+  const LeaseId lease = Grant(minutes(1));
+  const auto acquired = Await<StatusOr<AcquireResult>>([&](auto done) {
+    world_.node(0).named_locks().Acquire(
+        {.lock = {.name = "lock"}, .lease = lease, .wait = seconds(3)}, done);
+    world_.RunFor(seconds(1));
+    world_.CutOff(0);
+  });
+  EXPECT_EQ(ReasonOf(acquired.status()), Reason::kOutcomeUnknown) << acquired.status();
+}
+
+TEST_F(Coordination, NoPutSucceedsAfterItsLeaseWasReportedAsEnded) {
+  const int revoker = world_.AwaitLeader(-1, kDirectoryGroup);
+  const int leader = (revoker + 1) % 3;
+  world_.node(world_.AwaitLeader())
+      .TransferLeadership(kFirstDataGroup, world_.IdentityOf(leader), Soon(), [](const auto&) {});
+  ASSERT_TRUE(world_.Await([&] { return world_.node(leader).Leads(kFirstDataGroup); }));
+  const LeaseId lease = Grant(minutes(1));
+  ASSERT_TRUE(Attach(lease, 0, 1).ok());
+  // The revocation's seal does not reach the shard.
+  world_.network().DropIf([](const raft::PeerMessage& message) {
+    return std::ranges::any_of(RequestsForwardedIn(message), [](const GatewayRequest& request) {
+      const auto* write = std::get_if<WriteCall>(&request.call);
+      return write != nullptr && kv::IsTxnCommand(write->command.view());
+    });
+  });
+  world_.node(revoker).leases().Revoke(lease, {Soon()}, [](const Status&) {});
+  world_.RunFor(std::chrono::milliseconds(50));
+  const auto info = Await<StatusOr<LeaseInfo>>([&](auto done) {
+    world_.node(leader).leases().Inspect(lease, /*with_keys=*/false, {Soon()}, done);
+  });
+  ASSERT_EQ(ReasonOf(info.status()), Reason::kLeaseNotFound);
+  world_.network().DropIf([](const raft::PeerMessage&) { return false; });
+  EXPECT_EQ(ReasonOf(Attach(lease, 1, 1)), Reason::kLeaseNotFound);
 }
 
 TEST_F(Coordination, AnIdleClusterWritesNothingAfterItsLastLease) {

@@ -85,6 +85,21 @@ TEST_F(StoreTime, NoKeyExpiresEarlyOverFailovers) {
                seconds(1));
 }
 
+// Slow syncs make the oracle's window longer than a failover.
+TEST_F(StoreTime, NoKeyExpiresEarlyIfTheWindowOutlastsTheFailover) {
+  const auto set_sync_times = [this](Duration time) {
+    for (int node = 0; node < 3; ++node) cluster().SetSyncTime(node, time);
+  };
+  ExpectOnTime(Lifetime([&] {
+                 set_sync_times(milliseconds(300));
+                 WriteUntilShortlyBefore(Now() + milliseconds(4'300));
+                 set_sync_times(sim::SimCluster::kSyncTime);
+                 KillTheOracle();
+                 PutPlain("other", "x");
+               }),
+               seconds(3));
+}
+
 TEST_F(StoreTime, NoKeyExpiresEarlyOverTransfers) {
   ExpectOnTime(Lifetime([this] {
                  const MonoTime expiry = Now() + seconds(5);
