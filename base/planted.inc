@@ -360,3 +360,19 @@ FLOTILLA_PLANT(kClientIgnoresMembers, "client-ignores-members",
                "the client's watches, leases and locks fail over only among its endpoints")
 FLOTILLA_PLANT(kWatchResumesAtPresent, "watch-resumes-at-present",
                "the client's watch resumes without its position")
+FLOTILLA_PLANT(kNothingCombined, "nothing-combined",
+               "contending requests take the locks and commit one at a time")
+FLOTILLA_PLANT(kCombinedReadsStale, "combined-reads-stale",
+               "a request does not see the writes of earlier requests in its combined commit")
+FLOTILLA_PLANT(kCombinedTwice, "combined-twice",
+               "two copies of a session's write take effect in one combined commit")
+FLOTILLA_PLANT(kCombinedSessionForgotten, "combined-session-forgotten",
+               "a combined commit does not record the results of its sessions")
+FLOTILLA_PLANT(kCombinedAttachesEarly, "combined-attaches-early",
+               "a combined commit gives an attachment row another version than its key")
+FLOTILLA_PLANT(kReleaseLeavesNoReceipt, "release-leaves-no-receipt",
+               "a part that is released before the decision looks unprepared to a recovery")
+FLOTILLA_PLANT(kReleaseTakesOtherParts, "release-takes-other-parts",
+               "the release of a part also removes the locks of other parts in its span")
+FLOTILLA_PLANT(kLostLockAwaited, "lost-lock-awaited",
+               "a prepare that has lost its lock queues behind transactions that wait for it")

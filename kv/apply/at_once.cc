@@ -57,6 +57,9 @@ bool AtOnce::Applies(const TxnCommand& command) {
   if (const auto* resolve = std::get_if<TxnResolve>(&command.step)) {
     return Resolves(command.txn, command.key, resolve->last, resolve->commit);
   }
+  if (const auto* release = std::get_if<TxnRelease>(&command.step)) {
+    return Resolves(command.txn, command.key, release->last, release->commit);
+  }
   return !std::holds_alternative<TxnIngest>(command.step);
 }
 

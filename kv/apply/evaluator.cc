@@ -167,7 +167,7 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
   std::string_view encoded;
   Timestamp timestamp;
   while (reader.Next(encoded, timestamp)) {
-    last_timestamp = timestamp;
+    last_timestamp = timestamp + (TimestampsOf(encoded) - 1);
     if (IsTxnCommand(encoded)) {
       RETURN_IF_ERROR(DecodeTxnCommand(encoded, txn_command_));
       results.push_back(TxnSteps(*this, range_, locks_, sessions_)

@@ -6,6 +6,7 @@
 
 #include "base/planted.h"
 #include "base/timestamp.h"
+#include "kv/format/combined_writes.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
 
@@ -83,13 +84,16 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnPrepare& prepare) {
   if (prepare.session) {
     if (const auto first = AnsweredBefore(context, prepare.session.session)) return *first;
   }
+  if (prepare.combined != 0 && RepeatsAny(context, prepare)) {
+    return Answer(WriteOutcome::kSessionExpired, context.at);
+  }
   if (IsObstructed(context, prepare, result)) return result;
   if (!prepare.one_phase) {
     Lock(context, prepare, result.affected);
     return result;
   }
   for (const TxnWrite& write : prepare.writes) {
-    versions_.WriteVersion(write, context.at, context.txn);
+    Commit(context, write, prepare.combined != 0, context.at);
   }
   // Looking twice does no harm.
   if (prepare.writes.empty()) return result;
@@ -104,6 +108,36 @@ std::optional<WriteResult> TxnSteps::AnsweredBefore(const Context& context,
   std::optional<WriteResult> first = sessions_.Recall(session, context.at);
   if (first && first->outcome == WriteOutcome::kApplied) first->outcome = WriteOutcome::kRepeated;
   return first;
+}
+
+bool TxnSteps::RepeatsAny(const Context& context, const TxnPrepare& prepare) const {
+  for (const TxnWrite& write : prepare.writes) {
+    for (const CombinedWrite& one : DecodeCombinedWrites(write.value)) {
+      if (one.session.client && AnsweredBefore(context, one.session)) return true;
+    }
+  }
+  return false;
+}
+
+void TxnSteps::Commit(const Context& context, const TxnWrite& write, bool combined,
+                      Timestamp commit) {
+  if (!combined) return versions_.WriteVersion(write, commit, context.txn);
+  std::vector<CombinedWrite> list = DecodeCombinedWrites(write.value);
+  if (list.empty()) versions_.Damaged("the intent of a combined commit is malformed");
+  for (CombinedWrite& one : list) {
+    if (one.kind != CombinedWrite::Kind::kNone) {
+      versions_.WriteVersion({.deletes = one.kind == CombinedWrite::Kind::kDelete,
+                              .key = write.key,
+                              .value = one.value,
+                              .ttl_ms = one.ttl_ms,
+                              .lease = one.lease},
+                             commit + one.position, context.txn);
+    }
+    if (!one.session.client || Planted(Plant::kCombinedSessionForgotten)) continue;
+    one.result.timestamp = commit + one.position;
+    one.result.actual_version = FinalTimestamp(one.result.actual_version, commit);
+    sessions_.Record(one.session, context.at, one.result);
+  }
 }
 
 void TxnSteps::Remember(const TxnSession& session, Timestamp commit, Timestamp at) {
@@ -248,7 +282,8 @@ void TxnSteps::Lock(const Context& context, const TxnPrepare& prepare,
                      .holder = holder,
                      .ttl_ms = write.ttl_ms,
                      .value = write.value,
-                     .lease = write.lease});
+                     .lease = write.lease,
+                     .combined = prepare.combined != 0});
   }
   for (const TxnRange& range : prepare.ranges) {
     locks_.AddRange(range.start, range.end, holder);
@@ -312,9 +347,31 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnResolve& resolve) {
   return Resolve(context, resolve.last, resolve.commit);
 }
 
+WriteResult TxnSteps::Apply(const Context& context, const TxnRelease& release) {
+  if (!range_.Contains(context.key)) return Answer(WriteOutcome::kWrongShard, context.at);
+  std::optional<LockHolder> receipt = locks_.PartAt(context.key, context.txn, release.part);
+  if (receipt && !Planted(Plant::kReleaseLeavesNoReceipt)) {
+    receipt->prepared = release.commit;
+    locks_.AddReceipt(context.key, *receipt);
+    Put(LockTag::kReceipt, context.key, context.txn, EncodeRangeLock(*receipt, ""));
+  }
+  // The span may hold the first key of another part, whose lock is the only proof of its prepare.
+  return ResolveLocks(
+      context, release.last, release.commit,
+      Planted(Plant::kReleaseTakesOtherParts) ? std::nullopt : std::optional(release.part));
+}
+
 WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Timestamp commit) {
+  for (const std::string& key : locks_.TakeReceipts(context.txn, context.key, last)) {
+    Remove(LockTag::kReceipt, key, context.txn);
+  }
+  return ResolveLocks(context, last, commit, std::nullopt);
+}
+
+WriteResult TxnSteps::ResolveLocks(const Context& context, std::string_view last, Timestamp commit,
+                                   std::optional<std::uint32_t> part) {
   WriteResult result = Answer(WriteOutcome::kApplied, commit);
-  const Locks::Own own = locks_.Of(context.txn, context.key, last, kTxnResolveMax);
+  const Locks::Own own = locks_.Of(context.txn, context.key, last, kTxnResolveMax, part);
   std::size_t bytes = 0;
   for (const auto& [key, kind] : own.keys) {
     // From the beginning again: what has been resolved is gone by then, and the ranges are not.
@@ -332,12 +389,13 @@ WriteResult TxnSteps::Resolve(const Context& context, std::string_view last, Tim
       // commit, by a prepare that came again, may find its version there.
       if (lock.holder.prepared <= commit || !versions_.HasVersionFrom(key, commit)) {
         bytes += key.size() + lock.value.size();
-        versions_.WriteVersion({.deletes = kind == LockKind::kDelete,
-                                .key = key,
-                                .value = lock.value,
-                                .ttl_ms = lock.ttl_ms,
-                                .lease = Planted(Plant::kIntentLosesLease) ? 0 : lock.lease},
-                               commit, context.txn);
+        Commit(context,
+               {.deletes = kind == LockKind::kDelete,
+                .key = key,
+                .value = lock.value,
+                .ttl_ms = lock.ttl_ms,
+                .lease = Planted(Plant::kIntentLosesLease) ? 0 : lock.lease},
+               lock.combined, commit);
       }
     } else {
       versions_.DropIntent(row_key);

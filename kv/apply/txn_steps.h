@@ -44,8 +44,12 @@ class TxnSteps {
   WriteResult Apply(const Context& context, const TxnDecline& decline);
   WriteResult Apply(const Context& context, const TxnIngest& ingest);
   WriteResult Apply(const Context& context, const TxnSeal& seal);
+  WriteResult Apply(const Context& context, const TxnRelease& release);
   // Of what the group holds from the routing key to `last`; `commit` zero: it goes.
   WriteResult Resolve(const Context& context, std::string_view last, Timestamp commit);
+  // The same for the locks of one part or of all. It leaves the receipts.
+  WriteResult ResolveLocks(const Context& context, std::string_view last, Timestamp commit,
+                           std::optional<std::uint32_t> part);
   // Of a transaction that is over.
   WriteResult ResolveAs(const Context& context, const TxnRecord& record, std::string_view last);
   // `entry`: as of Apply().
@@ -56,6 +60,10 @@ class TxnSteps {
   bool CameBefore(const Context& context, const TxnPrepare& prepare, WriteResult& result) const;
   // What the session's write was answered; nothing: it has not been.
   std::optional<WriteResult> AnsweredBefore(const Context& context, const Session& session) const;
+  // Whether a request of a combined commit has a result in its session already.
+  bool RepeatsAny(const Context& context, const TxnPrepare& prepare) const;
+  // Writes the version, or the versions and session results of a combined commit.
+  void Commit(const Context& context, const TxnWrite& write, bool combined, Timestamp commit);
   // It is committed: whoever repeats the session's write is to be told.
   void Remember(const TxnSession& session, Timestamp commit, Timestamp at);
   // Somebody's lock in the way, or a version that the transaction must not miss. If not, and a key

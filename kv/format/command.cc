@@ -340,7 +340,8 @@ bool CommandBatchReader::Next(std::string_view& encoded_command, Timestamp& time
     return false;
   }
   rest_ = reader.rest();
-  timestamp = first_ + next_++;
+  timestamp = first_ + next_;
+  next_ += TimestampsOf(encoded_command);
   return true;
 }
 

@@ -11,7 +11,7 @@
 //   CommandView::reads_required.
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
-// Command i of the batch has the timestamp first + i.
+// The commands take consecutive timestamps from the first on, as many each as TimestampsOf() says.
 #pragma once
 
 #include <algorithm>

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/coding.h"
+#include "kv/format/combined_writes.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/read_all.h"
@@ -24,7 +25,8 @@ enum Kind : std::uint8_t {
   kForget,
   kDecline,
   kIngest,
-  kSeal
+  kSeal,
+  kRelease
 };
 
 constexpr std::uint8_t kDeletes = 1;
@@ -35,6 +37,8 @@ constexpr std::uint8_t kTxnHasSession = 2;
 constexpr std::uint8_t kNarrow = 4;   // its ranges have user's keys
 constexpr std::uint8_t kExpires = 8;  // some of what it writes does
 constexpr std::uint8_t kNoWait = 16;
+// The number of requests follows the flags.
+constexpr std::uint8_t kCombined = 32;
 
 struct Encoder {
   std::string& out;
@@ -45,10 +49,11 @@ struct Encoder {
                                     [](const TxnRange& range) { return range.narrow(); });
     const bool expires = std::any_of(prepare.writes.begin(), prepare.writes.end(),
                                      [](const TxnWrite& write) { return write.ttl_ms != 0; });
-    out.push_back(static_cast<char>((prepare.one_phase ? kOnePhase : 0) |
-                                    (prepare.no_wait ? kNoWait : 0) |
-                                    (prepare.session ? kTxnHasSession : 0) |
-                                    (narrow ? kNarrow : 0) | (expires ? kExpires : 0)));
+    out.push_back(static_cast<char>(
+        (prepare.one_phase ? kOnePhase : 0) | (prepare.no_wait ? kNoWait : 0) |
+        (prepare.combined != 0 ? kCombined : 0) | (prepare.session ? kTxnHasSession : 0) |
+        (narrow ? kNarrow : 0) | (expires ? kExpires : 0)));
+    if (prepare.combined != 0) AppendVarint(out, prepare.combined);
     AppendPrefixed(out, prepare.anchor);
     AppendVarint(out, prepare.part);
     AppendVarint(out, prepare.valid_until_ms);
@@ -114,6 +119,11 @@ struct Encoder {
     AppendPrefixed(out, ingest.block);
   }
   void operator()(const TxnSeal& seal) const { AppendFixed64(out, seal.lease); }
+  void operator()(const TxnRelease& release) const {
+    AppendFixed64(out, release.commit.value());
+    AppendVarint(out, release.part);
+    AppendPrefixed(out, release.last);
+  }
 };
 
 // Enough for most, so that values are copied once.
@@ -197,8 +207,11 @@ bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
     return false;
   }
   prepare.isolation = static_cast<Isolation>(isolation);
-  if (!reader.Byte(flags) || flags > (kOnePhase | kTxnHasSession | kNarrow | kExpires | kNoWait)) {
-    return false;
+  if (!reader.Byte(flags) || flags >= 2 * kCombined) return false;
+  if ((flags & kCombined) != 0) {
+    std::uint64_t requests = 0;
+    if (!reader.Varint(requests) || requests == 0 || requests > kCombinedRequestsMax) return false;
+    prepare.combined = static_cast<std::uint32_t>(requests);
   }
   prepare.one_phase = (flags & kOnePhase) != 0;
   prepare.no_wait = (flags & kNoWait) != 0;
@@ -207,13 +220,21 @@ bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
          ReadTimestamp(reader, prepare.as_of);
 }
 
+bool HasValidLists(const TxnPrepare& prepare) {
+  return std::ranges::all_of(prepare.writes, [&](const TxnWrite& write) {
+    const std::vector<CombinedWrite> list = DecodeCombinedWrites(write.value);
+    return !list.empty() && list.back().position < prepare.combined;
+  });
+}
+
 bool Read(Reader& reader, TxnPrepare& prepare) {
   std::uint8_t flags = 0;
   if (!ReadPrepareHead(reader, prepare, flags)) return false;
   const auto read_range = (flags & kNarrow) != 0 ? ReadNarrowRange : ReadRange;
   return ReadAll(reader, prepare.writes, ReadWrite) && ReadAll(reader, prepare.checks, ReadCheck) &&
          ReadAll(reader, prepare.ranges, read_range) && ReadTxnParts(reader, prepare.parts) &&
-         ((flags & kTxnHasSession) == 0 || ReadTxnSession(reader, prepare.session));
+         ((flags & kTxnHasSession) == 0 || ReadTxnSession(reader, prepare.session)) &&
+         (prepare.combined == 0 || HasValidLists(prepare));
 }
 
 bool Read(Reader& reader, TxnFence& fence) {
@@ -259,6 +280,11 @@ bool Read(Reader& reader, TxnIngest& ingest) {
 
 bool Read(Reader& reader, TxnSeal& seal) { return reader.Fixed64(seal.lease); }
 
+bool Read(Reader& reader, TxnRelease& release) {
+  return ReadTimestamp(reader, release.commit) && release.commit &&
+         ReadPart(reader, release.part) && reader.Prefixed(release.last);
+}
+
 template <class Step>
 bool ReadStep(Reader& reader, TxnCommand& command) {
   return Read(reader, command.step.emplace<Step>());
@@ -293,6 +319,8 @@ bool ReadStepOf(std::uint8_t kind, Reader& reader, TxnCommand& command) {
       return command.key.size() > kKeyspaceBytes && ReadStep<TxnIngest>(reader, command);
     case kSeal:
       return ReadStep<TxnSeal>(reader, command);
+    case kRelease:
+      return ReadStep<TxnRelease>(reader, command);
     default:
       return false;
   }
@@ -315,8 +343,10 @@ bool PeekPrepare(std::string_view encoded, PrepareHead& head) {
 
 // Whether it may have a timestamp that was given out before it came: one later than all that it has
 // seen (of weaker levels the command does not say that), if no time to live begins with it.
+// The requests of a combined commit may have arrived after its transaction began.
 bool MayHave(Timestamp at, const PrepareHead& head) {
-  return head.prepare.isolation >= Isolation::kRepeatableRead && (head.flags & kExpires) == 0 &&
+  return head.prepare.isolation >= Isolation::kRepeatableRead &&
+         (head.flags & (kExpires | kCombined)) == 0 &&
          at > std::max(head.prepare.as_of, Timestamp(head.txn.value()));
 }
 
@@ -383,6 +413,12 @@ Timestamp BroughtTimestamp(std::string_view encoded) {
   if (!PeekPrepare(encoded, head)) return {};
   const Timestamp brought = Timestamp(head.txn.value()) + 1;
   return MayHave(brought, head) ? brought : Timestamp();
+}
+
+std::uint32_t TimestampsOf(std::string_view encoded) {
+  if (!IsTxnCommand(encoded)) return 1;
+  PrepareHead head;
+  return PeekPrepare(encoded, head) ? std::max(head.prepare.combined, 1U) : 1;
 }
 
 bool PeekTxnId(std::string_view encoded, TxnId& txn) {

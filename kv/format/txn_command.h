@@ -71,6 +71,10 @@ struct TxnPrepare {
   bool one_phase = false;
   // The leader refuses it if it would have to wait in the lock table. From cluster version 10 on.
   bool no_wait = false;
+  // The number of requests in a combined commit, or zero. The prepare takes as many timestamps, and
+  // the value of each write is a list (combined_writes.h). kSessionExpired then means that one of
+  // their sessions has a result already, or has expired. From cluster version 12 on.
+  std::uint32_t combined = 0;
   std::vector<TxnWrite> writes = {};
   std::vector<TxnCheck> checks = {};
   std::vector<TxnRange> ranges = {};
@@ -155,11 +159,21 @@ struct TxnSeal {
   bool operator==(const TxnSeal&) const = default;
 };
 
+// Resolves one part of a transaction that is committed, but perhaps not yet decided. The routing
+// key is the part's first. It leaves a receipt there, which proves the prepare to a fence until a
+// TxnResolve removes it. The response is that of a TxnResolve. It needs cluster version 12.
+struct TxnRelease {
+  Timestamp commit = {};
+  std::uint32_t part = 0;
+  std::string_view last = {};
+  bool operator==(const TxnRelease&) const = default;
+};
+
 struct TxnCommand {
   std::string_view key = {};  // decides which group it belongs to
   TxnId txn = {};
   std::variant<TxnPrepare, TxnFence, TxnDecide, TxnResolve, TxnForget, TxnDecline, TxnIngest,
-               TxnSeal>
+               TxnSeal, TxnRelease>
       step = {};
   bool operator==(const TxnCommand&) const = default;
 };
@@ -192,6 +206,8 @@ bool MayCommitAt(std::string_view encoded, Timestamp at);
 // was given out with that. Zero: it has seen what may be later, or writes what is to live for a
 // time, or is another step.
 Timestamp BroughtTimestamp(std::string_view encoded);
+// How many timestamps a command of any kind takes. Only a combined prepare takes more than one.
+std::uint32_t TimestampsOf(std::string_view encoded);
 // Whose step it is.
 bool PeekTxnId(std::string_view encoded, TxnId& txn);
 

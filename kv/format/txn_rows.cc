@@ -23,6 +23,7 @@ std::string BeginWith(Enum first, std::size_t bytes) {
 }
 
 constexpr std::uint8_t kLeasedPutLock = 4;
+constexpr std::uint8_t kCombinedLock = 5;
 
 void AppendHolder(std::string& out, const LockHolder& holder) {
   AppendFixed64(out, holder.prepared.value());
@@ -129,6 +130,7 @@ std::string EncodeLock(const LockValue& lock) {
   AppendHolder(out, lock.holder);
   if (lock.kind == LockKind::kPut) {
     if (lock.lease != 0) out.front() = kLeasedPutLock;
+    if (lock.combined) out.front() = kCombinedLock;
     AppendVarint(out, lock.lease != 0 ? lock.lease : lock.ttl_ms);
     out.append(lock.value);
   }
@@ -138,11 +140,12 @@ std::string EncodeLock(const LockValue& lock) {
 bool DecodeLock(std::string_view bytes, LockValue& lock) {
   Reader reader(bytes);
   std::uint8_t kind = 0;
-  if (!reader.Byte(kind) || kind < 1 || kind > kLeasedPutLock || !ReadHolder(reader, lock.holder)) {
+  if (!reader.Byte(kind) || kind < 1 || kind > kCombinedLock || !ReadHolder(reader, lock.holder)) {
     return false;
   }
   const bool leased = kind == kLeasedPutLock;
-  lock.kind = leased ? LockKind::kPut : static_cast<LockKind>(kind);
+  lock.combined = kind == kCombinedLock;
+  lock.kind = leased || lock.combined ? LockKind::kPut : static_cast<LockKind>(kind);
   lock.ttl_ms = lock.lease = 0;
   if (lock.kind == LockKind::kPut && !reader.Varint(leased ? lock.lease : lock.ttl_ms))
     return false;

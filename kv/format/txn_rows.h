@@ -3,11 +3,13 @@
 //   u8 tag ‖ encoded key ‖ transaction, 8 bytes big-endian → by tag
 //   'l' lock:   u8 kind | holder | puts: ttl in milliseconds varint, value
 //       A put with a lease has the kind 4, and the lease in place of the ttl.
+//       A combined intent has the kind 5, and a list (combined_writes.h) as its value.
 //   'r' range:  holder | prefixed end of the range, whose start the row's key has
 //   't' record, at the anchor: u8 state | u8 1 when resolved | timestamp fixed64 | valid until
 //   varint
 //       | parts [| session, see txn_parts.h]
 //   'f' fence, at a part's first key: valid until varint
+//   'p' receipt, at a part's first key: as a range with no end, and the commit as `prepared`
 //   's' seal, with the lease (8 bytes big-endian) in place of the key and its end in place of the
 //       transaction: valid until varint
 //   'c' commits of one phase, those of one log entry, at no key; the entry's first timestamp in the
@@ -32,6 +34,7 @@ enum class LockTag : char {
   kCommits = 'c',
   kFence = 'f',
   kLock = 'l',
+  kReceipt = 'p',
   kRange = 'r',
   kSeal = 's',
   kRecord = 't'
@@ -49,6 +52,7 @@ struct LockValue {
   std::uint64_t ttl_ms = 0;
   std::string_view value = {};
   std::uint64_t lease = 0;
+  bool combined = false;
 };
 
 std::string EncodeLock(const LockValue& lock);

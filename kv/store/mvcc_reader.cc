@@ -275,17 +275,18 @@ StatusOr<std::optional<RowChange>> MvccReader::ReadIntent(const Obstacle& intent
   // The intent is not written yet, or has become a version.
   if (read.IsNotFound()) return std::optional<RowChange>();
   RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, "reading an intent")));
-  // A prepare that is repeated after its commit leaves an intent that is older than the key's
-  // versions. Only the transaction record distinguishes it from one that may still commit.
-  if (newest > Timestamp(intent.holder.txn.value())) {
-    if (obstacle != nullptr) *obstacle = intent;
-    return Locked(intent);
-  }
   LockValue lock;
   RowChange change;
   KeyspaceId keyspace;
   if (!DecodeLock({row.data(), row.size()}, lock) || !DecodeKey(intent.key, keyspace, change.key)) {
     return Malformed();
+  }
+  // A prepare that is repeated after its commit leaves an intent that is older than the key's
+  // versions. Only the transaction record distinguishes it from one that may still commit. A
+  // combined intent holds no single value, and is resolved without delay.
+  if (newest > Timestamp(intent.holder.txn.value()) || lock.combined) {
+    if (obstacle != nullptr) *obstacle = intent;
+    return Locked(intent);
   }
   if (lock.kind != LockKind::kDelete) change.value = lock.value;
   return std::optional(std::move(change));

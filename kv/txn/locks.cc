@@ -116,6 +116,13 @@ bool Locks::Holds(TxnId txn) const {
   return txns_.contains(txn);
 }
 
+Timestamp Locks::ReleasedAt(TxnId txn) const {
+  std::shared_lock lock(mutex_);
+  const auto found = receipts_.lower_bound({txn, ""});
+  return found != receipts_.end() && found->second.txn == txn ? found->second.prepared
+                                                              : Timestamp();
+}
+
 bool Locks::IsFree(std::string_view key) const {
   if (empty()) return true;
   std::shared_lock lock(mutex_);
@@ -144,7 +151,7 @@ std::optional<Obstacle> Locks::ObstacleTo(const CommandView& command) const {
 
 bool Locks::in_use() const {
   std::shared_lock lock(mutex_);
-  return !txns_.empty() || !open_.empty();
+  return !txns_.empty() || !open_.empty() || !receipts_.empty();
 }
 
 Timestamp Locks::CompleteUpTo() const {
@@ -184,6 +191,10 @@ std::vector<Obstacle> Locks::Holders(std::size_t count) const {
       one.holder = ranges_.find({one.key, txn})->second.holder;
     }
     found.push_back(std::move(one));
+  }
+  for (const auto& [place, holder] : receipts_) {
+    if (found.size() >= count) break;
+    if (!txns_.contains(holder.txn)) found.push_back({.key = place.second, .holder = holder});
   }
   return found;
 }
@@ -247,6 +258,8 @@ std::optional<LockHolder> Locks::PartAt(std::string_view first, TxnId txn,
   for (const Held& held : HeldAt(first)) {
     if (held.holder.txn == txn && held.holder.part == part && !held.leaving) return held.holder;
   }
+  const auto receipt = receipts_.find({txn, std::string(first)});
+  if (receipt != receipts_.end() && receipt->second.part == part) return receipt->second;
   const auto range = ranges_.find({std::string(first), txn});
   if (range == ranges_.end() || range->second.leaving || range->second.holder.part != part) {
     return std::nullopt;
@@ -301,6 +314,25 @@ void Locks::AddRange(std::string_view start, std::string_view end, const LockHol
   if (!added) return;
   txns_[holder.txn].ranges.emplace(start);
   ++count_;
+}
+
+void Locks::AddReceipt(std::string_view first, const LockHolder& holder) {
+  std::unique_lock lock(mutex_);
+  if (receipts_.insert_or_assign({holder.txn, std::string(first)}, holder).second) ++count_;
+}
+
+std::vector<std::string> Locks::TakeReceipts(TxnId txn, std::string_view first,
+                                             std::string_view last) {
+  std::vector<std::string> keys;
+  if (receipts_.empty()) return keys;
+  std::unique_lock lock(mutex_);
+  for (auto one = receipts_.lower_bound({txn, std::string(first)});
+       one != receipts_.end() && one->second.txn == txn && one->first.second <= last;
+       one = receipts_.erase(one)) {
+    keys.push_back(one->first.second);
+    --count_;
+  }
+  return keys;
 }
 
 Locks::Records::const_iterator Locks::Find(const Records& records, std::string_view anchor,
@@ -422,8 +454,11 @@ std::vector<Locks::Needless> Locks::NeedlessAt(std::uint64_t now_ms, std::size_t
   return needless;
 }
 
-Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last,
-                     std::size_t count) const {
+Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last, std::size_t count,
+                     std::optional<std::uint32_t> part) const {
+  const auto counts = [&](const auto& one) {
+    return one.holder.txn == txn && !one.leaving && (!part || one.holder.part == *part);
+  };
   Own own;
   const auto found = txns_.find(txn);
   if (found == txns_.end()) return own;
@@ -431,13 +466,13 @@ Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last,
   for (auto key = all.keys.lower_bound(first); key != all.keys.end() && *key <= last; ++key) {
     if (own.keys.size() >= count) return own;
     for (const Held& held : HeldAt(*key)) {
-      if (held.holder.txn == txn && !held.leaving) own.keys.emplace_back(*key, held.kind);
+      if (counts(held)) own.keys.emplace_back(*key, held.kind);
     }
   }
   for (const std::string& start : all.ranges) {
     if (own.keys.size() + own.ranges.size() >= count) return own;
     if (start < first || start > last) continue;
-    if (!ranges_.find({start, txn})->second.leaving) own.ranges.push_back(start);
+    if (counts(ranges_.find({start, txn})->second)) own.ranges.push_back(start);
   }
   return own;
 }
@@ -485,6 +520,7 @@ void Locks::Become(Locks&& other) {
   by_hash_ = std::move(other.by_hash_);
   ranges_ = std::move(other.ranges_);
   txns_ = std::move(other.txns_);
+  receipts_ = std::move(other.receipts_);
   open_ = std::move(other.open_);
   ended_ = std::move(other.ended_);
   commits_ = std::move(other.commits_);

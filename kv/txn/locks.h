@@ -59,7 +59,7 @@ class Locks {
   // ---- any thread ------------------------------------------------------------------------------
 
   bool empty() const { return count_.load() == 0; }
-  // Of keys and ranges.
+  // Of keys, ranges and receipts.
   std::uint64_t count() const { return count_.load(); }
   // Something of a transaction is here, or may be where it is this group's record that counts.
   bool in_use() const;
@@ -72,7 +72,10 @@ class Locks {
                                   Timestamp as_of) const;
   // Also of one that was committed in one phase.
   std::optional<TxnRecord> Record(std::string_view anchor, TxnId txn) const;
+  // A receipt blocks nothing, and does not count.
   bool Holds(TxnId txn) const;
+  // The commit's timestamp if the transaction has a receipt here (TxnRelease), or zero.
+  Timestamp ReleasedAt(TxnId txn) const;
   // Nobody's lock forbids a write of the key.
   bool IsFree(std::string_view key) const;
   // Any lock on what the command may write, or an intent on what it may compare or read.
@@ -82,7 +85,8 @@ class Locks {
   // Every transaction that may be committed up to this timestamp is no transaction with intents
   // here. UINT64_MAX: there are none.
   Timestamp CompleteUpTo() const;
-  // The oldest transactions that hold locks here, each with one of its locks.
+  // The oldest transactions that hold locks here, each with one of its locks. Those that have only
+  // receipts follow, as if these were shared locks.
   std::vector<Obstacle> Holders(std::size_t count) const;
   // Records of transactions whose time was up before this, and of which something may be left.
   struct Unresolved {
@@ -102,7 +106,7 @@ class Locks {
   std::optional<Obstacle> AgainstReadIn(std::string_view start, std::string_view end, TxnId self,
                                         const UserRange* only = nullptr) const;
   bool HasIntent(std::string_view key, TxnId txn) const;
-  // The transaction's own lock that begins with this key.
+  // The transaction's own lock or receipt that begins with this key.
   std::optional<LockHolder> PartAt(std::string_view first, TxnId txn, std::uint32_t part) const;
   std::optional<std::uint64_t> FenceAt(std::string_view key, TxnId txn) const;
   // Whether the lease is known to have ended at `since` or later.
@@ -113,6 +117,9 @@ class Locks {
 
   void AddLock(std::string_view key, LockKind kind, LockHolder holder);
   void AddRange(std::string_view start, std::string_view end, const LockHolder& holder);
+  void AddReceipt(std::string_view first, const LockHolder& holder);
+  // Removes its receipts in [first, last], and returns their keys.
+  std::vector<std::string> TakeReceipts(TxnId txn, std::string_view first, std::string_view last);
   void SetRecord(std::string_view anchor, TxnId txn, TxnRecord record);
   // One of those of the log entry whose first timestamp is `entry`.
   void AddCommit(Timestamp entry, std::uint64_t valid_until_ms, TxnId txn, Timestamp at);
@@ -142,7 +149,9 @@ class Locks {
     absl::InlinedVector<std::pair<std::string_view, LockKind>, 4> keys;  // good until Publish()
     std::vector<std::string> ranges;
   };
-  Own Of(TxnId txn, std::string_view first, std::string_view last, std::size_t count) const;
+  // With `part`, it leaves out those of other parts.
+  Own Of(TxnId txn, std::string_view first, std::string_view last, std::size_t count,
+         std::optional<std::uint32_t> part = {}) const;
 
   // The batch is in the database. Transactions that hold nothing here any more.
   std::vector<TxnId> Publish();
@@ -189,6 +198,7 @@ class Locks {
   absl::flat_hash_map<std::string_view, Keys::iterator> by_hash_;
   std::map<Place, Range> ranges_;  // by start
   std::map<TxnId, Txn> txns_;
+  std::map<std::pair<TxnId, std::string>, LockHolder> receipts_;
   Records open_;   // records of transactions of which something may be left elsewhere
   Records ended_;  // others, in `expiring_`
   // Many; they come, are asked for and go nearly in this order, which keeps to a few cache lines.
@@ -199,7 +209,7 @@ class Locks {
   std::set<Expiry> expiring_;
   std::vector<Place> keys_leaving_;
   std::vector<Place> ranges_leaving_;
-  std::atomic<std::uint64_t> count_{0};  // of locks and ranges
+  std::atomic<std::uint64_t> count_{0};  // of locks, ranges and receipts
   std::atomic<std::uint64_t> added_{0};
 };
 

@@ -45,12 +45,17 @@ bool LoadRow(const Row& row, Locks& locks) {
       locks.AddLock(row.key, lock.kind, lock.holder);
       return true;
     }
+    case LockTag::kReceipt:
     case LockTag::kRange: {
       LockHolder holder;
       std::string_view end;
       if (!DecodeRangeLock(row.value, holder, end)) return false;
       holder.txn = row.txn;
-      locks.AddRange(row.key, end, holder);
+      if (row.tag == LockTag::kRange) {
+        locks.AddRange(row.key, end, holder);
+      } else {
+        locks.AddReceipt(row.key, holder);
+      }
       return true;
     }
     case LockTag::kRecord: {

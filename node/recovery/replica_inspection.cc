@@ -139,6 +139,8 @@ void ListOpenTransactions(const std::vector<std::shared_ptr<Replica>>& replicas,
       txn.set_anchor(lock.holder.anchor);
       txn.set_valid_until_ms(lock.holder.valid_until_ms);
       SetRecoverySpan(range.start, range.end, *txn.add_locked());
+      const Timestamp released = locks.ReleasedAt(lock.holder.txn);
+      if (released) txn.set_commit_timestamp(released.value());
     }
     for (const kv::Obstacle& intent : locks.IntentsIn(range.start, range.end, Timestamp())) {
       const auto txn = found.find(intent.holder.txn);

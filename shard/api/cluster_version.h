@@ -37,10 +37,13 @@ inline constexpr ClusterVersion kBranchesVersion{10};
 // Commands that attach keys to leases, or keep their values or leases. Summaries of deletions, and
 // the handover of the timestamp window.
 inline constexpr ClusterVersion kLeasedPutsVersion{11};
-inline constexpr ClusterVersion kNewestClusterVersion = kLeasedPutsVersion;
+// Combined commits, and the release of parts before their transaction is decided.
+inline constexpr ClusterVersion kCombinedCommitsVersion{12};
+inline constexpr ClusterVersion kNewestClusterVersion = kCombinedCommitsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kCombinedCommitsVersion) return "0.12.0";
   if (version >= kLeasedPutsVersion) return "0.11.0";
   if (version >= kBranchesVersion) return "0.10.0";
   if (version >= kRevisionsVersion) return "0.9.0";

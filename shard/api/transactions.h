@@ -27,6 +27,8 @@
 
 namespace flotilla {
 
+struct TxnFootprint;  // shard/api/footprint.h
+
 // When a transaction finds out about others.
 enum class Locking : std::uint8_t {
   kOptimistic = 1,  // at its commit
@@ -55,9 +57,10 @@ struct TxnOptions {
   Duration timeout = std::chrono::seconds(60);
   // A commit with writes fails with LOCK_LOST unless it holds.
   std::optional<Fence> fence = {};
-  // For a caller that retries with OrderedLocks. A commit in several parts fails with TXN_CONFLICT
-  // instead of waiting for a lock, because the intents of its other parts could cause a deadlock.
-  bool no_wait_commit = false;
+  // For a serializable transaction that is retried after conflicts. If it has a `first_try`, or its
+  // keys are contended, it begins with all of them locked. It may then read the writes of others
+  // that commit with it, as with `early_reads`.
+  std::shared_ptr<TxnFootprint> footprint = nullptr;
 };
 
 struct TxnMutation {
@@ -155,6 +158,9 @@ class Transaction {
   // Nothing is written. OK: what it has read was committed, or others were. Errors as of Commit(),
   // after which that is not known; but for OUTCOME_UNKNOWN.
   virtual void ConfirmAndRollBack(MonoTime deadline, UniqueFunction<void(Status)> done) = 0;
+  // After the commit of a transaction with a footprint: corrects the timestamps in the result of a
+  // Get(), which were provisional if the write was not yet committed.
+  virtual void Finalize(kv::GetResult& /*read*/) const {}
 
   virtual TxnHome home() const = 0;
 };

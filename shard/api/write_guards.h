@@ -22,6 +22,8 @@ struct Fence {
   kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
   std::string key = {};
   Timestamp token = {};
+
+  bool operator==(const Fence&) const = default;
 };
 
 struct WriteGuards {

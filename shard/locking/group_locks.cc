@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/planted.h"
 #include "shard/locking/write_spans.h"
 
 namespace flotilla {
@@ -41,6 +42,12 @@ GroupLocks::Taken GroupLocks::Pass(const Ticket& ticket, MonoTime now) {
   std::lock_guard lock(mutex_);
   if (!open_ || passing_.contains(KeyOf(ticket))) return {};
   const LockOwner owner{.txn = write.txn, .coordinator = {}, .since = write.txn};
+  // If it has lost its lock, every new holder in turn would deadlock with its other parts.
+  if (!write.locked_key.empty() &&
+      !table_.Holds(write.txn, {.start = write.locked_key, .strength = LockStrength::kShare}) &&
+      !Planted(Plant::kLostLockAwaited)) {
+    write.no_wait = true;
+  }
   const LockTable::Outcome outcome = table_.Pass(owner, std::move(write.spans), now, write.no_wait);
   if (outcome.answer == LockTable::Answer::kWaits) {
     waiting_.emplace(outcome.number, Waited{.ticket = ticket, .came = {}});

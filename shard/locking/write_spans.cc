@@ -1,5 +1,6 @@
 #include "shard/locking/write_spans.h"
 
+#include <algorithm>
 #include <string>
 #include <variant>
 
@@ -24,6 +25,10 @@ WriteSpans OfStep(std::string_view bytes) {
   }
   for (const kv::TxnCheck& check : prepare->checks) {
     spans.spans.push_back({.start = std::string(check.key), .strength = LockStrength::kShare});
+    if (check.exact && !prepare->one_phase && spans.locked_key.empty() &&
+        std::ranges::binary_search(prepare->writes, check.key, {}, &kv::TxnWrite::key)) {
+      spans.locked_key = check.key;
+    }
   }
   for (const kv::TxnRange& range : prepare->ranges) {
     spans.spans.push_back({.start = std::string(range.start),

@@ -2,6 +2,7 @@
 // transaction's commit looks at.
 #pragma once
 
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -12,6 +13,8 @@ namespace flotilla {
 struct WriteSpans {
   kv::TxnId txn = {};  // zero: it is no transaction's
   std::vector<LockSpan> spans;
+  // For a prepare of several parts: a key that it writes, and that its transaction had locked.
+  std::string locked_key;
   // See kv::TxnPrepare.
   bool no_wait = false;
 };

@@ -43,7 +43,8 @@ bool ReadStep(std::string_view command, Timestamp timestamp, std::vector<LostWri
   kv::TxnCommand step;
   if (!kv::DecodeTxnCommand(command, step).ok()) return false;
   const auto* const prepare = std::get_if<kv::TxnPrepare>(&step.step);
-  if (prepare == nullptr || !prepare->one_phase) return true;
+  // No client was told of a combined commit that is lost.
+  if (prepare == nullptr || !prepare->one_phase || prepare->combined != 0) return true;
   for (const kv::TxnWrite& one : prepare->writes) {
     LostWrite& write = writes.emplace_back();
     write.timestamp = timestamp;

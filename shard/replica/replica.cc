@@ -78,7 +78,7 @@ void Replica::OnRun() {
   async_.Adopt(arrived.policy);
   early_reads_.OnRefused(arrived.refused_commits);
   // Reads may have waited only for an applied entry to be committed.
-  if (read_path_.awaits_apply()) OnApplied(group_.applied());
+  if (read_path_.awaits_apply()) read_path_.OnApplied(group_.applied());
   async_.ReleaseCommitted();
   read_path_.Add(std::move(arrived.requests.confirms), std::move(arrived.requests.closes));
   for (Ticket& ticket : arrived.requests.tickets) Dispatch(std::move(ticket));
@@ -139,10 +139,19 @@ void Replica::RunAsLeader(const std::optional<TimestampSequencer::Grant>& grant)
   arrivals_.Note(group_.core().last_index(), clock_.Now());
   const bool busy = leadership_.transferring() || !queue_.empty() || membership_.busy();
   read_path_.TakeLocks(sequencer_.last_proposed());
+  const Timestamp visible = store_->visible_timestamp();
+  const bool visible_is_final = !async_.enabled() && store_->applied() <= group_.committed();
+  if (visible_is_final) read_path_.ServeSnapshotsUpTo(visible);
+  const auto admit_reads = [&](raft::Index after) {
+    // The entries of a frozen group do not advance its time.
+    const bool advances = visible_is_final && after > group_.applied() && !store_->members_fixed();
+    return read_path_.AdmitSnapshotReads(after,
+                                         advances ? sequencer_.last_timestamp() : Timestamp());
+  };
   if (busy || ttl_.TickIsNear()) group_.KeepAwake();
   sequencer_.Run({
       .finish_request = [&] { write_path_.FinishRequest(grant); },
-      .admit_reads = [&](raft::Index after) { return read_path_.AdmitSnapshotReads(after); },
+      .admit_reads = admit_reads,
       .admit_closes = [&](raft::Index index) { return read_path_.AdmitCloses(index); },
       .propose = [&] { write_path_.Propose(); },
       .start_reads = [&] { read_path_.StartRound(async_.enabled()); },
@@ -152,6 +161,7 @@ void Replica::RunAsLeader(const std::optional<TimestampSequencer::Grant>& grant)
 
 void Replica::OnApplied(raft::Index index) {
   read_path_.OnApplied(index);
+  if (read_path_.has_snapshot_reads()) group_.Schedule();
   if (leadership_.ReadyToServe(index)) StartServing();
   tail_reads_.Run();
 }

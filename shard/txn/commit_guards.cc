@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
@@ -16,6 +17,8 @@
 
 namespace flotilla {
 namespace {
+
+constexpr std::size_t kGuardReadsInFlight = 2 * kLeasesPerWriteMax;
 
 Status CheckSynchronous(kv::KeyspaceId keyspace, std::string_view key,
                         const DirectoryImage& image) {
@@ -27,6 +30,8 @@ Status CheckSynchronous(kv::KeyspaceId keyspace, std::string_view key,
                "leases and locks need a keyspace that replicates synchronously, because an "
                "asynchronous one can lose writes");
 }
+
+}  // namespace
 
 Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& write,
                      const DirectoryImage& image) {
@@ -40,8 +45,6 @@ Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& writ
   }
   return CheckSynchronous(key.first, key.second, image);
 }
-
-}  // namespace
 
 bool CommitGuards::AreNeeded(const std::optional<Fence>& fence, const CommitRequest& request) {
   return std::ranges::any_of(request.writes,
@@ -65,12 +68,16 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
     if (held.ok()) held = co_await AddFence(*std::move(fence), leases);
     if (!held.ok()) co_return held;
   }
+  std::vector<Task<Status>> steps;
   for (auto& [lease, buckets] : *attachments) {
     if (leases == nullptr) co_return GuardError(GuardFailure::kLeaseNotFound);
-    const Status attached = co_await Attach(leases->id, lease, std::move(buckets));
-    if (!attached.ok()) co_return attached;
+    steps.push_back(CheckLive(leases->id, lease));
+    for (auto& [bucket, rows] : buckets) {
+      steps.push_back(Attach(leases->id, lease, bucket, std::move(rows)));
+    }
   }
-  co_return absl::OkStatus();
+  Status attached = co_await RunConcurrently(std::move(steps), kGuardReadsInFlight);
+  co_return attached;
 }
 
 StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments() const {
@@ -113,7 +120,7 @@ Task<Status> CommitGuards::AddFence(Fence fence, const KeyspaceDescriptor* lease
   co_return request_->reads.AddLocked(kv::EncodeKey(fence.keyspace, fence.key), fence.token);
 }
 
-Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets) {
+Task<Status> CommitGuards::CheckLive(kv::KeyspaceId leases, LeaseId lease) {
   const std::string state_key = LeaseRowKey(lease, LeaseRow::kState);
   const StatusOr<kv::GetResult> state = co_await Read(leases, state_key);
   if (!state.ok()) co_return state.status();
@@ -123,30 +130,26 @@ Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, Buckets 
         co_await ConfirmLeasesEnded(&calls_->client(), std::move(ended), deadline_);
     co_return confirmed.ok() ? GuardError(GuardFailure::kLeaseNotFound) : confirmed;
   }
-  if (!Planted(Plant::kLeaseAttachUnchecked)) {
-    const Status noted =
-        request_->reads.AddLocked(kv::EncodeKey(leases, state_key), state->version);
-    if (!noted.ok()) co_return noted;
-  }
+  if (Planted(Plant::kLeaseAttachUnchecked)) co_return absl::OkStatus();
+  co_return request_->reads.AddLocked(kv::EncodeKey(leases, state_key), state->version);
+}
+
+Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
+                                  std::set<std::string> added) {
   const AttachmentReader reader = ReaderOf(leases);
-  for (auto& [bucket, added] : buckets) {
-    const std::string start = AttachmentBucketStart(lease, bucket);
-    const std::string end = AttachmentBucketStart(lease, bucket + 1);
-    StatusOr<std::vector<Attachment>> rows = co_await reader.Read(start, end, SIZE_MAX);
-    if (!rows.ok()) co_return rows.status();
-    std::erase_if(*rows, [&](const Attachment& one) { return added.contains(one.row); });
-    // Single keys enter a bucket that is less than half full without conflicts among them.
-    if (added.size() > 1 || rows->size() >= kBucketAttachmentsMax / 2) {
-      const Status noted =
-          request_->reads.AddRange(kv::EncodeKey(leases, start), kv::EncodeKey(leases, end), now_);
-      if (!noted.ok()) co_return noted;
-    }
-    for (const std::string& row : added) request_->writes[{leases, row}] = {};
-    if (rows->size() + added.size() <= kBucketAttachmentsMax) continue;
-    const Status made = co_await MakeRoom(leases, lease, *std::move(rows), added.size());
-    if (!made.ok()) co_return made;
+  const std::string start = AttachmentBucketStart(lease, bucket);
+  const std::string end = AttachmentBucketStart(lease, bucket + 1);
+  CO_ASSIGN_OR_RETURN(std::vector<Attachment> rows, co_await reader.Read(start, end, SIZE_MAX));
+  std::erase_if(rows, [&](const Attachment& one) { return added.contains(one.row); });
+  // Single keys enter a bucket that is less than half full without conflicts among them.
+  if (added.size() > 1 || rows.size() >= kBucketAttachmentsMax / 2) {
+    CO_RETURN_IF_ERROR(
+        request_->reads.AddRange(kv::EncodeKey(leases, start), kv::EncodeKey(leases, end), now_));
   }
-  co_return absl::OkStatus();
+  for (const std::string& row : added) request_->writes[{leases, row}] = {};
+  if (rows.size() + added.size() <= kBucketAttachmentsMax) co_return absl::OkStatus();
+  Status made = co_await MakeRoom(leases, lease, std::move(rows), added.size());
+  co_return made;
 }
 
 Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, LeaseId lease,

@@ -21,6 +21,10 @@
 
 namespace flotilla {
 
+// Whether the key and the put allow a lease.
+Status CheckLeasable(const WriteBuffer::Key& key, const WriteBuffer::Write& write,
+                     const DirectoryImage& image);
+
 class CommitGuards {
  public:
   static bool AreNeeded(const std::optional<Fence>& fence, const CommitRequest& request);
@@ -42,7 +46,9 @@ class CommitGuards {
   Task<StatusOr<kv::GetResult>> Read(kv::KeyspaceId keyspace, std::string key);
   // `leases` is null if no lease was ever granted.
   Task<Status> AddFence(Fence fence, const KeyspaceDescriptor* leases);
-  Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, Buckets buckets);
+  Task<Status> CheckLive(kv::KeyspaceId leases, LeaseId lease);
+  Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
+                      std::set<std::string> added);
   // Removes the stale rows of a bucket that has no room for `added` more.
   Task<Status> MakeRoom(kv::KeyspaceId leases, LeaseId lease, std::vector<Attachment> rows,
                         std::size_t added);

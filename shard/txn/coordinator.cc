@@ -99,7 +99,8 @@ Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, 
                           .anchor = plan->anchor,
                           .valid_until_ms = plan->valid_until_ms,
                           .spans = {},
-                          .hurried = request.holds_locks};
+                          .hurried = request.holds_locks,
+                          .has_session = static_cast<bool>(request.session)};
   for (const CommitPlan::Part& part : plan->parts) ending.spans.push_back(part.span);
   const bool one_phase = plan->one_phase();
   std::vector<CommitPlan::Part> parts = std::move(plan->parts);
@@ -117,7 +118,11 @@ Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, 
   ending.commit = prepared ? outcome.latest : Timestamp();
   kv::WriteResult result;
   result.affected = request.session.affected;
-  const bool refused_for_now = ended && !outcome.first && MightPassLater(outcome.refused);
+  // In a combined commit, a repeated prepare may have met the session results of its own commit.
+  const bool met_session =
+      request.combined != 0 && ReasonOf(outcome.refused) == Reason::kSessionExpired;
+  const bool refused_for_now =
+      ended && !outcome.first && (MightPassLater(outcome.refused) || met_session);
   const bool settled_perhaps = prepared && outcome.tried_before && !one_phase;
   if (refused_for_now || settled_perhaps || (!prepared && !ended)) {
     const StatusOr<Timestamp> found = co_await LookUp(std::move(ending), deadline);

@@ -12,6 +12,8 @@ namespace {
 
 // For company; long enough for a few commits that follow each other, and nobody notices.
 constexpr Duration kMoment = std::chrono::milliseconds(20);
+// On a contended key, each further log entry makes the next prepare wait for a sync.
+constexpr Duration kReceiptsLinger = std::chrono::milliseconds(60);
 // As many do not wait for more.
 constexpr std::size_t kTogetherMax = 256;
 constexpr std::size_t kHurriedMax = 1'000;
@@ -25,11 +27,16 @@ const kv::TxnPart* PartFrom(const std::vector<kv::TxnPart>& spans, const std::st
   return found == spans.end() ? nullptr : &*found;
 }
 
+bool ResolvedAll(const GatewayAnswer& answer) {
+  return answer.status.ok() && std::get<kv::WriteResult>(answer.result).obstacle == nullptr;
+}
+
 }  // namespace
 
 void Finisher::Add(Ending ending) {
   ++settling_;
   const bool hurried = hurried_.erase(ending.txn) > 0 || ending.hurried;
+  ending.hurried = hurried;
   due_.push_back(std::move(ending));
   if (hurried || due_.size() >= kTogetherMax) {
     Flush();
@@ -40,14 +47,55 @@ void Finisher::Add(Ending ending) {
 }
 
 void Finisher::Hurry(kv::TxnId txn) {
-  const auto is_it = [&](const Ending& one) { return one.txn == txn; };
-  if (std::any_of(due_.begin(), due_.end(), is_it)) {
+  if (const auto found = std::ranges::find(due_, txn, &Ending::txn); found != due_.end()) {
+    found->hurried = true;
     Flush();
+    return;
+  }
+  for (std::vector<Ending>* const batch : deciding_) {
+    const auto found = std::ranges::find(*batch, txn, &Ending::txn);
+    if (found == batch->end()) continue;
+    if (!std::exchange(found->hurried, true)) scope_->Spawn(Release(ReleasesOf(*found)));
     return;
   }
   // Perhaps it is being prepared.
   if (hurried_.size() >= kHurriedMax) hurried_.erase(hurried_.begin());
   hurried_.insert(txn);
+}
+
+std::vector<Bytes> Finisher::ReleasesOf(const Ending& ending) const {
+  std::vector<Bytes> commands;
+  if (!ending.commit || ending.decided ||
+      calls_->client().image()->cluster_version() < kCombinedCommitsVersion) {
+    return commands;
+  }
+  for (std::uint32_t part = 0; part < ending.spans.size(); ++part) {
+    const kv::TxnPart& span = ending.spans[part];
+    // The decision itself resolves a part that begins at the anchor. And a retry must meet the
+    // anchor's intent until the decision has recorded the session's result.
+    const bool has_anchor = span.first <= ending.anchor && ending.anchor <= span.last;
+    if (span.first == ending.anchor || (has_anchor && ending.has_session)) continue;
+    const kv::TxnRelease release{.commit = ending.commit, .part = part, .last = span.last};
+    commands.emplace_back(
+        kv::EncodeTxnCommand({.key = span.first, .txn = ending.txn, .step = release}));
+  }
+  return commands;
+}
+
+Task<> Finisher::Release(std::vector<Bytes> commands) {
+  co_await calls_->Steps(std::move(commands));
+}
+
+void Finisher::Defer(Ending ending) {
+  if (deferred_.empty()) scope_->Spawn(FinishDeferred());
+  std::erase_if(ending.spans, [&](const kv::TxnPart& span) { return span.first == ending.anchor; });
+  deferred_.push_back(std::move(ending));
+}
+
+Task<> Finisher::FinishDeferred() {
+  co_await SleepFor(kReceiptsLinger);
+  std::vector<Ending> endings = std::exchange(deferred_, {});
+  co_await FinishAll(std::move(endings));
 }
 
 Task<> Finisher::FlushLater() {
@@ -87,10 +135,24 @@ Task<std::vector<Finisher::Step>> Finisher::DecideAll(std::vector<Ending>* endin
     commands.emplace_back(
         kv::EncodeTxnCommand({.key = one.anchor, .txn = one.txn, .step = decide}));
   }
+  std::vector<std::size_t> releasing;
+  for (const std::size_t i : open) {
+    if (!(*endings)[i].hurried) continue;
+    for (Bytes& release : ReleasesOf((*endings)[i])) {
+      releasing.push_back(i);
+      commands.push_back(std::move(release));
+    }
+  }
   std::vector<Step> steps;
   std::vector<bool> lost(endings->size(), false);
   std::vector<GatewayAnswer> answers;
+  const auto listed = deciding_.insert(deciding_.end(), endings);
   if (!commands.empty()) answers = co_await calls_->Steps(std::move(commands));
+  deciding_.erase(listed);
+  std::vector<std::size_t> released(endings->size());
+  for (std::size_t i = 0; i < releasing.size(); ++i) {
+    if (ResolvedAll(answers[open.size() + i])) ++released[releasing[i]];
+  }
   std::vector<std::string> resolved_to(endings->size());
   std::vector<bool> resolves(endings->size(), false);
   for (std::size_t i = 0; i < open.size(); ++i) {
@@ -118,6 +180,10 @@ Task<std::vector<Finisher::Step>> Finisher::DecideAll(std::vector<Ending>* endin
       continue;
     }
     const kv::TxnPart* anchors = resolves[i] ? PartFrom(one.spans, one.anchor) : nullptr;
+    if (released[i] + (anchors != nullptr && resolved_to[i].empty() ? 1 : 0) == one.spans.size()) {
+      Defer(std::move(one));
+      continue;
+    }
     for (const kv::TxnPart& span : one.spans) {
       if (&span != anchors) {
         steps.push_back({.ending = known.size(), .first = span.first, .last = span.last});

@@ -9,11 +9,14 @@
 // hurry, unless somebody meets what is left: together these steps are a few entries of the groups'
 // logs, and the commits of others need not wait behind them.
 //
+// The parts of a hurried commit are released while its decision is written (kv/txn/README.md).
+//
 // On the strand of its scope, but for settling().
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <list>
 #include <map>
 #include <set>
 #include <string>
@@ -35,6 +38,7 @@ class Finisher {
     Timestamp commit = {};  // zero: rolled back
     bool decided = false;   // the record says so already
     bool hurried = false;   // somebody may wait for it
+    bool has_session = false;
   };
 
   // Both outlive it.
@@ -54,6 +58,12 @@ class Finisher {
     std::string first = {};
     std::string last = {};
   };
+  // The TxnRelease commands of an ending. There are none unless it is committed and undecided.
+  std::vector<Bytes> ReleasesOf(const Ending& ending) const;
+  Task<> Release(std::vector<Bytes> commands);
+  // Finishes an ending that has only receipts left, after a delay that no waiter shortens.
+  void Defer(Ending ending);
+  Task<> FinishDeferred();
   Task<> FlushLater();
   void Flush();
   Task<> FinishAll(std::vector<Ending> endings);
@@ -68,6 +78,9 @@ class Finisher {
   TxnCalls* const calls_;
   TaskScope* const scope_;
   std::vector<Ending> due_;
+  // The batches whose decisions are in flight.
+  std::list<std::vector<Ending>*> deciding_;
+  std::vector<Ending> deferred_;
   std::set<kv::TxnId> hurried_;  // before they came
   bool armed_ = false;
   std::atomic<std::uint64_t> settling_{0};

@@ -83,6 +83,26 @@ bool OneShotTxn::Comparison::HoldsFor(const kv::GetResult& found) const {
   return ConditionHolds(op, found);
 }
 
+TxnFootprint OneShotTxn::Footprint() const {
+  TxnFootprint footprint;
+  for (const Comparison& one : compare) {
+    footprint.keys.Add(one.keyspace, {one.key}, KeySet::kRead);
+    footprint.newest_named = std::max(footprint.newest_named, one.version);
+  }
+  for (const auto* const list : {&success, &failure}) {
+    for (const Operation& operation : *list) {
+      if (const auto* const get = std::get_if<Get>(&operation)) {
+        footprint.keys.Add(get->keyspace, {get->key}, KeySet::kRead);
+        continue;
+      }
+      const auto& mutation = std::get<TxnMutation>(operation);
+      footprint.keys.Add(mutation.keyspace, {mutation.key}, KeySet::kWrite);
+      if (mutation.lease) footprint.leases.insert(mutation.lease);
+    }
+  }
+  return footprint;
+}
+
 bool OneShotTxn::Reads() const {
   const auto is_get = [](const Operation& one) { return std::holds_alternative<Get>(one); };
   return std::ranges::any_of(success, is_get) || std::ranges::any_of(failure, is_get);

@@ -12,6 +12,7 @@
 
 #include "base/bytes.h"
 #include "kv/types/request.h"
+#include "shard/api/footprint.h"
 #include "shard/api/gateway.h"
 #include "shard/api/transactions.h"
 #include "shard/directory/image.h"
@@ -44,6 +45,7 @@ struct OneShotTxn {
 
   // Whether either list has a Get.
   bool Reads() const;
+  TxnFootprint Footprint() const;
   // Calls `visit(keyspace, key)` for the comparisons and both lists.
   template <class Visit>
   void ForEachKey(Visit visit) const {

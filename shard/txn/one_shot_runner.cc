@@ -8,7 +8,6 @@
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
 #include "shard/request/answers.h"
-#include "shard/txn/ordered_locks.h"
 
 namespace flotilla {
 namespace {
@@ -79,9 +78,9 @@ void OneShotRunner::Branched(const GatewayAnswer& answer) {
 void OneShotRunner::Transact() {
   result_ = {.succeeded = true};
   TxnOptions options;
-  if (first_try_) options.locking = Locking::kPessimistic;
   options.first_try = first_try_;
-  options.no_wait_commit = !first_try_;
+  if (footprint_ == nullptr) footprint_ = std::make_shared<TxnFootprint>(plan_.Footprint());
+  options.footprint = footprint_;
   options.fence = plan_.fence;
   options.timeout = std::clamp<Duration>(deadline_ - world_.clock->Now(),
                                          std::chrono::milliseconds(1), std::chrono::minutes(10));
@@ -90,21 +89,9 @@ void OneShotRunner::Transact() {
       [self = shared_from_this()](StatusOr<std::shared_ptr<Transaction>> begun) {
         if (!begun.ok()) return self->Failed(begun.status());
         self->txn_ = *std::move(begun);
-        if (self->first_try_) return self->LockKeys();
-        self->first_try_ = self->txn_->id();
+        if (!self->first_try_) self->first_try_ = self->txn_->id();
         self->Compare(0, self->plan_.compare.size());
       });
-}
-
-void OneShotRunner::LockKeys() {
-  OrderedLocks locks;
-  plan_.ForEachKey(
-      [&](kv::KeyspaceId keyspace, const std::string& key) { locks.Add(keyspace, {key}); });
-  std::move(locks).Acquire(txn_, *world_.image(), deadline_,
-                           [self = shared_from_this()](const Status& status) {
-                             if (!status.ok()) return self->Failed(status);
-                             self->Compare(0, self->plan_.compare.size());
-                           });
 }
 
 void OneShotRunner::Compare(std::size_t next, std::size_t batch) {
@@ -175,6 +162,7 @@ void OneShotRunner::Commit() {
   txn_->Commit(deadline_, [self = shared_from_this()](const StatusOr<Timestamp>& end) {
     if (!end.ok()) return self->Failed(end.status());
     self->result_.timestamp = *end;
+    for (kv::GetResult& read : self->result_.results) self->txn_->Finalize(read);
     self->result_.home = self->txn_->home();
     self->End(std::move(self->result_));
   });

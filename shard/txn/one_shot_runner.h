@@ -5,8 +5,8 @@
 //   one conditional write, if `failure` is empty
 //   one branching command, if one shard holds all keys
 //   one conditional write, and a transaction if a comparison fails
-//   a transaction: read and compare, run one list, commit. After a conflict it locks all keys
-//   first.
+//   a transaction: read and compare, run one list, commit. Under contention it is part of a
+//   combined commit.
 //
 // Start() may be called on any thread. One step runs at a time, so the runner needs no lock. An
 // attempt with an unknown outcome is never retried.
@@ -59,7 +59,6 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   void Written(const GatewayAnswer& answer);
   void Branched(const GatewayAnswer& answer);
   void Transact();
-  void LockKeys();
   // Reads the keys of at most `batch` comparisons from `next` on. Halves `batch` if their values
   // are too large for one read.
   void Compare(std::size_t next, std::size_t batch);
@@ -82,6 +81,7 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   std::uint32_t attempts_ = 0;
   // The first transaction that it began.
   kv::TxnId first_try_;
+  std::shared_ptr<TxnFootprint> footprint_;
 };
 
 }  // namespace flotilla

@@ -1,9 +1,8 @@
 #include "shard/txn/ordered_locks.h"
 
 #include <algorithm>
-#include <deque>
-#include <utility>
 
+#include "base/task_status.h"
 #include "kv/format/key_codec.h"
 #include "kv/types/limits.h"
 
@@ -13,79 +12,145 @@ namespace {
 // Bounds the size of a request, whatever the size of its keys.
 constexpr std::size_t kKeysPerLockRequest = kv::kBatchBytesMax / kv::kKeyBytesMax;
 
-// The requests that are still to be sent, one at a time.
-struct LockRequests {
-  // It locks `keys`, or `range` if there are none.
-  struct Request {
-    kv::ScanRequest range;
-    std::vector<std::string> keys = {};
-  };
-
-  std::shared_ptr<Transaction> txn;
-  MonoTime deadline;
-  UniqueFunction<void(Status)> done;
-  std::deque<Request> left = {};
+// One request, for `keys` or else for `range`.
+struct LockStep {
+  // Where it begins, encoded.
+  std::string position;
+  KeySet::Range range;
+  std::vector<std::string> keys = {};
+  KeySet::Access access = KeySet::kWrite;
 };
 
-void SendNextLockRequest(const std::shared_ptr<LockRequests>& all) {
-  if (all->left.empty()) return all->done(absl::OkStatus());
-  LockRequests::Request& next = all->left.front();
-  if (next.keys.empty()) {
-    all->txn->Scan(next.range, TxnLock(), all->deadline, [all](StatusOr<kv::ScanPage> page) {
-      if (!page.ok()) return all->done(page.status());
-      all->left.front().range.start = std::move(page->resume_key);
-      if (!page->more) all->left.pop_front();
-      SendNextLockRequest(all);
-    });
-    return;
+std::vector<LockStep> PlanLocks(const KeySet& set, const DirectoryImage& image) {
+  std::vector<LockStep> singles;
+  for (const KeySet::Range& range : set.ranges) {
+    // In a hashed keyspace every slot has a part of a range.
+    singles.push_back({kv::IsHashed(range.keyspace) ? kv::KeyspaceStart(range.keyspace)
+                                                    : kv::RangeStart(range.keyspace, range.start),
+                       range});
   }
-  all->txn->Get(next.range.keyspace, std::move(next.keys), TxnLock{.keys_only = true},
-                all->deadline, [all](const StatusOr<std::vector<kv::GetResult>>& got) {
-                  if (!got.ok()) return all->done(got.status());
-                  all->left.pop_front();
-                  SendNextLockRequest(all);
-                });
+  for (const auto& [key, access] : set.keys) {
+    singles.push_back(
+        {kv::EncodeKey(key.first, key.second), {key.first, "", ""}, {key.second}, access});
+  }
+  std::ranges::sort(singles, {}, &LockStep::position);
+  std::vector<LockStep> steps;
+  for (LockStep& one : singles) {
+    LockStep* const last = steps.empty() ? nullptr : &steps.back();
+    if (last != nullptr && !one.keys.empty() && !last->keys.empty() && last->range == one.range &&
+        last->keys.size() < kKeysPerLockRequest &&
+        image.Locate(last->position) == image.Locate(one.position)) {
+      last->keys.push_back(std::move(one.keys.front()));
+      last->access |= one.access;
+    } else {
+      steps.push_back(std::move(one));
+    }
+  }
+  return steps;
+}
+
+bool IsCacheable(const kv::ScanRequest& request) {
+  return !request.reverse && request.limit == kv::kScanRowsMax;
+}
+
+std::pair<KeySet::Range, bool> CacheKeyOf(const kv::ScanRequest& request) {
+  return {{request.keyspace, request.start, request.end}, request.keys_only};
 }
 
 }  // namespace
 
-void OrderedLocks::Add(kv::KeyspaceId keyspace, const kv::KeySpan& keys) {
-  // In a hashed keyspace every slot has a part of a range.
-  std::string position = !keys.is_range           ? kv::EncodeKey(keyspace, keys.key)
-                         : kv::IsHashed(keyspace) ? kv::KeyspaceStart(keyspace)
-                                                  : kv::RangeStart(keyspace, keys.key);
-  spans_.push_back({.position = std::move(position),
-                    .keyspace = keyspace,
-                    .key = std::string(keys.key),
-                    .is_range = keys.is_range,
-                    .end = std::string(keys.end)});
+Task<Status> OrderedLocks::Acquire(KeySet keys, LockPatience patience, MonoTime deadline) {
+  for (LockStep& step : PlanLocks(keys, *client_->image())) {
+    const bool writes = (step.access & KeySet::kWrite) != 0;
+    const TxnLock lock{.strength = writes ? LockStrength::kUpdate : LockStrength::kShare,
+                       .patience = patience,
+                       .keys_only = (step.access & KeySet::kRead) == 0 || room_bytes_ == 0};
+    Task<Status> request =
+        step.keys.empty() ? LockRange(std::move(step.range), lock, deadline)
+                          : LockKeys(step.range.keyspace, std::move(step.keys), lock, deadline);
+    CO_RETURN_IF_ERROR(co_await std::move(request));
+  }
+  held_.Add(keys);
+  co_return absl::OkStatus();
 }
 
-void OrderedLocks::Acquire(std::shared_ptr<Transaction> txn, const DirectoryImage& image,
-                           MonoTime deadline, UniqueFunction<void(Status)> done) && {
-  std::ranges::sort(spans_, {}, &Span::position);
-  const auto all = std::make_shared<LockRequests>(std::move(txn), deadline, std::move(done));
-  const ShardDescriptor* last_shard = nullptr;
-  for (Span& span : spans_) {
-    if (span.is_range) {
-      all->left.push_back({.range = {.keyspace = span.keyspace,
-                                     .start = std::move(span.key),
-                                     .end = std::move(span.end),
-                                     .limit = kv::kScanRowsMax,
-                                     .keys_only = true}});
-      continue;
-    }
-    const ShardDescriptor* const shard = image.Locate(span.position);
-    const LockRequests::Request* const last = all->left.empty() ? nullptr : &all->left.back();
-    const bool joins = last != nullptr && last->range.keyspace == span.keyspace &&
-                       shard == last_shard && !last->keys.empty() &&
-                       last->keys.size() < kKeysPerLockRequest;
-    if (!joins) all->left.push_back({.range = {.keyspace = span.keyspace}});
-    std::vector<std::string>& keys = all->left.back().keys;
-    if (keys.empty() || keys.back() != span.key) keys.push_back(std::move(span.key));
-    last_shard = shard;
+Task<Status> OrderedLocks::LockKeys(kv::KeyspaceId keyspace, std::vector<std::string> keys,
+                                    TxnLock lock, MonoTime deadline) {
+  const auto get = [&](auto done) { txn_->Get(keyspace, keys, lock, deadline, std::move(done)); };
+  auto results = co_await AwaitResult<std::vector<kv::GetResult>>(get);
+  if (ReasonOf(results.status()) == Reason::kBatchTooLarge && !lock.keys_only) {
+    lock.keys_only = true;
+    results = co_await AwaitResult<std::vector<kv::GetResult>>(get);
   }
-  SendNextLockRequest(all);
+  if (results.ok() && !lock.keys_only) Keep(keyspace, keys, *results);
+  co_return results.status();
+}
+
+Task<Status> OrderedLocks::LockRange(KeySet::Range range, TxnLock lock, MonoTime deadline) {
+  kv::ScanRequest request{.keyspace = range.keyspace,
+                          .start = std::move(range.start),
+                          .end = std::move(range.end),
+                          .limit = kv::kScanRowsMax,
+                          .keys_only = true};
+  const auto scan = [&](auto done) { txn_->Scan(request, lock, deadline, std::move(done)); };
+  for (;;) {
+    CO_ASSIGN_OR_RETURN(kv::ScanPage page, co_await AwaitResult<kv::ScanPage>(scan));
+    Keep(request, page);
+    if (!page.more) co_return absl::OkStatus();
+    request.start = std::move(page.resume_key);
+  }
+}
+
+void OrderedLocks::Get(kv::KeyspaceId keyspace, std::vector<std::string> keys, MonoTime deadline,
+                       Transaction::GetDone done) {
+  std::vector<kv::GetResult> cached;
+  for (std::size_t bytes = 0; const std::string& key : keys) {
+    const auto found = values_.find({keyspace, key});
+    if (found == values_.end()) break;
+    bytes += found->second.value.size();
+    if (bytes > kv::kBatchBytesMax) return done(kv::ValuesTooLarge(keys.size()));
+    cached.push_back(found->second);
+  }
+  if (cached.size() == keys.size()) return done(std::move(cached));
+  auto keep = [this, keyspace, keys,
+               done = std::move(done)](StatusOr<std::vector<kv::GetResult>> results) mutable {
+    if (results.ok()) Keep(keyspace, keys, *results);
+    done(std::move(results));
+  };
+  txn_->Get(keyspace, std::move(keys), deadline, std::move(keep));
+}
+
+void OrderedLocks::Scan(const kv::ScanRequest& request, MonoTime deadline,
+                        Transaction::ScanDone done) {
+  const auto found = pages_.find(CacheKeyOf(request));
+  if (found != pages_.end() && IsCacheable(request)) return done(found->second);
+  txn_->Scan(request, deadline,
+             [this, request, done = std::move(done)](StatusOr<kv::ScanPage> page) mutable {
+               if (page.ok()) Keep(request, *page);
+               done(std::move(page));
+             });
+}
+
+void OrderedLocks::Keep(kv::KeyspaceId keyspace, const std::vector<std::string>& keys,
+                        const std::vector<kv::GetResult>& results) {
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    newest_ = std::max(newest_, results[i].version);
+    if (TakeRoom(keys[i].size() + results[i].value.size())) {
+      values_[{keyspace, keys[i]}] = results[i];
+    }
+  }
+}
+
+void OrderedLocks::Keep(const kv::ScanRequest& request, const kv::ScanPage& page) {
+  std::size_t bytes = sizeof(page);
+  for (const kv::ScanRow& row : page.rows) bytes += sizeof(row) + row.key.size() + row.value.size();
+  if (IsCacheable(request) && TakeRoom(bytes)) pages_[CacheKeyOf(request)] = page;
+}
+
+bool OrderedLocks::TakeRoom(std::size_t bytes) {
+  if (bytes > room_bytes_) return false;
+  room_bytes_ -= bytes;
+  return true;
 }
 
 }  // namespace flotilla

@@ -37,8 +37,9 @@ struct CommitRequest {
   NodeId coordinator;  // filled in by it
   // It has locks on the way, which others may wait for until it is resolved.
   bool holds_locks = false;
-  // See TxnOptions::no_wait_commit.
+  // See kv::TxnPrepare for these two.
   bool no_wait = false;
+  std::uint32_t combined = 0;
   Timestamp reads_at;  // what is not under locks was read as of then
   // Not both empty.
   WriteBuffer::Writes writes;

@@ -44,7 +44,8 @@ TxnRegistry::TxnRegistry(World world)
     lane.strand = std::make_unique<GatheringStrand>(world_.executor->NewStrand("transactions"));
     lane.scope = std::make_unique<TaskScope>(lane.strand.get());
     lane.coordinator = std::make_unique<Coordinator>(&calls_, lane.scope.get());
-    lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), this);
+    if (i == 0) combiner_ = std::make_unique<Combiner>(CombinerWorld(lane));
+    lane.writes = std::make_unique<SpanningWrite>(&calls_, lane.coordinator.get(), combiner_.get());
     lane.leased_writes = std::make_unique<LeasedWrite>(world_.client, this, lane.scope.get());
     TransactionImpl::World& mine = lane_worlds_[i];
     mine.client = world_.client;
@@ -67,6 +68,16 @@ TxnRegistry::TxnRegistry(World world)
                                                       .hurry = world_.hurry,
                                                       .probe = world_.probe,
                                                       .paused = world_.resolver_paused});
+}
+
+Combiner::World TxnRegistry::CombinerWorld(Lane& lane) {
+  const auto spawn = [this, &lane](Task<> task) {
+    if (stopping_.load()) return false;
+    ++commits_in_flight_;
+    lane.scope->Spawn(Counted(std::move(task)));
+    return true;
+  };
+  return {{&calls_, lane.coordinator.get(), lane.strand.get()}, this, spawn};
 }
 
 bool TxnRegistry::HasCommitsInFlight() const {
@@ -107,6 +118,9 @@ void TxnRegistry::Begin(const TxnOptions& options, MonoTime deadline,
   if (!refused.ok()) {
     done(refused);
     return;
+  }
+  if (options.footprint != nullptr && combiner_->ShouldLock(options)) {
+    return combiner_->Begin(options, deadline, std::move(done));
   }
   world_.client->TakeTimestamp(
       deadline, [this, options, done = std::move(done)](const StatusOr<Timestamp>& start) mutable {

@@ -13,6 +13,7 @@
 #include "base/task.h"
 #include "shard/api/transactions.h"
 #include "shard/txn/calls.h"
+#include "shard/txn/combiner.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/leased_write.h"
 #include "shard/txn/settler.h"
@@ -76,6 +77,7 @@ class TxnRegistry final : public Transactions {
     std::unique_ptr<SpanningWrite> writes;
     std::unique_ptr<LeasedWrite> leased_writes;
   };
+  Combiner::World CombinerWorld(Lane& lane);
   // Runs a commit that has been counted in commits_in_flight_.
   Task<> Counted(Task<> commit);
   // What prevents another from being begun.
@@ -86,6 +88,8 @@ class TxnRegistry final : public Transactions {
 
   const World world_;
   TxnCalls calls_;
+  // It runs on the first lane.
+  std::unique_ptr<Combiner> combiner_;
   std::vector<Lane> lanes_;
   std::vector<TransactionImpl::World> lane_worlds_;
   std::unique_ptr<Settler> settler_;

@@ -5,16 +5,17 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
+#include "base/task_status.h"
 #include "base/timestamp.h"
 #include "kv/format/key_codec.h"
 #include "kv/types/limits.h"
 #include "shard/request/answers.h"
 #include "shard/txn/commit_guards.h"
 #include "shard/txn/condition.h"
-#include "shard/txn/ordered_locks.h"
 
 namespace flotilla {
 namespace {
@@ -53,6 +54,30 @@ std::string AnchorOf(const kv::CommandView& command) {
   }
   const std::string_view start = command.ops.front().key;
   return start.empty() ? std::string(1, '\0') : std::string(start);
+}
+
+TxnOptions OptionsFor(const kv::CommandView& command, const WriteGuards& guards) {
+  auto footprint = std::make_shared<TxnFootprint>();
+  for (std::size_t i = 0; i < command.ops.size(); ++i) {
+    const kv::WriteOp& op = command.ops[i];
+    footprint->keys.Add(command.keyspace, op.keys(),
+                        MustRead(op) ? KeySet::kRead | KeySet::kWrite : KeySet::kWrite);
+    footprint->newest_named = std::max(footprint->newest_named, op.condition_version);
+    if (guards.LeaseOf(i)) footprint->leases.insert(guards.LeaseOf(i));
+  }
+  footprint->session = command.session;
+  return {.fence = guards.fence, .footprint = std::move(footprint)};
+}
+
+GatewayAnswer AnswerWith(const kv::WriteResult& result) {
+  GatewayAnswer answer;
+  answer.origin.timestamp = result.timestamp;
+  if (result.outcome == kv::WriteOutcome::kApplied) {
+    answer.result = result;
+  } else {
+    answer.status = Declined(result);
+  }
+  return answer;
 }
 
 // What the command makes of what there is; how many keys it deletes.
@@ -101,15 +126,16 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   const WriteGuards no_guards;
   const LocalClient& client = calls_->client();
   Backoff backoff = client.NewBackoff(kFirstPause, kPauseMax);
-  for (kv::TxnId first_try;;) {
+  for (TxnOptions options;;) {
     auto attempt = std::make_shared<Attempt>();
     const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
     attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
     if (!decoded.ok()) co_return FailedWrite(decoded);
+    if (options.footprint == nullptr) options = OptionsFor(attempt->command, *attempt->guards);
     GatewayAnswer answer;
-    answer.status = co_await Begin(attempt, first_try, deadline);
+    answer.status = co_await Begin(attempt, options, deadline);
     if (answer.status.ok()) answer = co_await Try(attempt, deadline);
-    if (!first_try) first_try = attempt->txn;
+    if (!options.first_try) options.first_try = attempt->txn;
     attempt = nullptr;
     if (!RunsAgain(answer.status)) co_return answer;
     const Duration pause = backoff.Next();
@@ -125,29 +151,25 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   }
 }
 
-Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, kv::TxnId first_try,
+Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, TxnOptions options,
                                   MonoTime deadline) {
   const LocalClient& client = calls_->client();
-  if (first_try) {
-    using Begun = StatusOr<std::shared_ptr<Transaction>>;
-    Begun begun = co_await AwaitCallback<Begun>([&](Completion<Begun> done) {
-      transactions_->Begin({.first_try = first_try}, deadline, std::move(done));
-    });
+  if (combiner_->ShouldLock(options)) {
+    const auto begin = [&](auto done) { combiner_->Begin(options, deadline, std::move(done)); };
+    auto begun = co_await AwaitResult<std::shared_ptr<Transaction>>(begin);
     // A node that is stopping begins no transactions, but still finishes its writes.
-    if (begun.ok()) attempt->locks = *std::move(begun);
+    if (!begun.ok() && ReasonOf(begun.status()) != Reason::kNodeStopping) co_return begun.status();
+    attempt->locks = std::move(begun).value_or(nullptr);
   }
   if (attempt->locks != nullptr) {
     attempt->txn = attempt->locks->id();
-    attempt->begun = client.Now();
-    attempt->owner = {.txn = attempt->txn, .coordinator = client.self(), .since = first_try};
-    OrderedLocks locks;
-    for (const kv::WriteOp& op : attempt->command.ops) {
-      locks.Add(attempt->command.keyspace, op.keys());
+    if (options.footprint->mode == TxnFootprint::Mode::kCombined) {
+      attempt->combined = static_cast<CombinedTxn*>(attempt->locks.get());
+      co_return absl::OkStatus();
     }
-    const Status locked = co_await AwaitCallback<Status>([&](Completion<Status> done) {
-      std::move(locks).Acquire(attempt->locks, *client.image(), deadline, std::move(done));
-    });
-    if (!locked.ok()) co_return locked;
+    const auto& alone = static_cast<const TransactionImpl&>(*attempt->locks);
+    attempt->begun = alone.begun();
+    attempt->owner = alone.Reader();
   }
   const StatusOr<Timestamp> start = co_await client.FreshTimestamp(deadline);
   if (!start.ok()) co_return start.status();
@@ -203,6 +225,11 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
     co_return declined;
   }
   if (!added.ok()) co_return FailedWrite(added);
+  if (attempt->combined != nullptr) {
+    const kv::WriteResult result{.affected = effects.affected()};
+    GatewayAnswer answer = co_await CommitCombined(attempt, std::move(effects.writes()), result);
+    co_return answer;
+  }
   const std::string anchor = AnchorOf(command);
   effects.writes().Anchor({command.keyspace, anchor});
   CommitRequest request;
@@ -240,10 +267,44 @@ Task<GatewayAnswer> SpanningWrite::Commit(std::shared_ptr<Attempt> attempt, Comm
   const StatusOr<kv::WriteResult> end =
       co_await coordinator_->CommitWrite(std::move(request), deadline);
   if (!end.ok()) co_return FailedWrite(end.status());
-  GatewayAnswer answer;
-  answer.origin.timestamp = end->timestamp;
-  answer.result = kv::WriteResult{.timestamp = end->timestamp, .affected = end->affected};
-  co_return answer;
+  co_return AnswerWith({.timestamp = end->timestamp, .affected = end->affected});
+}
+
+Task<GatewayAnswer> SpanningWrite::CommitCombined(std::shared_ptr<Attempt> attempt,
+                                                  WriteBuffer writes, kv::WriteResult result) {
+  const kv::CommandView& command = attempt->command;
+  std::optional<AnchoredResult> session;
+  if (command.session.client) {
+    session = AnchoredResult{{command.keyspace, AnchorOf(command)}, command.session, result};
+  }
+  const StatusOr<Timestamp> at = co_await AwaitResult<Timestamp>([&](auto done) {
+    attempt->combined->Submit({std::move(writes), std::move(session), std::move(done)});
+  });
+  if (!at.ok()) co_return FailedWrite(at.status());
+  kv::GetResult actual{.version = result.actual_version};
+  attempt->combined->Finalize(actual);
+  result.actual_version = actual.version;
+  result.timestamp = *at;
+  co_return AnswerWith(result);
+}
+
+template <class Result, class Call>
+Task<StatusOr<Result>> SpanningWrite::Read(const Attempt* attempt, Call call,
+                                           MonoTime deadline) const {
+  if (attempt->combined == nullptr) {
+    call.reader = attempt->owner;
+    GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline);
+    CO_RETURN_IF_ERROR(answer.status);
+    co_return std::get<Result>(std::move(answer.result));
+  }
+  StatusOr<Result> result = co_await AwaitResult<Result>([&](auto done) {
+    if constexpr (std::is_same_v<Call, ScanCall>) {
+      attempt->locks->Scan(std::move(call.request), deadline, std::move(done));
+    } else {
+      attempt->locks->Get(call.keyspace, std::move(call.keys), deadline, std::move(done));
+    }
+  });
+  co_return result;
 }
 
 Task<Status> SpanningWrite::ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime deadline) {
@@ -262,21 +323,21 @@ Task<Status> SpanningWrite::ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime 
   }
   std::size_t at_once = kKeysAtOnce;
   for (auto next = attempt->found.begin(); next != attempt->found.end();) {
-    BatchGetCall call{
-        .keyspace = keyspace, .keys = {}, .as_of = attempt->start, .reader = attempt->owner};
+    BatchGetCall call{.keyspace = keyspace, .keys = {}, .as_of = attempt->start};
     auto first = next;
     for (; next != attempt->found.end() && call.keys.size() < at_once; ++next) {
       call.keys.push_back(next->first);
     }
     const std::size_t asked = call.keys.size();
-    const GatewayAnswer answer = co_await calls_->client().Call(std::move(call), deadline);
-    if (ReasonOf(answer.status) == Reason::kBatchTooLarge && asked > 1) {
+    const auto results =
+        co_await Read<std::vector<kv::GetResult>>(attempt.get(), std::move(call), deadline);
+    if (ReasonOf(results.status()) == Reason::kBatchTooLarge && asked > 1) {
       at_once = asked / 2;
       next = first;
       continue;
     }
-    if (!answer.status.ok()) co_return answer.status;
-    for (const kv::GetResult& one : std::get<std::vector<kv::GetResult>>(answer.result)) {
+    CO_RETURN_IF_ERROR(results.status());
+    for (const kv::GetResult& one : *results) {
       const auto with = compared.find(first->first);
       const std::size_t kept = with == compared.end() ? 0 : with->second + 1;
       (first++)->second = {
@@ -308,11 +369,13 @@ Task<Status> SpanningWrite::ReadRanges(std::shared_ptr<Attempt> attempt, MonoTim
                             .as_of = attempt->start,
                             .limit = kv::kScanRowsMax,
                             .keys_only = true};
-    for (PagedScan scan(&calls_->client(), std::move(request), deadline, attempt->owner);
-         scan.more();) {
-      StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
-      if (!rows.ok()) co_return rows.status();
-      for (kv::ScanRow& row : *rows) keys.push_back(std::move(row.key));
+    for (bool more = true; more;) {
+      ScanCall call{.request = request};
+      CO_ASSIGN_OR_RETURN(kv::ScanPage page,
+                          co_await Read<kv::ScanPage>(attempt.get(), std::move(call), deadline));
+      more = page.more;
+      request.start = std::move(page.resume_key);
+      for (kv::ScanRow& row : page.rows) keys.push_back(std::move(row.key));
       if (keys.size() > keys_max) {
         co_return Error(Reason::kBatchTooLarge, "the write deletes too many keys at once");
       }
@@ -324,15 +387,15 @@ Task<Status> SpanningWrite::ReadRanges(std::shared_ptr<Attempt> attempt, MonoTim
 
 Task<GatewayAnswer> SpanningWrite::Decline(std::shared_ptr<Attempt> attempt, kv::TxnDecline decline,
                                            MonoTime deadline) {
-  if (!decline.session.client) {
-    kv::WriteResult result{.outcome = decline.outcome,
-                           .timestamp = decline.seen_at,
-                           .failed_op = decline.failed_op,
-                           .actual_version = decline.actual_version};
-    GatewayAnswer answer = FailedWrite(Declined(result));
-    answer.origin.timestamp = decline.seen_at;
+  const kv::WriteResult declined{.outcome = decline.outcome,
+                                 .timestamp = decline.seen_at,
+                                 .failed_op = decline.failed_op,
+                                 .actual_version = decline.actual_version};
+  if (attempt->combined != nullptr) {
+    GatewayAnswer answer = co_await CommitCombined(std::move(attempt), WriteBuffer(), declined);
     co_return answer;
   }
+  if (!decline.session.client) co_return AnswerWith(declined);
   std::string anchor = kv::EncodeKey(attempt->command.keyspace, AnchorOf(attempt->command));
   GatewayAnswer answer = co_await calls_->Step(attempt->txn, std::move(anchor), decline, deadline);
   if (auto* result = std::get_if<kv::WriteResult>(&answer.result)) {

@@ -3,7 +3,7 @@
 //
 //   command ──▶ what it must know, as of a fresh timestamp ──▶ conditions hold? ──▶ Coordinator
 //                  ▲                                                │ no
-//                  └── TXN_CONFLICT: lock all keys, and retry       └─▶ CONDITION_FAILED
+//                  └── TXN_CONFLICT: retry through Combiner         └─▶ CONDITION_FAILED
 //
 // Puts without a condition read nothing, so that no conflict is in their way.
 //
@@ -28,6 +28,7 @@
 #include "kv/format/command.h"
 #include "shard/api/transactions.h"
 #include "shard/txn/calls.h"
+#include "shard/txn/combiner.h"
 #include "shard/txn/coordinator.h"
 #include "shard/txn/read_set.h"
 #include "shard/txn/write_buffer.h"
@@ -37,8 +38,8 @@ namespace flotilla {
 class SpanningWrite {
  public:
   // All outlive its tasks.
-  SpanningWrite(TxnCalls* calls, Coordinator* coordinator, Transactions* transactions)
-      : calls_(calls), coordinator_(coordinator), transactions_(transactions) {}
+  SpanningWrite(TxnCalls* calls, Coordinator* coordinator, Combiner* combiner)
+      : calls_(calls), coordinator_(coordinator), combiner_(combiner) {}
 
   // Its command is a kv::CommandView. Answers as a group does whose are all of its keys.
   // TXN_CONFLICT: it was refused until its time was up; nothing happened, but for what earlier
@@ -53,8 +54,10 @@ class SpanningWrite {
     MonoTime begun;
     // It reads as of this timestamp.
     Timestamp start;
-    // In a retry, the transaction `txn`. It only holds the locks, until it is destroyed.
+    // Under contention, the transaction `txn`. It holds the locks until it is destroyed.
     std::shared_ptr<Transaction> locks;
+    // The same, if it is part of a combined commit. The attempt then reads and commits through it.
+    CombinedTxn* combined = nullptr;
     LockOwner owner;
     kv::CommandView command;              // views into the encoded one
     const WriteGuards* guards = nullptr;  // Run() owns them.
@@ -63,11 +66,17 @@ class SpanningWrite {
     std::vector<std::vector<std::string>> ranges;
     ReadSet reads;
   };
-  // Sets the attempt's timestamps. `first_try` is zero for the first one, which takes no locks.
-  Task<Status> Begin(std::shared_ptr<Attempt> attempt, kv::TxnId first_try, MonoTime deadline);
+  // Sets the attempt's timestamps, and takes the locks if there is contention.
+  Task<Status> Begin(std::shared_ptr<Attempt> attempt, TxnOptions options, MonoTime deadline);
   Task<GatewayAnswer> Try(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
                              MonoTime deadline);
+  // `result` is the write's result if the combined commit succeeds.
+  static Task<GatewayAnswer> CommitCombined(std::shared_ptr<Attempt> attempt, WriteBuffer writes,
+                                            kv::WriteResult result);
+  // `call` is a BatchGetCall or a ScanCall.
+  template <class Result, class Call>
+  Task<StatusOr<Result>> Read(const Attempt* attempt, Call call, MonoTime deadline) const;
   Task<Status> ReadKeys(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<Status> ReadRanges(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Decline(std::shared_ptr<Attempt> attempt, kv::TxnDecline decline,
@@ -75,7 +84,7 @@ class SpanningWrite {
 
   TxnCalls* const calls_;
   Coordinator* const coordinator_;
-  Transactions* const transactions_;
+  Combiner* const combiner_;
 };
 
 }  // namespace flotilla

@@ -279,11 +279,45 @@ Status TransactionImpl::RollBackTo(const std::string& name) {
 
 // ---- the end ----------------------------------------------------------------------------------
 
-void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
+CommitRequest TransactionImpl::TakeRequest(WriteBuffer::Writes writes, std::size_t bytes) {
+  phase_ = TxnPhase::kCommitting;
+  keys_committing_ = writes.size();
+  keys_checked_ = reads_.size();
   CommitRequest request;
   request.txn = id_;
   request.isolation = options_.isolation;
-  request.no_wait = options_.no_wait_commit;
+  request.no_wait = options_.footprint != nullptr;
+  request.reads_at = reads_at_;
+  request.holds_locks = found_locked_;
+  request.writes = std::move(writes);
+  request.reads = std::move(reads_);
+  SetCommitDeadline(request, bytes, begun_, world_->client->Now());
+  return request;
+}
+
+StatusOr<CommitRequest> TransactionImpl::BeginCommit(WriteBuffer::Writes writes,
+                                                     std::size_t bytes) {
+  std::lock_guard lock(mutex_);
+  RETURN_IF_ERROR(CheckOpen());
+  return TakeRequest(std::move(writes), bytes);
+}
+
+void TransactionImpl::EndCommit(const Status& status, const AnswerOrigin& origin) {
+  Locked locked;
+  {
+    std::lock_guard lock(mutex_);
+    NoteHome(origin);
+    phase_ = TxnPhase::kEnded;
+    why_ended_ = status;
+    locked = std::exchange(locked_, {});
+    // Its locks go in each group with what it has prepared there.
+    if (status.ok() && !failed_to_lock_) locked.clear();
+  }
+  LetGo(locked);
+}
+
+void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
+  CommitRequest request;
   StatusOr<Timestamp> at_once = start_;
   bool commits = false;
   Locked locked;
@@ -300,16 +334,9 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       phase_ = TxnPhase::kEnded;
       locked = std::exchange(locked_, {});
     } else {
-      phase_ = TxnPhase::kCommitting;
       commits = true;
-      keys_committing_ = writes_.writes().size();
-      keys_checked_ = reads_.size();
       const std::size_t bytes = writes_.bytes();
-      request.reads_at = reads_at_;
-      request.holds_locks = found_locked_;
-      request.writes = writes_.TakeWrites();
-      request.reads = std::move(reads_);
-      SetCommitDeadline(request, bytes, begun_, world_->client->Now());
+      request = TakeRequest(writes_.TakeWrites(), bytes);
     }
   }
   if (!commits) {
@@ -342,17 +369,7 @@ Task<> TransactionImpl::Commit(std::shared_ptr<TransactionImpl> self, Coordinato
   }
   StatusOr<Timestamp> end = guarded.ok() ? StatusOr<Timestamp>(Timestamp()) : guarded;
   if (end.ok()) end = co_await coordinator->Commit(std::move(request), deadline, &origin);
-  Locked locked;
-  {
-    std::lock_guard lock(self->mutex_);
-    self->NoteHome(origin);
-    self->phase_ = TxnPhase::kEnded;
-    if (!end.ok()) self->why_ended_ = end.status();
-    locked = std::exchange(self->locked_, {});
-    // Its locks go in each group with what it has prepared there.
-    if (end.ok() && !self->failed_to_lock_) locked.clear();
-  }
-  self->LetGo(locked);
+  self->EndCommit(end.status(), origin);
   done(std::move(end));
 }
 

@@ -66,6 +66,13 @@ class TransactionImpl final : public Transaction,
   void ConfirmAndRollBack(MonoTime deadline, UniqueFunction<void(Status)> done) override;
   TxnHome home() const override;
 
+  // These two take the place of Commit() for a caller that sends the commit itself. `bytes` is the
+  // size of its writes.
+  StatusOr<CommitRequest> BeginCommit(WriteBuffer::Writes writes, std::size_t bytes);
+  void EndCommit(const Status& status, const AnswerOrigin& origin = {});
+  // Of reads without a lock: itself, if it has locked something.
+  LockOwner Reader() const;
+
   TransactionInfo Info() const;
   // By somebody else's will. False: it is being committed, or has ended.
   bool Abort(const Status& why);
@@ -80,6 +87,8 @@ class TransactionImpl final : public Transaction,
  private:
   using Got = std::vector<kv::GetResult>;
 
+  // Enters the phase kCommitting. The mutex must be held.
+  CommitRequest TakeRequest(WriteBuffer::Writes writes, std::size_t bytes);
   // Adds the fence and the attachments to leases.
   Task<Status> AddGuards(CommitRequest* request, MonoTime deadline) const;
   // Groups in which it may have locks, each with one of their keys.
@@ -114,9 +123,6 @@ class TransactionImpl final : public Transaction,
     return options_.isolation == kv::Isolation::kSerializable && !options_.read_only;
   }
   bool LocksReads() const { return options_.locking == Locking::kPessimistic && Tracks(); }
-
-  // Of reads without a lock: itself, if it has locked something.
-  LockOwner Reader() const;
 
   // transaction_locks.cc
   LockOwner Owner() const;

@@ -48,7 +48,9 @@ TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
   world.submit_once = std::bind_front(&RequestRouter::SubmitOnce, world_.router);
   world.held = [this](GroupId group, kv::TxnId txn) -> std::optional<kv::ShardRange> {
     const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
-    if (!replica || !replica->leads() || !replica->store().locks().Holds(txn)) return std::nullopt;
+    if (!replica || !replica->leads()) return std::nullopt;
+    const kv::Locks& locks = replica->store().locks();
+    if (!locks.Holds(txn) && !locks.ReleasedAt(txn)) return std::nullopt;
     return replica->store().range();
   };
   world.lingers = [this](GroupId group, const kv::Obstacle& obstacle) {

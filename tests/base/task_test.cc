@@ -10,6 +10,7 @@
 
 #include "base/real_executor.h"
 #include "base/status.h"
+#include "base/task_status.h"
 #include "tests/sim/world/sim_process.h"
 
 namespace flotilla {
@@ -45,6 +46,28 @@ class TaskTest : public ::testing::Test {
   std::optional<MonoTime> stopped;
   std::vector<std::string> log;
 };
+
+Task<Status> EndAfter(Duration time, Status result) {
+  co_await SleepFor(time);
+  co_return result;
+}
+
+Task<> RunTwoAtATime(std::optional<Status>* result) {
+  std::vector<Task<Status>> tasks;
+  tasks.push_back(EndAfter(seconds(3), absl::AbortedError("first")));
+  tasks.push_back(EndAfter(seconds(2), absl::AbortedError("second")));
+  tasks.push_back(EndAfter(seconds(2), absl::OkStatus()));
+  *result = co_await RunConcurrently(std::move(tasks), 2);
+}
+
+TEST_F(TaskTest, ConcurrentTasksAllEndAndTheFirstErrorInTheListCounts) {
+  std::optional<Status> result;
+  Spawn(RunTwoAtATime(&result));
+  Run(milliseconds(3'900));
+  EXPECT_FALSE(result);
+  Run(milliseconds(200));
+  EXPECT_EQ(result, absl::AbortedError("first"));
+}
 
 // ---- values ---------------------------------------------------------------------------------
 

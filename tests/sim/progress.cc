@@ -23,6 +23,9 @@ constexpr Duration kFailoverBound = 7 * kDefaultElection;
 constexpr Duration kTransferBound = 2 * kDefaultElection;
 // A failover on slow disks, in syncs.
 constexpr int kSlowFailoverSyncs = 30;
+// The first attempts of a crowd conflict. Then each node has a turn: a prepare and a release.
+constexpr int kCrowdFormsSyncs = 20;
+constexpr int kSyncsPerTurn = 6;
 // In round trips. A write takes up to eight, and a node's first leased put has three steps.
 constexpr int kDistantRoundTrips = 24;
 constexpr int kDistantFailoverRoundTrips = 36;
@@ -109,7 +112,8 @@ class ProgressScenario {
 
   // Starts the clients that go on through a fault, and runs until it is time for the fault.
   bool WarmUp() {
-    StartOnAllNodes({Busy::kPut, Busy::kLeasedPut, Busy::kList, Busy::kWatch, Busy::kLocking});
+    StartOnAllNodes(
+        {Busy::kPut, Busy::kLeasedPut, Busy::kList, Busy::kWatch, Busy::kLocking, Busy::kPair});
     progress_.Require(kHealthyBound, loop_.now());
     return RunFor(std::chrono::milliseconds(random_.Between(1'000, 2'000)));
   }
@@ -168,6 +172,9 @@ class ProgressScenario {
     const int victim = AnyLeader();
     cluster_.Kill(victim);
     ExpectFailover(victim, kSlowFailoverSyncs * sync);
+    // A crowd arrives at two keys. Its wait must depend on the number of nodes, not of clients.
+    for (int i = 0; i < 10; ++i) StartOnAllNodes({Busy::kPair});
+    ExpectFailover(victim, (kCrowdFormsSyncs + kSyncsPerTurn * (cluster_.size() - 1)) * sync);
   }
 
   void StallAllDisks() {

@@ -18,11 +18,6 @@
 
 namespace flotilla::etcd {
 
-template <class T, class Start>
-auto AwaitResult(Start start) {
-  return AwaitCallback<StatusOr<T>>(std::move(start));
-}
-
 // What all calls of a front end share.
 struct SharedState {
   Backend backend;

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/status.h"
+#include "base/task_status.h"
 
 namespace flotilla::etcd {
 
@@ -51,19 +52,3 @@ Status UnimplementedError(std::string_view path);
 bool HasReplacement(std::string_view path);
 
 }  // namespace flotilla::etcd
-
-// RETURN_IF_ERROR and ASSIGN_OR_RETURN for tasks.
-#define CO_RETURN_IF_ERROR(expression)                  \
-  do {                                                  \
-    ::flotilla::Status status_of_task = (expression);   \
-    if (!status_of_task.ok()) co_return status_of_task; \
-  } while (false)
-
-#define CO_ASSIGN_OR_RETURN(declaration, expression) \
-  FLOTILLA_CO_ASSIGN_OR_RETURN(FLOTILLA_CONCAT(status_or_, __LINE__), declaration, expression)
-// NOLINTBEGIN(bugprone-macro-parentheses): the arguments are a name and a declaration.
-#define FLOTILLA_CO_ASSIGN_OR_RETURN(temporary, declaration, expression) \
-  auto temporary = (expression);                                         \
-  if (!temporary.ok()) co_return temporary.status();                     \
-  declaration = *std::move(temporary)
-// NOLINTEND(bugprone-macro-parentheses)

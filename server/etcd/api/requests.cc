@@ -178,20 +178,6 @@ bool MayWrite(const pb::TxnRequest& request) {
          std::ranges::any_of(request.failure(), writes);
 }
 
-std::vector<Span> DecisiveSpans(const pb::TxnRequest& request) {
-  std::vector<Span> spans;
-  for (const pb::Compare& compare : request.compare()) spans.push_back(Span::Of(compare));
-  for (const Operations* branch : {&request.success(), &request.failure()}) {
-    for (const pb::RequestOp& op : *branch) {
-      if (op.has_request_put()) spans.push_back(Span::OfKey(op.request_put().key()));
-      if (op.has_request_delete_range()) spans.push_back(Span::Of(op.request_delete_range()));
-      if (op.has_request_txn())
-        std::ranges::move(DecisiveSpans(op.request_txn()), std::back_inserter(spans));
-    }
-  }
-  return spans;
-}
-
 void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out) {
   out.set_create_revision(revisions.Of(row.metadata.CreatedOr(row.version)));
   out.set_mod_revision(revisions.Of(row.version));

@@ -4,7 +4,6 @@
 #include <cstddef>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "base/revisions.h"
 #include "base/status.h"
@@ -48,8 +47,6 @@ Status Validate(const pb::TxnRequest& request);
 Status Authorize(const pb::TxnRequest& request, const auth::Permit& permit,
                  std::string_view keyspace);
 bool MayWrite(const pb::TxnRequest& request);
-// All that it may compare or write.
-std::vector<Span> DecisiveSpans(const pb::TxnRequest& request);
 
 // Moves the row's key and value.
 void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out);

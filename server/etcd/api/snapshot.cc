@@ -40,7 +40,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(std::string key) const {
   } else if (txn_ != nullptr) {
     using Got = StatusOr<std::vector<kv::GetResult>>;
     Got got = co_await AwaitCallback<Got>([&](Completion<Got> done) {
-      txn_->Get(context_->keyspace.id, {key}, lock_, backend.Deadline(), std::move(done));
+      txn_->Get(context_->keyspace.id, {key}, backend.Deadline(), std::move(done));
     });
     CO_RETURN_IF_ERROR(got.status());
     found = std::move(got->front());
@@ -65,7 +65,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(kv::ScanRequest request) const {
   if (txn_ != nullptr) {
     using Page = StatusOr<kv::ScanPage>;
     Page page = co_await AwaitCallback<Page>([&](Completion<Page> done) {
-      txn_->Scan(std::move(request), lock_, backend.Deadline(), std::move(done));
+      txn_->Scan(std::move(request), backend.Deadline(), std::move(done));
     });
     co_return page;
   }

@@ -17,11 +17,9 @@ namespace flotilla::etcd {
 
 class Snapshot {
  public:
-  // With `txn`, it reads through that transaction, whose commit then checks what was read. With
-  // `lock` too, it locks what it reads, and sees the newest state.
-  Snapshot(Context* context, Timestamp at, Transaction* txn = nullptr,
-           std::optional<TxnLock> lock = {})
-      : context_(context), at_(at), txn_(txn), lock_(lock) {}
+  // With `txn`, it reads through that transaction, whose commit then checks what was read.
+  Snapshot(Context* context, Timestamp at, Transaction* txn = nullptr)
+      : context_(context), at_(at), txn_(txn) {}
 
   Context& context() const { return *context_; }
   Timestamp at() const { return at_; }
@@ -57,7 +55,6 @@ class Snapshot {
   Context* const context_;
   const Timestamp at_;
   Transaction* const txn_;
-  const std::optional<TxnLock> lock_;
   std::map<std::string_view, kv::GetResult> provided_;
   // A put hides the deletions, because a later deletion removes it from here.
   std::map<std::string_view, PendingPut> puts_;

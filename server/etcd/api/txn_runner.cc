@@ -8,8 +8,8 @@
 #include "base/planted.h"
 #include "server/etcd/api/range.h"
 #include "server/etcd/api/single_write.h"
+#include "shard/directory/locate.h"
 #include "shard/request/answers.h"
-#include "shard/txn/ordered_locks.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -18,7 +18,7 @@ constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
 constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
-Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compare) {
+Task<StatusOr<bool>> CheckComparison(const Snapshot* snapshot, const pb::Compare* compare) {
   mvccpb::KeyValue found;
   for (Snapshot::Cursor cursor = Span::Of(*compare); cursor;) {
     CO_ASSIGN_OR_RETURN(auto rows,
@@ -31,12 +31,31 @@ Task<StatusOr<bool>> Evaluate(const Snapshot* snapshot, const pb::Compare* compa
   co_return Holds(*compare, found);
 }
 
-OrderedLocks LocksFor(const pb::TxnRequest& request, kv::KeyspaceId keyspace) {
-  OrderedLocks locks;
-  for (const Span& span : DecisiveSpans(request)) {
-    if (!span.empty()) locks.Add(keyspace, {span.start, !span.is_key(), span.end});
+// Adds all that the request may compare or write.
+void Declare(const pb::TxnRequest& request, const Keyspace& keyspace, TxnFootprint& footprint) {
+  const auto add = [&](const Span& span, KeySet::Access access) {
+    footprint.keys.Add(keyspace.id, {span.start, !span.is_key(), span.end}, access);
+  };
+  const auto name = [&](std::int64_t revision) {
+    footprint.newest_named =
+        std::max(footprint.newest_named, keyspace.revisions.TimestampOf(revision));
+  };
+  for (const pb::Compare& compare : request.compare()) {
+    add(Span::Of(compare), KeySet::kRead);
+    name(std::max(compare.mod_revision(), compare.create_revision()));
   }
-  return locks;
+  for (const auto* const branch : {&request.success(), &request.failure()}) {
+    for (const pb::RequestOp& op : *branch) {
+      constexpr KeySet::Access kBoth = KeySet::kRead | KeySet::kWrite;
+      if (op.has_request_put()) add(Span::OfKey(op.request_put().key()), kBoth);
+      if (op.has_request_delete_range()) add(Span::Of(op.request_delete_range()), kBoth);
+      if (op.has_request_txn()) Declare(op.request_txn(), keyspace, footprint);
+      name(op.request_range().revision());
+      if (const std::int64_t lease = op.request_put().lease(); lease != 0) {
+        footprint.leases.emplace(static_cast<std::uint64_t>(lease));
+      }
+    }
+  }
 }
 
 Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
@@ -101,7 +120,15 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
   Backend& backend = context_->backend();
   std::optional<SingleWrite> write =
       AsBranchingWrite(*request_, context_->keyspace, *backend.client().image());
-  if (!write) write = AsSingleWrite(*request_, context_->keyspace);
+  if (!write) {
+    write = AsSingleWrite(*request_, context_->keyspace);
+    // Across shards the write would be a transaction too, and a failed comparison a second one.
+    if (write && !request_->compare().empty() &&
+        !AllowsBranches(*backend.client().image(), write->command) &&
+        backend.client().image()->cluster_version() >= kBranchesVersion) {
+      write.reset();
+    }
+  }
   if (!write) co_return std::nullopt;
   // These come first, because they may fail. A transaction then finds out whether that matters.
   std::map<const pb::RangeRequest*, pb::RangeResponse> past;
@@ -159,48 +186,77 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   steps_.clear();
   std::shared_ptr<Transaction> txn;
   Timestamp start;
-  std::optional<TxnLock> lock;
-  if (first_try_) lock.emplace();
   if (MayWrite(*request_)) {
-    const TxnOptions options{.locking = lock ? Locking::kPessimistic : Locking::kOptimistic,
-                             .first_try = first_try_,
-                             .no_wait_commit = !lock};
+    if (options_.footprint == nullptr) {
+      options_.footprint = std::make_shared<TxnFootprint>();
+      Declare(*request_, context_->keyspace, *options_.footprint);
+    }
     const auto begin = [&](auto done) {
-      backend.node().transactions().Begin(options, deadline, std::move(done));
+      backend.node().transactions().Begin(options_, deadline, std::move(done));
     };
     CO_ASSIGN_OR_RETURN(txn, co_await AwaitResult<std::shared_ptr<Transaction>>(begin));
+    CO_RETURN_IF_ERROR(context_->call->aborted());
     start = txn->start();
-    if (!first_try_) first_try_ = txn->id();
+    if (!options_.first_try) options_.first_try = txn->id();
   } else {
     CO_ASSIGN_OR_RETURN(start, co_await backend.Present());
   }
   const Snapshot snapshot(context_, start,
-                          Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get(), lock);
-  const auto acquire = [&](auto done) {
-    LocksFor(*request_, context_->keyspace.id)
-        .Acquire(txn, *backend.client().image(), deadline, std::move(done));
-  };
-  if (lock) CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(acquire));
-  CO_RETURN_IF_ERROR(co_await ChooseSteps(&snapshot, request_, response_));
-  CO_RETURN_IF_ERROR(co_await Prepare(&snapshot));
-  CO_ASSIGN_OR_RETURN(std::vector<TxnMutation> mutations, co_await Mutations(&snapshot));
+                          Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get());
+  const bool locked = txn != nullptr && options_.footprint->mode != TxnFootprint::Mode::kOptimistic;
+  StatusOr<std::vector<TxnMutation>> mutations = co_await Evaluate(&snapshot);
+  if (!mutations.ok() && locked) {
+    // The error may follow from the writes of earlier requests in a combined commit.
+    const auto confirm = [&](auto done) { txn->ConfirmAndRollBack(deadline, std::move(done)); };
+    CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(confirm));
+  }
+  CO_RETURN_IF_ERROR(mutations.status());
   // Only a commit gives reads under locks a common timestamp.
-  if (mutations.empty() && !lock) co_return Outcome{.at = start};
+  if (mutations->empty() && !locked) co_return Outcome{.at = start};
+  const auto reads = co_await ReadEarlierStates(txn.get(), deadline);
   const auto write = [&](auto done) {
-    txn->Write(std::move(mutations), deadline, std::move(done));
+    txn->Write(*std::move(mutations), deadline, std::move(done));
   };
   CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(write));
   const auto commit = [&](auto done) { txn->Commit(deadline, std::move(done)); };
   CO_ASSIGN_OR_RETURN(const Timestamp at, co_await AwaitResult<Timestamp>(commit));
+  if (reads != nullptr) {
+    for (kv::GetResult& read : *reads) txn->Finalize(read);
+  }
   co_return Outcome{.at = Planted(Plant::kEtcdReadsBeforeCommit) ? start.Next() : at,
-                    .committed = true};
+                    .committed = true,
+                    .reads = reads};
+}
+
+Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Evaluate(const Snapshot* snapshot) {
+  CO_RETURN_IF_ERROR(co_await ChooseSteps(snapshot, request_, response_));
+  CO_RETURN_IF_ERROR(co_await Prepare(snapshot));
+  StatusOr<std::vector<TxnMutation>> mutations = co_await Mutations(snapshot);
+  co_return mutations;
+}
+
+Task<std::shared_ptr<std::vector<kv::GetResult>>> TxnRunner::ReadEarlierStates(
+    Transaction* txn, MonoTime deadline) const {
+  const kv::KeyspaceId keyspace = context_->keyspace.id;
+  std::vector<std::string> keys;
+  for (const Step& step : steps_) {
+    const std::string* const key = KeyReadBy(*step.request);
+    if (key == nullptr) continue;
+    if (!options_.footprint->keys.keys.contains({keyspace, *key})) co_return nullptr;
+    keys.push_back(*key);
+  }
+  if (keys.empty()) co_return nullptr;
+  auto states = co_await AwaitResult<std::vector<kv::GetResult>>(
+      [&](auto done) { txn->Get(keyspace, std::move(keys), deadline, std::move(done)); });
+  if (!states.ok()) co_return nullptr;
+  co_return std::make_shared<std::vector<kv::GetResult>>(*std::move(states));
 }
 
 Task<Status> TxnRunner::ChooseSteps(const Snapshot* snapshot, const pb::TxnRequest* request,
                                     pb::TxnResponse* response) {
   bool holds = true;
   for (int i = 0; holds && i < request->compare_size(); ++i) {
-    CO_ASSIGN_OR_RETURN(holds, co_await Evaluate(snapshot, &request->compare(i)));
+    CO_ASSIGN_OR_RETURN(holds, co_await CheckComparison(snapshot, &request->compare(i)));
   }
   response->mutable_header();
   response->set_succeeded(holds);

@@ -8,8 +8,8 @@
 //
 // A commit checks only what has decided the writes. Ranges and previous values that it does not
 // return are read after it, just below its timestamp, so the contenders for a lock do not conflict
-// over their prefix. etcd never refuses a request for contention, so after a conflict the keys are
-// locked first.
+// over their prefix. etcd never refuses a request for contention, so after a conflict it is retried
+// as part of a combined commit.
 //
 // Front end's strand. It must outlive its task.
 #pragma once
@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "server/etcd/api/snapshot.h"
+#include "shard/api/footprint.h"
 
 namespace flotilla::etcd {
 
@@ -60,6 +61,12 @@ class TxnRunner {
                       const kv::WriteResult& result, const pb::TxnRequest& request,
                       pb::TxnResponse& response);
   Task<StatusOr<Outcome>> Attempt(MonoTime deadline);
+  // Chooses the steps, and returns their writes.
+  Task<StatusOr<std::vector<TxnMutation>>> Evaluate(const Snapshot* snapshot);
+  // Reads the keys of Outcome::reads before the commit, so that the response need not wait for its
+  // intents. Returns null if there are none, or if the commit would have to check further keys.
+  Task<std::shared_ptr<std::vector<kv::GetResult>>> ReadEarlierStates(Transaction* txn,
+                                                                      MonoTime deadline) const;
   // All comparisons see the state before the transaction, also the nested ones.
   Task<Status> ChooseSteps(const Snapshot* snapshot, const pb::TxnRequest* request,
                            pb::TxnResponse* response);
@@ -76,8 +83,8 @@ class TxnRunner {
   const pb::TxnRequest* const request_;
   pb::TxnResponse* const response_;
   std::vector<Step> steps_;
-  // The first transaction that it began. Later ones lock.
-  kv::TxnId first_try_;
+  // For all its transactions.
+  TxnOptions options_;
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.

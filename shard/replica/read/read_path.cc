@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "kv/format/key_codec.h"
 #include "shard/request/answers.h"
 #include "shard/request/disk_reads.h"
 #include "shard/request/long_reads.h"
@@ -86,15 +87,25 @@ void ReadPath::TakeLocks(raft::Index last_proposed) {
   }
 }
 
-Timestamp ReadPath::AdmitSnapshotReads(raft::Index after) {
+void ReadPath::ServeSnapshotsUpTo(Timestamp applied) {
+  std::vector<Ticket> complete;
+  std::erase_if(snapshot_, [&](Ticket& read) {
+    if (AsOf(read.request()) > applied) return false;
+    if (read.batch->Begin(read.slot)) complete.push_back(std::move(read));
+    return true;
+  });
+  Serve(std::move(complete));
+}
+
+Timestamp ReadPath::AdmitSnapshotReads(raft::Index after, Timestamp proposed) {
   Timestamp largest;
-  if (snapshot_.empty()) return largest;
-  for (Ticket& read : snapshot_) {
+  std::erase_if(snapshot_, [&](Ticket& read) {
+    if (AsOf(read.request()) <= proposed) return false;
     largest = std::max(largest, AsOf(read.request()));
     ready_.reads.push_back(std::move(read));
-  }
-  snapshot_.clear();
-  if (!Planted(Plant::kAsOfNotAwaited)) ready_.after = after;
+    return true;
+  });
+  if (largest && !Planted(Plant::kAsOfNotAwaited)) ready_.after = after;
   return largest;
 }
 
@@ -203,15 +214,38 @@ void ReadPath::OnConfirmed(const raft::ReadConfirmed& read) {
   Round& round = found.mapped();
   if (!ready_.reads.empty() || !ready_.confirms.empty()) group_.Schedule();
   CompleteAll(round.confirms, group_.core().term());
-  const raft::Index index = std::max(read.index, round.after);
+  std::vector<Ticket> later;
+  if (round.after > read.index) {
+    std::erase_if(round.reads, [&](Ticket& one) {
+      if (!DependsOnProposals(one.request())) return false;
+      later.push_back(std::move(one));
+      return true;
+    });
+  }
+  ServeAt(read.index, std::move(round.reads));
+  ServeAt(round.after, std::move(later));
+}
+
+bool ReadPath::DependsOnProposals(const GatewayRequest& request) {
+  if (ExecutionPathOf(request) != ExecutionPath::kLockingGet) {
+    return AsOf(request) || LockOf(request) != nullptr;
+  }
+  const auto& get = std::get<BatchGetCall>(request.call);
+  return std::ranges::any_of(get.keys, [&](const std::string& key) {
+    return early_reads_.in_flight().MayWrite(kv::EncodeKey(get.keyspace, key));
+  });
+}
+
+void ReadPath::ServeAt(raft::Index index, std::vector<Ticket> reads) {
+  if (reads.empty()) return;
   if (index <= std::min(group_.applied(), group_.core().commit()) ||
       Planted(Plant::kReadBeforeApplied)) {
-    Serve(std::move(round.reads));
+    Serve(std::move(reads));
     return;
   }
   if (applying_.empty()) applying_since_ = clock_.Now();
   group_.OnRead();
-  applying_.emplace(index, std::move(round.reads));
+  applying_.emplace(index, std::move(reads));
 }
 
 void ReadPath::OnRefused(const raft::ReadRefused& read) {
@@ -224,6 +258,7 @@ void ReadPath::OnRefused(const raft::ReadRefused& read) {
 }
 
 void ReadPath::OnApplied(raft::Index index) {
+  early_reads_.in_flight().Drop(index);
   // An asynchronous leader may have applied more than is committed.
   const raft::Index readable = std::min(index, group_.core().commit());
   while (!applying_.empty() && applying_.begin()->first <= readable) {

@@ -45,8 +45,12 @@ class ReadPath {
 
   // Reads that get their locks become ready, and will see everything up to `last_proposed`.
   void TakeLocks(raft::Index last_proposed);
+  // Serves the snapshot reads at or below the timestamp of an applied and committed entry. No later
+  // entry can change their results, so they need no admission and no round.
+  void ServeSnapshotsUpTo(Timestamp applied);
   // See TimestampSequencer::Steps, through which alone these two may be called.
-  Timestamp AdmitSnapshotReads(raft::Index after);
+  // Reads at or below `proposed` are left for ServeSnapshotsUpTo(), which comes no later.
+  Timestamp AdmitSnapshotReads(raft::Index after, Timestamp proposed = {});
   Timestamp AdmitCloses(raft::Index index);
   // Starts a round for what is ready, unless too many are in flight. If the group is
   // `asynchronous`, reads that need no quorum are served without one.
@@ -64,6 +68,7 @@ class ReadPath {
   void OnConfirmed(const raft::ReadConfirmed& read);
   void OnRefused(const raft::ReadRefused& read);
   void OnApplied(raft::Index index);
+  bool has_snapshot_reads() const { return !snapshot_.empty(); }
   bool awaits_apply() const { return !applying_.empty(); }
   // Redirects the reads that wait for uncommitted entries, which may never be committed.
   void OnDeposed() { RedirectApplying(group_.core().commit().Next()); }
@@ -83,6 +88,9 @@ class ReadPath {
   // Responds to the confirmations whose askers complete a quorum.
   void ConfirmByAskers();
   void ServeWithoutQuorum();
+  // Whether the read has to wait for its round's `after`.
+  bool DependsOnProposals(const GatewayRequest& request);
+  void ServeAt(raft::Index index, std::vector<Ticket> reads);
   void Serve(std::vector<Ticket> reads);
   // Redirects the reads that wait for entry `from` or a later one.
   void RedirectApplying(raft::Index from);

@@ -20,8 +20,9 @@ void EarlyReadTracker::OnProposed(raft::Index index, Timestamp first,
   if (concurrency_.locks().empty()) return Clear();
   proposed_.Drop(group_.applied());
   GroupLocks::Freed freed;
-  for (std::size_t i = 0; i < writes.size(); ++i) {
-    const std::string_view command = writes[i].command();
+  for (const Ticket& ticket : writes) {
+    const std::string_view command = ticket.command();
+    const Timestamp at = std::exchange(first, first + kv::TimestampsOf(command));
     kv::TxnCommand commit;
     if (!IsCertain(command, commit)) {
       ForgetKeysOf(command);
@@ -33,8 +34,7 @@ void EarlyReadTracker::OnProposed(raft::Index index, Timestamp first,
         proposed_.Forget(write.key);
         continue;
       }
-      proposed_.Note(write.key,
-                     {.value = std::string(write.value), .version = first + i, .index = index});
+      proposed_.Note(write.key, {.value = std::string(write.value), .version = at, .index = index});
     }
     freed.Add(concurrency_.BeginCommit(commit.txn));
   }
@@ -62,7 +62,8 @@ bool EarlyReadTracker::IsCertain(std::string_view command, kv::TxnCommand& commi
   const auto is_locked = [&](const kv::TxnWrite& write) {
     return locks.Holds(txn, {.start = std::string(write.key)}) && store_.locks().IsFree(write.key);
   };
-  return prepare.ranges.empty() && std::ranges::all_of(prepare.checks, will_pass) &&
+  return prepare.ranges.empty() && prepare.combined == 0 &&
+         std::ranges::all_of(prepare.checks, will_pass) &&
          std::ranges::all_of(prepare.writes, is_locked);
 }
 

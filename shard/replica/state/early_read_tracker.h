@@ -17,6 +17,7 @@
 #include "shard/replica/state/concurrency_manager.h"
 #include "shard/replica/state/leadership.h"
 #include "shard/replica/state/proposed_values.h"
+#include "shard/replica/state/writes_in_flight.h"
 
 namespace flotilla {
 
@@ -27,8 +28,8 @@ class EarlyReadTracker {
       : store_(store), group_(group), leadership_(leadership), concurrency_(concurrency) {}
 
   // Records the values of an entry that was just proposed, and serves the early readers that waited
-  // for its commits. Write i has the timestamp `first + i`, which must be unique in the cluster,
-  // because a reader's prepare recognizes the value by it.
+  // for its commits. The timestamps from `first` on must be unique in the cluster, because a
+  // reader's prepare recognizes a value by its timestamp.
   void OnProposed(raft::Index index, Timestamp first, const std::vector<Ticket>& writes);
   // The commits at these timestamps were refused, so those that read their values will be too.
   void OnRefused(const std::vector<Timestamp>& commits) { proposed_.Refuse(commits); }
@@ -37,6 +38,8 @@ class EarlyReadTracker {
   // Responds to a ExecutionPath::kLockingGet that holds its lock. Returns false if it has to read
   // the applied state instead.
   bool TryAnswer(const Ticket& read, AnswerCollector& answers);
+  // Unlike the values, it covers every entry, also while no key is locked.
+  WritesInFlight& in_flight() { return in_flight_; }
 
  private:
   // Whether `command` is a one-phase commit that only a lost lock can refuse. Decodes it if so.
@@ -48,6 +51,7 @@ class EarlyReadTracker {
   const Leadership& leadership_;
   ConcurrencyManager& concurrency_;
   ProposedValues proposed_;
+  WritesInFlight in_flight_;
 };
 
 }  // namespace flotilla

@@ -189,9 +189,9 @@ Status TimestampSequencer::BeginEntry(Timestamp first, std::uint64_t commands) {
 }
 
 void TimestampSequencer::OnEntryProposed(raft::Index index, Timestamp first,
-                                         std::uint64_t commands) {
+                                         std::uint64_t timestamps) {
   last_proposed_ = index;
-  last_timestamp_ = first + (commands == 0 ? 0 : commands - 1);
+  last_timestamp_ = first + (timestamps == 0 ? 0 : timestamps - 1);
 }
 
 }  // namespace flotilla

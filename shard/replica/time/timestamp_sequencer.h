@@ -174,9 +174,11 @@ class TimestampSequencer {
   // Must succeed before an entry is proposed whose commands have timestamps from `first` on.
   Status BeginEntry(Timestamp first, std::uint64_t commands);
   // The group has appended that entry.
-  void OnEntryProposed(raft::Index index, Timestamp first, std::uint64_t commands);
+  void OnEntryProposed(raft::Index index, Timestamp first, std::uint64_t timestamps);
   // The last entry, write or control, proposed in this leadership. Zero if there is none.
   raft::Index last_proposed() const { return last_proposed_; }
+  // The largest timestamp in the log.
+  Timestamp last_timestamp() const { return last_timestamp_; }
   // Whether every write gets a timestamp that the oracle issued, which no other write can have.
   bool timestamps_are_unique() const { return has_oracle() && !asynchronous_; }
 

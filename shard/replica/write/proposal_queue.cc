@@ -24,6 +24,8 @@ constexpr std::size_t kComparedRangesBytes = kEntryBytesMax / 128;
 // With this many entries in flight, small batches wait: what arrives while the disk is busy goes
 // into the next entry.
 constexpr std::uint64_t kEntriesInFlight = 2;
+// On a slow disk that would make a write miss the next sync, and larger batches gain nothing.
+constexpr std::uint64_t kSlowEntriesInFlight = 32;
 
 // How much of an entry the command uses up. An ingestion must be alone in its entry.
 std::size_t EntryBytesOf(std::string_view command) {
@@ -33,6 +35,12 @@ std::size_t EntryBytesOf(std::string_view command) {
 }
 
 bool IsTxnStep(const Ticket& write) { return kv::IsTxnCommand(write.command()); }
+
+std::uint64_t TimestampsOfAll(const std::vector<Ticket>& writes) {
+  std::uint64_t timestamps = 0;
+  for (const Ticket& write : writes) timestamps += kv::TimestampsOf(write.command());
+  return timestamps;
+}
 
 // A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
 void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Duration behind) {
@@ -92,6 +100,16 @@ ProposalQueue::ProposalQueue(GroupId id, raft::Group& group, TimestampSequencer&
       async_(async),
       responder_(responder) {}
 
+ProposalQueue::Prefix ProposalQueue::PrefixWithin(std::uint64_t timestamps_max) const {
+  Prefix prefix;
+  for (const Ticket& write : writes_) {
+    const std::uint64_t timestamps = prefix.timestamps + kv::TimestampsOf(write.command());
+    if (timestamps > timestamps_max) break;
+    prefix = {.writes = prefix.writes + 1, .timestamps = timestamps};
+  }
+  return prefix;
+}
+
 std::uint64_t ProposalQueue::CountLeadingPlain(std::uint64_t count) const {
   const auto end = writes_.begin() + static_cast<std::ptrdiff_t>(count);
   return static_cast<std::uint64_t>(std::find_if(writes_.begin(), end, IsTxnStep) -
@@ -103,8 +121,9 @@ std::uint64_t ProposalQueue::EntriesInFlight() const {
   return sequencer_.last_proposed() > done ? sequencer_.last_proposed() - done : 0;
 }
 
-bool ProposalQueue::AdmitEntry() {
-  const std::uint64_t in_flight_max = kEntriesInFlight + group_.core().ExtraInFlight();
+bool ProposalQueue::AdmitEntry(bool long_ago) {
+  const std::uint64_t in_flight_max =
+      (long_ago ? kSlowEntriesInFlight : kEntriesInFlight) + group_.core().ExtraInFlight();
   if (EntriesInFlight() >= in_flight_max && writes_.size() < kEntryCommandsMax) return false;
   if (!async_.LagBoundReached()) return true;
   group_.Hurry();
@@ -143,9 +162,9 @@ void ProposalQueue::Propose(Timestamp first, std::uint64_t count, Duration behin
       writes_.pop_front();
     }
     if (batch.empty()) return;
-    const std::size_t size = batch.size();
+    const std::uint64_t timestamps = TimestampsOfAll(batch);
     if (!ProposeEntry(first, std::move(batch), behind)) return;
-    first = first + size;
+    first = first + timestamps;
   } while (count > 0 && !writes_.empty() && AdmitEntry());
 }
 
@@ -155,8 +174,7 @@ bool ProposalQueue::ProposeEntry(Timestamp first, std::vector<Ticket> writes, Du
     for (const Ticket& write : writes) Fail(write, status, answers);
     return false;
   }
-  Bytes payload = EncodeWriteEntry(first, writes, behind);
-  const std::size_t bytes = payload.size();
+  const Bytes payload = EncodeWriteEntry(first, writes, behind);
   // Transactions wait for the quorum even in an asynchronous group.
   if (async_.enabled() && std::ranges::any_of(writes, IsTxnStep)) group_.Hurry();
   auto owned = std::make_unique<EntryProposal>(
@@ -164,11 +182,12 @@ bool ProposalQueue::ProposeEntry(Timestamp first, std::vector<Ticket> writes, Du
   // The group does not apply the entry before this run ends, so the reference stays valid.
   WriteResponder::Entry& entry = owned->entry();
   std::unique_ptr<raft::Proposal> proposal = std::move(owned);
-  const raft::ProposeResult result = group_.Propose(std::move(payload), proposal);
+  const raft::ProposeResult result = group_.Propose(payload, proposal);
   if (result.first) {
     entry.index = *result.first;
-    async_.OnProposed(entry.index, bytes);
-    sequencer_.OnEntryProposed(entry.index, first, entry.writes.size());
+    async_.OnProposed(entry.index, payload.size());
+    early_reads_.in_flight().Add(entry.index, payload);
+    sequencer_.OnEntryProposed(entry.index, first, TimestampsOfAll(entry.writes));
     if (sequencer_.timestamps_are_unique()) {
       early_reads_.OnProposed(entry.index, first, entry.writes);
     } else {

@@ -32,13 +32,20 @@ class ProposalQueue {
   bool empty() const { return writes_.empty(); }
   std::size_t size() const { return writes_.size(); }
   const Ticket& front() const { return writes_.front(); }
+  // The longest run of writes at the front that takes at most `timestamps_max` timestamps.
+  struct Prefix {
+    std::size_t writes = 0;
+    std::uint64_t timestamps = 0;
+  };
+  Prefix PrefixWithin(std::uint64_t timestamps_max) const;
   // How many of the first `count` writes come before the first step of a transaction.
   std::uint64_t CountLeadingPlain(std::uint64_t count) const;
 
   // This leader's entries that are neither committed nor applied.
   std::uint64_t EntriesInFlight() const;
   // Whether another entry may be proposed now. At a lag bound that refuses writes, fails them all.
-  bool AdmitEntry();
+  // More entries may be in flight if the last one was proposed `long_ago`.
+  bool AdmitEntry(bool long_ago = false);
 
   // Among the writes from position `begin` on, moves to the front the commits that may use the
   // timestamp `at` although they arrived after it was issued (spare_timestamps.h). Returns their

@@ -15,6 +15,8 @@ namespace {
 // Other transactions may wait for commits that use spares, so more of their entries may be in
 // flight than of other writes.
 constexpr std::uint64_t kSpareEntriesInFlight = 4;
+// How long writes wait for the entries in flight, to form a larger batch.
+constexpr Duration kBatchingDelayMax = std::chrono::milliseconds(25);
 // Extra timestamps in each request, for transactions that are about to commit.
 constexpr std::uint64_t kSpareTimestamps = 256;
 // How long writes wait for the oracle.
@@ -90,8 +92,9 @@ void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
           return false;
         }
         if (group_.disk_full()) return false;
-        const std::uint64_t commits = queue_.MoveUpCommits(grant.count, *grant.first, grant.spare);
-        queue_.Propose(*grant.first, grant.count + commits);
+        const std::size_t writes = queue_.PrefixWithin(grant.count).writes;
+        const std::uint64_t commits = queue_.MoveUpCommits(writes, *grant.first, grant.spare);
+        queue_.Propose(*grant.first, writes + commits);
         return true;
       });
   if (!status.ok()) queue_.FailAll(status);
@@ -111,11 +114,13 @@ void WritePath::ProposeWrites() {
   }
   ProposeWithSpares();
   ProposeWithBrought();
-  while (!queue_.empty() && !sequencer_.request_open() && queue_.AdmitEntry()) {
+  while (!queue_.empty() && !sequencer_.request_open()) {
+    const MonoTime now = clock_.Now();
+    if (!queue_.AdmitEntry(/*long_ago=*/now - last_batch_ > kBatchingDelayMax)) return;
+    last_batch_ = now;
     const std::size_t before = queue_.size();
-    const std::uint64_t count =
-        std::min<std::uint64_t>(before, kWriteTimestampsMax - kSpareTimestamps);
-    if (!ProposeExtrapolated(count)) TakeTimestamps(count);
+    const ProposalQueue::Prefix next = queue_.PrefixWithin(kWriteTimestampsMax - kSpareTimestamps);
+    if (!ProposeExtrapolated(next.writes)) TakeTimestamps(next.timestamps);
     if (queue_.size() == before) return;  // A request is in flight, or the group refuses for now.
   }
 }

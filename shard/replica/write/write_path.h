@@ -83,6 +83,8 @@ class WritePath {
   TtlTicker& ttl_;
   const GroupLocks& locks_;
   const Clock& clock_;
+  // When it last took timestamps for queued writes.
+  MonoTime last_batch_;
 
   std::atomic<const SpaceLimit*> space_limit_{nullptr};
 };

@@ -28,9 +28,11 @@ void WriteResponder::Complete(Entry& entry, const std::vector<kv::WriteResult>& 
   }
   std::vector<Ticket> reads;
   AnswerCollector answers;
+  Timestamp next = entry.first;
   for (std::size_t i = 0; i < results.size(); ++i) {
     const kv::WriteResult& result = results[i];
     const Ticket& write = entry.writes[i];
+    const Timestamp at = std::exchange(next, next + kv::TimestampsOf(write.command()));
     if (result.outcome == kv::WriteOutcome::kApplied) {
       for (Ticket& read : concurrency_.OnWriteApplied(write)) reads.push_back(std::move(read));
     } else {
@@ -38,7 +40,7 @@ void WriteResponder::Complete(Entry& entry, const std::vector<kv::WriteResult>& 
       kv::TxnId txn;
       if (result.outcome != kv::WriteOutcome::kRepeated && !concurrency_.locks().empty() &&
           kv::PeekOnePhase(write.command(), txn)) {
-        inbox_.AddRefusedCommit(entry.first + i);  // Early readers may have seen its values.
+        inbox_.AddRefusedCommit(at);  // Early readers may have seen its values.
       }
     }
     if (result.outcome == kv::WriteOutcome::kLocked) {

@@ -55,7 +55,29 @@ class Contention(unittest.TestCase):
         self.count_together(b"b", 10)
 
     def test_a_counter_across_shards(self):
-        self.count_together(b"z", 3)
+        self.count_together(b"z", 10)
+
+    def test_transactions_across_shards_share_commits_but_not_revisions(self):
+        lease = self.etcd.call("lease/grant", TTL=600)["ID"]
+
+        def swap(etcd):
+            return [etcd.call("kv/txn", compare=[{"key": b"absent"}],
+                              success=[put(b"a", prev_kv=True), put(b"z", lease=lease), get(b"z")])
+                    for _ in range(20)]
+
+        responses = {int(one["header"]["revision"]): one["responses"]
+                     for client in self.start_clients(swap) for one in client.result()}
+        revisions = sorted(responses)
+        self.assertEqual(len(revisions), 20 * CLIENTS)
+        for version, (before, revision) in enumerate(zip(revisions, revisions[1:]), 2):
+            written, _, read = responses[revision]
+            self.assertEqual(int(written["response_put"]["prev_kv"]["mod_revision"]), before)
+            found = read["response_range"]["kvs"][0]
+            self.assertEqual([int(found[field]) for field in ("create_revision", "version")],
+                             [revisions[0], version])
+        self.assertGreater(sum(revision + 1 in responses for revision in revisions), CLIENTS)
+        self.etcd.call("lease/revoke", ID=lease)
+        self.assertEqual(len(self.etcd.everything()), 1)
 
     def test_a_counter_while_its_shard_splits_and_merges(self):
         def split_and_merge():

@@ -171,6 +171,14 @@ TEST_F(RecoveryOfTransactions, OneWithAllItsPartsIsCommitted) {
   EXPECT_EQ(Read("a") + Read("z"), "11");
 }
 
+TEST_F(RecoveryOfTransactions, AReceiptProvesTheCommit) {
+  const Timestamp commit = Prepare(txn_, parts_, 1, 60'000).origin.timestamp;
+  ASSERT_EQ(Take(0, txn_->id(), parts_[1].first, kv::TxnRelease{commit, 1, parts_[1].last}).status,
+            absl::OkStatus());
+  EXPECT_EQ(Cut().commit_timestamp(), commit.value());
+  EXPECT_EQ(VersionOf("a"), commit);
+}
+
 // As if the survivor had missed the decision.
 TEST_F(RecoveryOfTransactions, AVisiblePartProvesTheCommit) {
   const Timestamp commit = Prepare(txn_, parts_, 1, 60'000).origin.timestamp;

@@ -26,6 +26,7 @@ flotilla_test(async_test PRECOMPILED node_tests SOURCES async_test.cc DEPS floti
 flotilla_test(txn_coordination_test PRECOMPILED node_tests
   SOURCES
     blocked_commits_test.cc
+    combining_test.cc
     contention_test.cc
     isolation_test.cc
     early_reads_test.cc

@@ -51,16 +51,19 @@ class Contention : public TransactingByHand {
                   .failure = {},
                   .fence = {}}));
     }
-    std::map<Timestamp, std::pair<std::string, std::string>> swaps;
+    std::map<Timestamp, std::pair<kv::GetResult, std::string>> swaps;
     for (int i = 0; i < count; ++i) {
       const StatusOr<OneShotResult> result = Wait(started[static_cast<std::size_t>(i)]);
       EXPECT_TRUE(result.ok()) << result.status();
       if (!result.ok()) continue;
       EXPECT_EQ(result->results.at(0).value, result->results.at(1).value);
-      swaps[result->timestamp] = {result->results.at(0).value, std::to_string(i)};
+      swaps[result->timestamp] = {result->results.at(0), std::to_string(i)};
     }
+    Timestamp last_commit;
     for (std::string last; const auto& [timestamp, swap] : swaps) {
-      EXPECT_EQ(swap.first, std::exchange(last, swap.second));
+      EXPECT_EQ(swap.first.value, std::exchange(last, swap.second));
+      if (last_commit) EXPECT_EQ(swap.first.version, last_commit);
+      last_commit = timestamp;
     }
     return world_.loop().now() - begun;
   }
@@ -89,9 +92,32 @@ TEST_F(Contention, OneShotsInOneShardShareTheirLogEntries) {
   EXPECT_LT(SwapTogether("b", 500), 10 * one);
 }
 
-TEST_F(Contention, OneShotsAcrossShardsTakeTurns) {
+TEST_F(Contention, OneShotsAcrossShardsShareTheirCommits) {
   MakeTwoShards();
-  SwapTogether("z", 30);
+  PutPlain("a", "");
+  EXPECT_LT(InSeconds(SwapTogether("z", 500)), 1);
+}
+
+TEST_F(Contention, OneShotsAcrossShardsEndInTimeOnSlowDisks) {
+  MakeTwoShards();
+  for (int node = 0; node < 3; ++node) {
+    world_.cluster().SetSyncTime(node, std::chrono::milliseconds(100));
+  }
+  PutPlain("a", "");
+  SwapTogether("z", 60);
+}
+
+TEST_F(Contention, AWriteAmongOthersWaitsForTwoSlowSyncsAtMost) {
+  for (int node = 0; node < 3; ++node) {
+    world_.cluster().SetSyncTime(node, std::chrono::milliseconds(200));
+  }
+  std::vector<NodeWorld::Answer> writes;
+  for (std::size_t i = 0; i < 150; ++i) {
+    writes.push_back(world_.Begin(0, Puts(keyspace_, {{"a", "1"}})));
+    world_.RunFor(std::chrono::milliseconds(45));
+    // The oracle's window has adapted by then.
+    if (i >= 100) EXPECT_TRUE(writes[i - 9]->has_value()) << i;
+  }
 }
 
 TEST_F(Contention, AOneShotReadsItsOwnWritesInEitherBranch) {

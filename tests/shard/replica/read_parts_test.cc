@@ -32,6 +32,35 @@ TEST_F(ReadPathTest, ASnapshotReadWaitsForAdmissionAndThenForItsEntry) {
   EXPECT_EQ(read.result<kv::GetResult>().value, "2");
 }
 
+TEST_F(ReadPathTest, ASnapshotReadOfAppliedEntriesNeedsNoRound) {
+  const Timestamp applied = Apply(Put("a", "1"));
+  const Sent past = Send(GetCall{.key = "a", .as_of = applied});
+  const Timestamp later = Issue();
+  read_path_.AddRead(past.ticket);
+  read_path_.AddRead(Send(GetCall{.key = "a", .as_of = later}).ticket);
+  read_path_.ServeSnapshotsUpTo(applied);
+  Settle();
+  EXPECT_EQ(past.result<kv::GetResult>().value, "1");
+  EXPECT_FALSE(read_path_.AdmitSnapshotReads(group_.core().last_index(), later));
+  EXPECT_EQ(read_path_.AdmitSnapshotReads(group_.core().last_index(), applied), later);
+}
+
+TEST_F(ReadPathTest, ALockingReadWaitsOnlyForEntriesThatWriteItsKeys) {
+  const raft::Index next = group_.core().last_index().Next();
+  const Sent write = Put("a", "1");
+  kv::CommandBatchWriter entry(Issue());
+  entry.Add(write.ticket.command());
+  early_reads_.in_flight().Add(next, std::move(entry).Finish());
+  const Sent other = LockingGet(Begin(), "b");
+  read_path_.AddLockingRead(other.ticket);
+  read_path_.AddLockingRead(LockingGet(Begin(), "a").ticket);
+  read_path_.TakeLocks(next);
+  read_path_.StartRound(false);
+  Settle();
+  EXPECT_TRUE(other.ok());
+  EXPECT_TRUE(read_path_.awaits_apply());
+}
+
 TEST_F(ReadPathTest, ADeposedLeaderRedirectsReadsThatWaitForUncommittedEntries) {
   read_path_.AddRead(Send(GetCall{.key = "a", .as_of = Issue()}).ticket);
   read_path_.AdmitSnapshotReads(group_.core().last_index().Next());

@@ -18,9 +18,15 @@ constexpr std::uint64_t kHotKeys = 12;
 constexpr std::int64_t kLongLease = 7;
 constexpr Duration kBusyPauseMax = std::chrono::milliseconds(20);
 
-constexpr std::array kBusyKindNames{
-    "batch", "locking transaction", "etcd transaction", "put", "leased put", "list", "watch event",
-    ""};
+constexpr std::array kBusyKindNames{"batch",
+                                    "locking transaction",
+                                    "etcd transaction",
+                                    "transaction on two keys",
+                                    "put",
+                                    "leased put",
+                                    "list",
+                                    "watch event",
+                                    ""};
 
 }  // namespace
 
@@ -63,8 +69,12 @@ Task<> BusyClients::Repeat(Kind kind, Client client) {
         return Batch(client);
       case Kind::kLocking:
         return Locking(client);
-      case Kind::kEtcdTxn:
-        return EtcdTxn(client);
+      case Kind::kEtcdTxn: {
+        std::array bounds{AnyHotKey(), AnyHotKey()};
+        return EtcdTxn(client, std::move(bounds), {AnyHotKey(), AnyHotKey()});
+      }
+      case Kind::kPair:
+        return EtcdTxn(client, {"hot/a", ""}, {"hot/a", "hot/l"});
       case Kind::kList:
         return List(client);
       default:
@@ -132,15 +142,14 @@ Task<Status> BusyClients::Locking(Client client) {
   co_return committed.status();
 }
 
-Task<Status> BusyClients::EtcdTxn(Client client) {
+Task<Status> BusyClients::EtcdTxn(Client client, std::array<std::string, 2> bounds,
+                                  std::array<std::string, 2> keys) {
   etcdserverpb::TxnRequest txn;
-  const std::array bounds{AnyHotKey(), AnyHotKey()};
   etcdserverpb::Compare& compare = *txn.add_compare();
   compare.set_key(bounds[0]);
   if (bounds[0] < bounds[1]) compare.set_range_end(bounds[1]);
   compare.set_result(etcdserverpb::Compare::LESS);
   compare.set_version(INT64_MAX);
-  const std::array keys{AnyHotKey(), AnyHotKey()};
   txn.add_success()->mutable_request_put()->set_key(keys[0]);
   if (keys[1] != keys[0]) txn.add_success()->mutable_request_put()->set_key(keys[1]);
   Status status = co_await Invoke(client, "kv/txn", &txn);

@@ -4,6 +4,7 @@
 // The other loads check what operations return. This one checks that they return.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <vector>
@@ -21,6 +22,7 @@ class BusyClients {
     kBatch,    // puts up to three keys in any order, or deletes a range
     kLocking,  // locks two keys in order, and writes them
     kEtcdTxn,  // compares a range, and puts two keys
+    kPair,     // compares the first key, and puts the first and the last
     // These use keys of their own.
     kPut,
     kLeasedPut,
@@ -53,7 +55,8 @@ class BusyClients {
   Task<> Repeat(Kind kind, Client client);
   Task<Status> Batch(Client client);
   Task<Status> Locking(Client client);
-  Task<Status> EtcdTxn(Client client);
+  Task<Status> EtcdTxn(Client client, std::array<std::string, 2> bounds,
+                       std::array<std::string, 2> keys);
   Task<Status> Put(Client client, std::int64_t lease);
   Task<Status> List(Client client);
   Task<> Watch(Client client);

@@ -14,6 +14,7 @@ namespace epb = etcdserverpb;
 
 constexpr ProcessId kEtcdProcess = 950;
 constexpr int kEtcdClients = 3;
+constexpr int kEtcdBurst = 20;
 constexpr std::size_t kEtcdKeys = 6;
 // So few that each id is used again and again.
 constexpr std::uint64_t kEtcdLeases = 2;
@@ -60,9 +61,10 @@ Task<> EtcdLoad::Run() {
 }
 
 template <class Response>
-Task<StatusOr<Response>> EtcdLoad::Invoke(const char* path, const etcd::Message* request) {
-  const NodeCaller::Target target = co_await caller_.AnyNode();
-  const auto call = EtcdCall::Start(caller_.cluster(), target.node, path, request);
+Task<StatusOr<Response>> EtcdLoad::Invoke(const char* path, const etcd::Message* request,
+                                          std::optional<NodeCaller::Target> target) {
+  if (!target) target = co_await caller_.AnyNode();
+  const auto call = EtcdCall::Start(caller_.cluster(), target->node, path, request);
   co_await call->Changed();
   if (std::optional<Response> response = call->Take<Response>()) co_return *std::move(response);
   const Status error = call->end().value_or(Status());
@@ -82,17 +84,27 @@ Task<> EtcdLoad::RunClient() {
     const bool last = ended_;
     if (!last && caller_.random().Chance(0.1)) co_await ChangeLease();
     if (!last && caller_.random().Chance(0.02)) co_await Compact();
+    if (!last && caller_.random().Chance(0.03)) {
+      const NodeCaller::Target target = co_await caller_.AnyNode();
+      for (int i = 0; i < kEtcdBurst; ++i, ++clients_) caller_.Spawn(JoinBurst(target));
+    }
     const bool succeeded = co_await Transact();
     done = last && succeeded;
   }
   --clients_;
 }
 
-Task<bool> EtcdLoad::Transact() {
+Task<> EtcdLoad::JoinBurst(NodeCaller::Target target) {
+  co_await SleepFor(caller_.UpTo(kEtcdPause / 8));
+  if (caller_.Runs(target)) co_await Transact(target);
+  --clients_;
+}
+
+Task<bool> EtcdLoad::Transact(std::optional<NodeCaller::Target> target) {
   EtcdHistory::Request request{.txn = NewTxn(), .floor = floor_};
   const std::int64_t past = request.txn.success(0).request_range().revision();
   const bool compacted = past > 0 && past < compaction_done_;
-  const auto response = co_await Invoke<epb::TxnResponse>("kv/txn", &request.txn);
+  const auto response = co_await Invoke<epb::TxnResponse>("kv/txn", &request.txn, target);
   const Status& status = response.status();
   if (status == ErrorOf(etcd::Failure::kCompacted) ? past >= compaction_sent_ && past > 0
                                                    : status.ok() && compacted) {

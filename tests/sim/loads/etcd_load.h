@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -34,12 +35,15 @@ class EtcdLoad {
 
   Task<> Run();
   Task<> RunClient();
+  // One of many requests that reach a node together, so that they share combined commits.
+  Task<> JoinBurst(NodeCaller::Target target);
   // Returns whether it has succeeded.
-  Task<bool> Transact();
+  Task<bool> Transact(std::optional<NodeCaller::Target> target = {});
   Task<> ChangeLease();
   Task<> Compact();
   template <class Response>
-  Task<StatusOr<Response>> Invoke(const char* path, const etcd::Message* request);
+  Task<StatusOr<Response>> Invoke(const char* path, const etcd::Message* request,
+                                  std::optional<NodeCaller::Target> target = {});
 
   etcdserverpb::TxnRequest NewTxn();
   void AddComparison(const std::string& key, etcdserverpb::TxnRequest& txn);

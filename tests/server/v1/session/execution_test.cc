@@ -209,9 +209,10 @@ TEST_F(ExecutionTest, AConflictIsTriedAgainUntilTheDeadline) {
   ASSERT_EQ(strand_.timers.size(), 1u);
   std::exchange(strand_.timers, {}).front()();
   ASSERT_EQ(transactions_.begun.size(), 2u);
-  EXPECT_EQ(transactions_.begun.back().locking, Locking::kPessimistic);
-  EXPECT_TRUE(transactions_.journal.back().ends_with(" for update"));
-  Give({});
+  // That makes the node lock its keys.
+  EXPECT_TRUE(transactions_.begun.back().first_try);
+  ASSERT_NE(transactions_.begun.back().footprint, nullptr);
+  EXPECT_EQ(transactions_.begun.back().footprint, transactions_.begun.front().footprint);
   Give({{.found = true}});
   clock_.now += std::chrono::seconds(1);
   Commit(Error(Reason::kTxnConflict, "a key has changed"));

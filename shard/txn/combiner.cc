@@ -1,0 +1,221 @@
+#include "shard/txn/combiner.h"
+
+#include <algorithm>
+#include <set>
+
+#include "base/planted.h"
+#include "base/task_status.h"
+#include "shard/request/answers.h"
+
+namespace flotilla {
+namespace {
+
+// A request with more keys and ranges runs alone.
+constexpr std::size_t kCombinableKeysMax = 1'024;
+constexpr std::size_t kRoundKeysMax = 8 * kCombinableKeysMax;
+// Each range that a round waits for is a request of its own.
+constexpr std::size_t kAwaitedRangesMax = 8;
+
+// Every first attempt searches the queues, so idle ones give way beyond this number.
+constexpr std::size_t kLingeringQueuesMax = 64;
+
+// A queue lingers, and a shared wait lasts, for the longer of this time and this many commits.
+constexpr Duration kContentionPeriod = std::chrono::milliseconds(500);
+constexpr int kContentionPeriodCommits = 20;
+
+// The waiting requests that can share a commit with the first.
+QueuedTxns CandidatesOf(const QueuedTxns& waiting) {
+  QueuedTxns candidates;
+  std::set<std::pair<ClientId, std::uint64_t>> sessions;
+  std::size_t keys = 0;
+  for (const auto& request : waiting) {
+    if (candidates.size() == kv::kCombinedRequestsMax || keys >= kRoundKeysMax) break;
+    if (request->done == nullptr || request->options.fence != waiting.front()->options.fence) {
+      continue;
+    }
+    // A client has sent its write again, and the session table must see the two in turn.
+    const kv::Session& session = request->footprint().session;
+    if (session.client && !sessions.emplace(session.client, session.sequence).second &&
+        !Planted(Plant::kCombinedTwice)) {
+      continue;
+    }
+    keys += request->footprint().keys.size();
+    candidates.push_back(request);
+  }
+  return candidates;
+}
+
+// The keys whose locks a round waits for.
+KeySet AwaitedKeysOf(const QueuedTxns& candidates) {
+  KeySet awaited = candidates.front()->footprint().keys;
+  if (!candidates.front()->shares_waits) return awaited;
+  for (const auto& request : candidates) {
+    const KeySet& keys = request->footprint().keys;
+    const bool fits =
+        keys.ranges.empty() || awaited.ranges.size() + keys.ranges.size() <= kAwaitedRangesMax;
+    if (request->shares_waits && fits) awaited.Add(keys);
+  }
+  return awaited;
+}
+
+// Locks the further keys of the candidates if they are free, and returns those that have all their
+// keys. Waiting could deadlock, because these locks are out of order.
+Task<QueuedTxns> LockFreeKeys(OrderedLocks* locks, QueuedTxns candidates, MonoTime deadline) {
+  const auto missing = [locks](const auto& request) {
+    return request->footprint().keys.Without(locks->held());
+  };
+  std::vector<Task<Status>> attempts;
+  KeySet attempted;
+  for (const auto& request : candidates) {
+    KeySet keys = missing(request).Without(attempted);
+    if (keys.size() == 0) continue;
+    attempted.Add(keys);
+    attempts.push_back(locks->Acquire(std::move(keys), LockPatience::kNoWait, deadline));
+  }
+  const Status locked = co_await RunConcurrently(std::move(attempts), kv::kCombinedRequestsMax);
+  if (!locked.ok()) {
+    std::erase_if(candidates, [&](const auto& request) { return missing(request).size() > 0; });
+  }
+  co_return candidates;
+}
+
+}  // namespace
+
+bool Combiner::ShouldLock(const TxnOptions& options) {
+  const TxnFootprint& footprint = *options.footprint;
+  if (options.first_try || footprint.mode != TxnFootprint::Mode::kOptimistic) return true;
+  if (footprint.keys.size() > kCombinableKeysMax) return false;
+  const MutexLock lock(mutex_);
+  return FindQueue(footprint.keys) != nullptr;
+}
+
+Combiner::Queue* Combiner::FindQueue(const KeySet& keys) {
+  queues_.remove_if([now = client().Now()](const Queue& queue) { return queue.expires <= now; });
+  const auto found =
+      std::ranges::find_if(queues_, [&](const Queue& queue) { return queue.keys.Blocks(keys); });
+  return found == queues_.end() ? nullptr : &*found;
+}
+
+void Combiner::Begin(const TxnOptions& options, MonoTime deadline, QueuedTxn::Begun done) {
+  deadline = std::min(deadline, client().Now() + options.timeout);
+  world_.strand->Post(std::bind_front(
+      &Combiner::Add, this, std::make_shared<QueuedTxn>(options, deadline, std::move(done))));
+}
+
+void Combiner::Add(const std::shared_ptr<QueuedTxn>& request) {
+  TxnFootprint& footprint = request->footprint();
+  const bool alone = footprint.mode == TxnFootprint::Mode::kAlone || footprint.keys.size() == 0 ||
+                     footprint.keys.size() > kCombinableKeysMax ||
+                     client().image()->cluster_version() < kCombinedCommitsVersion ||
+                     Planted(Plant::kNothingCombined);
+  footprint.mode = alone ? TxnFootprint::Mode::kAlone : TxnFootprint::Mode::kCombined;
+  if (alone) {
+    if (!world_.spawn(RunAlone(request))) request->done(StoppingError());
+    return;
+  }
+  Queue* queue = nullptr;
+  bool served = false;
+  {
+    const MutexLock lock(mutex_);
+    queue = FindQueue(footprint.keys);
+    if (queue == nullptr) queue = &queues_.emplace_back(footprint.keys);
+    served = queue->expires == MonoTime::max() || world_.spawn(Serve(queue));
+    if (served) queue->expires = MonoTime::max();
+  }
+  if (!served) return request->done(StoppingError());
+  queue->waiting.push_back(request);
+  request->timer = world_.strand->After(request->deadline - client().Now(), [request] {
+    std::exchange(request->done, nullptr)(
+        GivenUp(/*in_flight_write=*/false, "earlier requests for the same keys are still waiting"));
+  });
+}
+
+Task<StatusOr<std::shared_ptr<Transaction>>> Combiner::BeginLocking(TxnOptions options,
+                                                                    MonoTime deadline) const {
+  options.locking = Locking::kPessimistic;
+  options.footprint = nullptr;
+  auto txn = co_await AwaitResult<std::shared_ptr<Transaction>>(
+      [&](auto done) { world_.transactions->Begin(options, deadline, std::move(done)); });
+  co_return txn;
+}
+
+Task<> Combiner::RunAlone(std::shared_ptr<QueuedTxn> request) {
+  auto txn = co_await BeginLocking(request->options, request->deadline);
+  if (txn.ok()) {
+    OrderedLocks locks(&client(), *txn, /*cache_bytes=*/0);
+    const Status locked =
+        co_await locks.Acquire(request->footprint().keys, LockPatience::kWait, request->deadline);
+    if (!locked.ok()) txn = locked;
+  }
+  std::exchange(request->done, nullptr)(std::move(txn));
+}
+
+Task<> Combiner::Serve(Queue* queue) {
+  for (;;) {
+    std::erase_if(queue->waiting, [](const auto& request) { return request->done == nullptr; });
+    if (queue->waiting.empty()) break;
+    const Status status = co_await RunRound(queue);
+    QueuedTxn& first = *queue->waiting.front();
+    if (status.ok() || first.done == nullptr) continue;
+    if (InfoOf(ReasonOf(status)).retry != Retry::kRestartTxn || client().Now() >= first.deadline) {
+      first.Complete(*world_.strand, status);
+    }
+  }
+  const MutexLock lock(mutex_);
+  queue->expires = client().Now() + ContentionPeriod();
+  if (queues_.size() > kLingeringQueuesMax) {
+    queues_.erase(std::ranges::min_element(queues_, {}, &Queue::expires));
+  }
+}
+
+Task<Status> Combiner::RunRound(Queue* queue) {
+  const QueuedTxn& first = *queue->waiting.front();
+  if (!queue->first_try) queue->first_try = first.options.first_try;
+  TxnOptions options{.first_try = queue->first_try};
+  options.timeout = std::max(options.timeout, first.options.timeout);
+  CO_ASSIGN_OR_RETURN(const auto txn, co_await BeginLocking(std::move(options), first.deadline));
+  if (!queue->first_try) queue->first_try = txn->id();
+  CombinedCommit commit(world_, std::static_pointer_cast<TransactionImpl>(txn));
+
+  QueuedTxns candidates = CandidatesOf(queue->waiting);
+  if (first.done == nullptr) co_return absl::OkStatus();
+  // The others keep the round's place at the locks if the first request times out.
+  MonoTime deadline = first.deadline;
+  if (candidates.size() > 1) deadline += deadline - client().Now();
+  KeySet awaited = AwaitedKeysOf(candidates);
+  {
+    const MutexLock lock(mutex_);
+    queue->keys = awaited;
+  }
+  const bool shared = awaited.size() > first.footprint().keys.size();
+  const Status locked =
+      co_await commit.locks().Acquire(std::move(awaited), LockPatience::kWait,
+                                      shared ? SharedWaitDeadline(first.deadline) : deadline);
+  if (!locked.ok() && shared) {
+    // The key that is unavailable may matter to only one of them.
+    for (const auto& request : candidates) request->shares_waits = false;
+    co_return absl::OkStatus();
+  }
+  CO_RETURN_IF_ERROR(locked);
+  queue->first_try = {};
+
+  candidates = CandidatesOf(queue->waiting);
+  candidates =
+      co_await LockFreeKeys(&commit.locks(), std::move(candidates), SharedWaitDeadline(deadline));
+  CO_RETURN_IF_ERROR(co_await commit.Evaluate(std::move(candidates), deadline));
+  const MonoTime begun = client().Now();
+  co_await commit.Commit();
+  commit_time_ = client().Now() - begun;
+  co_return absl::OkStatus();
+}
+
+Duration Combiner::ContentionPeriod() const {
+  return std::max(kContentionPeriod, kContentionPeriodCommits * commit_time_);
+}
+
+MonoTime Combiner::SharedWaitDeadline(MonoTime deadline) const {
+  const MonoTime now = client().Now();
+  return now + std::min(ContentionPeriod(), (deadline - now) / 2);
+}
+
+}  // namespace flotilla

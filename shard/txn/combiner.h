@@ -1,0 +1,72 @@
+// Combiner: begins the transactions with a footprint that have met contention. Those that want the
+// same keys queue here, and share one turn at the locks and one commit. README.md has the design.
+//
+// A queued request holds no lock, so it is in no cycle of waits. Every round includes the first
+// request of its queue, so none starves.
+//
+// The public methods may be called on any thread. The rest runs on the world's strand.
+#pragma once
+
+#include <functional>
+#include <list>
+#include <memory>
+#include <utility>
+
+#include "base/mutex.h"
+#include "shard/api/footprint.h"
+#include "shard/txn/combined_commit.h"
+
+namespace flotilla {
+
+class Combiner {
+ public:
+  struct World : CombinedCommit::World {
+    // Without a footprint, it begins a TransactionImpl.
+    Transactions* transactions = nullptr;
+    // Runs a task on the strand, on which it is called. Returns false if the node is stopping.
+    std::function<bool(Task<>)> spawn;
+  };
+  explicit Combiner(World world) : world_(std::move(world)) {}
+
+  // Whether this is a retry, or a first attempt that would probably conflict. The options of both
+  // methods must have a footprint.
+  bool ShouldLock(const TxnOptions& options);
+  // Calls `done` with a transaction whose keys are locked. It is a CombinedTxn if the footprint's
+  // mode is kCombined.
+  void Begin(const TxnOptions& options, MonoTime deadline, QueuedTxn::Begun done);
+
+ private:
+  struct Queue {
+    // The keys of the current or last round. Requests that conflict with them join the queue.
+    // Guarded by `mutex_`, as is the next field.
+    KeySet keys;
+    // MonoTime::max() while a task serves the queue. It lingers after that, so that the next
+    // requests of the same clients do not have to conflict first.
+    MonoTime expires = {};
+    QueuedTxns waiting = {};
+    // The age of the next round in a deadlock, if the last one has failed.
+    kv::TxnId first_try = {};
+  };
+
+  const LocalClient& client() const { return world_.calls->client(); }
+  // Also removes the expired queues.
+  Queue* FindQueue(const KeySet& keys) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Add(const std::shared_ptr<QueuedTxn>& request);
+  Task<StatusOr<std::shared_ptr<Transaction>>> BeginLocking(TxnOptions options,
+                                                            MonoTime deadline) const;
+  Task<> RunAlone(std::shared_ptr<QueuedTxn> request);
+  Task<> Serve(Queue* queue);
+  // An error is that of the first request. No request has had its turn then.
+  Task<Status> RunRound(Queue* queue);
+  Duration ContentionPeriod() const;
+  // How long a request waits for keys that only other requests need.
+  MonoTime SharedWaitDeadline(MonoTime deadline) const;
+
+  const World world_;
+  // How long the last commit took, which follows the speed of disks and network.
+  Duration commit_time_{0};
+  Mutex mutex_;
+  std::list<Queue> queues_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla
