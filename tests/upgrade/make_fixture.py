@@ -91,6 +91,20 @@ class Generator(fixture.SingleNode, harness.Measurement):
     def locked(self, kind):
         return sorted(lock["key_text"] for lock in self.locks() if lock["kind"] == kind)
 
+    def write_contended(self):
+        """From release 0.12.0 on, this leaves a combined commit and a release in the log."""
+        blocker = self.begin("--pessimistic", "-f", "-")
+        print("get a-contended for update", file=blocker.stdin, flush=True)
+        harness.wait_for("a lock", lambda: self.locked("update"), 10)
+        writers = [self.begin("--then", f"put a-contended 1; put z-contended-{n} 1")
+                   for n in range(3)]
+        harness.wait_for("a waiter", lambda: any(int(one["waiting"]) for one in self.locks()), 10)
+        blocker.communicate("rollback\n")
+        for n, writer in enumerate(writers):
+            self.assertEqual(writer.wait(), 0)
+            self.values["txn"].update({"a-contended": "1", f"z-contended-{n}": "1"})
+        harness.wait_for("the locks to go", lambda: not self.locks(), 10)
+
     def kill_during_transactions(self):
         """Leaves one transaction prepared in one of its shards, and one prepared in both."""
         blocker = self.begin("--pessimistic", "-f", "-")
@@ -184,6 +198,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             # Cluster time never goes back, so a key that has expired here stays so on any date.
             harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
         self.etcd_keys = self.write_etcd("logged")
+        self.write_contended()
         if self.recovery:
             self.kvctl("verify", "--keyspace", "default")  # Its log entry stays in the WAL.
         before = {keyspace: self.scan(keyspace) for keyspace in self.values}
