@@ -1,7 +1,9 @@
 #include "shard/txn/combined_buffer.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
+#include <vector>
 
 #include "base/planted.h"
 #include "base/timestamp.h"
@@ -78,19 +80,22 @@ void CombinedBuffer::Overlay(const kv::ScanRequest& request, kv::ScanPage& page)
   kv::PageSpan span = kv::SpanOf(request, page);
   const KeySet::Range range{request.keyspace, std::move(span.start), std::move(span.end)};
   if (request.reverse) std::ranges::reverse(page.rows);
+  std::vector<kv::ScanRow> committed = std::exchange(page.rows, {});
+  auto next = committed.begin();
   for (auto one = written_.lower_bound({range.keyspace, range.start});
        one != written_.end() && range.Contains(one->first); ++one) {
     const auto& [key, state] = *one;
-    auto row = std::ranges::lower_bound(page.rows, key.second, {}, &kv::ScanRow::key);
-    const bool existed = row != page.rows.end() && row->key == key.second;
-    if (state.last.deletes) {
-      if (existed) page.rows.erase(row);
-      continue;
+    for (; next != committed.end() && next->key < key.second; ++next) {
+      page.rows.push_back(std::move(*next));
     }
-    if (!existed) row = page.rows.insert(row, kv::ScanRow{.key = key.second});
-    state.ApplyTo(key.first, existed, *row);
-    if (!request.keys_only) row->value = state.last.value;
+    const bool existed = next != committed.end() && next->key == key.second;
+    kv::ScanRow row = existed ? std::move(*next++) : kv::ScanRow{.key = key.second};
+    if (state.last.deletes) continue;
+    state.ApplyTo(key.first, existed, row);
+    if (!request.keys_only) row.value = state.last.value;
+    page.rows.push_back(std::move(row));
   }
+  std::move(next, committed.end(), std::back_inserter(page.rows));
   if (request.reverse) std::ranges::reverse(page.rows);
   kv::LimitPage(request, page);
 }

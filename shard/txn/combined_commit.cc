@@ -3,11 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/planted.h"
 #include "base/task_status.h"
-#include "kv/format/key_codec.h"
 #include "shard/request/answers.h"
 #include "shard/txn/commit_guards.h"
+#include "shard/txn/lease_spans.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -31,6 +30,7 @@ void QueuedTxn::Complete(Strand& strand, StatusOr<std::shared_ptr<Transaction>> 
 
 void CombinedCommit::Accepted::Respond(StatusOr<Timestamp> result) {
   if (done == nullptr) return;
+  if (result.ok() && !refusal.ok()) result = refusal;
   if (!has_effect && ReasonOf(result.status()) == Reason::kOutcomeUnknown) {
     result = Error(Reason::kTxnAborted, "the transaction's reads could not be confirmed: retry it");
   }
@@ -45,15 +45,18 @@ CombinedCommit::CombinedCommit(const World& world, std::shared_ptr<TransactionIm
 
 Task<Status> CombinedCommit::Evaluate(QueuedTxns requests, MonoTime deadline) {
   std::set<LeaseId> leases;
+  Timestamp newest_named;
   for (const auto& request : requests) {
     const TxnFootprint& footprint = request->footprint();
     leases.insert(footprint.leases.begin(), footprint.leases.end());
-    if (footprint.newest_named > locks().newest() || request->options.fence) {
-      CO_RETURN_IF_ERROR(co_await TakeTimestamp(deadline));
-    }
+    newest_named = std::max(newest_named, footprint.newest_named);
   }
-  CO_RETURN_IF_ERROR(co_await ReadLeases(std::move(leases), deadline));
-  shared_->start = std::max(now_, locks().newest());
+  CO_RETURN_IF_ERROR(co_await LockLeases(std::move(leases), deadline));
+  shared_->start = locks().newest();
+  if (newest_named > shared_->start) {
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(deadline));
+    shared_->start = std::max(shared_->start, now);
+  }
   for (const auto& request : requests) {
     const bool is_full =
         shared_->buffer.bytes() >= kCombinedBytesMax ||
@@ -71,62 +74,75 @@ Task<Status> CombinedCommit::Evaluate(QueuedTxns requests, MonoTime deadline) {
                             std::make_shared<CombinedTxn>(shared_, std::move(submit)));
         });
     if (submission.done == nullptr) continue;
-    const bool admitted = co_await Admits(request.get(), &submission.writes);
-    if (!admitted) {
+    Status admitted = co_await Admit(request.get(), &submission.writes);
+    if (admitted.ok() || ReasonOf(admitted) == Reason::kLeaseNotFound) {
+      Accept(request, std::move(submission), std::move(admitted));
+    } else {
       submission.done(RetryAlone(*request));
-      continue;
     }
-    accepted_.push_back(std::make_shared<Accepted>(request, !submission.writes.empty(),
-                                                   std::move(submission.done)));
-    shared_->buffer.Add(submission.writes.TakeWrites(), submission.session);
   }
   co_return absl::OkStatus();
 }
 
-Task<Status> CombinedCommit::TakeTimestamp(MonoTime deadline) {
-  if (now_) co_return absl::OkStatus();
-  CO_ASSIGN_OR_RETURN(now_, co_await client().FreshTimestamp(deadline));
-  co_return absl::OkStatus();
+void CombinedCommit::Accept(std::shared_ptr<QueuedTxn> request, CombinedTxn::Submission submission,
+                            Status refusal) {
+  if (!refusal.ok()) submission.writes = {};
+  if (!refusal.ok() && submission.session) {
+    submission.session->result = {
+        .outcome = kv::WriteOutcome::kConditionFailed,
+        .failed_op = static_cast<std::uint32_t>(GuardFailure::kLeaseNotFound)};
+  }
+  accepted_.push_back(std::make_shared<Accepted>(std::move(request), !submission.writes.empty(),
+                                                 std::move(submission.done), std::move(refusal)));
+  shared_->buffer.Add(submission.writes.TakeWrites(), submission.session);
 }
 
-Task<Status> CombinedCommit::ReadLeases(std::set<LeaseId> leases, MonoTime deadline) {
+Task<Status> CombinedCommit::LockLeases(std::set<LeaseId> leases, MonoTime deadline) {
   std::erase_if(leases, [this](LeaseId lease) { return leases_.contains(lease); });
   if (leases.empty()) co_return absl::OkStatus();
+  // The first lease may have been granted through another node.
+  if (client().image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
+  }
   const std::shared_ptr<const DirectoryImage> image = client().image();
-  const KeyspaceDescriptor* const keyspace = image->FindKeyspace(kLeaseKeyspaceName);
-  if (keyspace == nullptr) co_return absl::OkStatus();
-  lease_keyspace_ = keyspace->id;
-  CO_RETURN_IF_ERROR(co_await TakeTimestamp(deadline));
-  BatchGetCall get{.keyspace = keyspace->id, .keys = {}, .as_of = now_, .reader = txn_->Reader()};
-  for (const LeaseId lease : leases) get.keys.push_back(LeaseRowKey(lease, LeaseRow::kState));
-  GatewayCall call = std::move(get);
-  const GatewayAnswer answer = co_await client().Call(std::move(call), deadline);
-  CO_RETURN_IF_ERROR(answer.status);
-  auto lease = leases.begin();
-  for (const kv::GetResult& row : std::get<std::vector<kv::GetResult>>(answer.result)) {
-    leases_[*lease++] = row.found ? row.version : Timestamp();
+  std::vector<kv::GetResult> rows(leases.size());
+  if (const KeyspaceDescriptor* const keyspace = image->FindKeyspace(kLeaseKeyspaceName)) {
+    std::vector<std::string> keys;
+    keys.reserve(leases.size());
+    for (const LeaseId lease : leases) keys.push_back(LeaseRowKey(lease, LeaseRow::kState));
+    const auto get = [&](auto done) {
+      shared_->txn->Get(keyspace->id, std::move(keys), deadline, std::move(done));
+    };
+    CO_ASSIGN_OR_RETURN(rows, co_await AwaitResult<std::vector<kv::GetResult>>(get));
+  }
+  for (auto row = rows.begin(); const LeaseId lease : leases) {
+    leases_[lease] = (row++)->found;
+    if (!leases_[lease]) unsealed_leases_.push_back(lease);
   }
   co_return absl::OkStatus();
 }
 
-Task<bool> CombinedCommit::Admits(const QueuedTxn* request, const WriteBuffer* writes) {
-  if (writes->bytes() > kCombinedBytesMax) co_return false;
-  // The fence is checked once, against the state before all requests.
-  const std::optional<Fence>& fence = request->options.fence;
-  if (fence && writes->writes().contains({fence->keyspace, fence->key})) co_return false;
+Task<Status> CombinedCommit::Admit(const QueuedTxn* request, const WriteBuffer* writes) {
   std::set<LeaseId> leases;
   for (const auto& [key, write] : writes->writes()) {
     if (!write.lease) continue;
-    if (!CheckLeasable(key, write, *client().image()).ok()) co_return false;
+    CO_RETURN_IF_ERROR(CheckLeasable(key, write, *client().image()));
     leases.insert(write.lease);
   }
-  if (leases.size() > kLeasesPerWriteMax) co_return false;
-  const Status read = co_await ReadLeases(leases, request->deadline);
-  if (!read.ok() || std::ranges::any_of(leases, [&](LeaseId lease) { return !leases_[lease]; })) {
-    co_return false;
+  // The fence is checked once, against the state before all requests.
+  const std::optional<Fence>& fence = request->options.fence;
+  if (writes->bytes() > kCombinedBytesMax || leases.size() > kLeasesPerWriteMax ||
+      (fence && writes->writes().contains({fence->keyspace, fence->key}))) {
+    co_return Error(Reason::kTxnConflict, "the request cannot share a commit");
+  }
+  CO_RETURN_IF_ERROR(co_await LockLeases(leases, request->deadline));
+  if (std::ranges::any_of(leases, [this](LeaseId lease) { return !leases_[lease]; })) {
+    CO_RETURN_IF_ERROR(co_await ConfirmLeasesEnded(&client(), unsealed_leases_, request->deadline));
+    unsealed_leases_.clear();
+    co_return GuardError(GuardFailure::kLeaseNotFound);
   }
   used_leases_.merge(leases);
-  co_return true;
+  co_return absl::OkStatus();
 }
 
 Task<> CombinedCommit::Commit() {
@@ -163,15 +179,10 @@ Task<StatusOr<Timestamp>> CombinedCommit::Send(MonoTime deadline) {
   const CombinedBuffer& buffer = shared_->buffer;
   CO_ASSIGN_OR_RETURN(CommitRequest request,
                       txn_->BeginCommit(buffer.LastWrites(), buffer.bytes()));
-  // A put needs its lease even if a later request overwrites it.
-  for (const LeaseId lease : used_leases_) {
-    if (Planted(Plant::kLeaseAttachUnchecked)) break;
-    CO_RETURN_IF_ERROR(request.reads.AddLocked(
-        kv::EncodeKey(lease_keyspace_, LeaseRowKey(lease, LeaseRow::kState)), leases_[lease]));
-  }
   const std::optional<Fence>& fence = accepted_.front()->request->options.fence;
   if (CommitGuards::AreNeeded(fence, request)) {
-    CommitGuards guards(world_.calls, &request, now_, deadline, txn_->Reader());
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(deadline));
+    CommitGuards guards(world_.calls, &request, now, deadline, txn_->Reader());
     CO_RETURN_IF_ERROR(co_await guards.Add(fence));
   }
   request.writes = buffer.Encode(request.writes);

@@ -28,8 +28,6 @@ struct QueuedTxn {
   Begun done;
   // It fails the call at its deadline.
   TimerId timer = 0;
-  // Whether it may wait for its locks together with requests that need other keys.
-  bool shares_waits = true;
 
   TxnFootprint& footprint() const { return *options.footprint; }
   void Complete(Strand& strand, StatusOr<std::shared_ptr<Transaction>> result);
@@ -59,27 +57,30 @@ class CombinedCommit {
     std::shared_ptr<QueuedTxn> request;
     bool has_effect = false;
     CombinedTxn::CommitDone done;
+    // Its result if the commit succeeds, which confirms the reads that have led to it.
+    Status refusal;
 
     // Only the first call counts.
     void Respond(StatusOr<Timestamp> result);
   };
 
   const LocalClient& client() const { return world_.calls->client(); }
-  Task<Status> TakeTimestamp(MonoTime deadline);
-  Task<Status> ReadLeases(std::set<LeaseId> leases, MonoTime deadline);
-  // Whether the writes may be part of this commit. If not, the request has to run alone, where it
-  // gets an error of its own.
-  Task<bool> Admits(const QueuedTxn* request, const WriteBuffer* writes);
+  // Takes shared locks on their state rows, so that no lease ends under the commit.
+  Task<Status> LockLeases(std::set<LeaseId> leases, MonoTime deadline);
+  // Whether the writes may be part of this commit. LEASE_NOT_FOUND is final. After any other error
+  // the request has to run alone.
+  Task<Status> Admit(const QueuedTxn* request, const WriteBuffer* writes);
+  void Accept(std::shared_ptr<QueuedTxn> request, CombinedTxn::Submission submission,
+              Status refusal);
   Task<StatusOr<Timestamp>> Send(MonoTime deadline);
 
   const World world_;
   const std::shared_ptr<TransactionImpl> txn_;
   const std::shared_ptr<CombinedTxn::Shared> shared_;
-  // A timestamp from after the locks were taken, if one was needed.
-  Timestamp now_;
-  kv::KeyspaceId lease_keyspace_;
-  // The versions of the state rows at `now_`. Zero means that the lease does not exist.
-  std::map<LeaseId, Timestamp> leases_;
+  // Whether each locked lease exists.
+  std::map<LeaseId, bool> leases_;
+  // The missing ones that may not be reported yet (node/lease/README.md).
+  std::vector<LeaseId> unsealed_leases_;
   std::set<LeaseId> used_leases_;
   std::vector<std::shared_ptr<Accepted>> accepted_;
 };

@@ -18,6 +18,9 @@ constexpr std::size_t kAwaitedRangesMax = 8;
 
 // Every first attempt searches the queues, so idle ones give way beyond this number.
 constexpr std::size_t kLingeringQueuesMax = 64;
+// Enough to notice a crowd that arrives at the same keys, before all of it conflicts.
+constexpr std::size_t kOptimisticRemembered = 16;
+constexpr int kSharedWaitDoublingsMax = 4;
 
 // A queue lingers, and a shared wait lasts, for the longer of this time and this many commits.
 constexpr Duration kContentionPeriod = std::chrono::milliseconds(500);
@@ -48,12 +51,11 @@ QueuedTxns CandidatesOf(const QueuedTxns& waiting) {
 // The keys whose locks a round waits for.
 KeySet AwaitedKeysOf(const QueuedTxns& candidates) {
   KeySet awaited = candidates.front()->footprint().keys;
-  if (!candidates.front()->shares_waits) return awaited;
   for (const auto& request : candidates) {
     const KeySet& keys = request->footprint().keys;
     const bool fits =
         keys.ranges.empty() || awaited.ranges.size() + keys.ranges.size() <= kAwaitedRangesMax;
-    if (request->shares_waits && fits) awaited.Add(keys);
+    if (fits) awaited.Add(keys);
   }
   return awaited;
 }
@@ -86,14 +88,43 @@ bool Combiner::ShouldLock(const TxnOptions& options) {
   if (options.first_try || footprint.mode != TxnFootprint::Mode::kOptimistic) return true;
   if (footprint.keys.size() > kCombinableKeysMax) return false;
   const MutexLock lock(mutex_);
-  return FindQueue(footprint.keys) != nullptr;
+  const auto conflicts = [&](const std::weak_ptr<const TxnFootprint>& earlier) {
+    const std::shared_ptr<const TxnFootprint> running = earlier.lock();
+    return running != nullptr && running->keys.Blocks(footprint.keys);
+  };
+  const auto is_queued = [&](const Queue& queue) { return queue.keys.Blocks(footprint.keys); };
+  DropExpiredQueues();
+  if (std::ranges::any_of(queues_, is_queued) || std::ranges::any_of(optimistic_, conflicts)) {
+    return true;
+  }
+  if (optimistic_.size() == kOptimisticRemembered) optimistic_.pop_front();
+  optimistic_.emplace_back(options.footprint);
+  return false;
 }
 
-Combiner::Queue* Combiner::FindQueue(const KeySet& keys) {
+void Combiner::DropExpiredQueues() {
   queues_.remove_if([now = client().Now()](const Queue& queue) { return queue.expires <= now; });
-  const auto found =
-      std::ranges::find_if(queues_, [&](const Queue& queue) { return queue.keys.Blocks(keys); });
-  return found == queues_.end() ? nullptr : &*found;
+}
+
+Combiner::Queue& Combiner::QueueFor(const KeySet& keys) {
+  const auto add = [](KeySet& to, const KeySet& more) {
+    if (to.size() < kRoundKeysMax && to.ranges.size() < kv::kCombinedRequestsMax) to.Add(more);
+  };
+  DropExpiredQueues();
+  Queue* oldest = nullptr;
+  for (Queue& queue : queues_) {
+    if (!queue.keys.Blocks(keys)) continue;
+    if (oldest != nullptr) add(oldest->keys, std::exchange(queue.keys, {}));
+    if (oldest == nullptr) oldest = &queue;
+  }
+  Queue& queue = oldest != nullptr ? *oldest : queues_.emplace_back();
+  if (const MonoTime now = client().Now(); now >= queue.keys_expire) {
+    queue.keys = std::exchange(queue.next_keys, {});
+    queue.keys_expire = now + ContentionPeriod();
+  }
+  add(queue.keys, keys);
+  add(queue.next_keys, keys);
+  return queue;
 }
 
 void Combiner::Begin(const TxnOptions& options, MonoTime deadline, QueuedTxn::Begun done) {
@@ -117,8 +148,7 @@ void Combiner::Add(const std::shared_ptr<QueuedTxn>& request) {
   bool served = false;
   {
     const MutexLock lock(mutex_);
-    queue = FindQueue(footprint.keys);
-    if (queue == nullptr) queue = &queues_.emplace_back(footprint.keys);
+    queue = &QueueFor(footprint.keys);
     served = queue->expires == MonoTime::max() || world_.spawn(Serve(queue));
     if (served) queue->expires = MonoTime::max();
   }
@@ -182,26 +212,21 @@ Task<Status> Combiner::RunRound(Queue* queue) {
   // The others keep the round's place at the locks if the first request times out.
   MonoTime deadline = first.deadline;
   if (candidates.size() > 1) deadline += deadline - client().Now();
-  KeySet awaited = AwaitedKeysOf(candidates);
-  {
-    const MutexLock lock(mutex_);
-    queue->keys = awaited;
-  }
+  KeySet awaited = queue->shares_wait ? AwaitedKeysOf(candidates) : first.footprint().keys;
   const bool shared = awaited.size() > first.footprint().keys.size();
-  const Status locked =
-      co_await commit.locks().Acquire(std::move(awaited), LockPatience::kWait,
-                                      shared ? SharedWaitDeadline(first.deadline) : deadline);
-  if (!locked.ok() && shared) {
-    // The key that is unavailable may matter to only one of them.
-    for (const auto& request : candidates) request->shares_waits = false;
-    co_return absl::OkStatus();
-  }
+  const Status locked = co_await commit.locks().Acquire(
+      std::move(awaited), LockPatience::kWait,
+      shared ? SharedWaitDeadline(*queue, first.deadline) : deadline);
+  if (shared) queue->failed_waits = locked.ok() ? 0 : queue->failed_waits + 1;
+  // The key that is unavailable may matter only to a later request.
+  queue->shares_wait = locked.ok() || !shared;
+  if (!queue->shares_wait) co_return absl::OkStatus();
   CO_RETURN_IF_ERROR(locked);
   queue->first_try = {};
 
   candidates = CandidatesOf(queue->waiting);
-  candidates =
-      co_await LockFreeKeys(&commit.locks(), std::move(candidates), SharedWaitDeadline(deadline));
+  candidates = co_await LockFreeKeys(&commit.locks(), std::move(candidates),
+                                     SharedWaitDeadline(*queue, deadline));
   CO_RETURN_IF_ERROR(co_await commit.Evaluate(std::move(candidates), deadline));
   const MonoTime begun = client().Now();
   co_await commit.Commit();
@@ -213,9 +238,10 @@ Duration Combiner::ContentionPeriod() const {
   return std::max(kContentionPeriod, kContentionPeriodCommits * commit_time_);
 }
 
-MonoTime Combiner::SharedWaitDeadline(MonoTime deadline) const {
+MonoTime Combiner::SharedWaitDeadline(const Queue& queue, MonoTime deadline) const {
   const MonoTime now = client().Now();
-  return now + std::min(ContentionPeriod(), (deadline - now) / 2);
+  const int factor = 1 << std::min(queue.failed_waits, kSharedWaitDoublingsMax);
+  return now + std::min(factor * ContentionPeriod(), (deadline - now) / 2);
 }
 
 }  // namespace flotilla

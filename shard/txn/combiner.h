@@ -7,6 +7,7 @@
 // The public methods may be called on any thread. The rest runs on the world's strand.
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <list>
 #include <memory>
@@ -37,7 +38,7 @@ class Combiner {
 
  private:
   struct Queue {
-    // The keys of the current or last round. Requests that conflict with them join the queue.
+    // The keys of its recent requests. Requests that conflict with them join the queue.
     // Guarded by `mutex_`, as is the next field.
     KeySet keys;
     // MonoTime::max() while a task serves the queue. It lingers after that, so that the next
@@ -46,11 +47,20 @@ class Combiner {
     QueuedTxns waiting = {};
     // The age of the next round in a deadlock, if the last one has failed.
     kv::TxnId first_try = {};
+    // The keys of the requests in the current period. They replace `keys` when that ends.
+    KeySet next_keys = {};
+    MonoTime keys_expire = {};
+    // How many waits for the keys of several requests have failed in a row. After each, one round
+    // waits only for the keys of its first request.
+    int failed_waits = 0;
+    bool shares_wait = true;
   };
 
   const LocalClient& client() const { return world_.calls->client(); }
-  // Also removes the expired queues.
-  Queue* FindQueue(const KeySet& keys) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void DropExpiredQueues() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Returns the oldest queue that conflicts with the keys, or a new one. It takes over the keys of
+  // the others that do, because many small rounds would wait for each other's locks.
+  Queue& QueueFor(const KeySet& keys) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Add(const std::shared_ptr<QueuedTxn>& request);
   Task<StatusOr<std::shared_ptr<Transaction>>> BeginLocking(TxnOptions options,
                                                             MonoTime deadline) const;
@@ -60,13 +70,15 @@ class Combiner {
   Task<Status> RunRound(Queue* queue);
   Duration ContentionPeriod() const;
   // How long a request waits for keys that only other requests need.
-  MonoTime SharedWaitDeadline(MonoTime deadline) const;
+  MonoTime SharedWaitDeadline(const Queue& queue, MonoTime deadline) const;
 
   const World world_;
   // How long the last commit took, which follows the speed of disks and network.
   Duration commit_time_{0};
   Mutex mutex_;
   std::list<Queue> queues_ ABSL_GUARDED_BY(mutex_);
+  // The last few requests that began without locks. Each expires with its request.
+  std::deque<std::weak_ptr<const TxnFootprint>> optimistic_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "base/timestamp.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
@@ -125,14 +126,16 @@ Task<Status> ConfirmLeasesEnded(const LocalClient* client, std::vector<LeaseId> 
   for (const LeaseId id : ids) get.keys.push_back(LeaseRowKey(id, LeaseRow::kEnding));
   GatewayCall call = std::move(get);
   const GatewayAnswer answer = co_await client->Call(std::move(call), deadline);
-  Status status = answer.status;
-  for (std::size_t i = 0; status.ok() && i < ids.size(); ++i) {
+  CO_RETURN_IF_ERROR(answer.status);
+  std::vector<Task<Status>> seals;
+  for (std::size_t i = 0; i < ids.size(); ++i) {
     // The ending row is deleted only after all spans are sealed.
     const kv::GetResult& ending = std::get<std::vector<kv::GetResult>>(answer.result)[i];
     if (!ending.found) continue;
-    status = co_await SealOrOutwait(client, leases->id, ids[i], ending.version, deadline);
+    seals.push_back(SealOrOutwait(client, leases->id, ids[i], ending.version, deadline));
   }
-  co_return status;
+  Status sealed = co_await RunConcurrently(std::move(seals), kLeasesPerWriteMax);
+  co_return sealed;
 }
 
 }  // namespace flotilla

@@ -129,12 +129,14 @@ TEST_F(Combining, KeysGoWithTheLeaseOfTheirLastPut) {
   const LeaseId replaced = Grant();
   const Txn holder = FormQueue();
   Send({{.key = "a"}, {.key = "y"}}, 0, WriteGuards{.leases = {replaced, replaced}});
-  const auto missing = Send({{.key = "a"}, {.key = "x"}}, 0, WriteGuards{.leases = {LeaseId(5)}});
+  const auto missing = Send({{.key = "a"}, {.key = "x"}}, 7, WriteGuards{.leases = {LeaseId(5)}});
   const auto last =
       Send({{.key = "a", .value = "1"}, {.key = "z"}}, 0, WriteGuards{.leases = {kept}});
   holder->RollBack();
-  EXPECT_EQ(CommitOf(last), CommitOf(first_) + 2);
+  // The request without a lease has its place in the commit too.
+  EXPECT_EQ(CommitOf(last), CommitOf(first_) + 3);
   EXPECT_EQ(ErrorOf(missing), Reason::kLeaseNotFound);
+  EXPECT_EQ(ErrorOf(Send({{.key = "a"}, {.key = "x"}}, 7)), Reason::kLeaseNotFound);
   ASSERT_TRUE(Revoke(replaced).ok());
   EXPECT_EQ(Read("a") + Read("x") + Read("y"), "1(none)(none)");
   ASSERT_TRUE(Revoke(kept).ok());
@@ -172,6 +174,18 @@ TEST_F(Combining, ARequestThatTimesOutInTheQueueHasNoEffect) {
   holder->RollBack();
   CommitOf(first_);
   EXPECT_EQ(Read("y"), "(none)");
+}
+
+TEST_F(Combining, ACrowdOnOverlappingKeysTakesFewCommits) {
+  Random random(1);
+  std::vector<NodeWorld::Answer> writes;
+  const auto any = [&](const char* prefix) { return prefix + std::to_string(random.Below(20)); };
+  while (writes.size() < 400) {
+    writes.push_back(world_.Begin(0, Puts(keyspace_, {{any("a"), "1"}, {any("z"), "1"}})));
+  }
+  std::set<std::uint64_t> commits;
+  for (const auto& write : writes) commits.insert(MillisecondsOf(CommitOf(write)));
+  EXPECT_LT(commits.size(), 20U);
 }
 
 TEST_F(Combining, LargeRequestsTakeSeveralCommits) {

@@ -25,9 +25,11 @@ class NodeWorld {
   // `spares`: machines for nodes that join later, numbered after the others.
   // `old_founders`: as in SimCluster::Options. Without `start` the test starts the nodes.
   explicit NodeWorld(NodeOptions node = {}, int nodes = 3, int spares = 0,
-                     bool old_founders = false, bool start = true)
+                     bool old_founders = false, bool start = true,
+                     bool syncs_take_their_time = false)
       : network_(&loop_, Random(7)),
-        cluster_(Options(std::move(node), nodes, spares, old_founders), &loop_, &network_) {
+        cluster_(Options(std::move(node), nodes, spares, old_founders, syncs_take_their_time),
+                 &loop_, &network_) {
     network_.SetKeepAlive(std::chrono::milliseconds(500));
     if (!start) return;
     for (int i = 0; i < nodes; ++i) EXPECT_TRUE(cluster_.Start(i)) << cluster_.failure();
@@ -146,11 +148,12 @@ class NodeWorld {
   };
 
   static sim::SimCluster::Options Options(NodeOptions node, int nodes, int spares,
-                                          bool old_founders) {
+                                          bool old_founders, bool syncs_take_their_time) {
     sim::SimCluster::Options options;
     options.founders = nodes;
     options.spares = spares;
     options.old_founders = old_founders;
+    options.syncs_take_their_time = syncs_take_their_time;
     options.node = std::move(node);
     options.node.log.segment_bytes = 64 << 10;
     options.node.store.memtable_bytes = 64 << 10;

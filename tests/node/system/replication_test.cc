@@ -180,7 +180,7 @@ TEST_F(Replicating, ALearnerStaysOneWhereverItGoes) {
 }
 
 TEST(Leaderships, AreEvenedOutOnlyWhileTheDisksAreFast) {
-  NodeWorld world;
+  NodeWorld world({}, 3, 0, /*old_founders=*/false, /*start=*/true, /*syncs_take_their_time=*/true);
   const KeyspaceSpec spec{
       .name = "t", .retention = std::chrono::minutes(10), .split_keys = {"b", "c", "d", "e"}};
   ASSERT_TRUE(world.Change(0, CreateKeyspaceCall{spec}).status.ok());
