@@ -22,7 +22,8 @@ const resources = 100
 var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
 	mode      = flag.String("mode", "", "fill, put, get, update or hot")
-	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested or leased")
+	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
+	second    = flag.String("second", "", "hot also puts a key after \"m\": the same one, or each worker its own")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
 	size      = flag.Int("bytes", 256, "the size of a value")
@@ -121,14 +122,22 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 	}
 	var took latencies
 	begun := time.Now()
-	inParallel(*workers, func(int) {
+	inParallel(*workers, func(worker int) {
+		writes := []clientv3.Op{put}
+		if *second == "same" {
+			writes = append(writes, clientv3.OpPut("z", "v"))
+		} else if *second == "own" {
+			writes = append(writes, clientv3.OpPut(fmt.Sprint("z/", worker), "v"))
+		}
 		var revision int64
 		for start := time.Now(); start.Sub(begun).Seconds() < *seconds; start = time.Now() {
-			condition := unchanged
+			conditions := []clientv3.Cmp{unchanged}
 			if *shape == "swap" {
-				condition = clientv3.Compare(clientv3.ModRevision(name), "=", revision)
+				conditions[0] = clientv3.Compare(clientv3.ModRevision(name), "=", revision)
+			} else if *shape == "blind" {
+				conditions = nil
 			}
-			response := must(client.Txn(background).If(condition).Then(put).Else(get).Commit())
+			response := must(client.Txn(background).If(conditions...).Then(writes...).Else(get).Commit())
 			if revision = response.Header.Revision; !response.Succeeded {
 				revision = response.Responses[0].GetResponseRange().Kvs[0].ModRevision
 			}

@@ -10,6 +10,7 @@ from servers import harness
 import etcd_rig
 
 OBJECT_BYTES = 16_000
+HOT_SHAPES = ("swap", "refresh", "nested", "leased")
 
 
 class System:
@@ -26,13 +27,15 @@ class System:
         return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}
 
 
-def start_flotilla(bench):
+def start_flotilla(bench, split_at=None):
     bench.form(3, prepare=etcd_rig.listen_for_etcd)
+    if split_at:
+        bench.kvctl("keyspace", "create", etcd_rig.KEYSPACE, "--split-at", split_at)
     return System(",".join(node.etcd for node in bench.nodes), bench.pids())
 
 
-def start_both(bench, **data):
-    systems = start_flotilla(bench), System(*bench.start_etcd()[1::2])
+def start_both(bench, split_at=None, **data):
+    systems = start_flotilla(bench, split_at), System(*bench.start_etcd()[1::2])
     for system in systems:
         system.measure("fill", **data)
     return systems
@@ -51,16 +54,26 @@ def etcd_api(run):
                               "etcd", etcd["cpu_us"] / etcd["requests"])
 
 
+def compare_hot(run, cases, clients, split_at=None):
+    with run.servers() as bench:
+        systems = start_both(bench, split_at, keys=run.scaled(1_000))
+        for _, (name, options), workers in itertools.product(run.rounds, cases.items(), clients):
+            ours, etcd = (one.measure("hot", workers=workers, seconds=run.seconds, **options)
+                          for one in systems)
+            run.table.add(f"{name}, {workers} clients: transactions/s", ours["per_s"], "etcd",
+                          etcd["per_s"], "1")
+
+
 def etcd_hot(run):
     """Transactions of many clients on one key."""
-    with run.servers() as bench:
-        systems = start_both(bench, keys=run.scaled(1_000))
-        for _, shape, workers in itertools.product(
-                run.rounds, ("swap", "refresh", "nested", "leased"), (2, 500)):
-            ours, etcd = (one.measure("hot", shape=shape, workers=workers, seconds=run.seconds)
-                          for one in systems)
-            run.table.add(f"{shape}, {workers} clients: transactions/s", ours["per_s"], "etcd",
-                          etcd["per_s"], "1")
+    compare_hot(run, {shape: {"shape": shape} for shape in HOT_SHAPES}, (2, 500))
+
+
+def etcd_spanning(run):
+    """The same transactions, with a second put in another shard."""
+    cases = {shape: {"shape": shape, "second": "same"} for shape in (*HOT_SHAPES, "blind")}
+    cases["refresh, own second key"] = {"shape": "refresh", "second": "own"}
+    compare_hot(run, cases, (2, 50, 500), split_at="m")
 
 
 def etcd_kube(run):

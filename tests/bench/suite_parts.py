@@ -11,7 +11,7 @@ from modes import Modes
 from replicas import Replicas
 from servers import WORK
 from shards import Shards
-from suite_etcd import etcd_api, etcd_hot, etcd_kube, etcd_large
+from suite_etcd import etcd_api, etcd_hot, etcd_kube, etcd_large, etcd_spanning
 from suite_feeds import leases, watches
 from suite_run import FIXED_PLACEMENT
 from suite_security import security
@@ -166,7 +166,8 @@ def growth(run):
 
 PARTS = {part.__name__: part for part in (disk, sustained, light, shards, stream, nodes, ycsb,
                                           values, latency, growth, watches, leases, etcd_api,
-                                          etcd_hot, etcd_kube, etcd_large, security)}
+                                          etcd_hot, etcd_spanning, etcd_kube, etcd_large,
+                                          security)}
 # The parts that are subclasses of nodes.Measurement.
 MEASUREMENTS = {"contention": Contention, "replicas": Replicas, "modes": Modes, "groups": Groups,
                 "moves": Shards, "vacuum": Overwrites}
