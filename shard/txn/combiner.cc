@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <span>
 
 #include "base/planted.h"
 #include "base/task_status.h"
@@ -106,7 +107,7 @@ void Combiner::DropExpiredQueues() {
   queues_.remove_if([now = client().Now()](const Queue& queue) { return queue.expires <= now; });
 }
 
-Combiner::Queue& Combiner::QueueFor(const KeySet& keys) {
+Combiner::Queue& Combiner::QueueFor(const KeySet& keys, bool stalled) {
   const auto add = [](KeySet& to, const KeySet& more) {
     if (to.size() < kRoundKeysMax && to.ranges.size() < kv::kCombinedRequestsMax) to.Add(more);
   };
@@ -114,9 +115,14 @@ Combiner::Queue& Combiner::QueueFor(const KeySet& keys) {
   Queue* oldest = nullptr;
   for (Queue& queue : queues_) {
     if (!queue.keys.Blocks(keys)) continue;
-    if (oldest != nullptr) add(oldest->keys, std::exchange(queue.keys, {}));
-    if (oldest == nullptr) oldest = &queue;
+    if (queue.stalled) return queue;
+    if (oldest == nullptr) {
+      oldest = &queue;
+    } else if (!stalled) {
+      add(oldest->keys, std::exchange(queue.keys, {}));
+    }
   }
+  if (stalled) return queues_.emplace_back(Queue{.keys = keys, .stalled = true});
   Queue& queue = oldest != nullptr ? *oldest : queues_.emplace_back();
   if (const MonoTime now = client().Now(); now >= queue.keys_expire) {
     queue.keys = std::exchange(queue.next_keys, {});
@@ -144,20 +150,36 @@ void Combiner::Add(const std::shared_ptr<QueuedTxn>& request) {
     if (!world_.spawn(RunAlone(request))) request->done(StoppingError());
     return;
   }
+  request->timer = world_.strand->After(request->deadline - client().Now(), [request] {
+    std::exchange(request->done, nullptr)(
+        GivenUp(/*in_flight_write=*/false, "the request was still waiting for its keys"));
+  });
+  Enqueue(request, /*stalled=*/false);
+}
+
+void Combiner::Enqueue(const std::shared_ptr<QueuedTxn>& request, bool stalled) {
   Queue* queue = nullptr;
   bool served = false;
   {
     const MutexLock lock(mutex_);
-    queue = &QueueFor(footprint.keys);
+    queue = &QueueFor(request->footprint().keys, stalled);
     served = queue->expires == MonoTime::max() || world_.spawn(Serve(queue));
     if (served) queue->expires = MonoTime::max();
   }
-  if (!served) return request->done(StoppingError());
+  if (!served) return request->Complete(*world_.strand, StoppingError());
   queue->waiting.push_back(request);
-  request->timer = world_.strand->After(request->deadline - client().Now(), [request] {
-    std::exchange(request->done, nullptr)(
-        GivenUp(/*in_flight_write=*/false, "earlier requests for the same keys are still waiting"));
-  });
+}
+
+void Combiner::MarkStalled(Queue* queue) {
+  const QueuedTxns waiting = std::exchange(queue->waiting, {queue->waiting.front()});
+  {
+    const MutexLock lock(mutex_);
+    queue->keys = queue->next_keys = waiting.front()->footprint().keys;
+  }
+  queue->stalled = true;
+  for (const auto& request : std::span(waiting).subspan(1)) {
+    if (request->done != nullptr) Enqueue(request, /*stalled=*/true);
+  }
 }
 
 Task<StatusOr<std::shared_ptr<Transaction>>> Combiner::BeginLocking(TxnOptions options,
@@ -212,17 +234,22 @@ Task<Status> Combiner::RunRound(Queue* queue) {
   // The others keep the round's place at the locks if the first request times out.
   MonoTime deadline = first.deadline;
   if (candidates.size() > 1) deadline += deadline - client().Now();
-  KeySet awaited = queue->shares_wait ? AwaitedKeysOf(candidates) : first.footprint().keys;
+  KeySet awaited =
+      queue->shares_wait && !queue->stalled ? AwaitedKeysOf(candidates) : first.footprint().keys;
   const bool shared = awaited.size() > first.footprint().keys.size();
+  const TimerId stall =
+      shared ? 0 : world_.strand->After(ContentionPeriod(), [this, queue] { MarkStalled(queue); });
   const Status locked = co_await commit.locks().Acquire(
       std::move(awaited), LockPatience::kWait,
       shared ? SharedWaitDeadline(*queue, first.deadline) : deadline);
+  world_.strand->Cancel(stall);
   if (shared) queue->failed_waits = locked.ok() ? 0 : queue->failed_waits + 1;
   // The key that is unavailable may matter only to a later request.
   queue->shares_wait = locked.ok() || !shared;
   if (!queue->shares_wait) co_return absl::OkStatus();
   CO_RETURN_IF_ERROR(locked);
   queue->first_try = {};
+  queue->stalled = false;
 
   candidates = CandidatesOf(queue->waiting);
   candidates = co_await LockFreeKeys(&commit.locks(), std::move(candidates),

@@ -54,14 +54,21 @@ class Combiner {
     // waits only for the keys of its first request.
     int failed_waits = 0;
     bool shares_wait = true;
+    // The first request's keys seem to be unavailable. Until they are locked, the queue has only
+    // those keys, so that other requests pass it.
+    bool stalled = false;
   };
 
   const LocalClient& client() const { return world_.calls->client(); }
   void DropExpiredQueues() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the oldest queue that conflicts with the keys, or a new one. It takes over the keys of
-  // the others that do, because many small rounds would wait for each other's locks.
-  Queue& QueueFor(const KeySet& keys) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // the others that do, because many small rounds would wait for each other's locks. A request
+  // that comes from a `stalled` queue may be stalled too, and gets such a queue.
+  Queue& QueueFor(const KeySet& keys, bool stalled) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Add(const std::shared_ptr<QueuedTxn>& request);
+  void Enqueue(const std::shared_ptr<QueuedTxn>& request, bool stalled);
+  // Moves the requests that do not conflict with the first to other queues.
+  void MarkStalled(Queue* queue);
   Task<StatusOr<std::shared_ptr<Transaction>>> BeginLocking(TxnOptions options,
                                                             MonoTime deadline) const;
   Task<> RunAlone(std::shared_ptr<QueuedTxn> request);

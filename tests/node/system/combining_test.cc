@@ -167,6 +167,15 @@ TEST_F(Combining, ALockedKeyOfOneRequestDoesNotHoldUpTheRound) {
   CommitOf(blocked);
 }
 
+TEST_F(Combining, ARequestForFreeKeysLeavesAStalledQueue) {
+  const Txn holder = FormQueue();
+  const auto link = Send({{.key = "a"}, {.key = "y"}});
+  CommitOf(Send({{.key = "b"}, {.key = "y"}}, 0, {}, std::chrono::seconds(1)));
+  CommitOf(Send({{.key = "c"}, {.key = "y"}}, 0, {}, std::chrono::milliseconds(100)));
+  holder->RollBack();
+  EXPECT_EQ(CommitOf(link), CommitOf(first_) + 1);
+}
+
 TEST_F(Combining, ARequestThatTimesOutInTheQueueHasNoEffect) {
   const Txn holder = FormQueue();
   const auto brief = Send({{.key = "a"}, {.key = "y"}}, 0, {}, std::chrono::milliseconds(200));
