@@ -8,11 +8,13 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "base/timestamp.h"
 #include "flotilla/internal/lease_rows.pb.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 #include "shard/request/pending_batch.h"
+#include "shard/txn/lease_spans.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -103,14 +105,9 @@ Duration RemainingOf(const std::string& renewal_row) {
 }
 
 Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindKeyspace(MonoTime deadline) const {
-  if (world_.client->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    const Status refreshed = co_await world_.client->RefreshDirectory(deadline);
-    if (!refreshed.ok()) co_return refreshed;
-  }
-  const std::shared_ptr<const DirectoryImage> image = world_.client->image();
-  if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
-  if (const KeyspaceDescriptor* found = image->FindKeyspace(kLeaseKeyspaceName))
-    co_return found->id;
+  CO_ASSIGN_OR_RETURN(const auto leases, co_await FindLeaseKeyspace(world_.client, deadline));
+  CO_RETURN_IF_ERROR(CheckFeedVersion(*world_.client->image()));
+  if (leases) co_return *leases;
   co_return Error(Reason::kKeyspaceNotFound, "no lease has been granted yet");
 }
 

@@ -100,18 +100,14 @@ void CombinedCommit::Accept(std::shared_ptr<QueuedTxn> request, CombinedTxn::Sub
 Task<Status> CombinedCommit::LockLeases(std::set<LeaseId> leases, MonoTime deadline) {
   std::erase_if(leases, [this](LeaseId lease) { return leases_.contains(lease); });
   if (leases.empty()) co_return absl::OkStatus();
-  // The first lease may have been granted through another node.
-  if (client().image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
-  }
-  const std::shared_ptr<const DirectoryImage> image = client().image();
+  CO_ASSIGN_OR_RETURN(const auto keyspace, co_await FindLeaseKeyspace(&client(), deadline));
   std::vector<kv::GetResult> rows(leases.size());
-  if (const KeyspaceDescriptor* const keyspace = image->FindKeyspace(kLeaseKeyspaceName)) {
+  if (keyspace) {
     std::vector<std::string> keys;
     keys.reserve(leases.size());
     for (const LeaseId lease : leases) keys.push_back(LeaseRowKey(lease, LeaseRow::kState));
     const auto get = [&](auto done) {
-      shared_->txn->Get(keyspace->id, std::move(keys), deadline, std::move(done));
+      shared_->txn->Get(*keyspace, std::move(keys), deadline, std::move(done));
     };
     CO_ASSIGN_OR_RETURN(rows, co_await AwaitResult<std::vector<kv::GetResult>>(get));
   }
@@ -183,7 +179,7 @@ Task<StatusOr<Timestamp>> CombinedCommit::Send(MonoTime deadline) {
   if (CommitGuards::AreNeeded(fence, request)) {
     CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(deadline));
     CommitGuards guards(world_.calls, &request, now, deadline, txn_->Reader());
-    CO_RETURN_IF_ERROR(co_await guards.Add(fence));
+    CO_RETURN_IF_ERROR(co_await guards.Add(fence, used_leases_));
   }
   request.writes = buffer.Encode(request.writes);
   request.combined = buffer.requests();

@@ -51,18 +51,13 @@ bool CommitGuards::AreNeeded(const std::optional<Fence>& fence, const CommitRequ
                              [&](const auto& write) { return fence || write.second.lease; });
 }
 
-Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
+Task<Status> CommitGuards::Add(std::optional<Fence> fence, std::set<LeaseId> live) {
   const LocalClient& client = calls_->client();
-  // The lease was granted or the lock acquired before, but perhaps through another node.
-  if (client.image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    const Status refreshed = co_await client.RefreshDirectory(deadline_);
-    if (!refreshed.ok()) co_return refreshed;
-  }
+  CO_ASSIGN_OR_RETURN(const auto leases, co_await FindLeaseKeyspace(&client, deadline_));
   const std::shared_ptr<const DirectoryImage> image = client.image();
   if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
   StatusOr<std::map<LeaseId, Buckets>> attachments = NewAttachments();
   if (!attachments.ok()) co_return attachments.status();
-  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
   if (fence) {
     Status held = CheckSynchronous(fence->keyspace, fence->key, *image);
     if (held.ok()) held = co_await AddFence(*std::move(fence), leases);
@@ -70,10 +65,10 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence) {
   }
   std::vector<Task<Status>> steps;
   for (auto& [lease, buckets] : *attachments) {
-    if (leases == nullptr) co_return GuardError(GuardFailure::kLeaseNotFound);
-    steps.push_back(CheckLive(leases->id, lease));
+    if (!leases) co_return GuardError(GuardFailure::kLeaseNotFound);
+    if (!live.contains(lease)) steps.push_back(CheckLive(*leases, lease));
     for (auto& [bucket, rows] : buckets) {
-      steps.push_back(Attach(leases->id, lease, bucket, std::move(rows)));
+      steps.push_back(Attach(*leases, lease, bucket, std::move(rows)));
     }
   }
   Status attached = co_await RunConcurrently(std::move(steps), kGuardReadsInFlight);
@@ -102,7 +97,7 @@ Task<StatusOr<kv::GetResult>> CommitGuards::Read(kv::KeyspaceId keyspace, std::s
   co_return std::get<kv::GetResult>(answer.result);
 }
 
-Task<Status> CommitGuards::AddFence(Fence fence, const KeyspaceDescriptor* leases) {
+Task<Status> CommitGuards::AddFence(Fence fence, std::optional<kv::KeyspaceId> leases) {
   const StatusOr<kv::GetResult> key = co_await Read(fence.keyspace, fence.key);
   if (!key.ok()) co_return key.status();
   if (!key->found || key->version != fence.token) co_return GuardError(GuardFailure::kLockLost);
@@ -110,9 +105,9 @@ Task<Status> CommitGuards::AddFence(Fence fence, const KeyspaceDescriptor* lease
   // the two change together, so the commit need only check the key.
   if (const LeaseId lease = LeaseInContenderKey(fence.key);
       lease && lease.value() != key->metadata.lease && fence.key.size() <= kLeasedKeyBytesMax) {
-    if (leases == nullptr) co_return GuardError(GuardFailure::kLockLost);
+    if (!leases) co_return GuardError(GuardFailure::kLockLost);
     const StatusOr<kv::GetResult> row =
-        co_await Read(leases->id, AttachmentKey(lease, fence.keyspace, fence.key));
+        co_await Read(*leases, AttachmentKey(lease, fence.keyspace, fence.key));
     if (!row.ok()) co_return row.status();
     if (!row->found || row->version != fence.token) co_return GuardError(GuardFailure::kLockLost);
   }

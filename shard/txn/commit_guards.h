@@ -36,7 +36,8 @@ class CommitGuards {
       : calls_(calls), request_(request), now_(now), deadline_(deadline), reader_(reader) {}
 
   // LOCK_LOST, LEASE_NOT_FOUND, BATCH_TOO_LARGE, BAD_REQUEST, KEY_TOO_LARGE, or a read's error.
-  Task<Status> Add(std::optional<Fence> fence);
+  // The transaction has read the state rows of the `live` leases, and its commit checks them.
+  Task<Status> Add(std::optional<Fence> fence, std::set<LeaseId> live = {});
 
  private:
   // The keys of attachment rows, by bucket.
@@ -44,8 +45,8 @@ class CommitGuards {
 
   StatusOr<std::map<LeaseId, Buckets>> NewAttachments() const;
   Task<StatusOr<kv::GetResult>> Read(kv::KeyspaceId keyspace, std::string key);
-  // `leases` is null if no lease was ever granted.
-  Task<Status> AddFence(Fence fence, const KeyspaceDescriptor* leases);
+  // `leases` is absent if no lease was ever granted.
+  Task<Status> AddFence(Fence fence, std::optional<kv::KeyspaceId> leases);
   Task<Status> CheckLive(kv::KeyspaceId leases, LeaseId lease);
   Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
                       std::set<std::string> added);

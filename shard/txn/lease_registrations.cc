@@ -3,6 +3,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/task_status.h"
 #include "shard/request/answers.h"
 #include "shard/txn/lease_spans.h"
 
@@ -74,17 +75,11 @@ Task<> LeaseRegistrations::Refresh(LeaseId lease, std::string row, std::shared_p
 
 Task<StatusOr<Timestamp>> LeaseRegistrations::Check(LeaseId lease, std::string row,
                                                     bool probably_exists, MonoTime deadline) {
-  // The lease may have been granted through another node.
-  if (client_->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
-    const Status refreshed = co_await client_->RefreshDirectory(deadline);
-    if (!refreshed.ok()) co_return refreshed;
-  }
-  const std::shared_ptr<const DirectoryImage> image = client_->image();
-  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  CO_ASSIGN_OR_RETURN(const auto leases, co_await FindLeaseKeyspace(client_, deadline));
   StatusOr<Timestamp> at = Timestamp();
-  if (leases == nullptr) co_return at;
-  if (probably_exists) at = co_await Read(leases->id, lease, row, deadline);
-  if (at.ok() && !*at) at = co_await Register(leases->id, lease, row, deadline);
+  if (!leases) co_return at;
+  if (probably_exists) at = co_await Read(*leases, lease, row, deadline);
+  if (at.ok() && !*at) at = co_await Register(*leases, lease, row, deadline);
   if (!at.ok() || *at) co_return at;
   std::vector<LeaseId> ended{lease};
   const Status confirmed = co_await ConfirmLeasesEnded(client_, std::move(ended), deadline);

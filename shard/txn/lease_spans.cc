@@ -115,6 +115,16 @@ Task<StatusOr<std::vector<Attachment>>> LeaseSpans::ListKeys(std::size_t limit) 
   co_return keys;
 }
 
+Task<StatusOr<std::optional<kv::KeyspaceId>>> FindLeaseKeyspace(const LocalClient* client,
+                                                                MonoTime deadline) {
+  if (client->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr) {
+    CO_RETURN_IF_ERROR(co_await client->RefreshDirectory(deadline));
+  }
+  const std::shared_ptr<const DirectoryImage> image = client->image();
+  const KeyspaceDescriptor* const leases = image->FindKeyspace(kLeaseKeyspaceName);
+  co_return leases == nullptr ? std::nullopt : std::optional(leases->id);
+}
+
 Task<Status> ConfirmLeasesEnded(const LocalClient* client, std::vector<LeaseId> ids,
                                 MonoTime deadline) {
   const std::shared_ptr<const DirectoryImage> image = client->image();

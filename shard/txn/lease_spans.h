@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,11 @@ class LeaseSpans {
   // In order, and without overlaps.
   std::vector<LeaseSpan> spans_;
 };
+
+// Returns the id of @leases, or nothing if no lease was ever granted. The first may have been
+// granted through another node, so it refreshes the directory before it returns nothing.
+Task<StatusOr<std::optional<kv::KeyspaceId>>> FindLeaseKeyspace(const LocalClient* client,
+                                                                MonoTime deadline);
 
 // Call it before reporting that these leases, whose state rows were absent, have ended. It returns
 // once no later put can name them. If a shard is down, that takes kv::kRegistrationValidMs.
