@@ -210,6 +210,20 @@ TEST_F(Combining, LargeRequestsTakeSeveralCommits) {
   EXPECT_EQ(VersionOf("a"), *commits.rbegin());
 }
 
+TEST_F(Combining, APrepareThatHasLostItsLockDoesNotWaitForTheNewHolder) {
+  const Txn txn = Begin(0);
+  const std::string anchor = At(keyspace_, "a").first;
+  const std::string key = At(keyspace_, "z").first;
+  kv::TxnPrepare prepare{
+      .anchor = anchor, .part = 1, .valid_until_ms = MillisecondsOf(txn->start()) + 5'000};
+  prepare.writes.push_back({.key = key, .value = "1"});
+  prepare.checks.push_back({.key = key, .exact = true, .version = VersionOf("z")});
+  const Txn holder = Hold("z");
+  const MonoTime soon = Soon(std::chrono::milliseconds(100));
+  EXPECT_FALSE(Take(0, txn->id(), key, std::move(prepare)).status.ok());
+  EXPECT_LT(world_.loop().now(), soon);
+}
+
 TEST_F(Combining, OthersCommitATransactionWhoseCoordinatorDiedAfterARelease) {
   const std::vector parts{At(keyspace_, "a"), At(keyspace_, "z")};
   const Txn txn = Begin(0);
