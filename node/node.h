@@ -108,7 +108,7 @@ struct NodeOptions {
   Duration heartbeat_interval = std::chrono::milliseconds(50);
   bool leases = false;
   Duration quiesce_after = std::chrono::seconds(0);  // 0: never
-  // A write or sync of the log that takes longer makes the node look slow (kSlowDisk, not Ready())
+  // A write or sync of the log that takes longer makes the node look slow (kSlowDisk)
   // and give its leaderships to nodes with faster disks.
   Duration slow_disk_after = std::chrono::seconds(1);
 
@@ -210,8 +210,10 @@ class Node {
 
   // True when the node is a member, its groups are open, and it knows the directory and its leader.
   virtual bool Ready() const = 0;
-  // The same, but also true while the node's disk is slow.
+  // The same, but also true while the node's disk is unhealthy.
   virtual bool HasLeader() const { return Ready(); }
+  // Whether the disk is slow while those of most nodes are not, or has stalled for very long.
+  virtual bool DiskIsUnhealthy() const { return false; }
   virtual NodeState state() const = 0;
   // The free space is below NodeOptions::disk_reserve_bytes.
   virtual bool DiskIsFull() const { return false; }

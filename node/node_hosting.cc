@@ -138,6 +138,7 @@ void NodeHosting::MakeUpkeep() {
             .identity = core_->storage()->identity(),
             .lifecycle = core_->lifecycle(),
             .replicas = core_->replicas(),
+            .peers = core_->peer_transport(),
             .logger = core_->world().logger,
             .gossip = [this] { return core_->GossipView(); }});
   MakePart(

@@ -48,6 +48,7 @@ class NodeHosting {
   // Retries the replicas that could not be opened or removed.
   void Reconcile(bool full);
   bool space_is_low() const { return resources_->space_is_low(); }
+  bool tolerates_slow_disk() const { return resources_->tolerates_slow_disk(); }
   void RelieveLog() { resources_->RelieveLog(); }
 
   ReplicaTicker* ticker() const { return ticker_.get(); }

@@ -65,7 +65,10 @@ class NodeImpl final : public Node, private ReplicaHost {
   std::vector<FoundDeadlock> Deadlocks() const override {
     return core_->txns()->lock_watch().Deadlocks();
   }
-  bool Ready() const override { return state() == NodeState::kServing && HasLeader(); }
+  bool Ready() const override { return !DiskIsUnhealthy() && HasLeader(); }
+  bool DiskIsUnhealthy() const override {
+    return state() == NodeState::kSlowDisk && !hosting_->tolerates_slow_disk();
+  }
   bool HasLeader() const override;
   bool DiskIsFull() const override { return hosting_->space_is_low(); }
   NodeState state() const override { return core_->lifecycle()->state(); }

@@ -432,14 +432,14 @@ Status Server::Parts::StartHttp() {
   HttpServer::Pages pages;
   pages.admit = std::bind_front(&Security::AdmitHttp, security.get());
   pages.healthz = [this] {
-    const bool slow = node->state() == NodeState::kSlowDisk;
+    const bool slow = node->DiskIsUnhealthy();
     return HttpServer::Page{.code = slow ? 503 : 200, .body = slow ? kSlowDiskPage : "ok\n"};
   };
   pages.readyz = [this] {
     const NodeHealth report = node->Health();
     HttpServer::Page page{.code = 503, .body = "a replica on this node cannot serve\n"};
     if (!Ready()) {
-      page.body = node->state() == NodeState::kSlowDisk
+      page.body = node->DiskIsUnhealthy()
                       ? kSlowDiskPage
                       : "not a member of a cluster, or the directory has no leader\n";
     } else if (report.replicas_work) {

@@ -239,6 +239,8 @@ void PeerTransport::OnProbe(NodeId from, const raft::Call& call) {
   const MutexLock lock(mutex_);
   links_.NoteProbe(from, probe.hears_recipient(), std::move(linked));
   round_trips_[from].NoteProbe({probe.sent_us(), probe.echo_us()}, clock_->Now());
+  slow_peers_.erase(from);
+  if (probe.slow_disk()) slow_peers_.insert(from);
   reported_stalled_.erase(from);
   for (const std::uint64_t group : probe.stalled_groups()) reported_stalled_[from].emplace(group);
 }
@@ -323,6 +325,7 @@ void PeerTransport::Tick(const StalledReplicas& stalled) {
       internal::LinkProbe& probe = probes.emplace_back(node, internal::LinkProbe()).second;
       probe.set_hears_recipient(links_.Hears(node, now));
       const RoundTripMeter::Stamps stamps = round_trips_[node].ForProbe(now);
+      probe.set_slow_disk(slow_disk_.load());
       probe.set_sent_us(stamps.sent_us);
       probe.set_echo_us(stamps.echo_us);
       for (const NodeId other : linked) probe.add_linked_nodes(other.value());
@@ -412,6 +415,16 @@ Duration PeerTransport::RoundTrip(NodeId node) const {
 StalledReplicas PeerTransport::ReportedStalled() const {
   const MutexLock lock(mutex_);
   return reported_stalled_;
+}
+
+bool PeerTransport::MostDisksAreSlow() const {
+  const MonoTime now = clock_->Now();
+  const MutexLock lock(mutex_);
+  int margin = slow_disk_.load() ? 1 : -1;
+  for (const auto& [node, address] : addresses_) {
+    if (links_.Hears(node, now)) margin += slow_peers_.contains(node) ? 1 : -1;
+  }
+  return margin > 0;
 }
 
 std::optional<std::vector<raft::PeerMessage>> RelayedMessagesOf(const raft::PeerMessage& message) {

@@ -9,6 +9,7 @@
 // otherwise.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <optional>
@@ -81,6 +82,10 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   Duration RoundTrip(NodeId node) const;
   // For each leader that is heard, the replicas of this node that it calls stalled.
   StalledReplicas ReportedStalled() const;
+  // What the probes tell the peers about this node's disk.
+  void SetSlowDisk(bool slow) { slow_disk_.store(slow); }
+  // Whether more than half of the nodes that are heard, this one included, report a slow disk.
+  bool MostDisksAreSlow() const;
 
  private:
   // raft::TransportHandler
@@ -102,6 +107,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   Hooks hooks_;
   const raft::CallTranslator* translator_ = nullptr;
   raft::TransportHandler* handler_ = nullptr;
+  std::atomic<bool> slow_disk_{false};
 
   mutable Mutex mutex_;
   NodeId self_ ABSL_GUARDED_BY(mutex_);
@@ -112,6 +118,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   std::map<NodeId, RoundTripMeter> round_trips_ ABSL_GUARDED_BY(mutex_);
   IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
   StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);
+  std::set<NodeId> slow_peers_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Returns the messages inside a message that its original sender hands to a relay; nothing for any

@@ -12,6 +12,10 @@ namespace {
 // A disk counts as slow for this many times the limit, so that the state does not flap if syncs
 // are slow one after the other. It is short, because all nodes may stall together.
 constexpr int kSlowDiskLingers = 2;
+// Peers hear of a stall after this part of the limit, so that the news arrives within their own.
+constexpr int kSlowDiskNoticeDivisor = 8;
+// A write that takes this many times the limit makes a node unhealthy, however slow its peers are.
+constexpr int kFailedDiskLimits = 10;
 // By the next search for successors, gossip has reported which nodes lack space. Leaderships
 // therefore do not circulate when no node has any.
 constexpr Duration kSpaceTransferPeriod = std::chrono::seconds(10);
@@ -71,8 +75,13 @@ bool ResourceMonitor::AppliesTo(GroupId group) const {
 // A node whose disk hangs must not look healthy, and leaves leadership to nodes that are faster.
 void ResourceMonitor::CheckLatency() {
   const MonoTime now = world_.clock->Now();
-  if (world_.log->Stats().io_under_way > options_.slow_disk_after) {
-    slow_until_ = now + kSlowDiskLingers * options_.slow_disk_after;
+  const Duration stall = world_.log->Stats().io_under_way;
+  const Duration limit = options_.slow_disk_after;
+  world_.peers->SetSlowDisk(now < slow_until_ || stall > limit / kSlowDiskNoticeDivisor);
+  if (stall > limit) {
+    slow_until_ = now + kSlowDiskLingers * limit;
+    tolerates_slow_disk_.store(stall / kFailedDiskLimits < limit &&
+                               world_.peers->MostDisksAreSlow());
   }
   if (now >= slow_until_) {
     if (world_.lifecycle->Transition(NodeState::kSlowDisk, NodeState::kServing)) {

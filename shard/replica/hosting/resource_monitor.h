@@ -23,6 +23,7 @@
 #include "shard/datadir/local_identity.h"
 #include "shard/directory/directory.h"
 #include "shard/gossip/gossip.h"
+#include "shard/peers/peer_transport.h"
 #include "shard/replica/hosting/replica_registry.h"
 #include "shard/replica/write/write_path.h"
 
@@ -53,6 +54,7 @@ class ResourceMonitor final : private SpaceLimit {
     const LocalIdentity* identity = nullptr;
     NodeLifecycle* lifecycle = nullptr;
     const ReplicaRegistry* replicas = nullptr;
+    PeerTransport* peers = nullptr;
     std::shared_ptr<spdlog::logger> logger;
     std::function<std::shared_ptr<const gossip::GossipView>()> gossip;
   };
@@ -67,6 +69,9 @@ class ResourceMonitor final : private SpaceLimit {
   void ApplySpaceLimit(Replica& replica) const;
   // Whether the free space is below the reserve. Any thread.
   bool space_is_low() const { return space_is_low_.load(); }
+  // In NodeState::kSlowDisk, whether clients should stay, because most nodes are no faster and the
+  // disk does not seem to have failed. Any thread.
+  bool tolerates_slow_disk() const { return tolerates_slow_disk_.load(); }
 
  private:
   // Asked for each write: after a start, the directory names a replica's keyspace only later.
@@ -80,6 +85,7 @@ class ResourceMonitor final : private SpaceLimit {
   const Options options_;
   const World world_;
   MonoTime slow_until_{};
+  std::atomic<bool> tolerates_slow_disk_{false};
   std::atomic<bool> space_is_low_{false};
   MonoTime next_transfers_{};  // while space is low
 };

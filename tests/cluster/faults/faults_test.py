@@ -9,6 +9,7 @@ import resource
 import socket
 import subprocess
 import threading
+import time
 import unittest
 
 import harness
@@ -54,6 +55,25 @@ class SlowDisk(harness.Cluster):
         self.wait_ready([leader])
         writer.stop()
         self.check_writers(writer)
+
+    def test_nodes_whose_disks_stall_together_pass_their_health_checks_for_a_while(self):
+        self.form(3, env=hanging("DISK_HANGS"))
+        writer = Writer(self.shell())
+        self.addCleanup(writer.stop)
+        writer.wait_for_more(20)
+
+        def codes(page):
+            return [fetch(f"http://{node.http}/{page}")[0] for node in self.nodes]
+
+        for node in self.nodes:
+            self.addCleanup((node.directory / "hangs").unlink, missing_ok=True)
+            (node.directory / "hangs").touch()
+        until = time.monotonic() + 3
+        while time.monotonic() < until:
+            self.assertEqual(codes("healthz") + codes("readyz"), [200] * 6)
+            time.sleep(0.05)
+        self.assertIn("its disk does not answer", self.kvctl("status", check=False).stdout)
+        wait_for("disks that count as failed", lambda: codes("healthz") == [503] * 3, 15)
 
     def test_a_flush_that_hangs_holds_up_nobody_who_asks_how_the_node_is(self):
         # RocksDB holds a lock while it waits for a directory of its own.

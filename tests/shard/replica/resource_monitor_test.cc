@@ -34,6 +34,7 @@ class ResourceMonitorTest : public ReplicaBench {
     OnControl([this] { monitor_.Check(); });
   }
 
+  PeerTransport peer_transport_{&transport_, &process_};
   ResourceMonitor monitor_{{.data_directory = "/data",
                             .slow_disk_after = std::chrono::seconds(1),
                             .disk_reserve_bytes = kReserveBytes,
@@ -47,6 +48,7 @@ class ResourceMonitorTest : public ReplicaBench {
                             .identity = storage_.identity(),
                             .lifecycle = &lifecycle_,
                             .replicas = &replicas_,
+                            .peers = &peer_transport_,
                             .logger = NullLogger(),
                             .gossip = [this] { return gossip_.View(); }}};
 };
