@@ -21,6 +21,14 @@ Status TransferTimedOut() {
                "lagging (see `kvctl status`); a paused target may still take over when it resumes");
 }
 
+// Whether `node` is a voter that does not respond, or is not receiving new entries yet. A quiesced
+// leader cannot tell.
+bool IsUnreadyVoter(const raft::CoreStatus& status, NodeId node) {
+  const auto found = std::ranges::find(status.followers, node, &raft::FollowerProgress::node);
+  if (status.quiescent || found == status.followers.end() || found->learner) return false;
+  return !found->recently_active || found->state != raft::FollowerProgress::State::kReplicate;
+}
+
 }  // namespace
 
 bool LeaderAndAskerAreMajority(const raft::Configuration& members, NodeId leader, NodeId asker) {
@@ -72,7 +80,10 @@ void Leadership::Transfer(NodeId target, MonoTime deadline, TransferDone done) {
     done(self_);
     return;
   }
-  if (!group_.TransferLeadership(target)) {
+  // Writes wait during a transfer, so RetryTransfer() begins it only once such a target is ready.
+  const bool later =
+      !group_.core().transferring() && IsUnreadyVoter(group_.core().Status(), target);
+  if (!later && !group_.TransferLeadership(target)) {
     done(Error(Reason::kMembershipRefused,
                target ? fmt::format("node {} is not a voter of group {}, or a leader transfer is "
                                     "in progress: see `kvctl member list`",

@@ -56,6 +56,20 @@ TEST_F(TransferToStoppedNode, FailsBeforeTheDeadlineAndDoesNotHoldUpWrites) {
   EXPECT_EQ(ReasonOf(result_->status()), Reason::kOutcomeUnknown);
 }
 
+// The balancer repeats its request until gossip reports the node as dead.
+TEST_F(TransferToStoppedNode, FurtherRequestsDelayNoWrite) {
+  world_.RunFor(milliseconds(700));
+  ASSERT_TRUE(world_.Put(leader_, "k", "before").status.ok());
+  for (int i = 0; i < 3; ++i) {
+    const MonoTime start = world_.loop().now();
+    world_.node(leader_).TransferLeadership(kFirstDataGroup, target_id_, start + seconds(5),
+                                            [](const StatusOr<NodeId>&) {});
+    world_.RunFor(milliseconds(1));
+    EXPECT_TRUE(world_.Put(leader_, "k", "during").status.ok());
+    EXPECT_LT(world_.loop().now() - start, milliseconds(50));
+  }
+}
+
 // On the directory's leader, with a lease, the oracle responds at once, so nothing else would slow
 // such a loop.
 TEST(TransferInProgress, QueuedWritesDoNotKeepRequestingTimestamps) {
