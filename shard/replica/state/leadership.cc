@@ -13,7 +13,7 @@ namespace flotilla {
 namespace {
 
 constexpr auto kTransferRetryPeriod = std::chrono::seconds(2);
-constexpr int kMaxTransferRetries = 2;
+constexpr int kMaxTransferAttempts = 3;
 
 Status TransferTimedOut() {
   return Error(Reason::kOutcomeUnknown,
@@ -21,12 +21,17 @@ Status TransferTimedOut() {
                "lagging (see `kvctl status`); a paused target may still take over when it resumes");
 }
 
-// Whether `node` is a voter that does not respond, or is not receiving new entries yet. A quiesced
-// leader cannot tell.
-bool IsUnreadyVoter(const raft::CoreStatus& status, NodeId node) {
+// Whether a voter could take over at once: it responds, and receives new entries.
+enum class Readiness { kNoVoter, kUnready, kAssumedReady, kReady };
+
+Readiness ReadinessOf(const raft::CoreStatus& status, NodeId node) {
   const auto found = std::ranges::find(status.followers, node, &raft::FollowerProgress::node);
-  if (status.quiescent || found == status.followers.end() || found->learner) return false;
-  return !found->recently_active || found->state != raft::FollowerProgress::State::kReplicate;
+  if (found == status.followers.end() || found->learner) return Readiness::kNoVoter;
+  if (!found->recently_active || found->state != raft::FollowerProgress::State::kReplicate) {
+    // A quiesced leader cannot tell.
+    return status.quiescent ? Readiness::kAssumedReady : Readiness::kUnready;
+  }
+  return found->activity_assumed ? Readiness::kAssumedReady : Readiness::kReady;
 }
 
 }  // namespace
@@ -80,9 +85,9 @@ void Leadership::Transfer(NodeId target, MonoTime deadline, TransferDone done) {
     done(self_);
     return;
   }
-  // Writes wait during a transfer, so RetryTransfer() begins it only once such a target is ready.
-  const bool later =
-      !group_.core().transferring() && IsUnreadyVoter(group_.core().Status(), target);
+  // Writes wait during a transfer, so RetryTransfer() begins it only once the target is ready.
+  const bool later = !group_.core().transferring() &&
+                     ReadinessOf(group_.core().Status(), target) == Readiness::kUnready;
   if (!later && !group_.TransferLeadership(target)) {
     done(Error(Reason::kMembershipRefused,
                target ? fmt::format("node {} is not a voter of group {}, or a leader transfer is "
@@ -99,18 +104,15 @@ void Leadership::Transfer(NodeId target, MonoTime deadline, TransferDone done) {
   transfer_ = PendingTransfer{.target = target,
                               .deadline = deadline,
                               .retry_until = target ? now + period : now,
+                              .attempts = later ? 0 : 1,
                               .done = std::move(done)};
 }
 
 bool Leadership::RetryTransfer(PendingTransfer& transfer, MonoTime now) {
-  if (now >= transfer.retry_until || transfer.retries >= kMaxTransferRetries) return false;
-  const raft::CoreStatus status = group_.core().Status();
-  const auto target =
-      std::ranges::find(status.followers, transfer.target, &raft::FollowerProgress::node);
-  if (target == status.followers.end()) return false;
-  const bool answers = target->recently_active && !target->activity_assumed;
-  if (!answers || target->state != raft::FollowerProgress::State::kReplicate) return true;
-  ++transfer.retries;
+  if (now >= transfer.retry_until || transfer.attempts >= kMaxTransferAttempts) return false;
+  const Readiness readiness = ReadinessOf(group_.core().Status(), transfer.target);
+  if (readiness != Readiness::kReady) return readiness != Readiness::kNoVoter;
+  ++transfer.attempts;
   return group_.TransferLeadership(transfer.target);
 }
 

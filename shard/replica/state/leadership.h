@@ -76,7 +76,7 @@ class Leadership {
     NodeId target;  // zero for the best voter
     MonoTime deadline;
     MonoTime retry_until;
-    int retries = 0;
+    int attempts = 0;
     TransferDone done;
   };
 
