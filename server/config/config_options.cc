@@ -401,7 +401,8 @@ std::vector<ConfigOption> TimingTopic() {
        Switch(&Config::leases)},
       {"slow-disk-after", "DURATION", "1s",
        "If a WAL write takes longer than this, report the node as unhealthy and transfer "
-       "leadership to faster nodes.",
+       "leadership to faster nodes. If most nodes are slow together, they stay healthy ten times "
+       "as long.",
        Time(&Config::slow_disk_after)},
       {"shutdown-grace", "DURATION", "3s",
        "Maximum time to transfer leadership and finish commits when stopping.",

@@ -39,6 +39,10 @@ void LinkTable::NoteProbe(NodeId node, bool hears_us, std::set<NodeId> linked) {
   found->second.linked = std::move(linked);
 }
 
+void LinkTable::NoteSlowDisk(NodeId node, bool slow) {
+  if (const auto found = links_.find(node); found != links_.end()) found->second.slow_disk = slow;
+}
+
 std::vector<LinkTable::RouteChange> LinkTable::NoteLost(NodeId node) {
   std::vector<RouteChange> changes;
   for (auto& [id, link] : links_) {
@@ -91,6 +95,14 @@ NodeId LinkTable::RelayOf(NodeId node) const {
 bool LinkTable::Hears(NodeId node, MonoTime now) const {
   const auto found = links_.find(node);
   return found != links_.end() && now - found->second.heard_at < kSilenceMax;
+}
+
+bool LinkTable::MostDisksAreSlow(bool own_is_slow, MonoTime now) const {
+  int margin = own_is_slow ? 1 : -1;
+  for (const auto& [node, link] : links_) {
+    if (Hears(node, now)) margin += link.slow_disk ? 1 : -1;
+  }
+  return margin > 0;
 }
 
 std::set<NodeId> LinkTable::Linked(MonoTime now) const {

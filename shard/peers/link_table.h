@@ -51,6 +51,7 @@ class LinkTable {
   // take the same way at once. Returns the route that this changes, if any.
   std::vector<RouteChange> NoteRelayed(NodeId node, NodeId relay, MonoTime now);
   void NoteProbe(NodeId node, bool hears_us, std::set<NodeId> linked);
+  void NoteSlowDisk(NodeId node, bool slow);
   // The transport has lost a stream to or from the peer. Returns the routes that this ends.
   std::vector<RouteChange> NoteLost(NodeId node);
 
@@ -60,6 +61,8 @@ class LinkTable {
   // Zero if messages to the node go directly.
   NodeId RelayOf(NodeId node) const;
   bool Hears(NodeId node, MonoTime now) const;
+  // Among this node and the peers that it hears.
+  bool MostDisksAreSlow(bool own_is_slow, MonoTime now) const;
   // The peers that this node offers to relay to.
   std::set<NodeId> Linked(MonoTime now) const;
   std::vector<LinkStatus> Statuses(MonoTime now) const;
@@ -73,6 +76,7 @@ class LinkTable {
     bool connected = false;
     // From the peer's last probe.
     bool hears_us = true;
+    bool slow_disk = false;
     std::set<NodeId> linked = {};
     NodeId relay = {};
   };

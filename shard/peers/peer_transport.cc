@@ -239,8 +239,7 @@ void PeerTransport::OnProbe(NodeId from, const raft::Call& call) {
   const MutexLock lock(mutex_);
   links_.NoteProbe(from, probe.hears_recipient(), std::move(linked));
   round_trips_[from].NoteProbe({probe.sent_us(), probe.echo_us()}, clock_->Now());
-  slow_peers_.erase(from);
-  if (probe.slow_disk()) slow_peers_.insert(from);
+  links_.NoteSlowDisk(from, probe.slow_disk());
   reported_stalled_.erase(from);
   for (const std::uint64_t group : probe.stalled_groups()) reported_stalled_[from].emplace(group);
 }
@@ -420,11 +419,7 @@ StalledReplicas PeerTransport::ReportedStalled() const {
 bool PeerTransport::MostDisksAreSlow() const {
   const MonoTime now = clock_->Now();
   const MutexLock lock(mutex_);
-  int margin = slow_disk_.load() ? 1 : -1;
-  for (const auto& [node, address] : addresses_) {
-    if (links_.Hears(node, now)) margin += slow_peers_.contains(node) ? 1 : -1;
-  }
-  return margin > 0;
+  return links_.MostDisksAreSlow(slow_disk_.load(), now);
 }
 
 std::optional<std::vector<raft::PeerMessage>> RelayedMessagesOf(const raft::PeerMessage& message) {

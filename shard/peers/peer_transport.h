@@ -118,7 +118,6 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   std::map<NodeId, RoundTripMeter> round_trips_ ABSL_GUARDED_BY(mutex_);
   IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
   StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);
-  std::set<NodeId> slow_peers_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Returns the messages inside a message that its original sender hands to a relay; nothing for any
