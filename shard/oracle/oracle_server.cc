@@ -99,7 +99,8 @@ void OracleServer::OnWaited(raft::Term term) {
 
 std::optional<TimestampOracle::Rest> OracleServer::GiveUpBefore(raft::Term term) {
   const std::lock_guard lock(mutex_);
-  return term_ < term ? oracle_.GiveUp() : std::nullopt;
+  // A move in flight can still succeed, and the successor would have to wait out its window.
+  return term_ < term && !moving_ ? oracle_.GiveUp() : std::nullopt;
 }
 
 void OracleServer::OnHandover(raft::Term term, const TimestampOracle::Rest& rest) {

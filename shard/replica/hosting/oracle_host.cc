@@ -114,8 +114,15 @@ void OracleHost::MoveWindow(const TimestampOracle::Move& move,
   requests[0].call = WriteCall{
       .command = Bytes(EncodeWindowMove(TimestampWindow{move.from}, TimestampWindow{move.to}))};
   std::vector<Ticket> tickets(1);
-  auto sink = std::make_shared<OneAnswer>(
-      [done = std::move(done)](const GatewayAnswer& answer) mutable { done(answer.status); });
+  auto sink =
+      std::make_shared<OneAnswer>([this, weak = std::weak_ptr(replica),
+                                   done = std::move(done)](const GatewayAnswer& answer) mutable {
+        done(answer.status);
+        // The handover has waited for this move.
+        const std::shared_ptr<Replica> directory = weak.lock();
+        const NodeId successor = directory && !directory->leads() ? directory->leader() : NodeId();
+        if (successor) HandOverTo(successor);
+      });
   tickets[0].batch = std::make_shared<PendingBatch>(std::move(requests), std::move(sink));
   tickets[0].group = kDirectoryGroup;
   replica->Submit(std::move(tickets));

@@ -214,6 +214,20 @@ TEST_F(OracleServerTest, ASuccessorThatIsHandedTheWindowDoesNotWait) {
   EXPECT_EQ(second.waited, Duration(0));
 }
 
+TEST_F(OracleServerTest, AHandoverIncludesTheMoveInFlight) {
+  Take();
+  directory.at_once = false;
+  directory.Pass(TimestampOracle::kAheadMin);
+  server.Take(1, {}, taken.Sink());
+  directory.ConfirmAll();
+  ASSERT_EQ(directory.moves.size(), 1);
+  EXPECT_FALSE(server.GiveUpBefore(raft::Term(2)));
+  directory.MoveAll();
+  const TimestampOracle::Rest rest = server.GiveUpBefore(raft::Term(2)).value();
+  EXPECT_EQ(rest.next, taken.last() + 1);
+  EXPECT_EQ(rest.end, row.end);
+}
+
 TEST_F(OracleServerTest, ARepeatedHandoverIsOfNoUse) {
   FakeDirectory second(&row);
   OracleServer successor(second.World());
