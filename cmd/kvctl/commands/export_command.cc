@@ -132,12 +132,16 @@ class Exporter {
   }
 
   void Report() {
+    if (session_.FormatFor(false) != Format::kJson) {
+      session_.Note("an export leaves out leases, versions, revisions and history");
+    }
     const std::string summary =
         session_.FormatFor(false) == Format::kJson
             ? JsonObject()
                   .Number64("rows", rows_)
                   .Number64("bytes", bytes_)
                   .Number64("timestamp", timestamp_.value())
+                  .Raw("omitted", R"(["leases","versions","revisions","history"])")
                   .str()
             : fmt::format("exported {} at timestamp {}", CountOfRows(rows_), timestamp_.value());
     if (flags_.file == "-" || flags_.file == "/dev/stdout") {

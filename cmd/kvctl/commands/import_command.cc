@@ -1,4 +1,4 @@
-// import: writes the rows of a JSON Lines or CSV file to a keyspace, or copies an etcd.
+// import: writes the rows of a JSON or CSV file to a keyspace, or copies an etcd.
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -27,6 +27,7 @@ struct ImportFlags {
   std::string file = "-";
   std::string format;
   std::string encoding;
+  std::string ttl_unit;
   bool header = true;
   bool dry_run = false;
   client::WriteOptions write;
@@ -42,6 +43,7 @@ constexpr char kImportFields[] =
     "  expires_at                Optional: when the key expires, such as 2026-01-31T12:00:00Z.\n"
     "  ttl                       Optional: how long the key lives after the import, such as 30s.\n"
     "\n"
+    "JSON is one object per line, an array of objects, or the output of `etcdctl get -w json`. "
     "CSV cells may be separated by commas, semicolons, tabs or `|`. Title lines above the header "
     "and blank lines are skipped. The file may be UTF-8 or UTF-16, with any line endings.";
 
@@ -166,7 +168,8 @@ class Importer {
     RecordReaderOptions options{.format = ChooseFormat(flags_.format, flags_.file),
                                 .header = flags_.header,
                                 .hex = session_.flags.hex,
-                                .now = now_};
+                                .now = now_,
+                                .ttl_unit = flags_.ttl_unit};
     if (std::exchange(first_pass_, false)) {
       options.warn = [&](std::string_view text) {
         progress.Clear();
@@ -243,7 +246,8 @@ void AddEtcdImportOptions(CLI::App& command, EtcdImportFlags& flags) {
       AddOptionalText(command, "--from-etcd", flags.endpoints,
                       "Copy the etcd at these endpoints, which may start with http:// or https://.")
           ->option_text("HOST:PORT,...");
-  for (const char* const name : {"FILE", "--format", "--encoding", "--no-header", "--fence"}) {
+  for (const char* const name :
+       {"FILE", "--format", "--encoding", "--no-header", "--ttl-unit", "--fence"}) {
     from->excludes(command.get_option(name));
   }
   command
@@ -278,7 +282,7 @@ void AddImportCommand(CLI::App& app, Session& session) {
   auto flags = std::make_shared<ImportFlags>();
   CLI::App* const command = AddCommand(
       app, "import",
-      "Write the rows of a JSON Lines or CSV file to a keyspace, or copy an etcd.\n\n"
+      "Write the rows of a JSON or CSV file to a keyspace, or copy an etcd.\n\n"
       "A file is checked completely "
       "before anything is written. Input from a pipe is written as it is read, up to the first "
       "mistake. Rows replace existing keys, the last row of a key wins, and rows that have expired "
@@ -294,12 +298,15 @@ void AddImportCommand(CLI::App& app, Session& session) {
   command->add_option("FILE", flags->file,
                       "The file to read. The default, `-`, is standard input.");
   AddOption(*command, "--format FORMAT", flags->format,
-            "File format: jsonl or csv. By default the extension or the content decides.")
-      ->check(CLI::IsMember({"jsonl", "csv"}));
+            "File format: json, jsonl or csv. By default the extension or the content decides.")
+      ->check(CLI::IsMember({"json", "jsonl", "csv"}));
   AddOption(*command, "--encoding NAME", flags->encoding,
             "Encoding of a file without a byte order mark: utf-8 or windows-1252.")
       ->default_str("utf-8")
       ->check(CLI::IsMember({"utf-8", "windows-1252"}));
+  AddOption(*command, "--ttl-unit UNIT", flags->ttl_unit,
+            "The unit of a `ttl` that is a bare number: ms, s, m, h or d.")
+      ->check(CLI::IsMember({"ms", "s", "m", "h", "d"}));
   command->add_flag("!--no-header", flags->header,
                     "Read CSV that has no header: each row is a key and a value.");
   command->add_flag("--dry-run", flags->dry_run,

@@ -292,7 +292,7 @@ class CsvReader final : public RecordReader {
       }
       if (!columns_[i]) continue;
       if (columns_[i] == RecordField::kKey || columns_[i] == RecordField::kValue) Review(cells[i]);
-      RemoveApostrophe(text);
+      Unprotect(text, cells[i].quoted);
       fields[*columns_[i]] = std::move(text);
     }
     if (cells.size() == 1) {
@@ -301,7 +301,20 @@ class CsvReader final : public RecordReader {
           fmt::format("the row has only one cell: separate the key and the value with `{}`",
                       Escape(std::string(1, dialect_.separator))));
     }
-    return std::move(fields).ToRecord(options_.hex, options_.now);
+    return std::move(fields).ToRecord(options_.hex, options_.now, options_.ttl_unit);
+  }
+
+  // Removes the apostrophe of an export. In another file, it may be part of the data.
+  void Unprotect(std::string& cell, bool quoted) {
+    if (!cell.starts_with('\'') || !NeedsApostrophe(cell)) return;
+    const bool exported = std::ranges::count(header_, "key_base64") > 0 &&
+                          std::ranges::count(header_, "value_base64") > 0;
+    const bool enclosed = cell.ends_with('\'') && !cell.starts_with("''");
+    if (enclosed && !exported) return;
+    RemoveApostrophe(cell);
+    if (exported && (quoted || !enclosed)) return;
+    WarnOnce(
+        "removed the apostrophe that protects a cell from spreadsheets; write two to keep one");
   }
 
   // Warns about a key or value that is valid but probably not intended.

@@ -76,9 +76,17 @@ StatusOr<std::chrono::milliseconds> DecodeExpiry(std::string_view text,
   return expires_at;
 }
 
-StatusOr<std::chrono::milliseconds> DecodeRecordTtl(std::string_view text) {
-  const std::string shown = ExcerptOf(text);
+StatusOr<std::chrono::milliseconds> DecodeRecordTtl(std::string_view text, std::string_view unit) {
+  const bool bare = text.find_first_not_of("0123456789.") == text.npos;
+  const std::string shown = ExcerptOf(text).append(bare ? unit : "");
   const StatusOr<Duration> ttl = ParseDuration(shown);
+  if (!ttl.ok() && bare && unit.empty()) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format(
+            "ttl: `{0}` is not a duration: write it like {0}s, or name the unit with --ttl-unit",
+            shown));
+  }
   if (!ttl.ok()) return Annotate(ttl.status(), "ttl");
   if (*ttl != Duration::zero() && (*ttl < std::chrono::milliseconds(1) || *ttl > kRecordTtlMax)) {
     return Error(Reason::kBadRequest,
@@ -125,7 +133,8 @@ Status CheckIgnorableField(std::string_view name) {
   return absl::OkStatus();
 }
 
-StatusOr<Record> RecordFields::ToRecord(bool hex, std::chrono::milliseconds now) && {
+StatusOr<Record> RecordFields::ToRecord(bool hex, std::chrono::milliseconds now,
+                                        std::string_view ttl_unit) && {
   using enum RecordField;
   RecordFields& fields = *this;
   Record record;
@@ -150,7 +159,7 @@ StatusOr<Record> RecordFields::ToRecord(bool hex, std::chrono::milliseconds now)
   if (!expires_at.empty()) {
     ASSIGN_OR_RETURN(record.expires_at, DecodeExpiry(expires_at, now));
   } else if (!ttl.empty()) {
-    ASSIGN_OR_RETURN(record.ttl, DecodeRecordTtl(ttl));
+    ASSIGN_OR_RETURN(record.ttl, DecodeRecordTtl(ttl, ttl_unit));
   }
   return record;
 }

@@ -48,7 +48,7 @@ class RecordFields {
 
   // Decodes the fields and checks them against the limits of the store. With `hex`, `key` and
   // `value` are hexadecimal. `now` is the time since the Unix epoch. Errors name no position.
-  StatusOr<Record> ToRecord(bool hex, std::chrono::milliseconds now) &&;
+  StatusOr<Record> ToRecord(bool hex, std::chrono::milliseconds now, std::string_view ttl_unit) &&;
 
  private:
   std::array<std::optional<std::string>, 6> texts_;

@@ -1,4 +1,4 @@
-// RecordReader: parses the rows of a JSON Lines or CSV file, one at a time, in bounded memory.
+// RecordReader: parses the rows of a JSON or CSV file, one at a time, in bounded memory.
 // docs/import.md describes what it accepts. Not thread-safe.
 #pragma once
 
@@ -23,6 +23,8 @@ struct RecordReaderOptions {
   bool hex = false;
   // The time since the Unix epoch, which bounds `expires_at`.
   std::chrono::milliseconds now{0};
+  // The unit of a `ttl` that is a bare number, such as "s". Without it, those are refused.
+  std::string ttl_unit = {};
   // Receives a bounded number of warnings, each with its position.
   std::function<void(std::string_view)> warn = [](std::string_view) {};
 };
@@ -44,5 +46,7 @@ class RecordReader {
 
 // Returns BAD_REQUEST, with the position, unless the current line of `source` is valid UTF-8.
 Status CheckLineEncoding(const TextSource& source);
+// The same for a text that starts at that line.
+Status CheckEncoding(const TextSource& source, std::string_view text, std::uint64_t line_number);
 
 }  // namespace flotilla::kvctl

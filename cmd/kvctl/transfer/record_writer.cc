@@ -20,6 +20,8 @@ bool IsTooLongForExcel(std::string_view cell) {
 }
 
 bool CellNeedsQuotes(std::string_view cell) {
+  // With its protection, it would look like a cell that was typed in single quotes.
+  if (cell.ends_with('\'') && NeedsApostrophe(cell)) return true;
   return cell.find_first_of(",;\"\t\n") != cell.npos ||
          WithoutFileMarks(TrimSpace(cell)).size() != cell.size();
 }

@@ -68,6 +68,23 @@ StatusOr<bool> TextSource::Next() {
   return true;
 }
 
+StatusOr<std::string_view> TextSource::Peek(std::size_t size) {
+  while (text_.size() < size && !ended_ && !malformed_) {
+    const std::string start = text_;
+    const Status read = Refill();
+    text_.insert(0, start);
+    // An invalid character is reported when its line is read.
+    if (!malformed_ && (!ended_ || encoding_ == Encoding::kUnknown)) RETURN_IF_ERROR(read);
+  }
+  return std::string_view(text_);
+}
+
+StatusOr<std::string_view> TextSource::NextBlock(std::uint64_t line_number) {
+  line_number_ = line_number;
+  if (offset_ == text_.size()) RETURN_IF_ERROR(Refill());
+  return std::string_view(text_).substr(std::exchange(offset_, text_.size()));
+}
+
 Status TextSource::Refill() {
   text_.clear();
   offset_ = 0;

@@ -25,6 +25,11 @@ class TextSource {
   // Advances to the next line. Returns false at the end of the input. Errors name their position;
   // the reason is CANCELLED if a signal handler interrupted the read.
   StatusOr<bool> Next();
+  // Before the first line: returns the start of the text, at least `size` bytes if it has them.
+  StatusOr<std::string_view> Peek(std::size_t size);
+  // Instead of Next(): returns the next piece of the text, which is empty only at the end. It is
+  // valid until the next call. `line_number` is the caller's count, for errors.
+  StatusOr<std::string_view> NextBlock(std::uint64_t line_number);
   // Makes the next call of Next() return the current line again.
   void Repeat() { repeat_ = true; }
 

@@ -140,6 +140,51 @@ TEST(KvctlTransfer, StoresOtherJsonValuesAsText) {
                        {"n", "123456789012345678901234567890"}}));
 }
 
+TEST(KvctlTransfer, ReadsJsonArraysAcrossBlocksAndLines) {
+  std::string file = "\xef\xbb\xbf [] [";
+  for (int i = 0; i < 10'000; ++i) file += R"({"key": "]}\"\\", "value": [1, {}]},)";
+  const ParsedFile parsed =
+      ParseFileText(file + "\n{\n\"key\": \"]}\\\"\\\\\",\n\"value\": \"[1,{}]\"\n}\n]\n");
+  EXPECT_EQ(parsed.error, "");
+  EXPECT_TRUE(parsed.rows == KeyValues(10'001, {"]}\"\\", "[1,{}]"}));
+}
+
+TEST(KvctlTransfer, ReadsTheOutputOfEtcdctlAndSaysWhatItLacks) {
+  const ParsedFile parsed = ParseFileText(
+      R"({"header":{"cluster_id":1}} {"header":{"cluster_id":1},"kvs":[{"key":"YQ==",)"
+      R"("create_revision":2,"mod_revision":2,"version":1,"value":"/w==","lease":7},)"
+      R"({"key":"Yg=="}],"more":true,"count":3})");
+  EXPECT_EQ(parsed.error, "");
+  EXPECT_EQ(parsed.rows, (KeyValues{{"a", "\xff"}, {"b", ""}}));
+  for (const char* word : {"lease", "--keys-only", "--limit"}) {
+    EXPECT_NE(parsed.warnings.find(word), std::string::npos) << word;
+  }
+}
+
+TEST(KvctlTransfer, TellsAResponseOfEtcdFromARow) {
+  for (const char* file : {R"({"count": 1, "kvs": [{"key": "YQ==", "value": "MQ=="}]})",
+                           R"({"count": 1, "key": "a", "value": "1"})"}) {
+    EXPECT_EQ(ParseFileText(file).rows, (KeyValues{{"a", "1"}})) << file;
+  }
+}
+
+TEST(KvctlTransfer, KeepsAnApostropheOrWarns) {
+  EXPECT_EQ(ParseFileText("key,value\na,'@daily'\n").rows, (KeyValues{{"a", "'@daily'"}}));
+  EXPECT_NE(ParseFileText("key,value\na,'007\n").warnings, "");
+  const std::string exported = "key,value,expires_at,key_base64,value_base64\n";
+  EXPECT_NE(ParseFileText(exported + "a,'@daily'\n").warnings, "");
+  EXPECT_EQ(ParseFileText(exported + "a,'007\n").warnings, "");
+}
+
+TEST(KvctlTransfer, TheTtlUnitAppliesOnlyToBareNumbers) {
+  for (const char* ttl : {"1.5", "90s"}) {
+    RecordFields fields;
+    fields[RecordField::kKey] = fields[RecordField::kValue] = "a";
+    fields[RecordField::kTtl] = ttl;
+    EXPECT_EQ(std::move(fields).ToRecord(false, {}, "m").value().ttl, std::chrono::seconds(90));
+  }
+}
+
 TEST(KvctlTransfer, NamesTheLineOfAMistake) {
   const KeyValues cases = {
       {"\nname,town\n", "f:2: expected a CSV header"},
@@ -162,7 +207,12 @@ TEST(KvctlTransfer, NamesTheLineOfAMistake) {
       {R"({"key":"a","key":"b"})", "f:1: the row has `key` twice"},
       {R"({"key":"a","value_base64":"?"})", "f:1: value_base64: `?` is not base64"},
       {R"({"key":"YQ==","key_text":"a"})", "f:1: `key_text` belongs to the output"},
-      {R"([{"key":"a","value":"1"}])", "f:1: found a JSON array"},
+      {R"([{"key":"a","value":"1"})", "f:1: the input ends within its JSON"},
+      {R"([{"key":"a","value":"1"},])", "f:1: invalid JSON: expected a value"},
+      {R"([{"key":"a","value":"1"} {}])", "f:1: invalid JSON: expected `,`"},
+      {R"([] {"key":"a","value":"1"})", "f:1: expected another JSON array"},
+      {"[\r\n\r\n{\"key\":\"a\"}]", "f:3: the row has no value"},
+      {R"({"header":{"cluster_id":1},"kvs":[])", "f:1: the input ends within its JSON"},
       {"PK\x03\x04", "f is a workbook"},
   };
   for (const auto& [file, expected] : cases) {

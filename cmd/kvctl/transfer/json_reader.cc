@@ -1,4 +1,4 @@
-#include "cmd/kvctl/transfer/json_lines_reader.h"
+#include "cmd/kvctl/transfer/json_reader.h"
 
 #include <fmt/format.h>
 
@@ -10,6 +10,7 @@
 
 #include "base/text_input.h"
 #include "cmd/kvctl/transfer/flat_json_row.h"
+#include "cmd/kvctl/transfer/json_splitter.h"
 #include "kv/types/limits.h"
 
 namespace flotilla::kvctl {
@@ -53,8 +54,7 @@ class JsonLineHandler final : public nlohmann::json::json_sax_t {
   bool end_object() override { return --depth_ == 0 || Close('}'); }
   bool start_array(std::size_t /*size*/) override {
     if (depth_++ > 0) return Open("[");
-    return Refuse(
-        fmt::format("found a JSON array: {}; `jq -c '.[]'` converts an array", kOneObjectPerLine));
+    return Refuse(fmt::format("the row is a JSON array: {}", kOneObjectPerLine));
   }
   bool end_array() override {
     --depth_;
@@ -119,10 +119,88 @@ class JsonLineHandler final : public nlohmann::json::json_sax_t {
   Status status_;
 };
 
+// Converts JSON objects to records, and gives each warning once.
+class JsonRowParser {
+ public:
+  JsonRowParser(const TextSource& source, RecordReaderOptions options)
+      : source_(source), options_(std::move(options)) {}
+
+  StatusOr<std::optional<Record>> Parse(std::string_view row, std::uint64_t line, bool from_etcd) {
+    line_ = line;
+    StatusOr<Record> record = ToRecord(row, from_etcd);
+    if (!record.ok()) return Annotate(record.status(), source_.Position(line));
+    record->line = line;
+    return *std::move(record);
+  }
+
+  void WarnOnce(const std::string& text) {
+    if (warned_.insert(text).second) options_.warn(source_.Position(line_) + ": " + text);
+  }
+
+ private:
+  StatusOr<RecordFields> FieldsOf(std::string_view row, bool from_etcd) {
+    if (std::optional<RecordFields> fields = ParseFlatJsonRow(row)) return *std::move(fields);
+    // The library would take a NUL for the end of the line.
+    if (row.find('\0') != row.npos) {
+      return Error(Reason::kBadRequest, "invalid JSON: the line contains a NUL byte");
+    }
+    JsonLineHandler handler(row);
+    if (!nlohmann::json::sax_parse(row.begin(), row.end(), &handler)) return handler.status();
+    for (const std::string& name : handler.ignored()) {
+      if (from_etcd && name == "lease") {
+        WarnOnce("keys with a lease are imported as permanent keys; --from-etcd copies leases");
+      } else if (!from_etcd && warned_.size() < kIgnoredMembersMax) {
+        WarnOnce(fmt::format("ignoring the unknown field `{}`", name));
+      }
+    }
+    return std::move(handler.fields());
+  }
+
+  StatusOr<Record> ToRecord(std::string_view row, bool from_etcd) {
+    using enum RecordField;
+    ASSIGN_OR_RETURN(RecordFields fields, FieldsOf(row, from_etcd));
+    if (from_etcd) {
+      if (!fields[kValue]) WarnOnce("a key gets an empty value; was etcdctl run with --keys-only?");
+      fields[kKeyBase64] = std::exchange(fields[kKey], std::nullopt);
+      fields[kValueBase64] = std::exchange(fields[kValue], std::nullopt).value_or("");
+    }
+    return std::move(fields).ToRecord(options_.hex, options_.now, options_.ttl_unit);
+  }
+
+  const TextSource& source_;
+  const RecordReaderOptions options_;
+  std::uint64_t line_ = 1;
+  std::set<std::string> warned_;
+};
+
+class JsonDocumentReader final : public RecordReader {
+ public:
+  JsonDocumentReader(TextSource& source, RecordReaderOptions options)
+      : source_(source), rows_(source), parser_(source, std::move(options)) {}
+
+  StatusOr<std::optional<Record>> Next() override {
+    can_continue_ = false;
+    ASSIGN_OR_RETURN(const bool more, rows_.Next());
+    if (rows_.incomplete()) parser_.WarnOnce("etcd has more keys: run etcdctl without --limit");
+    if (!more) return std::nullopt;
+    RETURN_IF_ERROR(CheckEncoding(source_, rows_.row(), rows_.row_line()));
+    can_continue_ = true;
+    return parser_.Parse(rows_.row(), rows_.row_line(), rows_.from_etcd());
+  }
+
+  bool can_continue() const override { return can_continue_; }
+
+ private:
+  const TextSource& source_;
+  JsonSplitter rows_;
+  JsonRowParser parser_;
+  bool can_continue_ = false;
+};
+
 class JsonLinesReader final : public RecordReader {
  public:
   JsonLinesReader(TextSource& source, RecordReaderOptions options)
-      : source_(source), options_(std::move(options)) {}
+      : source_(source), parser_(source, std::move(options)) {}
 
   StatusOr<std::optional<Record>> Next() override {
     can_continue_ = false;
@@ -131,45 +209,27 @@ class JsonLinesReader final : public RecordReader {
       if (!more) return std::nullopt;
       const std::string_view line = TrimSpace(WithoutFileMarks(source_.line()));
       if (line.empty()) continue;
-      StatusOr<Record> record = Parse(line);
-      if (!record.ok()) {
-        RETURN_IF_ERROR(CheckLineEncoding(source_));
-        can_continue_ = true;
-        return Annotate(record.status(), source_.Position(source_.line_number()));
-      }
-      record->line = source_.line_number();
-      return *std::move(record);
+      auto record = parser_.Parse(line, source_.line_number(), /*from_etcd=*/false);
+      if (!record.ok()) RETURN_IF_ERROR(CheckLineEncoding(source_));
+      can_continue_ = true;
+      return record;
     }
   }
 
   bool can_continue() const override { return can_continue_; }
 
  private:
-  StatusOr<Record> Parse(std::string_view line) {
-    if (std::optional<RecordFields> fields = ParseFlatJsonRow(line)) {
-      return std::move(*fields).ToRecord(options_.hex, options_.now);
-    }
-    // The library would take a NUL for the end of the line.
-    if (line.find('\0') != line.npos) {
-      return Error(Reason::kBadRequest, "invalid JSON: the line contains a NUL byte");
-    }
-    JsonLineHandler handler(line);
-    if (!nlohmann::json::sax_parse(line.begin(), line.end(), &handler)) return handler.status();
-    for (const std::string& name : handler.ignored()) {
-      if (ignored_.size() == kIgnoredMembersMax || !ignored_.insert(name).second) continue;
-      options_.warn(fmt::format("{}: ignoring the unknown field `{}`",
-                                source_.Position(source_.line_number()), name));
-    }
-    return std::move(handler.fields()).ToRecord(options_.hex, options_.now);
-  }
-
   TextSource& source_;
-  const RecordReaderOptions options_;
-  std::set<std::string> ignored_;  // The unknown fields that have had their warning.
+  JsonRowParser parser_;
   bool can_continue_ = false;
 };
 
 }  // namespace
+
+std::unique_ptr<RecordReader> OpenJsonDocumentReader(TextSource& source,
+                                                     const RecordReaderOptions& options) {
+  return std::make_unique<JsonDocumentReader>(source, options);
+}
 
 std::unique_ptr<RecordReader> OpenJsonLinesReader(TextSource& source,
                                                   const RecordReaderOptions& options) {

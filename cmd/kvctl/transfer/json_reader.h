@@ -1,4 +1,4 @@
-// Reads JSON Lines: one object per line.
+// Reads rows that are JSON objects.
 #pragma once
 
 #include <memory>
@@ -7,6 +7,10 @@
 
 namespace flotilla::kvctl {
 
+// For the forms of JsonSplitter.
+std::unique_ptr<RecordReader> OpenJsonDocumentReader(TextSource& source,
+                                                     const RecordReaderOptions& options);
+// For one object per line.
 std::unique_ptr<RecordReader> OpenJsonLinesReader(TextSource& source,
                                                   const RecordReaderOptions& options);
 
