@@ -1,6 +1,8 @@
 #include "archive/storage/http_client.h"
 
+#include <absl/strings/escaping.h>
 #include <fmt/format.h>
+#include <openssl/evp.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -24,6 +26,20 @@ std::string Sha256Hex(std::string_view data) {
   std::string hex;
   for (const unsigned char byte : digest) hex += fmt::format("{:02x}", byte);
   return hex;
+}
+
+// A bucket with Object Lock requires such a header. More servers know MD5, but FIPS mode lacks it.
+std::string ChecksumHeader(std::string_view data) {
+  std::string digest(EVP_MAX_MD_SIZE, '\0');
+  unsigned size = 0;
+  const auto compute = [&](const EVP_MD* algorithm) {
+    return EVP_Digest(data.data(), data.size(), reinterpret_cast<unsigned char*>(digest.data()),
+                      &size, algorithm, nullptr) == 1;
+  };
+  const bool md5 = compute(EVP_md5());
+  CHECK(md5 || compute(EVP_sha256()));
+  digest.resize(size);
+  return (md5 ? "Content-MD5: " : "x-amz-checksum-sha256: ") + absl::Base64Escape(digest);
 }
 
 std::shared_ptr<CURLM> NewMulti() {
@@ -112,13 +128,15 @@ class HttpClient::Transfer {
   }
 
   void ConfigureSignature() {
-    const archive::S3Credentials& credentials = session_->credentials;
+    const archive::S3Credentials& credentials = request_.credentials;
+    if (credentials.access_key_id.empty()) return;
     Set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:s3", session_->region).c_str());
     Set(CURLOPT_USERNAME, credentials.access_key_id.c_str());
     Set(CURLOPT_PASSWORD, credentials.secret_access_key.c_str());
     // libcurl does not hash an upload, but signs the hash in this header. The server verifies the
     // body against it.
     AddHeader("x-amz-content-sha256: " + Sha256Hex(request_.body.view()));
+    if (request_.method == HttpMethod::kPut) AddHeader(ChecksumHeader(request_.body.view()));
     if (!credentials.session_token.empty()) {
       AddHeader("x-amz-security-token: " + credentials.session_token);
     }
@@ -130,6 +148,9 @@ class HttpClient::Transfer {
     Set(CURLOPT_WRITEDATA, this);
     Set(CURLOPT_BUFFERSIZE, 256L << 10);
     if (request_.method == HttpMethod::kDelete) Set(CURLOPT_CUSTOMREQUEST, "DELETE");
+    if (request_.method == HttpMethod::kPost) {
+      Set(CURLOPT_COPYPOSTFIELDS, std::string(request_.body.view()).c_str());
+    }
     if (request_.method != HttpMethod::kPut) return;
     Set(CURLOPT_UPLOAD, 1L);
     Set(CURLOPT_UPLOAD_BUFFERSIZE, 256L << 10);
@@ -281,6 +302,17 @@ void HttpClient::Send(std::shared_ptr<const HttpSession> session, HttpRequest re
     loop->Add(std::move(transfer));
   });
   curl_multi_wakeup(multi_.get());
+}
+
+HttpResponse HttpClient::SendAndWait(std::shared_ptr<const HttpSession> session,
+                                     HttpRequest request) {
+  HttpResponse result;
+  Loop loop(NewMulti());
+  loop.Add(
+      std::make_unique<Transfer>(std::move(session), std::move(request), RealClock().Now(),
+                                 [&](HttpResponse response) { result = std::move(response); }));
+  for (bool pending = true; pending;) pending = loop.Step();
+  return result;
 }
 
 // Each step is a closure of its own, so that new requests and the executor's stop get their turn.

@@ -25,21 +25,23 @@ inline constexpr std::chrono::seconds kStallTimeout(15);
 
 // What the requests of one store share. At most kConcurrentRequestsMax of them run at a time.
 struct HttpSession {
-  archive::S3Credentials credentials;
   std::string region;
   // A file that replaces the system's CA certificates, or empty.
   std::string ca_bundle;
   std::atomic<bool> cancelled = false;
 };
 
-enum class HttpMethod { kGet, kPut, kDelete };
+enum class HttpMethod { kGet, kPut, kDelete, kPost };
 
 struct HttpRequest {
   HttpMethod method = HttpMethod::kGet;
   // libcurl 7.88 signs the path and the query as they are. Both must therefore be in canonical
   // form: percent-encoded, with the parameters sorted by name and each followed by '='.
   std::string url;
+  // With kPost, it is a URL-encoded form.
   Bytes body;
+  // The request is not signed if they are empty.
+  archive::S3Credentials credentials = {};
 };
 
 struct HttpResponse {
@@ -64,6 +66,9 @@ class HttpClient {
   // Starts the request after `delay`. `done` runs on the client's thread.
   void Send(std::shared_ptr<const HttpSession> session, HttpRequest request, Duration delay,
             UniqueFunction<void(HttpResponse)> done);
+
+  // Sends the request on the calling thread.
+  static HttpResponse SendAndWait(std::shared_ptr<const HttpSession> session, HttpRequest request);
 
   Strand& strand() { return *strand_; }
 

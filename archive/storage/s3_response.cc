@@ -59,7 +59,8 @@ Diagnosis DiagnoseServer(long status, std::string_view code, std::string_view re
     return {"free some space or raise the bucket's quota", {}, Reason::kDestinationFull};
   }
   if ((status >= 500 && status != 501) || status == 429 || status == 408 || code == "SlowDown" ||
-      code == "RequestTimeout" || code == "OperationAborted" || code == "IncompleteBody") {
+      code == "RequestTimeout" || code == "OperationAborted" || code == "IncompleteBody" ||
+      code == "BadDigest") {
     return {"the server is overloaded or failing; check it and try again", kRetryPeriod};
   }
   if (code == "NoSuchBucket") return {"create the bucket, or correct its name"};
@@ -90,7 +91,8 @@ Diagnosis DiagnoseServer(long status, std::string_view code, std::string_view re
 }  // namespace
 
 S3Outcome InterpretResponse(const HttpResponse& response, const HttpSession& session,
-                            std::string_view action, std::string_view where) {
+                            const archive::S3Credentials& credentials, std::string_view action,
+                            std::string_view where) {
   if (response.result == CURLE_ABORTED_BY_CALLBACK) return {StoreCancelled(where)};
   if (response.result == CURLE_FILESIZE_EXCEEDED) return {ObjectTooLarge(where)};
   if (response.result == CURLE_OK && response.status / 100 == 2) return {};
@@ -99,7 +101,7 @@ S3Outcome InterpretResponse(const HttpResponse& response, const HttpSession& ses
   Diagnosis diagnosis;
   // A server that refuses an upload may close the connection before the client has sent it all.
   if (response.result != CURLE_OK && response.status < 300) {
-    cause = Redacted(response.error, session.credentials);
+    cause = Redacted(response.error, credentials);
     diagnosis = DiagnoseTransport(response.result);
   } else {
     pugi::xml_document document;
@@ -110,14 +112,14 @@ S3Outcome InterpretResponse(const HttpResponse& response, const HttpSession& ses
     std::string region = response.bucket_region;
     if (region.empty()) region = error.child_value("Region");
     if (region == session.region) region.clear();
-    diagnosis = DiagnoseServer(response.status, code, Redacted(region, session.credentials));
+    diagnosis = DiagnoseServer(response.status, code, Redacted(region, credentials));
     if (response.result != CURLE_OK && code.empty() && response.status != 507) {
       diagnosis.retry_period = DiagnoseTransport(response.result).retry_period;
     }
     cause = fmt::format("HTTP {}", response.status);
-    if (!code.empty()) cause += " " + Redacted(code, session.credentials);
+    if (!code.empty()) cause += " " + Redacted(code, credentials);
     if (const std::string message = error.child_value("Message"); !message.empty()) {
-      cause += fmt::format(" ({})", Redacted(message, session.credentials));
+      cause += fmt::format(" ({})", Redacted(message, credentials));
     }
   }
   return {Error(diagnosis.reason,

@@ -21,7 +21,8 @@ struct S3Outcome {
 
 // `action` is a verb such as "write", and `where` names the object.
 S3Outcome InterpretResponse(const HttpResponse& response, const HttpSession& session,
-                            std::string_view action, std::string_view where);
+                            const archive::S3Credentials& credentials, std::string_view action,
+                            std::string_view where);
 
 struct ListPage {
   // The names are whole keys.

@@ -1,11 +1,11 @@
 // The ObjectStore on a prefix of an S3 bucket. Every request is idempotent, so any may be retried.
-#include <absl/strings/ascii.h>
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <set>
 #include <utility>
 
+#include "archive/storage/credential_provider.h"
 #include "archive/storage/http_client.h"
 #include "archive/storage/names.h"
 #include "archive/storage/per_executor.h"
@@ -27,9 +27,14 @@ constexpr Duration kBackoffMax = std::chrono::seconds(4);
 
 class S3Store final : public archive::ObjectStore, public std::enable_shared_from_this<S3Store> {
  public:
-  S3Store(S3Url url, archive::S3Credentials credentials, Executor* executor)
-      : url_(std::move(url)), client_(PerExecutor<HttpClient>(executor)) {
-    session_->credentials = std::move(credentials);
+  // Without `fixed` credentials, each request gets the current ones of the process.
+  S3Store(S3Url url, std::optional<archive::S3Credentials> fixed, CredentialSettings settings,
+          Executor* executor)
+      : url_(std::move(url)),
+        fixed_(std::move(fixed)),
+        settings_(std::move(settings)),
+        provider_(fixed_ ? nullptr : PerExecutor<CredentialProvider>(executor)),
+        client_(PerExecutor<HttpClient>(executor)) {
     session_->region = url_.region;
     session_->ca_bundle = EnvironmentValue("AWS_CA_BUNDLE");
   }
@@ -73,6 +78,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
     UniqueFunction<void(StatusOr<Bytes>)> done;
     std::optional<MonoTime> failing_since = std::nullopt;
     Backoff backoff{kFirstBackoff, kBackoffMax, SeedFromSystem()};
+    bool renewed = false;
   };
 
   struct Listing {
@@ -101,7 +107,21 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
              .done = std::move(done)});
   }
 
-  void Attempt(Call call, Duration delay = {}) {
+  void Attempt(Call call, Duration delay = {}, archive::S3Credentials refused = {}) {
+    if (fixed_) call.request.credentials = *fixed_;
+    if (fixed_ || session_->cancelled) return Send(std::move(call), delay);
+    const std::shared_ptr<CredentialProvider> provider = provider_;
+    provider->strand().Post([self = shared_from_this(), call = std::move(call), delay,
+                             refused = std::move(refused)]() mutable {
+      auto current = self->provider_->Get(self->settings_, self->session_, refused);
+      if (self->session_->cancelled) current = StoreCancelled(call.where);
+      if (!current.ok()) return call.done(current.status());
+      call.request.credentials = *std::move(current);
+      self->Send(std::move(call), delay);
+    });
+  }
+
+  void Send(Call call, Duration delay) {
     if (session_->cancelled) return call.done(StoreCancelled(call.where));
     HttpRequest request = call.request;
     // The callback may run, and drop the last reference to this store, before Send() returns.
@@ -114,8 +134,15 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
   }
 
   void FinishOrRetry(Call call, HttpResponse response) {
-    const S3Outcome outcome = InterpretResponse(response, *session_, call.action, call.where);
+    const S3Outcome outcome =
+        InterpretResponse(response, *session_, call.request.credentials, call.action, call.where);
     if (outcome.status.ok()) return call.done(Bytes(std::move(response.body)));
+    // Servers differ in their errors for credentials that have expired or were revoked.
+    if (!fixed_ && response.status >= 400 && response.status <= 403 &&
+        !std::exchange(call.renewed, true)) {
+      archive::S3Credentials refused = call.request.credentials;
+      return Attempt(std::move(call), {}, std::move(refused));
+    }
     const MonoTime now = RealClock().Now();
     if (!call.failing_since) {
       // The wait for a timeout counts towards the retry period.
@@ -191,41 +218,34 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
   }
 
   const S3Url url_;
+  const std::optional<archive::S3Credentials> fixed_;
+  const CredentialSettings settings_;
+  const std::shared_ptr<CredentialProvider> provider_;
   const std::shared_ptr<HttpClient> client_;
   const std::shared_ptr<HttpSession> session_ = std::make_shared<HttpSession>();
 };
-
-// The key id and the token become parts of HTTP headers.
-bool CredentialsAreWellFormed(const archive::S3Credentials& credentials) {
-  return !credentials.access_key_id.empty() && !credentials.secret_access_key.empty() &&
-         std::ranges::all_of(credentials.access_key_id, absl::ascii_isgraph) &&
-         std::ranges::all_of(credentials.session_token, absl::ascii_isgraph) &&
-         std::ranges::none_of(credentials.secret_access_key, absl::ascii_iscntrl);
-}
 
 }  // namespace
 
 StatusOr<std::shared_ptr<archive::ObjectStore>> OpenS3Store(const archive::S3Location& location,
                                                             Executor* executor) {
   ASSIGN_OR_RETURN(S3Url url, ParseS3Url(location.url));
-  std::optional<archive::S3Credentials> credentials = location.credentials;
-  if (!credentials) {
-    ASSIGN_OR_RETURN(credentials, FindS3Credentials());
+  if (location.credentials) {
+    RETURN_IF_ERROR(CheckWellFormed(*location.credentials));
+    return std::make_shared<S3Store>(std::move(url), location.credentials, CredentialSettings(),
+                                     executor);
   }
-  if (!credentials) {
+  auto settings = CredentialSettings::FromEnvironment();
+  ASSIGN_OR_RETURN(const auto source, FindCredentialSource(settings));
+  if (!source) {
     return Error(Reason::kDestinationUnavailable,
                  fmt::format("there are no credentials for {}; set AWS_ACCESS_KEY_ID and "
                              "AWS_SECRET_ACCESS_KEY, or use ~/.aws/credentials",
                              url.Describe("")),
                  {{archive::kNoCredentialsMetadata, "true"}});
   }
-  if (!CredentialsAreWellFormed(*credentials)) {
-    return Error(Reason::kDestinationUnavailable,
-                 fmt::format("the credentials for {} are incomplete or contain an invalid "
-                             "character; check them for spaces and line breaks",
-                             url.Describe("")));
-  }
-  return std::make_shared<S3Store>(std::move(url), std::move(*credentials), executor);
+  if (source->has_keys()) RETURN_IF_ERROR(CheckWellFormed(source->keys()));
+  return std::make_shared<S3Store>(std::move(url), std::nullopt, std::move(settings), executor);
 }
 
 }  // namespace flotilla::storage

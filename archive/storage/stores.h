@@ -26,8 +26,7 @@ bool IsS3Url(std::string_view text);
 // a secret.
 StatusOr<std::string> CanonicalS3Url(std::string_view text);
 
-// Reads AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, or else the profile
-// AWS_PROFILE of the file AWS_SHARED_CREDENTIALS_FILE or ~/.aws/credentials. Returns nullopt if
+// Obtains the credentials of this process (docs/backup.md), which may block. Returns nullopt if
 // there are no credentials, and DESTINATION_UNAVAILABLE if they are incomplete or unreadable.
 StatusOr<std::optional<archive::S3Credentials>> FindS3Credentials();
 
@@ -35,7 +34,7 @@ StatusOr<std::optional<archive::S3Credentials>> FindS3Credentials();
 StatusOr<std::shared_ptr<archive::ObjectStore>> OpenDirectoryStore(const std::string& path,
                                                                    Executor* executor);
 
-// Makes no request. Without `location.credentials` it calls FindS3Credentials(). If that finds
+// Makes no request. Without `location.credentials` it uses those of the process. If there are
 // none, the error is DESTINATION_UNAVAILABLE with the metadata archive::kNoCredentialsMetadata.
 StatusOr<std::shared_ptr<archive::ObjectStore>> OpenS3Store(const archive::S3Location& location,
                                                             Executor* executor);

@@ -4,6 +4,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <fstream>
 #include <thread>
 
 #include "archive/storage/http_client.h"
@@ -243,6 +244,109 @@ TEST_F(S3FaultsTest, CancelFailsRunningQueuedAndDelayedRequests) {
     EXPECT_EQ(ReasonOf(result.get()), Reason::kCancelled);
   }
   EXPECT_THAT(server_->requests(), testing::SizeIs(kConcurrentRequestsMax + 1));
+}
+
+// The store uses the credentials of the process.
+class S3CredentialsTest : public StoreTest {
+ protected:
+  static std::string UrlOf(const ScriptedServer& server) {
+    return fmt::format("http://127.0.0.1:{}", server.port());
+  }
+  void Open(const ScriptedServer& server) {
+    store_ = OpenS3Store({"s3://abc?endpoint=" + UrlOf(server), std::nullopt}, &executor_).value();
+  }
+  void SetFile(const std::string& variable, const std::string& text) {
+    std::ofstream(scratch_ / variable) << text;
+    if (store_ == nullptr) SetVariable(variable, scratch_ / variable);
+  }
+  static std::string Issued(const std::string& id, const std::string& expiration) {
+    return Reply(
+        200,
+        fmt::format(
+            "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><"
+            "AccessKeyId>{}</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</"
+            "SessionToken><Expiration>{}</Expiration></Credentials></"
+            "AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>",
+            id, expiration));
+  }
+  std::string KeyOfNextPut(ScriptedServer& server) {
+    EXPECT_EQ(Put("x", "x"), absl::OkStatus());
+    const std::string request = server.requests().empty() ? "" : server.requests().back();
+    EXPECT_THAT(request, HasSubstr("Content-MD5: ndTkYSaMgDT1yFZOFVxnpg==\r\n"));
+    const std::size_t start = request.find("Credential=") + 11;
+    return request.substr(start, request.find('/', start) - start);
+  }
+};
+
+TEST_F(S3CredentialsTest, FollowsTheFile) {
+  ScriptedServer s3({Reply(200)});
+  SetFile("AWS_SHARED_CREDENTIALS_FILE", "[default]\naws_access_key_id=a\naws_secret_access_key=s");
+  Open(s3);
+  EXPECT_EQ(KeyOfNextPut(s3), "a");
+  SetFile("AWS_SHARED_CREDENTIALS_FILE", "[default]\naws_access_key_id=b\naws_secret_access_key=s");
+  EXPECT_EQ(KeyOfNextPut(s3), "b");
+  SetFile("AWS_SHARED_CREDENTIALS_FILE", "[defa");
+  EXPECT_EQ(KeyOfNextPut(s3), "b");
+}
+
+TEST_F(S3CredentialsTest, RunsTheProcessAgainOnlyAfterARefusal) {
+  ScriptedServer s3({Reply(200), Reply(200), ErrorReply(400, "ExpiredToken"), Reply(200)});
+  SetFile("AWS_CONFIG_FILE",
+          "[profile p]\ns3 =\n  x = y\ncredential_process = \"cat\" \"$OUTPUT\"");
+  SetVariable("AWS_PROFILE", "p");
+  SetFile("OUTPUT", R"({"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "s"})");
+  Open(s3);
+  EXPECT_EQ(KeyOfNextPut(s3), "a");
+  SetFile("OUTPUT", R"({"Version": 1, "AccessKeyId": "b", "SecretAccessKey": "s"})");
+  EXPECT_EQ(KeyOfNextPut(s3), "a");
+  EXPECT_EQ(KeyOfNextPut(s3), "b");
+}
+
+TEST_F(S3CredentialsTest, ReportsAFailedProcessWithoutItsOutput) {
+  for (const auto& [command, cause] : std::map<std::string, std::string>{
+           {"echo hush; exit 3", "exit code 3"},
+           {"echo hush", "JSON object"},
+           {"yes hush", "64 KiB"},
+           {R"(echo '{"Version": 1, "AccessKeyId": "hush"}')", "incomplete"}}) {
+    SetFile("AWS_CONFIG_FILE", "[default]\ncredential_process = " + command);
+    const Status status = FindS3Credentials().status();
+    EXPECT_THAT(status, FailsWith(Reason::kDestinationUnavailable, cause));
+    EXPECT_THAT(status.ToString(), testing::Not(HasSubstr("hush")));
+  }
+}
+
+TEST_F(S3CredentialsTest, CancellingEndsAProcessThatHangs) {
+  const ScriptedServer s3({Reply(200)});
+  SetFile("AWS_CONFIG_FILE", "[default]\ncredential_process = sleep 60");
+  Open(s3);
+  std::future<Status> result;
+  store_->Delete("x", Into(result));
+  EXPECT_EQ(result.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
+  store_->Cancel();
+  ASSERT_EQ(result.wait_for(std::chrono::seconds(10)), std::future_status::ready);
+  EXPECT_EQ(ReasonOf(result.get()), Reason::kCancelled);
+}
+
+TEST_F(S3CredentialsTest, ExchangesTheCurrentWebIdentityTokenWhenCredentialsExpire) {
+  ScriptedServer s3({Reply(200)});
+  ScriptedServer sts({Issued("a", "2020-01-01T00:00:00.123456+00:00"),
+                      Issued("b", "2099-01-01T00:00:00Z"),
+                      Reply(400,
+                            "<ErrorResponse><Error><Code>InvalidIdentityToken</"
+                            "Code><Message>second</Message></Error></ErrorResponse>")});
+  SetVariable("AWS_ENDPOINT_URL_STS", UrlOf(sts));
+  SetVariable("AWS_ROLE_ARN", "arn:role/r");
+  SetFile("AWS_WEB_IDENTITY_TOKEN_FILE", "first\n");
+  Open(s3);
+  EXPECT_EQ(KeyOfNextPut(s3), "a");
+  SetFile("AWS_WEB_IDENTITY_TOKEN_FILE", "second\n");
+  std::this_thread::sleep_for(std::chrono::seconds(1));
+  EXPECT_EQ(KeyOfNextPut(s3), "b");
+  EXPECT_EQ(KeyOfNextPut(s3), "b");
+  EXPECT_THAT(sts.requests(), testing::ElementsAre(HasSubstr("RoleArn=arn%3Arole%2Fr&"),
+                                                   testing::EndsWith("WebIdentityToken=second")));
+  EXPECT_THAT(FindS3Credentials().status(),
+              FailsWith(Reason::kDestinationUnavailable, "InvalidIdentityToken [redacted]"));
 }
 
 }  // namespace
