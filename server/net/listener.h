@@ -17,6 +17,7 @@
 
 #include "base/executor.h"
 #include "base/status.h"
+#include "server/net/pending_connections.h"
 
 namespace flotilla {
 
@@ -26,7 +27,8 @@ class Listener {
   using HandOver = std::function<void(int descriptor)>;
 
   // HTTP's few connections may use the reserved descriptors, so that a shortage can be monitored.
-  enum class Use : std::uint8_t { kGrpc, kHttp };
+  // So may the newest few connections of the native API, so that kvctl can remedy it.
+  enum class Use : std::uint8_t { kGrpc, kHttp, kNative };
 
   // Listens on every address that HOST:PORT stands for. BAD_REQUEST when there is none; it names
   // `flag`.
@@ -47,6 +49,9 @@ class Listener {
 
   void Run();
   void AcceptFrom(int socket);
+  // Returns whether all spare descriptors are held.
+  bool TakeSpares();
+  void Pause(int milliseconds) const;
   void Refuse(bool out_of_descriptors);
 
   const std::shared_ptr<spdlog::logger> logger_;
@@ -56,6 +61,9 @@ class Listener {
   std::unique_ptr<Strand> strand_;
   HandOver hand_over_;
   bool refusing_ = false;
+  // Only with Use::kNative. A spare is closed to accept a connection when no descriptor is free.
+  PendingConnections in_reserve_;
+  std::vector<int> spares_;
 };
 
 }  // namespace flotilla

@@ -28,8 +28,8 @@ Status Ports::OpenGrpc(grpc::ServerBuilder& builder) {
     builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kTlsHandshakeTimeoutMs);
     encrypted_ = std::make_unique<ConnectionAcceptor>(builder, world_.tls->Credentials());
   }
-  ASSIGN_OR_RETURN(grpc_listener_,
-                   Listener::Open(options_.grpc_address, "--listen", world_.logger));
+  ASSIGN_OR_RETURN(grpc_listener_, Listener::Open(options_.grpc_address, "--listen", world_.logger,
+                                                  Listener::Use::kNative));
   return absl::OkStatus();
 }
 

@@ -194,16 +194,28 @@ class Descriptors(harness.Cluster):
         wait_for("the node to refuse", lambda: "file descriptors are in use" in leader.log())
         self.assertLess(len(os.listdir(f"/proc/{leader.process.pid}/fd")), self.LIMIT - 20)
         writer.wait_for_more(20)
-        self.assertNotEqual(
-            self.kvctl("get", "k", "--timeout", "1s", check=False, nodes=[leader]).returncode, 0)
+        self.kvctl("job", "list", nodes=[leader])
+        self.assertLess(len(os.listdir(f"/proc/{leader.process.pid}/fd")), self.LIMIT - 20)
         for connection in crowd:
             connection.close()
         wait_for("connections to be accepted again",
                  lambda: self.kvctl("put", "k", "v", "--timeout", "2s", check=False,
-                                    nodes=[leader]).returncode == 0)
-        self.assertIn("connections are accepted again", leader.log())
+                                    nodes=[leader]).returncode == 0
+                 and "connections are accepted again" in leader.log())
         writer.stop()
         self.check_writers(writer)
+
+    def test_a_node_without_a_free_descriptor_accepts_kvctl(self):
+        self.form(1)
+        self.kvctl("put", "k", "v")
+        pid = self.nodes[0].process.pid
+        time.sleep(0.5)  # The node closes that connection.
+        used = set(map(int, os.listdir(f"/proc/{pid}/fd")))
+        first_free = min(set(range(self.LIMIT)) - used)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (first_free, self.LIMIT))
+        for _ in range(10):
+            self.assertIn("default", self.kvctl("keyspace", "list").stdout)
+        self.assertIn("file descriptors are in use", self.nodes[0].log())
 
 
 class DecayTest(harness.Cluster):
