@@ -14,6 +14,7 @@
 #include "kv/format/version_codec.h"
 #include "kv/mvcc/expiry_index.h"
 #include "kv/mvcc/page_builder.h"
+#include "kv/store/small_tables.h"
 
 namespace flotilla::kv {
 namespace {
@@ -99,6 +100,13 @@ Status Ingester::Apply(raft::AppliedEntry& applied) {
   RETURN_IF_ERROR(applier_.FinishWrite(batch, entry));
   if (adds_expiries) RETURN_IF_ERROR(applier_.ReloadNextExpiry());
   if (applied.proposal) static_cast<WriteProposal&>(*applied.proposal).Complete({result});
+  if (result.affected == 0) return absl::OkStatus();
+  // A restore sends full blocks until it reaches the end of a shard.
+  const std::string_view block = std::get<TxnIngest>(command.step).block;
+  const bool last = ZSTD_getFrameContentSize(block.data(), block.size()) < kRowBlockBytes;
+  if (const Status merged = MergeSmallTables(engine_, options_, last); !merged.ok()) {
+    engine_.Warn(MessageOf(Annotate(merged, "merging restored tables")));
+  }
   return absl::OkStatus();
 }
 

@@ -24,9 +24,10 @@ namespace flotilla::kv {
 
 class Ingester {
  public:
-  Ingester(Engine& engine, ReadCaches& caches, const Locks& locks, AppliedState& applied,
-           Applier& applier, Flusher& flusher)
-      : engine_(engine),
+  Ingester(const StoreOptions& options, Engine& engine, ReadCaches& caches, const Locks& locks,
+           AppliedState& applied, Applier& applier, Flusher& flusher)
+      : options_(options),
+        engine_(engine),
         caches_(caches),
         locks_(locks),
         applied_(applied),
@@ -45,6 +46,7 @@ class Ingester {
                     rocksdb::WriteBatch& batch, WriteResult& result);
   Status AddTable(const std::string& path);
 
+  const StoreOptions& options_;
   Engine& engine_;
   ReadCaches& caches_;
   const Locks& locks_;

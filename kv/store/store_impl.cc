@@ -186,7 +186,7 @@ class StoreImpl final : public Store {
   Checkpoints checkpoints_{engine_, applied_, flusher_};
   RangeOps range_ops_{options_, engine_, caches_,  locks_,   applied_,
                       applier_, sizes_,  flusher_, &EngineOf};
-  Ingester ingester_{engine_, caches_, locks_, applied_, applier_, flusher_};
+  Ingester ingester_{options_, engine_, caches_, locks_, applied_, applier_, flusher_};
   CaptureTable captures_{engine_, applied_, safe_point_, applier_};
 };
 
