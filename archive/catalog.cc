@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <ctime>
-#include <deque>
 #include <iterator>
 #include <utility>
 
@@ -14,16 +13,28 @@
 namespace flotilla::archive {
 namespace {
 
-constexpr std::size_t kManifestReadsInFlight = 16;
-
-bool HasKeyspaceNamed(const Manifest& manifest, const std::string& name) {
-  return std::ranges::any_of(manifest.keyspaces(), [&](const ManifestKeyspace& entry) {
-    return entry.keyspace().name() == name;
-  });
-}
-
 Status NoBackup(const std::string& problem) {
   return Error(Reason::kBackupNotFound, problem + ": see `kvctl backup list`");
+}
+
+// For a restore of all keyspaces from `manifest`: reports those that only earlier backups have.
+Status CheckLeftOut(const Catalog& catalog, const Manifest& manifest, RestoreSource& source) {
+  const Timestamp backup(manifest.timestamp());
+  for (const auto& [name, last] : catalog.NewestOfEachKeyspace(backup)) {
+    const ManifestKeyspace& earlier = *FindEntry(*catalog.backups.at(last), name);
+    if (FindEntry(manifest, earlier.keyspace().id()) != nullptr) continue;
+    if (source.timestamp < backup) {
+      return NoBackup(
+          fmt::format("keyspace {} may have existed at that time, but the next backup lacks it; "
+                      "choose the backup at {}, or restore each keyspace with --keyspace",
+                      name, DescribeTime(last)));
+    }
+    source.notices.push_back(fmt::format(
+        "keyspace {0} is left out, because its last backup is older: restore it with `--keyspace "
+        "{0} --at {1}`",
+        name, last.value()));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -42,12 +53,40 @@ const ManifestKeyspace* FindEntry(const Manifest& manifest, std::uint32_t keyspa
   return nullptr;
 }
 
-StatusOr<std::vector<const Run*>> Catalog::RunsOf(const ManifestKeyspace& entry) const {
-  std::vector<const Run*> runs;
+const ManifestKeyspace* FindEntry(const Manifest& manifest, const std::string& name) {
+  for (const ManifestKeyspace& entry : manifest.keyspaces()) {
+    if (entry.keyspace().name() == name) return &entry;
+  }
+  return nullptr;
+}
+
+void AppendChunks(const ManifestKeyspace& entry, std::vector<const Chunk*>& chunks) {
+  for (const Run& run : entry.runs()) {
+    for (const Chunk& chunk : run.chunks()) chunks.push_back(&chunk);
+  }
+}
+
+Status Catalog::CheckNotEmpty() const {
+  if (!backups.empty()) return absl::OkStatus();
+  return Error(Reason::kBackupNotFound, "the location holds no complete backup");
+}
+
+std::vector<const Chunk*> Catalog::Chunks() const {
+  std::vector<const Chunk*> chunks;
+  for (const auto& [timestamp, manifest] : backups) {
+    if (!manifest.ok()) continue;
+    for (const ManifestKeyspace& entry : manifest->keyspaces()) AppendChunks(entry, chunks);
+  }
+  return chunks;
+}
+
+StatusOr<std::vector<const ManifestKeyspace*>> Catalog::ChainOf(
+    const ManifestKeyspace& entry) const {
+  std::vector<const ManifestKeyspace*> chain;
   for (const ManifestKeyspace* next = &entry;;) {
-    for (auto run = next->runs().rbegin(); run != next->runs().rend(); ++run) runs.push_back(&*run);
+    chain.push_back(next);
     const Timestamp parent(next->parent());
-    if (!parent) return runs;
+    if (!parent) return chain;
     const auto found = backups.find(parent);
     if (found == backups.end()) return DamagedFile(ManifestName(parent), "is missing");
     if (!found->second.ok()) return found->second.status();
@@ -56,21 +95,47 @@ StatusOr<std::vector<const Run*>> Catalog::RunsOf(const ManifestKeyspace& entry)
   }
 }
 
-std::map<std::string, Timestamp> Catalog::NewestOfEachKeyspace() const {
-  std::map<std::string, Timestamp> newest;
-  for (const auto& [timestamp, manifest] : backups) {
-    if (!manifest.ok()) continue;
-    if (!manifest->selective()) newest.clear();
-    for (const ManifestKeyspace& entry : manifest->keyspaces())
-      newest[entry.keyspace().name()] = timestamp;
+StatusOr<std::vector<const Run*>> Catalog::RunsOf(const ManifestKeyspace& entry) const {
+  ASSIGN_OR_RETURN(const auto chain, ChainOf(entry));
+  std::vector<const Run*> runs;
+  for (const ManifestKeyspace* link : chain) {
+    for (auto run = link->runs().rbegin(); run != link->runs().rend(); ++run) runs.push_back(&*run);
   }
-  return newest;
+  return runs;
+}
+
+// Earlier releases let a new keyspace claim the time in which another one had its name.
+Timestamp Catalog::CoveredFrom(Timestamp backup, const ManifestKeyspace& entry) const {
+  const Timestamp claimed(entry.restorable_from());
+  if (entry.parent() != 0 || claimed == backup) return claimed;
+  auto earlier = backups.find(backup);
+  if (earlier == backups.begin()) return backup;
+  while (earlier != backups.begin()) {
+    const StatusOr<Manifest>& manifest = (--earlier)->second;
+    if (!manifest.ok()) return backup;
+    if (const ManifestKeyspace* same = FindEntry(*manifest, entry.keyspace().name())) {
+      return same->keyspace().id() == entry.keyspace().id() ? claimed : backup;
+    }
+    if (!manifest->selective()) break;
+  }
+  return claimed;
+}
+
+std::map<std::string, Timestamp> Catalog::NewestOfEachKeyspace(Timestamp end) const {
+  std::map<std::string, Timestamp> by_name;
+  for (const auto& [timestamp, manifest] : backups) {
+    if (!manifest.ok() || timestamp >= end) continue;
+    if (!manifest->selective()) by_name.clear();
+    for (const ManifestKeyspace& entry : manifest->keyspaces())
+      by_name[entry.keyspace().name()] = timestamp;
+  }
+  return by_name;
 }
 
 StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) const {
   std::vector<Timestamp> times;
   for (const auto& [timestamp, manifest] : backups) {
-    if (name.empty() || !manifest.ok() || HasKeyspaceNamed(*manifest, name))
+    if (name.empty() || !manifest.ok() || FindEntry(*manifest, name) != nullptr)
       times.push_back(timestamp);
   }
   if (times.empty()) {
@@ -84,16 +149,18 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
   }
   const StatusOr<Manifest>& manifest = backups.at(*time);
   if (!manifest.ok()) return manifest.status();
-  for (const auto& [keyspace, newest] : NewestOfEachKeyspace()) {
-    if (at || !name.empty() || newest == *time) continue;
+  source.secured = manifest->access().enabled();
+  for (const auto& [keyspace, last] : NewestOfEachKeyspace()) {
+    if (at || !name.empty() || last == *time) continue;
     return NoBackup(
         fmt::format("the newest backup lacks keyspace {}, which is in the one at {}; choose a "
                     "backup with --at, or restore each keyspace with --keyspace",
-                    keyspace, DescribeTime(newest)));
+                    keyspace, DescribeTime(last)));
   }
+  if (name.empty()) RETURN_IF_ERROR(CheckLeftOut(*this, *manifest, source));
   for (const ManifestKeyspace& entry : manifest->keyspaces()) {
     if (!name.empty() && entry.keyspace().name() != name) continue;
-    if (const Timestamp from(entry.restorable_from()); source.timestamp < from) {
+    if (const Timestamp from = CoveredFrom(*time, entry); source.timestamp < from) {
       return NoBackup(fmt::format(
           "the backups of keyspace {} do not cover that time; the nearest {} {}",
           entry.keyspace().name(),
@@ -103,53 +170,7 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
     ASSIGN_OR_RETURN(std::vector<const Run*> runs, RunsOf(entry));
     source.keyspaces.push_back({.entry = &entry, .runs = std::move(runs)});
   }
-  if (!name.empty() || time == times.begin()) return source;
-  const StatusOr<Manifest>& previous = backups.at(*std::prev(time));
-  if (!previous.ok()) return source;
-  for (const ManifestKeyspace& entry : previous->keyspaces()) {
-    if (FindEntry(*manifest, entry.keyspace().id()) != nullptr) continue;
-    source.notices.push_back(fmt::format(
-        "keyspace {0} is left out, because its last backup is older: restore it with `--keyspace "
-        "{0} --at {1}`",
-        entry.keyspace().name(), previous->timestamp()));
-  }
   return source;
-}
-
-Task<StatusOr<std::map<std::string, StatusOr<Manifest>>>> ReadManifests(ObjectStore* store,
-                                                                        Marker marker,
-                                                                        std::string folder) {
-  StatusOr<std::vector<ObjectInfo>> objects = co_await ListObjects(store, std::move(folder));
-  if (!objects.ok()) co_return objects.status();
-  std::erase_if(*objects, [](const ObjectInfo& object) { return !TimestampInName(object.name); });
-  std::map<std::string, StatusOr<Manifest>> manifests;
-  std::deque<Pending<StatusOr<Bytes>>> reads;
-  std::size_t next = 0;
-  for (const ObjectInfo& object : *objects) {
-    for (; next < objects->size() && reads.size() < kManifestReadsInFlight; ++next) {
-      reads.push_back(StartGet(*store, (*objects)[next].name));
-    }
-    const StatusOr<Bytes> bytes = co_await reads.front().Get();
-    reads.pop_front();
-    const Reason reason = ReasonOf(bytes.status());
-    if (reason == Reason::kBackupNotFound) continue;  // It was pruned meanwhile.
-    if (!bytes.ok() && reason != Reason::kBackupDamaged) co_return bytes.status();
-    manifests.emplace(object.name, bytes.ok() ? DecodeManifest(object.name, bytes->view(), marker)
-                                              : bytes.status());
-  }
-  co_return manifests;
-}
-
-Task<StatusOr<Catalog>> ReadCatalog(ObjectStore* store) {
-  const StatusOr<Marker> marker = co_await ReadMarker(store);
-  if (!marker.ok()) co_return marker.status();
-  auto manifests = co_await ReadManifests(store, *marker, kManifestFolder);
-  if (!manifests.ok()) co_return manifests.status();
-  Catalog catalog{.marker = *marker, .backups = {}};
-  for (auto& [name, manifest] : *manifests) {
-    catalog.backups.emplace(*TimestampInName(name), std::move(manifest));
-  }
-  co_return catalog;
 }
 
 }  // namespace flotilla::archive

@@ -22,16 +22,30 @@ struct RestoreSource {
   Timestamp timestamp;
   std::vector<KeyspaceSource> keyspaces;
   std::vector<std::string> notices;
+  // The cluster had authentication on.
+  bool secured = false;
 };
 
 struct Catalog {
   Marker marker;
   std::map<Timestamp, StatusOr<Manifest>> backups;
+  // The newest backup in the location, even if it is not among `backups`; zero if there is none.
+  Timestamp newest = {};
 
-  // The runs of `entry` and of its ancestors, newest first. BACKUP_DAMAGED if one is missing.
+  // BACKUP_NOT_FOUND if there is no backup.
+  Status CheckNotEmpty() const;
+  // Of all backups.
+  std::vector<const Chunk*> Chunks() const;
+  // `entry` and its ancestors, newest first. BACKUP_DAMAGED if one is missing.
+  StatusOr<std::vector<const ManifestKeyspace*>> ChainOf(const ManifestKeyspace& entry) const;
+  // The earliest time to which `entry` of the backup at `backup` can be restored.
+  Timestamp CoveredFrom(Timestamp backup, const ManifestKeyspace& entry) const;
+  // The runs of ChainOf(), newest first.
   StatusOr<std::vector<const Run*>> RunsOf(const ManifestKeyspace& entry) const;
-  // By name, the newest backup of each keyspace that no later backup shows to be dropped.
-  std::map<std::string, Timestamp> NewestOfEachKeyspace() const;
+  // By name, the newest backup of each keyspace that no later backup shows to be dropped. Only
+  // those before `end` count.
+  std::map<std::string, Timestamp> NewestOfEachKeyspace(
+      Timestamp end = Timestamp(UINT64_MAX)) const;
   // The sources of keyspace `name`, or of all if that is empty, at `at` or else at the newest
   // backup. BACKUP_NOT_FOUND names the nearest times that can be restored.
   StatusOr<RestoreSource> Resolve(const std::string& name, Timestamp at) const;
@@ -39,13 +53,11 @@ struct Catalog {
 
 // Null if the manifest lacks the keyspace.
 const ManifestKeyspace* FindEntry(const Manifest& manifest, std::uint32_t keyspace_id);
+const ManifestKeyspace* FindEntry(const Manifest& manifest, const std::string& name);
+
+// Appends the chunks of `entry`, without those of its ancestors.
+void AppendChunks(const ManifestKeyspace& entry, std::vector<const Chunk*>& chunks);
 // Such as "2026-12-26T01:56:13.042Z (timestamp 471419012425187330)".
 std::string DescribeTime(Timestamp timestamp);
-
-// Reads the manifests in `folder` by name. Only a failure of the store is an error of the whole.
-Task<StatusOr<std::map<std::string, StatusOr<Manifest>>>> ReadManifests(ObjectStore* store,
-                                                                        Marker marker,
-                                                                        std::string folder);
-Task<StatusOr<Catalog>> ReadCatalog(ObjectStore* store);
 
 }  // namespace flotilla::archive

@@ -9,6 +9,7 @@
 
 #include "base/coding.h"
 #include "base/crc32c.h"
+#include "base/task_status.h"
 #include "kv/format/row_block.h"
 
 namespace flotilla::archive {
@@ -49,8 +50,15 @@ std::string ManifestName(Timestamp backup) {
   return fmt::format("{}{:020}.manifest", kManifestFolder, backup.value());
 }
 
-std::string ProgressName(Timestamp attempt, std::uint64_t number) {
-  return fmt::format("{}{:020}-{:08}.progress", kProgressFolder, attempt.value(), number);
+std::string ProgressName(Timestamp attempt, std::uint64_t number, std::uint32_t basis) {
+  return fmt::format("{}{:020}-{:08}{}", kProgressFolder, attempt.value(), number,
+                     ProgressSuffix(basis));
+}
+
+std::string ProgressSuffix(std::uint32_t basis) { return fmt::format("-{:08x}.progress", basis); }
+
+std::string LossName(Timestamp lost_at) {
+  return fmt::format("{}{:020}.lost", kLossFolder, lost_at.value());
 }
 
 std::string ChunkName(Timestamp attempt, std::uint64_t writer, std::uint64_t number) {
@@ -61,7 +69,7 @@ std::optional<Timestamp> TimestampInName(std::string_view name) {
   const std::string_view digits = name.substr(name.find('/') + 1, kTimestampDigits);
   Timestamp timestamp(NumberAfter(digits, "", 10));
   if (digits != fmt::format("{:020}", timestamp.value())) return std::nullopt;
-  const bool known = name == ManifestName(timestamp) ||
+  const bool known = name == ManifestName(timestamp) || name == LossName(timestamp) ||
                      (name.starts_with(kProgressFolder) && name.ends_with(".progress")) ||
                      (name.starts_with(kDataFolder) && name.ends_with(".zst"));
   return known ? std::optional(timestamp) : std::nullopt;
@@ -158,6 +166,15 @@ Task<StatusOr<std::vector<ObjectInfo>>> ListObjects(ObjectStore* store, std::str
   co_return objects;
 }
 
+Task<StatusOr<std::vector<Timestamp>>> ListTimestamps(ObjectStore* store, std::string folder) {
+  CO_ASSIGN_OR_RETURN(const auto objects, co_await ListObjects(store, std::move(folder)));
+  std::vector<Timestamp> timestamps;
+  for (const ObjectInfo& object : objects) {
+    if (const auto timestamp = TimestampInName(object.name)) timestamps.push_back(*timestamp);
+  }
+  co_return timestamps;
+}
+
 Task<Status> DeleteObjects(ObjectStore* store, std::vector<std::string> names) {
   std::deque<Pending<Status>> in_flight;
   for (std::size_t next = 0; next < names.size() || !in_flight.empty(); in_flight.pop_front()) {
@@ -178,25 +195,6 @@ Task<StatusOr<Marker>> ReadMarker(ObjectStore* store) {
   }
   if (!text.ok()) co_return text.status();
   co_return DecodeMarker(text->view());
-}
-
-Task<StatusOr<Marker>> ReadOrWriteMarker(ObjectStore* store, Marker fresh) {
-  StatusOr<Marker> marker = co_await ReadMarker(store);
-  if (marker.ok() && marker->cluster != fresh.cluster) {
-    co_return Error(Reason::kWrongCluster,
-                    "the location holds the backups of another cluster: choose a new location");
-  }
-  if (ReasonOf(marker.status()) != Reason::kBackupNotFound) co_return marker;
-  const StatusOr<std::vector<ObjectInfo>> others = co_await ListObjects(store, "", 1);
-  if (!others.ok()) co_return others.status();
-  if (!others->empty()) {
-    co_return Error(Reason::kBadRequest,
-                    "the location is not empty and holds no Flotilla backup: choose a new or "
-                    "empty one");
-  }
-  const Status written = co_await PutObject(store, kMarkerName, EncodeMarker(fresh));
-  if (!written.ok()) co_return written;
-  co_return fresh;
 }
 
 }  // namespace flotilla::archive

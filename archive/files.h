@@ -25,6 +25,7 @@ inline constexpr char kMarkerName[] = "FLOTILLA-BACKUP";
 inline constexpr char kManifestFolder[] = "manifests/";
 inline constexpr char kProgressFolder[] = "progress/";
 inline constexpr char kDataFolder[] = "data/";
+inline constexpr char kLossFolder[] = "lost/";
 
 struct Marker {
   // Random. It tells locations apart, whatever path or address leads to them.
@@ -33,8 +34,12 @@ struct Marker {
 };
 
 std::string ManifestName(Timestamp backup);
-std::string ProgressName(Timestamp attempt, std::uint64_t number);
-// `writer` is random, so that no two writers produce the same name.
+// `basis` is a checksum of the names of the progress files that the attempt builds on.
+std::string ProgressName(Timestamp attempt, std::uint64_t number, std::uint32_t basis);
+std::string ProgressSuffix(std::uint32_t basis);
+// While this file exists, ranges that a recovery lost at that time have not been filled.
+std::string LossName(Timestamp lost_at);
+// `writer` is random or a hash of the contents, so that a name never has two contents.
 std::string ChunkName(Timestamp attempt, std::uint64_t writer, std::uint64_t number);
 // The timestamp in any of these names. Nothing if the name is another.
 std::optional<Timestamp> TimestampInName(std::string_view name);
@@ -54,12 +59,11 @@ Pending<StatusOr<Bytes>> StartGet(ObjectStore& store, std::string name);
 Task<Status> PutObject(ObjectStore* store, std::string name, std::string data);
 Task<StatusOr<std::vector<ObjectInfo>>> ListObjects(ObjectStore* store, std::string folder,
                                                     std::size_t limit = SIZE_MAX);
+// The timestamps in the names of the folder's files, in order.
+Task<StatusOr<std::vector<Timestamp>>> ListTimestamps(ObjectStore* store, std::string folder);
 Task<Status> DeleteObjects(ObjectStore* store, std::vector<std::string> names);
 
 // BACKUP_NOT_FOUND if the location has no marker.
 Task<StatusOr<Marker>> ReadMarker(ObjectStore* store);
-// Writes `fresh` if the location is empty. BAD_REQUEST if it holds other files, and WRONG_CLUSTER
-// if it holds the backups of another cluster.
-Task<StatusOr<Marker>> ReadOrWriteMarker(ObjectStore* store, Marker fresh);
 
 }  // namespace flotilla::archive

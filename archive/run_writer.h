@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "archive/files.h"
@@ -12,10 +13,13 @@
 
 namespace flotilla::archive {
 
+// Names a chunk that has these contents.
+using ChunkNamer = std::function<std::string(std::string_view)>;
+
 class RunWriter {
  public:
-  // `next_name` names the chunks. `store` outlives the writer.
-  RunWriter(ObjectStore* store, std::function<std::string()> next_name)
+  // `store` outlives the writer.
+  RunWriter(ObjectStore* store, ChunkNamer next_name)
       : store_(store), next_name_(std::move(next_name)) {}
 
   // Call Flush() when it is full(), and after the last row.
@@ -31,7 +35,7 @@ class RunWriter {
     std::string object = kv::CompressBlock(block_);
     Chunk& chunk = *run_.add_chunks();
     chunk.Swap(&chunk_);
-    chunk.set_name(next_name_());
+    chunk.set_name(next_name_(object));
     chunk.set_raw_bytes(block_.size());
     chunk.set_bytes(object.size());
     chunk.set_crc32c(Crc32c(object));
@@ -44,7 +48,7 @@ class RunWriter {
 
  private:
   ObjectStore* const store_;
-  const std::function<std::string()> next_name_;
+  const ChunkNamer next_name_;
   std::string block_;
   Chunk chunk_;
   Run run_;

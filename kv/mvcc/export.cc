@@ -93,7 +93,8 @@ Status ExportPageOf(VersionIterator& rows, const ExportRequest& request, ExportP
       ++page.rows;
     }
     first_of_key = false;
-    key_done = !request.history;
+    // No read needs the versions beneath, and some of them may have been collected.
+    key_done = !request.history || (!request.since && timestamp <= page.complete_since);
     rows.Next();
   }
   page.raw_bytes = page.block.size();

@@ -8,8 +8,10 @@
 
 #include "archive/run_merger.h"
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "kv/format/key_codec.h"
 #include "node/backup/deletion_finder.h"
+#include "node/backup/lineage.h"
 #include "shard/api/leases.h"
 
 namespace flotilla {
@@ -26,10 +28,19 @@ bool IsBackedUp(const KeyspaceDescriptor& keyspace, const std::vector<std::strin
          (names.empty() || std::ranges::find(names, keyspace.name) != names.end());
 }
 
+void AddUnfilledLosses(const DirectoryImage& image, std::set<Timestamp>& losses) {
+  for (const LostRange& range : image.recovery().lost) {
+    if (image.Find(kv::KeyspaceOf(range.start)) != nullptr) losses.insert(range.lost_at);
+  }
+}
+
 }  // namespace
 
 Task<Status> BackupAttempt::Run(BackupBasis* basis) {
   Status status = co_await Plan(basis);
+  if (!status.ok()) co_return status;
+  RecordAttempt(timestamp_, world_.lease->state());
+  status = co_await world_.lease->Renew();
   if (status.ok()) status = co_await ExportAll();
   for (archive::ManifestKeyspace& entry : *manifest_.mutable_keyspaces()) {
     if (!status.ok() || !entry.deletions_missing()) continue;
@@ -54,9 +65,11 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
     const Status refreshed = co_await cluster.Refresh(world_.operation);
     if (!refreshed.ok()) co_return refreshed;
     image = cluster.image();
+    AddUnfilledLosses(*before, losses_);
+    AddUnfilledLosses(*image, losses_);
   }
   const Timestamp latest =
-      basis->progress.empty() ? basis->newest : Timestamp(basis->progress.back().timestamp());
+      basis->progress().empty() ? basis->newest() : Timestamp(basis->progress().back().timestamp());
   if (timestamp_ <= latest) {
     co_return Error(Reason::kWrongCluster,
                     "the location has a backup from after this cluster's time, so the cluster was "
@@ -69,7 +82,8 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
                     fmt::format("there is no keyspace {}: see `kvctl keyspace list`", name));
   }
   if (!Planted(Plant::kRecoveryKeepsBackupChain))
-    ForgetBackupsBefore(image->recovery().recovered_at, *basis);
+    basis->ForgetBefore(image->recovery().recovered_at);
+  progress_basis_ = basis->progress_checksum();
   manifest_.set_archive_id(world_.archive);
   manifest_.set_timestamp(timestamp_.value());
   manifest_.set_selective(!world_.request->keyspaces.empty());
@@ -77,11 +91,14 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   if (image->access() != nullptr && !manifest_.selective()) {
     *manifest_.mutable_access() = *image->access();
     manifest_.mutable_access()->clear_token_key();
+  } else if (image->access() != nullptr && image->access()->enabled()) {
+    manifest_.mutable_access()->set_enabled(true);
   }
   const std::uint64_t rate = world_.request->bytes_per_second;
   for (const auto& [id, keyspace] : image->keyspaces()) {
     if (!IsBackedUp(keyspace, world_.request->keyspaces)) continue;
     KeyspaceBackupPlan plan = PlanKeyspaceBackup(*image, keyspace, *basis, timestamp_);
+    if (!plan.notice.empty()) world_.operation->Report(plan.notice);
     for (kv::ExportRequest& request : plan.spans) {
       request.throttled = rate != 0;
       request.page_bytes =
@@ -102,7 +119,7 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
               .total = spans_.size(),
               .incremental =
                   std::ranges::any_of(manifest_.keyspaces(), &archive::ManifestKeyspace::parent)};
-  world_.operation->Report(basis->progress.empty() ? "" : "resuming an interrupted backup");
+  world_.operation->Report(basis->progress().empty() ? "" : "resuming an interrupted backup");
   co_return absl::OkStatus();
 }
 
@@ -172,6 +189,7 @@ Task<Status> BackupAttempt::ExportSpan(Span span) {
       unsaved.set_deletions_missing(true);
     }
     entry.set_restorable_from(std::max(entry.restorable_from(), page.complete_since.value()));
+    unsaved.set_restorable_from(entry.restorable_from());
     request.start = page.resume;
     if (!page.splits_key) {
       entry.mutable_runs()->rbegin()->MergeFrom(chunks);
@@ -239,21 +257,23 @@ Task<Status> BackupAttempt::SaveProgress() {
   }
   if (file.keyspaces().empty()) co_return absl::OkStatus();
   const Status saved = co_await archive::PutObject(
-      world_.operation->store(), archive::ProgressName(timestamp_, progress_files_++),
+      world_.operation->store(),
+      archive::ProgressName(timestamp_, progress_files_++, progress_basis_),
       archive::EncodeManifest(file));
   co_return saved;
 }
 
 Task<Status> BackupAttempt::FindDeletions(archive::ManifestKeyspace* entry) {
-  const StatusOr<archive::Catalog> catalog =
-      co_await archive::ReadCatalog(world_.operation->store());
+  const std::vector<std::string> names = {entry->keyspace().name()};
+  const StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalogFor(
+      world_.operation->store(), names, Timestamp(entry->parent()));
   if (!catalog.ok()) co_return catalog.status();
   const StatusOr<std::vector<const archive::Run*>> runs = catalog->RunsOf(*entry);
   if (!runs.ok()) co_return runs.status();
   for (auto& pass : archive::DivideIntoPasses(*runs, world_.options.merge_memory_bytes)) {
     DeletionFinder finder(world_.cluster, world_.operation, kv::KeyspaceId(entry->keyspace().id()),
                           timestamp_);
-    const auto next_name = [this] { return NextChunkName(); };
+    const auto next_name = [this](std::string_view /*contents*/) { return NextChunkName(); };
     StatusOr<archive::Run> deletions = co_await finder.Run(std::move(pass), next_name);
     if (!deletions.ok()) co_return deletions.status();
     *entry->add_runs() = *std::move(deletions);
@@ -273,26 +293,36 @@ Task<Status> BackupAttempt::Finish(BackupBasis* basis) {
   if (world_.cluster->image()->recovery().recovered_at > timestamp_) {
     co_return Error(Reason::kTimestampTooOld, "`kvctl recover` has run during the backup");
   }
-  const Status written =
-      co_await archive::PutObject(store, archive::ManifestName(timestamp_), std::move(manifest));
-  if (!written.ok()) co_return written;
-  const bool has_progress_files = progress_files_ > 0 || !basis->progress.empty();
-  basis->progress.clear();
-  basis->newest = timestamp_;
-  for (const archive::ManifestKeyspace& entry : manifest_.keyspaces()) {
-    basis->parents[entry.keyspace().id()] = timestamp_;
+  for (const Timestamp loss : losses_) {
+    CO_RETURN_IF_ERROR(co_await archive::PutObject(store, archive::LossName(loss), "lost\n"));
   }
-  if (!has_progress_files) co_return absl::OkStatus();
-  // The backup is complete. Progress files that stay are ignored, and pruned later.
-  const auto files = co_await archive::ListObjects(store, archive::kProgressFolder);
+  CO_RETURN_IF_ERROR(
+      co_await archive::PutObject(store, archive::ManifestName(timestamp_), std::move(manifest)));
+  // The backup is complete, and files that stay do no harm.
+  const Status cleaned = co_await CleanUp(progress_files_ > 0 || !basis->progress().empty());
+  cleaned.IgnoreError();
+  basis->Add(manifest_);
+  co_return absl::OkStatus();
+}
+
+Task<Status> BackupAttempt::CleanUp(bool has_progress_files) {
+  archive::ObjectStore* const store = world_.operation->store();
+  std::vector<std::string> folders;
+  if (has_progress_files) folders.emplace_back(archive::kProgressFolder);
+  // A selective backup may lack the keyspace that was filled.
+  if (world_.cluster->image()->recovery().recovered_at && !manifest_.selective()) {
+    folders.emplace_back(archive::kLossFolder);
+  }
   std::vector<std::string> names;
-  for (const archive::ObjectInfo& file : files.value_or(std::vector<archive::ObjectInfo>())) {
-    const std::optional<Timestamp> attempt = archive::TimestampInName(file.name);
-    if (attempt && *attempt <= timestamp_) names.push_back(file.name);
+  for (const std::string& folder : folders) {
+    CO_ASSIGN_OR_RETURN(const auto files, co_await archive::ListObjects(store, folder));
+    for (const archive::ObjectInfo& file : files) {
+      const std::optional<Timestamp> time = archive::TimestampInName(file.name);
+      if (time && *time <= timestamp_ && !losses_.contains(*time)) names.push_back(file.name);
+    }
   }
   const Status deleted = co_await archive::DeleteObjects(store, std::move(names));
-  deleted.IgnoreError();
-  co_return absl::OkStatus();
+  co_return deleted;
 }
 
 }  // namespace flotilla

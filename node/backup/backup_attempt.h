@@ -5,6 +5,7 @@
 #pragma once
 
 #include <deque>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "base/token_bucket.h"
 #include "node/backup/backup_plan.h"
 #include "node/backup/chunk_uploader.h"
+#include "node/backup/job_lease.h"
 
 namespace flotilla {
 
@@ -22,6 +24,7 @@ class BackupAttempt {
     ClusterAccess* cluster = nullptr;
     ChunkUploader* uploader = nullptr;
     BackupOperation* operation = nullptr;
+    JobLease* lease = nullptr;
     const BackupRequest* request = nullptr;
     BackupOptions options;
     std::uint64_t archive = 0;
@@ -52,6 +55,8 @@ class BackupAttempt {
   // of the location.
   Task<Status> FindDeletions(archive::ManifestKeyspace* entry);
   Task<Status> Finish(BackupBasis* basis);
+  // Deletes the progress files, and the records of losses that have been filled.
+  Task<Status> CleanUp(bool has_progress_files);
   std::string NextChunkName() { return archive::ChunkName(timestamp_, writer_, chunks_++); }
 
   const World world_;
@@ -66,6 +71,9 @@ class BackupAttempt {
   Status failure_;
   std::uint64_t chunks_ = 0;
   std::uint64_t progress_files_ = 0;
+  std::uint32_t progress_basis_ = 0;
+  // The times of the recoveries whose lost ranges this backup lacks.
+  std::set<Timestamp> losses_;
   MonoTime progress_saved_;
   TokenBucket exported_;
 };

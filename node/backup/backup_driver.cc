@@ -5,7 +5,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "archive/claim.h"
+#include "base/task_status.h"
 #include "base/timestamp.h"
+#include "node/backup/lineage.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/locate.h"
 
@@ -13,6 +16,10 @@ namespace flotilla {
 namespace {
 
 constexpr int kBackupAttemptsMax = 3;
+// How much of the earlier backups each round of a continuous backup reads. A job begins with a
+// multiple of that.
+constexpr std::uint64_t kRoundCheckBytes = 512 << 10;
+constexpr std::uint64_t kFirstCheckRounds = 512;
 // Keeps the safe points where they are, because the last backup may lie anywhere after them.
 constexpr Timestamp kHoldEverything{1};
 // A failing continuous backup holds back the vacuum for this long beyond its period.
@@ -54,7 +61,7 @@ Task<Status> BackupDriver::RunForClient() {
   if (!status.ok()) co_return status;
   const archive::Marker fresh{world_.cluster->RandomId(), world_.cluster_id.value()};
   const StatusOr<archive::Marker> marker =
-      co_await archive::ReadOrWriteMarker(operation_->store(), fresh);
+      co_await archive::ClaimLocation(operation_->store(), fresh);
   if (!marker.ok()) co_return marker.status();
   archive_ = marker->archive;
   JobLease::Claim claim{.find = [this](const DirectoryImage& image) { return FindJob(image); },
@@ -112,35 +119,52 @@ Task<Status> BackupDriver::RunScheduled() {
 
 Task<Status> BackupDriver::LoadBasis() {
   archive::ObjectStore* const store = operation_->store();
-  const StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalog(store);
+  const StatusOr<archive::Catalog> catalog =
+      co_await archive::ReadCatalogFor(store, request_.keyspaces, Timestamp());
   if (!catalog.ok()) co_return catalog.status();
   if (catalog->marker.archive != archive_) {
     co_return Error(Reason::kBackupNotFound,
                     "the location now holds other backups: cancel the job");
   }
-  auto progress = co_await archive::ReadManifests(store, catalog->marker, archive::kProgressFolder);
-  if (!progress.ok()) co_return progress.status();
-  basis_ = BasisOf(*catalog, request_.full, *std::move(progress));
+  CO_ASSIGN_OR_RETURN(const auto progress,
+                      co_await archive::ReadProgressFiles(store, catalog->marker));
+  CO_RETURN_IF_ERROR(co_await world_.cluster->Refresh(operation_.get()));
+  BackupBasis basis(*catalog, request_.keyspaces, KnownAttempts(*world_.cluster->image(), archive_),
+                    progress);
+  if (request_.full) basis.EndChains();
+  const std::uint64_t budget =
+      std::min(kRoundCheckBytes, world_.options.chunk_bytes) * (checker_ ? 1 : kFirstCheckRounds);
+  checker_.emplace(store, catalog->marker, world_.cluster->RandomId());
+  const std::vector<Timestamp> no_manifests;
+  CO_ASSIGN_OR_RETURN(const auto problems,
+                      co_await checker_->Check(basis.Chunks(), no_manifests, budget));
+  damaged_.insert(problems.begin(), problems.end());
+  basis.ForgetDamaged(damaged_);
+  basis_ = std::move(basis);
   co_return absl::OkStatus();
+}
+
+Task<Status> BackupDriver::UpdateBasis() {
+  if (basis_) {
+    const StatusOr<archive::Marker> marker = co_await archive::ReadMarker(operation_->store());
+    CO_ASSIGN_OR_RETURN(
+        damaged_, co_await checker_->Check(basis_->Chunks(), basis_->Backups(), kRoundCheckBytes));
+    if (marker.ok() && marker->archive == archive_ && damaged_.empty()) co_return absl::OkStatus();
+    // A prune may have replaced the files.
+    basis_.reset();
+  }
+  const Status loaded = co_await LoadBasis();
+  co_return loaded;
 }
 
 Task<Status> BackupDriver::BackUp() {
   Status status;
   for (int attempts = 0; attempts < kBackupAttemptsMax; ++attempts) {
-    if (basis_) {
-      // Someone may have emptied the location since the last backup.
-      const auto get =
-          archive::StartGet(*operation_->store(), archive::ManifestName(basis_->newest));
-      const StatusOr<Bytes> manifest = co_await get.Get();
-      if (!manifest.ok()) basis_.reset();
-    }
-    if (!basis_) {
-      status = co_await LoadBasis();
-      if (!status.ok()) co_return status;
-    }
+    CO_RETURN_IF_ERROR(co_await UpdateBasis());
     BackupAttempt attempt({.cluster = world_.cluster,
                            .uploader = world_.uploader,
                            .operation = operation_.get(),
+                           .lease = lease_.get(),
                            .request = &request_,
                            .options = world_.options,
                            .archive = archive_,
@@ -154,8 +178,8 @@ Task<Status> BackupDriver::BackUp() {
   }
   if (!status.ok()) co_return status;
   request_.full = false;
-  lease_->state().timestamp = basis_->newest;
-  lease_->state().hold = basis_->newest;
+  lease_->state().timestamp = basis_->newest();
+  lease_->state().hold = basis_->newest();
   operation_->progress().complete = true;
   operation_->Report();
   operation_->progress().complete = false;

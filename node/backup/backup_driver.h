@@ -33,6 +33,8 @@ class BackupDriver {
  private:
   StatusOr<const JobRecord*> FindJob(const DirectoryImage& image) const;
   Task<Status> LoadBasis();
+  // Checks the files of the basis, and loads it again if they have changed.
+  Task<Status> UpdateBasis();
   // Takes one backup, with a few attempts.
   Task<Status> BackUp();
   // Takes a backup every period, through all failures, until the operation is aborted.
@@ -45,6 +47,9 @@ class BackupDriver {
   std::uint64_t archive_ = 0;
   // Absent after a failure, when it has to be read from the location again.
   std::optional<BackupBasis> basis_;
+  std::optional<archive::FileChecker> checker_;
+  // What the checks have found since the last backup. Another sample might miss it.
+  archive::FileProblems damaged_;
 };
 
 }  // namespace flotilla

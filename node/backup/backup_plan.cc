@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -33,7 +34,7 @@ void MarkSaved(SavedSpans& saved, const internal::ManifestSpan& span, Timestamp 
 // Takes over the chunks of earlier attempts as runs, one for each attempt.
 void AdoptProgress(const BackupBasis& basis, archive::ManifestKeyspace& entry, SavedSpans& saved) {
   Timestamp attempt;
-  for (const archive::Manifest& file : basis.progress) {
+  for (const archive::Manifest& file : basis.progress()) {
     const archive::ManifestKeyspace* done = archive::FindEntry(file, entry.keyspace().id());
     if (done == nullptr || done->parent() != entry.parent()) continue;
     if (std::exchange(attempt, Timestamp(file.timestamp())) != Timestamp(file.timestamp())) {
@@ -42,8 +43,31 @@ void AdoptProgress(const BackupBasis& basis, archive::ManifestKeyspace& entry, S
     for (const archive::Run& run : done->runs()) entry.mutable_runs()->rbegin()->MergeFrom(run);
     for (const internal::ManifestSpan& span : done->covered()) MarkSaved(saved, span, attempt);
     if (done->deletions_missing()) entry.set_deletions_missing(true);
+    entry.set_restorable_from(std::max(entry.restorable_from(), done->restorable_from()));
   }
   for (archive::Run& run : *entry.mutable_runs()) SortRun(run);
+}
+
+// The earliest time whose state the keyspace's versions show, if they have not been collected.
+Timestamp StartOfCoverage(const DirectoryImage& image, const KeyspaceDescriptor& keyspace,
+                          const BackupBasis& basis, Timestamp timestamp) {
+  const BackupChain* const chain = basis.FindChain(keyspace.name);
+  const bool continues = chain != nullptr
+                             ? chain->is_ancestor && chain->keyspace == keyspace.id.value()
+                             : basis.newest_is_ancestor();
+  if (!continues) return timestamp;
+  Timestamp start = chain != nullptr ? chain->last : basis.newest();
+  for (const auto& [id, job] : image.jobs()) {
+    if (job.updated <= start) continue;
+    // The dropped keyspace may have had this name.
+    if (job.kind == JobKind::kDropKeyspace && chain == nullptr) start = job.updated;
+    // Clients have not seen the keyspace while it was being filled.
+    if (job.kind == JobKind::kRestore && !job.archive->lost_at &&
+        std::ranges::count(job.archive->keyspaces, keyspace.name) > 0) {
+      start = job.state == JobState::kDone ? job.updated : timestamp;
+    }
+  }
+  return std::min(start, timestamp);
 }
 
 }  // namespace
@@ -58,36 +82,6 @@ void SortRun(archive::Run& run) {
             [&](const archive::Chunk* a, const archive::Chunk* b) { return order(a) < order(b); });
 }
 
-BackupBasis BasisOf(const archive::Catalog& catalog, bool full,
-                    std::map<std::string, StatusOr<archive::Manifest>> progress) {
-  BackupBasis basis;
-  std::map<std::uint32_t, const archive::ManifestKeyspace*> entries;
-  for (const auto& [timestamp, manifest] : catalog.backups) {
-    basis.newest = timestamp;
-    if (!manifest.ok() || full) continue;
-    for (const archive::ManifestKeyspace& entry : manifest->keyspaces()) {
-      basis.parents[entry.keyspace().id()] = timestamp;
-      entries[entry.keyspace().id()] = &entry;
-    }
-  }
-  for (const auto& [id, entry] : entries) {
-    if (!catalog.RunsOf(*entry).ok()) basis.parents.erase(id);
-  }
-  for (auto& [name, file] : progress) {
-    if (file.ok() && Timestamp(file->timestamp()) > basis.newest) {
-      basis.progress.push_back(*std::move(file));
-    }
-  }
-  return basis;
-}
-
-void ForgetBackupsBefore(Timestamp recovered_at, BackupBasis& basis) {
-  std::erase_if(basis.parents, [&](const auto& one) { return one.second < recovered_at; });
-  std::erase_if(basis.progress, [&](const archive::Manifest& file) {
-    return Timestamp(file.timestamp()) < recovered_at;
-  });
-}
-
 KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
                                       const KeyspaceDescriptor& keyspace, const BackupBasis& basis,
                                       Timestamp timestamp) {
@@ -96,18 +90,23 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
   internal::StoredRow row;
   row.ParseFromString(EncodeProtoRow(keyspace).substr(1));
   *entry.mutable_keyspace() = row.keyspace();
-  const auto found = basis.parents.find(keyspace.id.value());
-  const Timestamp parent = found != basis.parents.end() ? found->second : Timestamp();
+  Timestamp parent;
+  if (const BackupChain* chain = basis.FindChain(keyspace.name);
+      chain != nullptr && chain->keyspace == keyspace.id.value()) {
+    if (!chain->backups.empty()) parent = chain->last;
+    if (!chain->problem.empty()) {
+      plan.notice = "keyspace " + keyspace.name + " gets a full backup, because " + chain->problem;
+    }
+  }
   entry.set_parent(parent.value());
+  // A full backup that follows others is stored with its history, so that it leaves no gap.
+  const Timestamp covered_from = StartOfCoverage(image, keyspace, basis, timestamp);
+  entry.set_restorable_from(covered_from.value());
 
   const std::string start = kv::KeyspaceStart(keyspace.id);
   const std::string end = kv::KeyspaceEnd(keyspace.id);
   SavedSpans saved = {{start, parent}, {end, parent}};
   AdoptProgress(basis, entry, saved);
-  // A keyspace that is new in a series of backups is stored with its history, so that the series
-  // covers the time since the last backup for all keyspaces.
-  const bool joins_series = !parent && !basis.parents.empty() && entry.runs().empty();
-  entry.set_restorable_from((parent ? parent : joins_series ? basis.newest : timestamp).value());
 
   for (const ShardDescriptor* shard : image.Overlapping(start, end)) {
     entry.set_shards(entry.shards() + 1);
@@ -119,7 +118,7 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
     plan.spans.push_back({.start = span->first,
                           .end = std::next(span)->first,
                           .as_of = timestamp,
-                          .history = span->second || joins_series,
+                          .history = span->second || covered_from < timestamp,
                           .since = span->second});
   }
   return plan;

@@ -39,7 +39,7 @@ Task<Status> DeletionFinder::LoadKeys() {
 }
 
 Task<StatusOr<archive::Run>> DeletionFinder::Run(std::vector<const archive::Run*> runs,
-                                                 std::function<std::string()> next_name) {
+                                                 archive::ChunkNamer next_name) {
   const Timestamp as_of = next_page_.as_of;
   archive::RunMerger saved(operation_->store(), runs, as_of);
   archive::RunWriter deletions(operation_->store(), std::move(next_name));

@@ -4,11 +4,10 @@
 // It reads the keyspace's keys and the location's runs side by side. Backup strand.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
-#include "archive/files.h"
+#include "archive/run_writer.h"
 #include "kv/format/row_block.h"
 #include "node/backup/cluster_access.h"
 
@@ -21,7 +20,7 @@ class DeletionFinder {
 
   // Writes a run with a deletion at `as_of` for each such key of `runs`. Call it once.
   Task<StatusOr<archive::Run>> Run(std::vector<const archive::Run*> runs,
-                                   std::function<std::string()> next_name);
+                                   archive::ChunkNamer next_name);
 
  private:
   // Moves `live_` to the first key at or after `key`. False means that this needs LoadKeys().

@@ -7,8 +7,10 @@
 #include <deque>
 #include <utility>
 
+#include "archive/catalog_reader.h"
 #include "archive/run_merger.h"
 #include "base/crc32c.h"
+#include "base/task_status.h"
 #include "base/timestamp.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
@@ -134,6 +136,8 @@ Task<Status> RestoreDriver::Run() {
     DirectoryEditor::Change last_edit;
     if (status.ok()) {
       job.state = JobState::kDone;
+      // Later backups cover the keyspaces from this time on.
+      job.archive->heartbeat = std::max(job.archive->heartbeat, *now);
       job.step.clear();
       last_edit = [&](const DirectoryImage& image) {
         return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_, *now);
@@ -164,9 +168,10 @@ Task<Status> RestoreDriver::Plan() {
   const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
   status.Update(CheckBackupVersion(*image));
   if (!status.ok()) co_return status;
-  StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalog(operation_->store());
-  if (!catalog.ok()) co_return catalog.status();
-  catalog_ = *std::move(catalog);
+  archive::ObjectStore* const store = operation_->store();
+  CO_ASSIGN_OR_RETURN(catalog_.marker, co_await archive::ReadMarker(store));
+  std::vector<std::string> names;
+  if (!request_.keyspace.empty()) names.push_back(request_.keyspace);
   // The location may have got newer backups since an interrupted restore chose the newest.
   Timestamp at = request_.timestamp;
   const std::string& target = request_.into.empty() ? request_.keyspace : request_.into;
@@ -183,10 +188,13 @@ Task<Status> RestoreDriver::Plan() {
       operation_->progress().timestamp = at;
       co_return absl::OkStatus();
     }
+    const Timestamp loss = NewestLoss(*image, request_.keyspace).value_or(Timestamp());
+    CO_ASSIGN_OR_RETURN(catalog_, co_await archive::ReadCatalogFor(store, names, loss));
     const StatusOr<Timestamp> before_loss = PlanFilling(*image);
     if (!before_loss.ok()) co_return before_loss.status();
     if (!at) at = *before_loss;
   }
+  CO_ASSIGN_OR_RETURN(catalog_, co_await archive::ReadCatalogFor(store, names, at));
   const StatusOr<archive::RestoreSource> source = catalog_.Resolve(request_.keyspace, at);
   if (!source.ok()) co_return source.status();
   StatusOr<std::vector<RestoreTarget>> targets =
@@ -202,14 +210,24 @@ Task<Status> RestoreDriver::Plan() {
   targets_ = *std::move(targets);
   timestamp_ = source->timestamp;
   operation_->progress().timestamp = timestamp_;
-  for (const std::string& notice : source->notices) operation_->Report(notice);
+  ReportNotices(*image, *source);
+  co_return absl::OkStatus();
+}
+
+void RestoreDriver::ReportNotices(const DirectoryImage& image,
+                                  const archive::RestoreSource& source) {
+  for (const std::string& notice : source.notices) operation_->Report(notice);
+  if (source.secured && (image.access() == nullptr || !image.access()->enabled())) {
+    operation_->Report(
+        "warning: the backup is from a cluster with authentication, and this one lets every client "
+        "read the data: see `kvctl restore --users` and `kvctl auth enable`");
+  }
   for (const RestoreTarget& restored : targets_) {
     if (!kv::HasRevisions(restored.policy.id)) continue;
     operation_->Report(fmt::format(
         "keyspace {} is restored without its keys that had a lease: restart its clients afterwards",
         restored.policy.name));
   }
-  co_return absl::OkStatus();
 }
 
 StatusOr<Timestamp> RestoreDriver::PlanFilling(const DirectoryImage& image) {
@@ -265,8 +283,7 @@ Task<Status> RestoreDriver::Acquire() {
     if (status.ok()) status = co_await CheckDefaultIsEmpty();
     if (!status.ok()) co_return status;
   }
-  const Status raised =
-      co_await world_.cluster->RaiseTime(operation_.get(), catalog_.backups.rbegin()->first);
+  const Status raised = co_await world_.cluster->RaiseTime(operation_.get(), catalog_.newest);
   if (!raised.ok()) co_return raised;
   JobLease::Claim claim{.find = [this](const DirectoryImage& now) { return FindJob(now); },
                         .create = [this](const DirectoryImage& now, Timestamp begun,

@@ -50,6 +50,7 @@ class RestoreDriver {
 
   // Reads the catalog, and chooses the time and the targets.
   Task<Status> Plan();
+  void ReportNotices(const DirectoryImage& image, const archive::RestoreSource& source);
   // For a request to fill lost ranges: sets `lost_at_`, and returns the time to restore.
   StatusOr<Timestamp> PlanFilling(const DirectoryImage& image);
   StatusOr<const JobRecord*> FindJob(const DirectoryImage& image) const;

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "archive/catalog.h"
+#include "archive/catalog_reader.h"
 #include "node/auth/policy_edits.h"
 
 namespace flotilla {
@@ -13,7 +13,9 @@ Task<Status> RestoreUsers(ClusterAccess* cluster, BackupOperation* operation,
       request.ignore_placement) {
     co_return Error(Reason::kBadRequest, "--users restores no keyspace: combine it only with --at");
   }
-  const StatusOr<archive::Catalog> catalog = co_await archive::ReadCatalog(operation->store());
+  const std::vector<std::string> all;
+  const StatusOr<archive::Catalog> catalog =
+      co_await archive::ReadCatalogFor(operation->store(), all, request.timestamp);
   if (!catalog.ok()) co_return catalog.status();
   const StatusOr<archive::Manifest>* newest = nullptr;
   for (const auto& [timestamp, manifest] : catalog->backups) {

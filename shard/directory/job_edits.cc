@@ -3,6 +3,8 @@
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
+#include <ranges>
+#include <set>
 #include <utility>
 
 #include "base/planted.h"
@@ -58,6 +60,19 @@ ShardDescriptor WithLearnerMoved(ShardDescriptor shard, const MoveCall& call) {
   return shard;
 }
 
+// The last successful backup of each location and choice of keyspaces. The next backup needs its
+// row to be an incremental one (node/backup/lineage.h).
+std::set<JobId> LastBackupJobs(const DirectoryImage& image) {
+  std::set<std::pair<std::uint64_t, std::vector<std::string>>> series;
+  std::set<JobId> last;
+  for (const auto& [id, job] : std::views::reverse(image.jobs())) {
+    if (job.kind != JobKind::kBackup || !job.archive->timestamp) continue;
+    if (series.emplace(job.archive->archive, job.archive->keyspaces).second) last.insert(id);
+    if (last.size() == kEndedJobsMax / 2) break;
+  }
+  return last;
+}
+
 DirectoryEdit Begin(const DirectoryImage& image, JobRecord job, Counters counters, Timestamp now) {
   DirectoryEdit edit;
   job.id = counters.next_job;
@@ -68,9 +83,10 @@ DirectoryEdit Begin(const DirectoryImage& image, JobRecord job, Counters counter
   edit.put.emplace_back(counters);
   std::size_t ended = 0;
   for (const auto& [id, one] : image.jobs()) ended += Ended(one);
+  const std::set<JobId> backups = LastBackupJobs(image);
   for (const auto& [id, one] : image.jobs()) {
     if (ended <= kEndedJobsMax) break;
-    if (!Ended(one)) continue;
+    if (!Ended(one) || backups.contains(id)) continue;
     edit.erase.push_back(RowKey(id));
     --ended;
   }

@@ -4,11 +4,13 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "archive/maintenance.h"
-#include "base/random.h"
+#include "archive/catalog_reader.h"
+#include "archive/prune.h"
+#include "archive/verify.h"
 #include "base/timestamp.h"
 #include "base/units.h"
 #include "cmd/kvctl/backup/location.h"
@@ -24,6 +26,7 @@ struct ArchiveFlags {
   std::string location;
   std::string keep;
   bool dry_run = false;
+  bool discard_last_copies = false;
 };
 
 struct BackupSummary {
@@ -38,12 +41,11 @@ struct BackupSummary {
 BackupSummary SummaryOf(const archive::Catalog& catalog, Timestamp timestamp) {
   BackupSummary summary;
   const StatusOr<archive::Manifest>& manifest = catalog.backups.at(timestamp);
-  if (!manifest.ok()) return {.kind = "damaged", .restorable_from = timestamp, .keyspaces = {}};
+  if (!manifest.ok()) return {.restorable_from = timestamp, .keyspaces = {}};
   for (const archive::ManifestKeyspace& entry : manifest->keyspaces()) {
-    if (const Timestamp parent(entry.parent()); parent && summary.kind != "damaged") {
-      summary.kind = catalog.backups.contains(parent) ? "incremental" : "damaged";
-    }
-    summary.restorable_from = std::max(summary.restorable_from, Timestamp(entry.restorable_from()));
+    if (entry.parent() != 0) summary.kind = "incremental";
+    summary.restorable_from =
+        std::max(summary.restorable_from, catalog.CoveredFrom(timestamp, entry));
     summary.keyspaces.push_back(entry.keyspace().name());
     for (const archive::Run& run : entry.runs()) {
       for (const archive::Chunk& chunk : run.chunks()) {
@@ -58,11 +60,18 @@ BackupSummary SummaryOf(const archive::Catalog& catalog, Timestamp timestamp) {
 Status ListBackups(Session& session, Location& location, const ArchiveFlags&) {
   ASSIGN_OR_RETURN(const archive::Catalog catalog,
                    location.Run(archive::ReadCatalog(location.store())));
+  ASSIGN_OR_RETURN(const auto damaged,
+                   location.Run(archive::FindDamagedBackups(location.store(), &catalog)));
+  std::set<std::string> causes;
   const Format format = session.FormatFor(true);
   Table table({"timestamp", "time", "kind", "restorable from", "rows", "size", "keyspaces"});
   JsonArray backups;
   for (const auto& [timestamp, manifest] : catalog.backups) {
-    const BackupSummary one = SummaryOf(catalog, timestamp);
+    BackupSummary one = SummaryOf(catalog, timestamp);
+    if (const auto cause = damaged.find(timestamp); cause != damaged.end()) {
+      one.kind = "damaged";
+      causes.emplace(MessageOf(cause->second));
+    }
     const std::string names = fmt::format("{}", fmt::join(one.keyspaces, ","));
     if (format == Format::kPlain) {
       session.PrintLine(fmt::format("{}\t{}\t{}\t{}\t{}\t{}", timestamp.value(), one.kind,
@@ -85,6 +94,7 @@ Status ListBackups(Session& session, Location& location, const ArchiveFlags&) {
   }
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("backups", backups.str()).str());
   if (format == Format::kTable) session.PrintLine(table.Render(session.Color()));
+  for (const std::string& cause : causes) session.Warn(cause);
   if (catalog.backups.empty()) session.Note("the location holds no complete backup");
   return absl::OkStatus();
 }
@@ -125,10 +135,14 @@ Status PruneBackups(Session& session, Location& location, const ArchiveFlags& fl
   if (!keep.ok()) return Annotate(keep.status(), "--keep");
   const auto keep_from =
       RealClock().WallNow() - std::chrono::duration_cast<std::chrono::microseconds>(*keep);
-  const archive::PruneOptions options{
-      .keep_from = TimestampAt(keep_from), .dry_run = flags.dry_run, .writer = SeedFromSystem()};
+  const archive::PruneOptions options{.keep_from = TimestampAt(keep_from),
+                                      .dry_run = flags.dry_run,
+                                      .discard_last_copies = flags.discard_last_copies};
   ASSIGN_OR_RETURN(const archive::PruneReport report,
                    location.Run(archive::PruneArchive(location.store(), options)));
+  for (const std::string& notice : report.notices) {
+    session.Note(notice + "; --discard-last-copies removes it");
+  }
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject()
                           .Bool("dry_run", flags.dry_run)
@@ -171,10 +185,12 @@ void AddArchiveCommands(CLI::App& backup, Session& session) {
   CLI::App* prune = add(
       "prune",
       "Remove the backups that are older than --keep.\n\nThey are first merged into the newest one "
-      "that is at least that old, which stays. Do not run it during a restore or another prune.",
+      "that is at least that old, which stays and must be intact. Do not run it during a restore.",
       " --keep 7d", PruneBackups);
   AddOption(*prune, "--keep DURATION", flags->keep, "Keep this much of the past restorable.")
       ->required();
+  prune->add_flag("--discard-last-copies", flags->discard_last_copies,
+                  "Also remove the last backups of dropped keyspaces and of lost ranges.");
   prune->add_flag("--dry-run", flags->dry_run, "Count the backups and change nothing.");
 }
 

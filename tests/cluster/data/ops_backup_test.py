@@ -44,7 +44,7 @@ class BackupCase(harness.Cluster):
         # The tests must not use the developer's own S3 credentials or endpoint.
         for name in [name for name in os.environ if name.startswith("AWS_")]:
             del os.environ[name]
-        os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.devnull
+        os.environ["AWS_SHARED_CREDENTIALS_FILE"] = os.environ["AWS_CONFIG_FILE"] = os.devnull
 
     def command(self, *words, on=None):
         return [harness.program("kvctl"), "--endpoints", (on or self).endpoints(), *map(str, words)]
@@ -127,8 +127,27 @@ class Directory(BackupCase):
                          "removed 1 of 2 backups")
         self.assertEqual([one["kind"] for one in self.listed(self.backups)], ["full"])
         self.ctl("backup", "create", self.backups)
+        before = int(self.listed(self.backups)[0]["timestamp"]) + 1
+        self.assertIn("orders may have existed",
+                      self.ctl("restore", self.backups, "--at", before, code=FAILED))
+        self.ctl("backup", "prune", self.backups, "--keep", "0")
+        self.assertEqual(self.listed(self.backups)[0]["keyspaces"], ["orders"])
         self.ctl("restore", self.backups, "--keyspace", "orders")
         self.assertEqual(self.dump("orders"), last)
+        self.assertEqual(
+            self.ctl("backup", "prune", self.backups, "--keep", "0", "--discard-last-copies"),
+            "removed 1 of 2 backups")
+
+    def test_a_restore_leaves_few_table_files(self):
+        self.form(1)
+        self.ctl("import", text_in="key,value\n" + "".join(
+            f"k{i:05},{'v' * 1000}\n" for i in range(50_000)))
+        self.ctl("backup", "create", self.backups, "--rate", "0")
+        target = harness.start_cluster(self.addCleanup, 1)
+        self.ctl("restore", self.backups, on=target)
+        self.assertEqual(self.ctl("get", "k49999", on=target), "v" * 1000)
+        tables = target.nodes[0].data / "groups/2/db"
+        wait_for("the tables to be merged", lambda: len(list(tables.glob("*.sst"))) < 10, 20)
 
     def test_a_selective_backup_does_not_displace_other_keyspaces(self):
         self.form(1)
@@ -241,6 +260,20 @@ class Directory(BackupCase):
         self.assertIn("--keyspace", self.ctl("restore", self.backups, "--into", "x", code=USAGE))
         self.assertIn("no keyspace", self.ctl("backup", "create", self.backups, "--keyspace", "no",
                                               code=FAILED))
+
+    def test_backups_of_release_0_9_are_restored(self):
+        self.form(1)
+        with tarfile.open(FIXTURE.parents[1] / "v9/backup.tar.xz") as fixture:
+            fixture.extractall(self.directory)
+        # The keyspace `again` was dropped and created again between the two backups.
+        between = int(self.listed(self.backups)[0]["timestamp"]) + 1
+        self.assertIn("do not cover that time", self.ctl(
+            "restore", self.backups, "--keyspace", "again", "--at", between, code=FAILED))
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "old", "--at", between)
+        self.assertEqual(self.rows(keyspace="old"), {"changed": "1", "deleted": "1"})
+        self.ctl("restore", self.backups)
+        self.assertEqual([self.rows(keyspace=name) for name in ("default", "etcd", "again")],
+                         [{"changed": "2"}, {"key": "1"}, {"new": "1"}])
 
     def test_the_first_format_is_still_restored(self):
         self.form(1)

@@ -93,9 +93,12 @@ class Recover(harness.Cluster):
         expected[overwritten] = "new"
         del expected[deleted]
         self.assertFalse(self.json("backup", "create", backups)["incremental"])
+        self.assertEqual(self.json("backup", "prune", backups, "--keep", "0")["kept"], "2")
         self.kvctl("restore", backups, "--lost")
         self.assertEqual(self.rows(keyspace="solo"), expected)
         self.assertIn("no lost range", self.refusal(USAGE, "restore", backups, "--lost"))
+        self.kvctl("backup", "create", backups)
+        self.assertEqual(self.json("backup", "prune", backups, "--keep", "0")["kept"], "1")
 
     def test_one_restore_fills_the_ranges_of_two_recoveries(self):
         self.form(3)

@@ -93,7 +93,7 @@ class Operator(AuthCase):
         backups = old.directory / "backups"
         old.kvctl("backup", "create", backups)
         new = start_cluster(self.addCleanup, 1)
-        new.kvctl("restore", backups)
+        self.assertIn("lets every client read", new.kvctl("restore", backups).stderr)
         self.assertNotIn("alice", new.kvctl("user", "list").stdout)
         new.kvctl("restore", backups, "--users")
         self.assertFalse(new.json("auth", "status")["enabled"])

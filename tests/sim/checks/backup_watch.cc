@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "archive/maintenance.h"
+#include "archive/prune.h"
 #include "base/timestamp.h"
 #include "shard/api/one_answer.h"
 
@@ -155,7 +155,7 @@ Task<StatusOr<Timestamp>> BackupWatch::BackUp() {
 
 Task<> BackupWatch::Prune(Timestamp keep_from) {
   const std::shared_ptr<archive::ObjectStore> store = cluster_->bucket().Open();
-  const archive::PruneOptions options{.keep_from = keep_from, .writer = random_.Next()};
+  const archive::PruneOptions options{.keep_from = keep_from};
   const StatusOr<archive::PruneReport> pruned =
       co_await archive::PruneArchive(store.get(), options);
   Note(pruned.status());

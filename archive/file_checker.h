@@ -1,0 +1,49 @@
+// Checks the files that a command is about to rely on. The tasks fail only if the store does.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "archive/files.h"
+#include "base/random.h"
+
+namespace flotilla::archive {
+
+// BACKUP_DAMAGED for each file that is missing or corrupt, by name.
+using FileProblems = std::map<std::string, Status>;
+
+// Reads every byte.
+Task<StatusOr<FileProblems>> VerifyChunks(ObjectStore* store, std::vector<const Chunk*> chunks,
+                                          std::function<void(const Chunk&)> on_read = nullptr);
+
+// A check of bounded cost. It compares all names and sizes with a listing, and reads as many
+// chunks as its budget allows, from a random place on.
+class FileChecker {
+ public:
+  // `store` outlives the checker.
+  FileChecker(ObjectStore* store, Marker marker, std::uint64_t seed)
+      : store_(store), marker_(marker), random_(seed) {}
+
+  // Of the manifests of `backups`, it reads the newest and one more. Repeated checks list about
+  // 1,000 files and read `budget_bytes` on average, so some of them skip the one or the other.
+  Task<StatusOr<FileProblems>> Check(std::vector<const Chunk*> chunks,
+                                     std::vector<Timestamp> backups, std::uint64_t budget_bytes);
+
+ private:
+  std::vector<const Chunk*> Sample(const std::vector<const Chunk*>& chunks,
+                                   std::uint64_t budget_bytes);
+  Task<Status> CompareWithListing(std::vector<const Chunk*> chunks, std::vector<Timestamp> backups,
+                                  FileProblems* problems);
+
+  ObjectStore* const store_;
+  const Marker marker_;
+  Random random_;
+  // What earlier checks have read beyond their budgets.
+  std::uint64_t overdrawn_bytes_ = 0;
+  std::size_t listings_to_skip_ = 0;
+};
+
+}  // namespace flotilla::archive
