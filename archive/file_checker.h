@@ -27,8 +27,8 @@ class FileChecker {
   FileChecker(ObjectStore* store, Marker marker, std::uint64_t seed)
       : store_(store), marker_(marker), random_(seed) {}
 
-  // Of the manifests of `backups`, it reads the newest and one more. Repeated checks list about
-  // 1,000 files and read `budget_bytes` on average, so some of them skip the one or the other.
+  // Also reads the manifests of the newest of `backups` and of a random one. A call may skip the
+  // listing or the sample, so that calls average 1,000 listed files and `budget_bytes` of reads.
   Task<StatusOr<FileProblems>> Check(std::vector<const Chunk*> chunks,
                                      std::vector<Timestamp> backups, std::uint64_t budget_bytes);
 

@@ -27,7 +27,7 @@ struct PrunePlan {
   std::vector<std::string> notices = {};
 
   bool Keeps(Timestamp backup) const { return backup >= first || bases.contains(backup); }
-  // Returns whether that is news.
+  // Returns false if the backup was already kept.
   bool KeepWhole(const Catalog& catalog, Timestamp backup) {
     if (backup > first || bases.contains(backup)) return false;
     std::set<std::uint32_t>& ids = bases[backup];

@@ -28,7 +28,7 @@ struct PruneReport {
   std::vector<std::string> notices = {};
 };
 
-// Merges the backups that are too old into the oldest one that is kept, then deletes them and all
+// Merges the backups that are too old into the oldest one that is kept, then deletes them and old
 // files that no backup uses. After an interruption at any point, the kept backups are whole. A
 // backup or another prune may run at the same time. BACKUP_DAMAGED, and nothing has changed, unless
 // the backups that take the place of the removed ones are intact.
