@@ -21,8 +21,10 @@ bool JsonSplitter::Recognizes(std::string_view start) {
   if (compact.starts_with("[{") || compact.starts_with("[]")) return true;
   // A row of JSON Lines may begin with a field of such a name too.
   const std::string_view head = std::string_view(compact).substr(0, compact.find(R"("key)"));
+  const bool has_header = head.find(R"("header":{)") < head.find(R"("cluster_id":)") &&
+                          head.find(R"("cluster_id":)") != head.npos;
   return head.starts_with('{') && StartsWithResponseMember(head.substr(1)) &&
-         (head.find(R"("kvs":[{)") != head.npos || head.find(R"("cluster_id":)") != head.npos);
+         (head.find(R"("kvs":[{)") != head.npos || (head.size() == compact.size() && has_header));
 }
 
 bool JsonSplitter::HasInput() {
@@ -99,7 +101,7 @@ void JsonSplitter::ReadMembers() {
     if (!first) Expect(',');
     ReadValue();
     const std::string name = value_;
-    if (first && !StartsWithResponseMember(name))
+    if (!StartsWithResponseMember(name))
       Fail("expected another JSON array, or the end of the input");
     Expect(':');
     if (name == R"("kvs")") {

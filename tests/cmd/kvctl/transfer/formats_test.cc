@@ -163,7 +163,9 @@ TEST(KvctlTransfer, ReadsTheOutputOfEtcdctlAndSaysWhatItLacks) {
 
 TEST(KvctlTransfer, TellsAResponseOfEtcdFromARow) {
   for (const char* file : {R"({"count": 1, "kvs": [{"key": "YQ==", "value": "MQ=="}]})",
-                           R"({"count": 1, "key": "a", "value": "1"})"}) {
+                           R"({"count": 1, "key": "a", "value": "1"})",
+                           R"({"count": 1, "cluster_id": 2, "key": "a", "value": "1"})",
+                           R"({"header": {"cluster_id": 2}, "key": "a", "value": "1"})"}) {
     EXPECT_EQ(ParseFileText(file).rows, (KeyValues{{"a", "1"}})) << file;
   }
 }
