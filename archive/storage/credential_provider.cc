@@ -22,6 +22,8 @@ namespace {
 constexpr Duration kRenewalLead = std::chrono::minutes(5);
 constexpr Duration kRenewalPause = std::chrono::seconds(1);
 constexpr std::chrono::milliseconds kCredentialLifetimeMax = std::chrono::days(1);
+constexpr int kStsAttempts = 4;
+constexpr Duration kStsRetryStep = std::chrono::milliseconds(300);
 constexpr std::size_t kIdentityTokenBytesMax = 64 << 10;
 
 struct IssuedCredentials {
@@ -65,8 +67,12 @@ StatusOr<IssuedCredentials> AssumeRole(const CredentialSource& source, const std
       PercentEncode(source.role_arn),
       PercentEncode(source.session_name.empty() ? "flotilla" : source.session_name),
       PercentEncode(token));
-  const HttpResponse response =
-      HttpClient::SendAndWait(session, {HttpMethod::kPost, endpoint, Bytes(std::move(form))});
+  const HttpRequest request{HttpMethod::kPost, endpoint, Bytes(std::move(form))};
+  HttpResponse response;
+  for (int attempt = 0; attempt < kStsAttempts; ++attempt) {
+    response = HttpClient::SendAndWait(session, request, attempt * kStsRetryStep);
+    if (response.result == CURLE_OK && response.status < 500 && response.status != 429) break;
+  }
   pugi::xml_document document;
   document.load_buffer(response.body.data(), response.body.size());
   const pugi::xml_node root = document.document_element();

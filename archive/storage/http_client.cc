@@ -305,11 +305,11 @@ void HttpClient::Send(std::shared_ptr<const HttpSession> session, HttpRequest re
 }
 
 HttpResponse HttpClient::SendAndWait(std::shared_ptr<const HttpSession> session,
-                                     HttpRequest request) {
+                                     HttpRequest request, Duration delay) {
   HttpResponse result;
   Loop loop(NewMulti());
   loop.Add(
-      std::make_unique<Transfer>(std::move(session), std::move(request), RealClock().Now(),
+      std::make_unique<Transfer>(std::move(session), std::move(request), RealClock().Now() + delay,
                                  [&](HttpResponse response) { result = std::move(response); }));
   for (bool pending = true; pending;) pending = loop.Step();
   return result;

@@ -67,8 +67,9 @@ class HttpClient {
   void Send(std::shared_ptr<const HttpSession> session, HttpRequest request, Duration delay,
             UniqueFunction<void(HttpResponse)> done);
 
-  // Sends the request on the calling thread.
-  static HttpResponse SendAndWait(std::shared_ptr<const HttpSession> session, HttpRequest request);
+  // Sends the request on the calling thread, after `delay`.
+  static HttpResponse SendAndWait(std::shared_ptr<const HttpSession> session, HttpRequest request,
+                                  Duration delay);
 
   Strand& strand() { return *strand_; }
 

@@ -11,6 +11,7 @@
 #include <system_error>
 
 #include "archive/storage/names.h"
+#include "archive/storage/s3_url.h"
 #include "base/text_input.h"
 
 namespace flotilla::storage {
@@ -85,11 +86,10 @@ StatusOr<FoundCredentials> ReadProfile(std::istream& file, const std::string& pa
   return found;
 }
 
-std::string FirstVariableOf(std::initializer_list<const char*> names, std::string otherwise) {
-  for (const char* name : names) {
-    if (std::string value = EnvironmentValue(name); !value.empty()) return value;
-  }
-  return otherwise;
+std::string FirstVariableOf(std::initializer_list<const char*> names,
+                            const std::string& otherwise) {
+  std::string value;
+  return FillFromEnvironment(value, names).empty() ? otherwise : value;
 }
 
 std::string WithHome(std::string path) {
@@ -120,9 +120,9 @@ Status BadCredentials(std::string_view message) {
 }
 
 CredentialSettings CredentialSettings::FromEnvironment() {
-  const std::string region = FirstVariableOf({"AWS_REGION", "AWS_DEFAULT_REGION"}, "us-east-1");
-  const std::string sts = fmt::format("https://sts.{}.amazonaws.com{}", PercentEncode(region),
-                                      region.starts_with("cn-") ? ".cn" : "");
+  std::string region;
+  FillRegion(region);
+  const std::string sts = AwsEndpoint("sts", region);
   return {.variables = {.access_key_id = EnvironmentValue("AWS_ACCESS_KEY_ID"),
                         .secret_access_key = EnvironmentValue("AWS_SECRET_ACCESS_KEY"),
                         .session_token = EnvironmentValue("AWS_SESSION_TOKEN"),

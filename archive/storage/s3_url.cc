@@ -90,18 +90,6 @@ Status ParseParameters(std::string_view query, S3Url& url) {
   return {};
 }
 
-// Fills an empty `value` from the first variable that is set. Returns the value's source.
-std::string FillFromEnvironment(std::string& value, std::string_view parameter,
-                                std::initializer_list<const char*> variables) {
-  if (value.empty()) {
-    for (const char* variable : variables) {
-      value = EnvironmentValue(variable);
-      if (!value.empty()) return variable;
-    }
-  }
-  return fmt::format("the {}", parameter);
-}
-
 StatusOr<std::string> NormalizeEndpoint(std::string endpoint, std::string_view source) {
   if (endpoint.find('@') != std::string::npos) return SecretInUrl();
   const std::size_t scheme_end = endpoint.find("://");
@@ -122,6 +110,26 @@ StatusOr<std::string> NormalizeEndpoint(std::string endpoint, std::string_view s
 }
 
 }  // namespace
+
+std::string FillFromEnvironment(std::string& value, std::initializer_list<const char*> variables) {
+  if (!value.empty()) return "";
+  for (const char* variable : variables) {
+    value = EnvironmentValue(variable);
+    if (!value.empty()) return variable;
+  }
+  return "";
+}
+
+std::string FillRegion(std::string& region) {
+  std::string variable = FillFromEnvironment(region, {"AWS_REGION", "AWS_DEFAULT_REGION"});
+  if (region.empty()) region = "us-east-1";
+  return variable;
+}
+
+std::string AwsEndpoint(std::string_view service, const std::string& region) {
+  return fmt::format("https://{}.{}.amazonaws.com{}", service, PercentEncode(region),
+                     region.starts_with("cn-") ? ".cn" : "");
+}
 
 std::string S3Url::BucketUrl() const {
   const std::size_t host_start = endpoint.find("://") + 3;
@@ -151,20 +159,18 @@ StatusOr<S3Url> ParseS3Url(std::string_view text) {
     RETURN_IF_ERROR(ParseParameters(text.substr(path.size() + 1), url));
   }
 
-  const std::string region_source =
-      FillFromEnvironment(url.region, "region", {"AWS_REGION", "AWS_DEFAULT_REGION"});
-  if (url.region.empty()) url.region = "us-east-1";
+  const std::string region_source = FillRegion(url.region);
   if (url.region.size() > 63 || !IsAlphanumericOr(url.region, "-_")) {
-    return BadUrl(fmt::format("{} must be a name such as us-east-1", region_source));
+    return BadUrl(fmt::format("{} must be a name such as us-east-1",
+                              region_source.empty() ? "the region" : region_source));
   }
 
   const std::string endpoint_source =
-      FillFromEnvironment(url.endpoint, "endpoint", {"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
-  if (url.endpoint.empty()) {
-    url.endpoint = fmt::format("https://s3.{}.amazonaws.com{}", url.region,
-                               url.region.starts_with("cn-") ? ".cn" : "");
-  }
-  ASSIGN_OR_RETURN(url.endpoint, NormalizeEndpoint(url.endpoint, endpoint_source));
+      FillFromEnvironment(url.endpoint, {"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"});
+  if (url.endpoint.empty()) url.endpoint = AwsEndpoint("s3", url.region);
+  ASSIGN_OR_RETURN(
+      url.endpoint,
+      NormalizeEndpoint(url.endpoint, endpoint_source.empty() ? "the endpoint" : endpoint_source));
   return url;
 }
 

@@ -1,6 +1,7 @@
 // S3Url: a parsed s3:// URL, and the HTTP addresses that follow from it.
 #pragma once
 
+#include <initializer_list>
 #include <string>
 #include <string_view>
 
@@ -21,6 +22,13 @@ struct S3Url {
   // Names an object or folder of the store in a message.
   std::string Describe(std::string_view name) const;
 };
+
+// Fills an empty `value` from the first variable that is set, and returns that variable, or "".
+std::string FillFromEnvironment(std::string& value, std::initializer_list<const char*> variables);
+// The same for the region, which has a default.
+std::string FillRegion(std::string& region);
+// The public endpoint of a service such as "s3".
+std::string AwsEndpoint(std::string_view service, const std::string& region);
 
 // CanonicalS3Url() describes the defaults and the errors.
 StatusOr<S3Url> ParseS3Url(std::string_view text);

@@ -22,11 +22,11 @@ void BackupChain::Extend(Timestamp backup, const archive::ManifestKeyspace& entr
   if (entry.parent() == 0) *this = {.keyspace = entry.keyspace().id()};
   last = backup;
   backups.push_back(backup);
-  for (const archive::Run& run : entry.runs()) {
-    for (const archive::Chunk& chunk : run.chunks()) {
-      chunks.emplace_back(chunk).clear_start();
-      if (entry.parent() == 0) base_bytes += chunk.raw_bytes();
-    }
+  std::vector<const archive::Chunk*> added;
+  archive::AppendChunks(entry, added);
+  for (const archive::Chunk* chunk : added) {
+    chunks.emplace_back(*chunk).clear_start();
+    if (entry.parent() == 0) base_bytes += chunk->raw_bytes();
   }
 }
 

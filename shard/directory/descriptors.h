@@ -160,7 +160,8 @@ struct ArchiveJob {
   Duration every = {};
   std::uint64_t rate = 0;
   // A restore has ingested everything before `key` in pass `pass` of the plan with this checksum.
-  // The checksum is zero until the targets are known to be empty.
+  // The checksum is zero until the targets are known to be empty. A backup keeps its attempts in
+  // `key` (node/backup/lineage.h).
   std::uint32_t plan = 0;
   std::uint32_t pass = 0;
   std::string key = {};

@@ -327,6 +327,14 @@ TEST_F(S3CredentialsTest, CancellingEndsAProcessThatHangs) {
   EXPECT_EQ(ReasonOf(result.get()), Reason::kCancelled);
 }
 
+TEST_F(S3CredentialsTest, RetriesAFailedTokenExchange) {
+  const ScriptedServer sts({Reply(503), Issued("a", "2099-01-01T00:00:00Z")});
+  SetVariable("AWS_ENDPOINT_URL_STS", UrlOf(sts));
+  SetVariable("AWS_ROLE_ARN", "arn:role/r");
+  SetFile("AWS_WEB_IDENTITY_TOKEN_FILE", "token");
+  EXPECT_EQ(FindS3Credentials().status(), absl::OkStatus());
+}
+
 TEST_F(S3CredentialsTest, ExchangesTheCurrentWebIdentityTokenWhenCredentialsExpire) {
   ScriptedServer s3({Reply(200)});
   ScriptedServer sts({Issued("a", "2020-01-01T00:00:00.123456+00:00"),
