@@ -23,6 +23,7 @@
 #include "server/console/console.h"
 #include "server/etcd/api/identity.h"
 #include "server/etcd/net/endpoint.h"
+#include "server/host/ballast.h"
 #include "server/host/descriptors.h"
 #include "server/host/host_files.h"
 #include "server/host/host_limits.h"
@@ -144,6 +145,7 @@ struct Server::Parts {
   RealClock clock;
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
+  std::unique_ptr<Ballast> ballast;
   std::unique_ptr<ServerTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
@@ -255,6 +257,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
   all.collector->Start();
+  all.ballast = std::make_unique<Ballast>(config.data_dir, config.storage.disk_reserve, all.logger);
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   if (all.etcd) {
@@ -483,6 +486,7 @@ Status Server::Parts::StartHttp() {
 // gRPC's health service follows readiness.
 void Server::Parts::WatchHealth() {
   health_reporter->Report(Ready());
+  ballast->Check();
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 

@@ -6,6 +6,7 @@ usage: [ALL_FAULTS=1] faults_test.py BIN_DIRECTORY [TEST...]
 
 import os
 import resource
+import shutil
 import socket
 import subprocess
 import threading
@@ -155,6 +156,26 @@ class FullDisk(harness.Cluster):
         stored = self.kvctl("scan", "--keys-only").stdout.split()
         self.assertLessEqual({*filled, *again}, set(stored))
         self.assertEqual(len(self.kvctl("get", filled[-1]).stdout), 100_000)
+
+    def test_a_disk_that_another_program_has_filled_can_be_emptied(self):
+        self.form(3, prepare=self.mount)
+        for number in range(30):
+            self.kvctl("put", f"k{number}", os.urandom(50_000).hex())
+        for node in self.nodes:
+            with (node.data / "other").open("wb", buffering=0) as other:
+                other.write(bytes(40 << 20))  # It is cut short.
+        for node in self.nodes:
+            wait_for("the ballast to be freed", lambda node=node: "of ballast" in node.log())
+        self.assertIn("is full", self.fill("a")[1].stderr)
+        before = shutil.disk_usage(self.nodes[0].data).free
+        self.kvctl("delete", "--prefix", "k")
+        self.kvctl("keyspace", "alter", "default", "--retention", "1s")
+
+        def is_freed():
+            self.kvctl("vacuum", "run")
+            return shutil.disk_usage(self.nodes[0].data).free > before + (2 << 20)
+
+        wait_for("the deleted keys' space", is_freed)
 
     @unittest.skipUnless(os.environ.get("ALL_FAULTS"), "takes long: ./dev cluster-test runs it")
     def test_a_node_that_had_no_reserve_waits_for_space_too(self):
