@@ -23,7 +23,7 @@ var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
 	mode      = flag.String("mode", "", "fill, put, get, update or hot")
 	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
-	second    = flag.String("second", "", "hot also puts a key after \"m\": the same one, or each worker its own")
+	second    = flag.String("second", "", "hot also puts a key after \"m\": same, own, or disjoint for two own keys")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
 	size      = flag.Int("bytes", 256, "the size of a value")
@@ -128,6 +128,8 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 			writes = append(writes, clientv3.OpPut("z", "v"))
 		} else if *second == "own" {
 			writes = append(writes, clientv3.OpPut(fmt.Sprint("z/", worker), "v"))
+		} else if *second == "disjoint" {
+			writes = []clientv3.Op{clientv3.OpPut(key(worker), "v"), clientv3.OpPut(fmt.Sprint("z/", worker), "v")}
 		}
 		var revision int64
 		for start := time.Now(); start.Sub(begun).Seconds() < *seconds; start = time.Now() {
