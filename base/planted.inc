@@ -318,6 +318,10 @@ FLOTILLA_PLANT(kDeletionsNotMerged, "deletions-not-merged",
                "a merge drops the right group's summary of deletions")
 FLOTILLA_PLANT(kLeaseRenewalIgnored, "lease-renewal-ignored",
                "a lease is expired without a check that it was not renewed meanwhile")
+FLOTILLA_PLANT(kRenewalSkipsMonitor, "renewal-skips-monitor",
+               "a renewal succeeds in memory although a monitor has not responded")
+FLOTILLA_PLANT(kRenewalWhileEnding, "renewal-while-ending",
+               "a monitor renews a lease in memory while it is ending that lease")
 FLOTILLA_PLANT(kLeaseByWallClock, "lease-by-wall-clock",
                "leases are timed by the wall clock")
 FLOTILLA_PLANT(kLeaseAttachUnchecked, "lease-attach-unchecked",

@@ -16,16 +16,23 @@ LeaseMonitor::Duty LeaseDutyOf(NodeCore* core) {
   return votes ? LeaseMonitor::Duty::kStandby : LeaseMonitor::Duty::kNone;
 }
 
+std::set<NodeId> DirectoryVotersOf(NodeCore* core) {
+  const std::shared_ptr<Replica> directory = core->replicas()->Find(kDirectoryGroup);
+  return directory ? directory->configuration().voters : std::set<NodeId>();
+}
+
 }  // namespace
 
 NodeCoordination::NodeCoordination(NodeCore* core, NodeManagement* management)
     : feeds_(core->world().feeds, core->world().executor, core->client()),
       leases_({.executor = core->world().executor,
                .client = core->client(),
+               .calls = core->calls(),
                .transactions = &core->txns()->registry(),
                .feeds = &feeds_,
                .change_directory = std::bind_front(&NodeManagement::ChangeDirectory, management),
                .duty = std::bind_front(LeaseDutyOf, core),
+               .directory_voters = std::bind_front(DirectoryVotersOf, core),
                .seed = core->world().seed + 2}) {}
 
 void NodeCoordination::OnDirectoryChange() {

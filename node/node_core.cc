@@ -88,10 +88,18 @@ void NodeCore::MakeRequestPath() {
           .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
       world_.clock, control_.get(), calls_.get(), directory_.copy(), &replicas_,
       std::bind_front(&NodeCore::RefreshDirectory, this), &oracle_->client());
+  const auto idle_timestamp = [this](LocalClient::TimestampCallback done) {
+    oracle_->client().TakeIdle(
+        [this, done = std::move(done)](const StatusOr<Timestamp>& taken) mutable {
+          if (taken.ok()) router_->NoteTimestamp(*taken);
+          done(taken);
+        });
+  };
   MakePart(client_, {.clock = world_.clock,
                      .gateway = router_.get(),
                      .directory = directory_.copy(),
                      .timestamp = std::bind_front(&RequestRouter::FreshTimestamp, router_.get()),
+                     .idle_timestamp = idle_timestamp,
                      .seed = random_.Next()});
   MakePart(
       txns_,

@@ -70,6 +70,9 @@ enum class PeerMethod : std::uint32_t {
   kLeads = 32,
   // One way, from cluster version 11 on; shard/replica/hosting/oracle_host.h.
   kOracleHandover = 33,
+  // From cluster version 13 on; shard/oracle/codec.h and flotilla/internal/lease_calls.proto.
+  kIdleTimestamp = 34,
+  kLeaseTimers = 35,
 };
 
 class PeerCalls {

@@ -447,11 +447,16 @@ void FeedHub::FollowDirectory() {
 
 Task<> FeedHub::RunTicks() {
   std::optional<MonoTime> without_oracle_since;
+  MonoTime last_fresh = client_->Now();
   for (bool active = true; active;) {
     const bool go_on = co_await SleepFor(kFeedTick);
     if (!go_on) break;
     const MonoTime asked = client_->Now();
-    const StatusOr<Timestamp> now = co_await client_->FreshTimestamp(asked + kFeedTick);
+    StatusOr<Timestamp> now = co_await client_->IdleTimestamp();
+    if (!*now || !live_.MayTickAt(*now, asked - last_fresh, *client_->image())) {
+      now = co_await client_->FreshTimestamp(asked + kFeedTick);
+      if (now.ok()) last_fresh = asked;
+    }
     if (scope_.stopping()) break;
     without_oracle_since =
         now.ok() ? std::nullopt : std::optional(without_oracle_since.value_or(asked));

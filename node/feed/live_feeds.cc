@@ -6,9 +6,13 @@
 
 #include "base/planted.h"
 #include "node/feed/watch_range.h"
+#include "shard/api/leases.h"
 
 namespace flotilla {
 namespace {
+
+// The time until the next tick has ended.
+constexpr Duration kIdleLagMargin = std::chrono::seconds(2);
 
 Timestamp TimestampOfChange(const std::shared_ptr<const kv::Change>& change) {
   return change->timestamp;
@@ -108,6 +112,16 @@ std::vector<std::shared_ptr<const kv::Change>> LiveFeeds::TakeComplete(Watcher& 
   queue.erase(queue.begin(), end);
   for (const auto& change : complete) watcher.queue_bytes -= change->bytes();
   return complete;
+}
+
+bool LiveFeeds::MayTickAt(Timestamp idle, Duration lag, const DirectoryImage& image) const {
+  return std::ranges::all_of(feeds_, [&](const auto& entry) {
+    const ShardDescriptor* const shard = image.Find(entry.first);
+    const KeyspaceDescriptor* const keyspace =
+        shard != nullptr ? image.Find(shard->keyspace) : nullptr;
+    return keyspace != nullptr && idle > entry.second->resolved() &&
+           (lag + kIdleLagMargin < keyspace->retention / 2 || keyspace->name == kLeaseKeyspaceName);
+  });
 }
 
 void LiveFeeds::Tick(Timestamp now) {

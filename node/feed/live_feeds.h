@@ -41,6 +41,9 @@ class LiveFeeds {
   // feeds are asked to catch up, and it gets OnProgress() later.
   static std::vector<std::shared_ptr<const kv::Change>> TakeComplete(Watcher& watcher);
 
+  // Whether a tick may use this idle timestamp, which is at most `lag` behind the time. It must
+  // advance every feed, and stay well within the retention of users' keyspaces.
+  bool MayTickAt(Timestamp idle, Duration lag, const DirectoryImage& image) const;
   // Retires the feeds without watchers, and lets the others reach `now` unless that is zero.
   void Tick(Timestamp now);
   // Fills in the number of shards, and the lag.

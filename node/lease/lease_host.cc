@@ -18,7 +18,15 @@ LeaseHost::LeaseHost(const World& world)
     : client_(world.client),
       duty_(world.duty),
       strand_(std::make_unique<GatheringStrand>(world.executor->NewStrand("leases"))),
+      monitor_calls_(
+          {.client = client_,
+           .calls = world.calls,
+           .strand = strand_.get(),
+           .voters = world.directory_voters,
+           .serve =
+               [this](const MonitorCalls::Request& request) { return monitor_.Serve(request); }}),
       store_({.client = client_,
+              .monitors = &monitor_calls_,
               .transactions = {.transactions = world.transactions,
                                .gateway = client_->gateway(),
                                .timers = strand_.get(),

@@ -22,11 +22,13 @@ class LeaseHost final : public Leases, public NamedLocks {
   struct World {
     Executor* executor = nullptr;
     const LocalClient* client = nullptr;
+    raft::PeerCalls* calls = nullptr;
     Transactions* transactions = nullptr;
     Feeds* feeds = nullptr;
     decltype(LeaseStore::World::change) change_directory;
     // Any thread.
     std::function<LeaseMonitor::Duty()> duty;
+    std::function<std::set<NodeId>()> directory_voters;
     std::uint64_t seed = 0;
   };
   explicit LeaseHost(const World& world);
@@ -61,6 +63,7 @@ class LeaseHost final : public Leases, public NamedLocks {
   const LocalClient* const client_;
   const std::function<LeaseMonitor::Duty()> duty_;
   const std::unique_ptr<Strand> strand_;
+  MonitorCalls monitor_calls_;
   LeaseStore store_;
   LockQueues locks_;
   LeaseMonitor monitor_;

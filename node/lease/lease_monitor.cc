@@ -86,7 +86,9 @@ Task<> LeaseMonitor::Watch(kv::KeyspaceId leases) {
     for (const WatchUpdate& update : batch.updates) {
       if (update.kind == WatchUpdate::Kind::kFailed) co_return;
       OnUpdate();
-      for (const auto& change : update.changes) OnChange(*change);
+      for (const auto& change : update.changes) {
+        OnChange(*change, update.kind == WatchUpdate::Kind::kChanges);
+      }
       if (!timers_.empty() || update.kind != WatchUpdate::Kind::kChanges ||
           !update.changes.empty()) {
         last_busy = Now();
@@ -103,10 +105,12 @@ void LeaseMonitor::OnUpdate() {
   const Duration silence = now - std::exchange(last_update_, now);
   if (silence < kOutageAfter) return;
   for (const auto& [id, stored] : timers_) {
+    // Renewals in memory go on while disks stall.
+    const Duration lost = std::min(silence - kCountedPerOutage, now - stored.started);
     if (!stored.renewal) continue;
     Timer timer = stored;
-    timer.expiry += silence - kCountedPerOutage;
-    timer.due += silence - kCountedPerOutage;
+    timer.expiry += lost;
+    timer.due += lost;
     timer.deferred = false;
     if (timer.expiry < now + kOutageGrace && !timer.had_grace) GiveGrace(timer, now);
     Set(id, timer);
@@ -118,7 +122,7 @@ void LeaseMonitor::GiveGrace(Timer& timer, MonoTime now) {
   timer.had_grace = true;
 }
 
-void LeaseMonitor::OnChange(const kv::Change& change) {
+void LeaseMonitor::OnChange(const kv::Change& change, bool live) {
   const auto row = ParseLeaseRowKey(change.key);
   if (!row || row->second == LeaseRow::kState) return;
   const auto [id, kind] = *row;
@@ -131,10 +135,39 @@ void LeaseMonitor::OnChange(const kv::Change& change) {
   // A new snapshot repeats what is known.
   const auto known = timers_.find(id);
   if (known != timers_.end() && known->second.renewal == change.timestamp) return;
-  const Duration remaining = std::min(RemainingOf(change.value), kLeaseTtlMax);
-  const MonoTime expiry = now + remaining + remaining / kDriftDivisor;
-  const MonoTime due = remaining > 2 * kRecordEvery ? now + kRecordEvery : expiry;
-  Set(id, {.renewal = change.timestamp, .expiry = expiry, .due = due});
+  const LeaseRenewal renewal = LeaseRenewal::Decode(change.value);
+  const bool named = renewal.monitors.contains(world_.client->self());
+  Restart(id, {.renewal = change.timestamp,
+               .expiry = {},
+               .due = {},
+               .period = std::min(renewal.remaining, kLeaseTtlMax),
+               .renewable = named && live,
+               .excluded = !named && !renewal.monitors.empty()});
+}
+
+void LeaseMonitor::Restart(LeaseId id, Timer timer) {
+  timer.started = Now();
+  timer.expiry = timer.started + timer.period + timer.period / kDriftDivisor;
+  timer.due = timer.period > 2 * kRecordEvery ? timer.started + kRecordEvery : timer.expiry;
+  if (timer.excluded) timer.due += 2 * kStandbyDelay;
+  timer.deferred = timer.had_grace = false;
+  Set(id, timer);
+}
+
+MonitorCalls::Response LeaseMonitor::Serve(const MonitorCalls::Request& request) {
+  MonitorCalls::Response response;
+  for (const MonitorCalls::Request::Lease& lease : request.leases()) {
+    MonitorCalls::Response::Timer& result = *response.add_timers();
+    const auto found = timers_.find(LeaseId(lease.id()));
+    if (found == timers_.end() || found->second.renewal != Timestamp(lease.renewal())) continue;
+    const Timer& timer = found->second;
+    if (request.renew() && timer.renewable) Restart(found->first, timer);
+    const Duration left =
+        std::max(timer.expiry - timer.period / kDriftDivisor - Now(), Duration(0));
+    result.set_remaining_ms(static_cast<std::uint64_t>(left / std::chrono::milliseconds(1)));
+    result.set_renewable(timer.renewable);
+  }
+  return response;
 }
 
 void LeaseMonitor::Set(LeaseId id, const Timer& timer) {
@@ -169,6 +202,7 @@ void LeaseMonitor::Run() {
       continue;
     }
     schedule_.erase(schedule_.begin());
+    timer.renewable = timers_.at(id).renewable = Planted(Plant::kRenewalWhileEnding);
     ++actions_;
     world_.scope->Spawn(Act(id, timer));
   }
@@ -195,8 +229,8 @@ Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   Status status;
   if (!available) {
     GiveGrace(timer, Now());
-  } else if (left > Duration(0)) {
-    const Duration remaining = left - left / (kDriftDivisor + 1);
+  } else if (left > Duration(0) || timer.excluded) {
+    const Duration remaining = timer.excluded ? timer.period : left - left / (kDriftDivisor + 1);
     status = co_await store.RecordRemaining(id, timer.renewal, remaining, start + kMarkTimeout);
   } else {
     if (timer.renewal) {

@@ -1,9 +1,9 @@
 // LeaseMonitor: times all leases, and ends those that were not renewed.
 //
 // It runs on every voter of the directory, so an election restarts no countdown. It learns of
-// renewals from a watch, and counts from then by the monotonic clock, which is later than the
-// moment that the client counts from. A lease ends only by a write on condition that its renewal
-// row is unchanged, so a monitor that is behind or cut off does no harm.
+// renewals from a watch or from MonitorCalls, and counts from then by the monotonic clock, which is
+// later than the moment that the client counts from. A lease ends only by a write on condition that
+// its renewal row is unchanged, so a monitor that is behind or cut off does no harm.
 //
 // The watch gets a checkpoint every second, which needs the oracle and the leaders of @leases, as
 // a renewal does. A longer silence is therefore an outage, and does not count against any lease.
@@ -45,6 +45,7 @@ class LeaseMonitor {
 
   // Runs until the duty is kNone, unless it is running already.
   void Start(kv::KeyspaceId leases);
+  MonitorCalls::Response Serve(const MonitorCalls::Request& request);
   // These three may be called from any thread.
   bool running() const { return running_.load(); }
   std::uint64_t timed() const { return timed_.load(); }
@@ -61,6 +62,13 @@ class LeaseMonitor {
     bool deferred = false;
     // An outage has already given the holder time to reconnect since this renewal.
     bool had_grace = false;
+    // What the row grants, and when this monitor last began to count that down.
+    Duration period{0};
+    MonoTime started = {};
+    // See LeaseTimersResponse.
+    bool renewable = false;
+    // The row names only other monitors, so this one misses renewals and must not end the lease.
+    bool excluded = false;
   };
 
   MonoTime Now() const;
@@ -72,7 +80,9 @@ class LeaseMonitor {
   // Notes an update of the watch, and postpones all timers if it ends an outage.
   void OnUpdate();
   static void GiveGrace(Timer& timer, MonoTime now);
-  void OnChange(const kv::Change& change);
+  // `live` means that it is not from a snapshot.
+  void OnChange(const kv::Change& change, bool live);
+  void Restart(LeaseId id, Timer timer);
   void Set(LeaseId id, const Timer& timer);
   void Erase(LeaseId id);
   // Starts the actions that are due, and sets the strand's timer for the next one.

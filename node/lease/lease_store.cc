@@ -4,7 +4,6 @@
 #include <chrono>
 #include <iterator>
 #include <memory>
-#include <numeric>
 #include <utility>
 
 #include "base/planted.h"
@@ -33,12 +32,6 @@ std::uint64_t InMilliseconds(Duration time) {
   return static_cast<std::uint64_t>(std::chrono::ceil<milliseconds>(time).count());
 }
 
-std::string RenewalRow(Duration remaining) {
-  internal::LeaseRenewalRow row;
-  row.set_remaining_ms(InMilliseconds(remaining));
-  return row.SerializeAsString();
-}
-
 WriteCall LeaseWrite(kv::KeyspaceId keyspace, std::vector<kv::WriteOp> ops) {
   return {.command = Bytes(kv::EncodeCommand({.keyspace = keyspace, .ops = std::move(ops)}))};
 }
@@ -50,12 +43,6 @@ std::optional<LeaseInfo> LeaseOf(LeaseId id, bool found, const std::string& stat
   if (!found || !state.ParseFromString(state_row)) return std::nullopt;
   if (caller.owner && !state.owner().empty() && *caller.owner != state.owner()) return std::nullopt;
   return LeaseInfo{.id = id, .ttl = milliseconds(state.ttl_ms()), .owner = state.owner()};
-}
-
-// Timestamps may jump ahead, so this is only for people.
-Duration EstimateRemaining(const std::string& renewal_row, Timestamp written, Timestamp now) {
-  const milliseconds passed(MillisecondsOf(std::max(now, written)) - MillisecondsOf(written));
-  return std::max<Duration>(RemainingOf(renewal_row) - passed, Duration(0));
 }
 
 Status NoSuchLease() { return GuardError(GuardFailure::kLeaseNotFound); }
@@ -99,9 +86,19 @@ Status ErrorAfterEffect(const Status& error) {
   return is_final || Planted(Plant::kEffectDenied) ? error : ErrorAfterLoss(error);
 }
 
-Duration RemainingOf(const std::string& renewal_row) {
-  internal::LeaseRenewalRow row;
-  return milliseconds(row.ParseFromString(renewal_row) ? row.remaining_ms() : 0);
+LeaseRenewal LeaseRenewal::Decode(const std::string& row) {
+  internal::LeaseRenewalRow message;
+  if (!message.ParseFromString(row)) return {};
+  LeaseRenewal renewal{milliseconds(message.remaining_ms())};
+  for (const std::uint64_t node : message.monitors()) renewal.monitors.emplace(node);
+  return renewal;
+}
+
+std::string LeaseRenewal::Encode() const {
+  internal::LeaseRenewalRow message;
+  message.set_remaining_ms(InMilliseconds(remaining));
+  for (const NodeId node : monitors) message.add_monitors(node.value());
+  return message.SerializeAsString();
 }
 
 Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindKeyspace(MonoTime deadline) const {
@@ -170,6 +167,7 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   state.set_owner(lease.owner);
   lease.remaining = lease.ttl = milliseconds(state.ttl_ms());
   const std::string state_row = state.SerializeAsString();
+  const std::string renewal_row = LeaseRenewal{lease.ttl, world_.monitors->Monitors()}.Encode();
   const bool chosen = static_cast<bool>(lease.id);
   if (Status refused = CheckRevisionsVersion(*world_.client->image()); chosen && !refused.ok()) {
     co_return refused;
@@ -177,14 +175,14 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
   for (bool in_doubt = false;;) {
     if (!chosen) lease.id = LeaseId(random_.Between(1, INT64_MAX));
-    GatewayCall call = LeaseWrite(*keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
-                                               .value = state_row,
-                                               .condition = kv::ConditionKind::kAbsent},
-                                              {.key = LeaseRowKey(lease.id, LeaseRow::kRenewal),
-                                               .value = RenewalRow(lease.ttl)},
-                                              {.kind = kv::WriteKind::kDelete,
-                                               .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
-                                               .condition = kv::ConditionKind::kAbsent}});
+    GatewayCall call = LeaseWrite(
+        *keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
+                     .value = state_row,
+                     .condition = kv::ConditionKind::kAbsent},
+                    {.key = LeaseRowKey(lease.id, LeaseRow::kRenewal), .value = renewal_row},
+                    {.kind = kv::WriteKind::kDelete,
+                     .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
+                     .condition = kv::ConditionKind::kAbsent}});
     const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (answer.status.ok()) co_return lease;
     const Reason reason = ReasonOf(answer.status);
@@ -199,14 +197,34 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   }
 }
 
+Task<std::map<LeaseId, WriteCall>> LeaseStore::RenewInMemory(std::vector<Renewing> leases) const {
+  const std::set<NodeId> monitors = world_.monitors->Monitors();
+  std::vector<MonitorCalls::Row> current;
+  for (const Renewing& lease : leases) {
+    if (LeaseRenewal::Decode(lease.row.value).monitors == monitors)
+      current.push_back({lease.id, lease.row.version});
+  }
+  const std::set<LeaseId> renewed = co_await world_.monitors->Renew(monitors, std::move(current));
+  const kv::KeyspaceId keyspace = world_.client->image()->FindKeyspace(kLeaseKeyspaceName)->id;
+  std::map<LeaseId, WriteCall> writes;
+  for (const Renewing& lease : leases) {
+    if (renewed.contains(lease.id)) continue;
+    // Comparing the value keeps a late write from shortening a later lease with the same id.
+    writes[lease.id] = LeaseWrite(keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kRenewal),
+                                              .value = LeaseRenewal{lease.ttl, monitors}.Encode(),
+                                              .condition = kv::ConditionKind::kValueIs,
+                                              .condition_value = lease.row.value}});
+  }
+  co_return writes;
+}
+
 Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId> ids,
                                                             LeaseCaller caller) {
   if (ids.empty() || ids.size() > kLeasesPerCallMax) {
     co_return Error(Reason::kBadRequest, "one call renews 1 to 10,000 leases");
   }
-  std::vector<Duration> ttls(ids.size());
-  std::vector<std::size_t> open(ids.size());
-  std::iota(open.begin(), open.end(), 0);
+  std::map<LeaseId, Duration> ttls;
+  std::vector<LeaseId> open = ids;
   std::vector<LeaseId> ended;
   bool any_renewed = false;
   const auto failed = [&](const Status& error) {
@@ -214,50 +232,48 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
   };
   while (!open.empty()) {
     std::vector<std::string> keys;
-    for (const std::size_t i : open) {
-      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kState));
-      keys.push_back(LeaseRowKey(ids[i], LeaseRow::kRenewal));
+    for (const LeaseId id : open) {
+      keys.push_back(LeaseRowKey(id, LeaseRow::kState));
+      keys.push_back(LeaseRowKey(id, LeaseRow::kRenewal));
     }
     const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
     if (!rows.ok()) co_return failed(rows.status());
-    const std::shared_ptr<const DirectoryImage> image = world_.client->image();
-    std::vector<GatewayCall> calls;
-    std::vector<std::size_t> renewed;
-    for (auto row = rows->begin(); const std::size_t i : std::exchange(open, {})) {
+    std::vector<Renewing> live;
+    for (auto row = rows->begin(); const LeaseId id : std::exchange(open, {})) {
       const kv::GetResult& state = *row++;
       const kv::GetResult& renewal = *row++;
-      const auto lease = LeaseOf(ids[i], state.found && renewal.found, state.value, caller);
-      ttls[i] = lease ? lease->ttl : Duration(0);
-      if (!state.found) ended.push_back(ids[i]);
-      if (!lease) continue;
-      renewed.push_back(i);
-      // Comparing the value keeps a late write from shortening a later lease with the same id.
-      calls.emplace_back(LeaseWrite(image->FindKeyspace(kLeaseKeyspaceName)->id,
-                                    {{.key = LeaseRowKey(ids[i], LeaseRow::kRenewal),
-                                      .value = RenewalRow(ttls[i]),
-                                      .condition = kv::ConditionKind::kValueIs,
-                                      .condition_value = renewal.value}}));
+      const auto lease = LeaseOf(id, state.found && renewal.found, state.value, caller);
+      ttls[id] = lease ? lease->ttl : Duration(0);
+      if (!state.found) ended.push_back(id);
+      if (lease) live.push_back({id, lease->ttl, renewal});
     }
-    if (calls.empty()) break;
+    if (live.empty()) break;
+    // A single monitor that restarts its timer may prolong a lease.
+    any_renewed = true;
+    const std::map<LeaseId, WriteCall> writes = co_await RenewInMemory(std::move(live));
+    std::vector<GatewayCall> calls;
+    calls.reserve(writes.size());
+    for (const auto& [id, write] : writes) calls.emplace_back(write);
     const std::vector<GatewayAnswer> answers =
         co_await world_.client->CallAll(std::move(calls), caller.deadline);
-    any_renewed = any_renewed || std::ranges::any_of(answers, [](const GatewayAnswer& answer) {
-                    return answer.status.ok() || ReasonOf(answer.status) == Reason::kOutcomeUnknown;
-                  });
-    for (std::size_t i = 0; i < answers.size(); ++i) {
-      const Reason reason = ReasonOf(answers[i].status);
+    for (auto answer = answers.begin(); const auto& [id, write] : writes) {
+      const Status& status = (answer++)->status;
+      const Reason reason = ReasonOf(status);
       if (reason == Reason::kConditionFailed ||
           (reason == Reason::kOutcomeUnknown && world_.client->Now() < caller.deadline)) {
-        open.push_back(renewed[i]);
-      } else if (!answers[i].status.ok()) {
-        co_return failed(answers[i].status);
+        open.push_back(id);
+      } else if (!status.ok()) {
+        co_return failed(status);
       }
     }
   }
   const Status confirmed =
       co_await ConfirmLeasesEnded(world_.client, std::move(ended), caller.deadline);
   if (!confirmed.ok()) co_return failed(confirmed);
-  co_return ttls;
+  std::vector<Duration> in_order;
+  in_order.reserve(ids.size());
+  for (const LeaseId id : ids) in_order.push_back(ttls[id]);
+  co_return in_order;
 }
 
 Task<Status> LeaseStore::ReportEnded(LeaseId id, MonoTime deadline) const {
@@ -316,7 +332,7 @@ Task<Status> LeaseStore::RecordRemaining(LeaseId id, Timestamp renewal, Duration
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();
   WriteCall write = LeaseWrite(*keyspace, {{.key = LeaseRowKey(id, LeaseRow::kRenewal),
-                                            .value = RenewalRow(remaining),
+                                            .value = LeaseRenewal{remaining}.Encode(),
                                             .condition = kv::ConditionKind::kVersionIs,
                                             .condition_version = renewal}});
   const GatewayAnswer answer = co_await WriteUntilKnown(std::move(write), deadline);
@@ -377,6 +393,26 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   }
 }
 
+// Timestamps may jump ahead, so the result is only for display.
+Task<> LeaseStore::EstimateRemaining(std::span<LeaseInfo> leases, std::vector<kv::GetResult> rows,
+                                     Timestamp now) const {
+  std::map<std::set<NodeId>, std::vector<std::size_t>> by_monitors;
+  for (std::size_t i = 0; i < leases.size(); ++i) {
+    const LeaseRenewal renewal = LeaseRenewal::Decode(rows[i].value);
+    const milliseconds passed(MillisecondsOf(now) - MillisecondsOf(std::min(now, rows[i].version)));
+    leases[i].remaining = std::max<Duration>(renewal.remaining - passed, Duration(0));
+    by_monitors[renewal.monitors].push_back(i);
+  }
+  for (const auto& [monitors, indexes] : by_monitors) {
+    std::vector<MonitorCalls::Row> asked;
+    for (const std::size_t i : indexes) asked.push_back({leases[i].id, rows[i].version});
+    const auto known = co_await world_.monitors->Remaining(monitors, std::move(asked));
+    for (auto left = known.begin(); const std::size_t i : indexes) {
+      leases[i].remaining = std::min((left++)->value_or(leases[i].remaining), leases[i].ttl);
+    }
+  }
+}
+
 Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseCaller caller) {
   const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(caller.deadline);
   if (!now.ok()) co_return now.status();
@@ -391,7 +427,8 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
   std::optional<LeaseInfo> lease = LeaseOf(id, /*found=*/true, rows->front().value, caller);
   if (!lease) co_return NoSuchLease();
   LeaseInfo info = *std::move(lease);
-  info.remaining = EstimateRemaining(rows->back().value, rows->back().version, *now);
+  std::vector<kv::GetResult> renewal{rows->back()};
+  co_await EstimateRemaining(std::span(&info, 1), std::move(renewal), *now);
   if (!with_keys) co_return info;
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (!keyspace.ok()) co_return keyspace.status();
@@ -417,28 +454,35 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
                           .start = LeaseRowKey(after, LeaseRow::kEnding) + '\0',
                           .end = std::string(kLeaseRowsEnd),
                           .as_of = *now};
-  Duration remaining{0};
+  kv::GetResult renewal;
+  std::vector<kv::GetResult> renewals;
   std::uint32_t examined = 0;
   LeaseId last;
-  for (PagedScan scan(world_.client, std::move(request), caller.deadline); scan.more();) {
+  for (PagedScan scan(world_.client, std::move(request), caller.deadline);
+       scan.more() && !listed.next_after;) {
     const StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
     for (const kv::ScanRow& row : *rows) {
       const auto [id, kind] =
           ParseLeaseRowKey(row.key).value_or(std::pair(last, LeaseRow::kEnding));
       // A lease's renewal row comes just before its state row.
-      if (kind == LeaseRow::kRenewal) remaining = EstimateRemaining(row.value, row.version, *now);
+      if (kind == LeaseRow::kRenewal) {
+        renewal.value = row.value;
+        renewal.version = row.version;
+      }
       if (kind != LeaseRow::kState) continue;
       if (examined++ == limit) {
         listed.next_after = last;
-        co_return listed;
+        break;
       }
       last = id;
       if (std::optional<LeaseInfo> lease = LeaseOf(id, true, row.value, caller)) {
-        listed.leases.emplace_back(*std::move(lease)).remaining = remaining;
+        listed.leases.push_back(*std::move(lease));
+        renewals.push_back(renewal);
       }
     }
   }
+  co_await EstimateRemaining(listed.leases, std::move(renewals), *now);
   co_return listed;
 }
 

@@ -6,13 +6,17 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "base/random.h"
 #include "base/task.h"
 #include "kv/format/command.h"
+#include "node/lease/monitor_calls.h"
 #include "shard/api/leases.h"
 #include "shard/api/transactions.h"
 #include "shard/directory/calls.h"
@@ -29,6 +33,7 @@ class LeaseStore {
   // The pointers outlive all tasks.
   struct World {
     const LocalClient* client = nullptr;
+    MonitorCalls* monitors = nullptr;
     OneShotRunner::World transactions = {};
     // See Node::ChangeDirectory().
     std::function<void(DirectoryCall, MonoTime, UniqueFunction<void(DirectoryAnswer)>)> change;
@@ -65,9 +70,20 @@ class LeaseStore {
   Task<GatewayAnswer> WriteUntilKnown(WriteCall write, MonoTime deadline) const;
 
  private:
+  struct Renewing {
+    LeaseId id;
+    Duration ttl;
+    kv::GetResult row;
+  };
+
   // KEYSPACE_NOT_FOUND if no lease was ever granted.
   Task<StatusOr<kv::KeyspaceId>> FindKeyspace(MonoTime deadline) const;
   Task<StatusOr<kv::KeyspaceId>> FindOrCreateKeyspace(MonoTime deadline) const;
+  // Renews in memory the leases whose rows allow that, and returns the writes for the others.
+  Task<std::map<LeaseId, WriteCall>> RenewInMemory(std::vector<Renewing> leases) const;
+  // Sets `remaining` of each lease, from the renewal row at the same index and from its monitors.
+  Task<> EstimateRemaining(std::span<LeaseInfo> leases, std::vector<kv::GetResult> rows,
+                           Timestamp now) const;
   // At most `limit` attachments, stale ones included. `spans` must be loaded.
   Task<StatusOr<std::vector<Attachment>>> ReadAttachments(kv::KeyspaceId keyspace, LeaseId id,
                                                           const LeaseSpans* spans,
@@ -82,7 +98,14 @@ class LeaseStore {
 // OUTCOME_UNKNOWN in place of one that would promise that nothing has happened.
 Status ErrorAfterEffect(const Status& error);
 
-// What a renewal row says; zero if it is malformed.
-Duration RemainingOf(const std::string& renewal_row);
+// What a renewal row says. See LeaseRenewalRow.
+struct LeaseRenewal {
+  // Zero if the row is malformed.
+  Duration remaining{0};
+  std::set<NodeId> monitors = {};
+
+  static LeaseRenewal Decode(const std::string& row);
+  std::string Encode() const;
+};
 
 }  // namespace flotilla

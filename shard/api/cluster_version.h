@@ -39,10 +39,13 @@ inline constexpr ClusterVersion kBranchesVersion{10};
 inline constexpr ClusterVersion kLeasedPutsVersion{11};
 // Combined commits, and the release of parts before their transaction is decided.
 inline constexpr ClusterVersion kCombinedCommitsVersion{12};
-inline constexpr ClusterVersion kNewestClusterVersion = kCombinedCommitsVersion;
+// Renewals of leases in memory, and timestamps for idle watches.
+inline constexpr ClusterVersion kMemoryRenewalsVersion{13};
+inline constexpr ClusterVersion kNewestClusterVersion = kMemoryRenewalsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kMemoryRenewalsVersion) return "0.13.0";
   if (version >= kCombinedCommitsVersion) return "0.12.0";
   if (version >= kLeasedPutsVersion) return "0.11.0";
   if (version >= kBranchesVersion) return "0.10.0";

@@ -11,6 +11,13 @@ Task<StatusOr<Timestamp>> LocalClient::FreshTimestamp(MonoTime deadline) const {
   co_return taken;
 }
 
+Task<Timestamp> LocalClient::IdleTimestamp() const {
+  if (image()->cluster_version() < kMemoryRenewalsVersion) co_return Timestamp();
+  const StatusOr<Timestamp> taken = co_await AwaitCallback<StatusOr<Timestamp>>(
+      [&](Completion<StatusOr<Timestamp>> done) { world_.idle_timestamp(std::move(done)); });
+  co_return taken.value_or(Timestamp());
+}
+
 Task<Status> LocalClient::RefreshDirectory(MonoTime deadline) const {
   Status refreshed = co_await AwaitCallback<Status>([&](Completion<Status> done) {
     world_.gateway->RefreshKeyspaces(deadline, std::move(done));

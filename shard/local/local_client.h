@@ -30,6 +30,8 @@ class LocalClient {
     const Directory* directory = nullptr;
     // See AsOfGate::Fresh().
     std::function<void(MonoTime deadline, TimestampCallback done)> timestamp;
+    // See OracleClient::TakeIdle().
+    std::function<void(TimestampCallback done)> idle_timestamp = {};
     std::uint64_t seed = 0;
   };
   explicit LocalClient(World world) : world_(std::move(world)), next_seed_(world_.seed) {}
@@ -48,6 +50,9 @@ class LocalClient {
   void TakeTimestamp(MonoTime deadline, TimestampCallback done) const {
     world_.timestamp(deadline, std::move(done));
   }
+  // Like FreshTimestamp(), but it causes no write and waits for none. In an idle cluster it lags
+  // behind the time without bound. Zero if there is none at the moment.
+  Task<Timestamp> IdleTimestamp() const;
   // Waits until image() has everything that was committed before the call.
   Task<Status> RefreshDirectory(MonoTime deadline) const;
 

@@ -1,4 +1,4 @@
-// The oracle's requests and answers between nodes (PeerMethod::kTimestamps):
+// The oracle's requests and answers between nodes (PeerMethod::kTimestamps and kIdleTimestamp):
 //   request = varint count | varint term; of none: what time it is, which anybody answers
 //   answer  = u8 1 | first timestamp fixed64,  or  u8 0 | prefixed reason | prefixed message
 #pragma once

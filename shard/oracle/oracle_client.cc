@@ -29,6 +29,12 @@ Status TooLate(const Status& last) {
                            MessageOf(last)));
 }
 
+OracleServer::Done Encoding(raft::PeerCalls::Reply reply) {
+  return [reply = std::move(reply)](const StatusOr<Timestamp>& first) mutable {
+    reply(Bytes(EncodeTimestampAnswer(first)));
+  };
+}
+
 }  // namespace
 
 OracleClient::OracleClient(World world) : world_(std::move(world)) {
@@ -46,10 +52,21 @@ OracleClient::OracleClient(World world) : world_(std::move(world)) {
           return;
         }
         server->Take(request->count, {.node = from, .term = request->term},
-                     [reply = std::move(reply)](const StatusOr<Timestamp>& first) mutable {
-                       reply(Bytes(EncodeTimestampAnswer(first)));
-                     });
+                     Encoding(std::move(reply)));
       });
+  world_.calls->Handle(
+      raft::PeerMethod::kIdleTimestamp,
+      [server = world_.server](NodeId from, std::uint64_t, const Bytes& body,
+                               raft::PeerCalls::Reply reply) {
+        const StatusOr<TimestampRequest> request = DecodeTimestampRequest(body.view());
+        if (!request.ok()) return reply(Bytes(EncodeTimestampAnswer(request.status())));
+        server->TakeIdle({.node = from, .term = request->term}, Encoding(std::move(reply)));
+      });
+}
+
+void OracleClient::TakeIdle(Done done) {
+  if (world_.leads()) return world_.server->TakeIdle({}, std::move(done));
+  AskPeer(raft::PeerMethod::kIdleTimestamp, 1, std::move(done));
 }
 
 void OracleClient::Take(std::uint64_t count, MonoTime deadline, Done done) {
@@ -113,21 +130,24 @@ void OracleClient::Ask(std::uint64_t count, Done done) {
     world_.server->Take(count, {}, std::move(done));
     return;
   }
+  AskPeer(raft::PeerMethod::kTimestamps, count, std::move(done));
+}
+
+void OracleClient::AskPeer(raft::PeerMethod method, std::uint64_t count, Done done) const {
   const NodeId leader = world_.leader();
   if (!leader) {
     done(Error(Reason::kNotLeader, "the directory's leader is unknown to this node"));
     return;
   }
-  world_.calls->Call(leader, raft::PeerMethod::kTimestamps,
-                     Bytes(EncodeTimestampRequest({.count = count, .term = world_.term()})),
-                     kCallTimeout, {},
-                     [done = std::move(done)](const StatusOr<Bytes>& answer) mutable {
-                       if (answer.ok()) {
-                         done(DecodeTimestampAnswer(answer->view()));
-                       } else {
-                         done(answer.status());
-                       }
-                     });
+  world_.calls->Call(
+      leader, method, Bytes(EncodeTimestampRequest({.count = count, .term = world_.term()})),
+      kCallTimeout, {}, [done = std::move(done)](const StatusOr<Bytes>& answer) mutable {
+        if (answer.ok()) {
+          done(DecodeTimestampAnswer(answer->view()));
+        } else {
+          done(answer.status());
+        }
+      });
 }
 
 void OracleClient::OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first) {

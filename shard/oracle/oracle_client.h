@@ -47,6 +47,8 @@ class OracleClient final : public TimestampSource {
 
   void Take(std::uint64_t count, MonoTime deadline,
             UniqueFunction<void(StatusOr<Timestamp>)> done) override;
+  // One attempt at OracleServer::TakeIdle(). It needs kMemoryRenewalsVersion. Any thread.
+  void TakeIdle(UniqueFunction<void(StatusOr<Timestamp>)> done);
 
   // Somebody leads the directory now, perhaps another than before. Any thread.
   void OnLeader();
@@ -65,6 +67,7 @@ class OracleClient final : public TimestampSource {
   // Sends what waits, unless enough requests are in flight. Releases the lock.
   void Send(std::unique_lock<std::mutex> lock);
   void Ask(std::uint64_t count, Done done);
+  void AskPeer(raft::PeerMethod method, std::uint64_t count, Done done) const;
   void OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first);
   // A little later, unless it is going to anyway. With the lock held.
   void SendLater();

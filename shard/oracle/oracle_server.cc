@@ -31,6 +31,18 @@ void OracleServer::Take(std::uint64_t count, const OracleAsker& asker, Done done
   });
 }
 
+void OracleServer::TakeIdle(const OracleAsker& asker, Done done) {
+  world_.confirm(asker, [this, done = std::move(done)](const StatusOr<raft::Term>& term) mutable {
+    if (!term.ok()) return done(term.status());
+    std::unique_lock lock(mutex_);
+    const bool idle = *term == term_ && !moving_ && waiting_.empty();
+    const std::optional<Timestamp> next = idle ? oracle_.Allocate(1, {}) : std::nullopt;
+    lock.unlock();
+    if (!next) return done(Error(Reason::kOverloaded, "the timestamp oracle is not idle"));
+    done(*next);
+  });
+}
+
 void OracleServer::OnConfirmed(StatusOr<raft::Term> term, Waiting waiting) {
   if (!term.ok()) {
     waiting.done(term.status());

@@ -73,6 +73,9 @@ class OracleServer {
   // `count` timestamps, the first of which is given to `done`, in any thread, which must not block.
   // NOT_LEADER, BAD_REQUEST, or what prevents the window from being extended. Any thread.
   void Take(std::uint64_t count, const OracleAsker& asker, Done done);
+  // The next timestamp of the window, however far that is behind the time. Both promises hold for
+  // it. The window is not extended: the result is an error if it is used up or being moved.
+  void TakeIdle(const OracleAsker& asker, Done done);
 
   // This node leads the directory no more: who waits is turned away. Any thread.
   void OnDeposed();

@@ -26,6 +26,8 @@ class AsOfGate {
   // The oracle outlives it.
   explicit AsOfGate(TimestampSource* oracle) : oracle_(oracle) {}
 
+  // The oracle has issued this timestamp.
+  void Note(Timestamp given);
   bool Passes(Timestamp as_of) const { return as_of.value() <= known_.load(); }
   // One that nobody had before, and that passes from then on; the one after it is the caller's too.
   // What one turn of a thread (base/turn.h) asks for is one question at its end, and answered in
@@ -42,8 +44,6 @@ class AsOfGate {
  private:
   void AskForAll();
   void Take(std::vector<Taken> all, MonoTime deadline);
-  // This one has been given out.
-  void Note(Timestamp given);
 
   TimestampSource* const oracle_;
   std::atomic<std::uint64_t> known_{0};

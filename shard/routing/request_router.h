@@ -91,6 +91,8 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   void FreshTimestamp(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) {
     as_of_gate_.Fresh(deadline, std::move(done));
   }
+  // Admits reads at a timestamp that the caller has taken from the oracle itself.
+  void NoteTimestamp(Timestamp issued) { as_of_gate_.Note(issued); }
 
   // Takes back requests that the local replica did not execute. `leader` may be zero.
   void OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket> tickets);

@@ -6,6 +6,7 @@ It fails where Flotilla is worse. docs/testing.md has the conditions and the rul
 
 import argparse
 import dataclasses
+import functools
 import json
 import signal
 import subprocess
@@ -44,9 +45,9 @@ def slow_disks(system, _):
         time.sleep(2 * OUTAGE_SECONDS)
 
 
-def stalled_disks(system, _):
+def stalled_disks(system, _, seconds=2.5):
     with system.delayed_syncs(60_000):
-        time.sleep(2.5)
+        time.sleep(seconds)
 
 
 def full_disks(system, _):
@@ -79,6 +80,7 @@ CONDITIONS = {
     "restart": Condition(restart, 1),
     "slow": Condition(slow_disks),
     "stalled": Condition(stalled_disks),
+    "hung": Condition(functools.partial(stalled_disks, seconds=OUTAGE_SECONDS)),
     "full": Condition(full_disks),
     "outage": Condition(outage, 2),
     "distant": Condition(lambda *_: time.sleep(OUTAGE_SECONDS), delay=0.075),

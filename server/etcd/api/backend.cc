@@ -13,6 +13,7 @@ namespace {
 // Patroni rejects a lower term than it has seen, from any node and also from the etcd that the data
 // came from. No term is common to all shards, so this one is constant and large.
 constexpr std::uint64_t kReportedTerm = 1'000'000;
+constexpr Duration kRecentFor = std::chrono::seconds(1);
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
 
@@ -82,6 +83,15 @@ Task<StatusOr<Timestamp>> Backend::Present() {
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(Deadline()));
   Note(now);
   co_return now;
+}
+
+Task<Timestamp> Backend::Recent() {
+  if (const MonoTime now = client().Now(); now >= idle_expires_) {
+    idle_expires_ = now + kRecentFor;
+    const Timestamp taken = co_await client().IdleTimestamp();
+    idle_ = std::max(idle_, taken);
+  }
+  co_return std::max(idle_, known_);
 }
 
 void Backend::Note(Timestamp timestamp) {

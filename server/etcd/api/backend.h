@@ -51,6 +51,8 @@ class Backend {
   Task<StatusOr<Timestamp>> Present();
   // The newest timestamp that this front end has seen.
   Timestamp known() const { return known_; }
+  // Normally at most a second behind the last write. It neither causes nor awaits a disk write.
+  Task<Timestamp> Recent();
 
   // The write is repeated through changes of the leader, and takes effect at most once.
   Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards);
@@ -66,6 +68,9 @@ class Backend {
   Node* const node_;
   Timestamp known_;
   MonoTime known_at_;
+  // Apart from `known_`, because it may be too old for a session.
+  Timestamp idle_;
+  MonoTime idle_expires_;
   SessionWriter writer_;
 };
 

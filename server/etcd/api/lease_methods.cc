@@ -49,7 +49,12 @@ std::shared_ptr<RenewalBatch> StartRenewals(const Context& context, std::vector<
 
 Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch) {
   CO_RETURN_IF_ERROR(batch->ttls.status());
-  const Timestamp now = co_await PresentOrKnown(&context->backend());
+  // As in etcd, the header has the revision that this node knows.
+  Timestamp now = co_await context->backend().Recent();
+  if (context->keyspace.revisions.Of(now) <=
+      std::max<std::int64_t>(context->keyspace.compacted, 1)) {
+    now = co_await PresentOrKnown(&context->backend());
+  }
   pb::LeaseKeepAliveResponse response;
   context->FillHeader(now, response);
   for (std::size_t i = 0; i < batch->ids.size(); ++i) {
@@ -98,7 +103,7 @@ Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,
   co_return absl::OkStatus();
 }
 
-// Each renewal is a replicated write, so those that arrive during one batch form the next.
+// The renewals that arrive during one batch form the next.
 Task<Status> LeaseKeepAlive(Context* context) {
   Call& call = *context->call;
   std::vector<LeaseId> queued;

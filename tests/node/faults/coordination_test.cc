@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "kv/format/txn_command.h"
+#include "node/lease/lease_store.h"
 #include "shard/wire/forward_codec.h"
 #include "tests/node/system/shards.h"
 
@@ -25,12 +26,14 @@ struct RecordingSink final : WatchSink {
     unconsumed += bytes;
     for (const WatchUpdate& update : updates) {
       created = true;
+      checkpoint = update.checkpoint;
       error.Update(update.error);
       for (const auto& change : update.changes) keys.push_back(change->key);
     }
   }
 
   bool created = false;
+  Timestamp checkpoint;
   Status error;
   std::vector<std::string> keys;
   std::size_t unconsumed = 0;
@@ -66,6 +69,24 @@ class Coordination : public Shards {
   }
   Status Revoke(LeaseId lease) {
     return Await<Status>([&](auto done) { world_.node(1).leases().Revoke(lease, {Soon()}, done); });
+  }
+  Duration Renew(int node, LeaseId lease) {
+    const auto start = [&](auto done) {
+      world_.node(node).leases().KeepAlive({lease}, {Soon()}, done);
+    };
+    return Await<StatusOr<std::vector<Duration>>>(start).value().front();
+  }
+  void RenewEverySecond(LeaseId lease, int times) {
+    for (int i = 0; i < times; ++i) {
+      world_.RunFor(seconds(1));
+      ASSERT_GT(Renew(i % 2, lease), Duration(0));
+    }
+  }
+  std::vector<raft::Index> LogEnds() {
+    std::vector<raft::Index> ends;
+    const auto info = Await<StatusOr<NodeInfo>>([&](auto done) { world_.node(0).Info(done); });
+    for (const GroupInfo& group : info->groups) ends.push_back(group.core.last);
+    return ends;
   }
   Status Attach(LeaseId lease, int first, int count) {
     std::vector<std::pair<std::string, std::string>> rows;
@@ -217,17 +238,91 @@ TEST_F(Coordination, NoPutSucceedsAfterItsLeaseWasReportedAsEnded) {
 TEST_F(Coordination, AnIdleClusterWritesNothingAfterItsLastLease) {
   ASSERT_TRUE(Revoke(Grant(minutes(10))).ok());
   world_.RunFor(seconds(10));
-  const auto log_ends = [this] {
-    std::vector<raft::Index> ends;
-    const auto info = Await<StatusOr<NodeInfo>>([&](auto done) { world_.node(0).Info(done); });
-    for (const GroupInfo& group : info->groups) ends.push_back(group.core.last);
-    return ends;
-  };
-  const std::vector<raft::Index> before = log_ends();
+  const std::vector<raft::Index> before = LogEnds();
   world_.RunFor(seconds(20));
-  EXPECT_EQ(log_ends(), before);
+  EXPECT_EQ(LogEnds(), before);
   ASSERT_TRUE(Attach(Grant(seconds(1)), 0, 1).ok());
   world_.RunFor(std::chrono::milliseconds(1'400));
+  EXPECT_EQ(world_.Read(0, "k0"), "(none)");
+}
+
+TEST_F(Coordination, WatchesAndRenewalsWriteNothing) {
+  const LeaseId lease = Grant(seconds(3));
+  ASSERT_TRUE(Attach(lease, 0, 1).ok());
+  const auto sink = std::make_shared<RecordingSink>();
+  const auto stream = Watch(sink, {.range = {.keyspace = Make({.name = "a"})}});
+  RenewEverySecond(lease, 100);
+  const std::vector<raft::Index> before = LogEnds();
+  const Timestamp checkpoint = sink->checkpoint;
+  RenewEverySecond(lease, 100);
+  EXPECT_EQ(LogEnds(), before);
+  EXPECT_GT(sink->checkpoint, checkpoint);
+  world_.RunFor(seconds(1));
+  const auto page = Await<StatusOr<LeasePage>>(
+      [&](auto done) { world_.node(2).leases().List(LeaseId(), 1, {Soon()}, done); });
+  EXPECT_EQ(std::chrono::round<seconds>(page.value().leases.at(0).remaining), seconds(2));
+  world_.RunFor(std::chrono::milliseconds(1'900));
+  EXPECT_EQ(world_.Read(0, "k0"), "v");
+  world_.RunFor(std::chrono::milliseconds(400));
+  EXPECT_EQ(world_.Read(0, "k0"), "(none)");
+}
+
+TEST_F(Coordination, TheCheckpointOfAnIdleWatchStaysWithinTheRetention) {
+  const auto sink = std::make_shared<RecordingSink>();
+  const auto stream = Watch(
+      sink,
+      {.range = {.keyspace = Change(0, CreateKeyspaceCall{{.name = "a", .retention = seconds(30)}})
+                                 .keyspace},
+       .checkpoint_interval = seconds(1)});
+  world_.RunFor(seconds(100));
+  const std::uint64_t checkpoint_ms = MillisecondsOf(sink->checkpoint);
+  EXPECT_LE(MillisecondsOf(world_.Put(0, "k", "v").origin.timestamp) - checkpoint_ms, 15'000U);
+}
+
+TEST_F(Coordination, AMonitorThatHasMissedRenewalsDoesNotEndTheLease) {
+  const LeaseId lease = Grant(seconds(4));
+  RenewEverySecond(lease, 3);
+  world_.network().DropIf([](const raft::PeerMessage& message) {
+    const auto* call = std::get_if<raft::Call>(&message.payload);
+    return call != nullptr &&
+           call->method == static_cast<std::uint32_t>(raft::PeerMethod::kLeaseTimers);
+  });
+  RenewEverySecond(lease, 10);
+}
+
+TEST_F(Coordination, ARenewalThatRacesWithTheExpiryFailsOrHolds) {
+  using Ttls = StatusOr<std::vector<Duration>>;
+  std::vector<LeaseId> leases(200);
+  std::ranges::generate(leases, [this] { return Grant(seconds(5)); });
+  for (int round = 0; round < 2; ++round) {
+    world_.RunFor(seconds(1));
+    ASSERT_TRUE(Await<Ttls>([&](auto done) {
+                  world_.node(0).leases().KeepAlive(leases, {Soon()}, done);
+                }).ok());
+  }
+  world_.RunFor(std::chrono::milliseconds(5'090));
+  std::vector<LeaseId> renewed;
+  for (const LeaseId lease : leases) {
+    world_.node(0).leases().KeepAlive({lease}, {Soon()}, [&renewed, lease](const Ttls& ttls) {
+      if (ttls.value().front() > Duration(0)) renewed.push_back(lease);
+    });
+    world_.RunFor(std::chrono::microseconds(250));
+  }
+  world_.RunFor(seconds(2));
+  EXPECT_THAT(renewed.size(), testing::AllOf(testing::Gt(0), testing::Lt(leases.size())));
+  for (const LeaseId lease : renewed) ASSERT_GT(Renew(1, lease), Duration(0));
+}
+
+TEST_F(Coordination, NewMonitorsCountTheWholeTtlFromWhenTheyTakeOver) {
+  const LeaseId lease = Grant(seconds(3));
+  ASSERT_TRUE(Attach(lease, 0, 1).ok());
+  const kv::KeyspaceId rows = world_.node(0).DirectoryView()->FindKeyspace(kLeaseKeyspaceName)->id;
+  const std::string foreign = LeaseRenewal{seconds(3), {NodeId(99)}}.Encode();
+  ASSERT_TRUE(Ask(0, Puts(rows, {{LeaseRowKey(lease, LeaseRow::kRenewal), foreign}})).status.ok());
+  // Node 99 could renew it for five seconds.
+  world_.RunFor(seconds(8));
+  EXPECT_EQ(world_.Read(0, "k0"), "v");
+  world_.RunFor(seconds(1));
   EXPECT_EQ(world_.Read(0, "k0"), "(none)");
 }
 
