@@ -23,7 +23,7 @@ var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
 	mode      = flag.String("mode", "", "fill, put, get, update or hot")
 	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
-	second    = flag.String("second", "", "hot also puts a key after \"m\": same, own, or disjoint for two own keys")
+	second    = flag.String("second", "", "hot also puts a key after \"m\": same, own, or disjoint for two new keys")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
 	size      = flag.Int("bytes", 256, "the size of a value")
@@ -128,8 +128,6 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 			writes = append(writes, clientv3.OpPut("z", "v"))
 		} else if *second == "own" {
 			writes = append(writes, clientv3.OpPut(fmt.Sprint("z/", worker), "v"))
-		} else if *second == "disjoint" {
-			writes = []clientv3.Op{clientv3.OpPut(key(worker), "v"), clientv3.OpPut(fmt.Sprint("z/", worker), "v")}
 		}
 		var revision int64
 		for start := time.Now(); start.Sub(begun).Seconds() < *seconds; start = time.Now() {
@@ -138,6 +136,10 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 				conditions[0] = clientv3.Compare(clientv3.ModRevision(name), "=", revision)
 			} else if *shape == "blind" {
 				conditions = nil
+			}
+			if *second == "disjoint" {
+				fresh := fmt.Sprint(worker, "/", start.UnixNano())
+				writes = []clientv3.Op{clientv3.OpPut("a/"+fresh, "v"), clientv3.OpPut("z/"+fresh, "v")}
 			}
 			response := must(client.Txn(background).If(conditions...).Then(writes...).Else(get).Commit())
 			if revision = response.Header.Revision; !response.Succeeded {

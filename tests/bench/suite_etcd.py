@@ -73,7 +73,7 @@ def etcd_spanning(run):
     """The same transactions, with a second put in another shard."""
     cases = {shape: {"shape": shape, "second": "same"} for shape in (*HOT_SHAPES, "blind")}
     cases["refresh, own second key"] = {"shape": "refresh", "second": "own"}
-    cases["blind, no shared key"] = {"shape": "blind", "second": "disjoint"}
+    cases["blind, two new keys"] = {"shape": "blind", "second": "disjoint"}
     compare_hot(run, cases, (2, 50, 500), split_at="m")
 
 
