@@ -35,7 +35,11 @@ class RoundTripMeter {
     offset_us_ = stamps.sent_us - Microseconds(now);
     if (stamps.echo_us <= 0 || stamps.echo_us > Microseconds(now)) return;
     const std::chrono::microseconds sample(Microseconds(now) - stamps.echo_us);
-    std::shift_right(samples_.begin(), samples_.end(), 1);
+    // The probes that have queued up during a pause arrive together, and count as one.
+    if (now - sampled_at_ >= kBurst) {
+      std::shift_right(samples_.begin(), samples_.end(), 1);
+      sampled_at_ = now;
+    }
     samples_.front() =
         std::min(sample, std::chrono::duration_cast<std::chrono::microseconds>(kMax));
   }
@@ -44,6 +48,8 @@ class RoundTripMeter {
   Duration value() const { return std::ranges::min(samples_); }
 
  private:
+  static constexpr Duration kBurst = std::chrono::milliseconds(100);
+
   static std::int64_t Microseconds(MonoTime time) {
     return time.time_since_epoch() / std::chrono::microseconds(1);
   }
@@ -51,6 +57,7 @@ class RoundTripMeter {
   // The peer's clock when it sent its last probe, less this node's when that arrived.
   std::optional<std::int64_t> offset_us_;
   std::array<Duration, 3> samples_ = {};
+  MonoTime sampled_at_;
 };
 
 }  // namespace flotilla

@@ -35,6 +35,15 @@ TEST_F(RoundTripMeterTest, ItFollowsALastingDelayButNotAPause) {
   EXPECT_EQ(here_.value(), milliseconds(2));
 }
 
+TEST_F(RoundTripMeterTest, TheProbesThatArriveAfterAPauseAreNoLastingDelay) {
+  for (int i = 0; i < 4; ++i) Exchange(milliseconds(1));
+  for (int i = 0; i < 6; ++i) {
+    const MonoTime sent = now_ + std::chrono::hours(1) + i * milliseconds(500);
+    here_.NoteProbe(there_.ForProbe(sent), now_ + std::chrono::seconds(7));
+  }
+  EXPECT_EQ(here_.value(), milliseconds(2));
+}
+
 TEST_F(RoundTripMeterTest, ProbesOfOlderReleasesAndNonsenseChangeNothing) {
   for (const std::int64_t stamp : {std::int64_t{0}, INT64_MIN, INT64_MAX}) {
     for (int i = 0; i < 3; ++i) here_.NoteProbe({stamp, stamp}, now_);
