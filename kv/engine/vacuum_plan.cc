@@ -62,12 +62,19 @@ bool Worthwhile(const Cluster& cluster, const VacuumRules& rules, bool complete 
   return due > 0 && static_cast<double>(due) >= rules.fraction_min * static_cast<double>(versions);
 }
 
-VacuumSlice SliceOf(const Cluster& cluster, int output_level, bool complete) {
+VacuumSlice SliceOf(const Cluster& cluster, Timestamp safe_point, int output_level, bool complete) {
   VacuumSlice slice;
+  std::uint64_t puts = 0;
+  std::uint64_t deletions = 0;
   for (const VersionTable* table : cluster.tables) {
     slice.tables.push_back(table->number);
     slice.bytes += table->bytes;
+    puts +=
+        table->counts.versions - std::min(table->counts.versions, table->counts.tombstones.count);
+    deletions += table->counts.tombstones.Until(safe_point);
   }
+  // Otherwise the deleted keys may lie beneath the slice.
+  if (complete && puts > 0) slice.deleted_bytes = slice.bytes / puts * std::min(deletions, puts);
   slice.output_level = output_level;
   slice.complete = complete;
   slice.after = {.level0_done = true, .from = cluster.last + '\0'};
@@ -107,7 +114,8 @@ std::optional<VacuumSlice> Level0(const std::vector<VersionTable>& tables,
   const bool worthwhile = Worthwhile(cluster, rules) || HoldsUpDeletions(tables, rules);
   AddOverlapping(tables, rules.base_level, cluster);
   if ((!worthwhile && !Worthwhile(cluster, rules)) || cluster.busy()) return std::nullopt;
-  VacuumSlice slice = SliceOf(cluster, rules.base_level, rules.base_level == rules.last_level);
+  VacuumSlice slice =
+      SliceOf(cluster, rules.safe_point, rules.base_level, rules.base_level == rules.last_level);
   slice.after.from.clear();
   return slice;
 }
@@ -140,7 +148,7 @@ std::optional<VacuumSlice> PlanSlice(const std::vector<VersionTable>& tables,
     past = cluster.last;
     const bool complete = !UnderLevel0(tables, cluster);
     if (!cluster.busy() && Worthwhile(cluster, rules, complete)) {
-      return SliceOf(cluster, rules.last_level, complete);
+      return SliceOf(cluster, rules.safe_point, rules.last_level, complete);
     }
   }
   return std::nullopt;

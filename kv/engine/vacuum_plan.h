@@ -61,6 +61,8 @@ struct VacuumSlice {
   std::vector<std::uint64_t> tables;
   int output_level = 0;
   std::uint64_t bytes = 0;
+  // An estimate of how many of them belong to deleted keys, and need no room in the output.
+  std::uint64_t deleted_bytes = 0;
   // Nothing of what the slice holds lies beneath it.
   bool complete = false;
   VacuumCursor after;

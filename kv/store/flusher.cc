@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "kv/engine/engine_version.h"
+#include "kv/engine/full_disk.h"
 
 namespace flotilla::kv {
 
@@ -14,6 +15,11 @@ void Flusher::Flush(FlushTracker::Waiter done) {
   if (const Status open = engine_.CheckOpen(); !open.ok()) {
     done(open);
     return;
+  }
+  // A flush that fails blocks the group's writes, and in the directory those of the oracle.
+  if (!engine_.flushes().IsFlushed(applied_.index())) {
+    const Status room = CheckRoom(engine_.env(), engine_.path(), kManifestRoomBytes);
+    if (!room.ok()) return done(room);
   }
   if (const Status prepared = PrepareReclaim(); !prepared.ok()) {
     engine_.Warn(fmt::format("could not reclaim disk space: {}", MessageOf(prepared)));

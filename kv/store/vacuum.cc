@@ -61,7 +61,8 @@ Status CompactNextSlice(Engine& engine, Database& database, const VacuumPass& pa
   const bool blobs = !slice && pass.cursor.from != kKeysEnd;
   if (blobs) slice = PlanBlobs(files, pass, rules.last_level);
   if (!slice) return absl::OkStatus();
-  outcome.room = CheckRoom(engine.env(), engine.path(), slice->bytes + kRoomBytes);
+  outcome.room =
+      CheckRoom(engine.env(), engine.path(), slice->bytes - slice->deleted_bytes + kRoomBytes);
   if (!outcome.room.ok()) return absl::OkStatus();
   const bool complete = slice->complete || Planted(Plant::kSliceTakenForAll);
   collector.slice_tombstone_point.store(complete ? rules.tombstone_point.value() : 0);

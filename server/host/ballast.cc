@@ -15,9 +15,9 @@ void Ballast::Check() {
   const std::uint64_t free_bytes = disk.f_bavail * disk.f_frsize;
   // If it were freed early, the program that is filling the disk would take it.
   if (file_ >= 0 && free_bytes < bytes / 64) {
+    Release();
     logger_->error("the disk of {} is full: freed {} MiB of ballast for deletions", directory_,
                    bytes >> 20);
-    Release();
   } else if (file_ < 0 && free_bytes / 2 >= reserve_bytes_) {
     file_ = open(directory_.c_str(), O_TMPFILE | O_WRONLY | O_CLOEXEC, S_IRUSR | S_IWUSR);
     if (file_ >= 0 && fallocate(file_, 0, 0, static_cast<off_t>(bytes)) == 0) return;

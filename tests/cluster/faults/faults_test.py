@@ -4,6 +4,7 @@
 usage: [ALL_FAULTS=1] faults_test.py BIN_DIRECTORY [TEST...]
 """
 
+import contextlib
 import os
 import resource
 import shutil
@@ -157,25 +158,44 @@ class FullDisk(harness.Cluster):
         self.assertLessEqual({*filled, *again}, set(stored))
         self.assertEqual(len(self.kvctl("get", filled[-1]).stdout), 100_000)
 
+    def take_all_space(self, node):
+        def frees_ballast():
+            with (node.data / "other").open("ab", buffering=0) as other:
+                with contextlib.suppress(OSError):
+                    other.write(bytes(40 << 20))
+            time.sleep(1)  # Another write would take the ballast too.
+            return "of ballast" in node.log()
+
+        wait_for("the ballast to be freed", frees_ballast)
+
     def test_a_disk_that_another_program_has_filled_can_be_emptied(self):
         self.form(3, prepare=self.mount)
-        for number in range(30):
-            self.kvctl("put", f"k{number}", os.urandom(50_000).hex())
+        rows = self.directory / "rows.csv"
+        rows.write_text("key,value\n" + "".join(f"k{i % 7}/{i},{os.urandom(2_000).hex()}\n"
+                                                for i in range(1_000)))
+        self.kvctl("import", rows)
+        self.kvctl("vacuum", "run")
         for node in self.nodes:
-            with (node.data / "other").open("wb", buffering=0) as other:
-                other.write(bytes(40 << 20))  # It is cut short.
-        for node in self.nodes:
-            wait_for("the ballast to be freed", lambda node=node: "of ballast" in node.log())
+            self.take_all_space(node)
         self.assertIn("is full", self.fill("a")[1].stderr)
         before = shutil.disk_usage(self.nodes[0].data).free
         self.kvctl("delete", "--prefix", "k")
         self.kvctl("keyspace", "alter", "default", "--retention", "1s")
 
         def is_freed():
-            self.kvctl("vacuum", "run")
+            self.kvctl("vacuum", "run", check=False)
             return shutil.disk_usage(self.nodes[0].data).free > before + (2 << 20)
 
         wait_for("the deleted keys' space", is_freed)
+
+    def test_a_vacuum_without_a_free_byte_stops_nothing(self):
+        self.form(1, prepare=self.mount)
+        node = self.nodes[0]
+        self.kvctl("put", "k", "v")
+        self.take_all_space(node)
+        self.take_all_space(node)
+        self.assertNotEqual(self.kvctl("vacuum", "run", check=False).returncode, 0)
+        self.kvctl("delete", "k")
 
     @unittest.skipUnless(os.environ.get("ALL_FAULTS"), "takes long: ./dev cluster-test runs it")
     def test_a_node_that_had_no_reserve_waits_for_space_too(self):
