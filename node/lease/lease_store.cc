@@ -198,13 +198,17 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
 }
 
 Task<std::map<LeaseId, WriteCall>> LeaseStore::RenewInMemory(std::vector<Renewing> leases) const {
-  const std::set<NodeId> monitors = world_.monitors->Monitors();
-  std::vector<MonitorCalls::Row> current;
+  std::map<std::set<NodeId>, std::vector<MonitorCalls::Row>> by_monitors;
   for (const Renewing& lease : leases) {
-    if (LeaseRenewal::Decode(lease.row.value).monitors == monitors)
-      current.push_back({lease.id, lease.row.version});
+    by_monitors[LeaseRenewal::Decode(lease.row.value).monitors].push_back(
+        {lease.id, lease.row.version});
   }
-  const std::set<LeaseId> renewed = co_await world_.monitors->Renew(monitors, std::move(current));
+  std::set<LeaseId> renewed;
+  for (auto& [named, rows] : by_monitors) {
+    std::set<LeaseId> more = co_await world_.monitors->Renew(named, std::move(rows));
+    renewed.merge(more);
+  }
+  const std::set<NodeId> monitors = world_.monitors->Monitors();
   const kv::KeyspaceId keyspace = world_.client->image()->FindKeyspace(kLeaseKeyspaceName)->id;
   std::map<LeaseId, WriteCall> writes;
   for (const Renewing& lease : leases) {
@@ -393,32 +397,40 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   }
 }
 
-// Timestamps may jump ahead, so the result is only for display.
-Task<> LeaseStore::EstimateRemaining(std::span<LeaseInfo> leases, std::vector<kv::GetResult> rows,
-                                     Timestamp now) const {
+Task<Status> LeaseStore::EstimateRemaining(std::span<LeaseInfo> leases,
+                                           std::vector<kv::GetResult> rows,
+                                           MonoTime deadline) const {
+  const std::set<NodeId> current = world_.monitors->Monitors();
   std::map<std::set<NodeId>, std::vector<std::size_t>> by_monitors;
   for (std::size_t i = 0; i < leases.size(); ++i) {
-    const LeaseRenewal renewal = LeaseRenewal::Decode(rows[i].value);
-    const milliseconds passed(MillisecondsOf(now) - MillisecondsOf(std::min(now, rows[i].version)));
-    leases[i].remaining = std::max<Duration>(renewal.remaining - passed, Duration(0));
-    by_monitors[renewal.monitors].push_back(i);
+    const std::set<NodeId> named = LeaseRenewal::Decode(rows[i].value).monitors;
+    by_monitors[named.empty() ? current : named].push_back(i);
   }
+  std::vector<std::size_t> unknown;
   for (const auto& [monitors, indexes] : by_monitors) {
     std::vector<MonitorCalls::Row> asked;
     for (const std::size_t i : indexes) asked.push_back({leases[i].id, rows[i].version});
     const auto known = co_await world_.monitors->Remaining(monitors, std::move(asked));
     for (auto left = known.begin(); const std::size_t i : indexes) {
-      leases[i].remaining = std::min((left++)->value_or(leases[i].remaining), leases[i].ttl);
+      if (!*left) unknown.push_back(i);
+      leases[i].remaining = std::min((left++)->value_or(Duration(0)), leases[i].ttl);
     }
   }
+  if (unknown.empty()) co_return absl::OkStatus();
+  // Timestamps may jump ahead, so this is only for display.
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await world_.client->FreshTimestamp(deadline));
+  for (const std::size_t i : unknown) {
+    const milliseconds passed(MillisecondsOf(now) - MillisecondsOf(std::min(now, rows[i].version)));
+    leases[i].remaining =
+        std::max<Duration>(LeaseRenewal::Decode(rows[i].value).remaining - passed, Duration(0));
+  }
+  co_return absl::OkStatus();
 }
 
 Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseCaller caller) {
-  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(caller.deadline);
-  if (!now.ok()) co_return now.status();
   std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState),
                                 LeaseRowKey(id, LeaseRow::kRenewal)};
-  const auto rows = co_await Get(std::move(keys), *now, caller.deadline);
+  const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
   if (!rows.ok()) co_return rows.status();
   if (!rows->front().found) {
     const Status ended = co_await ReportEnded(id, caller.deadline);
@@ -428,7 +440,8 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
   if (!lease) co_return NoSuchLease();
   LeaseInfo info = *std::move(lease);
   std::vector<kv::GetResult> renewal{rows->back()};
-  co_await EstimateRemaining(std::span(&info, 1), std::move(renewal), *now);
+  CO_RETURN_IF_ERROR(
+      co_await EstimateRemaining(std::span(&info, 1), std::move(renewal), caller.deadline));
   if (!with_keys) co_return info;
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (!keyspace.ok()) co_return keyspace.status();
@@ -448,12 +461,9 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (ReasonOf(keyspace.status()) == Reason::kKeyspaceNotFound) co_return listed;
   if (!keyspace.ok()) co_return keyspace.status();
-  const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(caller.deadline);
-  if (!now.ok()) co_return now.status();
   kv::ScanRequest request{.keyspace = *keyspace,
                           .start = LeaseRowKey(after, LeaseRow::kEnding) + '\0',
-                          .end = std::string(kLeaseRowsEnd),
-                          .as_of = *now};
+                          .end = std::string(kLeaseRowsEnd)};
   kv::GetResult renewal;
   std::vector<kv::GetResult> renewals;
   std::uint32_t examined = 0;
@@ -482,7 +492,8 @@ Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, L
       }
     }
   }
-  co_await EstimateRemaining(listed.leases, std::move(renewals), *now);
+  CO_RETURN_IF_ERROR(
+      co_await EstimateRemaining(listed.leases, std::move(renewals), caller.deadline));
   co_return listed;
 }
 

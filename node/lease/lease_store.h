@@ -82,8 +82,8 @@ class LeaseStore {
   // Renews in memory the leases whose rows allow that, and returns the writes for the others.
   Task<std::map<LeaseId, WriteCall>> RenewInMemory(std::vector<Renewing> leases) const;
   // Sets `remaining` of each lease, from the renewal row at the same index and from its monitors.
-  Task<> EstimateRemaining(std::span<LeaseInfo> leases, std::vector<kv::GetResult> rows,
-                           Timestamp now) const;
+  Task<Status> EstimateRemaining(std::span<LeaseInfo> leases, std::vector<kv::GetResult> rows,
+                                 MonoTime deadline) const;
   // At most `limit` attachments, stale ones included. `spans` must be loaded.
   Task<StatusOr<std::vector<Attachment>>> ReadAttachments(kv::KeyspaceId keyspace, LeaseId id,
                                                           const LeaseSpans* spans,

@@ -24,6 +24,11 @@ MonitorCalls::Request TimersRequestOf(const std::vector<MonitorCalls::Row>& rows
   return request;
 }
 
+// While the cluster works, one of such monitors runs.
+bool IsMajorityOf(const std::set<NodeId>& monitors, const std::set<NodeId>& voters) {
+  return 2 * monitors.size() > voters.size() && std::ranges::includes(voters, monitors);
+}
+
 }  // namespace
 
 MonitorCalls::MonitorCalls(World world) : world_(std::move(world)) {
@@ -40,31 +45,40 @@ MonitorCalls::MonitorCalls(World world) : world_(std::move(world)) {
 
 std::set<NodeId> MonitorCalls::Monitors() const {
   if (world_.client->image()->cluster_version() < kMemoryRenewalsVersion) return {};
-  return world_.voters();
+  const std::set<NodeId> voters = world_.voters();
+  std::set<NodeId> responding = voters;
+  std::erase_if(responding, [this](NodeId node) { return IsSuspended(node); });
+  return IsMajorityOf(responding, voters) ? responding : voters;
 }
 
-Task<Status> MonitorCalls::Ask(NodeId monitor, const Request* request, Response* response) const {
+bool MonitorCalls::IsSuspended(NodeId monitor) const {
+  const auto until = suspended_.find(monitor);
+  return until != suspended_.end() && world_.client->Now() < until->second;
+}
+
+Task<Status> MonitorCalls::Ask(NodeId monitor, const Request* request, Response* response) {
   if (monitor == world_.client->self()) {
     *response = world_.serve(*request);
     co_return absl::OkStatus();
   }
+  if (IsSuspended(monitor)) co_return Error(Reason::kUnreachable, "a lease monitor is silent");
   const auto call = [&](auto done) {
     world_.calls->Call(monitor, raft::PeerMethod::kLeaseTimers, Bytes(request->SerializeAsString()),
                        kMonitorTimeout, {}, std::move(done));
   };
-  CO_ASSIGN_OR_RETURN(const Bytes body, co_await AwaitResult<Bytes>(call));
-  if (response->ParseFromString(std::string(body.view())) &&
+  const StatusOr<Bytes> body = co_await AwaitResult<Bytes>(call);
+  if (body.ok() && response->ParseFromString(std::string(body->view())) &&
       response->timers_size() == request->leases_size()) {
     co_return absl::OkStatus();
   }
   response->Clear();
-  co_return Error(Reason::kUnreachable, "a lease monitor sent a malformed response");
+  suspended_[monitor] = world_.client->Now() + kMonitorSuspension;
+  co_return Error(Reason::kUnreachable, "a lease monitor gave no valid response");
 }
 
 Task<std::set<LeaseId>> MonitorCalls::Renew(std::set<NodeId> monitors, std::vector<Row> rows) {
   std::set<LeaseId> renewed;
-  if (monitors.empty() || rows.empty() || world_.client->Now() < suspended_until_)
-    co_return renewed;
+  if (!IsMajorityOf(monitors, world_.voters())) co_return renewed;
   const Request request = TimersRequestOf(rows, /*renew=*/true);
   std::vector<Response> responses(monitors.size());
   std::vector<Task<Status>> calls;
@@ -72,10 +86,7 @@ Task<std::set<LeaseId>> MonitorCalls::Renew(std::set<NodeId> monitors, std::vect
   for (const NodeId monitor : monitors)
     calls.push_back(Ask(monitor, &request, &responses[calls.size()]));
   const Status asked = co_await RunConcurrently(std::move(calls), monitors.size());
-  if (!asked.ok() && !Planted(Plant::kRenewalSkipsMonitor)) {
-    suspended_until_ = world_.client->Now() + kMonitorSuspension;
-    co_return renewed;
-  }
+  if (!asked.ok() && !Planted(Plant::kRenewalSkipsMonitor)) co_return renewed;
   for (const Row& row : rows) renewed.insert(row.id);
   for (const Response& response : responses) {
     for (auto row = rows.begin(); const Response::Timer& timer : response.timers()) {
@@ -87,7 +98,7 @@ Task<std::set<LeaseId>> MonitorCalls::Renew(std::set<NodeId> monitors, std::vect
 }
 
 Task<std::vector<std::optional<Duration>>> MonitorCalls::Remaining(std::set<NodeId> monitors,
-                                                                   std::vector<Row> rows) const {
+                                                                   std::vector<Row> rows) {
   std::vector<std::optional<Duration>> remaining(rows.size());
   const Request request = TimersRequestOf(rows, /*renew=*/false);
   std::vector<NodeId> order(monitors.begin(), monitors.end());

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <set>
 #include <vector>
@@ -40,21 +41,24 @@ class MonitorCalls {
   // Handles PeerMethod::kLeaseTimers.
   explicit MonitorCalls(World world);
 
-  // The monitors that a new renewal row names. None before kMemoryRenewalsVersion.
+  // The monitors that a new renewal row names: the voters, without a minority that does not
+  // respond. None before kMemoryRenewalsVersion.
   std::set<NodeId> Monitors() const;
   // Returns the leases that all of `monitors` have renewed. The rows must name exactly these.
+  // There are none unless these are a majority of the voters.
   Task<std::set<LeaseId>> Renew(std::set<NodeId> monitors, std::vector<Row> rows);
   // The remaining time of each lease, if a monitor knows it.
   Task<std::vector<std::optional<Duration>>> Remaining(std::set<NodeId> monitors,
-                                                       std::vector<Row> rows) const;
+                                                       std::vector<Row> rows);
 
  private:
+  bool IsSuspended(NodeId monitor) const;
   // After an error, `response` has no timers.
-  Task<Status> Ask(NodeId monitor, const Request* request, Response* response) const;
+  Task<Status> Ask(NodeId monitor, const Request* request, Response* response);
 
   const World world_;
-  // A monitor has not responded, so renewals do not wait for it until then.
-  MonoTime suspended_until_;
+  // The monitors that have not responded, and until when no call waits for them.
+  std::map<NodeId, MonoTime> suspended_;
 };
 
 }  // namespace flotilla

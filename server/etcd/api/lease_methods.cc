@@ -27,6 +27,16 @@ Task<Timestamp> PresentOrKnown(Backend* backend) {
   co_return now.value_or(backend->known());
 }
 
+// As in etcd, the calls that wait for no disk report the revision that this node knows.
+Task<Timestamp> RecentOf(const Context* context) {
+  Timestamp now = co_await context->backend().Recent();
+  if (context->keyspace.revisions.Of(now) <=
+      std::max<std::int64_t>(context->keyspace.compacted, 1)) {
+    now = co_await PresentOrKnown(&context->backend());
+  }
+  co_return now;
+}
+
 // Renewals in flight. Their result comes on any thread.
 struct RenewalBatch {
   std::vector<LeaseId> ids;
@@ -49,12 +59,7 @@ std::shared_ptr<RenewalBatch> StartRenewals(const Context& context, std::vector<
 
 Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch) {
   CO_RETURN_IF_ERROR(batch->ttls.status());
-  // As in etcd, the header has the revision that this node knows.
-  Timestamp now = co_await context->backend().Recent();
-  if (context->keyspace.revisions.Of(now) <=
-      std::max<std::int64_t>(context->keyspace.compacted, 1)) {
-    now = co_await PresentOrKnown(&context->backend());
-  }
+  const Timestamp now = co_await RecentOf(context);
   pb::LeaseKeepAliveResponse response;
   context->FillHeader(now, response);
   for (std::size_t i = 0; i < batch->ids.size(); ++i) {
@@ -131,7 +136,7 @@ Task<Status> LeaseKeepAlive(Context* context) {
 Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* request,
                              pb::LeaseTimeToLiveResponse* response) {
   Backend& backend = context->backend();
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  const Timestamp now = co_await RecentOf(context);
   const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
     backend.node().leases().Inspect(LeaseOf(request->id()), request->keys(),
                                     LeaseCallerOf(*context), std::move(done));
@@ -155,7 +160,7 @@ Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* reque
 Task<Status> LeaseLeases(Context* context, pb::LeaseLeasesRequest* /*request*/,
                          pb::LeaseLeasesResponse* response) {
   Backend& backend = context->backend();
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  const Timestamp now = co_await RecentOf(context);
   context->FillHeader(now, *response);
   LeaseId after;
   const auto list = [&](auto done) {

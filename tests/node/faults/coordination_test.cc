@@ -267,6 +267,22 @@ TEST_F(Coordination, WatchesAndRenewalsWriteNothing) {
   EXPECT_EQ(world_.Read(0, "k0"), "(none)");
 }
 
+TEST_F(Coordination, RenewingAndInspectingWriteNothingWhileAVoterIsDown) {
+  const LeaseId lease = Grant(seconds(5));
+  RenewEverySecond(lease, 2);
+  world_.cluster().Kill(2);
+  RenewEverySecond(lease, 10);
+  const std::vector<raft::Index> before = LogEnds();
+  RenewEverySecond(lease, 8);
+  const auto info = Await<StatusOr<LeaseInfo>>([&](auto done) {
+    world_.node(0).leases().Inspect(lease, /*with_keys=*/false, {Soon()}, done);
+  });
+  EXPECT_GT(info.value().remaining, seconds(4));
+  EXPECT_EQ(LogEnds(), before);
+  ASSERT_TRUE(world_.cluster().Start(2));
+  RenewEverySecond(lease, 20);
+}
+
 TEST_F(Coordination, TheCheckpointOfAnIdleWatchStaysWithinTheRetention) {
   const auto sink = std::make_shared<RecordingSink>();
   const auto stream = Watch(
