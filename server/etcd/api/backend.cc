@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 
 #include "base/planted.h"
 #include "server/etcd/api/errors.h"
@@ -13,7 +14,8 @@ namespace {
 // Patroni rejects a lower term than it has seen, from any node and also from the etcd that the data
 // came from. No term is common to all shards, so this one is constant and large.
 constexpr std::uint64_t kReportedTerm = 1'000'000;
-constexpr Duration kRecentFor = std::chrono::seconds(1);
+constexpr Duration kRecentWithin = std::chrono::milliseconds(500);
+constexpr Duration kRecentPollMin = std::chrono::milliseconds(1);
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
 
@@ -86,11 +88,20 @@ Task<StatusOr<Timestamp>> Backend::Present() {
 }
 
 Task<Timestamp> Backend::Recent() {
-  if (const MonoTime now = client().Now(); now >= idle_expires_) {
-    idle_expires_ = now + kRecentFor;
-    const Timestamp taken = co_await client().IdleTimestamp();
-    idle_ = std::max(idle_, taken);
+  Timestamp taken = co_await client().IdleTimestamp();
+  if (!taken) {
+    // A request that waits for the oracle's disk does not end at its deadline.
+    const MonoTime deadline = client().Now() + kRecentWithin;
+    const auto fresh = std::make_shared<std::atomic<Timestamp>>();
+    client().TakeTimestamp(
+        deadline, [fresh](const StatusOr<Timestamp>& now) { *fresh = now.value_or(Timestamp()); });
+    for (Duration pause = kRecentPollMin; !fresh->load() && client().Now() < deadline; pause *= 2) {
+      const bool go_on = co_await SleepFor(pause);
+      if (!go_on) break;
+    }
+    taken = *fresh;
   }
+  idle_ = std::max(idle_, taken);
   co_return std::max(idle_, known_);
 }
 

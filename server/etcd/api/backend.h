@@ -51,7 +51,8 @@ class Backend {
   Task<StatusOr<Timestamp>> Present();
   // The newest timestamp that this front end has seen.
   Timestamp known() const { return known_; }
-  // Normally at most a second behind the last write. It neither causes nor awaits a disk write.
+  // Like Present(), but an idle cluster writes nothing for it. While the oracle is stalled, it is
+  // the newest timestamp that this node knows.
   Task<Timestamp> Recent();
 
   // The write is repeated through changes of the leader, and takes effect at most once.
@@ -70,7 +71,6 @@ class Backend {
   MonoTime known_at_;
   // Apart from `known_`, because it may be too old for a session.
   Timestamp idle_;
-  MonoTime idle_expires_;
   SessionWriter writer_;
 };
 

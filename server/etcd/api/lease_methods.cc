@@ -27,7 +27,7 @@ Task<Timestamp> PresentOrKnown(Backend* backend) {
   co_return now.value_or(backend->known());
 }
 
-// As in etcd, the calls that wait for no disk report the revision that this node knows.
+// For the calls that wait for no disk. Its revision is not a compacted one.
 Task<Timestamp> RecentOf(const Context* context) {
   Timestamp now = co_await context->backend().Recent();
   if (context->keyspace.revisions.Of(now) <=
