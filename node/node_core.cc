@@ -88,6 +88,8 @@ void NodeCore::MakeRequestPath() {
           .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
       world_.clock, control_.get(), calls_.get(), directory_.copy(), &replicas_,
       std::bind_front(&NodeCore::RefreshDirectory, this), &oracle_->client());
+  peer_transport_.SetReconnectListener(
+      std::bind_front(&RequestRouter::OnReconnected, router_.get()));
   const auto idle_timestamp = [this](LocalClient::TimestampCallback done) {
     oracle_->client().TakeIdle(
         [this, done = std::move(done)](const StatusOr<Timestamp>& taken) mutable {

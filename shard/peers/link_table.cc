@@ -16,11 +16,11 @@ void LinkTable::SetPeers(const std::set<NodeId>& peers, MonoTime now) {
   for (const NodeId node : peers) links_.try_emplace(node, Link{.heard_at = now, .worked_at = now});
 }
 
-void LinkTable::NoteHeard(NodeId node, MonoTime now) {
+bool LinkTable::NoteHeard(NodeId node, MonoTime now) {
   const auto found = links_.find(node);
-  if (found == links_.end()) return;
+  if (found == links_.end()) return false;
   found->second.heard_at = now;
-  found->second.connected = true;
+  return !std::exchange(found->second.connected, true) && !found->second.relay;
 }
 
 std::vector<LinkTable::RouteChange> LinkTable::NoteRelayed(NodeId node, NodeId relay,

@@ -45,8 +45,9 @@ class LinkTable {
   // A new peer counts as working until it has had the time to prove it.
   void SetPeers(const std::set<NodeId>& peers, MonoTime now);
 
-  // A message of the peer has arrived directly.
-  void NoteHeard(NodeId node, MonoTime now);
+  // A message of the peer has arrived directly. Returns true if that ends a time in which the peer
+  // had no way to send here.
+  bool NoteHeard(NodeId node, MonoTime now);
   // A message of the peer has arrived through `relay`. If nothing arrives directly, the responses
   // take the same way at once. Returns the route that this changes, if any.
   std::vector<RouteChange> NoteRelayed(NodeId node, NodeId relay, MonoTime now);

@@ -207,6 +207,7 @@ void PeerTransport::Receive(std::vector<raft::PeerMessage> messages, bool relaye
   const MonoTime now = clock_->Now();
   IncarnationGate::Verdict verdict = IncarnationGate::Verdict::kDrop;
   bool unknown = false;
+  bool reconnected = false;
   {
     const MutexLock lock(mutex_);
     if (stopped_ || fenced_.contains(from)) return;
@@ -214,11 +215,14 @@ void PeerTransport::Receive(std::vector<raft::PeerMessage> messages, bool relaye
     if (verdict == IncarnationGate::Verdict::kDrop) return;
     unknown =
         !relayed && stamp.incarnation && gate_.Accepted(from).incarnation != stamp.incarnation;
-    if (verdict == IncarnationGate::Verdict::kPass && !relayed) links_.NoteHeard(from, now);
+    if (verdict == IncarnationGate::Verdict::kPass && !relayed) {
+      reconnected = links_.NoteHeard(from, now);
+    }
     if (verdict == IncarnationGate::Verdict::kHold && !relayed) {
       gate_.Hold(std::exchange(messages, {}), now);
     }
   }
+  if (reconnected) on_reconnected_(from);
   if (unknown) hooks_.verify(from);
   if (verdict != IncarnationGate::Verdict::kPass) return;
   std::erase_if(messages, [&](const raft::PeerMessage& message) {

@@ -87,6 +87,12 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   // Whether more than half of the nodes that are heard, this one included, report a slow disk.
   bool MostDisksAreSlow() const;
 
+  // Set it before Start(). It is called when a node is heard again after a broken stream. That node
+  // has dropped what it sent in between.
+  void SetReconnectListener(std::function<void(NodeId)> listener) {
+    on_reconnected_ = std::move(listener);
+  }
+
  private:
   // raft::TransportHandler
   void OnMessages(std::vector<raft::PeerMessage> messages) override;
@@ -105,6 +111,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   // These are set before the first message is sent or received.
   raft::Incarnation incarnation_;
   Hooks hooks_;
+  std::function<void(NodeId)> on_reconnected_ = [](NodeId) {};
   const raft::CallTranslator* translator_ = nullptr;
   raft::TransportHandler* handler_ = nullptr;
   std::atomic<bool> slow_disk_{false};

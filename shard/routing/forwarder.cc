@@ -108,6 +108,10 @@ void Forwarder::OnUnreachable(NodeId node) {
   Recall([&](const Message& message) { return message.to == node; }, /*idempotent_only=*/false);
 }
 
+void Forwarder::OnReconnected(NodeId node) {
+  Recall([&](const Message& message) { return message.to == node; }, /*idempotent_only=*/true);
+}
+
 void Forwarder::OnNewLeader(GroupId group, NodeId leader) {
   Recall([&](const Message& message) { return message.group == group && message.to != leader; },
          /*idempotent_only=*/true);

@@ -32,6 +32,8 @@ class Forwarder {
   // Sends requests of one group to `to`. Skips those that are in flight or have a response.
   void Forward(GroupId group, NodeId to, std::vector<Ticket> tickets) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Parks the idempotent requests that went to `node`, whose responses may have been dropped.
+  void OnReconnected(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Parks the idempotent requests that went to `node`. The others fail with OUTCOME_UNKNOWN.
   void OnUnreachable(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Parks the group's idempotent requests that went to another node than `leader`, because a former

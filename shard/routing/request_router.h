@@ -99,6 +99,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   // The local replica has seen a change of leader. `leader` may be zero.
   void OnLeader(GroupId group, NodeId leader);
   void OnUnreachable(NodeId node);
+  void OnReconnected(NodeId node) { forwarder_.OnReconnected(node); }
   void OnDirectoryChange() { retries_.Retry(); }
   // Sets the nodes that the transport can address. No other node is taken for a leader.
   void SetPeers(std::set<NodeId> peers);

@@ -41,6 +41,27 @@ int SeparateLeaders(NodeWorld& world) {
   return directory;
 }
 
+TEST(Reconnection, ARequestWhoseResponseWasDroppedIsSentAgain) {
+  NodeWorld world;
+  const int leader = world.AwaitLeader();
+  const int follower = (leader + 1) % 3;
+  const NodeId leader_id = world.IdentityOf(leader);
+  const NodeId follower_id = world.IdentityOf(follower);
+  ASSERT_TRUE(world.Put(follower, "k", "v").status.ok());
+  // The follower has a new stream before the leader has one.
+  world.network().DropIf(
+      [=](const raft::PeerMessage& message) { return message.to == follower_id; });
+  world.RunFor(milliseconds(10));
+  world.network().BreakConnection(sim::SimCluster::AddressOf(follower), leader_id);
+  world.RunFor(milliseconds(10));
+  const NodeWorld::Answer read = world.Begin(follower, NodeWorld::Get("k"));
+  world.RunFor(milliseconds(30));
+  EXPECT_FALSE(read->has_value());
+  world.network().DropIf(nullptr);
+  ASSERT_TRUE(world.Await([&] { return read->has_value(); }, seconds(1)));
+  EXPECT_EQ(NodeWorld::ValueOf(world.Wait(read)), "v");
+}
+
 TEST(LinkTable, APauseOfThisProcessBreaksNoLink) {
   LinkTable table;
   MonoTime now;
