@@ -168,6 +168,13 @@ void Core::Impl::DeferTo(NodeId candidate, bool longer_log) {
 }
 
 void Core::Impl::OnVoteRequest(const Message& message, const VoteRequest& request) {
+  if (request.pre_vote && request.transfer) {
+    Leading* const lead = leading();
+    if (lead != nullptr && lead->transfer && lead->transfer->target == message.from) {
+      lead->transfer->accepted = true;
+    }
+    return;
+  }
   // Within the term a promised lease binds too: the term may have been entered without a vote.
   if ((options_.leases || timer_.promised > 0) && !request.transfer && Sticky()) return;
   // Who asks need not be in this node's configuration, nor need this node be a voter in it: the

@@ -30,6 +30,8 @@ struct Transfer {
   NodeId target;
   int ticks = 0;
   bool sent = false;  // TimeoutNow has left
+  // The target has announced its campaign.
+  bool accepted = false;
 };
 
 struct Leading {

@@ -53,8 +53,10 @@ void Core::Impl::AdvanceTransfer(Leading& lead) {
 void Core::Impl::TickTransfer(Leading& lead) {
   if (!lead.transfer) return;
   // The target needs up to two syncs to catch up, and another to campaign.
-  const int syncs = std::min(3 * lead.commit_latency.last(),
-                             kTransferExtensionMax * options_.election_timeout_ticks);
+  const int extension_max = kTransferExtensionMax * options_.election_timeout_ticks;
+  const int syncs = lead.transfer->accepted
+                        ? extension_max
+                        : std::min(3 * lead.commit_latency.last(), extension_max);
   if (++lead.transfer->ticks >= PeerTimeout() + round_trip_ticks_ + syncs) lead.transfer.reset();
 }
 
@@ -68,7 +70,17 @@ bool Core::Impl::FollowersOutpaceDisk() const {
 
 void Core::Impl::OnTimeoutNow() {
   // A learner, or a node that was removed since, is not to lead.
-  if (std::holds_alternative<Following>(role_) && MayCampaign()) Campaign(/*transfer=*/true);
+  if (!std::holds_alternative<Following>(role_) || !MayCampaign()) return;
+  // The vote requests leave only after a sync. A pre-vote request tells the leader at once to wait
+  // for them, because a new entry would make this node lose and leave the group without a leader.
+  if (leader_) {
+    out_.now.push_back({leader_, term_.Next(),
+                        VoteRequest{.last_index = log_.last(),
+                                    .last_term = log_.last_term(),
+                                    .pre_vote = true,
+                                    .transfer = true}});
+  }
+  Campaign(/*transfer=*/true);
 }
 
 }  // namespace flotilla::raft

@@ -7,6 +7,13 @@
 namespace flotilla::raft {
 namespace {
 
+void TickLeaderWithoutDisks(Cluster& cluster, int ticks) {
+  for (int i = 0; i < ticks; ++i) {
+    cluster.DeliverAll();
+    cluster.Tick(1);
+  }
+}
+
 TEST(RaftTransfer, TheTargetLeadsAtOnce) {
   Cluster cluster;
   cluster.Elect(1);
@@ -59,6 +66,26 @@ TEST(RaftTransfer, IsGivenUpWhenTheTargetIsDead) {
   cluster.Round(2);
   EXPECT_TRUE(cluster.Propose(1, "x").first);
   EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+}
+
+// An idle leader has no recent commit latency. An entry that it accepted now would cost the target
+// the election.
+TEST(RaftTransfer, WaitsWhileTheTargetWritesItsVote) {
+  Cluster cluster({.instant_disks = false});
+  cluster.Elect(1);
+  ASSERT_TRUE(cluster.Transfer(1, 3));
+  TickLeaderWithoutDisks(cluster, 60);
+  EXPECT_EQ(cluster.Propose(1, "x").refusal, ProposeRefusal::kTransferring);
+  cluster.Settle();
+  EXPECT_EQ(cluster.leader(), 3u);
+}
+
+TEST(RaftTransfer, IsGivenUpWhenTheTargetsDiskHangs) {
+  Cluster cluster({.instant_disks = false});
+  cluster.Elect(1);
+  ASSERT_TRUE(cluster.Transfer(1, 3));
+  TickLeaderWithoutDisks(cluster, 170);
+  EXPECT_TRUE(cluster.Propose(1, "x").first);
 }
 
 TEST(RaftTransfer, OnlyToAVoter) {
