@@ -26,6 +26,8 @@ constexpr int kSharedWaitDoublingsMax = 4;
 // A queue lingers, and a shared wait lasts, for the longer of this time and this many commits.
 constexpr Duration kContentionPeriod = std::chrono::milliseconds(500);
 constexpr int kContentionPeriodCommits = 20;
+// Bounds the effect of one very slow commit on how long a round outlasts its first request.
+constexpr Duration kPlaceKeptMax = std::chrono::seconds(10);
 
 // The waiting requests that can share a commit with the first.
 QueuedTxns CandidatesOf(const QueuedTxns& waiting) {
@@ -233,7 +235,9 @@ Task<Status> Combiner::RunRound(Queue* queue) {
   if (first.done == nullptr) co_return absl::OkStatus();
   // The others keep the round's place at the locks if the first request times out.
   MonoTime deadline = first.deadline;
-  if (candidates.size() > 1) deadline += deadline - client().Now();
+  if (candidates.size() > 1) {
+    deadline += std::max(deadline - client().Now(), std::min(ContentionPeriod(), kPlaceKeptMax));
+  }
   KeySet awaited =
       queue->shares_wait && !queue->stalled ? AwaitedKeysOf(candidates) : first.footprint().keys;
   const bool shared = awaited.size() > first.footprint().keys.size();

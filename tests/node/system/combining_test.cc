@@ -185,6 +185,21 @@ TEST_F(Combining, ARequestThatTimesOutInTheQueueHasNoEffect) {
   EXPECT_EQ(Read("y"), "(none)");
 }
 
+TEST_F(Combining, ARoundKeepsItsPlaceWhenItsFirstRequestIsAboutToTimeOut) {
+  const Txn holder = Hold("a");
+  const std::vector<kv::WriteOp> ops = {{.key = "a"}, {.key = "z"}};
+  Send(ops, 0, {}, std::chrono::milliseconds(200));
+  Send(ops, 0, {}, std::chrono::milliseconds(250));
+  const auto patient = Send(ops);
+  world_.RunFor(std::chrono::milliseconds(210));
+  const auto later = world_.Begin(
+      2, WriteCall{Bytes(kv::EncodeCommand({.keyspace = keyspace_, .session = {}, .ops = ops}))},
+      std::chrono::seconds(10));
+  world_.RunFor(std::chrono::milliseconds(200));
+  holder->RollBack();
+  EXPECT_LT(CommitOf(patient), CommitOf(later));
+}
+
 TEST_F(Combining, ACrowdOnOverlappingKeysTakesFewCommits) {
   Random random(1);
   std::vector<NodeWorld::Answer> writes;
