@@ -5,8 +5,8 @@
 // later than the moment that the client counts from. A lease ends only by a write on condition that
 // its renewal row is unchanged, so a monitor that is behind or cut off does no harm.
 //
-// The watch gets a checkpoint every second, which needs the oracle and the leaders of @leases, as
-// a renewal does. A longer silence is therefore an outage, and does not count against any lease.
+// The watch gets a checkpoint every second, which needs the oracle and the leaders of @leases. A
+// longer silence is taken for an outage, and does not count against any lease.
 //
 // Lease strand, except for stats().
 #pragma once

@@ -2,6 +2,8 @@
 
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/timestamp.h"
@@ -66,7 +68,28 @@ OracleClient::OracleClient(World world) : world_(std::move(world)) {
 
 void OracleClient::TakeIdle(Done done) {
   if (world_.leads()) return world_.server->TakeIdle({}, std::move(done));
-  AskPeer(raft::PeerMethod::kIdleTimestamp, 1, std::move(done));
+  std::unique_lock lock(mutex_);
+  idle_waiting_.push_back(std::move(done));
+  SendIdle(std::move(lock));
+}
+
+void OracleClient::SendIdle(std::unique_lock<std::mutex> lock) {
+  if (idle_in_flight_ >= under_way_max_ || idle_waiting_.empty()) return;
+  ++idle_in_flight_;
+  std::vector<Done> asked = std::exchange(idle_waiting_, {});
+  lock.unlock();
+  AskPeer(raft::PeerMethod::kIdleTimestamp, 1,
+          [this, asked = std::move(asked)](const StatusOr<Timestamp>& taken) mutable {
+            const GatheringTurn gathering;
+            std::unique_lock relock(mutex_);
+            --idle_in_flight_;
+            if (!taken.ok()) {
+              // Otherwise they would wait for a silent leader twice.
+              std::ranges::move(std::exchange(idle_waiting_, {}), std::back_inserter(asked));
+            }
+            SendIdle(std::move(relock));
+            for (Done& done : asked) done(taken);
+          });
 }
 
 void OracleClient::Take(std::uint64_t count, MonoTime deadline, Done done) {

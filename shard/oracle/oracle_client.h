@@ -47,7 +47,8 @@ class OracleClient final : public TimestampSource {
 
   void Take(std::uint64_t count, MonoTime deadline,
             UniqueFunction<void(StatusOr<Timestamp>)> done) override;
-  // One attempt at OracleServer::TakeIdle(). It needs kMemoryRenewalsVersion. Any thread.
+  // One attempt at OracleServer::TakeIdle(). Concurrent callers may get the same timestamp. It
+  // needs kMemoryRenewalsVersion. Any thread.
   void TakeIdle(UniqueFunction<void(StatusOr<Timestamp>)> done);
 
   // Somebody leads the directory now, perhaps another than before. Any thread.
@@ -66,6 +67,8 @@ class OracleClient final : public TimestampSource {
   void Add(Waiting waiting, bool later);
   // Sends what waits, unless enough requests are in flight. Releases the lock.
   void Send(std::unique_lock<std::mutex> lock);
+  // The same for `idle_waiting_`.
+  void SendIdle(std::unique_lock<std::mutex> lock);
   void Ask(std::uint64_t count, Done done);
   void AskPeer(raft::PeerMethod method, std::uint64_t count, Done done) const;
   void OnAnswer(std::vector<Waiting> asked, const StatusOr<Timestamp>& first);
@@ -82,6 +85,8 @@ class OracleClient final : public TimestampSource {
   std::int64_t under_way_max_ = 1;
   bool timer_ = false;
   std::vector<Waiting> waiting_;
+  std::int64_t idle_in_flight_ = 0;
+  std::vector<Done> idle_waiting_;
   // Timers may outlive this object by a moment; they ask here first.
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

@@ -127,6 +127,16 @@ TEST_F(OracleClientTest, OneRequestServesAllWhoWait) {
   }
 }
 
+TEST_F(OracleClientTest, RequestsForAnIdleTimestampShareTheNextCall) {
+  Take(one);
+  Taken idle;
+  for (int i = 0; i < 100; ++i) two.client.TakeIdle(idle.Sink());
+  wire.Deliver();
+  EXPECT_EQ(wire.requests, 2);
+  ASSERT_EQ(idle.answers.size(), 100u);
+  EXPECT_GT(idle.answers[1].value(), idle.answers[0].value());
+}
+
 TEST_F(OracleClientTest, WhoComesWhileARequestIsUnderWayIsNotServedByIt) {
   Take(two);
   Taken elsewhere;
