@@ -146,6 +146,7 @@ struct Server::Parts {
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
   std::unique_ptr<Ballast> ballast;
+  std::unique_ptr<Strand> ballast_strand;
   std::unique_ptr<ServerTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
@@ -177,6 +178,7 @@ struct Server::Parts {
   Status OpenEtcd();
   Status StartHttp();
   void WatchHealth();
+  void WatchBallast();
   bool Ready() const { return node->Ready() && security->control().ready(); }
 };
 
@@ -258,6 +260,8 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   all.security->control().Start();
   all.collector->Start();
   all.ballast = std::make_unique<Ballast>(config.data_dir, config.storage.disk_reserve, all.logger);
+  all.ballast_strand = all.executor->NewBlockingStrand("ballast");
+  all.WatchBallast();
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   if (all.etcd) {
@@ -486,8 +490,12 @@ Status Server::Parts::StartHttp() {
 // gRPC's health service follows readiness.
 void Server::Parts::WatchHealth() {
   health_reporter->Report(Ready());
-  ballast->Check();
   health->After(kHealthPeriod, [this] { WatchHealth(); });
+}
+
+void Server::Parts::WatchBallast() {
+  ballast->Check();
+  ballast_strand->After(kHealthPeriod, [this] { WatchBallast(); });
 }
 
 Server::Phase Server::phase() const {
@@ -556,6 +564,7 @@ void Server::Stop() {
   parts.security = nullptr;
   parts.transport = nullptr;
   parts.health = nullptr;
+  parts.ballast_strand = nullptr;
   parts.logger->info("stopped");
   parts.logger->flush();
 }
