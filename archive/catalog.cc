@@ -22,7 +22,7 @@ Status CheckLeftOut(const Catalog& catalog, const Manifest& manifest, RestoreSou
   const Timestamp backup(manifest.timestamp());
   for (const auto& [name, last] : catalog.NewestOfEachKeyspace(backup)) {
     const ManifestKeyspace& earlier = *FindEntry(*catalog.backups.at(last), name);
-    if (FindEntry(manifest, earlier.keyspace().id()) != nullptr) continue;
+    if (HoldsLeases(earlier) || FindEntry(manifest, earlier.keyspace().id()) != nullptr) continue;
     if (source.timestamp < backup) {
       return NoBackup(
           fmt::format("keyspace {} may have existed at that time, but the next backup lacks it; "
@@ -151,7 +151,7 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
   if (!manifest.ok()) return manifest.status();
   source.secured = manifest->access().enabled();
   for (const auto& [keyspace, last] : NewestOfEachKeyspace()) {
-    if (at || !name.empty() || last == *time) continue;
+    if (at || !name.empty() || last == *time || keyspace == kLeasesEntry) continue;
     return NoBackup(
         fmt::format("the newest backup lacks keyspace {}, which is in the one at {}; choose a "
                     "backup with --at, or restore each keyspace with --keyspace",
@@ -159,8 +159,19 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
   }
   if (name.empty()) RETURN_IF_ERROR(CheckLeftOut(*this, *manifest, source));
   for (const ManifestKeyspace& entry : manifest->keyspaces()) {
+    if (HoldsLeases(entry)) {
+      ASSIGN_OR_RETURN(source.leases, RunsOf(entry));
+      continue;
+    }
     if (!name.empty() && entry.keyspace().name() != name) continue;
-    if (const Timestamp from = CoveredFrom(*time, entry); source.timestamp < from) {
+    const Timestamp created(entry.keyspace().created_timestamp());
+    if (name.empty() && source.timestamp < created) {
+      source.notices.push_back(fmt::format("keyspace {} is left out, because it was created later",
+                                           entry.keyspace().name()));
+      continue;
+    }
+    if (const Timestamp from = std::max(CoveredFrom(*time, entry), created);
+        source.timestamp < from) {
       return NoBackup(fmt::format(
           "the backups of keyspace {} do not cover that time; the nearest {} {}",
           entry.keyspace().name(),

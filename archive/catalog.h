@@ -24,6 +24,9 @@ struct RestoreSource {
   std::vector<std::string> notices;
   // The cluster had authentication on.
   bool secured = false;
+  // The runs of @leases, newest first. Between two backups they may lack leases that ended before
+  // the second.
+  std::vector<const Run*> leases = {};
 };
 
 struct Catalog {
@@ -50,6 +53,12 @@ struct Catalog {
   // backup. BACKUP_NOT_FOUND names the nearest times that can be restored.
   StatusOr<RestoreSource> Resolve(const std::string& name, Timestamp at) const;
 };
+
+// From format 2 on, every backup has the rows of @leases. They are not restored as a keyspace.
+inline constexpr char kLeasesEntry[] = "@leases";
+inline bool HoldsLeases(const ManifestKeyspace& entry) {
+  return entry.keyspace().name() == kLeasesEntry;
+}
 
 // Null if the manifest lacks the keyspace.
 const ManifestKeyspace* FindEntry(const Manifest& manifest, std::uint32_t keyspace_id);

@@ -27,12 +27,18 @@ class ManifestDemand {
   }
 
   void Note(const Manifest& manifest) {
+    const std::size_t seen_before = seen_.size();
     for (const ManifestKeyspace& entry : manifest.keyspaces()) {
       const std::string& name = entry.keyspace().name();
       const bool wanted = mentions_.empty() ? whole_backups_ == 0 : mentions_.contains(name);
       const bool follows = (wanted && seen_.insert(name).second) ||
                            parents_.contains({manifest.timestamp(), entry.keyspace().id()});
       if (follows && entry.parent() != 0) parents_.emplace(entry.parent(), entry.keyspace().id());
+    }
+    const ManifestKeyspace* const leases = FindEntry(manifest, kLeasesEntry);
+    if (leases != nullptr && leases->parent() != 0 &&
+        (seen_before == 0 || seen_.size() > seen_before)) {
+      parents_.emplace(leases->parent(), leases->keyspace().id());
     }
     if (!manifest.selective()) ++whole_backups_;
     for (auto& [name, count] : mentions_) {

@@ -86,6 +86,9 @@ std::string EncodeMarker(const Marker& marker) {
 }
 
 StatusOr<Marker> DecodeMarker(std::string_view text) {
+  if (text.starts_with(kEncryptedMagic)) {
+    return Error(Reason::kBadRequest, "the location is encrypted: name its key with --key-file");
+  }
   if (const std::uint64_t format = NumberAfter(text, kMarkerHead, 10); format > kArchiveFormat) {
     return Error(Reason::kVersionMismatch,
                  fmt::format("the backup has format {}, and this release reads format {}: use a "

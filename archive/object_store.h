@@ -20,6 +20,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/bytes.h"
@@ -29,6 +30,9 @@
 namespace flotilla::archive {
 
 inline constexpr std::size_t kObjectBytesMax = 60 << 20;
+
+// The first bytes of an encrypted object (storage/encrypted_store.h).
+inline constexpr std::string_view kEncryptedMagic = "FLE1";
 
 struct ObjectInfo {
   std::string name;

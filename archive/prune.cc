@@ -52,8 +52,12 @@ void KeepLastCopies(const Catalog& catalog, const std::vector<Timestamp>& losses
     if (!manifest.ok()) continue;
     for (const ManifestKeyspace& entry : manifest->keyspaces()) {
       const auto& keyspace = entry.keyspace();
+      if (HoldsLeases(entry)) continue;
       if (!seen.emplace(keyspace.id(), keyspace.name()).second || backup >= plan.first) continue;
       if (!plan.bases[backup].insert(keyspace.id()).second) continue;
+      if (const ManifestKeyspace* const leases = FindEntry(*manifest, kLeasesEntry)) {
+        plan.bases[backup].insert(leases->keyspace().id());
+      }
       plan.notices.push_back(
           fmt::format("the backup at {} stays as the last of the dropped keyspace {}",
                       DescribeTime(backup), keyspace.name()));

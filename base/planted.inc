@@ -275,6 +275,10 @@ FLOTILLA_PLANT(kBackupDeletionsOmitted, "backup-deletions-omitted",
                "an incremental backup leaves out deletions")
 FLOTILLA_PLANT(kBackupGapIgnored, "backup-gap-ignored",
                "an incremental backup assumes that no deletion has been garbage-collected")
+FLOTILLA_PLANT(kRestoreUnderDeletions, "restore-under-deletions",
+               "a restore keeps the versions of keys although the target has later deletions")
+FLOTILLA_PLANT(kRestoreKeepsChain, "restore-keeps-chain",
+               "a backup builds on one from before a restore that has kept its versions")
 FLOTILLA_PLANT(kIngestOverwrites, "ingest-overwrites",
                "a restore overwrites keys that have changed since it began")
 

@@ -154,6 +154,13 @@ struct GroupInfo {
   std::optional<ReplicationPolicy> replication;  // that this node goes by as the group's leader
 };
 
+// See shard/directory/protection.h.
+struct KeyspaceProtection {
+  std::string name;
+  std::optional<Duration> backup_age;
+  std::uint32_t lost_ranges = 0;
+};
+
 // A continuous backup of the cluster.
 struct BackupLag {
   JobId job;
@@ -177,6 +184,7 @@ struct NodeInfo {
   ClusterVersion cluster_version;  // Zero until the node is a member.
   NodeHealth health;
   std::vector<BackupLag> backups;
+  std::vector<KeyspaceProtection> keyspaces;
   VerifyStats verify;
   FeedStats feeds;
   LeaseStats leases;

@@ -10,6 +10,7 @@
 #include "base/timestamp.h"
 #include "flotilla/internal/recovery.pb.h"
 #include "node/group_info.h"
+#include "shard/directory/protection.h"
 #include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/request/answers.h"
 
@@ -28,6 +29,19 @@ std::vector<BackupLag> BackupLagsOf(const DirectoryImage& image, std::chrono::mi
     lags.push_back({.job = id, .every = job.archive->every, .lag = std::max(lag, Duration(0))});
   }
   return lags;
+}
+
+std::vector<KeyspaceProtection> ProtectionOf(const DirectoryImage& image,
+                                             std::chrono::microseconds now) {
+  std::vector<KeyspaceProtection> all;
+  for (const auto& [id, keyspace] : image.keyspaces()) {
+    all.push_back({keyspace.name, std::nullopt, LostRangesOf(image, keyspace)});
+    if (const Timestamp last = LastBackupOf(image, keyspace)) {
+      all.back().backup_age =
+          std::max<Duration>(now - std::chrono::milliseconds(MillisecondsOf(last)), Duration(0));
+    }
+  }
+  return all;
 }
 
 Admin::Done WithStatusOnly(UniqueFunction<void(Status)> done) {
@@ -194,6 +208,8 @@ NodeInfo NodeImpl::InfoWithoutGroups() {
   info.verify = verify_->stats();
   info.feeds = coordination_->feeds().stats();
   info.leases = coordination_->leases().stats();
+  info.keyspaces =
+      ProtectionOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   info.backups =
       BackupLagsOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   return info;

@@ -60,7 +60,8 @@ void NodeImpl::MakeBackups() {
             .open_store = core_->world().open_store,
             .create_keyspace = std::bind_front(&NodeManagement::PlanKeyspace, management_.get()),
             .cluster_id = [this] { return core_->storage()->identity()->Get().cluster; },
-            .leads_directory = [this] { return core_->replicas()->Leads(kDirectoryGroup); }});
+            .leads_directory = [this] { return core_->replicas()->Leads(kDirectoryGroup); },
+            .leases = [this] { return &leases(); }});
 }
 
 void NodeImpl::MakeRecovery() {

@@ -9,7 +9,7 @@
 #include <future>
 #include <utility>
 
-#include "archive/storage/stores.h"
+#include "archive/storage/encrypted_store.h"
 #include "base/address.h"
 #include "base/log_queue.h"
 #include "base/logger.h"
@@ -212,6 +212,10 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   const NodeOptions options = ToNodeOptions(config, host, threads);
   LogLimits(*parts->logger, host, threads, options);
   ASSIGN_OR_RETURN(raft::PeerSecurity security, parts->LoadTls());
+  std::optional<storage::BackupKey> backup_key;
+  if (!config.access.backup_key_file.empty()) {
+    ASSIGN_OR_RETURN(backup_key, storage::ReadBackupKey(config.access.backup_key_file));
+  }
   parts->executor = std::make_unique<RealExecutor>(threads);
   parts->health = parts->executor->NewStrand("health");
   raft::PeerLinkOptions links;
@@ -233,8 +237,8 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.cores = threads;
   if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
-  world.open_store = [executor = world.executor](const archive::S3Location& location) {
-    return storage::OpenS3Store(location, executor);
+  world.open_store = [executor = world.executor, backup_key](const archive::S3Location& location) {
+    return storage::OpenKeyedS3Store(location, backup_key, executor);
   };
   // From here on the destructor takes everything down in order.
   std::unique_ptr<Server> server(new Server(std::move(parts)));

@@ -62,6 +62,15 @@ groups:
         for: 5m
         annotations:
           summary: "a continuous backup is {{ $value }} seconds behind"
+      - alert: FlotillaBackupOld
+        expr: flotilla_backup_age_seconds_max > 26 * 3600
+        for: 5m
+        annotations:
+          summary: "the newest backup of a keyspace is {{ $value }} seconds old: see `kvctl status`"
+      - alert: FlotillaRangesLost
+        expr: flotilla_ranges_lost > 0
+        annotations:
+          summary: "{{ $value }} ranges are lost and not filled: see `kvctl doctor`"
       - alert: FlotillaFeedLagging
         expr: flotilla_feed_lag_seconds > 10
         for: 1m

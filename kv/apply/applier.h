@@ -72,6 +72,8 @@ class Applier {
   // These two follow a change of the range. The first also reloads the index of leased keys.
   Status ReloadLocks();
   Status ReloadNextExpiry();
+  // Follows rows of AddLeasedKey().
+  Status ReloadLeasedKeys() { return leases_.Load(engine_.strand_database()); }
   // Versions at `timestamp` were added to the database without passing through this class.
   void ForgetRecentChanges(Timestamp timestamp) {
     changes_.Reset();

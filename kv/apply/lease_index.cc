@@ -141,6 +141,12 @@ StatusOr<LeasedKeysPage> ReadLeasedKeys(const Database& database, const ShardRan
   return page;
 }
 
+Status AddLeasedKey(const Database& database, std::uint64_t lease, std::string_view encoded_key,
+                    rocksdb::WriteBatch& batch) {
+  return FromRocks(batch.Put(database.meta(), LeaseIndexRow(lease, encoded_key), ""),
+                   kLeaseIndexAction);
+}
+
 Status RemoveLeasedKeysOutside(const Database& database, const ShardRange& range,
                                rocksdb::WriteBatch& batch) {
   return ForEachLeasedKey(database, [&](std::string_view row) {

@@ -54,6 +54,9 @@ class LeaseIndex {
 // A page of the part of the request that lies in `range`, which contains its start. Any thread.
 StatusOr<LeasedKeysPage> ReadLeasedKeys(const Database& database, const ShardRange& range,
                                         const LeasedKeysRequest& request);
+// Adds a row to the batch, whether or not it exists.
+Status AddLeasedKey(const Database& database, std::uint64_t lease, std::string_view encoded_key,
+                    rocksdb::WriteBatch& batch);
 // Adds the deletion of the rows for keys outside the range to the batch.
 Status RemoveLeasedKeysOutside(const Database& database, const ShardRange& range,
                                rocksdb::WriteBatch& batch);

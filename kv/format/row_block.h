@@ -1,7 +1,7 @@
 // Row blocks: sorted versions of one keyspace, as backups store them and restores ingest them.
 //
-//   row = prefixed key | timestamp | u8 kind (1 put, 2 deletion) | for a put: expiry, prefixed
-//   value
+//   row = prefixed key | timestamp | u8 kind | for a put: expiry, prefixed value
+//         | for kinds 3 and 4, from cluster version 14 on: created, updates, lease
 //
 // Integers are varints. The key is the encoded key (key_codec.h) without its keyspace, so a block
 // can be restored into another keyspace. Rows are sorted by key, and newest first within a key.
@@ -22,6 +22,7 @@
 #include "base/check.h"
 #include "base/coding.h"
 #include "base/types.h"
+#include "kv/types/key_metadata.h"
 
 namespace flotilla::kv {
 
@@ -30,6 +31,8 @@ inline constexpr std::size_t kRowBlockBytes = 4 << 20;
 // Readers refuse a larger block. It leaves room for one more row with the largest value.
 inline constexpr std::size_t kRowBlockBytesMax = 20 << 20;
 
+enum class BlockRowKind : std::uint8_t { kPut = 1, kDeletion, kPutWithMetadata, kPutAtOwnVersion };
+
 struct BlockRow {
   std::string_view key = {};
   Timestamp timestamp = {};
@@ -37,6 +40,9 @@ struct BlockRow {
   // Cluster time; 0 means never.
   std::uint64_t expires_at_ms = 0;
   std::string_view value = {};
+  KeyMetadata metadata = {};
+  // Only in an ingestion: the put is stored at `timestamp`. Its key must never have had a version.
+  bool keeps_version = false;
 
   bool ExistsAt(std::uint64_t now_ms) const {
     return !deleted && (expires_at_ms == 0 || expires_at_ms > now_ms);
@@ -46,21 +52,33 @@ struct BlockRow {
 inline void AppendBlockRow(std::string& block, const BlockRow& row) {
   AppendPrefixed(block, row.key);
   AppendVarint(block, row.timestamp.value());
-  block.push_back(row.deleted ? 2 : 1);
+  BlockRowKind kind = row.metadata.empty() ? BlockRowKind::kPut : BlockRowKind::kPutWithMetadata;
+  if (row.keeps_version) kind = BlockRowKind::kPutAtOwnVersion;
+  block.push_back(static_cast<char>(row.deleted ? BlockRowKind::kDeletion : kind));
   if (row.deleted) return;
   AppendVarint(block, row.expires_at_ms);
   AppendPrefixed(block, row.value);
+  if (kind == BlockRowKind::kPut) return;
+  AppendVarint(block, row.metadata.created.value());
+  AppendVarint(block, row.metadata.updates);
+  AppendVarint(block, row.metadata.lease);
 }
 
 // Returns false if the bytes are malformed. The row points into them.
 inline bool ReadBlockRow(Reader& reader, BlockRow& row) {
   row = {};
-  std::uint8_t kind = 0;
-  if (!reader.Prefixed(row.key) || !reader.Varint(row.timestamp) || !reader.Byte(kind))
+  std::uint8_t byte = 0;
+  if (!reader.Prefixed(row.key) || !reader.Varint(row.timestamp) || !reader.Byte(byte))
     return false;
-  row.deleted = kind == 2;
-  return row.deleted ||
-         (kind == 1 && reader.Varint(row.expires_at_ms) && reader.Prefixed(row.value));
+  const auto kind = static_cast<BlockRowKind>(byte);
+  row.deleted = kind == BlockRowKind::kDeletion;
+  row.keeps_version = kind == BlockRowKind::kPutAtOwnVersion;
+  if (row.deleted) return true;
+  if (!reader.Varint(row.expires_at_ms) || !reader.Prefixed(row.value)) return false;
+  if (kind != BlockRowKind::kPutWithMetadata && !row.keeps_version)
+    return kind == BlockRowKind::kPut;
+  return reader.Varint(row.metadata.created) && reader.Varint(row.metadata.updates) &&
+         reader.Varint(row.metadata.lease);
 }
 
 inline std::string CompressBlock(std::string_view block) {

@@ -143,7 +143,7 @@ struct TxnDecline {
 // of the group's range. The transaction id is the timestamp at which the restore began. A key that
 // exists, or has changed since then, is left as it is, so the first row for a key wins. The
 // response's `obstacle` has the first key that belongs to another group. The step is alone in its
-// log entry, and needs cluster version 4.
+// log entry, and needs cluster version 4. See also BlockRow::keeps_version.
 struct TxnIngest {
   std::string_view last = {};  // the last encoded key of the block
   std::uint64_t valid_until_ms = 0;

@@ -77,19 +77,21 @@ Status ExportPageOf(VersionIterator& rows, const ExportRequest& request, ExportP
     }
     VersionView version;
     if (!rows.Decode(version)) return Malformed();
-    // A backup has no leases, and etcd's clients rely on a leased key to expire.
-    const bool leased = version.metadata.lease != 0 && HasRevisions(KeyspaceOf(key));
+    const bool leased =
+        !request.key_metadata && version.metadata.lease != 0 && HasRevisions(KeyspaceOf(key));
     version.tombstone = version.tombstone || leased;
     bool exported = IsExported(request, version);
     if (exported && !leased && !request.keys_only) {
       ASSIGN_OR_RETURN(exported, ReadExportedValue(rows, first_of_key, version));
     }
     if (exported) {
-      AppendBlockRow(page.block, {.key = key.substr(kKeyspaceBytes),
-                                  .timestamp = timestamp,
-                                  .deleted = version.tombstone,
-                                  .expires_at_ms = version.expires_at_ms,
-                                  .value = request.keys_only ? "" : version.value});
+      AppendBlockRow(page.block,
+                     {.key = key.substr(kKeyspaceBytes),
+                      .timestamp = timestamp,
+                      .deleted = version.tombstone,
+                      .expires_at_ms = version.expires_at_ms,
+                      .value = request.keys_only ? "" : version.value,
+                      .metadata = request.key_metadata ? version.metadata : KeyMetadata()});
       ++page.rows;
     }
     first_of_key = false;

@@ -25,9 +25,9 @@ constexpr std::uint64_t kIngestSpareBytes = 256 << 10;
 enum class KeyState : std::uint8_t { kFree, kTaken, kIngestedByThisEntry };
 
 // `rows` is at or before the key's newest version. The result is the same on every replica, whether
-// or not it has replaced an expired version with a tombstone.
+// or not it has replaced an expired version with a tombstone. `own` is the version to write.
 StatusOr<KeyState> StateOfKey(VersionIterator& rows, std::string_view key, Timestamp since,
-                              Timestamp at) {
+                              Timestamp at, Timestamp own) {
   if (rows.Valid() && rows.key().compare(key) < 0) rows.Seek(key);
   RETURN_IF_ERROR(FromRocks(rows.status(), "reading the keys to restore"));
   if (!rows.Valid() || !rows.key().starts_with(key)) return KeyState::kFree;
@@ -38,7 +38,7 @@ StatusOr<KeyState> StateOfKey(VersionIterator& rows, std::string_view key, Times
       !rows.Decode(version)) {
     return Malformed();
   }
-  if (changed == at) return KeyState::kIngestedByThisEntry;
+  if (changed == own) return KeyState::kIngestedByThisEntry;
   if (Planted(Plant::kIngestOverwrites)) return KeyState::kFree;
   if (version.Exists(MillisecondsOf(at))) return KeyState::kTaken;
   if (version.expires_at_ms != 0)
@@ -49,8 +49,9 @@ StatusOr<KeyState> StateOfKey(VersionIterator& rows, std::string_view key, Times
 // Adds the row as a put if it `exists`, and otherwise as a tombstone.
 rocksdb::Status PutVersion(const Database& database, std::string_view version_key,
                            const BlockRow& row, bool exists, rocksdb::SstFileWriter& table) {
-  const std::string header = VersionHeader(exists ? kPutVersion : kTombstoneVersion,
-                                           exists ? row.expires_at_ms : 0, /*transaction=*/0);
+  const std::string header =
+      VersionHeader(exists ? kPutVersion : kTombstoneVersion, exists ? row.expires_at_ms : 0,
+                    /*transaction=*/0, exists ? row.metadata : KeyMetadata());
   const std::string_view value = exists ? row.value : std::string_view();
   rocksdb::Status status;
   ForEachRow(version_key, header, value, database.IsLarge(value),
@@ -58,6 +59,17 @@ rocksdb::Status PutVersion(const Database& database, std::string_view version_ke
                if (status.ok()) status = table.Put(key, std::string(first).append(second));
              });
   return status;
+}
+
+Status AddToIndexes(const Database& database, std::string_view key, Timestamp version,
+                    const BlockRow& row, rocksdb::WriteBatch& batch) {
+  if (row.metadata.lease != 0)
+    RETURN_IF_ERROR(AddLeasedKey(database, row.metadata.lease, key, batch));
+  if (row.expires_at_ms == 0) return absl::OkStatus();
+  std::string stored;
+  AppendFixed64(stored, version.value());
+  return FromRocks(batch.Put(database.meta(), ExpiryKey(row.expires_at_ms, key), stored),
+                   "restoring an expiry");
 }
 
 bool IsIngestible(std::string_view block, std::string_view prefix) {
@@ -95,10 +107,13 @@ Status Ingester::Apply(raft::AppliedEntry& applied) {
     ASSIGN_OR_RETURN(result, Evaluate(command, at, batch));
     applied_.set_last_timestamp(at);
   }
-  const bool adds_expiries = batch.Count() > 0;
+  const bool adds_index_rows = batch.Count() > 0;
   RETURN_IF_ERROR(applier_.Write(batch, entry));
   RETURN_IF_ERROR(applier_.FinishWrite(batch, entry));
-  if (adds_expiries) RETURN_IF_ERROR(applier_.ReloadNextExpiry());
+  if (adds_index_rows) {
+    RETURN_IF_ERROR(applier_.ReloadNextExpiry());
+    RETURN_IF_ERROR(applier_.ReloadLeasedKeys());
+  }
   if (applied.proposal) static_cast<WriteProposal&>(*applied.proposal).Complete({result});
   if (result.affected == 0) return absl::OkStatus();
   // A restore sends full blocks until it reaches the end of a shard.
@@ -158,7 +173,6 @@ Status Ingester::BuildTable(const TxnCommand& command, std::string_view block,
   rocksdb::SstFileWriter table(rocksdb::EnvOptions(),
                                database.db().GetOptions(database.versions()));
   std::string key(command.key.substr(0, kKeyspaceBytes));
-  std::string stored;
   BlockRow row;
   for (Reader reader(block); ReadBlockRow(reader, row);) {
     key.replace(kKeyspaceBytes, std::string::npos, row.key);
@@ -167,19 +181,15 @@ Status Ingester::BuildTable(const TxnCommand& command, std::string_view block,
       result.obstacle = std::make_shared<const Obstacle>(Obstacle{.key = key});
       break;
     }
-    ASSIGN_OR_RETURN(const KeyState state, StateOfKey(*rows, key, since, at));
-    if (state == KeyState::kTaken) continue;
     // A row that has expired becomes a deletion, so that every stored expiry is after `since`.
     const bool exists = row.ExistsAt(MillisecondsOf(at));
-    if (exists && row.expires_at_ms != 0) {
-      stored.clear();
-      AppendFixed64(stored, at.value());
-      RETURN_IF_ERROR(
-          FromRocks(batch.Put(database.meta(), ExpiryKey(row.expires_at_ms, key), stored), path));
-    }
+    const Timestamp version = exists && row.keeps_version ? std::min(row.timestamp, at) : at;
+    ASSIGN_OR_RETURN(const KeyState state, StateOfKey(*rows, key, since, at, version));
+    if (state == KeyState::kTaken) continue;
+    if (exists) RETURN_IF_ERROR(AddToIndexes(database, key, version, row, batch));
     if (state == KeyState::kIngestedByThisEntry) continue;
     if (result.affected++ == 0) RETURN_IF_ERROR(FromRocks(table.Open(path), path));
-    AppendVersionSuffix(key, at);
+    AppendVersionSuffix(key, version);
     RETURN_IF_ERROR(FromRocks(PutVersion(database, key, row, exists, table), path));
   }
   return result.affected > 0 ? FromRocks(table.Finish(), path) : absl::OkStatus();

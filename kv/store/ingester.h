@@ -38,7 +38,7 @@ class Ingester {
   Status Apply(raft::AppliedEntry& applied);
 
  private:
-  // Adds the rows of the expiry index to `batch`.
+  // Adds the rows of the indexes of expiries and leases to `batch`.
   StatusOr<WriteResult> Evaluate(const TxnCommand& command, Timestamp at,
                                  rocksdb::WriteBatch& batch);
   // Writes the rows that belong to this group to a table at `path`, and counts them in `result`.

@@ -23,6 +23,9 @@ struct ExportRequest {
   bool throttled = false;
   // The page ends at the first key after this many uncompressed bytes, or after kRowBlockBytes.
   std::uint64_t page_bytes = UINT64_MAX;
+  // From cluster version 14 on: the rows have their metadata. Otherwise the leased keys of a
+  // keyspace with revisions count as deleted, because they would never expire after a restore.
+  bool key_metadata = false;
 };
 
 struct ExportPage {

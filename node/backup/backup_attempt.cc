@@ -28,6 +28,12 @@ bool IsBackedUp(const KeyspaceDescriptor& keyspace, const std::vector<std::strin
          (names.empty() || std::ranges::find(names, keyspace.name) != names.end());
 }
 
+static_assert(kLeaseKeyspaceName == archive::kLeasesEntry);
+
+bool IsIncremental(const archive::ManifestKeyspace& entry) {
+  return entry.parent() != 0 && !archive::HoldsLeases(entry);
+}
+
 void AddUnfilledLosses(const DirectoryImage& image, std::set<Timestamp>& losses) {
   for (const LostRange& range : image.recovery().lost) {
     if (image.Find(kv::KeyspaceOf(range.start)) != nullptr) losses.insert(range.lost_at);
@@ -96,7 +102,9 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   }
   const std::uint64_t rate = world_.request->bytes_per_second;
   for (const auto& [id, keyspace] : image->keyspaces()) {
-    if (!IsBackedUp(keyspace, world_.request->keyspaces)) continue;
+    const bool of_leases =
+        keyspace.name == kLeaseKeyspaceName && image->cluster_version() >= kWholeBackupsVersion;
+    if (!of_leases && !IsBackedUp(keyspace, world_.request->keyspaces)) continue;
     KeyspaceBackupPlan plan = PlanKeyspaceBackup(*image, keyspace, *basis, timestamp_);
     if (!plan.notice.empty()) world_.operation->Report(plan.notice);
     for (kv::ExportRequest& request : plan.spans) {
@@ -109,6 +117,7 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
     archive::ManifestKeyspace& unsaved = *unsaved_.add_keyspaces();
     *unsaved.mutable_keyspace() = plan.entry.keyspace();
     unsaved.set_parent(plan.entry.parent());
+    unsaved.set_key_metadata(plan.entry.key_metadata());
     unsaved.add_runs();
     plan.entry.add_runs();
     *manifest_.add_keyspaces() = std::move(plan.entry);
@@ -117,8 +126,7 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   progress = {.job = progress.job,
               .timestamp = timestamp_,
               .total = spans_.size(),
-              .incremental =
-                  std::ranges::any_of(manifest_.keyspaces(), &archive::ManifestKeyspace::parent)};
+              .incremental = std::ranges::any_of(manifest_.keyspaces(), IsIncremental)};
   world_.operation->Report(basis->progress().empty() ? "" : "resuming an interrupted backup");
   co_return absl::OkStatus();
 }
@@ -200,7 +208,7 @@ Task<Status> BackupAttempt::ExportSpan(Span span) {
       covered.set_end(page.resume);
     }
     BackupProgress& progress = world_.operation->progress();
-    progress.rows += page.rows;
+    if (!archive::HoldsLeases(entry)) progress.rows += page.rows;
     progress.bytes += page.raw_bytes;
     progress.stored_bytes += uploaded->first.bytes;
     world_.operation->Report();
@@ -271,11 +279,13 @@ Task<Status> BackupAttempt::FindDeletions(archive::ManifestKeyspace* entry) {
   const StatusOr<std::vector<const archive::Run*>> runs = catalog->RunsOf(*entry);
   if (!runs.ok()) co_return runs.status();
   for (auto& pass : archive::DivideIntoPasses(*runs, world_.options.merge_memory_bytes)) {
-    DeletionFinder finder(world_.cluster, world_.operation, kv::KeyspaceId(entry->keyspace().id()),
-                          timestamp_);
+    DeletionFinder finder(world_.cluster, world_.operation, *entry, timestamp_);
     const auto next_name = [this](std::string_view /*contents*/) { return NextChunkName(); };
     StatusOr<archive::Run> deletions = co_await finder.Run(std::move(pass), next_name);
     if (!deletions.ok()) co_return deletions.status();
+    for (const archive::Chunk& chunk : deletions->chunks()) {
+      if (!archive::HoldsLeases(*entry)) world_.operation->progress().rows += chunk.rows();
+    }
     *entry->add_runs() = *std::move(deletions);
   }
   co_return absl::OkStatus();
@@ -292,6 +302,12 @@ Task<Status> BackupAttempt::Finish(BackupBasis* basis) {
   if (!refreshed.ok()) co_return refreshed;
   if (world_.cluster->image()->recovery().recovered_at > timestamp_) {
     co_return Error(Reason::kTimestampTooOld, "`kvctl recover` has run during the backup");
+  }
+  // Only `default` can be restored while a backup reads it.
+  const KeyspaceDescriptor first = *world_.cluster->image()->Find(kv::kDefaultKeyspace);
+  if ((first.restoring || first.restored_at >= timestamp_) &&
+      archive::FindEntry(manifest_, first.name) != nullptr) {
+    co_return Error(Reason::kTimestampTooOld, "a restore into `default` has run during the backup");
   }
   for (const Timestamp loss : losses_) {
     CO_RETURN_IF_ERROR(co_await archive::PutObject(store, archive::LossName(loss), "lost\n"));

@@ -20,6 +20,7 @@ bool IsLongEnough(const BackupChain& chain) {
 
 void BackupChain::Extend(Timestamp backup, const archive::ManifestKeyspace& entry) {
   if (entry.parent() == 0) *this = {.keyspace = entry.keyspace().id()};
+  key_metadata = entry.key_metadata();
   last = backup;
   backups.push_back(backup);
   std::vector<const archive::Chunk*> added;
@@ -40,7 +41,9 @@ BackupBasis::BackupBasis(const archive::Catalog& catalog, const std::vector<std:
                          const std::set<Timestamp>& known, const archive::ManifestFiles& progress)
     : newest_(catalog.newest), newest_is_ancestor_(known.contains(newest_)) {
   for (const auto& [name, last] : catalog.NewestOfEachKeyspace()) {
-    if (!keyspaces.empty() && std::ranges::count(keyspaces, name) == 0) continue;
+    if (name != archive::kLeasesEntry && !keyspaces.empty() &&
+        std::ranges::count(keyspaces, name) == 0)
+      continue;
     const archive::ManifestKeyspace& entry = *archive::FindEntry(*catalog.backups.at(last), name);
     BackupChain& chain =
         chains_[name] = {.keyspace = entry.keyspace().id(),

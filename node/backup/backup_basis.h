@@ -24,6 +24,8 @@ struct BackupChain {
   std::uint64_t base_bytes = 0;
   // Why it has ended, if the operator should know.
   std::string problem = {};
+  // As in its entries.
+  bool key_metadata = false;
 
   void Extend(Timestamp backup, const archive::ManifestKeyspace& entry);
   void End(std::string why);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "node/backup/restore_default.h"
 #include "node/backup/restore_users.h"
 #include "shard/directory/job_edits.h"
 
@@ -103,6 +104,7 @@ Task<Status> BackupHost::RunRestore(OperationPtr operation, RestoreRequest reque
   }
   for (;; request.resume_job = JobId()) {
     RestoreDriver driver({.cluster = &cluster_,
+                          .leases = world_.leases(),
                           .create_keyspace = world_.create_keyspace,
                           .options = options_,
                           .cluster_id = world_.cluster_id()},

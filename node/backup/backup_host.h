@@ -15,6 +15,7 @@
 
 #include "node/backup/backup_driver.h"
 #include "node/backup/restore_driver.h"
+#include "shard/api/leases.h"
 
 namespace flotilla {
 
@@ -35,6 +36,7 @@ class BackupHost final : public Backups {
     KeyspaceCreator create_keyspace;
     std::function<ClusterId()> cluster_id;
     std::function<bool()> leads_directory;
+    std::function<Leases*()> leases;
   };
   BackupHost(const Options& options, World world);
 

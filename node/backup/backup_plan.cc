@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "base/planted.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/proto_rows.h"
 
@@ -36,7 +37,11 @@ void AdoptProgress(const BackupBasis& basis, archive::ManifestKeyspace& entry, S
   Timestamp attempt;
   for (const archive::Manifest& file : basis.progress()) {
     const archive::ManifestKeyspace* done = archive::FindEntry(file, entry.keyspace().id());
-    if (done == nullptr || done->parent() != entry.parent()) continue;
+    if (done == nullptr || done->parent() != entry.parent() ||
+        done->key_metadata() != entry.key_metadata() ||
+        done->keyspace().restored_timestamp() != entry.keyspace().restored_timestamp()) {
+      continue;
+    }
     if (std::exchange(attempt, Timestamp(file.timestamp())) != Timestamp(file.timestamp())) {
       entry.add_runs();
     }
@@ -67,7 +72,7 @@ Timestamp StartOfCoverage(const DirectoryImage& image, const KeyspaceDescriptor&
       start = job.state == JobState::kDone ? job.updated : timestamp;
     }
   }
-  return std::min(start, timestamp);
+  return std::min(std::max(start, keyspace.restored_at), timestamp);
 }
 
 }  // namespace
@@ -90,11 +95,16 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
   internal::StoredRow row;
   row.ParseFromString(EncodeProtoRow(keyspace).substr(1));
   *entry.mutable_keyspace() = row.keyspace();
+  entry.set_key_metadata(image.cluster_version() >= kWholeBackupsVersion);
   Timestamp parent;
   if (const BackupChain* chain = basis.FindChain(keyspace.name);
       chain != nullptr && chain->keyspace == keyspace.id.value()) {
-    if (!chain->backups.empty()) parent = chain->last;
-    if (!chain->problem.empty()) {
+    // Restored versions may be older than the last backup, which does not have them.
+    const bool restored =
+        chain->last <= keyspace.restored_at && !Planted(Plant::kRestoreKeepsChain);
+    if (!chain->backups.empty() && !restored && chain->key_metadata == entry.key_metadata())
+      parent = chain->last;
+    if (!chain->problem.empty() && !archive::HoldsLeases(entry)) {
       plan.notice = "keyspace " + keyspace.name + " gets a full backup, because " + chain->problem;
     }
   }
@@ -119,7 +129,8 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
                           .end = std::next(span)->first,
                           .as_of = timestamp,
                           .history = span->second || covered_from < timestamp,
-                          .since = span->second});
+                          .since = span->second,
+                          .key_metadata = entry.key_metadata()});
   }
   return plan;
 }

@@ -11,14 +11,15 @@
 namespace flotilla {
 
 DeletionFinder::DeletionFinder(ClusterAccess* cluster, BackupOperation* operation,
-                               kv::KeyspaceId keyspace, Timestamp as_of)
+                               const archive::ManifestKeyspace& entry, Timestamp as_of)
     : cluster_(cluster),
       operation_(operation),
-      next_page_{.start = kv::KeyspaceStart(keyspace),
-                 .end = kv::KeyspaceEnd(keyspace),
+      next_page_{.start = kv::KeyspaceStart(kv::KeyspaceId(entry.keyspace().id())),
+                 .end = kv::KeyspaceEnd(kv::KeyspaceId(entry.keyspace().id())),
                  .as_of = as_of,
                  .keys_only = true,
-                 .throttled = true} {}
+                 .throttled = true,
+                 .key_metadata = entry.key_metadata()} {}
 
 bool DeletionFinder::SeekLive(std::string_view key) {
   while (live_.key < key) {
@@ -51,7 +52,6 @@ Task<StatusOr<archive::Run>> DeletionFinder::Run(std::vector<const archive::Run*
       while (status.ok() && !SeekLive(row.key)) status = co_await LoadKeys();
       if (!status.ok() || live_.key == row.key) continue;
       deletions.Add({.key = row.key, .timestamp = as_of, .deleted = true});
-      ++operation_->progress().rows;
       if (deletions.full()) status = co_await deletions.Flush();
     }
   }

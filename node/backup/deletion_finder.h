@@ -15,8 +15,8 @@ namespace flotilla {
 
 class DeletionFinder {
  public:
-  DeletionFinder(ClusterAccess* cluster, BackupOperation* operation, kv::KeyspaceId keyspace,
-                 Timestamp as_of);
+  DeletionFinder(ClusterAccess* cluster, BackupOperation* operation,
+                 const archive::ManifestKeyspace& entry, Timestamp as_of);
 
   // Writes a run with a deletion at `as_of` for each such key of `runs`. Call it once.
   Task<StatusOr<archive::Run>> Run(std::vector<const archive::Run*> runs,

@@ -15,8 +15,10 @@
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/txn_command.h"
+#include "node/backup/restore_default.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/locate.h"
+#include "shard/wire/lease_rows.h"
 
 namespace flotilla {
 namespace {
@@ -24,91 +26,16 @@ namespace {
 constexpr std::size_t kIngestionsInFlight = 4;
 // For the other nodes to learn that `default` is hidden.
 constexpr Duration kHidingTime = std::chrono::milliseconds(500);
-// The size of the pages in which a rollback deletes keys. It keeps a command within its limits.
-constexpr std::uint64_t kRollbackPageBytes = 64 << 10;
-
-bool NamesDefault(const std::vector<std::string>& names) {
-  return std::ranges::find(names, "default") != names.end();
-}
-
-kv::ExportRequest KeysOfDefault(Timestamp as_of, std::uint64_t page_bytes) {
-  return {.start = kv::KeyspaceStart(kv::kDefaultKeyspace),
-          .end = kv::KeyspaceEnd(kv::kDefaultKeyspace),
-          .as_of = as_of,
-          .keys_only = true,
-          .page_bytes = page_bytes};
-}
-
-// Deletes the keys of an exported block, each only if it still has that version.
-std::string EncodeDeletionOf(const std::string& compressed) {
-  const std::string block = kv::DecompressBlock(compressed).value_or("");
-  const std::string prefix = kv::KeyspaceStart(kv::kDefaultKeyspace);
-  std::deque<std::string> keys;
-  kv::CommandView command;
-  kv::BlockRow row;
-  for (Reader reader(block); kv::ReadBlockRow(reader, row);) {
-    kv::DecodeKey(prefix + std::string(row.key), command.keyspace, keys.emplace_back());
-    command.ops.push_back({.kind = kv::WriteKind::kDelete,
-                           .key = keys.back(),
-                           .condition = kv::ConditionKind::kVersionIs,
-                           .condition_version = row.timestamp});
-  }
-  return kv::EncodeCommand(command);
-}
-
-// Deletes what a cancelled restore had put into `default` by `now`.
-Task<Status> EmptyDefault(ClusterAccess* cluster, BackupOperation* operation, JobRecord job,
-                          Timestamp now) {
-  const auto lease_ms = std::chrono::duration_cast<std::chrono::milliseconds>(kJobLeaseTime);
-  if (MillisecondsOf(now) <= MillisecondsOf(job.archive->heartbeat) + lease_ms.count()) {
-    co_return Error(Reason::kNotReady, "ingestions may still be in flight");
-  }
-  for (kv::ExportRequest keys = KeysOfDefault(now, kRollbackPageBytes); keys.start < keys.end;) {
-    const StatusOr<kv::ExportPage> page = co_await cluster->Export(operation, keys);
-    if (!page.ok()) co_return page.status();
-    keys.start = page->resume;
-    if (page->rows == 0) continue;
-    GatewayCall deletion = WriteCall{Bytes(EncodeDeletionOf(page->block))};
-    const GatewayAnswer deleted = co_await cluster->Ask(std::move(deletion));
-    if (!deleted.status.ok()) co_return deleted.status;
-  }
-  co_return absl::OkStatus();
-}
 
 }  // namespace
-
-Task<Status> RollBackRestore(ClusterAccess* cluster, BackupOperation* operation, JobRecord job) {
-  // A deposed leader of the directory must not delete what clients have written since the rollback.
-  const StatusOr<Timestamp> now = co_await cluster->TakeTimestamp(operation);
-  Status status = now.status();
-  if (status.ok()) status = co_await cluster->Refresh(operation);
-  const std::shared_ptr<const DirectoryImage> refreshed = cluster->image();
-  const JobRecord* const current = refreshed->Find(job.id);
-  if (!status.ok() || current == nullptr || Ended(*current)) co_return status;
-  job = *current;
-  if (job.archive->plan != 0 && !job.archive->lost_at && NamesDefault(job.archive->keyspaces)) {
-    status = co_await EmptyDefault(cluster, operation, job, *now);
-    if (!status.ok()) co_return status;
-  }
-  job.state = JobState::kCancelled;
-  job.step.clear();
-  const auto remove = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    DirectoryEdit edit = UpdateJob(image, job, *now);
-    if (edit.empty()) return edit;
-    ASSIGN_OR_RETURN(DirectoryEdit removal, RemoveTargets(image, job.archive->keyspaces, *now));
-    edit.Add(std::move(removal));
-    return edit;
-  };
-  status = co_await cluster->Edit(operation, remove);
-  co_return status;
-}
 
 RestoreDriver::RestoreDriver(World world, std::shared_ptr<BackupOperation> operation,
                              RestoreRequest request)
     : world_(std::move(world)),
       operation_(std::move(operation)),
       request_(std::move(request)),
-      lease_(std::make_shared<JobLease>(world_.cluster, operation_)) {}
+      lease_(std::make_shared<JobLease>(world_.cluster, operation_)),
+      leases_(world_.cluster, operation_.get(), world_.leases) {}
 
 std::vector<std::string> RestoreDriver::TargetNames() const {
   std::vector<std::string> names;
@@ -128,6 +55,7 @@ Task<Status> RestoreDriver::Run() {
     status = co_await Acquire();
     if (!status.ok()) co_return status;
     status = co_await IngestAll();
+    if (status.ok()) status = co_await InstallLeases();
     StatusOr<Timestamp> now = Timestamp();
     if (status.ok()) now = co_await world_.cluster->TakeTimestamp(operation_.get());
     status.Update(now.status());
@@ -140,13 +68,14 @@ Task<Status> RestoreDriver::Run() {
       job.archive->heartbeat = std::max(job.archive->heartbeat, *now);
       job.step.clear();
       last_edit = [&](const DirectoryImage& image) {
-        return lost_at_ ? ForgetLostRanges(image, targets_) : PublishTargets(image, targets_, *now);
+        return lost_at_ ? ForgetLostRanges(image, targets_)
+                        : PublishTargets(image, targets_, *job.archive, *now);
       };
     } else if (ReasonOf(status) == Reason::kKeyspaceExists) {
       job.state = JobState::kFailed;
       job.error = MessageOf(status);
       last_edit = [&](const DirectoryImage& image) {
-        return RemoveTargets(image, TargetNames(), job.archive->heartbeat);
+        return RemoveTargets(image, *job.archive, job.archive->heartbeat);
       };
     } else {
       MarkJobStopped(job, MessageOf(status));
@@ -210,8 +139,15 @@ Task<Status> RestoreDriver::Plan() {
   targets_ = *std::move(targets);
   timestamp_ = source->timestamp;
   operation_->progress().timestamp = timestamp_;
+  if (targets_.front().source.entry->key_metadata() &&
+      image->cluster_version() < kWholeBackupsVersion) {
+    co_return Error(Reason::kVersionMismatch,
+                    "this backup needs cluster version 14: upgrade all nodes, then run `kvctl "
+                    "upgrade finalize`");
+  }
   ReportNotices(*image, *source);
-  co_return absl::OkStatus();
+  status = co_await leases_.Load(source->leases, timestamp_);
+  co_return status;
 }
 
 void RestoreDriver::ReportNotices(const DirectoryImage& image,
@@ -223,7 +159,7 @@ void RestoreDriver::ReportNotices(const DirectoryImage& image,
         "read the data: see `kvctl restore --users` and `kvctl auth enable`");
   }
   for (const RestoreTarget& restored : targets_) {
-    if (!kv::HasRevisions(restored.policy.id)) continue;
+    if (!kv::HasRevisions(restored.policy.id) || restored.source.entry->key_metadata()) continue;
     operation_->Report(fmt::format(
         "keyspace {} is restored without its keys that had a lease: restart its clients afterwards",
         restored.policy.name));
@@ -280,7 +216,9 @@ Task<Status> RestoreDriver::Acquire() {
   if (!running.ok()) co_return running.status();
   if (*running == nullptr && !lost_at_) {
     Status status = HideTargets(*image, targets_, world_.create_keyspace).status();
-    if (status.ok()) status = co_await CheckDefaultIsEmpty();
+    if (status.ok() && NamesDefault(TargetNames())) {
+      status = co_await CheckDefaultIsEmpty(world_.cluster, operation_.get());
+    }
     if (!status.ok()) co_return status;
   }
   const Status raised = co_await world_.cluster->RaiseTime(operation_.get(), catalog_.newest);
@@ -300,6 +238,8 @@ Task<Status> RestoreDriver::Acquire() {
                                          .timestamp = timestamp_,
                                          .lost_at = lost_at_};
                           if (lost_at_) return DirectoryEdit();
+                          job.archive->keeps_versions =
+                              now.cluster_version() >= kWholeBackupsVersion;
                           return HideTargets(now, targets_, world_.create_keyspace);
                         },
                         .resume_job = request_.resume_job};
@@ -307,21 +247,62 @@ Task<Status> RestoreDriver::Acquire() {
   co_return acquired;
 }
 
-Task<Status> RestoreDriver::CheckDefaultIsEmpty() {
-  if (!NamesDefault(TargetNames())) co_return absl::OkStatus();
-  const StatusOr<Timestamp> now = co_await world_.cluster->TakeTimestamp(operation_.get());
-  if (!now.ok()) co_return now.status();
-  for (kv::ExportRequest keys = KeysOfDefault(*now, 1); keys.start < keys.end;) {
-    const StatusOr<kv::ExportPage> page = co_await world_.cluster->Export(operation_.get(), keys);
-    if (!page.ok()) co_return page.status();
-    if (page->rows > 0) {
-      co_return Error(Reason::kKeyspaceExists,
-                      "keyspace default is not empty: restore into a new cluster, or restore "
-                      "beside it with `--keyspace default --into NEW_NAME`");
-    }
-    keys.start = page->resume;
-  }
+Task<Status> RestoreDriver::PrepareDefault() {
+  CO_RETURN_IF_ERROR(co_await operation_->Sleep(kHidingTime));
+  CO_RETURN_IF_ERROR(co_await CheckDefaultIsEmpty(world_.cluster, operation_.get()));
+  // Keys that were written and deleted until now must not count as restored.
+  CO_RETURN_IF_ERROR(co_await lease_->Renew());
+  ArchiveJob& state = lease_->state();
+  state.hold = state.heartbeat;
+  if (!state.keeps_versions) co_return absl::OkStatus();
+  CO_ASSIGN_OR_RETURN(const bool unused,
+                      co_await DefaultWasAlwaysEmpty(world_.cluster, operation_.get(), state.hold));
+  state.keeps_default_versions = unused;
+  if (!unused)
+    operation_->Report("keyspace default has had keys, so the restored ones get new versions");
   co_return absl::OkStatus();
+}
+
+bool RestoreDriver::IsSideCopy() const {
+  return !request_.into.empty() && request_.into != request_.keyspace &&
+         catalog_.marker.cluster == world_.cluster_id.value();
+}
+
+void RestoreDriver::Adapt(const Pass& pass, kv::BlockRow& row) {
+  const std::optional<LeaseId> lease =
+      KeepsLeasesIn(pass.keyspace) ? leases_.LeaseOf(pass.source, row) : LeaseId();
+  if (!lease) ++keys_of_ended_leases_;
+  row.deleted = !lease;
+  row.keeps_version = lease_->state().KeepsVersionsIn(pass.keyspace);
+  if (!kv::HasRevisions(pass.keyspace)) {
+    row.metadata = {};
+    // Without their versions, the contenders for a lock would be in another order. Two bytes end an
+    // encoded key.
+    const LeaseId named =
+        lease && *lease ? LeaseInContenderKey(row.key.substr(0, row.key.size() - 2)) : LeaseId();
+    if (named && named == lease && !row.keeps_version) row.deleted = true;
+  } else if (!row.keeps_version && targets_.front().source.entry->key_metadata()) {
+    row.metadata.created = row.metadata.CreatedOr(row.timestamp);
+  }
+  row.metadata.lease = lease.value_or(LeaseId()).value();
+}
+
+Task<Status> RestoreDriver::InstallLeases() {
+  if (keys_of_ended_leases_ > 0) {
+    operation_->Report(
+        fmt::format("keys that are left out because their leases had ended by the next backup: {}",
+                    keys_of_ended_leases_));
+  }
+  // The holder of a lease that has ended here must not renew it, because its other keys are gone.
+  RestoredLeases::Options options{.grant = !lost_at_ && !IsSideCopy(),
+                                  .all = !lost_at_ && request_.keyspace.empty()};
+  const std::shared_ptr<const DirectoryImage> image = world_.cluster->image();
+  for (const RestoreTarget& target : targets_) {
+    const KeyspaceDescriptor* const keyspace = image->FindKeyspace(target.policy.name);
+    if (keyspace != nullptr && KeepsLeasesIn(keyspace->id))
+      options.keyspaces[target.policy.id] = keyspace->id;
+  }
+  return leases_.Install(std::move(options));
 }
 
 Task<Status> RestoreDriver::IngestAll() {
@@ -329,12 +310,7 @@ Task<Status> RestoreDriver::IngestAll() {
   lease_->job().step = "restoring";
   Status status;
   if (state.plan == 0 && !lost_at_ && NamesDefault(state.keyspaces)) {
-    status = co_await operation_->Sleep(kHidingTime);
-    if (status.ok()) status = co_await CheckDefaultIsEmpty();
-    // Keys that were written and deleted until now must not count as restored.
-    if (status.ok()) status = co_await lease_->Renew();
-    if (!status.ok()) co_return status;
-    state.hold = state.heartbeat;
+    CO_RETURN_IF_ERROR(co_await PrepareDefault());
   }
   // This node's copy of the directory may still lack the edit that created the keyspaces.
   status = co_await world_.cluster->Refresh(operation_.get());
@@ -361,7 +337,8 @@ Task<Status> RestoreDriver::IngestAll() {
                           .runs = runs,
                           .oldest = &runs == &groups.back(),
                           .start = range.start,
-                          .end = range.end});
+                          .end = range.end,
+                          .source = target.policy.id});
         bytes_before.push_back(bytes_before.back());
         for (const archive::Run* run : runs) {
           plan = ExtendCrc32c(plan, fmt::format("{} {}", passes.size(), run->chunks(0).name()));
@@ -431,6 +408,7 @@ Task<Status> RestoreDriver::IngestPass(Pass pass) {
       key.replace(prefix.size(), std::string::npos, row.key);
       past_end = key >= pass.end;
       if (past_end) break;
+      if (!row.deleted) Adapt(pass, row);
       if (pass.oldest && !row.ExistsAt(MillisecondsOf(timestamp_))) continue;
       if (block.rows.size() >= block_bytes || key >= shard_end) send();
       if (block.rows.empty()) {

@@ -13,14 +13,16 @@
 
 #include "node/backup/job_lease.h"
 #include "node/backup/restore_edits.h"
+#include "node/backup/restored_leases.h"
 
 namespace flotilla {
 
 class RestoreDriver {
  public:
-  // `cluster` outlives the driver.
+  // The pointers outlive the driver.
   struct World {
     ClusterAccess* cluster = nullptr;
+    Leases* leases = nullptr;
     KeyspaceCreator create_keyspace;
     BackupOptions options;
     ClusterId cluster_id;
@@ -40,6 +42,8 @@ class RestoreDriver {
     // Encoded bounds of the keys to restore.
     std::string start;
     std::string end;
+    // The keyspace's id in the backup.
+    kv::KeyspaceId source{0};
   };
   struct Block {
     // Encoded keys.
@@ -55,8 +59,17 @@ class RestoreDriver {
   StatusOr<Timestamp> PlanFilling(const DirectoryImage& image);
   StatusOr<const JobRecord*> FindJob(const DirectoryImage& image) const;
   Task<Status> Acquire();
-  // KEYSPACE_EXISTS if `default` is a target and has keys.
-  Task<Status> CheckDefaultIsEmpty();
+  // Decides from when on, and with which versions, `default` is restored.
+  Task<Status> PrepareDefault();
+  // The restore makes a copy beside the original, in the cluster of the backup.
+  bool IsSideCopy() const;
+  // Such a copy takes no part in the original's leases, unless it is for etcd's clients.
+  bool KeepsLeasesIn(kv::KeyspaceId keyspace) const {
+    return !IsSideCopy() || kv::HasRevisions(keyspace);
+  }
+  // Turns a put of the backup into the row to ingest.
+  void Adapt(const Pass& pass, kv::BlockRow& row);
+  Task<Status> InstallLeases();
   Task<Status> IngestAll();
   Task<Status> IngestPass(Pass pass);
   Task<Status> Ingest(Block block);
@@ -72,9 +85,8 @@ class RestoreDriver {
   Timestamp lost_at_;
   bool more_losses_ = false;
   std::vector<RestoreTarget> targets_;
+  RestoredLeases leases_;
+  std::uint64_t keys_of_ended_leases_ = 0;
 };
-
-// Undoes a restore job that is being cancelled, and ends it. It can be repeated.
-Task<Status> RollBackRestore(ClusterAccess* cluster, BackupOperation* operation, JobRecord job);
 
 }  // namespace flotilla

@@ -90,11 +90,15 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
 }
 
 DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
-                             Timestamp now) {
+                             const ArchiveJob& job, Timestamp now) {
   DirectoryEdit edit;
   for (const RestoreTarget& target : targets) {
     KeyspaceDescriptor keyspace = target.policy;
-    keyspace.id = image.FindKeyspace(keyspace.name)->id;
+    const KeyspaceDescriptor& hidden = *image.FindKeyspace(keyspace.name);
+    keyspace.id = hidden.id;
+    // A watch from the revision of `now` begins after the timestamp before it.
+    keyspace.restored_at = job.KeepsVersionsIn(hidden.id) ? now.Previous() : hidden.restored_at;
+    keyspace.created_at = hidden.id == kv::kDefaultKeyspace ? Timestamp() : keyspace.restored_at;
     if (kv::HasRevisions(keyspace.id)) {
       // The revisions continue, but the history that clients have seen is gone.
       keyspace.compacted_revision = Revisions(keyspace.revision_origin).Of(now);
@@ -107,15 +111,16 @@ DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<Rest
   return edit;
 }
 
-StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
-                                      const std::vector<std::string>& names, Timestamp now) {
+StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image, const ArchiveJob& job,
+                                      Timestamp now) {
   DirectoryEdit all;
   DirectoryImage planned = image;
-  for (const std::string& name : names) {
+  for (const std::string& name : job.keyspaces) {
     const KeyspaceDescriptor* const hidden = image.FindKeyspace(name);
     if (hidden == nullptr || !hidden->restoring) continue;
     KeyspaceDescriptor keyspace = *hidden;
     keyspace.restoring = false;
+    if (job.KeepsVersionsIn(keyspace.id)) keyspace.restored_at = now;
     DirectoryEdit edit{.put = {keyspace}, .erase = {}};
     if (keyspace.id != kv::kDefaultKeyspace) {
       ASSIGN_OR_RETURN(planned, WithEdit(planned, edit));

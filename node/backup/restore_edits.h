@@ -31,10 +31,10 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
                                     const KeyspaceCreator& create);
 // Gives all targets their policies and shows them.
 DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
-                             Timestamp now);
-// Drops the hidden keyspaces among `names`, and shows `default` again, which must be empty.
-StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image,
-                                      const std::vector<std::string>& names, Timestamp now);
+                             const ArchiveJob& job, Timestamp now);
+// Drops the job's hidden keyspaces, and shows `default` again, which must be empty.
+StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image, const ArchiveJob& job,
+                                      Timestamp now);
 
 // The time of the last recovery that has left lost ranges in the keyspace, or in any keyspace if
 // the name is empty. BAD_REQUEST if there is none.

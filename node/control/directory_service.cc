@@ -36,12 +36,11 @@ std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
   return ReplicationConcern{.keyspace = keyspace->id, .group = {}};
 }
 
-// Revisions follow the oracle, which may differ from this node's clock.
-bool SetsRevisions(const DirectoryCall& call) {
+// Revisions and creation times follow the oracle, which may differ from this node's clock.
+bool NeedsTimestamp(const DirectoryCall& call) {
   const auto* const create = std::get_if<CreateKeyspaceCall>(&call);
   const auto* const alter = std::get_if<AlterKeyspaceCall>(&call);
-  return (create != nullptr && create->spec.revision_origin) ||
-         (alter != nullptr && alter->compact_to);
+  return create != nullptr || (alter != nullptr && alter->compact_to);
 }
 
 Status StillDrainingError(NodeId node, const JobRecord* job) {
@@ -82,7 +81,7 @@ Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
     co_return;
   }
   StatusOr<Timestamp> present = Timestamp();
-  if (SetsRevisions(call)) {
+  if (NeedsTimestamp(call)) {
     present =
         co_await AwaitCallback<StatusOr<Timestamp>>([&](Completion<StatusOr<Timestamp>> taken) {
           world_.timestamps->Take(1, deadline, std::move(taken));

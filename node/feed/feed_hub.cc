@@ -323,6 +323,11 @@ Status FeedHub::CheckWatchable(const Watcher& watcher) const {
   RETURN_IF_ERROR(CheckFeedVersion(*image_));
   const KeyspaceDescriptor* const keyspace = image_->Find(watcher.spec.range.keyspace);
   if (keyspace == nullptr || keyspace->dropping) return KeyspaceDropped();
+  if (keyspace->restoring) {
+    return Error(Reason::kTimestampTooOld,
+                 "the keyspace is being restored: start again with a snapshot when that has ended");
+  }
+  RETURN_IF_ERROR(CheckNotBeforeRestore(*keyspace, watcher.position));
   const Timestamp recovered_at = image_->recovery().recovered_at;
   if (!watcher.position || watcher.position >= recovered_at) return absl::OkStatus();
   return Error(Reason::kTimestampTooOld,

@@ -70,6 +70,7 @@ struct TlsConfig {
 
 struct AccessConfig {
   std::string audit_log;
+  std::string backup_key_file;
   Duration token_lifetime{};
   Duration staleness{};
   std::uint32_t requests_per_second = 0;

@@ -299,6 +299,10 @@ std::vector<ConfigOption> AccessTopic() {
        "Append logins, denials and administrative changes to this file, as JSON lines. SIGHUP "
        "reopens it. Without it, a node with TLS writes them to its log.",
        LogPath(&Config::access, &AccessConfig::audit_log)},
+      {"backup-key-file", "PATH", "",
+       "The key for S3 backups and restores that are run with `kvctl --key-file`. It is read at "
+       "the start.",
+       Text(&Config::access, &AccessConfig::backup_key_file)},
       {"token-lifetime", "DURATION", "1h",
        "How long the token of a login is valid. From 1s to 30 days.",
        Time(&Config::access, &AccessConfig::token_lifetime)},

@@ -9,6 +9,7 @@
 #include "base/text_input.h"
 #include "node/health/rules.h"
 #include "server/diagnostics/examination.h"
+#include "shard/api/leases.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -103,8 +104,7 @@ void CheckContinuousBackup(Examination& exam, const v1::Job& job, const v1::Back
 
 using BackupsByJob = std::map<std::uint64_t, const v1::BackupSummary*>;
 
-void CheckLastBackup(Examination& exam, const BackupsByJob& backups, double age_max) {
-  double youngest = INFINITY;
+void CheckLastBackup(Examination& exam, const BackupsByJob& backups) {
   std::uint64_t last_success = 0;
   const v1::Job* failed = nullptr;
   for (const v1::Job& job : exam.snapshot().jobs()) {
@@ -114,7 +114,6 @@ void CheckLastBackup(Examination& exam, const BackupsByJob& backups, double age_
     const bool has_completed =
         job.state() == v1::JOB_STATE_DONE || backup->second->period_seconds() > 0;
     if (!has_completed || backup->second->time_ms() == 0) continue;
-    youngest = std::min(youngest, BackupAge(exam, *backup->second));
     last_success = std::max(last_success, job.updated());
   }
   if (failed != nullptr && failed->updated() >= last_success) {
@@ -127,15 +126,44 @@ void CheckLastBackup(Examination& exam, const BackupsByJob& backups, double age_
          .advice = "Repair the cause, and repeat its `kvctl backup create`.",
          .command = "kvctl job list --all"});
   }
-  if (age_max == 0 || youngest <= age_max) return;
-  exam.Report(
-      {.rule = "backup_stale",
-       .summary = "the cluster knows of no backup from the last " + SecondsText(age_max),
-       .evidence = {std::isinf(youngest) ? "there is no complete backup among its last 200 jobs"
-                                         : fmt::format("its newest complete backup is {} old",
-                                                       SecondsText(youngest))},
-       .advice = "Take one. With --every, it repeats.",
-       .command = "kvctl backup create --help"});
+}
+
+void CheckBackupAges(Examination& exam, double age_max) {
+  if (age_max == 0) return;
+  std::vector<std::string> evidence;
+  for (const v1::Keyspace& keyspace : exam.snapshot().keyspaces()) {
+    if (keyspace.dropping() || keyspace.restoring() || keyspace.name() == kLeaseKeyspaceName)
+      continue;
+    if (keyspace.last_backup_timestamp() == 0) {
+      evidence.push_back(fmt::format("keyspace {} has no complete backup", keyspace.name()));
+    } else if (const double age = exam.AgeSeconds(keyspace.last_backup_timestamp());
+               age > age_max) {
+      evidence.push_back(fmt::format("the newest complete backup of keyspace {} is {} old",
+                                     keyspace.name(), SecondsText(age)));
+    }
+  }
+  exam.Report({.rule = "backup_stale",
+               .summary = "the cluster knows of no backup from the last " + SecondsText(age_max),
+               .evidence = std::move(evidence),
+               .advice = "Take one. With --every, it repeats.",
+               .command = "kvctl backup create --help"});
+}
+
+void CheckLostRanges(Examination& exam) {
+  for (const v1::Keyspace& keyspace : exam.snapshot().keyspaces()) {
+    if (keyspace.lost_ranges() == 0) continue;
+    exam.Report(
+        {.rule = "ranges_lost",
+         .severity = kCritical,
+         .summary = fmt::format("keyspace {} has lost ranges that are not filled", keyspace.name()),
+         .evidence = {fmt::format(
+             "a recovery found no survivor for {} of its ranges, and reads there find no keys",
+             keyspace.lost_ranges())},
+         .advice = fmt::format("Fill them with `kvctl restore SRC --lost`. Without a backup, run "
+                               "`kvctl keyspace alter {} --accept-loss`.",
+                               keyspace.name()),
+         .command = "kvctl restore --help"});
+  }
 }
 
 void CheckLostWrites(Examination& exam) {
@@ -198,7 +226,9 @@ void CheckMaintenance(Examination& exam, std::uint64_t backup_age_max_seconds) {
       CheckJob(exam, job);
     }
   }
-  CheckLastBackup(exam, backups, static_cast<double>(backup_age_max_seconds));
+  CheckLastBackup(exam, backups);
+  CheckLostRanges(exam);
+  CheckBackupAges(exam, static_cast<double>(backup_age_max_seconds));
   CheckLostWrites(exam);
   CheckUpgrade(exam);
 }

@@ -59,6 +59,34 @@ class Families {
   std::vector<MetricFamily> families_;
 };
 
+void AddBackups(Families& out, const NodeInfo& node) {
+  BackupLag latest;
+  for (const BackupLag& backup : node.backups) {
+    if (!latest.job || backup.lag - 2 * backup.every > latest.lag - 2 * latest.every)
+      latest = backup;
+  }
+  out.Gauge("flotilla_backup_lag_seconds",
+            "Age of the newest backup of the continuous backup job that is most overdue; 0 if "
+            "there is none",
+            InSeconds(latest.lag));
+  out.Gauge("flotilla_backup_period_seconds", "Period of that continuous backup job",
+            InSeconds(latest.every));
+  double lost_ranges = 0;
+  Duration oldest{0};
+  for (const KeyspaceProtection& keyspace : node.keyspaces) {
+    lost_ranges += keyspace.lost_ranges;
+    if (!keyspace.backup_age) continue;
+    oldest = std::max(oldest, *keyspace.backup_age);
+    out.Gauge("flotilla_keyspace_backup_age_seconds",
+              "Age of the keyspace's newest complete backup", InSeconds(*keyspace.backup_age),
+              {{"keyspace", keyspace.name}});
+  }
+  out.Gauge("flotilla_backup_age_seconds_max",
+            "The largest age of a keyspace's newest backup; 0 without backups", InSeconds(oldest));
+  out.Gauge("flotilla_ranges_lost", "Ranges that a recovery has lost and no restore has filled",
+            lost_ranges);
+}
+
 // A series of each for so many groups, those with the lowest numbers; of all there are sums.
 constexpr std::size_t kGroupsShown = 16;
 
@@ -439,17 +467,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
             "Asynchronously replicated writes that were lost in a failover and are saved on this "
             "node (see `kvctl lost-writes`)",
             static_cast<double>(node.lost_writes.writes));
-  BackupLag latest;
-  for (const BackupLag& backup : node.backups) {
-    if (!latest.job || backup.lag - 2 * backup.every > latest.lag - 2 * latest.every)
-      latest = backup;
-  }
-  out.Gauge("flotilla_backup_lag_seconds",
-            "Age of the newest backup of the continuous backup job that is most overdue; 0 if "
-            "there is none",
-            InSeconds(latest.lag));
-  out.Gauge("flotilla_backup_period_seconds", "Period of that continuous backup job",
-            InSeconds(latest.every));
+  AddBackups(out, node);
   AddSyncLatency(out, node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines that were dropped because the output was blocked or failed",

@@ -41,10 +41,13 @@ inline constexpr ClusterVersion kLeasedPutsVersion{11};
 inline constexpr ClusterVersion kCombinedCommitsVersion{12};
 // Renewals of leases in memory, and timestamps for idle watches.
 inline constexpr ClusterVersion kMemoryRenewalsVersion{13};
-inline constexpr ClusterVersion kNewestClusterVersion = kMemoryRenewalsVersion;
+// Backups and restores of versions and leases, and the times of a keyspace's creation and restore.
+inline constexpr ClusterVersion kWholeBackupsVersion{14};
+inline constexpr ClusterVersion kNewestClusterVersion = kWholeBackupsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kWholeBackupsVersion) return "0.14.0";
   if (version >= kMemoryRenewalsVersion) return "0.13.0";
   if (version >= kCombinedCommitsVersion) return "0.12.0";
   if (version >= kLeasedPutsVersion) return "0.11.0";

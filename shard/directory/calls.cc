@@ -3,6 +3,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "base/revisions.h"
+#include "kv/format/key_codec.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/new_shards.h"
 
@@ -52,24 +53,35 @@ class Editing {
     if (spec.revision_origin == Timestamp()) spec.revision_origin = now_;
     StatusOr<DirectoryEdit> edit = CreateKeyspace(image_, spec, PlaceNewShards(image_, dead_));
     if (!edit.ok()) return edit;
-    for (const DirectoryRow& row : edit->put) {
-      if (const auto* made = std::get_if<KeyspaceDescriptor>(&row)) answer_.keyspace = made->id;
+    for (DirectoryRow& row : edit->put) {
+      auto* const made = std::get_if<KeyspaceDescriptor>(&row);
+      if (made == nullptr) continue;
+      answer_.keyspace = made->id;
+      if (image_.cluster_version() >= kWholeBackupsVersion) made->created_at = now_;
     }
     return edit;
   }
   StatusOr<DirectoryEdit> operator()(const AlterKeyspaceCall& call) {
-    return AlterKeyspace(image_, call.name, [&](KeyspaceDescriptor& keyspace) {
-      if (call.replicas) keyspace.replicas = *call.replicas;
-      if (call.apart) keyspace.apart = *call.apart;
-      if (call.require) keyspace.require = *call.require;
-      if (call.retention) keyspace.retention = *call.retention;
-      if (call.replication) call.replication->ApplyTo(keyspace.replication);
-      if (call.learners) keyspace.learners = *call.learners;
-      if (!call.compact_to) return;
-      const std::int64_t present = Revisions(keyspace.revision_origin).Of(now_);
-      keyspace.compacted_revision =
-          std::max(keyspace.compacted_revision, std::min(*call.compact_to, present));
-    });
+    StatusOr<DirectoryEdit> edit =
+        AlterKeyspace(image_, call.name, [&](KeyspaceDescriptor& keyspace) {
+          if (call.replicas) keyspace.replicas = *call.replicas;
+          if (call.apart) keyspace.apart = *call.apart;
+          if (call.require) keyspace.require = *call.require;
+          if (call.retention) keyspace.retention = *call.retention;
+          if (call.replication) call.replication->ApplyTo(keyspace.replication);
+          if (call.learners) keyspace.learners = *call.learners;
+          if (!call.compact_to) return;
+          const std::int64_t present = Revisions(keyspace.revision_origin).Of(now_);
+          keyspace.compacted_revision =
+              std::max(keyspace.compacted_revision, std::min(*call.compact_to, present));
+        });
+    if (!edit.ok() || !call.accept_loss) return edit;
+    RecoveryRecord record = image_.recovery();
+    const auto is_own = [id = image_.FindKeyspace(call.name)->id](const LostRange& range) {
+      return kv::KeyspaceOf(range.start) == id;
+    };
+    if (std::erase_if(record.lost, is_own) > 0) edit->put.emplace_back(std::move(record));
+    return edit;
   }
   StatusOr<DirectoryEdit> operator()(const DropKeyspaceCall& call) {
     return WithJob(BeginDrop(image_, call, now_));

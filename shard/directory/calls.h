@@ -45,6 +45,8 @@ struct AlterKeyspaceCall {
   std::optional<std::uint32_t> learners = {};
   // Raises the compacted revision to this one, but not beyond the present.
   std::optional<std::int64_t> compact_to = {};
+  // Forgets its lost ranges.
+  bool accept_loss = false;
 };
 
 // Of one shard, on top of what holds for it; none: it is as its keyspace has it. SHARD_NOT_FOUND;

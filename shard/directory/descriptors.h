@@ -62,6 +62,10 @@ struct KeyspaceDescriptor {
   // before which its history is no longer needed.
   Timestamp revision_origin = {};
   std::int64_t compacted_revision = 0;
+  // No client has seen it before this time. Zero if that is not known.
+  Timestamp created_at = {};
+  // A restore has written versions from before this time, so no earlier state can be read.
+  Timestamp restored_at = {};
 
   bool operator==(const KeyspaceDescriptor&) const = default;
 };
@@ -167,6 +171,13 @@ struct ArchiveJob {
   std::string key = {};
   // The restore fills the live keyspaces' ranges that were lost at this time; zero if it does not.
   Timestamp lost_at = {};
+  // Restored keys keep their versions: in the keyspaces that the job creates, and in `default`.
+  bool keeps_versions = false;
+  bool keeps_default_versions = false;
+
+  bool KeepsVersionsIn(kv::KeyspaceId keyspace) const {
+    return keyspace == kv::kDefaultKeyspace ? keeps_default_versions : keeps_versions;
+  }
 
   bool operator==(const ArchiveJob&) const = default;
 };

@@ -9,6 +9,7 @@
 
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
+#include "shard/api/leases.h"
 
 namespace flotilla {
 namespace {
@@ -128,7 +129,8 @@ Timestamp HoldOn(const DirectoryImage& image, std::string_view keyspace) {
   for (const auto& [id, job] : image.jobs()) {
     if (!job.archive || !job.archive->hold || Ended(job)) continue;
     const std::vector<std::string>& names = job.archive->keyspaces;
-    if (!names.empty() && std::ranges::find(names, keyspace) == names.end()) continue;
+    const bool of_leases = job.kind == JobKind::kBackup && keyspace == kLeaseKeyspaceName;
+    if (!of_leases && !names.empty() && std::ranges::find(names, keyspace) == names.end()) continue;
     if (!oldest || job.archive->hold < oldest) oldest = job.archive->hold;
   }
   return oldest;

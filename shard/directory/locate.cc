@@ -155,6 +155,14 @@ Status CheckFeedVersion(const DirectoryImage& image) {
   return CheckClusterVersion(image, kFeedVersion, "watches, leases and locks need");
 }
 
+Status CheckNotBeforeRestore(const KeyspaceDescriptor& keyspace, Timestamp as_of) {
+  if (!as_of || as_of >= keyspace.restored_at) return absl::OkStatus();
+  return Error(Reason::kTimestampTooOld,
+               fmt::format("keyspace {} was restored at timestamp {}, and has no earlier history: "
+                           "start again with a later snapshot",
+                           keyspace.name, keyspace.restored_at.value()));
+}
+
 bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command) {
   const bool leased = std::ranges::any_of(command.ops, &kv::WriteOp::needs_previous);
   if (image.cluster_version() < (leased ? kLeasedPutsVersion : kBranchesVersion) ||

@@ -28,6 +28,8 @@ bool AllowsBranches(const DirectoryImage& image, const kv::CommandView& command)
 Status CheckBackupVersion(const DirectoryImage& image);
 // The same for watches, leases and locks.
 Status CheckFeedVersion(const DirectoryImage& image);
+// TIMESTAMP_TOO_OLD if `as_of` is not zero and lies before a restore of the keyspace.
+Status CheckNotBeforeRestore(const KeyspaceDescriptor& keyspace, Timestamp as_of);
 // The same for keyspaces with revisions, and for leases with chosen ids.
 Status CheckRevisionsVersion(const DirectoryImage& image);
 

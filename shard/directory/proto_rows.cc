@@ -45,6 +45,8 @@ void StoreArchiveJob(const ArchiveJob& job, internal::ArchiveJobRow& out) {
   out.set_pass(job.pass);
   out.set_key(job.key);
   out.set_lost_timestamp(job.lost_at.value());
+  out.set_keeps_versions(job.keeps_versions);
+  out.set_keeps_default_versions(job.keeps_default_versions);
 }
 
 std::string SerializeStoredRow(const internal::StoredRow& row) {
@@ -103,7 +105,9 @@ class ProtoRowReader {
             .learners = in.learners(),
             .restoring = in.restoring(),
             .revision_origin = Timestamp(in.revision_origin()),
-            .compacted_revision = in.compacted_revision()};
+            .compacted_revision = in.compacted_revision(),
+            .created_at = Timestamp(in.created_timestamp()),
+            .restored_at = Timestamp(in.restored_timestamp())};
   }
 
   ShardDescriptor Read(const internal::ShardRow& in) {
@@ -143,7 +147,9 @@ class ProtoRowReader {
             .plan = in.plan_checksum(),
             .pass = in.pass(),
             .key = in.key(),
-            .lost_at = Timestamp(in.lost_timestamp())};
+            .lost_at = Timestamp(in.lost_timestamp()),
+            .keeps_versions = in.keeps_versions(),
+            .keeps_default_versions = in.keeps_default_versions()};
   }
 
   JobRecord Read(const internal::JobRow& in) {
@@ -243,6 +249,8 @@ std::string EncodeProtoRow(const KeyspaceDescriptor& keyspace) {
   out.set_restoring(keyspace.restoring);
   out.set_revision_origin(keyspace.revision_origin.value());
   out.set_compacted_revision(keyspace.compacted_revision);
+  out.set_created_timestamp(keyspace.created_at.value());
+  out.set_restored_timestamp(keyspace.restored_at.value());
   return SerializeStoredRow(row);
 }
 

@@ -153,7 +153,13 @@ std::vector<Ticket> RequestRouter::AssignGroups(std::vector<Ticket> tickets) {
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
   AnswerCollector answers;
   std::erase_if(tickets, [&](Ticket& ticket) {
-    const Location place = Locate(*image, ticket.request());
+    Location place = Locate(*image, ticket.request());
+    if (const Timestamp as_of = AsOf(ticket.request())) {
+      const ShardDescriptor* const shard = image->Find(place.group);
+      const KeyspaceDescriptor* const keyspace =
+          shard != nullptr ? image->Find(shard->keyspace) : nullptr;
+      if (keyspace != nullptr) place.error.Update(CheckNotBeforeRestore(*keyspace, as_of));
+    }
     ticket.group = place.group;
     if (!place.error.ok()) answers.Fail(ticket, place.error);
     if (place.scattered) cross_shard_.Serve(ticket);

@@ -15,6 +15,7 @@ inline void ToMessage(const kv::ExportRequest& request, internal::ExportSpan& ou
   out.set_keys_only(request.keys_only);
   out.set_throttled(request.throttled);
   out.set_page_bytes(request.page_bytes);
+  out.set_key_metadata(request.key_metadata);
 }
 
 inline kv::ExportRequest FromMessage(const internal::ExportSpan& in) {
@@ -25,7 +26,8 @@ inline kv::ExportRequest FromMessage(const internal::ExportSpan& in) {
           .since = Timestamp(in.since()),
           .keys_only = in.keys_only(),
           .throttled = in.throttled(),
-          .page_bytes = in.page_bytes()};
+          .page_bytes = in.page_bytes(),
+          .key_metadata = in.key_metadata()};
 }
 
 inline void ToMessage(const kv::ExportPage& page, internal::ExportedPage& out) {

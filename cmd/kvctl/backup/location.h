@@ -5,6 +5,7 @@
 #include <functional>
 #include <future>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -14,10 +15,15 @@
 
 namespace flotilla::kvctl {
 
+inline constexpr char kKeyFileHelp[] =
+    "The key that encrypts the location, as from `openssl rand -hex 32`.";
+
 class Location {
  public:
   // Makes no request. With `for_nodes`, an S3 location needs no credentials and has no store().
-  static StatusOr<std::unique_ptr<Location>> Open(const std::string& text, bool for_nodes);
+  static StatusOr<std::unique_ptr<Location>> Open(const std::string& text,
+                                                  const std::optional<std::string>& key_file,
+                                                  bool for_nodes);
   ~Location();
 
   // A canonical S3 URL, or an absolute path.

@@ -43,6 +43,8 @@ struct ClusterView {
   std::vector<std::string> problems;
   // What is not as it should be, and needs nobody's hand.
   std::vector<std::string> notes;
+  // By keyspace, the age of its newest backup in seconds. Those without one are absent.
+  std::map<std::string, std::uint64_t> backup_ages;
 };
 
 // One line of the table: a node, with all of its groups.

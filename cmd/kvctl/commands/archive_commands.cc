@@ -24,6 +24,7 @@ namespace {
 
 struct ArchiveFlags {
   std::string location;
+  std::optional<std::string> key_file;
   std::string keep;
   bool dry_run = false;
   bool discard_last_copies = false;
@@ -43,15 +44,17 @@ BackupSummary SummaryOf(const archive::Catalog& catalog, Timestamp timestamp) {
   const StatusOr<archive::Manifest>& manifest = catalog.backups.at(timestamp);
   if (!manifest.ok()) return {.restorable_from = timestamp, .keyspaces = {}};
   for (const archive::ManifestKeyspace& entry : manifest->keyspaces()) {
+    if (archive::HoldsLeases(entry)) continue;
     if (entry.parent() != 0) summary.kind = "incremental";
     summary.restorable_from =
-        std::max(summary.restorable_from, catalog.CoveredFrom(timestamp, entry));
+        std::max({summary.restorable_from, catalog.CoveredFrom(timestamp, entry),
+                  Timestamp(entry.keyspace().created_timestamp())});
     summary.keyspaces.push_back(entry.keyspace().name());
-    for (const archive::Run& run : entry.runs()) {
-      for (const archive::Chunk& chunk : run.chunks()) {
-        summary.rows += chunk.rows();
-        summary.bytes += chunk.bytes();
-      }
+    std::vector<const archive::Chunk*> chunks;
+    archive::AppendChunks(entry, chunks);
+    for (const archive::Chunk* chunk : chunks) {
+      summary.rows += chunk->rows();
+      summary.bytes += chunk->bytes();
     }
   }
   return summary;
@@ -171,8 +174,10 @@ void AddArchiveCommands(CLI::App& backup, Session& session) {
         {{"",
           fmt::format("kvctl backup create backups\nkvctl backup {} backups{}", name, options)}});
     command->add_option("DEST", flags->location, "A directory, or s3://BUCKET/PREFIX.")->required();
+    AddOption(*command, "--key-file PATH", flags->key_file, kKeyFileHelp)
+        ->check(CLI::ExistingFile.description(""));
     command->callback([flags, run, &session] {
-      const auto location = Location::Open(flags->location, /*for_nodes=*/false);
+      const auto location = Location::Open(flags->location, flags->key_file, /*for_nodes=*/false);
       const Status done = location.ok() ? run(session, **location, *flags) : location.status();
       if (!done.ok()) session.Fail(done);
     });

@@ -18,6 +18,7 @@ namespace {
 
 struct BackupFlags {
   std::string location;
+  std::optional<std::string> key_file;
   bool full = false;
   std::uint64_t rate = 128 << 20;
   std::string every;
@@ -56,7 +57,7 @@ void RunBackupJob(Session& session, const BackupFlags& flags,
                   const v1::BackupClientMessage& request) {
   const bool restore = request.has_restore();
   const StatusOr<std::unique_ptr<Location>> location =
-      Location::Open(flags.location, /*for_nodes=*/true);
+      Location::Open(flags.location, flags.key_file, /*for_nodes=*/true);
   if (!location.ok()) {
     session.Fail(location.status());
     return;
@@ -147,6 +148,8 @@ void AddBackupCommands(CLI::App& app, Session& session) {
   AddOption(*create, "--every DURATION", flags->every,
             "Repeat with this period. With S3 the cluster goes on by itself; with a directory, "
             "kvctl keeps running.");
+  AddOption(*create, "--key-file PATH", flags->key_file, kKeyFileHelp)
+      ->check(CLI::ExistingFile.description(""));
   create->callback([flags, &session] {
     if (const Status done = CreateBackup(session, *flags); !done.ok()) session.Fail(done);
   });
@@ -170,6 +173,8 @@ void AddBackupCommands(CLI::App& app, Session& session) {
       "Fill only the ranges that `kvctl recover` found without a survivor, in the live keyspaces.");
   restore->add_flag("--users", flags->users,
                     "Restore no keyspace, but the users and roles that the cluster lacks.");
+  AddOption(*restore, "--key-file PATH", flags->key_file, kKeyFileHelp)
+      ->check(CLI::ExistingFile.description(""));
   restore->callback([flags, &session] {
     v1::BackupClientMessage request;
     v1::RestoreBackup& message = *request.mutable_restore();

@@ -77,10 +77,14 @@ class Exporter {
       return Error(Reason::kBadRequest, "FILE is empty: omit it to write to standard output");
     }
     ASSIGN_OR_RETURN(const FileFormat format, ExportFormat(flags_));
-    ASSIGN_OR_RETURN(const client::ScanOptions range, ExportRange(session_, flags_));
+    ASSIGN_OR_RETURN(client::ScanOptions range, ExportRange(session_, flags_));
     ASSIGN_OR_RETURN(auto* const client, session_.Client());
     timestamp_ = Timestamp(session_.flags.at);
-    if (session_.flags.at == 0) {
+    if (session_.ReadOptions().consistency == client::ReadConsistency::kEventual) {
+      range.read = session_.ReadOptions();
+      session_.Warn(
+          "this export is no snapshot: it may lack recent writes, and parts of transactions");
+    } else if (session_.flags.at == 0) {
       ASSIGN_OR_RETURN(timestamp_, FetchClusterTimestamp(session_));
     }
     RETURN_IF_ERROR(NoteOutput(output_.Open(flags_.file)));
@@ -167,7 +171,8 @@ void AddExportCommand(CLI::App& app, Session& session) {
   CLI::App* const command = AddCommand(
       app, "export",
       "Write keys, values and expiry times to a JSON Lines or CSV file.\n\nAll rows come from one "
-      "snapshot: the current one, or that of --at. The file appears only when it is complete, and "
+      "snapshot: the current one, or that of --at. With `--consistency eventual` they are what any "
+      "replica holds, which needs no quorum. The file appears only when it is complete, and "
       "replaces any file of that name. Binary data is written as base64. In CSV, a cell that a "
       "spreadsheet would run or rewrite gets a leading apostrophe, which `kvctl import` removes.",
       {{"Export the whole keyspace.", "kvctl export all.jsonl"},

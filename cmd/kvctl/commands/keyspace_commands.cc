@@ -34,6 +34,7 @@ struct KeyspaceFlags {
   ReplicationFlags replication;
   std::uint32_t learners = 0;
   bool revisions = false;
+  bool accept_loss = false;
   bool yes = false;
   bool wait = true;
 };
@@ -221,6 +222,7 @@ Status AlterKeyspace(Session& session, const KeyspaceFlags& flags, const CLI::Ap
     RETURN_IF_ERROR(FillReplication(flags.replication, *request.mutable_replication()));
   }
   if (given.count("--learners") > 0) request.set_learners(flags.learners);
+  request.set_accept_loss(flags.accept_loss);
   ASSIGN_OR_RETURN(const v1::AlterKeyspaceResponse altered,
                    admin->Directory(&Stub::AlterKeyspace, request));
   NoteUnsettled(session, altered.unsettled());
@@ -333,6 +335,9 @@ void AddKeyspaceCommands(CLI::App& app, Session& session) {
                        {{"", "kvctl keyspace alter orders --retention 1h"}});
   command->add_option("NAME", flags->name, kNameHelp)->required();
   AddPolicy(*command, *flags, /*is_new=*/false);
+  command->add_flag("--accept-loss", flags->accept_loss,
+                    "Stop reporting the ranges that a recovery has lost. `kvctl restore --lost` "
+                    "can then no longer fill them.");
   command->callback([=, &session] { run(AlterKeyspace(session, *flags, *command)); });
 
   command = AddCommand(*keyspace, "drop", "Delete a keyspace and all of its data.",

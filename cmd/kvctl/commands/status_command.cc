@@ -49,6 +49,10 @@ std::string ToJson(const ClusterView& view) {
   for (const std::string& problem : view.problems) problems.Add(JsonString(problem));
   JsonArray notes;
   for (const std::string& note : view.notes) notes.Add(JsonString(note));
+  JsonArray backups;
+  for (const auto& [keyspace, age] : view.backup_ages) {
+    backups.Add(JsonObject().Text("keyspace", keyspace).Number64("age_seconds", age).str());
+  }
   return JsonObject()
       .Bool("healthy", view.problems.empty())
       .Raw("problems", problems.str())
@@ -58,6 +62,7 @@ std::string ToJson(const ClusterView& view) {
       .Raw("notes", notes.str())
       .Raw("nodes", nodes.str())
       .Number("cluster_version", view.cluster_version)
+      .Raw("backups", backups.str())
       .str();
 }
 
@@ -107,12 +112,18 @@ std::string VersionsLine(const ClusterView& view) {
 }
 
 // The nodes' own reports leave out some faults that the doctor finds, such as a full disk.
-Status AskForCriticalFindings(Session& session, ClusterView& view) {
+Status AskTheDoctor(Session& session, ClusterView& view) {
   if (!view.problems.empty()) return absl::OkStatus();
   const auto diagnosis = FetchDiagnosis(session, RespondingMembers(view), {});
   // Releases before 0.9.0 have no doctor.
   if (ReasonOf(diagnosis.status()) == Reason::kVersionMismatch) return absl::OkStatus();
   RETURN_IF_ERROR(diagnosis.status());
+  const auto now_ms = static_cast<std::uint64_t>(diagnosis->snapshot().cluster_time_ms());
+  for (const v1::Keyspace& keyspace : diagnosis->snapshot().keyspaces()) {
+    const std::uint64_t taken_ms = MillisecondsOf(Timestamp(keyspace.last_backup_timestamp()));
+    if (taken_ms != 0)
+      view.backup_ages[keyspace.name()] = (now_ms - std::min(now_ms, taken_ms)) / 1000;
+  }
   for (const v1::Finding& finding : diagnosis->findings()) {
     if (finding.severity() != v1::Finding::SEVERITY_CRITICAL) continue;
     view.problems.push_back(finding.summary() + "; see `kvctl doctor`");
@@ -136,7 +147,7 @@ Status AskForReplicas(Session& session, ClusterView& view) {
 Status Show(Session& session) {
   const Duration timeout_max = session.flags.timeout_given ? Duration::max() : kStatusTimeoutMax;
   ASSIGN_OR_RETURN(ClusterView view, AskEveryNode(session, timeout_max));
-  if (const Status asked = AskForCriticalFindings(session, view); !asked.ok()) {
+  if (const Status asked = AskTheDoctor(session, view); !asked.ok()) {
     session.Warn(fmt::format("could not ask the doctor: {}", MessageOf(asked)));
   }
   if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
@@ -153,6 +164,10 @@ Status Show(Session& session) {
           "{} {}: `kvctl lost-writes list`", view.lost_writes,
           session.ForPeople() ? "asynchronous writes were lost in a failover and saved for recovery"
                               : "writes were lost with asynchronous leaders, and are kept"));
+    }
+    for (const auto& [keyspace, age] : view.backup_ages) {
+      session.PrintLine(
+          fmt::format("the newest backup of keyspace {} is {} old", keyspace, HumanSeconds(age)));
     }
     for (const std::string& note : view.notes) session.PrintLine(note);
     if (view.problems.empty()) {

@@ -35,8 +35,9 @@ StatusOr<std::vector<client::Row>> SnapshotScan::NextPage() {
   std::unique_ptr<client::Transaction> previous;
   if (clock_.Now() >= renew_at_) previous = std::move(transaction_);
   for (int attempt = 1;; ++attempt) {
-    if (!transaction_) BeginTransaction();
-    StatusOr<client::ScanPage> page = transaction_->GetPage(range_, token_);
+    if (timestamp_ && !transaction_) BeginTransaction();
+    StatusOr<client::ScanPage> page =
+        transaction_ ? transaction_->GetPage(range_, token_) : client_.GetPage(range_, token_);
     if (page.ok()) {
       token_ = std::move(page->continuation_token);
       done_ = token_.empty();

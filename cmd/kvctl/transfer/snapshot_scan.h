@@ -15,7 +15,8 @@ namespace flotilla::kvctl {
 
 class SnapshotScan {
  public:
-  // `client` must outlive the scan.
+  // `client` must outlive the scan. Without a timestamp, each page is read by itself, as `range`
+  // says.
   SnapshotScan(client::Client& client, client::ScanOptions range, Timestamp timestamp);
 
   bool done() const { return done_; }

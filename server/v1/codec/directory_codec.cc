@@ -7,6 +7,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/format/slots.h"
 #include "server/v1/codec/replication_codec.h"
+#include "shard/directory/protection.h"
 
 namespace flotilla {
 namespace {
@@ -185,6 +186,8 @@ void Encode(const ShardSurvey& survey, v1::ShardLoad& out) {
 void EncodeWithCount(const KeyspaceDescriptor& keyspace, const DirectoryImage& image,
                      v1::Keyspace& out) {
   Encode(keyspace, out);
+  out.set_last_backup_timestamp(LastBackupOf(image, keyspace).value());
+  out.set_lost_ranges(LostRangesOf(image, keyspace));
   out.set_shards(static_cast<std::uint32_t>(
       image.Overlapping(kv::KeyspaceStart(keyspace.id), kv::KeyspaceEnd(keyspace.id)).size()));
 }
@@ -245,8 +248,9 @@ StatusOr<AlterKeyspaceCall> Decode(const v1::AlterKeyspaceRequest& request) {
   }
   if (request.has_learners()) call.learners = request.learners();
   if (request.compact()) call.compact_to = INT64_MAX;
+  call.accept_loss = request.accept_loss();
   if (!call.replicas && !call.apart && !call.require && !call.retention && !call.replication &&
-      !call.learners && !call.compact_to) {
+      !call.learners && !call.compact_to && !call.accept_loss) {
     return Error(
         Reason::kBadRequest,
         "the request changes nothing: set replicas, learners, apart, require, retention or "

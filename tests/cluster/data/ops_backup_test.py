@@ -72,6 +72,10 @@ class BackupCase(harness.Cluster):
         rows = json.loads(self.ctl("scan", "--keyspace", keyspace, "-o", "json", *options, on=on))
         return {row["key"]: row["value"] for row in rows["rows"]}
 
+    def new_key(self, name):
+        (self.directory / name).write_text(os.urandom(32).hex() + "\n")
+        return "--key-file", self.directory / name
+
     def listed(self, location):
         return json.loads(self.ctl("backup", "list", location, "-o", "json"))["backups"]
 
@@ -102,7 +106,7 @@ class Directory(BackupCase):
                              self.dump(keyspace, "--at", timestamp.strip()))
         was, now = (cluster.json("get", "session") for cluster in (self, target))
         self.assertEqual(now["expires_at_ms"], was["expires_at_ms"])
-        self.assertGreater(int(now["version"]), int(timestamp))
+        self.assertEqual(now["version"], was["version"])
         self.assertRegex(self.ctl("keyspace", "show", "hashed", on=target), r"retention\s+1h")
         self.assertEqual(file_hashes(self.backups), before)
         self.assertIn("another cluster",
@@ -261,6 +265,41 @@ class Directory(BackupCase):
         self.assertIn("no keyspace", self.ctl("backup", "create", self.backups, "--keyspace", "no",
                                               code=FAILED))
 
+    def test_an_encrypted_location_needs_its_key_and_notices_changes(self):
+        self.form(1)
+        key, other = self.new_key("key"), self.new_key("other")
+        for name in ("first", "second"):
+            self.ctl("put", name, "confidential")
+            taken = self.json("backup", "create", self.backups, *key)
+        self.assertTrue(taken["incremental"])
+        for path in file_hashes(self.backups):
+            self.assertNotRegex(path.read_bytes(), b"confidential|default")
+        for words in (["backup", "create"], ["backup", "list"], ["restore"]):
+            self.assertIn("--key-file", self.ctl(*words, self.backups, code=USAGE))
+            self.assertIn("another key", self.ctl(*words, self.backups, *other, code=USAGE))
+        self.ctl("backup", "prune", self.backups, "--keep", "0", *key)
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "copy", *key)
+        self.assertEqual(self.dump("copy"), self.dump("default"))
+        file, = self.backups.glob("data/*/*")
+        data = file.read_bytes()
+        file.write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
+        self.assertIn(file.name, self.ctl("backup", "verify", self.backups, *key, code=FAILED))
+        plain = self.directory / "plain"
+        self.ctl("backup", "create", plain, "--key-file", "", code=USAGE)
+        self.ctl("backup", "create", plain)
+        self.assertIn("not encrypted", self.ctl("backup", "create", plain, *key, code=USAGE))
+        other[1].write_text("a password\n")
+        self.assertIn("32 random bytes", self.ctl("backup", "list", plain, *other, code=USAGE))
+
+    def test_the_age_of_each_keyspace_s_backup_is_reported(self):
+        self.form(1)
+        self.ctl("backup", "create", self.backups)
+        self.ctl("keyspace", "create", "later")
+        self.assertEqual([one["keyspace"] for one in self.healthy_status()["backups"]], ["default"])
+        age = self.nodes[0].metric('flotilla_keyspace_backup_age_seconds{keyspace="default"}')
+        self.assertTrue(0 < age < 60)
+        self.assertIn("later has no complete", self.ctl("doctor", "--backup-age", "1h", code=9))
+
     def test_backups_of_release_0_9_are_restored(self):
         self.form(1)
         with tarfile.open(FIXTURE.parents[1] / "v9/backup.tar.xz") as fixture:
@@ -313,6 +352,22 @@ class S3(BackupCase):
         for node in self.nodes:
             node.end()
         self.check_secret_is_nowhere()
+
+    def test_the_nodes_encrypt_with_their_copy_of_the_key(self):
+        key = self.new_key("key")
+        self.FLAGS = (*self.FLAGS, "--backup-key-file", str(key[1]))
+        self.form(3, env=lambda node: self.environment)
+        self.ctl("keyspace", "create", "hashed", "--partitioning", "hash", "--shards", "3")
+        self.assertIn("--backup-key-file",
+                      self.ctl("backup", "create", self.url, *self.new_key("other"), code=USAGE))
+        self.ctl("backup", "create", self.url, "--every", "1s", *key)
+        self.fill("hashed", 100)
+        then = int(self.ctl("timestamp").split()[0])
+        wait_for("a later backup", lambda: then < int(
+            self.ctl("backup", "list", self.url, *key, "-o", "plain").splitlines()[-1].split()[0]))
+        self.assertIn("is encrypted", self.ctl("backup", "verify", self.url, code=USAGE))
+        self.ctl("restore", self.url, "--keyspace", "hashed", "--into", "copy", *key)
+        self.assertEqual(self.dump("copy"), self.dump("hashed"))
 
     def test_a_continuous_backup_goes_on_without_kvctl(self):
         self.form(3, env=lambda node: self.environment)

@@ -70,7 +70,7 @@ class OneNode(unittest.TestCase):
         self.etcd.put(b"k", b"v")
         self.assertEqual(self.cluster.kvctl("--keyspace", "kube", "get", "k").stdout.strip(), "v")
 
-    def test_a_restore_continues_the_revisions_and_ends_the_leases(self):
+    def test_a_restore_keeps_the_revisions_and_the_leases(self):
         place = self.cluster.directory / "backup"
         lease = self.etcd.call("lease/grant", TTL=600)["ID"]
         for key in (b"kept", b"attached later"):
@@ -81,13 +81,17 @@ class OneNode(unittest.TestCase):
         self.etcd.put(b"attached later", lease=lease)
         self.etcd.put(b"detached later")
         self.cluster.kvctl("backup", "create", place)
+        saved = self.etcd.everything()
         last = self.etcd.put(b"lost")
+        self.etcd.call("lease/revoke", ID=lease)
         self.drop()
         self.assertIn("version", self.etcd.call("maintenance/status"))  # It creates no keyspace.
-        self.assertIn("without its keys that had a lease", self.kvctl("restore", place).stderr)
-        restored = self.etcd.everything()
-        self.assertEqual(set(restored), {"kept", "detached later"})
-        self.assertGreater(int(restored["kept"]["mod_revision"]), last)
+        self.kvctl("restore", place)
+        self.assertEqual(self.etcd.everything(), saved)
+        self.assertGreater(self.etcd.put(b"kept"), last)
+        self.assertEqual(self.etcd.call("lease/timetolive", ID=lease)["grantedTTL"], "600")
+        self.etcd.call("lease/revoke", ID=lease)
+        self.assertEqual(set(self.etcd.everything()), {"kept", "detached later"})
         with self.etcd.watch(key=b"lost", start_revision=last + 1) as results:
             self.assertGreater(int(next(results)["compact_revision"]), last)
 

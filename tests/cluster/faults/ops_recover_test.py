@@ -100,6 +100,36 @@ class Recover(harness.Cluster):
         self.kvctl("backup", "create", backups)
         self.assertEqual(self.json("backup", "prune", backups, "--keep", "0")["kept"], "1")
 
+    def test_a_survivor_is_exported_first_and_the_loss_is_reported_until_accepted(self):
+        self.form(3)
+        hashed = ("--partitioning", "hash", "--shards", "3")
+        self.kvctl("keyspace", "create", "solo", *hashed, "--replicas", "1")
+        self.kvctl("keyspace", "create", "hashed", *hashed)
+        self.kvctl("keyspace", "create", "ranged", "--split-at", "k5")
+        rows = self.directory / "rows.csv"
+        rows.write_text("key,value\n" + "".join(f"k{i},v\n" for i in range(11_000)))
+        for name in ("hashed", "ranged"):
+            self.kvctl("import", "--keyspace", name, rows)
+        self.kvctl("verify")  # All replicas have applied the rows.
+        survivor, *dead = self.nodes
+        for node in dead:
+            node.end()
+        for name in ("hashed", "ranged"):
+            exported = self.kvctl("export", "--keyspace", name, "--consistency", "eventual")
+            self.assertEqual(len(set(exported.stdout.splitlines())), 11_000)
+            self.assertIn("no snapshot", exported.stderr)
+        self.recover(dead, "--yes")
+
+        def says(command):
+            return "solo has lost ranges" in self.kvctl(command, nodes=[survivor],
+                                                        check=False).stdout
+
+        wait_for("the reports", lambda: says("status") and says("doctor"))
+        self.assertGreater(survivor.metric("flotilla_ranges_lost"), 0)
+        self.kvctl("keyspace", "alter", "solo", "--accept-loss")
+        self.assertFalse(says("doctor"))
+        self.assertEqual(survivor.metric("flotilla_ranges_lost"), 0)
+
     def test_one_restore_fills_the_ranges_of_two_recoveries(self):
         self.form(3)
         self.kvctl("keyspace", "create", "solo", "--partitioning", "hash", "--shards", "6",

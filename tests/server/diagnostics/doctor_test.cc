@@ -144,6 +144,7 @@ TEST_F(Doctor, OnlyALaterSuccessClearsAFailedBackup) {
   AddJob("job_id: 2 kind: JOB_KIND_BACKUP state: JOB_STATE_FAILED", 100);
   v1::Job& done = AddJob("job_id: 1 kind: JOB_KIND_BACKUP state: JOB_STATE_DONE", 200);
   Merge("backups { job_id: 2 } backups { job_id: 1 time_ms: 1799999800000 }", snapshot());
+  snapshot().mutable_keyspaces(0)->set_last_backup_timestamp(SecondsAgo(200));
   v1::DiagnoseRequest request;
   request.set_backup_age_max_seconds(199);
   EXPECT_THAT(Rules(request), ElementsAre("backup_failed", "backup_stale"));

@@ -62,7 +62,9 @@ std::string BackupTotals::CheckBackup(const Objects& objects, const archive::Cat
   if (accounts == 0 && (!opened_by_ || timestamp < opened_by_)) return "";
   if (!opened_by_) opened_by_ = timestamp;
   ++checked_;
-  const std::int64_t expected = std::ssize(TxnLoad::AccountNames()) * manifest.keyspaces_size();
+  const std::int64_t expected = std::ssize(TxnLoad::AccountNames()) *
+                                (manifest.keyspaces_size() -
+                                 std::ranges::count_if(manifest.keyspaces(), archive::HoldsLeases));
   if (accounts == expected && total == expected * TxnLoad::kMoney) return "";
   return fmt::format("has {} on {} accounts instead of {} on {}", total, accounts,
                      expected * TxnLoad::kMoney, expected);

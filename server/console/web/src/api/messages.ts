@@ -70,6 +70,8 @@ export interface Keyspace {
   id?: number;
   name: string;
   shards?: number;
+  last_backup_timestamp?: Int64;
+  lost_ranges?: number;
 }
 
 export interface Shard {

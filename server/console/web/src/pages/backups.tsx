@@ -1,8 +1,8 @@
 // The backups and restores among the cluster's recent jobs.
-import type { Backup, Job } from "../api/messages";
+import type { Backup, Job, Keyspace } from "../api/messages";
 import { displayBase64, visible } from "../model/bytes";
 import { clusterTimeMs, jobStatus } from "../model/cluster";
-import { ago, dateTime, duration, NONE } from "../model/format";
+import { ago, dateTime, duration, NONE, timestampMs } from "../model/format";
 import { Badge, Card, Data } from "../widgets/basics";
 import { type Column, numeric, Table } from "../widgets/table";
 import type { PageProps } from "./props";
@@ -42,6 +42,15 @@ export function Backups({ cluster: { snapshot } }: PageProps) {
     numeric("Taken", (row) => row.time_ms, since),
     numeric("Repeats every", (row) => row.period_seconds, duration),
   ];
+  const protection: Column<Keyspace>[] = [
+    { title: "Keyspace", cell: (row) => <Data text={row.name} /> },
+    {
+      title: "Newest backup",
+      cell: ({ last_backup_timestamp: taken }) => (taken ? since(timestampMs(taken)) : "none"),
+    },
+    { title: "Lost ranges", cell: (row) => row.lost_ranges ?? 0 },
+  ];
+  const keyspaces = (snapshot.keyspaces ?? []).filter((row) => !row.name.startsWith("@"));
   const backups = rows.filter((row) => !isRestore(row));
   const restores = rows.filter(isRestore);
   return (
@@ -51,6 +60,9 @@ export function Backups({ cluster: { snapshot } }: PageProps) {
       </Card>
       <Card title="Restores">
         <Table columns={COMMON} rows={restores} rowKey={jobId} empty="No recent restores." />
+      </Card>
+      <Card title="Keyspaces">
+        <Table columns={protection} rows={keyspaces} rowKey={(row) => row.name} empty={NONE} />
       </Card>
     </>
   );
