@@ -22,7 +22,14 @@ Status CheckLeftOut(const Catalog& catalog, const Manifest& manifest, RestoreSou
   const Timestamp backup(manifest.timestamp());
   for (const auto& [name, last] : catalog.NewestOfEachKeyspace(backup)) {
     const ManifestKeyspace& earlier = *FindEntry(*catalog.backups.at(last), name);
-    if (HoldsLeases(earlier) || FindEntry(manifest, earlier.keyspace().id()) != nullptr) continue;
+    if (HoldsLeases(earlier)) continue;
+    const ManifestKeyspace* const successor = FindEntry(manifest, name);
+    const Timestamp created(successor != nullptr ? successor->keyspace().created_timestamp() : 0);
+    if (successor != nullptr) {
+      // An undrop keeps the id, and sets the time of creation. Format 1 has no such time.
+      const bool dated = created || successor->keyspace().id() == earlier.keyspace().id();
+      if (source.timestamp >= (dated ? created : backup)) continue;
+    }
     if (source.timestamp < backup) {
       return NoBackup(
           fmt::format("keyspace {} may have existed at that time, but the next backup lacks it; "
@@ -33,6 +40,17 @@ Status CheckLeftOut(const Catalog& catalog, const Manifest& manifest, RestoreSou
         "keyspace {0} is left out, because its last backup is older: restore it with `--keyspace "
         "{0} --at {1}`",
         name, last.value()));
+  }
+  return absl::OkStatus();
+}
+
+Status CheckNotSkipped(const Manifest& manifest, Timestamp time) {
+  for (const auto& gap : manifest.gaps()) {
+    if (time.value() < gap.start_timestamp() || time.value() >= gap.end_timestamp()) continue;
+    return NoBackup(
+        "the cluster has no record of that time, because it was idle, down or later rolled back; "
+        "it went on from the state at " +
+        DescribeTime(Timestamp(gap.start_timestamp() - 1)));
   }
   return absl::OkStatus();
 }
@@ -149,6 +167,7 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
   }
   const StatusOr<Manifest>& manifest = backups.at(*time);
   if (!manifest.ok()) return manifest.status();
+  RETURN_IF_ERROR(CheckNotSkipped(*manifest, source.timestamp));
   source.secured = manifest->access().enabled();
   for (const auto& [keyspace, last] : NewestOfEachKeyspace()) {
     if (at || !name.empty() || last == *time || keyspace == kLeasesEntry) continue;
@@ -173,12 +192,21 @@ StatusOr<RestoreSource> Catalog::Resolve(const std::string& name, Timestamp at) 
     if (const Timestamp from = std::max(CoveredFrom(*time, entry), created);
         source.timestamp < from) {
       return NoBackup(fmt::format(
-          "the backups of keyspace {} do not cover that time; the nearest {} {}",
+          "the backups of keyspace {} do not cover that time; the nearest {} {}{}",
           entry.keyspace().name(),
           time == times.begin() ? "is" : "are " + DescribeTime(*std::prev(time)) + " and",
-          DescribeTime(from)));
+          DescribeTime(from),
+          source.timestamp < created ? "; it was created after that time, and earlier backups may "
+                                       "have another keyspace of its name"
+                                     : ""));
     }
     ASSIGN_OR_RETURN(std::vector<const Run*> runs, RunsOf(entry));
+    if (entry.has_lost_ranges()) {
+      source.notices.push_back(
+          fmt::format("warning: this backup of keyspace {} lacks ranges that a recovery had lost; "
+                      "one from before the recovery has them",
+                      entry.keyspace().name()));
+    }
     source.keyspaces.push_back({.entry = &entry, .runs = std::move(runs)});
   }
   return source;

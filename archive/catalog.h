@@ -24,8 +24,7 @@ struct RestoreSource {
   std::vector<std::string> notices;
   // The cluster had authentication on.
   bool secured = false;
-  // The runs of @leases, newest first. Between two backups they may lack leases that ended before
-  // the second.
+  // The runs of @leases, newest first.
   std::vector<const Run*> leases = {};
 };
 

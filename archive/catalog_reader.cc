@@ -40,7 +40,7 @@ class ManifestDemand {
         (seen_before == 0 || seen_.size() > seen_before)) {
       parents_.emplace(leases->parent(), leases->keyspace().id());
     }
-    if (!manifest.selective()) ++whole_backups_;
+    if (!manifest.selective() || manifest.has_all_names()) ++whole_backups_;
     for (auto& [name, count] : mentions_) {
       if (FindEntry(manifest, name) != nullptr || (count > 0 && !manifest.selective())) ++count;
     }

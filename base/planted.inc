@@ -277,6 +277,12 @@ FLOTILLA_PLANT(kBackupGapIgnored, "backup-gap-ignored",
                "an incremental backup assumes that no deletion has been garbage-collected")
 FLOTILLA_PLANT(kRestoreUnderDeletions, "restore-under-deletions",
                "a restore keeps the versions of keys although the target has later deletions")
+FLOTILLA_PLANT(kReplacedUnsealed, "replaced-unsealed",
+               "the shards of a replaced keyspace keep serving nodes with an outdated directory")
+FLOTILLA_PLANT(kUndropKeepsLeased, "undrop-keeps-leased",
+               "an undropped keyspace keeps the keys whose leases have ended since the drop")
+FLOTILLA_PLANT(kBackupLineageIgnored, "backup-lineage-ignored",
+               "a backup builds on one from a history that the cluster has abandoned")
 FLOTILLA_PLANT(kRestoreKeepsChain, "restore-keeps-chain",
                "a backup builds on one from before a restore that has kept its versions")
 FLOTILLA_PLANT(kIngestOverwrites, "ingest-overwrites",

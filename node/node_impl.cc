@@ -9,6 +9,7 @@
 
 #include "base/timestamp.h"
 #include "flotilla/internal/recovery.pb.h"
+#include "kv/format/key_codec.h"
 #include "node/group_info.h"
 #include "shard/directory/protection.h"
 #include "shard/replica/hosting/replica_upkeep.h"
@@ -231,6 +232,15 @@ void NodeImpl::CollectInfo(UniqueFunction<void(NodeInfo)> done) {
         info.groups = std::move(groups);
         done(std::move(info));
       });
+}
+
+GroupId NodeImpl::OrFirstDataGroup(GroupId group) const {
+  if (group) return group;
+  const std::shared_ptr<const DirectoryImage> image = core_->directory()->image();
+  const KeyspaceDescriptor* const keyspace = image->FindDefault();
+  const ShardDescriptor* const shard =
+      keyspace != nullptr ? image->Locate(kv::KeyspaceStart(keyspace->id)) : nullptr;
+  return shard != nullptr ? shard->group : kFirstDataGroup;
 }
 
 void NodeImpl::StateHash(

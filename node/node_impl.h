@@ -173,7 +173,8 @@ class NodeImpl final : public Node, private ReplicaHost {
 
   NodeInfo InfoWithoutGroups();
   void CollectInfo(UniqueFunction<void(NodeInfo)> done);
-  static GroupId OrFirstDataGroup(GroupId group) { return group ? group : kFirstDataGroup; }
+  // Zero stands for the first shard of `default`.
+  GroupId OrFirstDataGroup(GroupId group) const;
 
   std::unique_ptr<NodeCore> core_;
   std::unique_ptr<NodeHosting> hosting_;

@@ -38,7 +38,8 @@ void NodeManagement::MakeControl(GossipService* gossip) {
             .admin = core_->admin(),
             .replicas = core_->replicas(),
             .log_stats = [this] { return core_->storage()->log()->Stats(); },
-            .paused = std::bind_front(&NodeCore::PausedByRecovery, core_)});
+            .paused = std::bind_front(&NodeCore::PausedByRecovery, core_),
+            .client = core_->client()});
   MakePart(service_, core_->options().capacity.replicas_max,
            {.clock = core_->world().clock,
             .identity = core_->storage()->identity(),

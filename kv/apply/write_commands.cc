@@ -95,6 +95,7 @@ std::optional<WriteResult> WriteCommands::CheckLeases(const CommandView& command
 }
 
 WriteCommands::Share WriteCommands::ShareOf(const CommandView& command) {
+  if (range_.sealed()) return Share::kNone;
   if (range_.unbounded() || Planted(Plant::kWritesUnowned)) return Share::kAll;
   std::optional<Share> first;
   const bool mixed = AnySpan(command, [&](const KeySpan& span, bool /*written*/) {
@@ -121,7 +122,7 @@ WriteCommands::Share WriteCommands::ShareOf(KeyspaceId keyspace, const KeySpan& 
 WriteResult WriteCommands::Redirect(const CommandView& command, Share share, Timestamp at) const {
   // It may have been applied before a split. Both halves have the session, and neither has all
   // keys.
-  if (share == Share::kSome && command.session.client) {
+  if ((share == Share::kSome || range_.sealed()) && command.session.client) {
     const std::optional<WriteResult> first = sessions_.Recall(command.session, at);
     if (first && first->outcome != WriteOutcome::kSessionExpired) return *first;
   }

@@ -21,6 +21,8 @@ enum class ControlKind : std::uint8_t {
   kClose = 6,
   kCapture = 7,
   kForceRange = 8,
+  kSeal = 9,
+  kReopen = 10,
 };
 
 // Appends kind, epoch and fields.
@@ -40,7 +42,15 @@ class ControlEncoder {
   }
   void operator()(const Freeze&) { Head(ControlKind::kFreeze); }
   void operator()(const Unfreeze&) { Head(ControlKind::kUnfreeze); }
-  void operator()(const Close&) { Head(ControlKind::kClose); }
+  void operator()(const Close& change) {
+    if (change.job == 0) return Head(ControlKind::kClose);
+    Head(ControlKind::kSeal);
+    AppendVarint(out_, change.job);
+  }
+  void operator()(const Reopen& change) {
+    Head(ControlKind::kReopen);
+    AppendVarint(out_, change.job);
+  }
   void operator()(const Capture& change) {
     Head(ControlKind::kCapture);
     AppendFixed64(out_, change.id.value());
@@ -94,6 +104,12 @@ bool ReadChange(Reader& reader, std::uint8_t kind, ControlCommand& command) {
     case ControlKind::kClose:
       command.change = Close{};
       return true;
+    case ControlKind::kSeal: {
+      Close& close = command.change.emplace<Close>(Close{});
+      return reader.Varint(close.job) && close.job != 0;
+    }
+    case ControlKind::kReopen:
+      return reader.Varint(command.change.emplace<Reopen>(Reopen{}).job);
     case ControlKind::kCapture: {
       std::uint64_t id = 0;
       if (!reader.Fixed64(id)) return false;
@@ -156,10 +172,22 @@ class Evaluation {
     range_.frozen = false;
     return ControlOutcome::kApplied;
   }
-  ControlOutcome operator()(const Close&) {
+  ControlOutcome operator()(const Close& change) {
     if (range_.frozen) return ControlOutcome::kFrozen;
-    if (range_.closed) return state_.transactions ? ControlOutcome::kInUse : ControlOutcome::kIdle;
+    if (change.job != 0 && change.job < range_.job) return ControlOutcome::kUnfit;
+    if (range_.closed && change.job <= range_.job) {
+      return state_.transactions ? ControlOutcome::kInUse : ControlOutcome::kIdle;
+    }
     range_.closed = true;
+    range_.job = std::max(range_.job, change.job);
+    return ControlOutcome::kApplied;
+  }
+  ControlOutcome operator()(const Reopen& change) {
+    if (range_.frozen) return ControlOutcome::kFrozen;
+    if (change.job < range_.job) return ControlOutcome::kUnfit;
+    if (!range_.closed && change.job == range_.job) return ControlOutcome::kIdle;
+    range_.closed = false;
+    range_.job = change.job;
     return ControlOutcome::kApplied;
   }
   ControlOutcome operator()(const Capture&) { return ControlOutcome::kApplied; }
@@ -181,6 +209,7 @@ class Evaluation {
     if (!state_.simple_configuration) return ControlOutcome::kMembersChanging;
     range_.end = held.end;
     range_.closed &= held.closed;
+    range_.job = std::max(range_.job, held.job);
     range_.epoch = std::max(range_.epoch, held.epoch);
     return ControlOutcome::kApplied;
   }

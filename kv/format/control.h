@@ -51,7 +51,16 @@ struct Unfreeze {
 // Its keyspace is to go: from here on nothing of a transaction is prepared in the group. Once that
 // is so, to ask again tells whether anything is left of those that were.
 struct Close {
+  // From cluster version 14 on. With a job, the group is sealed as well (ShardRange::sealed()).
+  std::uint64_t job = 0;
   bool operator==(const Close&) const = default;
+};
+
+// Undoes Close. Neither has an effect after the command of a later job, so a deposed job runner can
+// do no harm. It needs cluster version 14.
+struct Reopen {
+  std::uint64_t job = 0;
+  bool operator==(const Reopen&) const = default;
 };
 
 // The group on the right becomes part of this one: keys, sessions and time. It has to be frozen,
@@ -83,7 +92,8 @@ struct ForceRange {
 
 struct ControlCommand {
   Epoch expected_epoch{0};
-  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close, Capture, ForceRange> change;
+  std::variant<SetRange, Split, Freeze, Unfreeze, Absorb, Close, Capture, ForceRange, Reopen>
+      change;
   bool operator==(const ControlCommand&) const = default;
 };
 

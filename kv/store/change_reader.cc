@@ -43,7 +43,8 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
   const ReaderMutexLock lock(engine_.mutex());
   RETURN_IF_ERROR(engine_.CheckOpen());
   const ShardRange& range = engine_.range();
-  if (range.frozen || !range.Contains(request.start)) return WrongShard(engine_.group(), range);
+  if (range.frozen || range.sealed() || !range.Contains(request.start))
+    return WrongShard(engine_.group(), range);
   const Span span{.start = request.start,
                   .end = range.end.empty() ? request.end : std::min(request.end, range.end),
                   .user = {KeyspaceOf(request.start), request.user_start, request.user_end}};

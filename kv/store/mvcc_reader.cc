@@ -98,6 +98,7 @@ StatusOr<std::vector<GetResult>> MvccReader::BatchGet(KeyspaceId keyspace,
                                                       const Store::GetRules& rules) {
   const ReaderMutexLock lock(engine_.mutex());
   RETURN_IF_ERROR(engine_.CheckOpen());
+  if (engine_.range().sealed()) return NotOwned();
   if (engine_.range().frozen && !Planted(Plant::kFrozenServes)) return NotOwned();
   std::vector<std::string> encoded(keys.size());
   for (std::size_t i = 0; i < keys.size(); ++i) {
@@ -208,7 +209,8 @@ StatusOr<HistoryPage> MvccReader::History(const HistoryRequest& request, Store::
   const ReaderMutexLock lock(engine_.mutex());
   RETURN_IF_ERROR(engine_.CheckOpen());
   const std::string encoded = EncodeKey(request.keyspace, request.key);
-  if (engine_.range().frozen || !engine_.range().Contains(encoded)) return NotOwned();
+  if (engine_.range().frozen || engine_.range().sealed() || !engine_.range().Contains(encoded))
+    return NotOwned();
   if (obstacle != nullptr && !locks_.empty()) {
     *obstacle = locks_.IntentOn(encoded, {});
     if (*obstacle) return Locked(**obstacle);

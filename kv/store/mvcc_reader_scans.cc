@@ -170,7 +170,7 @@ Status ScanReverse(const Walk& walk, PageBuilder& builder, ScanPage& page) {
 StatusOr<ScanPage> MvccReader::Scan(const ScanRequest& request, Store::InTheWay obstacle) {
   const ReaderMutexLock lock(engine_.mutex());
   RETURN_IF_ERROR(engine_.CheckOpen());
-  if (engine_.range().frozen) return NotOwned();
+  if (engine_.range().frozen || engine_.range().sealed()) return NotOwned();
   ScanRequest scan = request;
   for (int round = 0;; ++round) {
     const std::uint64_t added = locks_.added();
@@ -304,7 +304,7 @@ StatusOr<ScanPage> MvccReader::ProvisionalScan(const ScanRequest& request,
                                                Store::InTheWay obstacle) {
   const ReaderMutexLock lock(engine_.mutex());
   RETURN_IF_ERROR(engine_.CheckOpen());
-  if (engine_.range().frozen) return NotOwned();
+  if (engine_.range().frozen || engine_.range().sealed()) return NotOwned();
   const UserRange all(request.keyspace, request.start, request.end, request.first_slot,
                       request.past_last_slot);
   const std::vector<Obstacle> intents = locks_.IntentsIn(all.first(), all.past_last(), {});
@@ -340,7 +340,8 @@ StatusOr<AggregatePage> MvccReader::Aggregate(const AggregateRequest& asked,
   AggregatePage page;
   const std::string begin = FirstKey(request);
   if (begin >= range.past_last()) return page;
-  if (engine_.range().frozen || !engine_.range().Contains(begin)) return NotOwned();
+  if (engine_.range().frozen || engine_.range().sealed() || !engine_.range().Contains(begin))
+    return NotOwned();
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
   std::string end;

@@ -10,6 +10,7 @@ namespace {
 constexpr std::uint8_t kRangeVersion = 1;
 constexpr std::uint8_t kFrozen = 1;
 constexpr std::uint8_t kClosed = 2;
+constexpr std::uint8_t kHasJob = 4;
 
 // An error has to fit into the trailer of an answer.
 constexpr std::size_t kShownBytesMax = 256;
@@ -28,10 +29,12 @@ std::string Hexadecimal(std::string_view key) {
 std::string EncodeShardRange(const ShardRange& range) {
   std::string out;
   out.push_back(static_cast<char>(kRangeVersion));
-  out.push_back(static_cast<char>((range.frozen ? kFrozen : 0) | (range.closed ? kClosed : 0)));
+  out.push_back(static_cast<char>((range.frozen ? kFrozen : 0) | (range.closed ? kClosed : 0) |
+                                  (range.job != 0 ? kHasJob : 0)));
   AppendVarint(out, range.epoch.value());
   AppendPrefixed(out, range.start);
   AppendPrefixed(out, range.end);
+  if (range.job != 0) AppendVarint(out, range.job);
   return out;
 }
 
@@ -40,11 +43,13 @@ bool DecodeShardRange(std::string_view bytes, ShardRange& range) {
   std::uint8_t version = 0;
   std::uint8_t flags = 0;
   std::uint64_t epoch = 0;
+  std::uint64_t job = 0;
   std::string_view start;
   std::string_view end;
   if (!reader.Byte(version) || version != kRangeVersion || !reader.Byte(flags) ||
-      flags > (kFrozen | kClosed) || !reader.Varint(epoch) || !reader.Prefixed(start) ||
-      !reader.Prefixed(end) || !reader.empty()) {
+      flags > (kFrozen | kClosed | kHasJob) || !reader.Varint(epoch) || !reader.Prefixed(start) ||
+      !reader.Prefixed(end) || ((flags & kHasJob) != 0 && (!reader.Varint(job) || job == 0)) ||
+      !reader.empty()) {
     return false;
   }
   range.start = start;
@@ -52,6 +57,7 @@ bool DecodeShardRange(std::string_view bytes, ShardRange& range) {
   range.epoch = Epoch(epoch);
   range.frozen = (flags & kFrozen) != 0;
   range.closed = (flags & kClosed) != 0;
+  range.job = job;
   return true;
 }
 

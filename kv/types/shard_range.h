@@ -21,7 +21,11 @@ struct ShardRange {
   Epoch epoch{1};          // one more at each change of the range or the configuration
   bool frozen = false;     // it answers for no key: it is about to become part of another group
   bool closed = false;     // nothing of a transaction is prepared here: its keyspace is to go
+  // The last job that has closed or reopened it by number; zero before cluster version 14.
+  std::uint64_t job = 0;
 
+  // It also refuses plain reads and writes, which come from nodes with an outdated directory.
+  bool sealed() const { return closed && job != 0; }
   bool unbounded() const { return start.empty() && end.empty(); }
   // Whether the keys are the group's; frozen or not.
   bool Contains(std::string_view encoded_key) const {
@@ -37,8 +41,8 @@ struct ShardRange {
 };
 
 inline constexpr char kRangeKey[] = "range";
-// The row in `meta`: u8 version=1 | u8 flags (1: frozen, 2: closed) | epoch | prefixed start |
-// prefixed end
+// The row in `meta`: u8 version=1 | u8 flags (1: frozen, 2: closed, 4: has a job) | epoch |
+// prefixed start | prefixed end | job
 std::string EncodeShardRange(const ShardRange& range);
 // False when the bytes are not a range.
 bool DecodeShardRange(std::string_view bytes, ShardRange& range);

@@ -13,6 +13,7 @@
 #include "node/backup/deletion_finder.h"
 #include "node/backup/lineage.h"
 #include "shard/api/leases.h"
+#include "shard/directory/keyspace_lifecycle.h"
 
 namespace flotilla {
 namespace {
@@ -32,6 +33,18 @@ static_assert(kLeaseKeyspaceName == archive::kLeasesEntry);
 
 bool IsIncremental(const archive::ManifestKeyspace& entry) {
   return entry.parent() != 0 && !archive::HoldsLeases(entry);
+}
+
+void AddGaps(const DirectoryImage& image, archive::Manifest& manifest) {
+  for (const TimestampGap& gap : image.recovery().gaps) {
+    const auto covers = [&](const archive::ManifestKeyspace& entry) {
+      return entry.restorable_from() < gap.end.value();
+    };
+    if (std::ranges::none_of(manifest.keyspaces(), covers)) continue;
+    internal::RecoveryRow::Gap& added = *manifest.add_gaps();
+    added.set_start_timestamp(gap.start.value());
+    added.set_end_timestamp(gap.end.value());
+  }
 }
 
 void AddUnfilledLosses(const DirectoryImage& image, std::set<Timestamp>& losses) {
@@ -54,6 +67,10 @@ Task<Status> BackupAttempt::Run(BackupBasis* basis) {
     entry.set_restorable_from(timestamp_.value());
     entry.clear_deletions_missing();
   }
+  AddGaps(*world_.cluster->image(), manifest_);
+  manifest_.set_has_all_names(
+      basis->HasAllNames(manifest_) &&
+      std::ranges::any_of(manifest_.keyspaces(), &archive::ManifestKeyspace::key_metadata));
   if (status.ok()) status = co_await Finish(basis);
   co_return status;
 }
@@ -63,7 +80,8 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   // The keyspaces are those at the timestamp if they are the same before and after it.
   std::shared_ptr<const DirectoryImage> image;
   for (std::shared_ptr<const DirectoryImage> before;
-       !image || image->keyspaces() != before->keyspaces();) {
+       !image || image->keyspaces() != before->keyspaces() || HasPendingReplacement(*image);) {
+    if (image) CO_RETURN_IF_ERROR(co_await cluster.AwaitReplacements(world_.operation));
     before = cluster.image();
     const StatusOr<Timestamp> now = co_await cluster.TakeTimestamp(world_.operation);
     if (!now.ok()) co_return now.status();
@@ -304,7 +322,7 @@ Task<Status> BackupAttempt::Finish(BackupBasis* basis) {
     co_return Error(Reason::kTimestampTooOld, "`kvctl recover` has run during the backup");
   }
   // Only `default` can be restored while a backup reads it.
-  const KeyspaceDescriptor first = *world_.cluster->image()->Find(kv::kDefaultKeyspace);
+  const KeyspaceDescriptor first = *world_.cluster->image()->FindDefault();
   if ((first.restoring || first.restored_at >= timestamp_) &&
       archive::FindEntry(manifest_, first.name) != nullptr) {
     co_return Error(Reason::kTimestampTooOld, "a restore into `default` has run during the backup");

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/crc32c.h"
+#include "base/planted.h"
 
 namespace flotilla {
 namespace {
@@ -40,6 +41,9 @@ void BackupChain::End(std::string why) {
 BackupBasis::BackupBasis(const archive::Catalog& catalog, const std::vector<std::string>& keyspaces,
                          const std::set<Timestamp>& known, const archive::ManifestFiles& progress)
     : newest_(catalog.newest), newest_is_ancestor_(known.contains(newest_)) {
+  if (const auto last = catalog.backups.find(newest_);
+      last != catalog.backups.end() && last->second.ok())
+    NoteNames(*last->second);
   for (const auto& [name, last] : catalog.NewestOfEachKeyspace()) {
     if (name != archive::kLeasesEntry && !keyspaces.empty() &&
         std::ranges::count(keyspaces, name) == 0)
@@ -48,7 +52,8 @@ BackupBasis::BackupBasis(const archive::Catalog& catalog, const std::vector<std:
     BackupChain& chain =
         chains_[name] = {.keyspace = entry.keyspace().id(),
                          .last = last,
-                         .is_ancestor = newest_is_ancestor_ && known.contains(last)};
+                         .is_ancestor = (newest_is_ancestor_ && known.contains(last)) ||
+                                        Planted(Plant::kBackupLineageIgnored)};
     const auto links = catalog.ChainOf(entry);
     if (!chain.is_ancestor) {
       chain.End("the cluster has no record of its last backup, and may have been rolled back");
@@ -129,6 +134,19 @@ void BackupBasis::ForgetDamaged(const archive::FileProblems& problems) {
   }
 }
 
+void BackupBasis::NoteNames(const archive::Manifest& newest) {
+  names_.clear();
+  if (!newest.has_all_names()) return;
+  for (const auto& entry : newest.keyspaces()) names_.push_back(entry.keyspace().name());
+}
+
+bool BackupBasis::HasAllNames(const archive::Manifest& next) const {
+  const auto is_in_next = [&](const std::string& name) {
+    return archive::FindEntry(next, name) != nullptr;
+  };
+  return !newest_ || (!names_.empty() && std::ranges::all_of(names_, is_in_next));
+}
+
 void BackupBasis::ForgetBefore(Timestamp recovered_at) {
   if (newest_ < recovered_at) newest_is_ancestor_ = false;
   for (auto& [name, chain] : chains_) {
@@ -143,6 +161,7 @@ void BackupBasis::Add(const archive::Manifest& manifest) {
   newest_ = Timestamp(manifest.timestamp());
   newest_is_ancestor_ = true;
   ForgetProgress();
+  NoteNames(manifest);
   for (const archive::ManifestKeyspace& entry : manifest.keyspaces()) {
     BackupChain& chain = chains_[entry.keyspace().name()];
     chain.Extend(newest_, entry);

@@ -57,8 +57,14 @@ class BackupBasis {
   void ForgetBefore(Timestamp recovered_at);
   // A backup is complete.
   void Add(const archive::Manifest& manifest);
+  // The value of Manifest::has_all_names for the next backup.
+  bool HasAllNames(const archive::Manifest& next) const;
 
  private:
+  void NoteNames(const archive::Manifest& newest);
+
+  // The names of all keyspaces in the location. Empty if they are not known.
+  std::vector<std::string> names_;
   void AdoptProgress(const archive::ManifestFiles& files, const std::set<Timestamp>& known);
   std::vector<const archive::Chunk*> ProgressChunks() const;
   void ForgetProgress();

@@ -9,6 +9,7 @@
 
 #include "base/planted.h"
 #include "kv/format/key_codec.h"
+#include "shard/directory/protection.h"
 #include "shard/directory/proto_rows.h"
 
 namespace flotilla {
@@ -107,6 +108,11 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
     if (!chain->problem.empty() && !archive::HoldsLeases(entry)) {
       plan.notice = "keyspace " + keyspace.name + " gets a full backup, because " + chain->problem;
     }
+  }
+  if (LostRangesOf(image, keyspace) > 0) {
+    entry.set_has_lost_ranges(entry.key_metadata());
+    plan.notice = "warning: the backup lacks the lost ranges of keyspace " + keyspace.name +
+                  ": fill them with `kvctl restore SRC --lost`";
   }
   entry.set_parent(parent.value());
   // A full backup that follows others is stored with its history, so that it leaves no gap.

@@ -42,6 +42,7 @@ struct RestoreRequest {
   bool ignore_placement = false;
   bool lost = false;
   bool users = false;
+  bool replace = false;
   // With `users`: a random secret, in case the cluster has no key for tokens yet.
   std::string new_token_key = {};
   JobId resume_job = {};

@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "archive/pending.h"
+#include "base/task_status.h"
+#include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
 
 namespace flotilla {
@@ -138,6 +140,16 @@ Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floo
     const Status again = co_await BackOff(operation, std::move(behind), &retries);
     if (!again.ok()) co_return again;
   }
+}
+
+Task<Status> ClusterAccess::AwaitReplacements(BackupOperation* operation) {
+  CO_RETURN_IF_ERROR(co_await Refresh(operation));
+  for (Retries retries = BeginRetries(); HasPendingReplacement(*image());) {
+    Status pending =
+        Error(Reason::kNotReady, "a keyspace is still being replaced: see `kvctl job list`");
+    CO_RETURN_IF_ERROR(co_await BackOff(operation, std::move(pending), &retries));
+  }
+  co_return absl::OkStatus();
 }
 
 Task<Status> ClusterAccess::Refresh(BackupOperation* operation) {

@@ -42,6 +42,8 @@ class ClusterAccess {
   Task<GatewayAnswer> Call(BackupOperation* operation, std::function<GatewayCall()> make_call);
   Task<StatusOr<kv::ExportPage>> Export(BackupOperation* operation, kv::ExportRequest request);
   Task<StatusOr<Timestamp>> TakeTimestamp(BackupOperation* operation);
+  // Waits until no keyspace is between the drop of its predecessor and its own publication.
+  Task<Status> AwaitReplacements(BackupOperation* operation);
   // Makes the oracle's later timestamps exceed `floor`.
   Task<Status> RaiseTime(BackupOperation* operation, Timestamp floor);
   // Returns once image() has every change from before the call.

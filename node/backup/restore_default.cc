@@ -77,9 +77,10 @@ Task<Status> CheckDefaultIsEmpty(ClusterAccess* cluster, BackupOperation* operat
     const StatusOr<kv::ExportPage> page = co_await cluster->Export(operation, keys);
     if (!page.ok()) co_return page.status();
     if (page->rows > 0) {
-      co_return Error(Reason::kKeyspaceExists,
-                      "keyspace default is not empty: restore into a new cluster, or restore "
-                      "beside it with `--keyspace default --into NEW_NAME`");
+      co_return Error(
+          Reason::kKeyspaceExists,
+          "keyspace default is not empty: add --replace, restore into a new cluster, or restore "
+          "beside it with `--keyspace default --into NEW_NAME`");
     }
     keys.start = page->resume;
   }

@@ -17,6 +17,7 @@
 #include "kv/format/txn_command.h"
 #include "node/backup/restore_default.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
 #include "shard/wire/lease_rows.h"
 
@@ -81,8 +82,11 @@ Task<Status> RestoreDriver::Run() {
       MarkJobStopped(job, MessageOf(status));
     }
     const Status released = co_await lease_->Release(std::move(last_edit));
-    status.Update(released);
+    // A cancellation removes the keyspaces, which an ingestion may notice first.
+    if (status.ok() || ReasonOf(released) == Reason::kCancelled) status = released;
   }
+  if (status.ok() && request_.replace)
+    status = co_await world_.cluster->AwaitReplacements(operation_.get());
   if (status.ok() && request_.lost) {
     status = co_await world_.cluster->Refresh(operation_.get());
     more_losses_ = status.ok() && NewestLoss(*world_.cluster->image(), request_.keyspace).ok();
@@ -108,7 +112,8 @@ Task<Status> RestoreDriver::Plan() {
     if (at || job.kind != JobKind::kRestore || (Ended(job) && id != request_.resume_job)) continue;
     if (job.archive->archive == catalog_.marker.archive &&
         static_cast<bool>(job.archive->lost_at) == request_.lost &&
-        (target.empty() || job.archive->keyspaces == std::vector{target})) {
+        (target.empty() || job.archive->keyspaces ==
+                               std::vector{request_.replace ? SuccessorName(target) : target})) {
       at = job.archive->timestamp;
     }
   }
@@ -119,6 +124,10 @@ Task<Status> RestoreDriver::Plan() {
     }
     const Timestamp loss = NewestLoss(*image, request_.keyspace).value_or(Timestamp());
     CO_ASSIGN_OR_RETURN(catalog_, co_await archive::ReadCatalogFor(store, names, loss));
+    // The last backups may be of an abandoned history, or from while the keyspace was dropped.
+    if (ReasonOf(PlanFilling(*image).status()) == Reason::kBackupNotFound) {
+      CO_ASSIGN_OR_RETURN(catalog_, co_await archive::ReadCatalog(store));
+    }
     const StatusOr<Timestamp> before_loss = PlanFilling(*image);
     if (!before_loss.ok()) co_return before_loss.status();
     if (!at) at = *before_loss;
@@ -136,13 +145,14 @@ Task<Status> RestoreDriver::Plan() {
                                "range: choose one with --keyspace"
                              : "the backup has no keyspaces");
   }
+  if (request_.replace) CO_RETURN_IF_ERROR(MakeSuccessors(*image, *targets));
   targets_ = *std::move(targets);
   timestamp_ = source->timestamp;
   operation_->progress().timestamp = timestamp_;
-  if (targets_.front().source.entry->key_metadata() &&
+  if ((request_.replace || targets_.front().source.entry->key_metadata()) &&
       image->cluster_version() < kWholeBackupsVersion) {
     co_return Error(Reason::kVersionMismatch,
-                    "this backup needs cluster version 14: upgrade all nodes, then run `kvctl "
+                    "this restore needs cluster version 14: upgrade all nodes, then run `kvctl "
                     "upgrade finalize`");
   }
   ReportNotices(*image, *source);
@@ -162,7 +172,7 @@ void RestoreDriver::ReportNotices(const DirectoryImage& image,
     if (!kv::HasRevisions(restored.policy.id) || restored.source.entry->key_metadata()) continue;
     operation_->Report(fmt::format(
         "keyspace {} is restored without its keys that had a lease: restart its clients afterwards",
-        restored.policy.name));
+        BaseName(restored.policy.name)));
   }
 }
 
@@ -181,17 +191,27 @@ StatusOr<Timestamp> RestoreDriver::PlanFilling(const DirectoryImage& image) {
                      archive::DescribeTime(lost_at_));
   }
   const auto has_keyspace = [&](const archive::ManifestKeyspace& entry) {
-    return request_.keyspace.empty() || entry.keyspace().name() == request_.keyspace;
+    const auto is_in_entry = [&](const LostRange& range) {
+      return range.lost_at == lost_at_ &&
+             kv::KeyspaceOf(range.start).value() == entry.keyspace().id();
+    };
+    const KeyspaceDescriptor* const live = image.FindKeyspace(entry.keyspace().name());
+    return live != nullptr && live->id.value() == entry.keyspace().id() &&
+           !archive::HoldsLeases(entry) &&
+           (request_.keyspace.empty() || live->name == request_.keyspace) &&
+           std::ranges::any_of(image.recovery().lost, is_in_entry);
   };
   Timestamp newest;
   for (const auto& [timestamp, manifest] : catalog_.backups) {
     if (timestamp >= lost_at_) break;
+    if (image.recovery().HasSkipped(timestamp)) continue;
     if (!manifest.ok() || std::ranges::any_of(manifest->keyspaces(), has_keyspace))
       newest = timestamp;
   }
   if (newest) return newest;
   return Error(Reason::kBackupNotFound, "the location has no backup from before the recovery at " +
-                                            archive::DescribeTime(lost_at_));
+                                            archive::DescribeTime(lost_at_) +
+                                            " of a keyspace with a lost range");
 }
 
 StatusOr<const JobRecord*> RestoreDriver::FindJob(const DirectoryImage& image) const {
@@ -259,7 +279,9 @@ Task<Status> RestoreDriver::PrepareDefault() {
                       co_await DefaultWasAlwaysEmpty(world_.cluster, operation_.get(), state.hold));
   state.keeps_default_versions = unused;
   if (!unused)
-    operation_->Report("keyspace default has had keys, so the restored ones get new versions");
+    operation_->Report(
+        "keyspace default has had keys, so the restored ones get new versions; --replace would "
+        "keep them");
   co_return absl::OkStatus();
 }
 

@@ -9,7 +9,10 @@
 
 #include "base/revisions.h"
 #include "kv/format/key_codec.h"
+#include "shard/api/leases.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/keyspace_lifecycle.h"
+#include "shard/directory/protection.h"
 #include "shard/directory/proto_rows.h"
 
 namespace flotilla {
@@ -54,6 +57,23 @@ StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& sou
   return targets;
 }
 
+Status MakeSuccessors(const DirectoryImage& image, std::vector<RestoreTarget>& targets) {
+  for (RestoreTarget& target : targets) {
+    RETURN_IF_ERROR(CheckReplaceable(image, target.policy.name, target.policy.id));
+    const KeyspaceDescriptor* const live = image.FindKeyspace(target.policy.name);
+    if (live != nullptr && LostRangesOf(image, *live) > 0 &&
+        target.source.entry->has_lost_ranges()) {
+      return Error(Reason::kBadRequest,
+                   fmt::format("that backup lacks the lost ranges of keyspace {} too: use --lost, "
+                               "or --at with a time before the recovery",
+                               live->name));
+    }
+    target.policy.name = SuccessorName(target.policy.name);
+    target.replaces = true;
+  }
+  return absl::OkStatus();
+}
+
 StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
                                     const std::vector<RestoreTarget>& targets,
                                     const KeyspaceCreator& create) {
@@ -64,14 +84,22 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
     const KeyspaceDescriptor* const existing = planned.FindKeyspace(name);
     StatusOr<DirectoryEdit> edit = DirectoryEdit();
     if (existing == nullptr || existing->dropping) {
-      edit = create(planned, SpecOfTarget(target));
-    } else if (existing->id == kv::kDefaultKeyspace && !kv::IsHashed(target.policy.id)) {
+      KeyspaceSpec spec = SpecOfTarget(target);
+      spec.system = target.replaces;
+      edit = create(planned, spec);
+    } else if (target.replaces) {
+      return Error(Reason::kBackupBusy,
+                   fmt::format("keyspace {} is already being replaced: see `kvctl job list`",
+                               BaseName(name)));
+    } else if (existing->id == kv::kDefaultKeyspace && existing == planned.FindDefault() &&
+               !kv::IsHashed(target.policy.id)) {
       edit->put.emplace_back(*existing);
     } else {
-      return Error(Reason::kKeyspaceExists,
-                   fmt::format("keyspace {} already exists: drop it, or restore beside it with "
-                               "`--keyspace NAME --into NEW_NAME`",
-                               name));
+      return Error(
+          Reason::kKeyspaceExists,
+          fmt::format("keyspace {} already exists: add --replace, or restore beside it with "
+                      "`--keyspace NAME --into NEW_NAME`",
+                      name));
     }
     if (ReasonOf(edit.status()) == Reason::kNoQuorum && !target.policy.require.empty()) {
       return Error(Reason::kBadRequest,
@@ -89,13 +117,20 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
   return all;
 }
 
-DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
-                             const ArchiveJob& job, Timestamp now) {
+StatusOr<DirectoryEdit> PublishTargets(const DirectoryImage& image,
+                                       const std::vector<RestoreTarget>& targets,
+                                       const ArchiveJob& job, Timestamp now) {
   DirectoryEdit edit;
   for (const RestoreTarget& target : targets) {
     KeyspaceDescriptor keyspace = target.policy;
     const KeyspaceDescriptor& hidden = *image.FindKeyspace(keyspace.name);
     keyspace.id = hidden.id;
+    if (target.replaces) {
+      ASSIGN_OR_RETURN(const DirectoryImage planned, WithEdit(image, edit));
+      ASSIGN_OR_RETURN(DirectoryEdit swap, Publish(planned, std::move(keyspace), now));
+      edit.Add(std::move(swap));
+      continue;
+    }
     // A watch from the revision of `now` begins after the timestamp before it.
     keyspace.restored_at = job.KeepsVersionsIn(hidden.id) ? now.Previous() : hidden.restored_at;
     keyspace.created_at = hidden.id == kv::kDefaultKeyspace ? Timestamp() : keyspace.restored_at;
@@ -136,7 +171,7 @@ StatusOr<Timestamp> NewestLoss(const DirectoryImage& image, const std::string& k
   Timestamp newest;
   for (const LostRange& range : image.recovery().lost) {
     const KeyspaceDescriptor* const owner = image.Find(kv::KeyspaceOf(range.start));
-    if (owner == nullptr || owner->dropping) continue;
+    if (owner == nullptr || owner->dropping || owner->name == kLeaseKeyspaceName) continue;
     if (keyspace.empty() || owner->name == keyspace) newest = std::max(newest, range.lost_at);
   }
   if (newest) return newest;

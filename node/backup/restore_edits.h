@@ -16,10 +16,15 @@ struct RestoreTarget {
   archive::KeyspaceSource source;
   // If it is not empty, the keyspace is live and only these ranges are restored.
   std::vector<LostRange> lost = {};
+  // Its name is a SuccessorName().
+  bool replaces = false;
 };
 
 StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& source,
                                                const std::string& into, bool ignore_placement);
+
+// Makes them the successors of the live keyspaces with their names.
+Status MakeSuccessors(const DirectoryImage& image, std::vector<RestoreTarget>& targets);
 
 // The edit that creates a keyspace, with the node's view of placement and capacity.
 using KeyspaceCreator =
@@ -29,9 +34,10 @@ using KeyspaceCreator =
 StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
                                     const std::vector<RestoreTarget>& targets,
                                     const KeyspaceCreator& create);
-// Gives all targets their policies and shows them.
-DirectoryEdit PublishTargets(const DirectoryImage& image, const std::vector<RestoreTarget>& targets,
-                             const ArchiveJob& job, Timestamp now);
+// Gives all targets their policies and shows them, or begins to replace the live ones.
+StatusOr<DirectoryEdit> PublishTargets(const DirectoryImage& image,
+                                       const std::vector<RestoreTarget>& targets,
+                                       const ArchiveJob& job, Timestamp now);
 // Drops the job's hidden keyspaces, and shows `default` again, which must be empty.
 StatusOr<DirectoryEdit> RemoveTargets(const DirectoryImage& image, const ArchiveJob& job,
                                       Timestamp now);

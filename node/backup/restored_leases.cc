@@ -7,6 +7,7 @@
 #include "flotilla/internal/lease_rows.pb.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
+#include "shard/txn/retained_leases.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -105,11 +106,7 @@ Task<Status> RestoredLeases::InstallOne(LeaseInfo lease, std::vector<kv::Keyspac
   }
   if (keyspaces.empty()) co_return absl::OkStatus();
   // If the lease has ended, a new ending row makes the monitors look at the new spans.
-  Bytes end(kv::EncodeCommand({.keyspace = rows,
-                               .ops = {{.kind = kv::WriteKind::kDelete,
-                                        .key = LeaseRowKey(lease.id, LeaseRow::kState),
-                                        .condition = kv::ConditionKind::kAbsent},
-                                       {.key = LeaseRowKey(lease.id, LeaseRow::kEnding)}}}));
+  Bytes end = EncodeEndingAgain(rows, lease.id);
   Status written = co_await Write(std::move(end));
   co_return written;
 }

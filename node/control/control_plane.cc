@@ -38,7 +38,8 @@ ControlPlane::ControlPlane(const Options& options, const World& world)
              .admin = world.admin,
              .clock = world.clock,
              .scope = world.scope,
-             .leads = [this] { return leads() && !world_.paused(); }}),
+             .leads = [this] { return leads() && !world_.paused(); },
+             .client = world.client}),
       balancing_(options.balancer,
                  {.directory = world.directory,
                   .editor = world.editor,
@@ -93,6 +94,7 @@ bool ControlPlane::Step(const NodeStats& stats) {
   if (balance_ && !world_.paused() && BalancerIsDue()) balancing_.Look();
   seen_edition_ = edition;
   NoteRemovals();
+  jobs_.PurgeIfDue();
   return true;
 }
 

@@ -47,6 +47,7 @@ class ControlPlane {
     std::function<raft::LogStats()> log_stats = [] { return raft::LogStats(); };
     // While it returns true, jobs and the balancer stand still.
     std::function<bool()> paused = [] { return false; };
+    const LocalClient* client = nullptr;
   };
   using Done = UniqueFunction<void(DirectoryAnswer)>;
 

@@ -36,11 +36,13 @@ std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
   return ReplicationConcern{.keyspace = keyspace->id, .group = {}};
 }
 
-// Revisions and creation times follow the oracle, which may differ from this node's clock.
+// Revisions and the times of a keyspace follow the oracle, which may differ from this node's clock.
 bool NeedsTimestamp(const DirectoryCall& call) {
   const auto* const create = std::get_if<CreateKeyspaceCall>(&call);
   const auto* const alter = std::get_if<AlterKeyspaceCall>(&call);
-  return create != nullptr || (alter != nullptr && alter->compact_to);
+  const auto* const drop = std::get_if<DropKeyspaceCall>(&call);
+  return create != nullptr || (drop != nullptr && drop->retain) ||
+         (alter != nullptr && alter->compact_to);
 }
 
 Status StillDrainingError(NodeId node, const JobRecord* job) {

@@ -10,7 +10,10 @@
 
 #include "base/check.h"
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "base/timestamp.h"
+#include "shard/directory/keyspace_lifecycle.h"
+#include "shard/txn/retained_leases.h"
 
 namespace flotilla {
 namespace {
@@ -21,8 +24,9 @@ constexpr Duration kEditTimeout = std::chrono::seconds(5);
 constexpr Duration kFlushFirstTimeout = std::chrono::seconds(2);
 // So long shards that have no leader keep their keyspace from going.
 constexpr Duration kDropsAnyway = std::chrono::minutes(1);
-// What Close() says of them.
+// What SetAccess() says of them.
 constexpr std::string_view kNoAnswer = " is not responding";
+constexpr std::size_t kShardsClosedAtOnce = 64;
 // So long a new replica that answers may stand still: it does until it has all of a snapshot.
 constexpr Duration kStandsStill = std::chrono::hours(1);
 
@@ -107,6 +111,10 @@ Task<JobRunner::Step> JobRunner::Do(JobRecord job) {
     }
     case JobKind::kDropKeyspace: {
       Step step = co_await DoDrop(std::move(job));
+      co_return step;
+    }
+    case JobKind::kUndropKeyspace: {
+      Step step = co_await DoUndrop(std::move(job));
       co_return step;
     }
     case JobKind::kMerge: {
@@ -367,15 +375,19 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
 // here: first they come to their end. So who finds a part's keyspace gone knows that the part was
 // never prepared, or is of no interest any more (shard/txn/settler.cc).
 Task<JobRunner::Step> JobRunner::DoDrop(JobRecord job) {
-  const std::shared_ptr<const DirectoryImage> now = world_.directory->image();
+  const std::shared_ptr<const DirectoryImage> before = world_.directory->image();
+  const KeyspaceDescriptor* const keyspace = before->Find(job.keyspace);
+  if (keyspace == nullptr) co_return End(JobState::kDone);
+  const bool seals = keyspace->purge_at && !Planted(Plant::kReplacedUnsealed);
+  const kv::ControlCommand close{.change = kv::Close{.job = seals ? job.id.value() : 0}};
+  std::set<std::string> open;
+  if (!Planted(Plant::kDroppedInUse)) open = co_await SetAccessOfAll(job.keyspace, close);
   std::string waits;
   std::vector<std::string> silent;
-  for (const auto& [group, shard] : now->shards()) {
-    if (shard.keyspace != job.keyspace || Planted(Plant::kDroppedInUse)) continue;
-    std::string why = co_await Close(shard);
+  for (std::string why : open) {
     if (why.ends_with(kNoAnswer)) {
       silent.push_back(std::move(why));
-    } else if (!why.empty()) {
+    } else {
       waits = std::move(why);
     }
   }
@@ -384,9 +396,22 @@ Task<JobRunner::Step> JobRunner::DoDrop(JobRecord job) {
   const bool lost = Stuck(job.id, fmt::format("{}", fmt::join(silent, ", ")), kDropsAnyway);
   if (waits.empty() && !silent.empty() && !lost) waits = silent.front();
   if (!waits.empty()) co_return Again(std::move(waits));
+  if (!keyspace->purge_at && keyspace->name != BaseName(keyspace->name)) {
+    // A failure only leaves some rows behind.
+    const Status ended = co_await EndLeasesAgain(world_.client, job.keyspace);
+    ended.IgnoreError();
+  }
+  StatusOr<Timestamp> now = Timestamp();
+  // With one timestamp in between, no watch of the old keyspace can resume at the new one's start.
+  for (int i = 0; i < 2 && keyspace->replaced && now.ok(); ++i) {
+    now = co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
+  }
+  if (!now.ok()) co_return Again(Failed(now.status()));
   DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    ASSIGN_OR_RETURN(DirectoryEdit edit, FinishDropKeyspace(image, job.keyspace));
-    edit.Add(Finish(image, job));
+    DirectoryEdit edit = Finish(image, job);
+    if (edit.empty()) return edit;
+    ASSIGN_OR_RETURN(DirectoryEdit drop, FinishDrop(image, job.keyspace, *now));
+    edit.Add(std::move(drop));
     return edit;
   };
   const Status edited = co_await Edit(std::move(change));
@@ -394,28 +419,99 @@ Task<JobRunner::Step> JobRunner::DoDrop(JobRecord job) {
   co_return End(JobState::kDone);
 }
 
-Task<std::string> JobRunner::Close(ShardDescriptor shard) {
+Task<JobRunner::Step> JobRunner::DoUndrop(JobRecord job) {
+  const std::shared_ptr<const DirectoryImage> before = world_.directory->image();
+  const KeyspaceDescriptor* const keyspace = before->Find(job.keyspace);
+  if (keyspace == nullptr || !keyspace->restoring) co_return End(JobState::kDone);
+  const KeyspaceDescriptor* const live = before->FindKeyspace(BaseName(keyspace->name));
+  if (live != nullptr && live->replaced) co_return Again("waiting for the drop of " + live->name);
+  const bool cancelled = job.state == JobState::kCancelling;
+  if (!cancelled) {
+    const kv::ControlCommand reopen{.change = kv::Reopen{.job = job.id.value()}};
+    const std::set<std::string> waits = co_await SetAccessOfAll(job.keyspace, reopen);
+    if (!waits.empty()) co_return Again(*waits.begin());
+    Status ended;
+    if (!Planted(Plant::kUndropKeepsLeased))
+      ended = co_await EndLeasesAgain(world_.client, job.keyspace);
+    if (!ended.ok()) co_return Again(Failed(ended));
+  }
+  const StatusOr<Timestamp> now =
+      co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
+  if (!now.ok()) co_return Again(Failed(now.status()));
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+    // Another runner may have gone ahead.
+    if (image.keyspaces() != before->keyspaces() || Finish(image, job).empty())
+      return DirectoryEdit();
+    if (!cancelled) return Publish(image, *keyspace, *now);
+    job.state = JobState::kCancelled;
+    DirectoryEdit edit = UpdateJob(image, job, *now);
+    edit.Add(CancelUndrop(image, *keyspace, *now));
+    return edit;
+  };
+  const Status edited = co_await Edit(std::move(change));
+  co_return Again(Failed(edited));
+}
+
+void JobRunner::PurgeIfDue() {
+  if (purging_ || !world_.leads() || world_.scope->stopping()) return;
+  purging_ = !BeginPurge(*world_.directory->image(), Now()).empty();
+  if (purging_) world_.scope->Spawn(Purge());
+}
+
+Task<> JobRunner::Purge() {
+  // This node's clock may be ahead.
+  const StatusOr<Timestamp> now =
+      co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
+  DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+    RETURN_IF_ERROR(now.status());
+    return BeginPurge(image, *now);
+  };
+  const Status edited = co_await Edit(std::move(change));
+  edited.IgnoreError();  // The next call retries.
+  purging_ = false;
+}
+
+Task<std::set<std::string>> JobRunner::SetAccessOfAll(kv::KeyspaceId keyspace,
+                                                      kv::ControlCommand command) {
+  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+  std::set<std::string> waits;
+  std::vector<Task<Status>> tasks;
+  for (const auto& [group, shard] : image->shards()) {
+    if (shard.keyspace == keyspace) tasks.push_back(SetAccess(shard, command, &waits));
+  }
+  const Status status = co_await RunConcurrently(std::move(tasks), kShardsClosedAtOnce);
+  if (!status.ok()) waits.insert(Failed(status));
+  co_return waits;
+}
+
+Task<Status> JobRunner::SetAccess(ShardDescriptor shard, kv::ControlCommand command,
+                                  std::set<std::string>* waits) {
   const std::string name = fmt::format("shard {}", shard.group.value());
-  Epoch epoch = shard.epoch;
+  std::string why = name + " is changing";
+  command.expected_epoch = shard.epoch;
   // Closed, and asked once more; its epoch may be another than the directory's.
   for (int round = 0; round < 3; ++round) {
-    const AdminResult asked =
-        co_await Ask(Control(shard.group, {.expected_epoch = epoch, .change = kv::Close{}}));
-    if (!asked.status.ok()) co_return name + std::string(kNoAnswer);
+    const AdminResult asked = co_await Ask(Control(shard.group, command));
+    if (!asked.status.ok()) {
+      why = name + std::string(kNoAnswer);
+      break;
+    }
     if (asked.outcome == kv::ControlOutcome::kIdle) {
       // What it has split off is closed as well, once the directory knows of it.
       if (!asked.range.ContainsAll(shard.start, shard.end)) break;
-      co_return "";
+      co_return absl::OkStatus();
     }
     if (asked.outcome == kv::ControlOutcome::kInUse) {
-      co_return fmt::format(
+      why = fmt::format(
           "waiting for transactions that wrote to {} and to other keyspaces to be resolved, which "
           "needs a leader for each of their shards: see `kvctl shard list`",
           name);
+      break;
     }
-    epoch = asked.range.epoch;
+    command.expected_epoch = asked.range.epoch;
   }
-  co_return name + " is changing";
+  waits->insert(std::move(why));
+  co_return absl::OkStatus();
 }
 
 }  // namespace flotilla

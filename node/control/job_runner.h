@@ -23,6 +23,7 @@
 #include "shard/admin/admin.h"
 #include "shard/directory/editor.h"
 #include "shard/directory/job_edits.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 
@@ -36,12 +37,15 @@ class JobRunner {
     TaskScope* scope = nullptr;
     // This node leads the directory's group.
     std::function<bool()> leads;
+    const LocalClient* client = nullptr;
   };
   // All outlive the runner.
   explicit JobRunner(World world) : world_(std::move(world)) {}
 
   // The directory has changed, or who leads it.
   void Look();
+  // Begins to purge a retained keyspace that is due. Call it periodically.
+  void PurgeIfDue();
 
  private:
   // What became of a job with one step.
@@ -70,9 +74,14 @@ class JobRunner {
   Task<Step> DoMove(JobRecord job);
   Task<Step> CancelMove(JobRecord job, ShardDescriptor shard, Step end);
   Task<Step> DoDrop(JobRecord job);
-  // No transaction is prepared in the shard any more, and other keyspaces need nothing of those
-  // that were; else says what it waits for.
-  Task<std::string> Close(ShardDescriptor shard);
+  Task<Step> DoUndrop(JobRecord job);
+  Task<> Purge();
+  // Sends a Close or a Reopen until the shard reports that it is idle. After a Close, no
+  // transaction is prepared in it, and other keyspaces need nothing of those that were. Otherwise
+  // it adds what it waits for.
+  Task<Status> SetAccess(ShardDescriptor shard, kv::ControlCommand command,
+                         std::set<std::string>* waits);
+  Task<std::set<std::string>> SetAccessOfAll(kv::KeyspaceId keyspace, kv::ControlCommand command);
   Task<Step> DoDrain(JobRecord job);
 
   Task<bool> IsSilent(JobRecord job);
@@ -125,6 +134,7 @@ class JobRunner {
 
   const World world_;
   std::set<JobId> running_;
+  bool purging_ = false;
   std::map<JobId, Pause> pauses_;  // of those that run
   // The change of members that a merge waits for, and since when.
   std::map<JobId, std::pair<std::string, MonoTime>> under_way_;

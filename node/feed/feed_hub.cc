@@ -270,8 +270,12 @@ Task<> FeedHub::RunStarts() {
     const MonoTime deadline = client_->Now() + kWatchStartTimeout;
     StatusOr<Timestamp> now = co_await client_->FreshTimestamp(deadline);
     FollowDirectory();
-    // Before a watch is refused, this node's copy of the directory must be current.
-    const auto is_refused = [this](const auto& watcher) { return !CheckWatchable(*watcher).ok(); };
+    // Before a watch is refused, this node's copy of the directory must be current. It must also be
+    // recent enough to know of a gap at the position.
+    const auto is_refused = [this](const auto& watcher) {
+      return !CheckWatchable(*watcher).ok() ||
+             (!watcher->created && watcher->position >= image_->window().end);
+    };
     if (now.ok() && std::ranges::any_of(watchers, is_refused)) {
       const Status refreshed = co_await client_->RefreshDirectory(deadline);
       if (!refreshed.ok()) now = refreshed;
@@ -322,12 +326,21 @@ void FeedHub::Join(Watcher& watcher, Timestamp recent) {
 Status FeedHub::CheckWatchable(const Watcher& watcher) const {
   RETURN_IF_ERROR(CheckFeedVersion(*image_));
   const KeyspaceDescriptor* const keyspace = image_->Find(watcher.spec.range.keyspace);
+  if (keyspace != nullptr && keyspace->replaced) {
+    return Error(Reason::kTimestampTooOld,
+                 "the keyspace was replaced: start again with a snapshot");
+  }
   if (keyspace == nullptr || keyspace->dropping) return KeyspaceDropped();
   if (keyspace->restoring) {
     return Error(Reason::kTimestampTooOld,
                  "the keyspace is being restored: start again with a snapshot when that has ended");
   }
   RETURN_IF_ERROR(CheckNotBeforeRestore(*keyspace, watcher.position));
+  if (!watcher.created && image_->recovery().HasSkipped(watcher.position)) {
+    return Error(Reason::kTimestampTooOld,
+                 "the cluster was down at the watch's position, which may be from a history that a "
+                 "rollback has abandoned: start again with a snapshot");
+  }
   const Timestamp recovered_at = image_->recovery().recovered_at;
   if (!watcher.position || watcher.position >= recovered_at) return absl::OkStatus();
   return Error(Reason::kTimestampTooOld,

@@ -205,7 +205,7 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
       AddProblem(health,
                  {ProblemKind::kReplicaStalled, GroupId(), view_.self,
                   fmt::format("node {} lacks the file descriptors or memory to open {} of its "
-                              "replicas: raise its limits, or drop a keyspace",
+                              "replicas: raise its limits, or drop a keyspace with --purge",
                               view_.self.value(), view_.closed_replicas)});
     }
     if (view_.recovering) {

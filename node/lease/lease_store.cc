@@ -113,8 +113,8 @@ Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindOrCreateKeyspace(MonoTime deadlin
   if (ReasonOf(found.status()) != Reason::kKeyspaceNotFound) co_return found;
   KeyspaceSpec spec{.name = std::string(kLeaseKeyspaceName), .retention = kLeaseRowsRetention};
   spec.system = true;
-  if (const auto image = world_.client->image(); image->Find(kv::kDefaultKeyspace) != nullptr) {
-    const KeyspaceDescriptor& model = *image->Find(kv::kDefaultKeyspace);
+  if (const auto image = world_.client->image(); image->FindDefault() != nullptr) {
+    const KeyspaceDescriptor& model = *image->FindDefault();
     spec.replicas = std::max(spec.replicas, model.replicas);
     spec.apart = model.apart;
   }

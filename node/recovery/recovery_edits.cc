@@ -54,7 +54,8 @@ void PutEmptyShards(const DirectoryImage& image, const RecoveryPlan& plan,
     }
     // The balancer moves it once a node satisfies the keyspace's placement rules.
     if (shard.voters.empty()) shard.voters.insert(*survivors.begin());
-    if (!keyspace.dropping) record.lost.push_back({lost.start, lost.end, record.recovered_at});
+    if (!keyspace.dropping || keyspace.purge_at)
+      record.lost.push_back({lost.start, lost.end, record.recovered_at});
     edit.put.emplace_back(std::move(shard));
   }
   edit.put.emplace_back(counters);

@@ -208,7 +208,7 @@ ReplicaCapacity CapacityOfHost(std::uint64_t memory_bytes) {
       return Error(
           Reason::kOverloaded,
           fmt::format("{} MiB of memory is enough for at most {} replicas: restart the node "
-                      "with more memory, or drop a keyspace",
+                      "with more memory, or drop a keyspace with --purge",
                       memory_bytes / kMebibyte, open));
     }
     // An operator may raise the limit of a running process with prlimit.
@@ -216,10 +216,11 @@ ReplicaCapacity CapacityOfHost(std::uint64_t memory_bytes) {
     const int promised = static_cast<int>(open) * kReplicaGrowthDescriptors +
                          static_cast<int>(opening + 1) * kReplicaDescriptors;
     if (HasFreeDescriptors(DescriptorsKeptFromReplicas(now) + promised)) return absl::OkStatus();
-    return Error(Reason::kOverloaded,
-                 fmt::format("the limit of {} open files leaves no room for another replica: "
-                             "raise it (`ulimit -Hn`, LimitNOFILE=), or drop a keyspace",
-                             now));
+    return Error(
+        Reason::kOverloaded,
+        fmt::format("the limit of {} open files leaves no room for another replica: "
+                    "raise it (`ulimit -Hn`, LimitNOFILE=), or drop a keyspace with --purge",
+                    now));
   };
   return capacity;
 }

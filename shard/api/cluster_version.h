@@ -41,7 +41,8 @@ inline constexpr ClusterVersion kLeasedPutsVersion{11};
 inline constexpr ClusterVersion kCombinedCommitsVersion{12};
 // Renewals of leases in memory, and timestamps for idle watches.
 inline constexpr ClusterVersion kMemoryRenewalsVersion{13};
-// Backups and restores of versions and leases, and the times of a keyspace's creation and restore.
+// Backups and restores of versions and leases, retained and replaced keyspaces, and gaps of
+// timestamps.
 inline constexpr ClusterVersion kWholeBackupsVersion{14};
 inline constexpr ClusterVersion kNewestClusterVersion = kWholeBackupsVersion;
 

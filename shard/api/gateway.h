@@ -206,6 +206,8 @@ class Gateway {
     if (name.empty() || name == "default") return kv::kDefaultKeyspace;
     return std::nullopt;
   }
+  // Whether another keyspace is about to get that name. Any thread.
+  virtual bool AwaitsReplacement(std::string_view /*name*/) const { return false; }
   // The id of the restore job that hides the keyspace of that name, or 0. Any thread.
   virtual std::uint64_t FindRestoreJob(std::string_view /*name*/) const { return 0; }
   // Until that copy has everything that was committed before the call; `done` on any thread.

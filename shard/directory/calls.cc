@@ -5,6 +5,7 @@
 #include "base/revisions.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/new_shards.h"
 
 namespace flotilla {
@@ -85,6 +86,9 @@ class Editing {
   }
   StatusOr<DirectoryEdit> operator()(const DropKeyspaceCall& call) {
     return WithJob(BeginDrop(image_, call, now_));
+  }
+  StatusOr<DirectoryEdit> operator()(const UndropKeyspaceCall& call) {
+    return WithJob(BeginUndrop(image_, call, now_));
   }
   StatusOr<DirectoryEdit> operator()(const SplitCall& call) {
     return WithJob(BeginSplit(image_, call, kByHand, now_));

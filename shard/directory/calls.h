@@ -60,6 +60,16 @@ struct SetReplicationCall {
 // BAD_REQUEST for `default`.
 struct DropKeyspaceCall {
   std::string name;
+  // From cluster version 14 on, the job keeps the shards for kUndropPeriod.
+  bool retain = false;
+};
+
+// A job. KEYSPACE_NOT_FOUND; KEYSPACE_EXISTS unless `replace`.
+struct UndropKeyspaceCall {
+  // NAME@ID, or NAME for the last one that had this name.
+  std::string name;
+  std::string into = {};
+  bool replace = false;
 };
 
 // A job. SHARD_NOT_FOUND; SHARD_BUSY while another job is about the shard; BAD_REQUEST when there
@@ -113,9 +123,10 @@ struct ChangeAccessCall {
   std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit;
 };
 
-using DirectoryCall = std::variant<CreateKeyspaceCall, AlterKeyspaceCall, DropKeyspaceCall,
-                                   SplitCall, MergeCall, MoveCall, CancelJobCall, SetNodeRoleCall,
-                                   PlanCall, SurveyCall, SetReplicationCall, ChangeAccessCall>;
+using DirectoryCall =
+    std::variant<CreateKeyspaceCall, AlterKeyspaceCall, DropKeyspaceCall, SplitCall, MergeCall,
+                 MoveCall, CancelJobCall, SetNodeRoleCall, PlanCall, SurveyCall, SetReplicationCall,
+                 ChangeAccessCall, UndropKeyspaceCall>;
 
 // A shard as its leader told of it.
 struct ShardSurvey {

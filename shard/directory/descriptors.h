@@ -4,6 +4,7 @@
 // directory hold them in the encoding of directory/codec.h.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -66,6 +67,10 @@ struct KeyspaceDescriptor {
   Timestamp created_at = {};
   // A restore has written versions from before this time, so no earlier state can be read.
   Timestamp restored_at = {};
+  // Only if `dropping`: its data is retained until then (keyspace_lifecycle.h), and another
+  // keyspace takes its name.
+  Timestamp purge_at = {};
+  bool replaced = false;
 
   bool operator==(const KeyspaceDescriptor&) const = default;
 };
@@ -136,6 +141,7 @@ enum class JobKind : std::uint8_t {
   kDropKeyspace = 5,
   kBackup = 6,
   kRestore = 7,
+  kUndropKeyspace = 8,
 };
 
 enum class JobState : std::uint8_t {
@@ -216,12 +222,29 @@ struct LostRange {
   bool operator==(const LostRange&) const = default;
 };
 
+// Timestamps in [start, end), which this history of the cluster has skipped while it was down. If
+// the cluster was rolled back, the abandoned history has used them.
+struct TimestampGap {
+  Timestamp start;
+  Timestamp end;
+
+  bool operator==(const TimestampGap&) const = default;
+};
+
 // What all recoveries so far have left (node/recovery/README.md).
 struct RecoveryRecord {
   // When the last one began. A backup from before then may hold writes that were lost.
   Timestamp recovered_at = {};
   std::set<NodeId> fenced = {};
   std::vector<LostRange> lost = {};
+  // The newest ones, in order. From cluster version 14 on.
+  std::vector<TimestampGap> gaps = {};
+
+  bool HasSkipped(Timestamp time) const {
+    return !gaps.empty() && time < gaps.back().end &&
+           std::ranges::any_of(
+               gaps, [&](const TimestampGap& gap) { return time >= gap.start && time < gap.end; });
+  }
 
   bool operator==(const RecoveryRecord&) const = default;
 };

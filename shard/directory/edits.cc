@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "base/check.h"
 #include "base/planted.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
@@ -163,6 +164,21 @@ std::string EncodeWindowMove(TimestampWindow before, TimestampWindow after) {
   return kv::EncodeCommand({.keyspace = kDirectoryKeyspace, .session = {}, .ops = {op}});
 }
 
+std::string EncodeWindowMove(TimestampWindow before, TimestampWindow after, TimestampGap gap,
+                             const DirectoryImage& image) {
+  constexpr std::size_t kGapsMax = 256;
+  RecoveryRecord record = image.recovery();
+  if (record.gaps.size() >= kGapsMax) record.gaps.erase(record.gaps.begin());
+  record.gaps.push_back(gap);
+  const std::string move = EncodeWindowMove(before, after);
+  const std::string edit = EncodeEdit({.put = {std::move(record)}, .erase = {}}, image, {});
+  kv::CommandView moved;
+  kv::CommandView both;
+  CHECK(kv::DecodeCommand(move, moved).ok() && kv::DecodeCommand(edit, both).ok());
+  both.ops.push_back(moved.ops.front());
+  return kv::EncodeCommand(both);
+}
+
 StatusOr<DirectoryImage> WithEdit(const DirectoryImage& image, const DirectoryEdit& edit) {
   DirectoryImage after = image;
   RETURN_IF_ERROR(after.Apply(ToChanges(edit, image.cluster_version()), image.version()));
@@ -286,7 +302,7 @@ StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_v
 StatusOr<DirectoryEdit> BeginDropKeyspace(const DirectoryImage& image, std::string_view name) {
   const KeyspaceDescriptor* found = image.FindKeyspace(name);
   if (found == nullptr) return NoSuchKeyspace(name);
-  if (found->id == kv::kDefaultKeyspace) {
+  if (found->name == kDefaultName) {
     return Error(Reason::kBadRequest,
                  "the default keyspace cannot be dropped: delete its keys instead");
   }

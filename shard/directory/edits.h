@@ -97,6 +97,9 @@ std::string EncodeEdit(const DirectoryEdit& edit, const DirectoryImage& image,
 
 // The command for group 1 that moves the end of the window of timestamps, if it is as expected.
 std::string EncodeWindowMove(TimestampWindow before, TimestampWindow after);
+// The same together with an edit of `image` that records the gap. It needs cluster version 14.
+std::string EncodeWindowMove(TimestampWindow before, TimestampWindow after, TimestampGap gap,
+                             const DirectoryImage& image);
 
 // The image with an edit on top, for checks.
 StatusOr<DirectoryImage> WithEdit(const DirectoryImage& image, const DirectoryEdit& edit);

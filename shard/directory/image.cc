@@ -80,8 +80,13 @@ Status DirectoryImage::Apply(const std::vector<kv::RowChange>& batch, Timestamp 
   return absl::OkStatus();
 }
 
+void DirectoryImage::EraseName(const KeyspaceDescriptor& keyspace) {
+  // Another keyspace of the same batch may have the name by now.
+  if (FindKeyspace(keyspace.name) == &keyspace) keyspaces_by_name_.erase(keyspace.name);
+}
+
 void DirectoryImage::Put(KeyspaceDescriptor row) {
-  if (const KeyspaceDescriptor* old = Find(row.id)) keyspaces_by_name_.erase(old->name);
+  if (const KeyspaceDescriptor* old = Find(row.id)) EraseName(*old);
   keyspaces_by_name_[row.name] = row.id;
   const kv::KeyspaceId id = row.id;
   keyspaces_[id] = std::move(row);
@@ -117,7 +122,7 @@ void DirectoryImage::Erase(const RowId& id) {
   switch (id.kind) {
     case RowKind::kKeyspace:
       if (const KeyspaceDescriptor* old = Find(id.keyspace())) {
-        keyspaces_by_name_.erase(old->name);
+        EraseName(*old);
         keyspaces_.erase(id.keyspace());
       }
       return;

@@ -35,6 +35,8 @@ class DirectoryImage {
 
   const KeyspaceDescriptor* Find(kv::KeyspaceId keyspace) const;
   const KeyspaceDescriptor* FindKeyspace(std::string_view name) const;
+  // Its id is kv::kDefaultKeyspace only until it is replaced.
+  const KeyspaceDescriptor* FindDefault() const { return FindKeyspace("default"); }
   const ShardDescriptor* Find(GroupId group) const;
   const NodeRecord* Find(NodeId node) const;
   const JobRecord* Find(JobId job) const;
@@ -89,6 +91,7 @@ class DirectoryImage {
   void Put(RecoveryRecord row) { recovery_ = std::move(row); }
   void Put(AccessRecord row) { access_ = std::move(row.policy); }
   void Erase(const RowId& id);
+  void EraseName(const KeyspaceDescriptor& keyspace);
 
   Timestamp version_;
   std::map<kv::KeyspaceId, KeyspaceDescriptor> keyspaces_;

@@ -234,25 +234,6 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
   return edit;
 }
 
-StatusOr<DirectoryEdit> BeginDrop(const DirectoryImage& image, const DropKeyspaceCall& call,
-                                  Timestamp now) {
-  if (const auto* found = image.FindKeyspace(call.name); found != nullptr && found->restoring) {
-    return Error(Reason::kBackupBusy,
-                 fmt::format("keyspace {} is being restored: cancel that job (`kvctl job list`), "
-                             "which also removes the keyspace",
-                             call.name));
-  }
-  ASSIGN_OR_RETURN(DirectoryEdit drop, BeginDropKeyspace(image, call.name));
-  if (drop.empty()) return drop;
-  JobRecord job;
-  job.kind = JobKind::kDropKeyspace;
-  job.keyspace = image.FindKeyspace(call.name)->id;
-  job.reason = "by hand";
-  DirectoryEdit edit = Begin(image, std::move(job), image.counters(), now);
-  edit.Add(std::move(drop));
-  return edit;
-}
-
 const JobRecord* DrainOf(const DirectoryImage& image, NodeId node) {
   for (const auto& [id, job] : image.jobs()) {
     if (job.kind == JobKind::kDrain && job.from == node && !Ended(job)) return &job;

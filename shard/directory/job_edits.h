@@ -27,8 +27,6 @@ StatusOr<DirectoryEdit> BeginMove(const DirectoryImage& image, const MoveCall& c
                                   std::string_view reason, Timestamp now);
 // Whether the move is that of a learner, or adds or removes one.
 bool AboutLearner(const ShardDescriptor& shard, const MoveCall& call);
-StatusOr<DirectoryEdit> BeginDrop(const DirectoryImage& image, const DropKeyspaceCall& call,
-                                  Timestamp now);
 
 // The role, with the job that waits until the node is empty; the end of such a job, when it is to
 // be active again.

@@ -103,7 +103,7 @@ class Locator {
 
   // An empty key: the keyspace's beginning.
   const ShardDescriptor* Find(kv::KeyspaceId keyspace, std::string_view key) const {
-    if (image_.shards().size() == 1 && keyspace == kv::kDefaultKeyspace) {
+    if (image_.shards().size() == 1 && keyspace == image_.shards().begin()->second.keyspace) {
       return &image_.shards().begin()->second;
     }
     return image_.Locate(key.empty() ? kv::KeyspaceStart(keyspace) : kv::EncodeKey(keyspace, key));

@@ -107,7 +107,9 @@ class ProtoRowReader {
             .revision_origin = Timestamp(in.revision_origin()),
             .compacted_revision = in.compacted_revision(),
             .created_at = Timestamp(in.created_timestamp()),
-            .restored_at = Timestamp(in.restored_timestamp())};
+            .restored_at = Timestamp(in.restored_timestamp()),
+            .purge_at = Timestamp(in.purge_timestamp()),
+            .replaced = in.replaced()};
   }
 
   ShardDescriptor Read(const internal::ShardRow& in) {
@@ -153,9 +155,10 @@ class ProtoRowReader {
   }
 
   JobRecord Read(const internal::JobRow& in) {
-    valid_ = valid_ && in.has_archive() == (in.kind() >= internal::JobRow::KIND_BACKUP);
+    valid_ = valid_ && in.has_archive() == (in.kind() == internal::JobRow::KIND_BACKUP ||
+                                            in.kind() == internal::JobRow::KIND_RESTORE);
     return {.id = JobId(in.id()),
-            .kind = ReadEnum(in.kind(), JobKind::kRestore),
+            .kind = ReadEnum(in.kind(), JobKind::kUndropKeyspace),
             .state = ReadEnum(in.state(), JobState::kFailed),
             .step = in.step(),
             .group = GroupId(in.group_id()),
@@ -187,6 +190,9 @@ class ProtoRowReader {
     for (const internal::RecoveryRow::LostRange& range : in.lost()) {
       record.lost.push_back(
           {range.start_key(), range.end_key(), Timestamp(range.lost_timestamp())});
+    }
+    for (const internal::RecoveryRow::Gap& gap : in.gaps()) {
+      record.gaps.push_back({Timestamp(gap.start_timestamp()), Timestamp(gap.end_timestamp())});
     }
     return record;
   }
@@ -251,6 +257,8 @@ std::string EncodeProtoRow(const KeyspaceDescriptor& keyspace) {
   out.set_compacted_revision(keyspace.compacted_revision);
   out.set_created_timestamp(keyspace.created_at.value());
   out.set_restored_timestamp(keyspace.restored_at.value());
+  out.set_purge_timestamp(keyspace.purge_at.value());
+  out.set_replaced(keyspace.replaced);
   return SerializeStoredRow(row);
 }
 
@@ -327,6 +335,11 @@ std::string EncodeProtoRow(const RecoveryRecord& recovery) {
     added.set_start_key(range.start);
     added.set_end_key(range.end);
     added.set_lost_timestamp(range.lost_at.value());
+  }
+  for (const TimestampGap& gap : recovery.gaps) {
+    internal::RecoveryRow::Gap& added = *out.add_gaps();
+    added.set_start_timestamp(gap.start.value());
+    added.set_end_timestamp(gap.end.value());
   }
   return SerializeStoredRow(row);
 }

@@ -83,7 +83,9 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
   time_.FollowRaisedRow(row, now);
   const std::chrono::microseconds time = time_.Advance(wall, now);
   if (waiting_.empty() && !oracle_.WantsMore(time)) return;
-  const TimestampOracle::Move move = oracle_.NextMove(row, time);
+  TimestampOracle::Move move = oracle_.NextMove(row, time);
+  if (!oracle_.Continues(row))
+    move.first = TimestampAt(waiting_.empty() ? time : std::min(time, waiting_.front().since));
   const Duration early = OracleTime::Of(move.from) - time;
   const bool skips = !oracle_.Continues(move.from) && early > Duration(0);
   const bool waits = skips && !Planted(Plant::kOracleStartsAhead);

@@ -71,7 +71,7 @@ TimestampOracle::Move TimestampOracle::NextMove(Timestamp row,
 void TimestampOracle::Moved(const Move& move) {
   CHECK(move.from < move.to);
   // Somebody else owns what lies between.
-  if (move.from != end_) next_ = std::max(next_, move.from);
+  if (move.from != end_) next_ = std::max({next_, move.from, move.first});
   end_ = std::max(end_, move.to);
 }
 

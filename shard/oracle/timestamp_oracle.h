@@ -67,6 +67,8 @@ class TimestampOracle {
   struct Move {
     Timestamp from;
     Timestamp to;
+    // Nothing between `from` and this will be given out.
+    Timestamp first = {};
   };
   // Time to move it on.
   bool WantsMore(std::chrono::microseconds wall) const;

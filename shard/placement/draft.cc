@@ -105,7 +105,8 @@ void Draft::AddShards() {
       state.keyspace = &keyspace;
       const bool leaves = std::ranges::any_of(
           shard.descriptor.Members(), [this](NodeId member) { return node(member).leaving; });
-      state.busy = keyspace.dropping && !(leaves && Quiet(state, kDroppedWithin));
+      state.busy =
+          keyspace.dropping && !keyspace.purge_at && !(leaves && Quiet(state, kDroppedWithin));
     }
     state.voters = shard.descriptor.voters;
     state.learners = shard.descriptor.learners;

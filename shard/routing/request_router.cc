@@ -3,8 +3,11 @@
 #include <algorithm>
 
 #include "base/planted.h"
+#include "base/revisions.h"
+#include "kv/format/txn_command.h"
 #include "shard/api/leases.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 #include "shard/request/request_kinds.h"
@@ -25,6 +28,24 @@ std::vector<Ticket> TicketsOf(const std::shared_ptr<PendingBatch>& batch, GroupI
 // `requests` is not empty.
 MonoTime EarliestDeadlineOf(const std::vector<GatewayRequest>& requests) {
   return std::ranges::min_element(requests, {}, &GatewayRequest::deadline)->deadline;
+}
+
+// Sealed shards still serve the requests that settle transactions and end leases.
+bool PassesSeal(const GatewayRequest& request) {
+  const auto* const write = std::get_if<WriteCall>(&request.call);
+  std::string_view key;
+  return write != nullptr ? kv::PeekTxnCommand(write->command.view(), key)
+                          : std::holds_alternative<TxnRecordCall>(request.call) ||
+                                std::holds_alternative<LeasedKeysCall>(request.call);
+}
+
+// A timestamp that stands for a time of day has a larger counter than any that was issued.
+Status CheckNotAbandoned(const DirectoryImage& image, Timestamp as_of) {
+  if (CounterOf(as_of) >= kRevisionsPerMs || !image.recovery().HasSkipped(as_of))
+    return absl::OkStatus();
+  return Error(Reason::kTimestampTooOld,
+               "the cluster has not issued that timestamp, which may be from a history that a "
+               "rollback has abandoned");
 }
 
 Status FutureError() {
@@ -154,10 +175,16 @@ std::vector<Ticket> RequestRouter::AssignGroups(std::vector<Ticket> tickets) {
   AnswerCollector answers;
   std::erase_if(tickets, [&](Ticket& ticket) {
     Location place = Locate(*image, ticket.request());
-    if (const Timestamp as_of = AsOf(ticket.request())) {
+    const bool refused = ticket.misplaced_since != MonoTime();
+    if (const Timestamp as_of = AsOf(ticket.request()); as_of || refused) {
       const ShardDescriptor* const shard = image->Find(place.group);
       const KeyspaceDescriptor* const keyspace =
           shard != nullptr ? image->Find(shard->keyspace) : nullptr;
+      if (refused && keyspace != nullptr && keyspace->dropping && !PassesSeal(ticket.request())) {
+        place.error = DroppedError(*image, keyspace->id);
+      }
+      if (!std::holds_alternative<ChangesCall>(ticket.request().call))
+        place.error.Update(CheckNotAbandoned(*image, as_of));
       if (keyspace != nullptr) place.error.Update(CheckNotBeforeRestore(*keyspace, as_of));
     }
     ticket.group = place.group;
@@ -213,12 +240,18 @@ Timestamp RequestRouter::Newest() const {
 std::optional<kv::KeyspaceId> RequestRouter::FindKeyspace(std::string_view name) const {
   if (name == kLeaseKeyspaceName) return std::nullopt;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
-  const KeyspaceDescriptor* found =
-      name.empty() ? image->Find(kv::kDefaultKeyspace) : image->FindKeyspace(name);
+  const KeyspaceDescriptor* found = name.empty() ? image->FindDefault() : image->FindKeyspace(name);
   if (found != nullptr && !found->dropping && !found->restoring) return found->id;
   // Until the directory arrives, only the default keyspace is known to exist.
   if (image->keyspaces().empty()) return Gateway::FindKeyspace(name);
   return std::nullopt;
+}
+
+bool RequestRouter::AwaitsReplacement(std::string_view name) const {
+  const std::shared_ptr<const DirectoryImage> image = directory_->image();
+  const KeyspaceDescriptor* const found =
+      name.empty() ? image->FindDefault() : image->FindKeyspace(name);
+  return found != nullptr && IsBeingReplaced(*found);
 }
 
 std::uint64_t RequestRouter::FindRestoreJob(std::string_view name) const {

@@ -77,6 +77,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   NodeId self() const override { return NodeId(self_.load()); }
   Timestamp Newest() const override;
   std::optional<kv::KeyspaceId> FindKeyspace(std::string_view name) const override;
+  bool AwaitsReplacement(std::string_view name) const override;
   std::uint64_t FindRestoreJob(std::string_view name) const override;
   void RefreshKeyspaces(MonoTime deadline, UniqueFunction<void(Status)> done) override {
     refresh_(deadline, std::move(done));

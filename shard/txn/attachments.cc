@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "base/task_status.h"
+#include "shard/txn/retained_leases.h"
 #include "shard/wire/lease_rows.h"
 
 namespace flotilla {
@@ -13,6 +15,7 @@ namespace flotilla {
 Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start, std::string end,
                                                                std::size_t limit) const {
   std::vector<Attachment> attachments;
+  RetainedRows retained(client_, deadline_);
   kv::ScanRequest request{.keyspace = leases_,
                           .start = std::move(start),
                           .end = std::move(end),
@@ -25,6 +28,8 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
       if (attachments.size() == limit) co_return attachments;
       std::optional<LeasedKey> target = ParseAttachmentKey(row.key);
       if (!target) co_return Error(Reason::kDataDamaged, "an attachment of a lease is malformed");
+      CO_ASSIGN_OR_RETURN(const bool left, co_await retained.Leaves(target->keyspace));
+      if (left) continue;
       attachments.push_back(
           {.row = std::move(row.key), .version = row.version, .target = *std::move(target)});
     }
@@ -55,6 +60,10 @@ Task<Status> AttachmentReader::FindStale(LeaseId lease,
       continue;
     }
     if (!answer.status.ok() && reason != Reason::kKeyspaceNotFound) co_return answer.status;
+    if (!answer.status.ok() && RetainedRows(client_, deadline_).MayLeave(next->target.keyspace)) {
+      co_return Error(Reason::kNotReady,
+                      "a keyspace with keys of the lease was dropped: try again");
+    }
     const auto* const results = std::get_if<std::vector<kv::GetResult>>(&answer.result);
     for (std::size_t i = 0; i < count; ++i, ++next) {
       if (results == nullptr || !(*results)[i].found) continue;

@@ -13,6 +13,7 @@
 #include "kv/format/txn_command.h"
 #include "shard/request/answers.h"
 #include "shard/txn/calls.h"
+#include "shard/txn/retained_leases.h"
 
 namespace flotilla {
 namespace {
@@ -40,6 +41,7 @@ Task<Status> SealOrOutwait(const LocalClient* client, kv::KeyspaceId leases, Lea
 
 Task<Status> LeaseSpans::Load(kv::KeyspaceId leases) {
   std::vector<LeaseSpan> spans;
+  RetainedRows retained(client_, deadline_);
   kv::ScanRequest request{
       .keyspace = leases, .start = LeaseSpansStart(lease_), .end = LeaseSpansEnd(lease_)};
   for (PagedScan scan(client_, std::move(request), deadline_); scan.more();) {
@@ -48,6 +50,8 @@ Task<Status> LeaseSpans::Load(kv::KeyspaceId leases) {
     for (kv::ScanRow& row : *rows) {
       std::optional<LeaseSpan> span = ParseLeaseSpanKey(row.key);
       if (!span) co_return Error(Reason::kDataDamaged, "a span of a lease is malformed");
+      CO_ASSIGN_OR_RETURN(const bool left, co_await retained.Leaves(kv::KeyspaceOf(span->start)));
+      if (left) continue;
       spans.push_back(*std::move(span));
       rows_.push_back(std::move(row.key));
     }

@@ -8,6 +8,7 @@
 
 #include "base/timestamp.h"
 #include "kv/format/key_codec.h"
+#include "shard/directory/keyspace_lifecycle.h"
 
 namespace flotilla {
 namespace {
@@ -33,13 +34,10 @@ struct Item {
   }
 };
 
-Status Dropped(kv::KeyspaceId keyspace) {
-  return Error(Reason::kKeyspaceNotFound, fmt::format("keyspace {} was dropped", keyspace.value()));
-}
-
 bool IsDropping(const std::string& key, const DirectoryImage& image) {
   const KeyspaceDescriptor* keyspace = image.Find(kv::KeyspaceOf(key));
-  return keyspace != nullptr && (keyspace->dropping || keyspace->restoring);
+  return keyspace != nullptr &&
+         (keyspace->dropping || (keyspace->restoring && keyspace == image.FindDefault()));
 }
 
 // All items; ranges are cut where shards end.
@@ -64,7 +62,7 @@ StatusOr<std::vector<Item>> ItemsOf(const CommitRequest& request, const Director
   }
   for (const auto& [start, range] : request.reads.ranges()) {
     const auto shards = image.Overlapping(start, range.end);
-    if (shards.empty()) return Dropped(kv::KeyspaceOf(start));
+    if (shards.empty()) return DroppedError(image, kv::KeyspaceOf(start));
     for (const ShardDescriptor* shard : shards) {
       items.push_back({.start = std::max(start, shard->start),
                        .end = std::min(range.end, shard->end),
@@ -187,7 +185,8 @@ StatusOr<CommitPlan> PlanCommit(const CommitRequest& request, const DirectoryIma
   for (const Item& item : items) {
     const ShardDescriptor* shard = image.Locate(item.start);
     const bool gone = shard == nullptr && !image.shards().empty();
-    if (gone || IsDropping(item.start, image)) return Dropped(kv::KeyspaceOf(item.start));
+    if (gone || IsDropping(item.start, image))
+      return DroppedError(image, kv::KeyspaceOf(item.start));
     parting.Add(item, shard == nullptr ? kFirstDataGroup : shard->group);
   }
   return parting.Finish();

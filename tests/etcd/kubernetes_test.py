@@ -193,6 +193,36 @@ class Faults(Case):
             self.store.cluster.healthy_status()
 
 
+@unittest.skipIf(store.ON_ETCD, "etcd cannot restore a running cluster")
+class Replacement(Case):
+    def test_a_running_api_server_follows_a_restore(self):
+        server = store.Store(self.addCleanup, SPLIT_AT)
+        self.start(server, event_ttl_seconds=3600)
+        event = self.create_events("leased")[0]
+        self.api.create("configmaps", "ns0", "deleted")
+        deleted = self.api.get(path_of("configmaps", "ns0", "deleted"))
+        backups = server.directory / "backups"
+        server.cluster.kvctl("backup", "create", backups)
+        self.plane.kubectl("-n", "ns0", "delete", "configmap", "deleted")
+        self.api.create("configmaps", "ns0", "added")
+        self.scale(5)
+
+        server.cluster.kvctl("restore", backups, "--keyspace", "etcd", "--replace")
+        self.report("the keyspace is replaced")
+
+        def cache_is_restored():
+            path = path_of("configmaps", "ns0")
+            return self.api.status(path, resourceVersion="0") == 200 and {"deleted", "added"} & {
+                name_of(item)[1] for item in self.api.get(path, resourceVersion="0")["items"]
+            } == {"deleted"}
+
+        self.wait_for("the watch cache to list again", cache_is_restored)
+        self.report("the watch cache has the restored objects")
+        self.assertEqual(self.api.get(path_of("configmaps", "ns0", "deleted")), deleted)
+        self.assertEqual(self.api.status(event), 200)
+        self.scale(4)
+
+
 class Migration(Case):
     EVENT_TTL_SECONDS = 90
 

@@ -199,6 +199,9 @@ class Generator(fixture.SingleNode, harness.Measurement):
             harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
         self.etcd_keys = self.write_etcd("logged")
         self.write_contended()
+        if "undrop" in harness.run(harness.program("kvctl"), "keyspace", "--help"):
+            self.kvctl("keyspace", "drop", "txn", "--yes")
+            self.kvctl("keyspace", "undrop", "txn")
         if self.recovery:
             self.kvctl("verify", "--keyspace", "default")  # Its log entry stays in the WAL.
         before = {keyspace: self.scan(keyspace) for keyspace in self.values}

@@ -119,7 +119,13 @@ Status InterruptedError(const v1::BackupClientMessage& request, std::uint64_t jo
   const std::string cancel =
       job != 0 ? fmt::format("`kvctl job cancel {}`", job) : "`kvctl job cancel`";
   std::string advice = "run the same command to resume the backup";
-  if (request.has_restore()) {
+  if (request.restore().replace()) {
+    advice =
+        "if `kvctl job list` still shows the restore, nothing is replaced yet: run the same "
+        "command to resume, or " +
+        cancel +
+        ". Otherwise the swap goes ahead, and `kvctl keyspace undrop NAME --replace` undoes it";
+  } else if (request.has_restore()) {
     advice =
         "the keyspaces stay hidden; run the same command to resume the restore, or undo it with " +
         cancel;

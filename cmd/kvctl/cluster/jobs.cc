@@ -33,6 +33,8 @@ std::string Describe(const v1::Job& job) {
       return fmt::format("drain n{}", job.from_node_id());
     case v1::JOB_KIND_DROP_KEYSPACE:
       return fmt::format("drop keyspace {}", job.keyspace_id());
+    case v1::JOB_KIND_UNDROP_KEYSPACE:
+      return fmt::format("undrop keyspace {}", job.keyspace_id());
     case v1::JOB_KIND_BACKUP:
       return "back up";
     case v1::JOB_KIND_RESTORE:

@@ -20,6 +20,7 @@ struct BackupFlags {
   std::string location;
   std::optional<std::string> key_file;
   bool full = false;
+  bool replace = false;
   std::uint64_t rate = 128 << 20;
   std::string every;
   std::string into;
@@ -158,7 +159,8 @@ void AddBackupCommands(CLI::App& app, Session& session) {
   CLI::App* restore = AddCommand(
       app, "restore",
       "Restore keyspaces from a backup, and print the restored timestamp.\n\nIt restores all "
-      "keyspaces, or the one of --keyspace, to the newest backup or to the time of --at. They must "
+      "keyspaces, or the one of --keyspace, to the newest backup or to the time of --at. Without "
+      "--replace they must "
       "not exist, except for an empty `default`, and stay hidden until all are complete. After an "
       "interruption, the same command resumes.",
       {{"Restore a keyspace beside the live one.",
@@ -171,6 +173,9 @@ void AddBackupCommands(CLI::App& app, Session& session) {
   restore->add_flag(
       "--lost", flags->lost,
       "Fill only the ranges that `kvctl recover` found without a survivor, in the live keyspaces.");
+  restore->add_flag("--replace", flags->replace,
+                    "Swap each keyspace for the live one of its name, while clients run. `kvctl "
+                    "keyspace undrop --replace` undoes that.");
   restore->add_flag("--users", flags->users,
                     "Restore no keyspace, but the users and roles that the cluster lacks.");
   AddOption(*restore, "--key-file PATH", flags->key_file, kKeyFileHelp)
@@ -182,6 +187,7 @@ void AddBackupCommands(CLI::App& app, Session& session) {
     message.set_into(flags->into);
     message.set_timestamp(session.flags.at);
     message.set_ignore_placement(flags->ignore_placement);
+    message.set_replace(flags->replace);
     message.set_lost(flags->lost);
     message.set_users(flags->users);
     RunBackupJob(session, *flags, request);

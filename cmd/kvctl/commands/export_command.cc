@@ -147,7 +147,8 @@ class Exporter {
                   .Number64("timestamp", timestamp_.value())
                   .Raw("omitted", R"(["leases","versions","revisions","history"])")
                   .str()
-            : fmt::format("exported {} at timestamp {}", CountOfRows(rows_), timestamp_.value());
+            : fmt::format("exported {}{}", CountOfRows(rows_),
+                          timestamp_ ? fmt::format(" at timestamp {}", timestamp_.value()) : "");
     if (flags_.file == "-" || flags_.file == "/dev/stdout") {
       session_.Note(summary);
     } else {

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "archive/catalog.h"
 #include "base/text_input.h"
 #include "base/units.h"
 #include "cmd/kvctl/cli/app.h"
@@ -16,6 +17,9 @@ namespace flotilla::kvctl {
 namespace {
 
 std::string StateOfKeyspace(const v1::Keyspace& keyspace) {
+  if (keyspace.purge_timestamp() != 0 && keyspace.name().find('@') != std::string::npos) {
+    return "retained until " + archive::DescribeTime(Timestamp(keyspace.purge_timestamp()));
+  }
   if (keyspace.dropping()) return "dropping";
   return keyspace.restoring() ? "restoring" : "open";
 }
@@ -35,6 +39,10 @@ struct KeyspaceFlags {
   std::uint32_t learners = 0;
   bool revisions = false;
   bool accept_loss = false;
+  bool dropped = false;
+  bool purge = false;
+  bool replace = false;
+  std::string into;
   bool yes = false;
   bool wait = true;
 };
@@ -95,7 +103,8 @@ JsonObject ToJson(const v1::Keyspace& keyspace) {
       .Bool("dropping", keyspace.dropping())
       .Bool("restoring", keyspace.restoring())
       .Bool("revisions", keyspace.revision_origin() != 0)
-      .Number64("compacted_revision", static_cast<std::uint64_t>(keyspace.compacted_revision()));
+      .Number64("compacted_revision", static_cast<std::uint64_t>(keyspace.compacted_revision()))
+      .Number64("purge_timestamp", keyspace.purge_timestamp());
 }
 
 void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
@@ -126,10 +135,12 @@ void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
   if (format == Format::kTable) session.Print(table.Render(session.Color()));
 }
 
-Status ListKeyspaces(Session& session) {
+Status ListKeyspaces(Session& session, bool dropped) {
+  v1::ListKeyspacesRequest request;
+  request.set_dropped(dropped);
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::ListKeyspacesResponse found,
-                   admin->Directory(&Stub::ListKeyspaces, {}));
+                   admin->Directory(&Stub::ListKeyspaces, request));
   ShowAll(session, found);
   return absl::OkStatus();
 }
@@ -235,17 +246,28 @@ Status AlterKeyspace(Session& session, const KeyspaceFlags& flags, const CLI::Ap
 
 Status DropKeyspace(Session& session, const KeyspaceFlags& flags) {
   if (!flags.yes) {
-    return Error(
-        Reason::kBadRequest,
-        fmt::format("this permanently deletes all data in keyspace {}: add --yes to confirm",
-                    flags.name));
+    return Error(Reason::kBadRequest,
+                 fmt::format("this {}deletes all data in keyspace {}: add --yes to confirm",
+                             flags.purge ? "permanently " : "", flags.name));
   }
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::DropKeyspaceRequest request;
+  request.set_purge(flags.purge);
   request.set_name(flags.name);
   ASSIGN_OR_RETURN(const v1::DropKeyspaceResponse dropped,
                    admin->Directory(&Stub::DropKeyspace, request));
   return Begun(session, dropped.job_id(), flags.wait);
+}
+
+Status UndropKeyspace(Session& session, const KeyspaceFlags& flags) {
+  ASSIGN_OR_RETURN(auto* const admin, session.Admin());
+  v1::UndropKeyspaceRequest request;
+  request.set_name(flags.name);
+  request.set_into(flags.into);
+  request.set_replace(flags.replace);
+  ASSIGN_OR_RETURN(const v1::UndropKeyspaceResponse begun,
+                   admin->Directory(&Stub::UndropKeyspace, request));
+  return Begun(session, begun.job_id(), flags.wait);
 }
 
 // Only a new keyspace has defaults: `alter` leaves a setting that is not given unchanged.
@@ -322,7 +344,8 @@ void AddKeyspaceCommands(CLI::App& app, Session& session) {
 
   command =
       AddCommand(*keyspace, "list", "List the keyspaces.", {{"", "kvctl keyspace list -o table"}});
-  command->callback([=, &session] { run(ListKeyspaces(session)); });
+  command->add_flag("--dropped", flags->dropped, "List those that can be undropped instead.");
+  command->callback([=, &session] { run(ListKeyspaces(session, flags->dropped)); });
   command = AddCommand(*keyspace, "show", "Show the settings of a keyspace.",
                        {{"", "kvctl keyspace show orders"}});
   command->add_option("NAME", flags->name, kNameHelp)->required();
@@ -340,12 +363,31 @@ void AddKeyspaceCommands(CLI::App& app, Session& session) {
                     "can then no longer fill them.");
   command->callback([=, &session] { run(AlterKeyspace(session, *flags, *command)); });
 
-  command = AddCommand(*keyspace, "drop", "Delete a keyspace and all of its data.",
-                       {{"", "kvctl keyspace drop sessions --yes"}});
+  command =
+      AddCommand(*keyspace, "drop",
+                 "Delete a keyspace and all of its data.\n\nFrom cluster version 14 on, the data "
+                 "stays on disk for 24 hours, and `kvctl keyspace undrop` brings it back.",
+                 {{"", "kvctl keyspace drop sessions --yes"}});
   command->add_option("NAME", flags->name, kNameHelp)->required();
   command->add_flag("--yes", flags->yes, "Confirm the deletion. Nothing is deleted without this.");
   AddNoWaitFlag(*command, flags->wait);
+  command->add_flag("--purge", flags->purge,
+                    "Delete the data now. NAME may also be from `kvctl keyspace list --dropped`.");
   command->callback([=, &session] { run(DropKeyspace(session, *flags)); });
+
+  command = AddCommand(*keyspace, "undrop",
+                       "Bring back a keyspace that was dropped or replaced in the last 24 hours.",
+                       {{"", "kvctl keyspace undrop sessions"}});
+  command
+      ->add_option("NAME", flags->name,
+                   "Its name, which means the last one dropped, or NAME@ID from `kvctl keyspace "
+                   "list --dropped`.")
+      ->required();
+  AddOption(*command, "--into NAME", flags->into, "Give it this name.");
+  command->add_flag("--replace", flags->replace,
+                    "Drop the keyspace that has the name by now, in the same step.");
+  AddNoWaitFlag(*command, flags->wait);
+  command->callback([=, &session] { run(UndropKeyspace(session, *flags)); });
 }
 
 }  // namespace flotilla::kvctl

@@ -7,6 +7,7 @@
 #include "base/types.h"
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cluster/names.h"
+#include "cmd/kvctl/cluster/shards.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/table.h"
 #include "cmd/kvctl/output/text.h"
@@ -93,7 +94,13 @@ Status PromoteMember(Session& session, const std::string& name) {
 }
 
 Status TransferLeadership(Session& session, std::uint64_t group, const std::string& name) {
-  if (group == 0) group = kFirstDataGroup.value();  // as the server would
+  if (group == 0) {
+    // It is no longer group 2 if the keyspace was replaced.
+    v1::ListShardsRequest of_default;
+    of_default.set_keyspace("default");
+    const StatusOr<std::vector<v1::Shard>> shards = FetchShards(session, of_default);
+    group = shards.ok() && !shards->empty() ? shards->front().group_id() : kFirstDataGroup.value();
+  }
   v1::TransferLeadershipRequest request;
   request.set_group_id(group);
   if (!name.empty()) {
@@ -114,7 +121,7 @@ void AddMemberCommands(CLI::App& app, Session& session) {
     if (!status.ok()) session.Fail(status);
   };
   auto node = std::make_shared<std::string>();
-  auto group = std::make_shared<std::uint64_t>(kFirstDataGroup.value());
+  auto group = std::make_shared<std::uint64_t>(0);
   auto learner = std::make_shared<bool>(false);
 
   CLI::App* member = AddCommand(app, "member",
@@ -156,10 +163,8 @@ void AddMemberCommands(CLI::App& app, Session& session) {
                  {{"Make node 2 the leader of group 3.", "kvctl leader transfer n2 --group 3"}});
   command->add_option("NODE", *node,
                       "The new leader's ID or address. The default is the most up-to-date voter.");
-  AddOption(*command, "--group GROUP", *group,
-            "The group's ID. Group 1 is the directory, and group 2 is the first shard of the "
-            "default keyspace.")
-      ->default_str(std::to_string(*group));
+  AddOption(*command, "--group GROUP", *group, "The group's ID. Group 1 is the directory.")
+      ->default_str("the first shard of the default keyspace");
   command->callback([=, &session] {
     if (session.flags.keyspace_given && command->count("--group") == 0) {
       session.Warn(

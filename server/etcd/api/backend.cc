@@ -16,6 +16,7 @@ namespace {
 constexpr std::uint64_t kReportedTerm = 1'000'000;
 constexpr Duration kRecentWithin = std::chrono::milliseconds(500);
 constexpr Duration kRecentPollMin = std::chrono::milliseconds(1);
+constexpr Duration kReplacementPollPeriod = std::chrono::milliseconds(10);
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
 
@@ -45,7 +46,8 @@ std::optional<Keyspace> Backend::FindKeyspace() const {
   Keyspace keyspace{.id = found->id,
                     .revisions = Revisions(found->revision_origin),
                     .compacted = found->compacted_revision,
-                    .retention = found->retention};
+                    .retention = found->retention,
+                    .restored = static_cast<bool>(found->restored_at)};
   // A recovery may have lost changes that clients have seen.
   if (const Timestamp recovered = image->recovery().recovered_at;
       recovered > found->revision_origin) {
@@ -57,6 +59,10 @@ std::optional<Keyspace> Backend::FindKeyspace() const {
 Task<StatusOr<Keyspace>> Backend::OpenKeyspace() {
   const MonoTime deadline = Deadline();
   CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
+  while (client().gateway()->AwaitsReplacement(keyspace_name_)) {
+    const bool go_on = co_await SleepFor(kReplacementPollPeriod);
+    if (!go_on || client().Now() >= deadline) co_return ErrorOf(Failure::kTimedOut);
+  }
   if (client().image()->FindKeyspace(keyspace_name_) == nullptr) {
     CO_RETURN_IF_ERROR(co_await CreateKeyspace(deadline));
   }
@@ -69,7 +75,7 @@ Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
                     .retention = kRevisionsRetentionDefault,
                     .revision_origin = Timestamp()};
   if (const auto image = client().image();
-      const KeyspaceDescriptor* const model = image->Find(kv::kDefaultKeyspace)) {
+      const KeyspaceDescriptor* const model = image->FindDefault()) {
     spec.replicas = std::max(spec.replicas, model->replicas);
     spec.apart = model->apart;
   }

@@ -28,6 +28,8 @@ struct Keyspace {
   // The oldest revision that clients may name, or zero.
   std::int64_t compacted = 0;
   Duration retention{0};
+  // By a restore or an undrop.
+  bool restored = false;
 };
 
 class Backend {

@@ -68,7 +68,8 @@ struct Context {
   // Learns of all earlier compactions.
   Task<Status> RefreshKeyspace() {
     CO_ASSIGN_OR_RETURN(const Keyspace now, co_await backend().OpenKeyspace());
-    if (now.id != keyspace.id)
+    // One that was restored or undropped is compacted at its start.
+    if (now.id != keyspace.id && !now.restored)
       co_return Error(Reason::kKeyspaceNotFound, "the keyspace was dropped");
     keyspace = now;
     co_return absl::OkStatus();

@@ -170,7 +170,9 @@ Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const 
 Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
-  if (start != 0) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
+  const bool replaced =
+      context_->backend().FindKeyspace().value_or(Keyspace()).id != context_->keyspace.id;
+  if (start != 0 || replaced) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
   pb::WatchResponse response;
   context_->FillHeader(now, response);
@@ -250,7 +252,10 @@ Task<Status> WatchSession::Fail(std::uint64_t serial, Status error) {
     const std::int64_t retained = context_->keyspace.retention / std::chrono::milliseconds(1) * 9 /
                                   10 * std::int64_t{kRevisionsPerMs};
     compacted = std::max(context_->keyspace.compacted, revisions().Of(now) - retained);
-    if (compacted <= revisions().Of(watches_.at(serial).sent) + 1) compacted = revisions().Of(now);
+    const bool skipped = context_->backend().client().image()->recovery().HasSkipped(
+        revisions().TimestampOf(compacted).Previous());
+    if (skipped || compacted <= revisions().Of(watches_.at(serial).sent) + 1)
+      compacted = revisions().Of(now);
     error = absl::OkStatus();
   }
   Status canceled = co_await Cancel(serial, std::move(error), compacted);

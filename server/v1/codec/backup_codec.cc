@@ -70,6 +70,9 @@ StatusOr<RestoreRequest> Decode(const v1::RestoreBackup& message) {
   if (!message.into().empty() && message.keyspace().empty()) {
     return Error(Reason::kBadRequest, "--into needs --keyspace, the keyspace to restore");
   }
+  if (message.replace() && (message.lost() || message.users())) {
+    return Error(Reason::kBadRequest, "--replace cannot be combined with --lost or --users");
+  }
   return RestoreRequest{.location = std::move(location),
                         .keyspace = message.keyspace(),
                         .into = message.into(),
@@ -77,6 +80,7 @@ StatusOr<RestoreRequest> Decode(const v1::RestoreBackup& message) {
                         .ignore_placement = message.ignore_placement(),
                         .lost = message.lost(),
                         .users = message.users(),
+                        .replace = message.replace(),
                         .new_token_key = message.users() ? auth::NewSecret() : "",
                         .resume_job = JobId(message.resume_job_id())};
 }

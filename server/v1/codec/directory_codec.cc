@@ -75,6 +75,7 @@ void Encode(const KeyspaceDescriptor& keyspace, v1::Keyspace& out) {
   EncodeDuration(keyspace.retention, *out.mutable_retention());
   out.set_shards_min(keyspace.shards_min);
   out.set_dropping(keyspace.dropping);
+  out.set_purge_timestamp(keyspace.purge_at.value());
   out.set_restoring(keyspace.restoring);
   Encode(keyspace.replication, *out.mutable_replication());
   out.set_learners(keyspace.learners);
@@ -153,7 +154,8 @@ void Encode(const JobRecord& job, v1::Job& out) {
                 static_cast<int>(JobKind::kDrain) == v1::JOB_KIND_DRAIN &&
                 static_cast<int>(JobKind::kDropKeyspace) == v1::JOB_KIND_DROP_KEYSPACE &&
                 static_cast<int>(JobKind::kBackup) == v1::JOB_KIND_BACKUP &&
-                static_cast<int>(JobKind::kRestore) == v1::JOB_KIND_RESTORE);
+                static_cast<int>(JobKind::kRestore) == v1::JOB_KIND_RESTORE &&
+                static_cast<int>(JobKind::kUndropKeyspace) == v1::JOB_KIND_UNDROP_KEYSPACE);
   static_assert(static_cast<int>(JobState::kRunning) == v1::JOB_STATE_RUNNING &&
                 static_cast<int>(JobState::kCancelling) == v1::JOB_STATE_CANCELLING &&
                 static_cast<int>(JobState::kDone) == v1::JOB_STATE_DONE &&
@@ -215,7 +217,7 @@ StatusOr<CreateKeyspaceCall> Decode(const v1::CreateKeyspaceRequest& request,
   spec.split_keys = DecodeNames(request.split_keys());
   if (request.has_retention()) {
     ASSIGN_OR_RETURN(spec.retention, DecodeRetention(request.retention()));
-  } else if (const KeyspaceDescriptor* first = image.Find(kv::kDefaultKeyspace)) {
+  } else if (const KeyspaceDescriptor* first = image.FindDefault()) {
     spec.retention = first->retention;
   }
   if (request.has_replication()) {

@@ -20,6 +20,8 @@ StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
     return Error(Reason::kBadRequest,
                  "the keys of @leases belong to the cluster: see `kvctl lease list` instead");
   }
+  if (gateway_->AwaitsReplacement(name))
+    return Error(Reason::kNotReady, "the keyspace is being replaced: try again");
   // Only a restore hides `default`, also if its job has ended since the lookup above.
   if (const std::uint64_t job = gateway_->FindRestoreJob(name);
       job != 0 || name.empty() || name == "default") {

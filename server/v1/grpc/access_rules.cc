@@ -66,6 +66,7 @@ constexpr AccessRule kAccessRules[] = {
     {"Directory.GetTimestamp", Need::kAnyRight},
     {"Directory.CreateKeyspace", Need::kAdminGrant, AccessRule::Kind::kChange},
     {"Directory.AlterKeyspace", Need::kAdminGrant, AccessRule::Kind::kChange},
+    {"Directory.UndropKeyspace", Need::kAdminGrant, AccessRule::Kind::kChange},
     {"Directory.DropKeyspace", Need::kAdminGrant, AccessRule::Kind::kChange},
     {"Directory.SplitShard", Need::kAdmin, AccessRule::Kind::kChange},
     {"Directory.MergeShards", Need::kAdmin, AccessRule::Kind::kChange},

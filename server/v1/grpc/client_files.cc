@@ -17,8 +17,8 @@ Status ErrorOfClient(const google::rpc::Status& error) {
   Reason reason = Reason::kDestinationUnavailable;
   google::rpc::ErrorInfo info;
   if (error.details().empty() || !error.details(0).UnpackTo(&info)) info.Clear();
-  for (const Reason known :
-       {Reason::kBackupNotFound, Reason::kBackupDamaged, Reason::kDestinationFull}) {
+  for (const Reason known : {Reason::kBackupNotFound, Reason::kBackupDamaged,
+                             Reason::kDestinationFull, Reason::kBadRequest}) {
     if (InfoOf(known).name == info.reason()) reason = known;
   }
   return Error(reason, std::string_view(error.message()).substr(0, kClientErrorBytesMax));

@@ -19,6 +19,7 @@
 #include "server/v1/grpc/directory_stream.h"
 #include "server/v1/grpc/response_budget.h"
 #include "server/v1/grpc/rpc.h"
+#include "shard/directory/keyspace_lifecycle.h"
 
 namespace flotilla {
 namespace {
@@ -43,8 +44,7 @@ Status NoSuchKeyspace(const std::string& name) {
 
 StatusOr<const KeyspaceDescriptor*> FindKeyspace(const DirectoryImage& image,
                                                  const std::string& name) {
-  const KeyspaceDescriptor* found =
-      name.empty() ? image.Find(kv::kDefaultKeyspace) : image.FindKeyspace(name);
+  const KeyspaceDescriptor* found = name.empty() ? image.FindDefault() : image.FindKeyspace(name);
   if (found == nullptr) return NoSuchKeyspace(name.empty() ? "default" : name);
   return found;
 }
@@ -56,7 +56,7 @@ struct ShardPage {
 };
 
 Status CheckKeyspaceAdmin(const GuardedCall& call, const std::string& keyspace) {
-  return call.permit().CheckRange(auth::Permission::kAdmin, keyspace, "", "");
+  return call.permit().CheckRange(auth::Permission::kAdmin, BaseName(keyspace), "", "");
 }
 
 std::string ShardPageToken(const ShardDescriptor& resume, const auth::Rights& rights) {
@@ -252,7 +252,9 @@ grpc::ServerUnaryReactor* DirectoryService::ListKeyspaces(grpc::CallbackServerCo
           return absl::OkStatus();
         }
         for (const auto& [id, keyspace] : image.keyspaces()) {
-          if (!reactor->permit().rights().Sees(keyspace.name)) continue;
+          if (!reactor->permit().rights().Sees(BaseName(keyspace.name)) ||
+              IsRetained(keyspace) != request->dropped())
+            continue;
           EncodeWithCount(keyspace, image, *response->add_keyspaces());
         }
         return absl::OkStatus();
@@ -307,7 +309,25 @@ grpc::ServerUnaryReactor* DirectoryService::DropKeyspace(grpc::CallbackServerCon
   return Change(
       reactor, context,
       [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
-        return DropKeyspaceCall{.name = request->name()};
+        return DropKeyspaceCall{.name = request->name(), .retain = !request->purge()};
+      },
+      [response](const DirectoryAnswer& answer) { response->set_job_id(answer.job.value()); });
+}
+
+grpc::ServerUnaryReactor* DirectoryService::UndropKeyspace(grpc::CallbackServerContext* context,
+                                                           const v1::UndropKeyspaceRequest* request,
+                                                           v1::UndropKeyspaceResponse* response) {
+  GuardedCall* const reactor = gate_.Begin(context, request);
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())) ||
+      (!request->into().empty() &&
+       reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->into())))) {
+    return reactor;
+  }
+  return Change(
+      reactor, context,
+      [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
+        return UndropKeyspaceCall{
+            .name = request->name(), .into = request->into(), .replace = request->replace()};
       },
       [response](const DirectoryAnswer& answer) { response->set_job_id(answer.job.value()); });
 }

@@ -36,6 +36,9 @@ class DirectoryService final : public v1::Directory::CallbackService {
   grpc::ServerUnaryReactor* DropKeyspace(grpc::CallbackServerContext* context,
                                          const v1::DropKeyspaceRequest* request,
                                          v1::DropKeyspaceResponse* response) override;
+  grpc::ServerUnaryReactor* UndropKeyspace(grpc::CallbackServerContext* context,
+                                           const v1::UndropKeyspaceRequest* request,
+                                           v1::UndropKeyspaceResponse* response) override;
   grpc::ServerUnaryReactor* ListShards(grpc::CallbackServerContext* context,
                                        const v1::ListShardsRequest* request,
                                        v1::ListShardsResponse* response) override;

@@ -101,6 +101,22 @@ OracleClient::World OracleHost::ClientWorld() {
   return client;
 }
 
+// A rollback restarts all nodes, so the abandoned history lies between the row and the start of
+// this process.
+std::string OracleHost::EncodeMove(const TimestampOracle::Move& move) const {
+  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+  const auto uptime = std::chrono::ceil<std::chrono::microseconds>(world_.clock->Now() - started_);
+  const std::chrono::microseconds start = OracleTime::Of(move.first) - uptime;
+  if (!move.from || start <= OracleTime::Of(move.from) ||
+      image->cluster_version() < kWholeBackupsVersion) {
+    return EncodeWindowMove({move.from}, {move.to});
+  }
+  // Clients name the revision before the first write.
+  const Timestamp end = TimestampAt(std::min<std::chrono::microseconds>(
+      OracleTime::Of(move.first) - std::chrono::milliseconds(1), start + kWindowLeadMax));
+  return EncodeWindowMove({move.from}, {move.to}, {move.from, end}, *image);
+}
+
 // This bypasses the gateway, which refuses requests under overload: all writes wait for this one.
 void OracleHost::MoveWindow(const TimestampOracle::Move& move,
                             UniqueFunction<void(const Status&)> done) {
@@ -111,8 +127,7 @@ void OracleHost::MoveWindow(const TimestampOracle::Move& move,
   }
   std::vector<GatewayRequest> requests(1);
   requests[0].deadline = MonoTime::max();
-  requests[0].call = WriteCall{
-      .command = Bytes(EncodeWindowMove(TimestampWindow{move.from}, TimestampWindow{move.to}))};
+  requests[0].call = WriteCall{.command = Bytes(EncodeMove(move))};
   std::vector<Ticket> tickets(1);
   auto sink =
       std::make_shared<OneAnswer>([this, weak = std::weak_ptr(replica),

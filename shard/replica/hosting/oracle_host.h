@@ -54,9 +54,11 @@ class OracleHost {
   OracleClient::World ClientWorld();
   void HandOverTo(NodeId leader);
   void MoveWindow(const TimestampOracle::Move& move, UniqueFunction<void(const Status&)> done);
+  std::string EncodeMove(const TimestampOracle::Move& move) const;
   void AskVotersClocks(UniqueFunction<void(std::optional<std::chrono::microseconds>)> done);
 
   const World world_;
+  const MonoTime started_ = world_.clock->Now();
   StoreClock store_clock_;
   OracleServer server_;
   OracleClient client_;

@@ -9,6 +9,7 @@
 
 #include "base/revisions.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/protection.h"
 #include "shard/replica/replica.h"
 
 namespace flotilla {
@@ -42,7 +43,8 @@ void ApplyRetention(const DirectoryImage& image, Replica& replica) {
       shard != nullptr ? image.Find(shard->keyspace) : nullptr;
   if (keyspace == nullptr) return;
   Timestamp hold = HoldOn(image, keyspace->name);
-  auto retention = std::chrono::duration_cast<std::chrono::milliseconds>(keyspace->retention);
+  auto retention =
+      std::chrono::duration_cast<std::chrono::milliseconds>(RetentionOf(image, *keyspace));
   if (keyspace->compacted_revision != 0) {
     // A watch from the compacted revision needs the state before it. The hold keeps the safe point
     // there while the group's time advances.

@@ -7,23 +7,32 @@ usage: [SEEDS=A..B] ops_backup_model_test.py BIN_DIRECTORY
 import collections
 import copy
 import os
+import pathlib
 import random
 import shutil
 import signal
+import tarfile
 import unittest
 
 import harness
 
 harness.start()
 STEPS = 50
+RELEASED = pathlib.Path(__file__).resolve().parents[2] / "upgrade/v9/data.tar.xz"
 FAILED, NOT_ALLOWED = 1, 8  # exit codes
 
 
 class Sequence(harness.Measurement):
-    FLAGS = (*harness.TOLERATE_SLOW_DISK, "--wal-segment", "1MiB")
+    FLAGS = (*harness.TOLERATE_SLOW_DISK, "--wal-segment", "1MiB", "--balance", "false")
 
     def begin(self, seed):
-        self.form(1)
+        self.upgraded = seed % 2 == 1
+        if self.upgraded:
+            self.form(1)
+        else:
+            self.start_from_release()
+        self.dropped = []  # the rows of the keyspaces that can be undropped
+        self.abandoned = set()  # pairs of a keyspace and a time that no backup has seen
         self.target = harness.start_cluster(self.addCleanup, 1)
         self.random = random.Random(seed)
         self.location = self.directory / "backups"
@@ -34,6 +43,22 @@ class Sequence(harness.Measurement):
         self.compared = set()
         self.counts = collections.Counter()
         self.step = 0
+
+    def start_from_release(self):
+        """Starts an empty cluster at the version of the last release."""
+        self.nodes = [harness.Node(self.directory, 1, harness.free_ports(2), self.FLAGS)]
+        self.join = [self.nodes[0].address]
+        with tarfile.open(RELEASED) as data:
+            data.extractall(self.nodes[0].directory)
+        self.restart()
+        for keyspace in self.json("keyspace", "list")["keyspaces"]:
+            if keyspace["name"] not in ("default", "@leases"):
+                self.kvctl("keyspace", "drop", keyspace["name"], "--yes")
+        self.kvctl("delete", "--from", "!")
+
+    def upgrade(self):
+        self.kvctl("--timeout", "50s", "upgrade", "finalize")
+        self.upgraded = True
 
     def write(self):
         for name, rows in self.live.items():
@@ -79,8 +104,38 @@ class Sequence(harness.Measurement):
         self.compared.clear()
 
     def drop(self):
-        if self.live.pop("other", None) is not None:
+        if (rows := self.live.pop("other", None)) is not None:
             self.kvctl("keyspace", "drop", "other", "--yes")
+            if self.upgraded:
+                self.dropped.append(rows)
+
+    def undrop(self):
+        if self.dropped:
+            self.kvctl("keyspace", "undrop", "other", "--replace")
+            self.swap_in("other", self.dropped.pop())
+
+    def swap_in(self, name, rows):
+        if name == "other" and name in self.live:
+            self.dropped.append(self.live[name])
+        self.live[name] = dict(rows)
+        self.assertEqual(self.rows(keyspace=name), rows)
+
+    def replace(self):
+        if self.upgraded and (offered := self.restorable()):
+            name, timestamp = self.random.choice(sorted(offered.items()))
+            self.kvctl("restore", self.location, "--keyspace", name, "--at", str(timestamp),
+                       "--replace")
+            self.swap_in(name, self.states[timestamp][name])
+
+    def recover(self):
+        """A second node joins, votes on the directory, and is lost."""
+        node = harness.Node(self.directory, self.step + 2, harness.free_ports(2), self.FLAGS)
+        self.nodes.append(node)
+        node.start(self.join, 0)
+        self.wait_ready()
+        self.kvctl("member", "promote", node.address)
+        self.nodes.pop().end()
+        self.kvctl("recover", "--dead", node.address, "--yes")
 
     def create_again(self):
         self.drop()
@@ -89,7 +144,7 @@ class Sequence(harness.Measurement):
 
     def restore(self):
         timestamp = self.restorable().get("default")
-        if timestamp:
+        if timestamp and self.upgraded:
             self.drop()
             self.kvctl("restore", self.location, "--keyspace", "default", "--into", "other",
                        "--at", str(timestamp))
@@ -105,16 +160,19 @@ class Sequence(harness.Measurement):
         node.end(signal.SIGTERM)
         if self.cold_state is None:
             shutil.copytree(node.data, cold)
-            self.cold_state = copy.deepcopy(self.live), max(self.states, default=0)
+            self.cold_state = copy.deepcopy(
+                (self.live, self.dropped, self.upgraded, max(self.states, default=0)))
         else:
             shutil.rmtree(node.data)
             cold.rename(node.data)
-            (self.live, copied), self.cold_state = self.cold_state, None
-            # Nothing remembers the abandoned states that no backup has seen.
+            self.live, self.dropped, self.upgraded, copied = self.cold_state
+            self.cold_state = None
             seen = self.restorable()
             for time, state in self.states.items():
                 for name in [name for name in state if time > max(copied, seen.get(name, 0))]:
-                    del state[name]
+                    self.abandoned.add((name, time))
+                    if not self.upgraded:  # The cluster records no gap then.
+                        del state[name]
         self.restart()
 
     def fork(self):
@@ -164,12 +222,13 @@ class Sequence(harness.Measurement):
                 if later is None or (name, time, later["timestamp"]) in self.compared:
                     continue
                 self.compared.add((name, time, later["timestamp"]))
-                self.compare(name, time,
-                             later["kind"] != "damaged" and int(later["restorable_from"]) <= time)
+                offered = later["kind"] != "damaged" and int(later["restorable_from"]) <= time
+                self.compare(name, time, offered and (name, time) not in self.abandoned)
 
     def run_steps(self, log):
         weights = {self.write: 12, self.back_up: 12, self.prune: 2, self.damage: 2, self.drop: 1,
-                   self.create_again: 3, self.restore: 1, self.roll_back: 4, self.fork: 1}
+                   self.create_again: 3, self.restore: 1, self.roll_back: 4, self.fork: 1,
+                   self.undrop: 2, self.replace: 2, self.recover: 1, self.upgrade: 2}
         actions = self.random.choices(list(weights), list(weights.values()), k=STEPS)
         for self.step, action in enumerate(actions):
             log.append(action.__name__)

@@ -314,6 +314,19 @@ class Directory(BackupCase):
         self.assertEqual([self.rows(keyspace=name) for name in ("default", "etcd", "again")],
                          [{"changed": "2"}, {"key": "1"}, {"new": "1"}])
 
+    def test_an_encrypted_backup_of_format_2_is_restored(self):
+        self.form(1)
+        with tarfile.open(FIXTURE.parents[1] / "v14/backup.tar.xz") as fixture:
+            fixture.extractall(self.directory)
+        expected = json.loads((self.directory / "expected.json").read_text())
+        self.ctl("restore", self.backups, "--key-file", self.directory / "key")
+        for name, rows in expected["rows"].items():
+            self.assertEqual({row["key_text"]: row["version"]
+                              for row in self.json("scan", "--keyspace", name)["rows"]}, rows)
+        self.ctl("lease", "revoke", expected["lease"])
+        for name in expected["rows"]:
+            self.assertEqual(self.rows(keyspace=name), {"changed": "2"})
+
     def test_the_first_format_is_still_restored(self):
         self.form(1)
         with tarfile.open(FIXTURE) as fixture:

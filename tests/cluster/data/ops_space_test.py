@@ -123,7 +123,8 @@ class IdleShards(OneNode):
                 timeout=TIMEOUT)
         for key in keys:
             self.put("overwritten", key + b"-0", 10)
-        self.catalog.DropKeyspace(directory.DropKeyspaceRequest(name="dropped"), timeout=TIMEOUT)
+        self.catalog.DropKeyspace(directory.DropKeyspaceRequest(name="dropped", purge=True),
+                                  timeout=TIMEOUT)
         for name in sizes:
             wait_for(f"the space of {name}", lambda: self.file_bytes(shards[name]) < 1.5 * MIB,
                      120, pause=0.5)

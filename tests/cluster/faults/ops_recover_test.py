@@ -130,6 +130,28 @@ class Recover(harness.Cluster):
         self.assertFalse(says("doctor"))
         self.assertEqual(survivor.metric("flotilla_ranges_lost"), 0)
 
+    def test_a_keyspace_that_was_dropped_during_the_loss_is_filled_from_its_last_backup(self):
+        self.form(2)
+        self.kvctl("keyspace", "create", "solo", "--partitioning", "hash", "--shards", "4",
+                   "--replicas", "1")
+        for number in range(20):
+            self.kvctl("--keyspace", "solo", "put", f"k{number}", "v")
+        backups = self.directory / "backups"
+        self.kvctl("backup", "create", backups)
+        self.kvctl("keyspace", "drop", "solo", "--yes")
+        for _ in range(5):
+            self.kvctl("backup", "create", backups, "--full")
+        dead = self.nodes.pop()
+        dead.end()
+        self.recover([dead], "--yes")
+        self.kvctl("keyspace", "undrop", "solo")
+        self.assertIn("lacks the lost ranges", self.kvctl("backup", "create", backups).stderr)
+        restore = ("restore", backups, "--keyspace", "solo")
+        self.assertIn("lacks ranges", self.kvctl(*restore, "--into", "copy").stderr)
+        self.assertIn("use --lost", self.refusal(USAGE, *restore, "--replace"))
+        self.kvctl("restore", backups, "--lost")
+        self.assertEqual(len(self.rows(keyspace="solo")), 20)
+
     def test_one_restore_fills_the_ranges_of_two_recoveries(self):
         self.form(3)
         self.kvctl("keyspace", "create", "solo", "--partitioning", "hash", "--shards", "6",

@@ -103,6 +103,29 @@ TEST_F(BackupLocationTest, ARestoreFromALongSeriesReadsFewManifests) {
   EXPECT_EQ(world_.Restored(times[250]).at("key"), "250");
 }
 
+TEST_F(BackupLocationTest, SoDoesOneFromALongSeriesOfOneKeyspace) {
+  world_.BackUp({.location = {}, .keyspaces = {"default"}});
+  world_.BackUp({.location = {}, .keyspaces = {"default"}, .every = std::chrono::seconds(1)});
+  world_.RunFor(std::chrono::seconds(200));
+  EXPECT_LE(Finish(archive::ReadCatalogFor(store_.get(), {}, {})).value().backups.size(), 80);
+}
+
+// The simulation is deterministic, so two worlds are copies of one cluster.
+TEST_F(BackupLocationTest, AChainFollowsOneHistory) {
+  BackupWorld abandoned(1);
+  BackupWorld rolled_back(1);
+  for (BackupWorld* const world : {&abandoned, &rolled_back}) {
+    world->Write("k", "shared");
+    world->BackUp();
+  }
+  abandoned.Write("k", "abandoned");
+  abandoned.BackUp();
+  rolled_back.RunFor(std::chrono::seconds(10));
+  rolled_back.objects() = abandoned.objects();
+  rolled_back.BackUp();
+  EXPECT_EQ(rolled_back.Restored().at("k"), "shared");
+}
+
 TEST_F(BackupLocationTest, ManyOtherJobsDoNotEndAChain) {
   world_.BackUp();
   const auto location = std::exchange(world_.objects(), {});

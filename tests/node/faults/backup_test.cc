@@ -255,9 +255,7 @@ TEST(Restore, RaisesTheTimeOfAClusterThatIsBehindTheBackup) {
   ASSERT_LT(MillisecondsOf(target.Write("gone", std::nullopt)) + 1'000'000, MillisecondsOf(backup));
   ASSERT_EQ(target.End(target.StartRestore()), absl::OkStatus());
   EXPECT_EQ(target.All(), rows);
-  EXPECT_GT(std::get<kv::GetResult>(target.Wait(target.Begin(0, NodeWorld::Get("key000"))).result)
-                .version,
-            backup);
+  EXPECT_GT(target.Write("key000", "later"), backup);
   EXPECT_EQ(target.objects(), source.objects());
   EXPECT_EQ(ReasonOf(target.End(target.StartRestore())), Reason::kKeyspaceExists);
 }

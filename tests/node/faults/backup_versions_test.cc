@@ -13,22 +13,6 @@ class RestoredVersions : public testing::Test {
  protected:
   using Rows = BackupWorld::Rows;
 
-  LeaseId Grant(Duration ttl) {
-    LeaseId id;
-    source_.node(0).leases().Grant(
-        {.ttl = ttl}, source_.loop().now() + seconds(9),
-        [&](const StatusOr<LeaseInfo>& lease) { id = lease.value().id; });
-    EXPECT_TRUE(source_.Await([&] { return static_cast<bool>(id); }));
-    return id;
-  }
-  Timestamp Attach(LeaseId lease, kv::KeyspaceId keyspace, const std::vector<std::string>& keys) {
-    kv::CommandView command{.keyspace = keyspace};
-    for (const std::string& key : keys) command.ops.push_back({.key = key, .value = "v"});
-    WriteCall write{Bytes(kv::EncodeCommand(command))};
-    write.guards =
-        std::make_shared<const WriteGuards>(WriteGuards{.leases = std::vector(keys.size(), lease)});
-    return std::get<kv::WriteResult>(source_.Wait(source_.Begin(0, write)).result).timestamp;
-  }
   // Returns the notices.
   std::string Restore(RestoreRequest request = {}) {
     target_.objects() = source_.objects();
@@ -78,10 +62,10 @@ TEST_F(RestoredVersions, TheNextBackupHasThem) {
 TEST_F(RestoredVersions, KeysOfCommandsAndTransactionsEndWithTheirLease) {
   const kv::KeyspaceId keyspace =
       source_.Change(0, CreateKeyspaceCall{{.name = "a", .split_keys = {"m"}}}).keyspace;
-  const LeaseId lease = Grant(seconds(20));
-  Attach(lease, keyspace, {"command"});
+  const LeaseId lease = source_.Grant(seconds(20));
+  source_.Attach(lease, keyspace, {"command"});
   source_.BackUp({.location = {}, .keyspaces = {"a"}});
-  Attach(lease, keyspace, {"b", "y"});
+  source_.Attach(lease, keyspace, {"b", "y"});
   for (int i = 0; i < 4; ++i) source_.BackUp({.location = {}, .keyspaces = {"default"}});
   source_.BackUp({.location = {}, .keyspaces = {"a"}});
   Restore({.location = {}, .keyspace = "a"});
@@ -95,8 +79,12 @@ TEST_F(RestoredVersions, KeysOfCommandsAndTransactionsEndWithTheirLease) {
 
 TEST_F(RestoredVersions, ATimeBetweenBackupsHasTheLeasesAndKeyspacesOfThatTime) {
   source_.BackUp();
-  const Timestamp then = Attach(Grant(seconds(5)), kv::kDefaultKeyspace, {"k"});
-  source_.RunFor(seconds(10));
+  const Timestamp then = source_.Attach(source_.Grant(seconds(5)), kv::kDefaultKeyspace, {"k"});
+  source_.RunFor(std::chrono::minutes(5));
+  source_.Grant(seconds(5));
+  source_.node(0).RunVacuum(GroupId(3), MonoTime::max(),
+                            [](const auto& report) { EXPECT_TRUE(report.ok()); });
+  source_.RunFor(seconds(20));
   ASSERT_TRUE(source_.Change(0, CreateKeyspaceCall{{.name = "later", .retention = seconds(60)}})
                   .status.ok());
   source_.BackUp();
@@ -113,8 +101,8 @@ TEST_F(RestoredVersions, ATimeBetweenBackupsHasTheLeasesAndKeyspacesOfThatTime) 
 TEST_F(RestoredVersions, ACopyBesideTheOriginalRevivesNoLease) {
   const kv::KeyspaceId keyspace =
       source_.Change(0, CreateKeyspaceCall{{.name = "a", .revision_origin = Timestamp()}}).keyspace;
-  Attach(Grant(seconds(10)), keyspace, {"ended"});
-  Attach(Grant(seconds(30)), keyspace, {"live"});
+  source_.Attach(source_.Grant(seconds(10)), keyspace, {"ended"});
+  source_.Attach(source_.Grant(seconds(30)), keyspace, {"live"});
   source_.BackUp();
   source_.RunFor(seconds(12));
   ASSERT_TRUE(

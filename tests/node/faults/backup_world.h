@@ -82,6 +82,21 @@ class BackupWorld : public NodeWorld {
     EXPECT_EQ(answer.status, absl::OkStatus());
     return answer.origin.timestamp;
   }
+  LeaseId Grant(Duration ttl) {
+    LeaseId id;
+    node(0).leases().Grant({.ttl = ttl}, loop().now() + std::chrono::seconds(9),
+                           [&](const StatusOr<LeaseInfo>& lease) { id = lease.value().id; });
+    EXPECT_TRUE(Await([&] { return static_cast<bool>(id); }));
+    return id;
+  }
+  Timestamp Attach(LeaseId lease, kv::KeyspaceId keyspace, const std::vector<std::string>& keys) {
+    kv::CommandView command{.keyspace = keyspace};
+    for (const std::string& key : keys) command.ops.push_back({.key = key, .value = "v"});
+    WriteCall write{Bytes(kv::EncodeCommand(command))};
+    write.guards =
+        std::make_shared<const WriteGuards>(WriteGuards{.leases = std::vector(keys.size(), lease)});
+    return std::get<kv::WriteResult>(Wait(Begin(0, write)).result).timestamp;
+  }
   Rows Fill(int count) {
     for (int i = 0; i < count; ++i)
       Write(fmt::format("key{:03}", i), std::string(200, 'a' + i % 26));

@@ -162,14 +162,14 @@ Task<> BackupWatch::Prune(Timestamp keep_from) {
   CheckTotals();
 }
 
-Task<> BackupWatch::RestoreAndCompare(Snapshot expected, bool required) {
-  const std::string name = fmt::format("restored{}", ++restores_);
+Task<bool> BackupWatch::Restore(Snapshot expected, std::string name, bool replace) {
   const auto progress = std::make_shared<BackupProgress>();
   const auto start = [&](Backups& backups, BackupObserver observer) {
     return backups.Restore({.location = AnyLocation(),
                             .keyspace = expected.keyspace,
                             .into = name,
                             .timestamp = expected.timestamp,
+                            .replace = replace,
                             .resume_job = progress->job},
                            std::move(observer));
   };
@@ -177,27 +177,65 @@ Task<> BackupWatch::RestoreAndCompare(Snapshot expected, bool required) {
   for (bool complete = false;; co_await SleepFor(kBackupPause)) {
     if (!complete) {
       const Status status = co_await Drive(start, progress);
-      if (ReasonOf(status) == Reason::kBackupNotFound) {
-        if (required) failure_ = "the newest backup cannot be restored: " + last_error_;
-        co_return;
-      }
+      if (ReasonOf(status) == Reason::kBackupNotFound) co_return false;
       // The administrator cancels jobs at random, and then the restore starts again.
       if (ReasonOf(status) == Reason::kCancelled) progress->job = JobId();
       complete = status.ok();
     }
+    // From the end of a replacement on, no node may serve the old keyspace.
+    if (replace && !complete) continue;
     const StatusOr<Snapshot> restored = co_await Read(name, Timestamp());
     if (!restored.ok()) continue;
     Compare(expected, *restored);
-    break;
+    co_return true;
   }
-  for (;; co_await SleepFor(kBackupPause)) {
-    const int node = co_await AnyNode();
-    const auto slot = std::make_shared<std::optional<StatusOr<Reason>>>();
-    cluster_->node(node)->ChangeDirectory(
-        DropKeyspaceCall{name}, cluster_->process(node)->Now() + kBackupReadTimeout,
-        [slot](const DirectoryAnswer& answer) { slot->emplace(ReasonOf(answer.status)); });
-    const StatusOr<Reason> dropped = co_await Await(node, slot);
-    if (dropped.ok() && (*dropped == Reason::kNone || *dropped == Reason::kKeyspaceNotFound)) break;
+}
+
+Task<Reason> BackupWatch::Change(DirectoryCall call) {
+  const int node = co_await AnyNode();
+  const auto slot = std::make_shared<std::optional<StatusOr<Reason>>>();
+  cluster_->node(node)->ChangeDirectory(
+      std::move(call), cluster_->process(node)->Now() + kBackupReadTimeout,
+      [slot](const DirectoryAnswer& answer) { slot->emplace(ReasonOf(answer.status)); });
+  const StatusOr<Reason> changed = co_await Await(node, slot);
+  co_return changed.value_or(Reason::kUnreachable);
+}
+
+Task<> BackupWatch::DropAndUndrop(Snapshot expected, std::string name) {
+  const DirectoryCall drop = DropKeyspaceCall{.name = name, .retain = true};
+  const DirectoryCall undrop = UndropKeyspaceCall{.name = name};
+  co_await Change(drop);
+  for (;;) {
+    co_await SleepFor(kBackupPause);
+    co_await Change(undrop);
+    const StatusOr<Snapshot> back = co_await Read(name, Timestamp());
+    if (!back.ok()) continue;
+    Compare(expected, *back);
+    co_return;
+  }
+}
+
+Task<> BackupWatch::RestoreAndCompare(Snapshot expected, bool required) {
+  const std::string name = fmt::format("restored{}", ++restores_);
+  const bool restored = co_await Restore(expected, name, /*replace=*/false);
+  if (!restored) {
+    if (required) failure_ = "the newest backup cannot be restored: " + last_error_;
+    co_return;
+  }
+  const int node = co_await AnyNode();
+  if (!healed_ &&
+      cluster_->node(node)->DirectoryView()->cluster_version() >= kWholeBackupsVersion) {
+    if (random_.Chance(0.3)) {
+      co_await DropAndUndrop(expected, name);
+    } else if (last_restored_ && random_.Chance(0.7)) {
+      co_await Restore(*last_restored_, name, /*replace=*/true);
+    }
+  }
+  last_restored_ = std::move(expected);
+  // It purges the live keyspace, and then those that are retained.
+  for (const DirectoryCall purge = DropKeyspaceCall{name};; co_await SleepFor(kBackupPause)) {
+    const Reason purged = co_await Change(purge);
+    if (purged == Reason::kKeyspaceNotFound) break;
   }
 }
 

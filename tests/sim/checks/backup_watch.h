@@ -55,6 +55,10 @@ class BackupWatch {
   Task<> Prune(Timestamp keep_from);
   // `required`: the snapshot is at the timestamp of the newest backup.
   Task<> RestoreAndCompare(Snapshot expected, bool required);
+  // Compares the result too. Returns false if no backup covers the snapshot.
+  Task<bool> Restore(Snapshot expected, std::string name, bool replace);
+  Task<> DropAndUndrop(Snapshot expected, std::string name);
+  Task<Reason> Change(DirectoryCall call);
   void Compare(const Snapshot& expected, const Snapshot& restored);
   // At a new timestamp if `timestamp` is zero.
   Task<StatusOr<Snapshot>> Read(std::string keyspace, Timestamp timestamp);
@@ -83,6 +87,7 @@ class BackupWatch {
   std::uint64_t restores_ = 0;
   std::uint64_t compared_ = 0;
   std::string last_error_;
+  std::optional<Snapshot> last_restored_;
   std::string failure_;
 };
 

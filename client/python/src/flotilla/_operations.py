@@ -339,13 +339,16 @@ def list_keyspaces(core: Core, *, timeout: Duration | None = None) -> Op[list[Ke
     return [decode.keyspace(one) for one in response.keyspaces]
 
 
-def drop_keyspace(core: Core, name: str, *, timeout: Duration | None = None) -> Op[None]:
+def drop_keyspace(core: Core, name: str, *, purge: bool = False,
+                  timeout: Duration | None = None) -> Op[None]:
     """Drops a keyspace with all its data. Raises KeyspaceNotFoundError.
 
     Waits until its name is free again. If `timeout` passes first, the drop continues by itself.
+    Without `purge`, the data stays on disk for 24 hours, for `kvctl keyspace undrop`.
     """
     deadline = core.deadline(timeout)
-    yield from core.unary("Directory", "DropKeyspace", {"name": encode.text("name", name)},
+    yield from core.unary("Directory", "DropKeyspace",
+                          {"name": encode.text("name", name), "purge": bool(purge)},
                           deadline, Effect.UNREPEATABLE)
     # An error would wrongly say that the drop had no effect.
     with contextlib.suppress(errors.FlotillaError):

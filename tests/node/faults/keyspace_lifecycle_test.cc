@@ -1,0 +1,154 @@
+// Keyspaces that are retained, undropped and replaced.
+#include "shard/directory/keyspace_lifecycle.h"
+
+#include <gtest/gtest.h>
+
+#include "kv/format/control.h"
+#include "tests/node/faults/backup_world.h"
+
+namespace flotilla {
+namespace {
+
+using std::chrono::seconds;
+
+class KeyspaceLifecycle : public testing::Test {
+ protected:
+  using Rows = BackupWorld::Rows;
+
+  kv::KeyspaceId Create(const std::string& name) {
+    return world_.Change(0, CreateKeyspaceCall{{.name = name, .split_keys = {"m"}}}).keyspace;
+  }
+  Reason Put(kv::KeyspaceId keyspace, const std::vector<std::string>& keys) {
+    kv::CommandView command{.keyspace = keyspace};
+    for (const std::string& key : keys) command.ops.push_back({.key = key, .value = "v"});
+    return ReasonOf(
+        world_.Wait(world_.Begin(0, WriteCall{Bytes(kv::EncodeCommand(command))})).status);
+  }
+  Reason RunJob(DirectoryCall call) {
+    const DirectoryAnswer answer = world_.Change(0, std::move(call));
+    if (answer.status.ok()) {
+      EXPECT_TRUE(world_.Await([&] { return world_.Job(answer.job).state == JobState::kDone; }))
+          << world_.Job(answer.job).step;
+    }
+    return ReasonOf(answer.status);
+  }
+  void Drop(const std::string& name) {
+    ASSERT_EQ(RunJob(DropKeyspaceCall{.name = name, .retain = true}), Reason::kNone);
+  }
+  bool Exists(kv::KeyspaceId keyspace) {
+    return world_.node(0).DirectoryView()->Find(keyspace) != nullptr;
+  }
+  std::size_t LeaseRows() {
+    const kv::KeyspaceId leases =
+        world_.node(0).DirectoryView()->FindKeyspace(kLeaseKeyspaceName)->id;
+    return std::get<kv::ScanPage>(
+               world_.Wait(world_.Begin(0, ScanCall{.request = {.keyspace = leases}})).result)
+        .rows.size();
+  }
+
+  BackupWorld world_;
+};
+
+TEST_F(KeyspaceLifecycle, AnUndropBringsBackTheKeysAndTakesTransactionsAgain) {
+  const kv::KeyspaceId first = Create("a");
+  Put(first, {"b", "y"});
+  Drop("a");
+  EXPECT_EQ(Put(first, {"late"}), Reason::kKeyspaceNotFound);
+  Put(Create("a"), {"second"});
+  EXPECT_EQ(RunJob(UndropKeyspaceCall{.name = "a"}), Reason::kKeyspaceExists);
+  ASSERT_EQ(RunJob(UndropKeyspaceCall{.name = "a", .replace = true}), Reason::kNone);
+  EXPECT_EQ(Put(first, {"c", "z"}), Reason::kNone);
+  EXPECT_EQ(world_.All("a"), (Rows{{"b", "v"}, {"c", "v"}, {"y", "v"}, {"z", "v"}}));
+  ASSERT_EQ(RunJob(UndropKeyspaceCall{.name = "a", .into = "b"}), Reason::kNone);
+  EXPECT_EQ(world_.All("b"), (Rows{{"second", "v"}}));
+}
+
+TEST_F(KeyspaceLifecycle, NoUndroppedKeyOutlivesItsLease) {
+  const kv::KeyspaceId keyspace = Create("a");
+  const LeaseId brief = world_.Grant(seconds(3));
+  world_.Attach(brief, keyspace, {"command"});
+  world_.Attach(brief, keyspace, {"b", "y"});
+  world_.Attach(brief, kv::kDefaultKeyspace, {"elsewhere"});
+  world_.Attach(world_.Grant(seconds(15)), keyspace, {"live"});
+  Drop("a");
+  world_.RunFor(seconds(5));
+  EXPECT_EQ(world_.All(), Rows());
+  ASSERT_EQ(RunJob(UndropKeyspaceCall{.name = "a"}), Reason::kNone);
+  world_.RunFor(seconds(2));
+  EXPECT_EQ(world_.All("a"), (Rows{{"live", "v"}}));
+  Drop("a");
+  world_.RunFor(seconds(12));
+  ASSERT_EQ(RunJob(DropKeyspaceCall{.name = "a"}), Reason::kNone);
+  world_.RunFor(seconds(2));
+  EXPECT_EQ(LeaseRows(), 0U);
+  EXPECT_EQ(RunJob(UndropKeyspaceCall{.name = "a"}), Reason::kKeyspaceNotFound);
+}
+
+TEST_F(KeyspaceLifecycle, TheOldestIsPurgedWhenItIsDueOrOneTooMany) {
+  world_.BackUp();
+  ASSERT_TRUE(world_.End(world_.StartRestore({.location = {}, .replace = true})).ok());
+  const kv::KeyspaceId oldest = Create("a");
+  Drop("a");
+  const std::shared_ptr<const DirectoryImage> image = world_.node(0).DirectoryView();
+  const Timestamp now = image->window().end;
+  EXPECT_TRUE(BeginPurge(*image, now + TimestampAt(std::chrono::hours(23)).value()).empty());
+  EXPECT_FALSE(BeginPurge(*image, now + TimestampAt(kUndropPeriod).value()).empty());
+  for (std::size_t i = 0; i < kRetainedKeyspacesMax; ++i) {
+    ASSERT_TRUE(Exists(oldest));
+    world_.Change(0, CreateKeyspaceCall{{.name = "b", .replicas = 1}});
+    Drop("b");
+  }
+  EXPECT_TRUE(world_.Await([&] { return !Exists(oldest); }));
+  world_.RunFor(seconds(5));
+  EXPECT_EQ(world_.node(0).DirectoryView()->keyspaces().size(), kRetainedKeyspacesMax + 2);
+  EXPECT_TRUE(Exists(kv::kDefaultKeyspace));
+}
+
+TEST_F(KeyspaceLifecycle, ANodeThatHasMissedAReplacementServesNothingOfTheOldKeyspace) {
+  world_.Write("k", "backup");
+  world_.BackUp();
+  world_.Write("k", "later");
+  world_.CutOff(2);
+  ASSERT_EQ(world_.End(world_.StartRestore({.location = {}, .replace = true})), absl::OkStatus());
+  ASSERT_EQ(world_.node(2).gateway().FindKeyspace(""), kv::kDefaultKeyspace);
+  const auto read = world_.Begin(2, GetCall{.key = "k"});
+  const auto write = world_.Begin(2, NodeWorld::PutCall("k", "lost"));
+  world_.network().HealAll();
+  EXPECT_FALSE(world_.Wait(read).status.ok());
+  EXPECT_FALSE(world_.Wait(write).status.ok());
+  EXPECT_EQ(world_.All(), (Rows{{"k", "backup"}}));
+  ASSERT_EQ(RunJob(UndropKeyspaceCall{.name = "default", .replace = true}), Reason::kNone);
+  EXPECT_EQ(world_.All(), (Rows{{"k", "later"}}));
+}
+
+TEST_F(KeyspaceLifecycle, ACancelledReplacementLeavesTheLiveKeyspaceAlone) {
+  world_.Fill(100);
+  world_.BackUp();
+  const auto run = world_.StartRestore({.location = {}, .replace = true});
+  ASSERT_TRUE(world_.Await([&] { return run->progress.rows > 0; }));
+  world_.Write("during", "v");
+  ASSERT_TRUE(world_.Change(0, CancelJobCall{run->progress.job}).status.ok());
+  EXPECT_EQ(ReasonOf(world_.End(run)), Reason::kCancelled);
+  EXPECT_TRUE(
+      world_.Await([&] { return world_.node(0).DirectoryView()->keyspaces().size() == 1; }));
+  EXPECT_EQ(world_.All().size(), 101U);
+}
+
+TEST(SealedShard, IgnoresTheCommandsOfEarlierJobs) {
+  kv::ShardRange range;
+  const auto sealed_after = [&](auto change) {
+    const kv::ControlCommand command =
+        kv::DecodeControl(kv::EncodeControl({range.epoch, change})).value();
+    const std::string stored =
+        kv::EncodeShardRange(kv::Evaluate(command, kFirstDataGroup, range, {}).range);
+    return kv::DecodeShardRange(stored, range) && range.sealed();
+  };
+  EXPECT_TRUE(sealed_after(kv::Close{.job = 1}));
+  EXPECT_FALSE(sealed_after(kv::Reopen{.job = 2}));
+  EXPECT_FALSE(sealed_after(kv::Close{.job = 1}));
+  EXPECT_TRUE(sealed_after(kv::Close{.job = 3}));
+  EXPECT_TRUE(sealed_after(kv::Reopen{.job = 2}));
+}
+
+}  // namespace
+}  // namespace flotilla
