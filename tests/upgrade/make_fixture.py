@@ -189,6 +189,9 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.write(keyspace, "flushed", 0)
         self.lease = self.add_lease()
         self.write_etcd("flushed")
+        if "undrop" in harness.run(harness.program("kvctl"), "keyspace", "--help"):
+            self.kvctl("keyspace", "drop", "txn", "--yes")
+            self.kvctl("keyspace", "undrop", "txn")
         for group in self.json("group", "list")["groups"]:
             self.kvctl("group", "snapshot", group["group_id"])
         flushed = self.tables()
@@ -199,9 +202,6 @@ class Generator(fixture.SingleNode, harness.Measurement):
             harness.wait_for("keys to expire", lambda: "logged-expired" not in self.scan(keyspace))
         self.etcd_keys = self.write_etcd("logged")
         self.write_contended()
-        if "undrop" in harness.run(harness.program("kvctl"), "keyspace", "--help"):
-            self.kvctl("keyspace", "drop", "txn", "--yes")
-            self.kvctl("keyspace", "undrop", "txn")
         if self.recovery:
             self.kvctl("verify", "--keyspace", "default")  # Its log entry stays in the WAL.
         before = {keyspace: self.scan(keyspace) for keyspace in self.values}
