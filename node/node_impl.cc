@@ -36,6 +36,7 @@ std::vector<KeyspaceProtection> ProtectionOf(const DirectoryImage& image,
                                              std::chrono::microseconds now) {
   std::vector<KeyspaceProtection> all;
   for (const auto& [id, keyspace] : image.keyspaces()) {
+    if (keyspace.dropping || keyspace.name == kLeaseKeyspaceName) continue;
     all.push_back({keyspace.name, std::nullopt, LostRangesOf(image, keyspace)});
     if (const Timestamp last = LastBackupOf(image, keyspace)) {
       all.back().backup_age =

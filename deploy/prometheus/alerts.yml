@@ -63,10 +63,10 @@ groups:
         annotations:
           summary: "a continuous backup is {{ $value }} seconds behind"
       - alert: FlotillaBackupOld
-        expr: flotilla_backup_age_seconds_max > 26 * 3600
+        expr: flotilla_keyspace_backup_age_seconds > 26 * 3600
         for: 5m
         annotations:
-          summary: "the newest backup of a keyspace is {{ $value }} seconds old: see `kvctl status`"
+          summary: "the newest backup of keyspace {{ $labels.keyspace }} is {{ $value }} seconds old"
       - alert: FlotillaRangesLost
         expr: flotilla_ranges_lost > 0
         annotations:

@@ -66,25 +66,18 @@ void AddBackups(Families& out, const NodeInfo& node) {
       latest = backup;
   }
   out.Gauge("flotilla_backup_lag_seconds",
-            "Age of the newest backup of the continuous backup job that is most overdue; 0 if "
-            "there is none",
-            InSeconds(latest.lag));
+            "Age of the most overdue continuous backup; 0 without one", InSeconds(latest.lag));
   out.Gauge("flotilla_backup_period_seconds", "Period of that continuous backup job",
             InSeconds(latest.every));
   double lost_ranges = 0;
-  Duration oldest{0};
   for (const KeyspaceProtection& keyspace : node.keyspaces) {
     lost_ranges += keyspace.lost_ranges;
-    if (!keyspace.backup_age) continue;
-    oldest = std::max(oldest, *keyspace.backup_age);
     out.Gauge("flotilla_keyspace_backup_age_seconds",
-              "Age of the keyspace's newest complete backup", InSeconds(*keyspace.backup_age),
+              "Age of the keyspace's newest complete backup; -1 without one",
+              keyspace.backup_age ? InSeconds(*keyspace.backup_age) : -1,
               {{"keyspace", keyspace.name}});
   }
-  out.Gauge("flotilla_backup_age_seconds_max",
-            "The largest age of a keyspace's newest backup; 0 without backups", InSeconds(oldest));
-  out.Gauge("flotilla_ranges_lost", "Ranges that a recovery has lost and no restore has filled",
-            lost_ranges);
+  out.Gauge("flotilla_ranges_lost", "Lost ranges that are not filled", lost_ranges);
 }
 
 // A series of each for so many groups, those with the lowest numbers; of all there are sums.

@@ -140,7 +140,9 @@ TEST(MetricsPage, TheProcessAndItsDiskAreShown) {
 }
 
 TEST(MetricsPage, HasWhatTheAlertsAskFor) {
-  const Page page(MetricsPage::Render(RequestMetrics(), BusyNode(), {.directory = "/"}));
+  NodeInfo node = BusyNode();
+  node.keyspaces.push_back({"default", std::nullopt});
+  const Page page(MetricsPage::Render(RequestMetrics(), node, {.directory = "/"}));
   std::ifstream file("deploy/prometheus/alerts.yml");
   const std::string rules(std::istreambuf_iterator<char>(file), {});
   static const std::regex metric("flotilla_[a-z_]+");
