@@ -68,7 +68,7 @@ class BlockedLog(harness.Cluster):
     def test_the_node_serves_and_stops(self):
         # The node logs the removal of the replica.
         self.kvctl("keyspace", "create", "brief", "--replicas", "1")
-        self.kvctl("keyspace", "drop", "brief", "--yes")
+        self.kvctl("keyspace", "drop", "brief", "--yes", "--purge")
         wait_for("the replica to go", lambda: not (self.node.data / "groups/3").exists(), 20)
         self.kvctl("put", "k", "v")
         self.assertEqual(fetch(f"http://{self.node.http}/metrics", 10)[0], 200)

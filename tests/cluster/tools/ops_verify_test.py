@@ -133,7 +133,7 @@ class Manual(VerifyCase):
         self.assertEqual([self.kvctl("get", "key0250", "--consistency", "eventual",
                                      nodes=[one]).stdout for one in (node, *self.others(node))],
                          ["altered", "v", "v"])
-        self.kvctl("keyspace", "drop", "users", "--yes")
+        self.kvctl("keyspace", "drop", "users", "--yes", "--purge")
 
         wait_for("the bad replica to lead", lambda: self.kvctl(
             "leader", "transfer", "n3", "--group", "2", check=False).returncode == 0)

@@ -54,7 +54,8 @@ class ControlPartsTest : public ReplicaBench {
                                  .gossip = &gossip_,
                                  .directory = &directory_,
                                  .editor = &editor_,
-                                 .control_plane = &plane_}};
+                                 .control_plane = &plane_,
+                                 .timestamps = &oracle_.client()}};
   LoadSampler sampler_{{.executor = &process_,
                         .store_clock = &oracle_.store_clock(),
                         .data = storage_.data(),

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -82,10 +83,10 @@ class Coordination : public Shards {
       ASSERT_GT(Renew(i % 2, lease), Duration(0));
     }
   }
-  std::vector<raft::Index> LogEnds() {
-    std::vector<raft::Index> ends;
+  std::map<GroupId, raft::Index> LogEnds() {
+    std::map<GroupId, raft::Index> ends;
     const auto info = Await<StatusOr<NodeInfo>>([&](auto done) { world_.node(0).Info(done); });
-    for (const GroupInfo& group : info->groups) ends.push_back(group.core.last);
+    for (const GroupInfo& group : info->groups) ends[group.group] = group.core.last;
     return ends;
   }
   Status Attach(LeaseId lease, int first, int count) {
@@ -238,7 +239,7 @@ TEST_F(Coordination, NoPutSucceedsAfterItsLeaseWasReportedAsEnded) {
 TEST_F(Coordination, AnIdleClusterWritesNothingAfterItsLastLease) {
   ASSERT_TRUE(Revoke(Grant(minutes(10))).ok());
   world_.RunFor(seconds(10));
-  const std::vector<raft::Index> before = LogEnds();
+  const auto before = LogEnds();
   world_.RunFor(seconds(20));
   EXPECT_EQ(LogEnds(), before);
   ASSERT_TRUE(Attach(Grant(seconds(1)), 0, 1).ok());
@@ -252,7 +253,7 @@ TEST_F(Coordination, WatchesAndRenewalsWriteNothing) {
   const auto sink = std::make_shared<RecordingSink>();
   const auto stream = Watch(sink, {.range = {.keyspace = Make({.name = "a"})}});
   RenewEverySecond(lease, 100);
-  const std::vector<raft::Index> before = LogEnds();
+  const auto before = LogEnds();
   const Timestamp checkpoint = sink->checkpoint;
   RenewEverySecond(lease, 100);
   EXPECT_EQ(LogEnds(), before);
@@ -272,7 +273,7 @@ TEST_F(Coordination, RenewingAndInspectingWriteNothingWhileAVoterIsDown) {
   RenewEverySecond(lease, 2);
   world_.cluster().Kill(2);
   RenewEverySecond(lease, 10);
-  const std::vector<raft::Index> before = LogEnds();
+  const auto before = LogEnds();
   RenewEverySecond(lease, 8);
   const auto info = Await<StatusOr<LeaseInfo>>([&](auto done) {
     world_.node(0).leases().Inspect(lease, /*with_keys=*/false, {Soon()}, done);
