@@ -243,26 +243,25 @@ Task<Status> RestoreDriver::Acquire() {
   }
   const Status raised = co_await world_.cluster->RaiseTime(operation_.get(), catalog_.newest);
   if (!raised.ok()) co_return raised;
-  JobLease::Claim claim{.find = [this](const DirectoryImage& now) { return FindJob(now); },
-                        .create = [this](const DirectoryImage& now, Timestamp begun,
-                                         JobRecord& job) -> StatusOr<DirectoryEdit> {
-                          job.kind = JobKind::kRestore;
-                          job.keyspace = targets_.front().policy.id;
-                          job.reason =
-                              fmt::format("restore of {} from {}", fmt::join(TargetNames(), ", "),
-                                          request_.location.url);
-                          job.archive = {.archive = catalog_.marker.archive,
-                                         .location = request_.location.url,
-                                         .keyspaces = TargetNames(),
-                                         .hold = lost_at_ ? lost_at_ : begun,
-                                         .timestamp = timestamp_,
-                                         .lost_at = lost_at_};
-                          if (lost_at_) return DirectoryEdit();
-                          job.archive->keeps_versions =
-                              now.cluster_version() >= kWholeBackupsVersion;
-                          return HideTargets(now, targets_, world_.create_keyspace);
-                        },
-                        .resume_job = request_.resume_job};
+  JobLease::Claim claim{
+      .find = [this](const DirectoryImage& now) { return FindJob(now); },
+      .create = [this](const DirectoryImage& now, Timestamp begun,
+                       JobRecord& job) -> StatusOr<DirectoryEdit> {
+        job.kind = JobKind::kRestore;
+        job.keyspace = targets_.front().policy.id;
+        job.reason = fmt::format("restore of {} from {}", fmt::join(TargetNames(), ", "),
+                                 request_.location.url);
+        job.archive = {.archive = catalog_.marker.archive,
+                       .location = request_.location.url,
+                       .keyspaces = TargetNames(),
+                       .hold = lost_at_ ? lost_at_ : begun,
+                       .timestamp = timestamp_,
+                       .lost_at = lost_at_};
+        if (lost_at_) return DirectoryEdit();
+        job.archive->keeps_versions = now.cluster_version() >= kWholeBackupsVersion;
+        return HideTargets(now, targets_, world_.create_keyspace);
+      },
+      .resume_job = request_.resume_job};
   const Status acquired = co_await lease_->Acquire(std::move(claim));
   co_return acquired;
 }
