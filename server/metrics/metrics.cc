@@ -125,23 +125,20 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   out.Gauge("flotilla_groups", "Groups with a replica on this node",
             static_cast<double>(groups.size()));
   out.Gauge("flotilla_groups_led", "Groups that this node leads", led);
-  out.Gauge("flotilla_groups_quiescent", "Idle groups that are quiesced and send no heartbeats",
-            quiescent);
+  out.Gauge("flotilla_groups_quiescent", "Idle groups that send no heartbeats", quiescent);
   out.Gauge("flotilla_groups_without_leader", "Groups on this node with no known leader",
             leaderless);
-  out.Gauge("flotilla_groups_keys_estimate",
-            "Estimated number of keys in all groups, including old versions", keys);
+  out.Gauge("flotilla_groups_keys_estimate", "Estimated keys in all groups, including old versions",
+            keys);
   out.Gauge("flotilla_groups_disk_bytes", "Size of the data files of all groups", disk_bytes);
   out.Gauge("flotilla_groups_memtable_bytes", "Bytes in memtables of all groups", memtable_bytes);
   out.Gauge("flotilla_groups_sessions", "Client sessions of all groups", sessions);
   out.Gauge("flotilla_groups_follower_lag_entries_max",
-            "Largest follower lag among the groups that this node leads, in log entries", lag_max);
+            "Largest follower lag of the led groups, in log entries", lag_max);
   out.Gauge("flotilla_groups_follower_lag_bytes_max",
-            "Largest follower lag among the groups that this node leads, in bytes",
-            static_cast<double>(worst.bytes));
+            "Largest follower lag of the led groups, in bytes", static_cast<double>(worst.bytes));
   out.Gauge("flotilla_groups_follower_lag_seconds_max",
-            "Age of the oldest entry that a follower has not acknowledged, among the groups that "
-            "this node leads",
+            "Age of the oldest entry that a follower of a led group has not acknowledged",
             InSeconds(worst.time));
   out.Counter("flotilla_groups_applied_commands_total", "Commands applied by all groups",
               counts.commands);
@@ -151,7 +148,7 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   out.Gauge("flotilla_kv_write_stalled_groups",
             "Groups whose writes RocksDB is delaying or stopping", stalled);
   out.Gauge("flotilla_vacuum_dead_versions",
-            "Estimated number of superseded versions in the data files of all groups", dead);
+            "Estimated superseded versions in the data files of all groups", dead);
   out.Gauge("flotilla_vacuum_dead_bytes",
             "Uncompressed size of the keys and values of superseded versions", dead_bytes);
   out.Gauge("flotilla_vacuum_due_versions",
@@ -177,12 +174,10 @@ void AddReader(Families& out, const NodeInfo& node) {
     const std::uint64_t reads_at_ms = MillisecondsOf(node.oldest_reader->reads_at);
     age = static_cast<double>(now_ms - std::min(now_ms, reads_at_ms)) / 1000;
   }
-  out.Gauge(
-      "flotilla_vacuum_oldest_reader_age_seconds",
-      "Age of the read timestamp of the oldest transaction known to this node; 0 if there is none",
-      age);
+  out.Gauge("flotilla_vacuum_oldest_reader_age_seconds",
+            "Age of the oldest known transaction's read timestamp; 0 without one", age);
   out.Gauge("flotilla_vacuum_oldest_reader_node",
-            "Id of the node that coordinates the oldest transaction; 0 if there is none",
+            "Id of the oldest transaction's coordinator; 0 without one",
             node.oldest_reader ? static_cast<double>(node.oldest_reader->node.value()) : 0);
 }
 
@@ -201,10 +196,10 @@ void AddGroup(Families& out, const GroupInfo& group) {
   gauge("flotilla_raft_commit_index", "Index of the last committed entry",
         group.core.commit.value());
   gauge("flotilla_raft_applied_index", "Index of the last applied entry", group.applied.value());
-  gauge("flotilla_raft_snapshot_index", "Index up to which the Raft log has been truncated",
+  gauge("flotilla_raft_snapshot_index", "Last index truncated from the Raft log",
         group.core.snapshot.index.value());
-  gauge("flotilla_kv_keys_estimate",
-        "Estimated number of keys in the group, including old versions", group.sizes.keys_estimate);
+  gauge("flotilla_kv_keys_estimate", "Estimated keys in the group, including old versions",
+        group.sizes.keys_estimate);
   gauge("flotilla_kv_disk_bytes", "Size of the group's data files", group.sizes.disk_bytes);
   gauge("flotilla_kv_memtable_bytes", "Bytes in memtables", group.sizes.memtable_bytes);
   gauge("flotilla_kv_sessions", "Client sessions", group.counts.sessions);
@@ -294,7 +289,7 @@ void AddHealth(Families& out, const NodeHealth& health) {
 void AddVerification(Families& out, const NodeInfo& node) {
   const auto differing = static_cast<std::size_t>(ProblemKind::kReplicaDiffers);
   out.Gauge("flotilla_verify_differing_replicas",
-            "Replicas of the groups on this node that their last check found different or corrupt",
+            "Replicas of this node's groups last found different or corrupt",
             static_cast<double>(node.health.counts[differing]));
   out.Counter("flotilla_verify_checks_total", "Comparisons of replicas that this node coordinated",
               static_cast<double>(node.verify.checks));
@@ -456,14 +451,14 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
               static_cast<double>(node.log.syncs));
   out.Counter("flotilla_log_sync_seconds_total", "Time spent syncing the write-ahead log",
               InSeconds(node.log.sync_time_total));
-  out.Gauge("flotilla_lost_writes",
-            "Asynchronously replicated writes that were lost in a failover and are saved on this "
-            "node (see `kvctl lost-writes`)",
-            static_cast<double>(node.lost_writes.writes));
+  out.Gauge(
+      "flotilla_lost_writes",
+      "Asynchronous writes lost in a failover and saved on this node (see `kvctl lost-writes`)",
+      static_cast<double>(node.lost_writes.writes));
   AddBackups(out, node);
   AddSyncLatency(out, node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
-              "Log lines that were dropped because the output was blocked or failed",
+              "Log lines dropped because the output blocked or failed",
               static_cast<double>(dropped_log_lines));
   out.Gauge("flotilla_tls_expiry_timestamp_seconds",
             "When the node's certificate or one of its authorities expires; 0 without TLS",
