@@ -11,7 +11,9 @@ run_ctest_in() {
   local report=()
   [[ -z ${reports:-} ]] || report=(--output-junit "$(mktemp -u -p "$reports").xml"
     --test-output-size-passed 10000000 --test-output-size-failed 10000000)
-  ctest --output-on-failure --no-tests=error -j "$(nproc)" "${report[@]}" --test-dir "$@"
+  # Passed cases would push the failed one out of the excerpt that a CI system keeps.
+  ctest --output-on-failure --no-tests=error -j "$(nproc)" "${report[@]}" --test-dir "$@" |
+    sed -u '/^\[ RUN  /{N;/\n\[ *OK \]/d}'
 }
 run_ctest() { run_ctest_in build "$@"; }
 
