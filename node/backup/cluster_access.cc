@@ -11,6 +11,7 @@
 #include "base/task_status.h"
 #include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
+#include "shard/local/shard_probe.h"
 
 namespace flotilla {
 namespace {
@@ -59,6 +60,7 @@ Task<GatewayAnswer> ClusterAccess::Ask(GatewayCall call) {
   const Reason reason = ReasonOf(answer.status);
   if (group && (reason == Reason::kDeadlineExceeded || reason == Reason::kOutcomeUnknown)) {
     answer.status = co_await ExplainTimeout(group, answer.status);
+    if (reason == Reason::kOutcomeUnknown) answer.status = Error(reason, MessageOf(answer.status));
   }
   // The fault of one disk may pass, or another replica may take over.
   if (exports && reason == Reason::kInternal) {
@@ -101,9 +103,14 @@ Task<GatewayAnswer> ClusterAccess::Call(BackupOperation* operation,
                                         std::function<GatewayCall()> make_call) {
   Retries retries = BeginRetries();
   GatewayAnswer answer;
+  bool perhaps_written = false;
   for (answer.status = operation->status(); answer.status.ok();) {
     answer = co_await Ask(make_call());
     if (answer.status.ok()) break;
+    perhaps_written |= ReasonOf(answer.status) == Reason::kOutcomeUnknown;
+    if (perhaps_written && !IsFinalForBackup(answer.status)) {
+      answer.status = Error(Reason::kOutcomeUnknown, MessageOf(answer.status));
+    }
     answer.status = co_await BackOff(operation, answer.status, &retries);
   }
   co_return answer;
@@ -139,6 +146,14 @@ Task<Status> ClusterAccess::RaiseTime(BackupOperation* operation, Timestamp floo
     Status behind = Error(Reason::kNotReady, "cluster time has not reached the backup's time yet");
     const Status again = co_await BackOff(operation, std::move(behind), &retries);
     if (!again.ok()) co_return again;
+  }
+}
+
+Task<Status> ClusterAccess::ProbeShardsToReplace(BackupOperation* operation, std::string keyspace) {
+  for (Retries retries = BeginRetries();;) {
+    const Status probed = co_await flotilla::ProbeShardsToReplace(world_.client, keyspace);
+    if (probed.ok()) co_return probed;
+    CO_RETURN_IF_ERROR(co_await BackOff(operation, probed, &retries));
   }
 }
 

@@ -42,6 +42,7 @@ class ClusterAccess {
   Task<GatewayAnswer> Call(BackupOperation* operation, std::function<GatewayCall()> make_call);
   Task<StatusOr<kv::ExportPage>> Export(BackupOperation* operation, kv::ExportRequest request);
   Task<StatusOr<Timestamp>> TakeTimestamp(BackupOperation* operation);
+  Task<Status> ProbeShardsToReplace(BackupOperation* operation, std::string keyspace);
   // Waits until no keyspace is between the drop of its predecessor and its own publication.
   Task<Status> AwaitReplacements(BackupOperation* operation);
   // Makes the oracle's later timestamps exceed `floor`.

@@ -56,6 +56,7 @@ Task<Status> RestoreDriver::Run() {
     status = co_await Acquire();
     if (!status.ok()) co_return status;
     status = co_await IngestAll();
+    if (status.ok()) status = co_await ProbeReplaced();
     if (status.ok()) status = co_await InstallLeases();
     StatusOr<Timestamp> now = Timestamp();
     if (status.ok()) now = co_await world_.cluster->TakeTimestamp(operation_.get());
@@ -306,6 +307,15 @@ void RestoreDriver::Adapt(const Pass& pass, kv::BlockRow& row) {
     row.metadata.created = row.metadata.CreatedOr(row.timestamp);
   }
   row.metadata.lease = lease.value_or(LeaseId()).value();
+}
+
+Task<Status> RestoreDriver::ProbeReplaced() {
+  for (const RestoreTarget& target : targets_) {
+    if (!target.replaces) continue;
+    CO_RETURN_IF_ERROR(co_await world_.cluster->ProbeShardsToReplace(operation_.get(),
+                                                                     BaseName(target.policy.name)));
+  }
+  co_return absl::OkStatus();
 }
 
 Task<Status> RestoreDriver::InstallLeases() {

@@ -70,6 +70,7 @@ class RestoreDriver {
   // Turns a put of the backup into the row to ingest.
   void Adapt(const Pass& pass, kv::BlockRow& row);
   Task<Status> InstallLeases();
+  Task<Status> ProbeReplaced();
   Task<Status> IngestAll();
   Task<Status> IngestPass(Pass pass);
   Task<Status> Ingest(Block block);

@@ -131,13 +131,10 @@ StatusOr<DirectoryEdit> PublishTargets(const DirectoryImage& image,
       edit.Add(std::move(swap));
       continue;
     }
-    // A watch from the revision of `now` begins after the timestamp before it.
-    keyspace.restored_at = job.KeepsVersionsIn(hidden.id) ? now.Previous() : hidden.restored_at;
+    keyspace = Opened(std::move(keyspace), now);
+    if (!job.KeepsVersionsIn(hidden.id)) keyspace.restored_at = hidden.restored_at;
     keyspace.created_at = hidden.id == kv::kDefaultKeyspace ? Timestamp() : keyspace.restored_at;
-    if (kv::HasRevisions(keyspace.id)) {
-      // The revisions continue, but the history that clients have seen is gone.
-      keyspace.compacted_revision = Revisions(keyspace.revision_origin).Of(now);
-    } else {
+    if (!kv::HasRevisions(keyspace.id)) {
       keyspace.revision_origin = {};
       keyspace.compacted_revision = 0;
     }

@@ -1,32 +1,19 @@
 #include "node/control/job_runner.h"
 
-#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
 #include <mutex>
-#include <string_view>
 #include <utility>
 
 #include "base/check.h"
-#include "base/planted.h"
-#include "base/task_status.h"
-#include "base/timestamp.h"
-#include "shard/directory/keyspace_lifecycle.h"
-#include "shard/txn/retained_leases.h"
 
 namespace flotilla {
 namespace {
 
 // Between two looks at what a job waits for.
 constexpr Duration kPause = std::chrono::milliseconds(50);
-constexpr Duration kEditTimeout = std::chrono::seconds(5);
 constexpr Duration kFlushFirstTimeout = std::chrono::seconds(2);
-// So long shards that have no leader keep their keyspace from going.
-constexpr Duration kDropsAnyway = std::chrono::minutes(1);
-// What SetAccess() says of them.
-constexpr std::string_view kNoAnswer = " is not responding";
-constexpr std::size_t kShardsClosedAtOnce = 64;
 // So long a new replica that answers may stand still: it does until it has all of a snapshot.
 constexpr Duration kStandsStill = std::chrono::hours(1);
 
@@ -52,18 +39,10 @@ class Gathering {
 
 }  // namespace
 
-AdminRequest JobRunner::Control(GroupId group, kv::ControlCommand command) {
-  AdminRequest request = AdminRequestFor(AdminVerb::kControl, group);
-  request.control = kv::EncodeControl(command);
-  return request;
-}
-
 AdminRequest JobRunner::Fence(const ShardDescriptor& shard) {
   return Control(shard.group, {.expected_epoch = shard.epoch,
                                .change = kv::SetRange{.start = shard.start, .end = shard.end}});
 }
-
-Timestamp JobRunner::Now() const { return TimestampAt(world_.clock->WallNow()); }
 
 void JobRunner::Look() {
   if (!world_.leads() || world_.scope->stopping()) return;
@@ -95,7 +74,8 @@ Task<> JobRunner::Run(JobId id) {
   }
   running_.erase(id);
   pauses_.erase(id);
-  under_way_.erase(id);
+  Forget(id);
+  keyspaces_.Forget(id);
   least_lag_.erase(id);
 }
 
@@ -110,11 +90,11 @@ Task<JobRunner::Step> JobRunner::Do(JobRecord job) {
       co_return step;
     }
     case JobKind::kDropKeyspace: {
-      Step step = co_await DoDrop(std::move(job));
+      Step step = co_await keyspaces_.Drop(std::move(job));
       co_return step;
     }
     case JobKind::kUndropKeyspace: {
-      Step step = co_await DoUndrop(std::move(job));
+      Step step = co_await keyspaces_.Undrop(std::move(job));
       co_return step;
     }
     case JobKind::kMerge: {
@@ -130,13 +110,6 @@ Task<JobRunner::Step> JobRunner::Do(JobRecord job) {
       break;
   }
   co_return End(JobState::kFailed, "this release does not support this kind of job");
-}
-
-Task<AdminResult> JobRunner::Ask(AdminRequest request, Duration within) {
-  AdminResult result = co_await AwaitCallback<AdminResult>([&](Completion<AdminResult> done) {
-    world_.admin->Execute(std::move(request), world_.clock->Now() + within, std::move(done));
-  });
-  co_return result;
 }
 
 Task<std::vector<AdminResult>> JobRunner::AskMembers(ShardDescriptor shard, AdminVerb verb,
@@ -164,18 +137,6 @@ Task<Status> JobRunner::Note(JobRecord before, JobRecord after) {
   if (RecordJobStep(*image, before, after, Now()).empty()) co_return absl::OkStatus();
   const Status noted = co_await Edit(std::move(change));
   co_return noted;
-}
-
-Task<Status> JobRunner::Edit(DirectoryEditor::Change change) {
-  const MonoTime deadline = world_.clock->Now() + kEditTimeout;
-  const StatusOr<Timestamp> edited = co_await world_.editor->Edit(std::move(change), deadline);
-  co_return edited.status();
-}
-
-DirectoryEdit JobRunner::Finish(const DirectoryImage& image, JobRecord job) const {
-  job.state = JobState::kDone;
-  job.step.clear();
-  return UpdateJob(image, std::move(job), Now());
 }
 
 // ---- splitting --------------------------------------------------------------------------------
@@ -367,151 +328,6 @@ Task<JobRunner::Step> JobRunner::DoDrain(JobRecord job) {
   const Status edited = co_await Edit(std::move(change));
   if (!edited.ok()) co_return Again(Failed(edited));
   co_return End(JobState::kDone);
-}
-
-// ---- dropping ---------------------------------------------------------------------------------
-
-// Transactions may have written here and in other keyspaces, whose part depends on what is known
-// here: first they come to their end. So who finds a part's keyspace gone knows that the part was
-// never prepared, or is of no interest any more (shard/txn/settler.cc).
-Task<JobRunner::Step> JobRunner::DoDrop(JobRecord job) {
-  const std::shared_ptr<const DirectoryImage> before = world_.directory->image();
-  const KeyspaceDescriptor* const keyspace = before->Find(job.keyspace);
-  if (keyspace == nullptr) co_return End(JobState::kDone);
-  const bool seals = keyspace->purge_at && !Planted(Plant::kReplacedUnsealed);
-  const kv::ControlCommand close{.change = kv::Close{.job = seals ? job.id.value() : 0}};
-  std::set<std::string> open;
-  if (!Planted(Plant::kDroppedInUse)) open = co_await SetAccessOfAll(job.keyspace, close);
-  std::string waits;
-  std::vector<std::string> silent;
-  for (std::string why : open) {
-    if (why.ends_with(kNoAnswer)) {
-      silent.push_back(std::move(why));
-    } else {
-      waits = std::move(why);
-    }
-  }
-  // Those that are lost must not keep it for ever. Those that answer say when they are done, which
-  // is never given up: what others have committed depends on it.
-  const bool lost = Stuck(job.id, fmt::format("{}", fmt::join(silent, ", ")), kDropsAnyway);
-  if (waits.empty() && !silent.empty() && !lost) waits = silent.front();
-  if (!waits.empty()) co_return Again(std::move(waits));
-  if (!keyspace->purge_at && keyspace->name != BaseName(keyspace->name)) {
-    // A failure only leaves some rows behind.
-    const Status ended = co_await EndLeasesAgain(world_.client, job.keyspace);
-    ended.IgnoreError();
-  }
-  StatusOr<Timestamp> now = Timestamp();
-  // With one timestamp in between, no watch of the old keyspace can resume at the new one's start.
-  for (int i = 0; i < 2 && keyspace->replaced && now.ok(); ++i) {
-    now = co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
-  }
-  if (!now.ok()) co_return Again(Failed(now.status()));
-  DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    DirectoryEdit edit = Finish(image, job);
-    if (edit.empty()) return edit;
-    ASSIGN_OR_RETURN(DirectoryEdit drop, FinishDrop(image, job.keyspace, *now));
-    edit.Add(std::move(drop));
-    return edit;
-  };
-  const Status edited = co_await Edit(std::move(change));
-  if (!edited.ok()) co_return Again(Failed(edited));
-  co_return End(JobState::kDone);
-}
-
-Task<JobRunner::Step> JobRunner::DoUndrop(JobRecord job) {
-  const std::shared_ptr<const DirectoryImage> before = world_.directory->image();
-  const KeyspaceDescriptor* const keyspace = before->Find(job.keyspace);
-  if (keyspace == nullptr || !keyspace->restoring) co_return End(JobState::kDone);
-  const KeyspaceDescriptor* const live = before->FindKeyspace(BaseName(keyspace->name));
-  if (live != nullptr && live->replaced) co_return Again("waiting for the drop of " + live->name);
-  const bool cancelled = job.state == JobState::kCancelling;
-  if (!cancelled) {
-    const kv::ControlCommand reopen{.change = kv::Reopen{.job = job.id.value()}};
-    const std::set<std::string> waits = co_await SetAccessOfAll(job.keyspace, reopen);
-    if (!waits.empty()) co_return Again(*waits.begin());
-    Status ended;
-    if (!Planted(Plant::kUndropKeepsLeased))
-      ended = co_await EndLeasesAgain(world_.client, job.keyspace);
-    if (!ended.ok()) co_return Again(Failed(ended));
-  }
-  const StatusOr<Timestamp> now =
-      co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
-  if (!now.ok()) co_return Again(Failed(now.status()));
-  DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    // Another runner may have gone ahead.
-    if (image.keyspaces() != before->keyspaces() || Finish(image, job).empty())
-      return DirectoryEdit();
-    if (!cancelled) return Publish(image, *keyspace, *now);
-    job.state = JobState::kCancelled;
-    DirectoryEdit edit = UpdateJob(image, job, *now);
-    edit.Add(CancelUndrop(image, *keyspace, *now));
-    return edit;
-  };
-  const Status edited = co_await Edit(std::move(change));
-  co_return Again(Failed(edited));
-}
-
-void JobRunner::PurgeIfDue() {
-  if (purging_ || !world_.leads() || world_.scope->stopping()) return;
-  purging_ = !BeginPurge(*world_.directory->image(), Now()).empty();
-  if (purging_) world_.scope->Spawn(Purge());
-}
-
-Task<> JobRunner::Purge() {
-  // This node's clock may be ahead.
-  const StatusOr<Timestamp> now =
-      co_await world_.client->FreshTimestamp(world_.clock->Now() + kEditTimeout);
-  DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    RETURN_IF_ERROR(now.status());
-    return BeginPurge(image, *now);
-  };
-  const Status edited = co_await Edit(std::move(change));
-  edited.IgnoreError();  // The next call retries.
-  purging_ = false;
-}
-
-Task<std::set<std::string>> JobRunner::SetAccessOfAll(kv::KeyspaceId keyspace,
-                                                      kv::ControlCommand command) {
-  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  std::set<std::string> waits;
-  std::vector<Task<Status>> tasks;
-  for (const auto& [group, shard] : image->shards()) {
-    if (shard.keyspace == keyspace) tasks.push_back(SetAccess(shard, command, &waits));
-  }
-  const Status status = co_await RunConcurrently(std::move(tasks), kShardsClosedAtOnce);
-  if (!status.ok()) waits.insert(Failed(status));
-  co_return waits;
-}
-
-Task<Status> JobRunner::SetAccess(ShardDescriptor shard, kv::ControlCommand command,
-                                  std::set<std::string>* waits) {
-  const std::string name = fmt::format("shard {}", shard.group.value());
-  std::string why = name + " is changing";
-  command.expected_epoch = shard.epoch;
-  // Closed, and asked once more; its epoch may be another than the directory's.
-  for (int round = 0; round < 3; ++round) {
-    const AdminResult asked = co_await Ask(Control(shard.group, command));
-    if (!asked.status.ok()) {
-      why = name + std::string(kNoAnswer);
-      break;
-    }
-    if (asked.outcome == kv::ControlOutcome::kIdle) {
-      // What it has split off is closed as well, once the directory knows of it.
-      if (!asked.range.ContainsAll(shard.start, shard.end)) break;
-      co_return absl::OkStatus();
-    }
-    if (asked.outcome == kv::ControlOutcome::kInUse) {
-      why = fmt::format(
-          "waiting for transactions that wrote to {} and to other keyspaces to be resolved, which "
-          "needs a leader for each of their shards: see `kvctl shard list`",
-          name);
-      break;
-    }
-    command.expected_epoch = asked.range.epoch;
-  }
-  waits->insert(std::move(why));
-  co_return absl::OkStatus();
 }
 
 }  // namespace flotilla

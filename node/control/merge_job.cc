@@ -249,14 +249,6 @@ Task<JobRunner::Step> JobRunner::GiveUp(Neighbours pair, Step end) {
   co_return released == Released::kYes ? std::move(end) : Again(kUntold);
 }
 
-bool JobRunner::Stuck(JobId id, const std::string& what, Duration within) {
-  const MonoTime now = world_.clock->Now();
-  auto& [step, since] = under_way_[id];
-  if (step != what) since = now;
-  step = what;
-  return now - since >= within;
-}
-
 Task<> JobRunner::Cancel(JobId id) {
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
     return CancelJob(image, id, Now());

@@ -57,6 +57,15 @@ DirectoryEdit BeginDropJob(const DirectoryImage& image, KeyspaceDescriptor keysp
   return BeginKeyspaceJob(image, JobKind::kDropKeyspace, std::move(keyspace), reason, now);
 }
 
+Status BeingRestored(const std::string& name) {
+  return Error(Reason::kBackupBusy,
+               fmt::format("keyspace {} is being restored: cancel that job (`kvctl job list`), "
+                           "which also removes the keyspace",
+                           name));
+}
+
+}  // namespace
+
 KeyspaceDescriptor Opened(KeyspaceDescriptor keyspace, Timestamp now) {
   keyspace.name = BaseName(keyspace.name);
   keyspace.restoring = false;
@@ -66,15 +75,6 @@ KeyspaceDescriptor Opened(KeyspaceDescriptor keyspace, Timestamp now) {
     keyspace.compacted_revision = Revisions(keyspace.revision_origin).Of(now);
   return keyspace;
 }
-
-Status BeingRestored(const std::string& name) {
-  return Error(Reason::kBackupBusy,
-               fmt::format("keyspace {} is being restored: cancel that job (`kvctl job list`), "
-                           "which also removes the keyspace",
-                           name));
-}
-
-}  // namespace
 
 bool IsRetained(const KeyspaceDescriptor& keyspace) {
   return keyspace.purge_at && keyspace.name == RetainedName(keyspace);

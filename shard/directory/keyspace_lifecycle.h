@@ -50,7 +50,9 @@ DirectoryEdit BeginPurge(const DirectoryImage& image, Timestamp now);
 StatusOr<DirectoryEdit> BeginUndrop(const DirectoryImage& image, const UndropKeyspaceCall& call,
                                     Timestamp now);
 DirectoryEdit CancelUndrop(const DirectoryImage& image, KeyspaceDescriptor keyspace, Timestamp now);
-// Shows a hidden keyspace without its earlier history, or begins to drop the one that has its name.
+// The hidden keyspace as clients see it from `now` on, without its earlier history.
+KeyspaceDescriptor Opened(KeyspaceDescriptor keyspace, Timestamp now);
+// Opens a hidden keyspace, or begins to drop the one that has its name.
 StatusOr<DirectoryEdit> Publish(const DirectoryImage& image, KeyspaceDescriptor keyspace,
                                 Timestamp now);
 

@@ -74,7 +74,7 @@ class TxnCalls {
                       Timestamp commit);
 
   // The keyspace of what was asked for is not there any more. It went when nothing of transactions
-  // that had a part or their record in it was left to be decided (JobRunner::DoDrop).
+  // that had a part or their record in it was left to be decided (KeyspaceJobs::Drop).
   static bool IsDropped(const Status& status) {
     return ReasonOf(status) == Reason::kKeyspaceNotFound;
   }

@@ -121,6 +121,45 @@ TEST_F(KeyspaceLifecycle, ANodeThatHasMissedAReplacementServesNothingOfTheOldKey
   EXPECT_EQ(world_.All(), (Rows{{"k", "later"}}));
 }
 
+class ReplacedShardIsDown : public KeyspaceLifecycle {
+ protected:
+  void SetUp() override {
+    old_ =
+        world_.Change(0, CreateKeyspaceCall{{.name = "a", .replicas = 1, .split_keys = {"h", "p"}}})
+            .keyspace;
+    Put(old_, {"b", "i", "y"});
+    world_.BackUp();
+    down_ = world_.AwaitLeader(-1, kDirectoryGroup) == 1 ? 2 : 1;
+  }
+  bool IsSwapping() { return HasPendingReplacement(*world_.node(0).DirectoryView()); }
+
+  const RestoreRequest replace_{
+      .location = {}, .keyspace = "default", .into = "a", .replace = true};
+  kv::KeyspaceId old_;
+  int down_ = 0;
+};
+
+TEST_F(ReplacedShardIsDown, TheSwapDoesNotBegin) {
+  const auto run = world_.StartRestore(replace_);
+  world_.CutOff(down_);
+  EXPECT_EQ(ReasonOf(world_.End(run)), Reason::kNoQuorum);
+  EXPECT_EQ(world_.node(0).gateway().FindKeyspace("a"), old_);
+  world_.network().HealAll();
+  EXPECT_EQ(world_.End(world_.StartRestore(replace_)), absl::OkStatus());
+  EXPECT_EQ(world_.All("a"), Rows());
+}
+
+TEST_F(ReplacedShardIsDown, ASwapThatHasBegunWaitsForIt) {
+  world_.StartRestore(replace_);
+  ASSERT_TRUE(world_.Await([&] { return IsSwapping(); }));
+  world_.CutOff(down_);
+  world_.RunFor(seconds(90));
+  EXPECT_TRUE(IsSwapping());
+  world_.network().HealAll();
+  EXPECT_TRUE(world_.Await([&] { return !IsSwapping(); }));
+  EXPECT_EQ(world_.All("a"), Rows());
+}
+
 TEST_F(KeyspaceLifecycle, ACancelledReplacementLeavesTheLiveKeyspaceAlone) {
   world_.Fill(100);
   world_.BackUp();
