@@ -1,9 +1,13 @@
 #include "node/backup/restore_users.h"
 
+#include <fmt/ranges.h>
+
+#include <set>
 #include <utility>
 
 #include "archive/catalog_reader.h"
 #include "node/auth/policy_edits.h"
+#include "node/auth/rights.h"
 
 namespace flotilla {
 
@@ -28,12 +32,25 @@ Task<Status> RestoreUsers(ClusterAccess* cluster, BackupOperation* operation,
                     "the location has no backup of the whole cluster with users or roles");
   }
   const archive::Manifest& manifest = **newest;
+  // An attempt after one with an unknown outcome may find nothing missing.
+  std::set<std::string> added;
+  const auto add = [&](auth::Policy& policy) {
+    for (const auto& role : manifest.access().roles()) {
+      if (auth::FindRole(policy, role.name()) == nullptr) added.insert("role " + role.name());
+    }
+    for (const auto& user : manifest.access().users()) {
+      if (auth::FindUser(policy, user.name()) == nullptr) added.insert("user " + user.name());
+    }
+    return auth::AddMissing(policy, manifest.access());
+  };
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
-    return auth::EditPolicy(
-        image, [&](auth::Policy& policy) { return auth::AddMissing(policy, manifest.access()); },
-        request.new_token_key);
+    return auth::EditPolicy(image, add, request.new_token_key);
   };
   const Status edited = co_await cluster->Edit(operation, std::move(change));
+  if (edited.ok()) {
+    operation->Report(added.empty() ? "the cluster has all of the backup's users and roles"
+                                    : fmt::format("added {}", fmt::join(added, ", ")));
+  }
   operation->progress().timestamp = Timestamp(manifest.timestamp());
   operation->progress().complete = edited.ok();
   operation->Report();

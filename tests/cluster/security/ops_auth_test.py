@@ -95,7 +95,7 @@ class Operator(AuthCase):
         new = start_cluster(self.addCleanup, 1)
         self.assertIn("lets every client read", new.kvctl("restore", backups).stderr)
         self.assertNotIn("alice", new.kvctl("user", "list").stdout)
-        new.kvctl("restore", backups, "--users")
+        self.assertRegex(new.kvctl("restore", backups, "--users").stderr, "added .*user alice")
         self.assertFalse(new.json("auth", "status")["enabled"])
         new.kvctl("auth", "enable")
         check_policy(new)
