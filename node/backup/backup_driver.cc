@@ -16,8 +16,8 @@ namespace flotilla {
 namespace {
 
 constexpr int kBackupAttemptsMax = 3;
-// How much of the earlier backups each round of a continuous backup reads. A job begins with a
-// multiple of that.
+// How much of the earlier backups each round of a continuous backup reads. A quick job begins
+// with a multiple of that.
 constexpr std::uint64_t kRoundCheckBytes = 512 << 10;
 constexpr std::uint64_t kFirstCheckRounds = 512;
 // Keeps the safe points where they are, because the last backup may lie anywhere after them.
@@ -132,8 +132,13 @@ Task<Status> BackupDriver::LoadBasis() {
   BackupBasis basis(*catalog, request_.keyspaces, KnownAttempts(*world_.cluster->image(), archive_),
                     progress);
   if (request_.full) basis.EndChains();
-  const std::uint64_t budget =
-      std::min(kRoundCheckBytes, world_.options.chunk_bytes) * (checker_ ? 1 : kFirstCheckRounds);
+  std::uint64_t budget = std::min(kRoundCheckBytes, world_.options.chunk_bytes);
+  if (!checker_) {
+    // A job that has become continuous has made its first check, perhaps on another node.
+    const bool sampled =
+        request_.quick || (request_.resume_job && lease_->state().every != Duration(0));
+    budget = sampled ? budget * kFirstCheckRounds : UINT64_MAX;
+  }
   checker_.emplace(store, catalog->marker, world_.cluster->RandomId());
   const std::vector<Timestamp> no_manifests;
   CO_ASSIGN_OR_RETURN(const auto problems,

@@ -29,6 +29,7 @@ struct BackupRequest {
   BackupLocation location;
   std::vector<std::string> keyspaces = {};
   bool full = false;
+  bool quick = false;
   std::uint64_t bytes_per_second = 0;
   Duration every = {};
   JobId resume_job = {};

@@ -20,6 +20,7 @@ struct BackupFlags {
   std::string location;
   std::optional<std::string> key_file;
   bool full = false;
+  bool quick = false;
   bool replace = false;
   std::uint64_t rate = 128 << 20;
   std::string every;
@@ -108,6 +109,7 @@ Status CreateBackup(Session& session, const BackupFlags& flags) {
   v1::CreateBackup& create = *request.mutable_create();
   for (const std::string& name : SplitCommaList(session.flags.keyspace)) create.add_keyspaces(name);
   create.set_full(flags.full);
+  create.set_quick(flags.quick);
   create.set_bytes_per_second(flags.rate);
   if (!flags.every.empty()) {
     ASSIGN_OR_RETURN(const Duration every, DurationOption("--every", flags.every));
@@ -140,6 +142,9 @@ void AddBackupCommands(CLI::App& app, Session& session) {
         "kvctl backup create some --keyspace default --rate 0"}});
   create->add_option("DEST", flags->location, "A directory, or s3://BUCKET/PREFIX.")->required();
   create->add_flag("--full", flags->full, "Store everything, not only the changes.");
+  create->add_flag(
+      "--quick", flags->quick,
+      "Read only a sample of the earlier backups that this one builds on, instead of every byte.");
   AddOption(*create, "--rate SIZE", flags->rate,
             "Maximum bytes per second for the whole cluster, before compression. Busy nodes slow "
             "the backup further. 0 turns both off.")

@@ -58,6 +58,7 @@ StatusOr<BackupRequest> Decode(const v1::CreateBackup& message) {
       .location = std::move(location),
       .keyspaces = {message.keyspaces().begin(), message.keyspaces().end()},
       .full = message.full(),
+      .quick = message.quick(),
       .bytes_per_second = message.bytes_per_second(),
       .every = std::chrono::seconds(every.seconds()) + std::chrono::nanoseconds(every.nanos()),
       .resume_job = JobId(message.resume_job_id())};

@@ -66,6 +66,28 @@ TEST_F(BackupLocationTest, ResumingNeedsEveryFileOfTheEarlierAttempts) {
   }
 }
 
+TEST_F(BackupLocationTest, ABackupReadsAllOfItsBaseUnlessItIsQuick) {
+  const auto rows = world_.Fill(150);
+  world_.BackUp();
+  FirstIn(archive::kDataFolder)->second[10] ^= 1;
+  EXPECT_TRUE(world_.BackUp({.location = {}, .quick = true}).incremental);
+  EXPECT_FALSE(world_.BackUp().incremental);
+  EXPECT_TRUE(world_.Restored() == rows);
+}
+
+TEST(RestoreTest, AWriteThatMayHaveTakenEffectIsReportedAsSuch) {
+  BackupWorld world;
+  world.Fill(150);
+  world.Change(0, AlterKeyspaceCall{.name = "default", .replicas = 1});
+  world.BackUp();
+  const auto run = world.StartRestore({.location = {}, .keyspace = "default", .into = "copy"}, 1);
+  ASSERT_TRUE(world.Await([&] { return run->progress.rows > 20; }));
+  const int host = world.AwaitLeader(-1, kFirstDataGroup.Next());
+  ASSERT_NE(host, 1);
+  world.CutOff(host);
+  EXPECT_EQ(ReasonOf(world.End(run)), Reason::kOutcomeUnknown) << *run->end;
+}
+
 TEST_F(BackupLocationTest, AContinuousBackupReplacesADamagedBase) {
   const auto rows = world_.Fill(3);
   world_.BackUp({.location = {}, .every = std::chrono::seconds(1)});
