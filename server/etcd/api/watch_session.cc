@@ -75,6 +75,11 @@ std::string CancelReasonOf(const Status& error) {
                                          : text;
 }
 
+Task<Status> TakePresent(Backend* backend, Timestamp* now) {
+  CO_ASSIGN_OR_RETURN(*now, co_await backend->Present());
+  co_return absl::OkStatus();
+}
+
 class WatchSession {
  public:
   explicit WatchSession(Context* context)
@@ -92,6 +97,8 @@ class WatchSession {
  private:
   Task<Status> Handle(std::unique_ptr<Message> message);
   Task<Status> Create(pb::WatchCreateRequest* request);
+  // Also refreshes the keyspace, if a watch from `start` needs that.
+  Task<StatusOr<Timestamp>> PresentForCreation(std::int64_t start);
   Status CheckCreation(const pb::WatchCreateRequest& request) const;
   void Subscribe(std::uint64_t serial, ActiveWatch& watch);
   // With the reason of `error` unless that is OK.
@@ -167,13 +174,24 @@ Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const 
   return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
 }
 
+Task<StatusOr<Timestamp>> WatchSession::PresentForCreation(std::int64_t start) {
+  Backend& backend = context_->backend();
+  const kv::KeyspaceId before = context_->keyspace.id;
+  Timestamp now;
+  std::vector<Task<Status>> steps;
+  steps.push_back(TakePresent(&backend, &now));
+  if (start != 0 || backend.FindKeyspace().value_or(Keyspace()).id != before)
+    steps.push_back(context_->RefreshKeyspace());
+  CO_RETURN_IF_ERROR(co_await RunConcurrently(std::move(steps), 2));
+  // The timestamp may be from before the replacement.
+  if (context_->keyspace.id != before) CO_RETURN_IF_ERROR(co_await TakePresent(&backend, &now));
+  co_return now;
+}
+
 Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
-  const bool replaced =
-      context_->backend().FindKeyspace().value_or(Keyspace()).id != context_->keyspace.id;
-  if (start != 0 || replaced) CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await PresentForCreation(start));
   pb::WatchResponse response;
   context_->FillHeader(now, response);
   response.set_created(true);
