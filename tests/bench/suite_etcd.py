@@ -30,7 +30,8 @@ class System:
 def start_flotilla(bench, split_at=None):
     bench.form(3, prepare=etcd_rig.listen_for_etcd)
     if split_at:
-        bench.kvctl("keyspace", "create", etcd_rig.KEYSPACE, "--split-at", split_at)
+        bench.kvctl("keyspace", "create", etcd_rig.KEYSPACE,
+                    *(f"--split-at={key}" for key in split_at))
     return System(",".join(node.etcd for node in bench.nodes), bench.pids())
 
 
@@ -74,7 +75,9 @@ def etcd_spanning(run):
     cases = {shape: {"shape": shape, "second": "same"} for shape in (*HOT_SHAPES, "blind")}
     cases["refresh, own second key"] = {"shape": "refresh", "second": "own"}
     cases["blind, two new keys"] = {"shape": "blind", "second": "disjoint"}
-    compare_hot(run, cases, (2, 50, 500), split_at="m")
+    compare_hot(run, cases, (2, 50, 500), split_at=["m"])
+    compare_hot(run, {"blind, new keys in 8 shards": {"shape": "blind", "second": "wide"}},
+                (2, 50, 500), split_at=list("bcdefgh"))
 
 
 def etcd_kube(run):
