@@ -249,6 +249,10 @@ FLOTILLA_PLANT(kProtobufTooEarly, "protobuf-too-early",
 // Reads on any replica.
 FLOTILLA_PLANT(kCloseUnconfirmed, "close-unconfirmed",
                "a leader closes a time without anybody's word that it still leads")
+FLOTILLA_PLANT(kSenderIsQuorum, "sender-is-quorum",
+               "the term of any one replica proves that a leader still leads")
+FLOTILLA_PLANT(kForwardedReadUnawaited, "forwarded-read-unawaited",
+               "a forwarded snapshot read does not wait for the entries below its timestamp")
 FLOTILLA_PLANT(kCloseUnawaited, "close-unawaited",
                "a time is closed while smaller timestamps are on their way to writes")
 FLOTILLA_PLANT(kSessionForgotten, "session-forgotten",

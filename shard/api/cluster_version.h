@@ -44,6 +44,8 @@ inline constexpr ClusterVersion kMemoryRenewalsVersion{13};
 // Backups and restores of versions and leases, retained and replaced keyspaces, and gaps of
 // timestamps.
 inline constexpr ClusterVersion kWholeBackupsVersion{14};
+// Forwarded reads carry the Raft term of their sender.
+inline constexpr ClusterVersion kForwardedTermsVersion{14};
 inline constexpr ClusterVersion kNewestClusterVersion = kWholeBackupsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.

@@ -148,13 +148,17 @@ void Replica::RunAsLeader(const std::optional<TimestampSequencer::Grant>& grant)
     return read_path_.AdmitSnapshotReads(after,
                                          advances ? sequencer_.last_timestamp() : Timestamp());
   };
+  const auto start_reads = [&] {
+    if (visible_is_final) read_path_.ConfirmBySenders(sequencer_);
+    read_path_.StartRound(async_.enabled());
+  };
   if (busy || ttl_.TickIsNear()) group_.KeepAwake();
   sequencer_.Run({
       .finish_request = [&] { write_path_.FinishRequest(grant); },
       .admit_reads = admit_reads,
       .admit_closes = [&](raft::Index index) { return read_path_.AdmitCloses(index); },
       .propose = [&] { write_path_.Propose(); },
-      .start_reads = [&] { read_path_.StartRound(async_.enabled()); },
+      .start_reads = start_reads,
       .log_end = [&] { return group_.core().last_index(); },
   });
 }

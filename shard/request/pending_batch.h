@@ -14,6 +14,7 @@
 
 #include "base/planted.h"
 #include "shard/api/gateway.h"
+#include "shard/oracle/asker.h"
 #include "shard/request/request_kinds.h"
 
 namespace flotilla {
@@ -32,10 +33,11 @@ class PendingBatch {
  public:
   // `rerouter`: null when WRONG_SHARD is an answer like others. It outlives the batch.
   PendingBatch(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink,
-               Rerouter* rerouter = nullptr)
+               Rerouter* rerouter = nullptr, OracleAsker sender = {})
       : requests_(std::move(requests)),
         sink_(std::move(sink)),
         rerouter_(rerouter),
+        sender_(sender),
         slots_(requests_.size()) {}
   // Whatever was dropped without an answer gets one here.
   ~PendingBatch();
@@ -53,6 +55,8 @@ class PendingBatch {
   const GatewayRequest& request(std::uint32_t slot) const { return requests_[slot]; }
   AnswerSink& sink() const { return *sink_; }
   Rerouter* rerouter() const { return rerouter_; }
+  // The node that has forwarded the requests, if any, and its term in their group.
+  const OracleAsker& sender() const { return sender_; }
 
   enum class State : std::uint8_t {
     kWaiting = 0,   // nobody acts on it: giving up means that nothing happened, unless Lost()
@@ -99,6 +103,7 @@ class PendingBatch {
   const std::vector<GatewayRequest> requests_;
   const std::shared_ptr<AnswerSink> sink_;
   Rerouter* const rerouter_;
+  const OracleAsker sender_;
   std::vector<Slot> slots_;
 };
 

@@ -75,7 +75,8 @@ void ReceiveForwardedRequests(raft::PeerCalls* calls, const Clock* clock,
     }
     // No invalid command may enter the log, whichever node sent it.
     if (std::ranges::any_of(forwarded->requests, HasInvalidCommand)) return;
-    handler(forwarded->group, std::move(forwarded->requests), std::move(sink));
+    handler(forwarded->group, {.node = from, .term = forwarded->sender_term},
+            std::move(forwarded->requests), std::move(sink));
   };
   calls->Handle(raft::PeerMethod::kForwardRequests, std::move(receive));
 }

@@ -9,12 +9,14 @@
 #include "base/clock.h"
 #include "raft/peer_calls.h"
 #include "shard/api/gateway.h"
+#include "shard/oracle/asker.h"
 
 namespace flotilla {
 
 // Gets the requests of one message, all for `group`, and must respond to each through the sink.
-using ForwardedRequestHandler = std::function<void(
-    GroupId group, std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink)>;
+using ForwardedRequestHandler =
+    std::function<void(GroupId group, OracleAsker sender, std::vector<GatewayRequest> requests,
+                       std::shared_ptr<AnswerSink> sink)>;
 
 // Handles PeerMethod::kForwardRequests. Requests in another release's format are refused. A message
 // that is malformed or has an invalid command is dropped, and its sender's deadline ends it.

@@ -19,11 +19,11 @@ Forwarder::Forwarder(std::uint64_t first_id, const Clock* clock, raft::PeerCalls
                         const raft::PeerCalls::Reply&) { OnResponses(id, body); });
 }
 
-void Forwarder::Forward(GroupId group, NodeId to, std::vector<Ticket> tickets) {
+void Forwarder::Forward(GroupId group, NodeId to, std::vector<Ticket> tickets, raft::Term term) {
   std::erase_if(tickets, [](const Ticket& ticket) { return !ticket.batch->Begin(ticket.slot); });
   const auto weigh = [](const Ticket& ticket) { return WeightOf(ticket.request()); };
   SendInChunks(std::move(tickets), weigh, [&](std::vector<Ticket> chunk) {
-    Bytes body(EncodeForwardedRequests(group, chunk, clock_->Now()));
+    Bytes body(EncodeForwardedRequests(group, chunk, clock_->Now(), term));
     std::uint64_t id = 0;
     {
       const MutexLock lock(mutex_);

@@ -30,7 +30,9 @@ class Forwarder {
             LeaderCache* leaders, RetryQueue* retries);
 
   // Sends requests of one group to `to`. Skips those that are in flight or have a response.
-  void Forward(GroupId group, NodeId to, std::vector<Ticket> tickets) ABSL_LOCKS_EXCLUDED(mutex_);
+  // `term` is the present one of this node's replica, if it has one.
+  void Forward(GroupId group, NodeId to, std::vector<Ticket> tickets, raft::Term term = {})
+      ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Parks the idempotent requests that went to `node`, whose responses may have been dropped.
   void OnReconnected(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);

@@ -121,7 +121,8 @@ void RequestRouter::AcceptOnce(std::vector<GatewayRequest> requests,
   Route(AssignGroups(TicketsOf(batch, GroupId())));
 }
 
-void RequestRouter::AcceptForwarded(GroupId group, std::vector<GatewayRequest> requests,
+void RequestRouter::AcceptForwarded(GroupId group, OracleAsker sender,
+                                    std::vector<GatewayRequest> requests,
                                     std::shared_ptr<AnswerSink> sink) {
   // The sender decides where to try next.
   const std::shared_ptr<Replica> replica = replicas_->Find(group);
@@ -129,7 +130,7 @@ void RequestRouter::AcceptForwarded(GroupId group, std::vector<GatewayRequest> r
     RefuseRequests(requests, NotLeaderError(group, replica ? replica->leader() : NodeId()), *sink);
     return;
   }
-  Admit(std::move(requests), std::move(sink), group);
+  Admit(std::move(requests), std::move(sink), group, sender);
 }
 
 void RequestRouter::HoldFutureReads(std::vector<GatewayRequest>& requests,
@@ -157,13 +158,14 @@ void RequestRouter::HoldFutureReads(std::vector<GatewayRequest>& requests,
 }
 
 void RequestRouter::Admit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink,
-                          GroupId group) {
+                          GroupId group, OracleAsker sender) {
   std::shared_ptr<AnswerSink> counted = admission_.Admit(requests, std::move(sink));
   if (!counted) return;
   const MonoTime deadline = EarliestDeadlineOf(requests);
   // Not make_shared: the deadline's weak pointer must not keep the memory.
-  const std::shared_ptr<PendingBatch> batch(new PendingBatch(
-      std::move(requests), std::move(counted), group ? nullptr : static_cast<Rerouter*>(this)));
+  const std::shared_ptr<PendingBatch> batch(
+      new PendingBatch(std::move(requests), std::move(counted),
+                       group ? nullptr : static_cast<Rerouter*>(this), sender));
   std::vector<Ticket> tickets = TicketsOf(batch, group);
   if (!group) tickets = AssignGroups(std::move(tickets));
   deadlines_.Watch(batch, deadline);
@@ -302,7 +304,11 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets) {
 
 void RequestRouter::ForwardOrPark(GroupId group, NodeId leader, std::vector<Ticket> tickets) {
   if (IsOtherNode(leader)) {
-    forwarder_.Forward(group, leader, std::move(tickets));
+    const bool confirms = !std::ranges::all_of(tickets, &Ticket::is_write) &&
+                          directory_->image()->cluster_version() >= kForwardedTermsVersion;
+    const std::shared_ptr<Replica> replica = confirms ? replicas_->Find(group) : nullptr;
+    forwarder_.Forward(group, leader, std::move(tickets),
+                       replica ? replica->group().term() : raft::Term());
   } else {
     retries_.Park(std::move(tickets));
   }

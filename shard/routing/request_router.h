@@ -129,14 +129,15 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   // The three ways in: Submit(), SubmitOnce() and other nodes.
   void Accept(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink);
   void AcceptOnce(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink);
-  void AcceptForwarded(GroupId group, std::vector<GatewayRequest> requests,
+  void AcceptForwarded(GroupId group, OracleAsker sender, std::vector<GatewayRequest> requests,
                        std::shared_ptr<AnswerSink> sink);
   // Takes out the reads whose timestamp may be in the future. They are admitted or refused once the
   // oracle has responded.
   void HoldFutureReads(std::vector<GatewayRequest>& requests,
                        const std::shared_ptr<AnswerSink>& sink);
   // Forwarded requests name their `group` and go to no other. Zero locates each request.
-  void Admit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink, GroupId group);
+  void Admit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink, GroupId group,
+             OracleAsker sender = {});
   // Sets each ticket's group from the current directory. Returns those that have a single group;
   // the others fail or are served across shards.
   std::vector<Ticket> AssignGroups(std::vector<Ticket> tickets);

@@ -240,7 +240,8 @@ class RequestBatchWriter {
     std::visit(CallWriter{out, frame_, request.read_by}, request.call);
   }
 
-  std::string Finish(GroupId group) {
+  std::string Finish(GroupId group, raft::Term sender_term) {
+    batch_.get().set_sender_term(sender_term.value());
     std::string body(1, static_cast<char>(kForwardFormat));
     AppendVarint(body, group.value());
     AppendVarint(body, static_cast<std::uint64_t>(batch_.get().requests_size()));
@@ -472,17 +473,17 @@ struct ResultReader {
 
 }  // namespace
 
-std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
-                                    MonoTime now) {
+std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets, MonoTime now,
+                                    raft::Term sender_term) {
   RequestBatchWriter writer;
   for (std::size_t i = 0; i < tickets.size(); ++i) writer.Add(i, tickets[i].request(), now);
-  return writer.Finish(group);
+  return writer.Finish(group, sender_term);
 }
 
 std::string EncodeForwardedRequests(const ForwardedRequests& forwarded, MonoTime now) {
   RequestBatchWriter writer;
   for (const GatewayRequest& request : forwarded.requests) writer.Add(request.id, request, now);
-  return writer.Finish(forwarded.group);
+  return writer.Finish(forwarded.group, forwarded.sender_term);
 }
 
 StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime now) {
@@ -505,6 +506,7 @@ StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime 
       forwarded.requests.size() != count || !frame.done()) {
     return Malformed();
   }
+  forwarded.sender_term = raft::Term(batch.get().sender_term());
   return forwarded;
 }
 

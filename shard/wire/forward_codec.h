@@ -26,11 +26,13 @@ namespace flotilla {
 struct ForwardedRequests {
   GroupId group;
   std::vector<GatewayRequest> requests;
+  // See ForwardedRequestBatch in forwarding.proto.
+  raft::Term sender_term = {};
 };
 
 // Tickets of one group. Ticket i has the id i in the answers.
-std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets,
-                                    MonoTime now);
+std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets, MonoTime now,
+                                    raft::Term sender_term = {});
 // The same for requests that have their ids already.
 std::string EncodeForwardedRequests(const ForwardedRequests& forwarded, MonoTime now);
 // Requests whose id is their number in the forwarded batch; deadlines on this node's clock. The

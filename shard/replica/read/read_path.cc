@@ -131,7 +131,7 @@ void ReadPath::StartRound(bool asynchronous) {
   ConfirmByAskers();
   if (asynchronous) ServeWithoutQuorum();
   if (ready_.reads.empty() && ready_.confirms.empty()) return;
-  if (rounds_.size() >= kReadRoundsInFlight) return;
+  if (rounds_.size() >= kReadRoundsInFlight + group_.core().ExtraInFlight()) return;
   const std::uint64_t context = next_round_++;
   Round& round = rounds_[context];
   round.reads.reserve(ready_.reads.size());
@@ -149,12 +149,40 @@ void ReadPath::StartRound(bool asynchronous) {
   group_.ReadIndex(context);
 }
 
-void ReadPath::ConfirmByAskers() {
+bool ReadPath::CompletesQuorum(const OracleAsker& asker) const {
   const raft::Core& core = group_.core();
+  return asker.term == core.term() &&
+         (LeaderAndAskerAreMajority(core.configuration(), leadership_.self(), asker.node) ||
+          Planted(Plant::kSenderIsQuorum));
+}
+
+void ReadPath::ConfirmBySenders(const TimestampSequencer& sequencer) {
+  Round round{.reads = {}, .confirms = {}, .after = ready_.after};
+  const auto take = [&](Ticket& read) {
+    if (!CompletesQuorum(read.batch->sender())) return false;
+    if (read.batch->Begin(read.slot)) round.reads.push_back(std::move(read));
+    return true;
+  };
+  std::erase_if(ready_.reads, take);
+  if (ready_.reads.empty()) ready_.after = raft::Index();
+  // Later entries have larger timestamps, so these need no admission.
+  std::erase_if(snapshot_, [&](Ticket& read) {
+    const Timestamp at = AsOf(read.request());
+    if (at > sequencer.last_timestamp() || !take(read)) return false;
+    if (!Planted(Plant::kForwardedReadUnawaited))
+      round.after = std::max(round.after, sequencer.LastEntryUpTo(at));
+    return true;
+  });
+  if (round.reads.empty()) return;
+  group_.Wake();
+  group_.KeepAwake();
+  ServeConfirmed(group_.core().commit(), std::move(round));
+}
+
+void ReadPath::ConfirmByAskers() {
   for (Confirm& confirm : std::exchange(ready_.confirms, {})) {
-    if (confirm.asker.term == core.term() &&
-        LeaderAndAskerAreMajority(core.configuration(), leadership_.self(), confirm.asker.node)) {
-      confirm.done(core.term());
+    if (CompletesQuorum(confirm.asker)) {
+      confirm.done(group_.core().term());
     } else {
       ready_.confirms.push_back(std::move(confirm));
     }
@@ -214,15 +242,19 @@ void ReadPath::OnConfirmed(const raft::ReadConfirmed& read) {
   Round& round = found.mapped();
   if (!ready_.reads.empty() || !ready_.confirms.empty()) group_.Schedule();
   CompleteAll(round.confirms, group_.core().term());
+  ServeConfirmed(read.index, std::move(round));
+}
+
+void ReadPath::ServeConfirmed(raft::Index read_index, Round round) {
   std::vector<Ticket> later;
-  if (round.after > read.index) {
+  if (round.after > read_index) {
     std::erase_if(round.reads, [&](Ticket& one) {
       if (!DependsOnProposals(one.request())) return false;
       later.push_back(std::move(one));
       return true;
     });
   }
-  ServeAt(read.index, std::move(round.reads));
+  ServeAt(read_index, std::move(round.reads));
   ServeAt(round.after, std::move(later));
 }
 

@@ -25,6 +25,7 @@
 #include "shard/replica/state/early_read_tracker.h"
 #include "shard/replica/state/leadership.h"
 #include "shard/replica/state/replica_inbox.h"
+#include "shard/replica/time/timestamp_sequencer.h"
 
 namespace flotilla {
 
@@ -52,6 +53,9 @@ class ReadPath {
   // Reads at or below `proposed` are left for ServeSnapshotsUpTo(), which comes no later.
   Timestamp AdmitSnapshotReads(raft::Index after, Timestamp proposed = {});
   Timestamp AdmitCloses(raft::Index index);
+  // Serves the forwarded reads whose senders complete a quorum, so that they need no round. The
+  // group must be synchronous, and everything that it has applied must be committed.
+  void ConfirmBySenders(const TimestampSequencer& sequencer);
   // Starts a round for what is ready, unless too many are in flight. If the group is
   // `asynchronous`, reads that need no quorum are served without one.
   void StartRound(bool asynchronous);
@@ -85,11 +89,13 @@ class ReadPath {
     raft::Index after;  // The reads wait for this entry as well as for the read index.
   };
 
+  bool CompletesQuorum(const OracleAsker& asker) const;
   // Responds to the confirmations whose askers complete a quorum.
   void ConfirmByAskers();
   void ServeWithoutQuorum();
   // Whether the read has to wait for its round's `after`.
   bool DependsOnProposals(const GatewayRequest& request);
+  void ServeConfirmed(raft::Index read_index, Round round);
   void ServeAt(raft::Index index, std::vector<Ticket> reads);
   void Serve(std::vector<Ticket> reads);
   // Redirects the reads that wait for entry `from` or a later one.

@@ -39,6 +39,7 @@ void TimestampSequencer::OnLeadershipChange(raft::Term term, bool leading) {
   RequireOracle();
   Withdraw();
   closable_term_.store(term.value());
+  recent_.clear();
   if (leading) last_proposed_ = last_control_ = raft::Index(0);
 }
 
@@ -75,6 +76,7 @@ void TimestampSequencer::Run(const Steps& steps) {
   }
 
   steps.propose();
+  used_grant_ = Timestamp();
   steps.start_reads();
 
   const bool idle =
@@ -85,9 +87,18 @@ void TimestampSequencer::Run(const Steps& steps) {
 std::uint64_t TimestampSequencer::BeginRequest(Purpose purpose, raft::Index log_end) {
   CHECK(!request_open());
   Withdraw();  // L1
+  used_grant_ = Timestamp();
   open_request_ = last_request_.number + 1;
   last_request_ = {
       .number = open_request_, .purpose = purpose, .sent = clock_->Now(), .log_end = log_end};
+  return open_request_;
+}
+
+std::uint64_t TimestampSequencer::OpenPipelined(raft::Index log_end) {
+  CHECK(may_open_pipelined());
+  const Timestamp follows = used_grant_;
+  BeginRequest(Purpose::kWrites, log_end);
+  last_request_.follows = follows;
   return open_request_;
 }
 
@@ -97,6 +108,11 @@ Status TimestampSequencer::FinishRequest(const Grant& grant, raft::Index log_end
   open_request_ = 0;
   // Another kind of entry was appended meanwhile. It may have brought later writes into the group.
   if (log_end != last_request_.log_end) return absl::OkStatus();
+  if (last_request_.follows) {
+    // The oracle may have served the requests in another order.
+    const Timestamp used = std::max(last_request_.follows, last_timestamp_);
+    if (asynchronous_ || grant.first.value_or(Timestamp()) <= used) return absl::OkStatus();
+  }
   if (!grant.first.ok()) return grant.first.status();
   const Timestamp first = *grant.first;
   if (asynchronous_) {
@@ -113,9 +129,11 @@ Status TimestampSequencer::FinishRequest(const Grant& grant, raft::Index log_end
     logger_->error("{}", MessageOf(status));
     return status;
   }
-  // A read named a timestamp that the oracle had not issued yet. A later grant will be above it.
+  // A read has overtaken a pipelined request, or has named a timestamp that the oracle had not
+  // issued yet. A later grant will be above it.
   if (first <= floor_) return absl::OkStatus();
   if (propose(last_request_.purpose)) {
+    if (timestamps_are_unique()) used_grant_ = first;
     spares_.Keep(first, grant.count + grant.spare);
     spares_.Pass(last_timestamp_);
   }
@@ -188,8 +206,16 @@ Status TimestampSequencer::BeginEntry(Timestamp first, std::uint64_t commands) {
   return absl::OkStatus();
 }
 
+raft::Index TimestampSequencer::LastEntryUpTo(Timestamp at) const {
+  const auto later = std::ranges::upper_bound(recent_, at, {}, &RecentEntry::first);
+  return later == recent_.end() ? last_proposed_ : later->predecessor;
+}
+
 void TimestampSequencer::OnEntryProposed(raft::Index index, Timestamp first,
                                          std::uint64_t timestamps) {
+  constexpr std::size_t kRecentEntriesMax = 32;
+  if (recent_.size() == kRecentEntriesMax) recent_.erase(recent_.begin());
+  recent_.push_back({.first = first, .predecessor = last_proposed_});
   last_proposed_ = index;
   last_timestamp_ = first + (timestamps == 0 ? 0 : timestamps - 1);
 }

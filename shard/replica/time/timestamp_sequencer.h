@@ -13,10 +13,13 @@
 // ## The sources of timestamps
 //
 // The *floor* is the largest timestamp admitted or closed by Run() in this term. A write takes its
-// timestamp from one of four sources, and must use it within the step of Run() that obtained it.
+// timestamp from one of five sources, and must use it within the step of Run() that obtained it.
 //
 //   oracle        A timestamp requested after t arrived is above t. One requested earlier may not
 //                 be, so at most one request is open, and Run() admits nothing while it is.
+//   pipelined     A request that was sent while another was open. It is opened in the run in which
+//                 its predecessor's grant is used, so TryClose() has failed ever since it was sent.
+//                 Its grant is ignored unless it is above the floor.
 //   spare         The unused rest of the last grant. Those at or below the floor are discarded.
 //   brought       A transaction's own timestamp. It is compared with the floor and with what
 //                 TryClose() has closed.
@@ -26,7 +29,7 @@
 // The directory's group carries the oracle and takes its timestamps from LocalTimestamps instead.
 //
 // A new leader knows nothing of earlier leaders' reads, and a control entry (a merge) can bring in
-// keys that another group has read or written. After either, the last three sources are disabled
+// keys that another group has read or written. After either, the last four sources are disabled
 // until the oracle has responded again.
 //
 // ## The handshake with TryClose()
@@ -63,6 +66,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/status.h"
@@ -140,6 +144,10 @@ class TimestampSequencer {
 
   // Opens a request and returns its number. Call it before sending the request. None may be open.
   std::uint64_t BeginRequest(Purpose purpose, raft::Index log_end);
+  // Whether a grant has just been used, so that a pipelined request may be opened. Otherwise all of
+  // those must be discarded before the next BeginRequest().
+  bool may_open_pipelined() const { return static_cast<bool>(used_grant_); }
+  std::uint64_t OpenPipelined(raft::Index log_end);
   // Takes the oracle's place for Source::kLocal.
   Timestamp AllocateLocally(std::uint64_t count) { return local_.Allocate(count); }
   // Ends the request that `grant` responds to, and calls `propose` if its timestamps are safe to
@@ -177,6 +185,9 @@ class TimestampSequencer {
   void OnEntryProposed(raft::Index index, Timestamp first, std::uint64_t timestamps);
   // The last entry, write or control, proposed in this leadership. Zero if there is none.
   raft::Index last_proposed() const { return last_proposed_; }
+  // No entry after this one has a timestamp at or below `at`, which must not exceed
+  // last_timestamp(). Zero stands for the entries of earlier leaderships.
+  raft::Index LastEntryUpTo(Timestamp at) const;
   // The largest timestamp in the log.
   Timestamp last_timestamp() const { return last_timestamp_; }
   // Whether every write gets a timestamp that the oracle issued, which no other write can have.
@@ -206,6 +217,12 @@ class TimestampSequencer {
   Timestamp last_timestamp_;
   raft::Index last_proposed_;
   raft::Index last_control_;
+  // The last entries with timestamps that this leader has proposed, in order.
+  struct RecentEntry {
+    Timestamp first;
+    raft::Index predecessor;
+  };
+  std::vector<RecentEntry> recent_;
   // The last entry had one command, so the group is not busy and batching would gain nothing.
   bool last_entry_was_single_ = false;
   bool asynchronous_ = false;
@@ -217,7 +234,11 @@ class TimestampSequencer {
     Purpose purpose = Purpose::kTick;
     MonoTime sent{};
     raft::Index log_end;
+    // The preceding grant if the request is pipelined, and zero otherwise.
+    Timestamp follows = {};
   } last_request_;
+  // The grant that this run has used, until the next request is opened.
+  Timestamp used_grant_;
   bool probe_in_flight_ = false;
 
   SpareTimestamps spares_;

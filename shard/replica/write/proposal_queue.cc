@@ -100,11 +100,15 @@ ProposalQueue::ProposalQueue(GroupId id, raft::Group& group, TimestampSequencer&
       async_(async),
       responder_(responder) {}
 
-ProposalQueue::Prefix ProposalQueue::PrefixWithin(std::uint64_t timestamps_max) const {
+ProposalQueue::Prefix ProposalQueue::PrefixWithin(std::uint64_t timestamps_max,
+                                                  std::uint64_t added_by) const {
+  // They are at the back, except for commits that may use an earlier timestamp anyway.
+  const std::uint64_t later =
+      Planted(Plant::kSpareForLater) ? 0 : added_ - std::min(added_, added_by);
   Prefix prefix;
   for (const Ticket& write : writes_) {
     const std::uint64_t timestamps = prefix.timestamps + kv::TimestampsOf(write.command());
-    if (timestamps > timestamps_max) break;
+    if (timestamps > timestamps_max || prefix.writes + later >= writes_.size()) break;
     prefix = {.writes = prefix.writes + 1, .timestamps = timestamps};
   }
   return prefix;

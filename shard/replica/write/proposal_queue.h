@@ -28,7 +28,11 @@ class ProposalQueue {
                 ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
                 AsyncReplication& async, WriteResponder& responder);
 
-  void Add(Ticket write) { writes_.push_back(std::move(write)); }
+  void Add(Ticket write) {
+    writes_.push_back(std::move(write));
+    ++added_;
+  }
+  std::uint64_t added() const { return added_; }
   bool empty() const { return writes_.empty(); }
   std::size_t size() const { return writes_.size(); }
   const Ticket& front() const { return writes_.front(); }
@@ -37,7 +41,8 @@ class ProposalQueue {
     std::size_t writes = 0;
     std::uint64_t timestamps = 0;
   };
-  Prefix PrefixWithin(std::uint64_t timestamps_max) const;
+  // It leaves out the writes that came after added() was `added_by`.
+  Prefix PrefixWithin(std::uint64_t timestamps_max, std::uint64_t added_by = UINT64_MAX) const;
   // How many of the first `count` writes come before the first step of a transaction.
   std::uint64_t CountLeadingPlain(std::uint64_t count) const;
 
@@ -80,6 +85,7 @@ class ProposalQueue {
   WriteResponder& responder_;
 
   std::deque<Ticket> writes_;
+  std::uint64_t added_ = 0;
 };
 
 }  // namespace flotilla

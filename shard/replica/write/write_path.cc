@@ -17,6 +17,9 @@ namespace {
 constexpr std::uint64_t kSpareEntriesInFlight = 4;
 // How long writes wait for the entries in flight, to form a larger batch.
 constexpr Duration kBatchingDelayMax = std::chrono::milliseconds(25);
+// The least time between two requests to the oracle that are in flight together, and their number.
+constexpr Duration kPipelinedInterval = std::chrono::milliseconds(10);
+constexpr std::size_t kPipelinedMax = 32;
 // Extra timestamps in each request, for transactions that are about to commit.
 constexpr std::uint64_t kSpareTimestamps = 256;
 // How long writes wait for the oracle.
@@ -73,6 +76,7 @@ Status WritePath::DiskFullError() const {
 
 void WritePath::FinishRequest(const std::optional<TimestampSequencer::Grant>& grant) {
   if (grant) UseGrant(*grant);
+  FinishPipelined();
   // Extrapolation needs one response. Get it now, in case the oracle fails before the first write.
   if (const OracleLead* lead = sequencer_.lead(); lead != nullptr && !lead->Heard()) ProbeOracle();
   if (sequencer_.AbandonSlowRequest()) {
@@ -104,6 +108,7 @@ void WritePath::Propose() {
   // The group would refuse the entry, and timestamps would be requested again without a pause.
   if (group_.core().transferring() && !group_.disk_full()) return;
   ProposeWrites();
+  SendPipelined();
   ProposeTickIfDue();
 }
 
@@ -114,10 +119,12 @@ void WritePath::ProposeWrites() {
   }
   ProposeWithSpares();
   ProposeWithBrought();
+  OpenPipelined();
   while (!queue_.empty() && !sequencer_.request_open()) {
     const MonoTime now = clock_.Now();
     if (!queue_.AdmitEntry(/*long_ago=*/now - last_batch_ > kBatchingDelayMax)) return;
     last_batch_ = now;
+    last_added_ = queue_.added();
     const std::size_t before = queue_.size();
     const ProposalQueue::Prefix next = queue_.PrefixWithin(kWriteTimestampsMax - kSpareTimestamps);
     if (!ProposeExtrapolated(next.writes)) TakeTimestamps(next.timestamps);
@@ -171,6 +178,7 @@ void WritePath::Tick(Timestamp at) {
 
 void WritePath::TakeTimestamps(std::uint64_t count) {
   using enum TimestampSequencer::Purpose;
+  pipelined_.clear();
   const std::uint64_t request =
       sequencer_.BeginRequest(queue_.empty() ? kTick : kWrites, log_end());
   // An asynchronous leader needs Raft ticks to notice that the oracle does not respond.
@@ -188,6 +196,51 @@ void WritePath::TakeTimestamps(std::uint64_t count) {
         inbox_.Add(TimestampSequencer::Grant{
             .request = request, .count = count, .spare = spare, .first = std::move(first)});
       });
+}
+
+void WritePath::SendPipelined() {
+  if (!sequencer_.request_open() || !sequencer_.timestamps_are_unique() || queue_.empty()) return;
+  if (queue_.added() == last_added_ || pipelined_.size() == kPipelinedMax) return;
+  const MonoTime now = clock_.Now();
+  if (now - last_batch_ < kPipelinedInterval) return;
+  last_batch_ = now;
+  const auto request = pipelined_.emplace_back(std::make_shared<PipelinedRequest>());
+  request->added = last_added_ = queue_.added();
+  // Earlier grants may leave some of their writes in the queue.
+  request->grant.count = queue_.PrefixWithin(kWriteTimestampsMax - kSpareTimestamps).timestamps;
+  request->grant.spare = locks_.empty() ? 0 : kSpareTimestamps;
+  oracle_.source->Take(request->grant.count + request->grant.spare, now + kTimestampsWithin,
+                       [this, owner = oracle_.owner(), request](const StatusOr<Timestamp>& first) {
+                         const std::shared_ptr<void> alive = owner.lock();
+                         if (!alive) return;
+                         group_.Post([request, first] {
+                           request->grant.first = first;
+                           request->answered = true;
+                         });
+                       });
+}
+
+void WritePath::OpenPipelined() {
+  while (!pipelined_.empty() && !sequencer_.request_open()) {
+    if (!sequencer_.may_open_pipelined() || !queue_.AdmitEntry(/*long_ago=*/true))
+      return pipelined_.clear();
+    PipelinedRequest& next = *pipelined_.front();
+    next.grant.count = queue_.PrefixWithin(next.grant.count, next.added).timestamps;
+    if (next.grant.count == 0) {
+      pipelined_.erase(pipelined_.begin());
+      continue;
+    }
+    next.grant.request = sequencer_.OpenPipelined(log_end());
+    FinishPipelined();
+  }
+}
+
+void WritePath::FinishPipelined() {
+  if (pipelined_.empty()) return;
+  const std::shared_ptr<PipelinedRequest> first = pipelined_.front();
+  if (first->grant.request == 0 || !first->answered) return;
+  pipelined_.erase(pipelined_.begin());
+  UseGrant(first->grant);
 }
 
 void WritePath::ProbeOracle() {

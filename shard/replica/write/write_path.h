@@ -3,7 +3,7 @@
 // It tries the sources that need no round trip first (spare, brought and extrapolated timestamps),
 // and then sends one request to the oracle for everything that is queued. TimestampSequencer
 // decides whether a timestamp is safe to use; this class decides whether it is worth trying, and
-// talks to the oracle.
+// talks to the oracle. If that is slow to respond, later writes send pipelined requests.
 //
 // SetSpaceLimit() may be called from any thread. FinishRequest() and Propose() are steps of
 // TimestampSequencer::Run(), on the raft strand.
@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "base/clock.h"
 #include "raft/group.h"
@@ -59,6 +60,14 @@ class WritePath {
   void Propose();
 
  private:
+  struct PipelinedRequest {
+    // ProposalQueue::added() when it was sent.
+    std::uint64_t added = 0;
+    // Its `request` is 0 until it is opened.
+    TimestampSequencer::Grant grant;
+    bool answered = false;
+  };
+
   Status DiskFullError() const;
   raft::Index log_end() const { return group_.core().last_index(); }
 
@@ -72,6 +81,11 @@ class WritePath {
   // Requests timestamps for the first `count` queued writes, or for a tick if there are none.
   void TakeTimestamps(std::uint64_t count);
   void UseGrant(const TimestampSequencer::Grant& grant);
+  void SendPipelined();
+  // Opens them in turn, until one is still in flight. Discards them if that is not safe.
+  void OpenPipelined();
+  // Uses the grant of the first, if that is open and answered.
+  void FinishPipelined();
   void ProbeOracle();
 
   Oracle oracle_;
@@ -85,6 +99,9 @@ class WritePath {
   const Clock& clock_;
   // When it last took timestamps for queued writes.
   MonoTime last_batch_;
+  // ProposalQueue::added() at that time.
+  std::uint64_t last_added_ = 0;
+  std::vector<std::shared_ptr<PipelinedRequest>> pipelined_;
 
   std::atomic<const SpaceLimit*> space_limit_{nullptr};
 };

@@ -373,7 +373,15 @@ TEST(TimestampSequencerLocal, AllocatesAboveTheLogAndUsesNoOtherSource) {
 // responses arrive late and out of order. Reads, closes and transactions use recent timestamps.
 class SequencerModel {
  public:
-  enum Use : std::uint8_t { kGranted, kSpare, kBrought, kExtrapolated, kLockFree, kUses };
+  enum Use : std::uint8_t {
+    kGranted,
+    kSpare,
+    kBrought,
+    kExtrapolated,
+    kLockFree,
+    kPipelined,
+    kUses
+  };
 
   SequencerModel(std::uint64_t seed, std::array<int, kUses>& uses) : random_(seed), uses_(uses) {}
 
@@ -444,6 +452,21 @@ class SequencerModel {
     sequencer_.AbandonSlowRequest();
   }
 
+  void Pipeline() {
+    if (sequencer_.request_open()) {
+      if (sequencer_.timestamps_are_unique()) pipelined_.emplace_back(Issue(1));
+    } else if (sequencer_.may_open_pipelined() && !pipelined_.empty()) {
+      std::swap(pipelined_[random_.Below(pipelined_.size())], pipelined_.back());
+      grants_.push_back({.request = sequencer_.OpenPipelined(leader_.end()),
+                         .count = 1,
+                         .first = pipelined_.back()});
+      pipelined_.pop_back();
+      ++uses_[kPipelined];
+    } else {
+      pipelined_.clear();
+    }
+  }
+
   void Propose() {
     sequencer_.UseSpares(random_.Chance(0.8), leader_.end(), [&](Timestamp first, std::uint64_t) {
       if (random_.Chance(0.5)) Append(kSpare, first, 1);
@@ -457,6 +480,7 @@ class SequencerModel {
       probe_ = sequencer_.BeginProbe({leader_.term, leader_.end()});
       probed_ = Timestamp(Issue(1));
     }
+    Pipeline();
     if (sequencer_.request_open() || random_.Chance(0.6)) return;
     const std::uint64_t count = random_.Between(1, 2);
     if (lead != nullptr && lead->Leads(leader_.clock.Now()) && random_.Chance(0.7)) {
@@ -474,6 +498,7 @@ class SequencerModel {
   TimestampSequencer& sequencer_ = leader_.sequencer;
   std::uint64_t next_ = 100;
   std::vector<TimestampSequencer::Grant> grants_;
+  std::vector<Timestamp> pipelined_;
   std::optional<TimestampSequencer::Probe> probe_;
   Timestamp probed_;
 };

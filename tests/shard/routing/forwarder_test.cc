@@ -112,13 +112,14 @@ TEST_F(ForwarderTest, NeitherKeepsNorSendsExpiredRequests) {
 class ForwardReceiverTest : public Fixture {
  protected:
   ForwardReceiverTest() {
-    ReceiveForwardedRequests(&calls, &loop,
-                             [this](GroupId group, std::vector<GatewayRequest> requests,
-                                    std::shared_ptr<AnswerSink> sink) {
-                               EXPECT_EQ(group, kGroup);
-                               received_ += requests.size();
-                               sink_ = std::move(sink);
-                             });
+    ReceiveForwardedRequests(
+        &calls, &loop,
+        [this](GroupId group, OracleAsker, std::vector<GatewayRequest> requests,
+               std::shared_ptr<AnswerSink> sink) {
+          EXPECT_EQ(group, kGroup);
+          received_ += requests.size();
+          sink_ = std::move(sink);
+        });
   }
 
   void Deliver(std::vector<GatewayCall> one_each) {
