@@ -28,7 +28,6 @@ TransactionImpl::~TransactionImpl() {
   {
     std::lock_guard lock(open_->mutex);
     open_->by_id.erase(id_);
-    if (open_->closed) return;
   }
   LetGo(locked_);
 }

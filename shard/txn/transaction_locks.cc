@@ -333,6 +333,11 @@ void TransactionImpl::LockToWrite(std::shared_ptr<LockedWrite> write) {
 
 void TransactionImpl::LetGo(const Locked& locked) {
   if (locked.empty()) return;
+  {
+    // A node that is destroyed with its tasks rolls back their transactions after `world_` is gone.
+    const std::lock_guard lock(open_->mutex);
+    if (open_->closed) return;
+  }
   std::vector<GatewayRequest> requests;
   for (const auto& [group, key] : locked) {
     GatewayRequest& request = requests.emplace_back();
