@@ -116,6 +116,10 @@ TEST_F(KeyspaceLifecycle, ANodeThatHasMissedAReplacementServesNothingOfTheOldKey
   world_.network().HealAll();
   EXPECT_FALSE(world_.Wait(read).status.ok());
   EXPECT_FALSE(world_.Wait(write).status.ok());
+  // Those may have failed for lack of a leader. These reach the old shard by its keyspace's id.
+  world_.RunFor(seconds(2));
+  EXPECT_EQ(world_.Read(2, "k"), "NOT_READY");
+  EXPECT_EQ(Put(kv::kDefaultKeyspace, {"lost"}), Reason::kNotReady);
   EXPECT_EQ(world_.All(), (Rows{{"k", "backup"}}));
   ASSERT_EQ(RunJob(UndropKeyspaceCall{.name = "default", .replace = true}), Reason::kNone);
   EXPECT_EQ(world_.All(), (Rows{{"k", "later"}}));
