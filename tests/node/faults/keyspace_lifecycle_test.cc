@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "base/timestamp.h"
 #include "kv/format/control.h"
 #include "tests/node/faults/backup_world.h"
 
