@@ -23,10 +23,10 @@ Task<Status> ProbeShardsToReplace(const LocalClient* client, std::string name) {
       co_await client->CallAll(std::move(reads), client->Now() + std::chrono::seconds(5));
   for (std::size_t i = 0; i < answers.size(); ++i) {
     if (answers[i].status.ok()) continue;
-    co_return Error(Reason::kNoQuorum,
-                    fmt::format("keyspace {} cannot be replaced while its shard {} is unavailable: "
-                                "start that shard's nodes, or run `kvctl recover`",
-                                name, groups[i].value()));
+    co_return Annotate(
+        answers[i].status,
+        fmt::format("keyspace {} was not replaced, because its shard {} did not serve a read", name,
+                    groups[i].value()));
   }
   co_return absl::OkStatus();
 }

@@ -6,6 +6,7 @@
 #include "base/timestamp.h"
 #include "kv/format/control.h"
 #include "tests/node/faults/backup_world.h"
+#include "tests/node/system/recovering.h"
 
 namespace flotilla {
 namespace {
@@ -147,7 +148,9 @@ class ReplacedShardIsDown : public KeyspaceLifecycle {
 TEST_F(ReplacedShardIsDown, TheSwapDoesNotBegin) {
   const auto run = world_.StartRestore(replace_);
   world_.CutOff(down_);
-  EXPECT_EQ(ReasonOf(world_.End(run)), Reason::kNoQuorum);
+  const Status refusal = world_.End(run);
+  EXPECT_EQ(ReasonOf(refusal), Reason::kNoQuorum);
+  EXPECT_NE(MessageOf(refusal).find("did not serve a read: group"), std::string::npos) << refusal;
   EXPECT_EQ(world_.node(0).gateway().FindKeyspace("a"), old_);
   world_.network().HealAll();
   EXPECT_EQ(world_.End(world_.StartRestore(replace_)), absl::OkStatus());
@@ -162,6 +165,15 @@ TEST_F(ReplacedShardIsDown, ASwapThatHasBegunWaitsForIt) {
   EXPECT_TRUE(IsSwapping());
   world_.network().HealAll();
   EXPECT_TRUE(world_.Await([&] { return !IsSwapping(); }));
+  EXPECT_EQ(world_.All("a"), Rows());
+}
+
+TEST_F(ReplacedShardIsDown, ARecoveryEndsTheWait) {
+  world_.StartRestore(replace_);
+  ASSERT_TRUE(world_.Await([&] { return IsSwapping(); }));
+  LoseAndRecover(world_, {down_});
+  EXPECT_TRUE(world_.Await([&] { return !IsSwapping(); }, seconds(60)));
+  EXPECT_NE(world_.node(0).gateway().FindKeyspace("a"), old_);
   EXPECT_EQ(world_.All("a"), Rows());
 }
 
