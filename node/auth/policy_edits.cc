@@ -208,9 +208,11 @@ Status RemoveGrant(StoredRole& role, const StoredGrant& grant) {
   return absl::OkStatus();
 }
 
-Status AddMissing(Policy& policy, const Policy& backup) {
+StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup) {
+  std::set<std::string> added;
   for (const StoredRole& saved : backup.roles()) {
     if (FindRole(policy, saved.name()) != nullptr) continue;
+    added.insert("role " + saved.name());
     RETURN_IF_ERROR(CreateRole(policy, saved.name()));
     ASSIGN_OR_RETURN(StoredRole* const role, EditRole(policy, saved.name()));
     for (const StoredGrant& grant : saved.grants()) RETURN_IF_ERROR(AddGrant(*role, grant));
@@ -218,13 +220,14 @@ Status AddMissing(Policy& policy, const Policy& backup) {
   for (const StoredUser& saved : backup.users()) {
     if (FindUser(policy, saved.name()) != nullptr) continue;
     ASSIGN_OR_RETURN(StoredUser* const user, CreateUser(policy, saved.name()));
+    added.insert("user " + saved.name());
     *user = saved;
     user->clear_roles();
     for (const std::string& role : saved.roles()) RETURN_IF_ERROR(AddUserRole(policy, *user, role));
   }
   // A node could not read the row again if it had a field of a later release.
   policy.DiscardUnknownFields();
-  return absl::OkStatus();
+  return added;
 }
 
 }  // namespace flotilla::auth

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <functional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -37,8 +38,9 @@ Status DeleteRole(Policy& policy, const std::string& name);
 Status AddGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
 Status RemoveGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
 
-// Adds the users and roles of a backup that `policy` lacks, except `root`.
-Status AddMissing(Policy& policy, const Policy& backup);
+// Adds the users and roles of a backup that `policy` lacks, except `root`. Returns them as
+// "role NAME" and "user NAME".
+StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup);
 
 // The errors for a name that was not found.
 Status NoSuchUser(std::string_view name);

@@ -7,7 +7,6 @@
 
 #include "archive/catalog_reader.h"
 #include "node/auth/policy_edits.h"
-#include "node/auth/rights.h"
 
 namespace flotilla {
 
@@ -35,13 +34,9 @@ Task<Status> RestoreUsers(ClusterAccess* cluster, BackupOperation* operation,
   // An attempt after one with an unknown outcome may find nothing missing.
   std::set<std::string> added;
   const auto add = [&](auth::Policy& policy) {
-    for (const auto& role : manifest.access().roles()) {
-      if (auth::FindRole(policy, role.name()) == nullptr) added.insert("role " + role.name());
-    }
-    for (const auto& user : manifest.access().users()) {
-      if (auth::FindUser(policy, user.name()) == nullptr) added.insert("user " + user.name());
-    }
-    return auth::AddMissing(policy, manifest.access());
+    auto names = auth::AddMissing(policy, manifest.access());
+    if (names.ok()) added.merge(*names);
+    return names.status();
   };
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
     return auth::EditPolicy(image, add, request.new_token_key);

@@ -109,7 +109,7 @@ TEST(PolicyEdits, AddMissingKeepsWhatTheClusterHas) {
   PutRole(policy, "both");
   PutUser(policy, "alice");
 
-  ASSERT_TRUE(AddMissing(policy, backup).ok());
+  EXPECT_EQ(AddMissing(policy, backup).value(), (std::set<std::string>{"role saved", "user bob"}));
   EXPECT_FALSE(policy.enabled());
   EXPECT_FALSE(FindUser(policy, "root")->has_password());
   EXPECT_EQ(FindUser(policy, "alice")->roles_size(), 0);
