@@ -16,6 +16,11 @@ constexpr std::size_t kVerifyReadsInFlight = 8;
 constexpr std::uint64_t kSampledFileBytesMin = 128 << 10;
 constexpr std::size_t kListedPerCheck = 1000;
 
+const ObjectInfo* FindListed(const std::vector<ObjectInfo>& files, const std::string& name) {
+  const auto file = std::ranges::lower_bound(files, name, {}, &ObjectInfo::name);
+  return file != files.end() && file->name == name ? &*file : nullptr;
+}
+
 }  // namespace
 
 Task<StatusOr<FileProblems>> VerifyChunks(ObjectStore* store, std::vector<const Chunk*> chunks,
@@ -42,34 +47,70 @@ std::vector<const Chunk*> FileChecker::Sample(const std::vector<const Chunk*>& c
                                               std::uint64_t budget_bytes) {
   std::vector<const Chunk*> sample;
   std::uint64_t spent = overdrawn_bytes_;
-  const std::size_t first = random_.Below(chunks.size() + 1);
   while (sample.size() < chunks.size() && spent < budget_bytes) {
-    sample.push_back(chunks[(first + sample.size()) % chunks.size()]);
+    next_sampled_ %= chunks.size();
+    sample.push_back(chunks[next_sampled_++]);
     spent += std::max(sample.back()->raw_bytes(), kSampledFileBytesMin);
   }
   overdrawn_bytes_ = spent - std::min(spent, budget_bytes);
   return sample;
 }
 
+Task<Status> FileChecker::VerifyManifests(std::vector<std::string> names, FileProblems* problems) {
+  CO_ASSIGN_OR_RETURN(const auto manifests, co_await ReadManifests(store_, marker_, names));
+  for (const std::string& name : names) {
+    const auto read = manifests.find(name);
+    const Status status =
+        read == manifests.end() ? DamagedFile(name, "is missing") : read->second.status();
+    if (!status.ok()) problems->emplace(name, status);
+  }
+  co_return absl::OkStatus();
+}
+
 Task<Status> FileChecker::CompareWithListing(std::vector<const Chunk*> chunks,
                                              std::vector<Timestamp> backups,
                                              FileProblems* problems) {
-  CO_ASSIGN_OR_RETURN(const auto files, co_await ListObjects(store_, kDataFolder));
+  CO_ASSIGN_OR_RETURN(auto files, co_await ListObjects(store_, kDataFolder));
+  // Every file in use was written before the newest manifest.
+  std::uint64_t complete_ms = UINT64_MAX;
+  if (!backups.empty()) {
+    CO_ASSIGN_OR_RETURN(const auto manifests, co_await ListObjects(store_, kManifestFolder));
+    const ObjectInfo* const newest = FindListed(manifests, ManifestName(std::ranges::max(backups)));
+    if (newest != nullptr) complete_ms = newest->modified_ms;
+    files.insert(files.end(), manifests.begin(), manifests.end());
+    std::ranges::sort(files, {}, &ObjectInfo::name);
+  }
+  const auto is_overwritten = [&](const ObjectInfo& file) {
+    const ObjectInfo* const known = FindListed(listed_, file.name);
+    return known != nullptr ? file.modified_ms != known->modified_ms
+                            : file.modified_ms > complete_ms;
+  };
+  std::vector<const Chunk*> suspects;
   for (const Chunk* chunk : chunks) {
-    const auto file = std::ranges::lower_bound(files, chunk->name(), {}, &ObjectInfo::name);
-    const bool exists = file != files.end() && file->name == chunk->name();
-    if (exists && file->bytes == chunk->bytes()) continue;
-    problems->emplace(chunk->name(),
-                      DamagedFile(chunk->name(), exists ? "has the wrong size" : "is missing"));
+    const ObjectInfo* const file = FindListed(files, chunk->name());
+    if (file == nullptr || file->bytes != chunk->bytes()) {
+      problems->emplace(
+          chunk->name(),
+          DamagedFile(chunk->name(), file != nullptr ? "has the wrong size" : "is missing"));
+    } else if (is_overwritten(*file)) {
+      suspects.push_back(chunk);
+    }
   }
-  listings_to_skip_ = files.size() / kListedPerCheck;
-  if (backups.empty()) co_return absl::OkStatus();
-  CO_ASSIGN_OR_RETURN(const auto manifests, co_await ListTimestamps(store_, kManifestFolder));
+  std::vector<std::string> suspect_manifests;
   for (const Timestamp backup : backups) {
-    if (std::ranges::binary_search(manifests, backup)) continue;
-    problems->emplace(ManifestName(backup), DamagedFile(ManifestName(backup), "is missing"));
+    const std::string name = ManifestName(backup);
+    const ObjectInfo* const file = FindListed(files, name);
+    if (file == nullptr) {
+      problems->emplace(name, DamagedFile(name, "is missing"));
+    } else if (is_overwritten(*file)) {
+      suspect_manifests.push_back(name);
+    }
   }
-  listings_to_skip_ += manifests.size() / kListedPerCheck;
+  CO_ASSIGN_OR_RETURN(FileProblems corrupt, co_await VerifyChunks(store_, std::move(suspects)));
+  problems->merge(corrupt);
+  CO_RETURN_IF_ERROR(co_await VerifyManifests(std::move(suspect_manifests), problems));
+  listings_to_skip_ = files.size() / kListedPerCheck;
+  listed_ = std::move(files);
   co_return absl::OkStatus();
 }
 
@@ -85,13 +126,7 @@ Task<StatusOr<FileProblems>> FileChecker::Check(std::vector<const Chunk*> chunks
     names = {ManifestName(std::ranges::max(backups)),
              ManifestName(backups[random_.Below(backups.size())])};
   }
-  CO_ASSIGN_OR_RETURN(const auto manifests, co_await ReadManifests(store_, marker_, names));
-  for (const std::string& name : names) {
-    const auto read = manifests.find(name);
-    const Status status =
-        read == manifests.end() ? DamagedFile(name, "is missing") : read->second.status();
-    if (!status.ok()) problems.emplace(name, status);
-  }
+  CO_RETURN_IF_ERROR(co_await VerifyManifests(std::move(names), &problems));
   if (listings_to_skip_ > 0) {
     --listings_to_skip_;
   } else {

@@ -19,8 +19,9 @@ using FileProblems = std::map<std::string, Status>;
 Task<StatusOr<FileProblems>> VerifyChunks(ObjectStore* store, std::vector<const Chunk*> chunks,
                                           std::function<void(const Chunk&)> on_read = nullptr);
 
-// A check of bounded cost. It compares all names and sizes with a listing, and reads as many
-// chunks as its budget allows, from a random place on.
+// A check that can be repeated cheaply. It compares all names and sizes with a listing, and reads
+// the files that have been overwritten. Against silent corruption it also reads as many chunks as
+// its budget allows, from a random place on, where the next call continues.
 class FileChecker {
  public:
   // `store` outlives the checker.
@@ -35,12 +36,16 @@ class FileChecker {
  private:
   std::vector<const Chunk*> Sample(const std::vector<const Chunk*>& chunks,
                                    std::uint64_t budget_bytes);
+  Task<Status> VerifyManifests(std::vector<std::string> names, FileProblems* problems);
   Task<Status> CompareWithListing(std::vector<const Chunk*> chunks, std::vector<Timestamp> backups,
                                   FileProblems* problems);
 
   ObjectStore* const store_;
   const Marker marker_;
   Random random_;
+  std::size_t next_sampled_ = random_.Below(UINT32_MAX);
+  // The last listing of the data and the manifests, sorted by name.
+  std::vector<ObjectInfo> listed_;
   // What earlier checks have read beyond their budgets.
   std::uint64_t overdrawn_bytes_ = 0;
   std::size_t listings_to_skip_ = 0;

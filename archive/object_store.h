@@ -37,6 +37,8 @@ inline constexpr std::string_view kEncryptedMagic = "FLE1";
 struct ObjectInfo {
   std::string name;
   std::uint64_t bytes = 0;
+  // When it was last written, in Unix time by the store's clock. Zero if that is unknown.
+  std::uint64_t modified_ms = 0;
 };
 
 class ObjectStore {

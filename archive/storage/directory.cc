@@ -114,7 +114,10 @@ int ReadFolder(const fs::path& path, std::vector<archive::ObjectInfo>& entries) 
       if (age > kStaleAge) unlinkat(descriptor, name.c_str(), 0);
     } else {
       if (S_ISLNK(info.st_mode)) fstatat(descriptor, name.c_str(), &info, 0);
-      entries.push_back({name, static_cast<std::uint64_t>(info.st_size)});
+      const std::uint64_t modified_ms =
+          static_cast<std::uint64_t>(info.st_mtim.tv_sec) * 1'000 +
+          static_cast<std::uint64_t>(info.st_mtim.tv_nsec) / 1'000'000;
+      entries.push_back({name, static_cast<std::uint64_t>(info.st_size), modified_ms});
     }
   }
 }
@@ -178,7 +181,7 @@ Status Directory::Collect(const std::string& folder, std::size_t limit,
     if (entry.name.ends_with('/')) {
       RETURN_IF_ERROR(Collect(folder + entry.name, limit, objects));
     } else {
-      objects.push_back({folder + entry.name, entry.bytes});
+      objects.push_back({folder + entry.name, entry.bytes, entry.modified_ms});
     }
   }
   return {};

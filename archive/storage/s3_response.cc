@@ -7,6 +7,8 @@
 #include <pugixml.hpp>
 
 #include "archive/storage/names.h"
+#include "base/timestamp.h"
+#include "base/units.h"
 
 namespace flotilla::storage {
 namespace {
@@ -145,8 +147,10 @@ StatusOr<ListPage> ParseListPage(std::string_view body, std::string_view where) 
   const bool encoded = std::string_view(result.child_value("EncodingType")) == "url";
   for (const pugi::xml_node& object : result.children("Contents")) {
     const char* key = object.child_value("Key");
+    const StatusOr<Timestamp> modified = ParseTimestamp(object.child_value("LastModified"));
     page.objects.push_back({.name = encoded ? FormDecode(key) : key,
-                            .bytes = object.child("Size").text().as_ullong()});
+                            .bytes = object.child("Size").text().as_ullong(),
+                            .modified_ms = MillisecondsOf(modified.value_or(Timestamp()))});
   }
   return page;
 }

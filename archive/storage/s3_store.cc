@@ -190,7 +190,7 @@ class S3Store final : public archive::ObjectStore, public std::enable_shared_fro
       if (!object.name.starts_with(url_.prefix + listing->folder)) {
         return listing->done(BadListing(where, "returned a key outside the prefix"));
       }
-      objects.push_back({object.name.substr(url_.prefix.size()), object.bytes});
+      objects.push_back({object.name.substr(url_.prefix.size()), object.bytes, object.modified_ms});
     }
     if (!page->continuation_token.empty() && objects.size() < listing->limit) {
       if (!listing->tokens.insert(page->continuation_token).second) {

@@ -59,6 +59,7 @@ class FileResponder : public std::enable_shared_from_this<FileResponder> {
                       v1::FileResponse::Entry& entry = *response.add_entries();
                       entry.set_name((*objects)[i].name);
                       entry.set_bytes((*objects)[i].bytes);
+                      entry.set_modified_ms((*objects)[i].modified_ms);
                     }
                     respond(objects.status(), std::move(response));
                   });

@@ -100,7 +100,8 @@ void ClientFiles::List(std::string folder, std::size_t limit,
         if (!listed.ok()) return done(listed.status());
         std::vector<archive::ObjectInfo> objects;
         for (const v1::FileResponse::Entry& entry : listed->entries()) {
-          objects.push_back({.name = entry.name(), .bytes = entry.bytes()});
+          objects.push_back(
+              {.name = entry.name(), .bytes = entry.bytes(), .modified_ms = entry.modified_ms()});
         }
         done(std::move(objects));
       });

@@ -100,6 +100,13 @@ TEST_P(StoreContract, PutsReplacesAndDeletes) {
   EXPECT_THAT(Listed(""), IsEmpty());
 }
 
+TEST_P(StoreContract, ListsTheTimeOfAWrite) {
+  ASSERT_EQ(Put("a", "1"), Status());
+  const std::chrono::milliseconds modified(List("").value().at(0).modified_ms);
+  EXPECT_LT(std::chrono::abs(std::chrono::system_clock::now().time_since_epoch() - modified),
+            std::chrono::minutes(1));
+}
+
 TEST_P(StoreContract, ListsByFullName) {
   for (const char* name : {"b", "a/z", "a.x", "a/c/d", "ab/e", "a-1"}) {
     ASSERT_EQ(Put(name, name), Status());

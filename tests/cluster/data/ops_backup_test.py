@@ -382,6 +382,27 @@ class S3(BackupCase):
         self.ctl("restore", self.url, "--keyspace", "hashed", "--into", "copy", *key)
         self.assertEqual(self.dump("copy"), self.dump("hashed"))
 
+    def test_a_continuous_backup_notices_an_overwritten_file(self):
+        self.form(1)
+        # The sample of a round is spent on one such file for many rounds.
+        self.ctl("import", text_in="key,value\n" + "".join(
+            f"k{i},{'v' * 100_000}\n" for i in range(400)))
+        self.spawn("backup", "create", self.backups, "--every", "1s")
+
+        def await_rounds(count):
+            before = len(list(self.backups.glob("manifests/*")))
+            wait_for("backups",
+                     lambda: len(list(self.backups.glob("manifests/*"))) >= before + count)
+
+        await_rounds(2)
+        victim = max(filter(pathlib.Path.is_file, self.backups.glob("data/**/*")),
+                     key=lambda path: path.stat().st_size)
+        with victim.open("r+b") as file:
+            file.write(b"garbage")
+        await_rounds(2)
+        self.ctl("restore", self.backups, "--keyspace", "default", "--into", "copy")
+        self.assertEqual(self.ctl("get", "k399", "--keyspace", "copy"), "v" * 100_000)
+
     def test_a_continuous_backup_goes_on_without_kvctl(self):
         self.form(3, env=lambda node: self.environment)
         job = json.loads(self.ctl("backup", "create", self.url, "--every", "1s", "-o", "json"))
