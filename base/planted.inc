@@ -394,3 +394,9 @@ FLOTILLA_PLANT(kReleaseTakesOtherParts, "release-takes-other-parts",
                "the release of a part also removes the locks of other parts in its span")
 FLOTILLA_PLANT(kLostLockAwaited, "lost-lock-awaited",
                "a prepare that has lost its lock queues behind transactions that wait for it")
+FLOTILLA_PLANT(kNothingDelegated, "nothing-delegated",
+               "each node combines its own contending requests, so the nodes take turns")
+FLOTILLA_PLANT(kDelegatedBranchForgotten, "delegated-branch-forgotten",
+               "the result of a delegated write does not say which branches it has taken")
+FLOTILLA_PLANT(kDelegateRefusalForgotten, "delegate-refusal-forgotten",
+               "a delegate hands a write back without recording that in its session")

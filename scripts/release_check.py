@@ -54,7 +54,8 @@ def all_checks(root: Path) -> list[Check]:
     return [
         dev("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
         dev("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
-        dev("beside-etcd"), dev("etcd-clients"), dev("kubernetes"), dev("package-check"),
+        dev("beside-etcd"), dev("beside-split", "beside-etcd", "--split"),
+        dev("etcd-clients"), dev("kubernetes"), dev("package-check"),
         dev("cluster-test"),
         *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),

@@ -1,35 +1,12 @@
 #include "kv/apply/branch_choice.h"
 
 #include <algorithm>
-#include <compare>
 #include <utility>
 
 #include "kv/format/user_range.h"
+#include "kv/types/comparisons.h"
 
 namespace flotilla::kv {
-namespace {
-
-std::uint64_t NumberIn(const Evaluator::Newest& found, Comparison::Field field) {
-  switch (field) {
-    case Comparison::Field::kCreated:
-      return found.metadata.CreatedOr(found.timestamp).value();
-    case Comparison::Field::kPuts:
-      return found.metadata.updates + 1;
-    case Comparison::Field::kLease:
-      return found.metadata.lease;
-    default:
-      return found.timestamp.value();
-  }
-}
-
-bool Accepts(const Comparison& comparison, std::strong_ordering order) {
-  const std::uint8_t bit = std::is_lt(order)   ? Comparison::kLess
-                           : std::is_gt(order) ? Comparison::kGreater
-                                               : Comparison::kEqual;
-  return (comparison.orders & bit) != 0;
-}
-
-}  // namespace
 
 bool BranchChoice::Decide() {
   for (std::size_t i = 0; i < command_.predicates.size(); ++i) {
@@ -52,10 +29,8 @@ bool BranchChoice::Holds(const Comparison& comparison) {
   // It goes on after a key that fails. Replicas visit the keys in different orders, and all must
   // agree on whether the limit is exceeded.
   const auto visit = [&](std::string_view /*encoded*/, const Evaluator::Newest& newest) {
-    const auto number = static_cast<std::int64_t>(NumberIn(newest, comparison.field));
     found = true;
-    holds = holds && Accepts(comparison, by_value ? newest.value <=> comparison.value
-                                                  : number <=> comparison.number);
+    holds = holds && HoldsForKey(comparison, newest.value, newest.timestamp, newest.metadata);
     compared_bytes_ += kComparedKeyBytes + newest.value.size();
     return compared_bytes_ > kComparedBytesMax;
   };
@@ -68,7 +43,7 @@ bool BranchChoice::Holds(const Comparison& comparison) {
         versions_.Read(EncodeKey(command_.keyspace, keys.key), by_value);
     if (newest.Exists(now_ms_)) visit({}, newest);
   }
-  return found ? holds : !by_value && Accepts(comparison, 0 <=> comparison.number);
+  return found ? holds : HoldsForMissingKey(comparison);
 }
 
 std::optional<std::vector<GetResult>> BranchChoice::Read() {

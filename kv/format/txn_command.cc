@@ -266,7 +266,7 @@ bool Read(Reader& reader, TxnDecline& decline) {
   }
   decline.outcome = static_cast<WriteOutcome>(outcome);
   if (decline.outcome != WriteOutcome::kConditionFailed &&
-      decline.outcome != WriteOutcome::kTooLarge) {
+      decline.outcome != WriteOutcome::kTooLarge && decline.outcome != WriteOutcome::kApplied) {
     return false;
   }
   decline.failed_op = static_cast<std::uint32_t>(failed_op);

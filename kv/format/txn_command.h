@@ -130,6 +130,9 @@ struct TxnForget {
 // A session's write is not carried out; the routing key is the anchor that it would have had. The
 // outcome, which is remembered as its answer; unless it has one: then that, as a prepare has it.
 // kLocked: another try may be about to commit.
+//
+// With the outcome kApplied it only looks the session up, and that is its response if there is no
+// result. This needs cluster version 15.
 struct TxnDecline {
   Session session = {};
   WriteOutcome outcome = WriteOutcome::kConditionFailed;  // or kTooLarge

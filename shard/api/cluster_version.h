@@ -46,10 +46,13 @@ inline constexpr ClusterVersion kMemoryRenewalsVersion{13};
 inline constexpr ClusterVersion kWholeBackupsVersion{14};
 // Forwarded reads carry the Raft term of their sender.
 inline constexpr ClusterVersion kForwardedTermsVersion{14};
-inline constexpr ClusterVersion kNewestClusterVersion = kWholeBackupsVersion;
+// Delegated writes, lookups of session results, and lock requests that wait only for intents.
+inline constexpr ClusterVersion kDelegationVersion{15};
+inline constexpr ClusterVersion kNewestClusterVersion = kDelegationVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kDelegationVersion) return "0.15.0";
   if (version >= kWholeBackupsVersion) return "0.14.0";
   if (version >= kMemoryRenewalsVersion) return "0.13.0";
   if (version >= kCombinedCommitsVersion) return "0.12.0";

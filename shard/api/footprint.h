@@ -68,6 +68,11 @@ struct TxnFootprint {
   kv::Session session = {};
   // Transactions::Begin() sets it, so all attempts of a request must share one footprint.
   Mode mode = Mode::kOptimistic;
+  // The request has been sent to a delegate, or this node is that delegate.
+  enum class Delegation : std::uint8_t { kNone, kSent, kReceived };
+  Delegation delegation = Delegation::kNone;
+  // Its combined commit has failed because one of the sessions has a result already.
+  bool may_be_repeated = false;
 };
 
 }  // namespace flotilla

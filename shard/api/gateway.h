@@ -36,9 +36,11 @@ namespace flotilla {
 // kv::EncodeTxnCommand; validated.
 struct WriteCall {
   Bytes command;
-  // With guards, the gateway hands the write to shard/txn/leased_write.h. They never leave the
-  // node.
+  // With guards, the gateway hands the write to shard/txn/leased_write.h. They leave the node
+  // only with a delegated write.
   std::shared_ptr<const WriteGuards> guards = nullptr;
+
+  bool is_delegated() const { return guards != nullptr && guards->delegated; }
 };
 
 // `reader` of a read without a lock: the transaction whose it is, if that has locked something. The

@@ -24,6 +24,8 @@ enum class LockPatience : std::uint8_t {
   kWait = 1,
   kNoWait = 2,      // it fails with LOCK_TIMEOUT
   kSkipLocked = 3,  // it does without what is locked
+  // Like kNoWait, but it waits for intents. From cluster version 15 on.
+  kWaitForIntents = 4,
 };
 
 // Who holds a lock, or wants one.

@@ -172,6 +172,14 @@ class Transactions {
   // OVERLOADED, NO_QUORUM (there is no oracle), BAD_REQUEST.
   virtual void Begin(const TxnOptions& options, MonoTime deadline,
                      UniqueFunction<void(StatusOr<std::shared_ptr<Transaction>>)> done) = 0;
+  // Whether a request with a footprint is contended, and should be sent as a delegated write if one
+  // command can express it.
+  virtual bool ShouldDelegate(const TxnOptions& /*options*/) { return false; }
+  // Takes the result of that write. Returns true if the delegate has refused it without effect, so
+  // that this node has to run the request.
+  virtual bool EndDelegation(const TxnOptions& /*options*/, const Status& /*result*/) {
+    return false;
+  }
   // Those that this node coordinates.
   virtual std::vector<TransactionInfo> List() const = 0;
   // Of this node's: rolls it back. TXN_NOT_FOUND: it is none of them, or has ended.

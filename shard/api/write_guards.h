@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -30,8 +31,17 @@ struct WriteGuards {
   std::optional<Fence> fence = {};
   // One for each operation of the command, or none.
   std::vector<LeaseId> leases = {};
+  // The directory's leader coordinates the write (shard/txn/README.md). This excludes a fence.
+  bool delegated = false;
 
   LeaseId LeaseOf(std::size_t op) const { return op < leases.size() ? leases[op] : LeaseId(); }
 };
+
+// The guards with which a write is delegated. `guards` may be null.
+inline std::shared_ptr<WriteGuards> ForDelegation(const WriteGuards* guards) {
+  auto copy = std::make_shared<WriteGuards>(guards != nullptr ? *guards : WriteGuards());
+  copy->delegated = true;
+  return copy;
+}
 
 }  // namespace flotilla

@@ -49,6 +49,7 @@ class Locator {
   explicit Locator(const DirectoryImage& image) : image_(image) {}
 
   Location operator()(const CommandTarget& target) const {
+    if (target.delegated) return In(kDirectoryGroup);
     if (target.guarded) return Scattered();
     kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
     std::string_view key;

@@ -173,6 +173,24 @@ std::optional<LockTable::Blocker> LockTable::BlockedAt(const Request& request, N
   return blocker;
 }
 
+std::optional<LockTable::Blocker> LockTable::FindOpenBlocker(const Request& request,
+                                                             Number number) const {
+  std::optional<Blocker> blocker;
+  const auto is_open = [&](const std::string& key, const LockOwner& owner) {
+    const auto txn = txns_.find(owner.txn);
+    if (txn != txns_.end() && !txn->second.prepares) blocker = Blocker{key, owner};
+    return blocker.has_value();
+  };
+  const auto is_open_request = [&](const std::string& key, Number earlier) {
+    return is_open(key, requests_.at(earlier).owner);
+  };
+  for (const LockSpan& span : std::span(request.spans).subspan(request.next)) {
+    if (FindHolder(request, span, is_open) || FindEarlier(request, number, span, is_open_request))
+      break;
+  }
+  return blocker;
+}
+
 // The nearest request that waits to update a key stands for everything ahead of it. A plain write
 // is no node of the wait-for graph, so the nearest one is replaced by the transactions that it
 // waits for.

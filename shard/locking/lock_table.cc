@@ -108,6 +108,7 @@ LockTable::Outcome LockTable::Acquire(const LockRequest& wanted, std::vector<Loc
   Request request{.owner = wanted.owner,
                   .spans = std::move(spans),
                   .early = wanted.early,
+                  .only_for_commits = wanted.patience == LockPatience::kWaitForIntents,
                   .since = now,
                   .until = until};
   if (wanted.patience == LockPatience::kSkipLocked) {
@@ -120,6 +121,11 @@ LockTable::Outcome LockTable::Acquire(const LockRequest& wanted, std::vector<Loc
   if (wanted.patience == LockPatience::kNoWait) {
     return {.answer = Answer::kRefused,
             .blocker = *BlockedAt(request, number, request.spans[request.next])};
+  }
+  if (request.only_for_commits) {
+    if (auto open = FindOpenBlocker(request, number)) {
+      return {.answer = Answer::kRefused, .blocker = *std::move(open)};
+    }
   }
   Txn& txn = txns_[wanted.owner.txn];
   txn.owner = wanted.owner;
@@ -135,6 +141,7 @@ bool LockTable::IsFree(const LockRequest& wanted, const LockSpan& span) const {
 
 LockTable::Outcome LockTable::Pass(const LockOwner& owner, std::vector<LockSpan> spans,
                                    MonoTime now, bool no_wait) {
+  if (const auto txn = txns_.find(owner.txn); txn != txns_.end()) txn->second.prepares = true;
   const Number number = next_;
   Request request{.owner = owner,
                   .spans = std::move(spans),
@@ -227,7 +234,12 @@ void LockTable::TryAgain(Number number, Freed& freed) {
     if (BlockedAt(request, number, request.spans[request.next])) return;
     Dequeue(request, number);
     Grant(request, number, request.spans[request.next++]);
-    if (!GoOn(request, number)) return Enqueue(request, number);
+    if (!GoOn(request, number)) {
+      // LateAt() then ends the wait.
+      if (request.only_for_commits && FindOpenBlocker(request, number))
+        request.until = request.since;
+      return Enqueue(request, number);
+    }
   }
   --waiting_;
   freed.granted.push_back(number);

@@ -165,6 +165,8 @@ class LockTable {
     std::size_t next = 0;  // a span that it waits for, or their number once it has all
     bool passing = false;
     bool early = false;
+    // See LockPatience::kWaitForIntents.
+    bool only_for_commits = false;
     MonoTime since;
     MonoTime until;
 
@@ -181,6 +183,8 @@ class LockTable {
     bool ranges = false;
     std::set<Number> requests;
     MonoTime since;
+    // Its prepare has arrived, so it takes no further locks.
+    bool prepares = false;
   };
   using Points = std::map<std::string, Point, std::less<>>;
 
@@ -207,6 +211,8 @@ class LockTable {
   std::set<Number> DependentsOf(kv::TxnId txn) const;
   std::optional<Blocker> BlockedAt(const Request& request, Number number,
                                    const LockSpan& span) const;
+  // A transaction that blocks one of the request's remaining spans, and may take further locks.
+  std::optional<Blocker> FindOpenBlocker(const Request& request, Number number) const;
   void Grant(const Request& request, Number number, const LockSpan& span);
   void Enqueue(const Request& request, Number number);
   void Dequeue(const Request& request, Number number);

@@ -33,7 +33,7 @@ struct RequestTraits<WriteCall> {
 
   static ExecutionPath Path(const WriteCall&) { return ExecutionPath::kWrite; }
   static CommandTarget Target(const WriteCall& call) {
-    return {call.command.view(), call.guards != nullptr};
+    return {call.command.view(), call.guards != nullptr, call.is_delegated()};
   }
   static std::size_t Weight(const WriteCall& call) { return call.command.size(); }
   static std::size_t BulkWeight(const WriteCall& call) { return call.command.size(); }

@@ -77,6 +77,8 @@ struct CommandTarget {
   std::string_view command;
   // It also depends on keys that the command does not name.
   bool guarded = false;
+  // It goes to the directory's leader, wherever its keys are.
+  bool delegated = false;
 };
 
 // Which version of the data a read sees.

@@ -54,6 +54,17 @@ void CrossShardRequests::Serve(const Ticket& ticket) {
   }
 }
 
+void CrossShardRequests::TakeDelegated(std::vector<Ticket>& tickets) {
+  std::erase_if(tickets, [this](const Ticket& ticket) {
+    const auto* const write = std::get_if<WriteCall>(&ticket.request().call);
+    if (write == nullptr || !write->is_delegated()) return false;
+    if (ticket.batch->Begin(ticket.slot)) {
+      spanning_writes_(*write, ticket.request().deadline, std::bind_front(RespondToTicket, ticket));
+    }
+    return true;
+  });
+}
+
 void CrossShardRequests::ReadAtNewTimestamp(const Ticket& ticket, int retries) {
   timestamps_->Fresh(ticket.request().deadline, [this, ticket,
                                                  retries](const StatusOr<Timestamp>& now) {

@@ -38,6 +38,8 @@ class CrossShardRequests {
 
   // Responds to the request eventually, unless it is in flight or has a response already.
   void Serve(const Ticket& ticket);
+  // Serves the delegated writes among the tickets, and removes them.
+  void TakeDelegated(std::vector<Ticket>& tickets);
 
  private:
   void ReadAtNewTimestamp(const Ticket& ticket, int retries);

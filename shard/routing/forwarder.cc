@@ -62,6 +62,13 @@ void Forwarder::OnResponses(std::uint64_t id, const Bytes& body) {
       if (ticket.batch->Return(ticket.slot)) retry.push_back(std::move(ticket));
       continue;
     }
+    // A delegate that stops gives up its writes, and the next one finds their outcome.
+    const auto* const write = std::get_if<WriteCall>(&ticket.request().call);
+    if (reason == Reason::kOutcomeUnknown && write != nullptr && write->is_delegated() &&
+        IsIdempotent(ticket.request())) {
+      if (ticket.batch->Lost(ticket.slot)) retry.push_back(std::move(ticket));
+      continue;
+    }
     if (answer.status.ok() && !Fits(ticket.request(), answer)) {
       answer.status = Error(ticket.is_write() ? Reason::kOutcomeUnknown : Reason::kInternal,
                             "the leader sent a response that does not match the request");

@@ -296,7 +296,8 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets) {
   tickets = ReadLocally(replica, std::move(tickets));
   if (tickets.empty()) return;
   if (replica->leads()) {
-    replica->Submit(std::move(tickets));
+    if (group == kDirectoryGroup) cross_shard_.TakeDelegated(tickets);
+    if (!tickets.empty()) replica->Submit(std::move(tickets));
   } else {
     ForwardOrPark(group, replica->leader(), std::move(tickets));
   }

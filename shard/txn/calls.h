@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <list>
@@ -87,6 +88,15 @@ class TxnCalls {
 
   const LocalClient& client() const { return *client_; }
 
+  // Must be called before a transaction takes a lock or prepares.
+  void NoteBegun(kv::TxnId txn) {
+    kv::TxnId first = first_txn_;
+    while (txn < first && !first_txn_.compare_exchange_weak(first, txn)) {
+    }
+  }
+  // The oldest transaction that this process has coordinated, or the largest id if there is none.
+  kv::TxnId first_txn() const { return first_txn_; }
+
  private:
   MonoTime Soon() const;
 
@@ -94,6 +104,7 @@ class TxnCalls {
   const SubmitOnce submit_once_;
   std::mutex preparing_mutex_;
   std::list<std::shared_ptr<OrderedAnswers>> preparing_;  // guarded by preparing_mutex_
+  std::atomic<kv::TxnId> first_txn_{kv::TxnId(UINT64_MAX)};
 };
 
 }  // namespace flotilla

@@ -16,9 +16,13 @@ namespace {
 constexpr std::size_t kCombinedBytesMax = 2 << 20;
 constexpr std::size_t kCombinedCacheBytes = 8 << 20;
 
+Status Contended() {
+  return Error(Reason::kTxnConflict, "other requests are writing the same keys: retry");
+}
+
 Status RetryAlone(const QueuedTxn& request) {
   request.footprint().mode = TxnFootprint::Mode::kAlone;
-  return Error(Reason::kTxnConflict, "other requests are writing the same keys: retry");
+  return Contended();
 }
 
 }  // namespace
@@ -158,6 +162,9 @@ Task<> CombinedCommit::Commit() {
   // Any other error may be due to a single request.
   const bool is_common =
       reason == Reason::kOutcomeUnknown || InfoOf(reason).retry == Retry::kRestartTxn;
+  // After the loss of a delegate, many writes come again. Running each alone would take too long.
+  const bool has_repetition = reason == Reason::kSessionExpired &&
+                              client().image()->cluster_version() >= kDelegationVersion;
   for (std::size_t position = 0; position < accepted_.size(); ++position) {
     Accepted& one = *accepted_[position];
     world_.strand->Cancel(one.request->timer);
@@ -165,6 +172,9 @@ Task<> CombinedCommit::Commit() {
       one.Respond(*commit + position);
     } else if (is_common || one.request->deadline <= client().Now()) {
       one.Respond(is_common ? commit.status() : GivenUp(false, MessageOf(commit.status())));
+    } else if (has_repetition) {
+      one.request->footprint().may_be_repeated = true;
+      one.Respond(Contended());
     } else {
       one.Respond(RetryAlone(*one.request));
     }

@@ -20,7 +20,7 @@ constexpr std::size_t kAwaitedRangesMax = 8;
 // Every first attempt searches the queues, so idle ones give way beyond this number.
 constexpr std::size_t kLingeringQueuesMax = 64;
 // Enough to notice a crowd that arrives at the same keys, before all of it conflicts.
-constexpr std::size_t kOptimisticRemembered = 16;
+constexpr std::size_t kUnqueuedRemembered = 16;
 constexpr int kSharedWaitDoublingsMax = 4;
 
 // A queue lingers, and a shared wait lasts, for the longer of this time and this many commits.
@@ -88,21 +88,62 @@ Task<QueuedTxns> LockFreeKeys(OrderedLocks* locks, QueuedTxns candidates, MonoTi
 
 bool Combiner::ShouldLock(const TxnOptions& options) {
   const TxnFootprint& footprint = *options.footprint;
-  if (options.first_try || footprint.mode != TxnFootprint::Mode::kOptimistic) return true;
+  if (options.first_try || footprint.mode != TxnFootprint::Mode::kOptimistic ||
+      footprint.delegation != TxnFootprint::Delegation::kNone) {
+    return true;
+  }
   if (footprint.keys.size() > kCombinableKeysMax) return false;
   const MutexLock lock(mutex_);
+  // A request that asks again gives way only to those that came before it.
+  const auto own =
+      std::ranges::find(unqueued_, options.footprint, &std::weak_ptr<const TxnFootprint>::lock);
   const auto conflicts = [&](const std::weak_ptr<const TxnFootprint>& earlier) {
     const std::shared_ptr<const TxnFootprint> running = earlier.lock();
     return running != nullptr && running->keys.Blocks(footprint.keys);
   };
   const auto is_queued = [&](const Queue& queue) { return queue.keys.Blocks(footprint.keys); };
   DropExpiredQueues();
-  if (std::ranges::any_of(queues_, is_queued) || std::ranges::any_of(optimistic_, conflicts)) {
+  if (std::ranges::any_of(queues_, is_queued) || std::any_of(unqueued_.begin(), own, conflicts)) {
     return true;
   }
-  if (optimistic_.size() == kOptimisticRemembered) optimistic_.pop_front();
-  optimistic_.emplace_back(options.footprint);
+  if (own == unqueued_.end()) NoteUnqueued(options.footprint);
   return false;
+}
+
+bool Combiner::ShouldDelegate(const TxnOptions& options) {
+  TxnFootprint& footprint = *options.footprint;
+  // The writes with one fence come from its holder, so they gain nothing from it.
+  if (options.fence || footprint.delegation != TxnFootprint::Delegation::kNone ||
+      footprint.mode == TxnFootprint::Mode::kAlone || footprint.keys.size() > kCombinableKeysMax ||
+      client().image()->cluster_version() < kDelegationVersion ||
+      Planted(Plant::kNothingDelegated) || !ShouldLock(options)) {
+    return false;
+  }
+  footprint.delegation = TxnFootprint::Delegation::kSent;
+  const MutexLock lock(mutex_);
+  NoteUnqueued(options.footprint);
+  return true;
+}
+
+bool Combiner::EndDelegation(const TxnOptions& options, const Status& result) {
+  world_.strand->Post([this, footprint = options.footprint] {
+    const MutexLock lock(mutex_);
+    Queue& queue = QueueFor(footprint->keys, /*stalled=*/false);
+    if (queue.expires != MonoTime::max()) Linger(queue);
+  });
+  return ReasonOf(result) == Reason::kOverloaded || ReasonOf(result) == Reason::kNodeStopping;
+}
+
+void Combiner::NoteUnqueued(const std::shared_ptr<TxnFootprint>& footprint) {
+  if (unqueued_.size() == kUnqueuedRemembered) unqueued_.pop_front();
+  unqueued_.emplace_back(footprint);
+}
+
+void Combiner::Linger(Queue& queue) {
+  queue.expires = client().Now() + ContentionPeriod();
+  if (queues_.size() > kLingeringQueuesMax) {
+    queues_.erase(std::ranges::min_element(queues_, {}, &Queue::expires));
+  }
 }
 
 void Combiner::DropExpiredQueues() {
@@ -216,10 +257,7 @@ Task<> Combiner::Serve(Queue* queue) {
     }
   }
   const MutexLock lock(mutex_);
-  queue->expires = client().Now() + ContentionPeriod();
-  if (queues_.size() > kLingeringQueuesMax) {
-    queues_.erase(std::ranges::min_element(queues_, {}, &Queue::expires));
-  }
+  Linger(*queue);
 }
 
 Task<Status> Combiner::RunRound(Queue* queue) {
@@ -238,22 +276,11 @@ Task<Status> Combiner::RunRound(Queue* queue) {
   if (candidates.size() > 1) {
     deadline += std::max(deadline - client().Now(), std::min(ContentionPeriod(), kPlaceKeptMax));
   }
-  KeySet awaited =
-      queue->shares_wait && !queue->stalled ? AwaitedKeysOf(candidates) : first.footprint().keys;
-  const bool shared = awaited.size() > first.footprint().keys.size();
-  const TimerId stall =
-      shared ? 0 : world_.strand->After(ContentionPeriod(), [this, queue] { MarkStalled(queue); });
-  const Status locked = co_await commit.locks().Acquire(
-      std::move(awaited), LockPatience::kWait,
-      shared ? SharedWaitDeadline(*queue, first.deadline) : deadline);
-  world_.strand->Cancel(stall);
-  if (shared) queue->failed_waits = locked.ok() ? 0 : queue->failed_waits + 1;
-  // The key that is unavailable may matter only to a later request.
-  queue->shares_wait = locked.ok() || !shared;
-  if (!queue->shares_wait) co_return absl::OkStatus();
-  CO_RETURN_IF_ERROR(locked);
+  CO_ASSIGN_OR_RETURN(const bool locked,
+                      co_await AwaitLocks(queue, &commit.locks(), candidates, deadline));
+  if (!locked) co_return absl::OkStatus();
   queue->first_try = {};
-  queue->stalled = false;
+  queue->stalled = queue->locks_in_order = false;
 
   candidates = CandidatesOf(queue->waiting);
   candidates = co_await LockFreeKeys(&commit.locks(), std::move(candidates),
@@ -263,6 +290,33 @@ Task<Status> Combiner::RunRound(Queue* queue) {
   co_await commit.Commit();
   commit_time_ = client().Now() - begun;
   co_return absl::OkStatus();
+}
+
+Task<StatusOr<bool>> Combiner::AwaitLocks(Queue* queue, OrderedLocks* locks, QueuedTxns candidates,
+                                          MonoTime deadline) {
+  const QueuedTxn& first = *candidates.front();
+  KeySet awaited =
+      queue->shares_wait && !queue->stalled ? AwaitedKeysOf(candidates) : first.footprint().keys;
+  const bool shared = awaited.size() > first.footprint().keys.size();
+  // A delegate usually meets nothing but the intents of its last round.
+  const bool parallel =
+      first.footprint().delegation == TxnFootprint::Delegation::kReceived && !queue->locks_in_order;
+  const TimerId stall =
+      shared ? 0 : world_.strand->After(ContentionPeriod(), [this, queue] { MarkStalled(queue); });
+  const Status locked = co_await locks->Acquire(
+      std::move(awaited), parallel ? LockPatience::kWaitForIntents : LockPatience::kWait,
+      shared ? SharedWaitDeadline(*queue, first.deadline) : deadline);
+  world_.strand->Cancel(stall);
+  if (parallel && ReasonOf(locked) == Reason::kLockTimeout) {
+    queue->locks_in_order = true;
+    co_return false;
+  }
+  if (shared) queue->failed_waits = locked.ok() ? 0 : queue->failed_waits + 1;
+  // The key that is unavailable may matter only to a later request.
+  queue->shares_wait = locked.ok() || !shared;
+  if (!queue->shares_wait) co_return false;
+  CO_RETURN_IF_ERROR(locked);
+  co_return true;
 }
 
 Duration Combiner::ContentionPeriod() const {

@@ -29,9 +29,12 @@ class Combiner {
   };
   explicit Combiner(World world) : world_(std::move(world)) {}
 
-  // Whether this is a retry, or a first attempt that would probably conflict. The options of both
+  // Whether this is a retry, or a first attempt that would probably conflict. The options of all
   // methods must have a footprint.
   bool ShouldLock(const TxnOptions& options);
+  // See Transactions.
+  bool ShouldDelegate(const TxnOptions& options);
+  bool EndDelegation(const TxnOptions& options, const Status& result);
   // Calls `done` with a transaction whose keys are locked. It is a CombinedTxn if the footprint's
   // mode is kCombined.
   void Begin(const TxnOptions& options, MonoTime deadline, QueuedTxn::Begun done);
@@ -57,9 +60,15 @@ class Combiner {
     // The first request's keys seem to be unavailable. Until they are locked, the queue has only
     // those keys, so that other requests pass it.
     bool stalled = false;
+    // Its last round has met another transaction's lock, so the next one locks in order.
+    bool locks_in_order = false;
   };
 
   const LocalClient& client() const { return world_.calls->client(); }
+  void NoteUnqueued(const std::shared_ptr<TxnFootprint>& footprint)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Keeps an idle queue for a while. It may remove any idle queue.
+  void Linger(Queue& queue) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropExpiredQueues() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the oldest queue that conflicts with the keys, or a new one. It takes over the keys of
   // the others that do, because many small rounds would wait for each other's locks. A request
@@ -75,6 +84,9 @@ class Combiner {
   Task<> Serve(Queue* queue);
   // An error is that of the first request. No request has had its turn then.
   Task<Status> RunRound(Queue* queue);
+  // Returns false if the round has to begin again.
+  Task<StatusOr<bool>> AwaitLocks(Queue* queue, OrderedLocks* locks, QueuedTxns candidates,
+                                  MonoTime deadline);
   Duration ContentionPeriod() const;
   // How long a request waits for keys that only other requests need.
   MonoTime SharedWaitDeadline(const Queue& queue, MonoTime deadline) const;
@@ -84,8 +96,9 @@ class Combiner {
   Duration commit_time_{0};
   Mutex mutex_;
   std::list<Queue> queues_ ABSL_GUARDED_BY(mutex_);
-  // The last few requests that began without locks. Each expires with its request.
-  std::deque<std::weak_ptr<const TxnFootprint>> optimistic_ ABSL_GUARDED_BY(mutex_);
+  // The last few requests that began without locks or were delegated. Each expires with its
+  // request.
+  std::deque<std::weak_ptr<const TxnFootprint>> unqueued_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla

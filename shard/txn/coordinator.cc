@@ -91,6 +91,7 @@ Task<StatusOr<Timestamp>> Coordinator::Commit(CommitRequest request, MonoTime de
 Task<StatusOr<kv::WriteResult>> Coordinator::CommitWrite(CommitRequest request, MonoTime deadline,
                                                          AnswerOrigin* origin) {
   const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
+  calls_->NoteBegun(request.txn);
   request.coordinator = calls_->client().self();
   if (image->cluster_version() < kBranchesVersion) request.no_wait = false;
   StatusOr<CommitPlan> plan = PlanCommit(request, *image);

@@ -1,4 +1,5 @@
-// CoordinatorProbe: finds out whether a node still responds while its transactions block others.
+// CoordinatorProbe: finds out whether a node still responds while its transactions block others,
+// and whether it has restarted since they began.
 //
 // Safety does not depend on the result: a false alarm only aborts transactions, which are retried.
 // Any thread.
@@ -12,6 +13,7 @@
 #include "base/clock.h"
 #include "base/mutex.h"
 #include "base/types.h"
+#include "kv/types/txn_types.h"
 #include "raft/peer_calls.h"
 
 namespace flotilla {
@@ -22,20 +24,27 @@ class CoordinatorProbe {
   struct World {
     const Clock* clock = nullptr;
     raft::PeerCalls* calls = nullptr;
-    // A probe has failed. It runs on any thread.
-    std::function<void(NodeId)> on_silent;
+    // The node no longer runs its transactions below `before`. It is called on any thread.
+    std::function<void(NodeId, kv::TxnId before)> on_orphans;
   };
   CoordinatorProbe(Duration timeout, World world) : timeout_(timeout), world_(std::move(world)) {}
 
   // Probes another node, unless a probe of it is in flight or has just ended.
-  void Probe(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
+  void Probe(NodeId node, kv::TxnId txn) ABSL_LOCKS_EXCLUDED(mutex_);
 
  private:
+  struct Peer {
+    // The earliest time of its next probe.
+    MonoTime next;
+    // Its oldest transaction that has blocked others since the last response.
+    kv::TxnId oldest_blocker{UINT64_MAX};
+  };
+  void OnResponse(NodeId node, const StatusOr<Bytes>& response) ABSL_LOCKS_EXCLUDED(mutex_);
+
   const Duration timeout_;
   const World world_;
   Mutex mutex_;
-  // The earliest time of each node's next probe.
-  std::map<NodeId, MonoTime> next_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, Peer> peers_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla

@@ -65,7 +65,7 @@ void LockWatch::Tick() {
     if (replica->locks().waits()) {
       for (const LockTable::Holder& holder : replica->locks().Holders()) {
         if (holder.wanted && now - holder.since >= kWatchPeriod)
-          world_.probe(holder.owner.coordinator);
+          world_.probe(holder.owner.coordinator, holder.owner.txn);
       }
     }
     for (ReportedWait& wait :
@@ -186,15 +186,18 @@ void LockWatch::ReleaseLocksOfStoppedNodes() {
   for (const NodeId node : world_.stopped_nodes()) ReleaseLocksOf(node);
 }
 
-void LockWatch::ReleaseLocksOf(NodeId coordinator) {
+void LockWatch::ReleaseLocksOf(NodeId coordinator, kv::TxnId before) {
+  const auto is_orphan = [&](const LockOwner& owner) {
+    return owner.coordinator == coordinator && owner.txn < before;
+  };
   for (const std::shared_ptr<Replica>& replica : world_.replicas()) {
     if (replica->locks().empty()) continue;
     // The waiters go first, or they would get the locks.
     for (const ReportedWait& wait : replica->locks().Waits(world_.clock->Now(), {}, SIZE_MAX)) {
-      if (wait.waiter.coordinator == coordinator) replica->Unlock(wait.waiter.txn);
+      if (is_orphan(wait.waiter)) replica->Unlock(wait.waiter.txn);
     }
     for (const LockTable::Holder& holder : replica->locks().Holders()) {
-      if (holder.owner.coordinator == coordinator) replica->Unlock(holder.owner.txn);
+      if (is_orphan(holder.owner)) replica->Unlock(holder.owner.txn);
     }
   }
 }

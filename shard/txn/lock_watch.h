@@ -41,12 +41,12 @@ class LockWatch {
     // As far as this node knows; zero: nobody.
     std::function<NodeId()> directory_leader;
     std::function<std::vector<std::shared_ptr<Replica>>()> replicas;
-    // Those of them that this node coordinates, and that go on.
+    // Those of them that this node coordinates, and that go on. See EncodeTxnIds().
     std::function<std::vector<kv::TxnId>(const std::vector<kv::TxnId>&)> open;
     // The nodes that have announced their shutdown.
     std::function<std::set<NodeId>()> stopped_nodes;
     // A transaction of this coordinator has blocked a request, so the coordinator may be down.
-    std::function<void(NodeId)> probe;
+    std::function<void(NodeId, kv::TxnId)> probe;
   };
   // Answers the questions of other nodes, too.
   explicit LockWatch(World world);
@@ -55,8 +55,9 @@ class LockWatch {
   void OnWait();
   // Locks that nobody waits for; now and then.
   void Look();
-  // Releases the locks of the node's transactions, and drops their requests that wait.
-  void ReleaseLocksOf(NodeId coordinator);
+  // Releases the locks of the node's transactions below `before`, and drops their requests that
+  // wait.
+  void ReleaseLocksOf(NodeId coordinator, kv::TxnId before = kv::TxnId(UINT64_MAX));
   // Those of the last deadlocks whose victims waited here; the newest last. Any thread.
   std::vector<FoundDeadlock> Deadlocks() const;
 

@@ -134,7 +134,7 @@ std::optional<Bytes> AsOneWrite(const OneShotTxn& txn) {
 }
 
 std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
-                                                 const DirectoryImage& image) {
+                                                 const DirectoryImage* image) {
   const std::optional<kv::KeyspaceId> keyspace = OnlyKeyspaceOf(txn);
   if (txn.fence || !keyspace) return std::nullopt;
   kv::CommandView command{.keyspace = *keyspace, .reads_required = true};
@@ -164,9 +164,10 @@ std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
   }
   if (!command.reads.empty()) result_bytes_max += kv::kBranchReadBytesMax;
   if (command.ops.empty() || result_bytes_max > kv::kBatchBytesMax ||
-      !AllowsBranches(image, command)) {
+      !(image != nullptr ? AllowsBranches(*image, command) : kv::ValidateCommand(command).ok())) {
     return std::nullopt;
   }
+  if (image == nullptr) guards = ForDelegation(guards.get());
   return BranchingOneShot{{Bytes(kv::EncodeCommand(command)), std::move(guards)}, result_bytes_max};
 }
 

@@ -81,9 +81,9 @@ struct BranchingOneShot {
   std::size_t result_bytes_max = 0;
 };
 // Encodes the whole transaction as one branching command. Returns nothing if it has a fence, if it
-// writes nothing, or if AllowsBranches() says no.
+// writes nothing, or if AllowsBranches() says no. Without an image, it makes a delegated write.
 std::optional<BranchingOneShot> AsBranchingWrite(const OneShotTxn& txn,
-                                                 const DirectoryImage& image);
+                                                 const DirectoryImage* image);
 // The result of the transaction, from that of its branching command. It leaves `home` empty.
 OneShotResult ResultOfBranches(const OneShotTxn& txn, const kv::WriteResult& written);
 

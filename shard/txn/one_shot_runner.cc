@@ -36,7 +36,7 @@ void OneShotRunner::Begin() {
   std::optional<Bytes> plain = AsOneWrite(plan_);
   std::optional<BranchingOneShot> branching;
   if (attempts_ == 1 && (!plain || !plan_.failure.empty())) {
-    branching = AsBranchingWrite(plan_, *world_.image());
+    branching = AsBranchingWrite(plan_, world_.image().get());
   }
   if (branching) {
     if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok()) return End(room);
@@ -75,6 +75,12 @@ void OneShotRunner::Branched(const GatewayAnswer& answer) {
   End(std::move(result));
 }
 
+void OneShotRunner::Delegated(const GatewayAnswer& answer) {
+  if (world_.transactions->EndDelegation({.footprint = footprint_}, answer.status))
+    return Transact();
+  Branched(answer);
+}
+
 void OneShotRunner::Transact() {
   result_ = {.succeeded = true};
   TxnOptions options;
@@ -82,6 +88,12 @@ void OneShotRunner::Transact() {
   if (footprint_ == nullptr) footprint_ = std::make_shared<TxnFootprint>(plan_.Footprint());
   options.footprint = footprint_;
   options.fence = plan_.fence;
+  if (world_.transactions->ShouldDelegate(options)) {
+    std::optional<BranchingOneShot> branching = AsBranchingWrite(plan_, /*image=*/nullptr);
+    if (branching && CheckRoom(branching->result_bytes_max).ok()) {
+      return Write(std::move(branching->write), &OneShotRunner::Delegated);
+    }
+  }
   options.timeout = std::clamp<Duration>(deadline_ - world_.clock->Now(),
                                          std::chrono::milliseconds(1), std::chrono::minutes(10));
   world_.transactions->Begin(

@@ -5,8 +5,8 @@
 //   one conditional write, if `failure` is empty
 //   one branching command, if one shard holds all keys
 //   one conditional write, and a transaction if a comparison fails
-//   a transaction: read and compare, run one list, commit. Under contention it is part of a
-//   combined commit.
+//   a transaction: read and compare, run one list, commit. Under contention it is delegated as
+//   a branching command, or else part of a combined commit on this node.
 //
 // Start() may be called on any thread. One step runs at a time, so the runner needs no lock. An
 // attempt with an unknown outcome is never retried.
@@ -58,6 +58,7 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   void Write(WriteCall write, void (OneShotRunner::*then)(const GatewayAnswer&));
   void Written(const GatewayAnswer& answer);
   void Branched(const GatewayAnswer& answer);
+  void Delegated(const GatewayAnswer& answer);
   void Transact();
   // Reads the keys of at most `batch` comparisons from `next` on. Halves `batch` if their values
   // are too large for one read.

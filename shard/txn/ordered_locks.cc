@@ -11,6 +11,7 @@ namespace {
 
 // Bounds the size of a request, whatever the size of its keys.
 constexpr std::size_t kKeysPerLockRequest = kv::kBatchBytesMax / kv::kKeyBytesMax;
+constexpr std::size_t kLockRequestsInFlight = 32;
 
 // One request, for `keys` or else for `range`.
 struct LockStep {
@@ -60,6 +61,7 @@ std::pair<KeySet::Range, bool> CacheKeyOf(const kv::ScanRequest& request) {
 }  // namespace
 
 Task<Status> OrderedLocks::Acquire(KeySet keys, LockPatience patience, MonoTime deadline) {
+  std::vector<Task<Status>> parallel;
   for (LockStep& step : PlanLocks(keys, *client_->image())) {
     const bool writes = (step.access & KeySet::kWrite) != 0;
     const TxnLock lock{.strength = writes ? LockStrength::kUpdate : LockStrength::kShare,
@@ -68,8 +70,13 @@ Task<Status> OrderedLocks::Acquire(KeySet keys, LockPatience patience, MonoTime 
     Task<Status> request =
         step.keys.empty() ? LockRange(std::move(step.range), lock, deadline)
                           : LockKeys(step.range.keyspace, std::move(step.keys), lock, deadline);
-    CO_RETURN_IF_ERROR(co_await std::move(request));
+    if (patience == LockPatience::kWait) {
+      CO_RETURN_IF_ERROR(co_await std::move(request));
+    } else {
+      parallel.push_back(std::move(request));
+    }
   }
+  CO_RETURN_IF_ERROR(co_await RunConcurrently(std::move(parallel), kLockRequestsInFlight));
   held_.Add(keys);
   co_return absl::OkStatus();
 }

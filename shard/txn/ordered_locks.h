@@ -1,6 +1,7 @@
 // OrderedLocks: locks declared keys for a transaction, and caches what it finds under the locks.
 //
-// One call locks in the order of keys, so such calls cannot deadlock with each other.
+// A call that waits for locks takes them in the order of keys, so such calls cannot deadlock with
+// each other. Other calls ask all shards at once.
 //
 // Its tasks run on one strand. Get() and Scan() may be called on any thread, one at a time and
 // while no task runs. It must outlive its tasks and reads.

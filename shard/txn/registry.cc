@@ -139,6 +139,7 @@ void TxnRegistry::Add(const TxnOptions& options, Timestamp start,
   // Those that have begun together go on together.
   const std::size_t lane = start.value() / kBegunTogether % kLanes;
   auto txn = std::make_shared<TransactionImpl>(&lane_worlds_[lane], open_, options, start);
+  calls_.NoteBegun(txn->id());
   {
     std::lock_guard lock(open_->mutex);
     open_->by_id.emplace(txn->id(), txn);
@@ -196,7 +197,8 @@ namespace {
 
 Task<> Answer(LeasedWrite* leased, SpanningWrite* spanning, WriteCall write, MonoTime deadline,
               UniqueFunction<void(GatewayAnswer)> done) {
-  std::optional<GatewayAnswer> answer = co_await leased->Run(write, deadline);
+  std::optional<GatewayAnswer> answer;
+  if (!write.is_delegated()) answer = co_await leased->Run(write, deadline);
   if (!answer) answer = co_await spanning->Run(std::move(write), deadline);
   done(*std::move(answer));
 }
@@ -207,7 +209,9 @@ void TxnRegistry::Write(WriteCall write, MonoTime deadline,
                         UniqueFunction<void(GatewayAnswer)> done) {
   // The writes with one lease share its registrations.
   const bool leased = write.guards != nullptr && !write.guards->leases.empty();
-  Lane& lane = lanes_[(leased ? write.guards->leases.back().value() : next_write_++) % kLanes];
+  const std::uint64_t spread = leased ? write.guards->leases.back().value() : next_write_++;
+  // Delegated writes are evaluated one after the other, so they stay on the combiner's strand.
+  Lane& lane = lanes_[write.is_delegated() ? 0 : spread % kLanes];
   lane.strand->Post(
       [this, &lane, write = std::move(write), deadline, done = std::move(done)]() mutable {
         if (stopping_.load()) {

@@ -33,7 +33,7 @@ class TxnRegistry final : public Transactions {
     std::function<std::optional<kv::ShardRange>(GroupId group, kv::TxnId txn)> held;
     std::function<void(GroupId group, const kv::Obstacle& obstacle)> lingers;
     std::function<void(const kv::LockHolder& holder)> hurry;
-    std::function<void(NodeId coordinator)> probe;
+    std::function<void(NodeId coordinator, kv::TxnId txn)> probe;
     std::function<bool()> resolver_paused = [] { return false; };
     std::size_t open_max = 100'000;
   };
@@ -43,6 +43,12 @@ class TxnRegistry final : public Transactions {
   // Transactions
   void Begin(const TxnOptions& options, MonoTime deadline,
              UniqueFunction<void(StatusOr<std::shared_ptr<Transaction>>)> done) override;
+  bool ShouldDelegate(const TxnOptions& options) override {
+    return combiner_->ShouldDelegate(options);
+  }
+  bool EndDelegation(const TxnOptions& options, const Status& result) override {
+    return combiner_->EndDelegation(options, result);
+  }
   std::vector<TransactionInfo> List() const override;
   Status Abort(kv::TxnId txn) override;
 
@@ -52,6 +58,7 @@ class TxnRegistry final : public Transactions {
   // filled in.
   std::optional<OldestReader> FindOldestReader(Duration age_min) const;
 
+  kv::TxnId first_txn() const { return calls_.first_txn(); }
   Settler& settler() { return *settler_; }
   // Those of them that are here, and have not ended.
   std::vector<kv::TxnId> OpenOf(const std::vector<kv::TxnId>& txns) const;

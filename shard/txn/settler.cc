@@ -98,7 +98,7 @@ Task<> Settler::Watch(Met met) {
     std::optional<kv::ShardRange> held = world_.held(met.group, known.second);
     if (!held || world_.paused()) break;
     world_.lingers(met.group, met.obstacle);
-    world_.probe(met.obstacle.holder.coordinator);
+    world_.probe(met.obstacle.holder.coordinator, known.second);
     const bool settled = co_await Settle(met, *std::move(held));
     if (settled) break;
   }

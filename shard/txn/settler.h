@@ -42,7 +42,7 @@ class Settler {
     // Somebody waits: its coordinator need not gather more before it resolves it.
     std::function<void(const kv::LockHolder& holder)> hurry;
     // The transaction lingers, so its coordinator may be down.
-    std::function<void(NodeId coordinator)> probe;
+    std::function<void(NodeId coordinator, kv::TxnId txn)> probe;
     // While it returns true, no transaction is decided or resolved.
     std::function<bool()> paused = [] { return false; };
   };

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/planted.h"
 #include "base/task_status.h"
 #include "base/timestamp.h"
 #include "kv/format/key_codec.h"
@@ -24,6 +25,9 @@ constexpr Duration kFirstPause = std::chrono::milliseconds(2);
 constexpr Duration kPauseMax = std::chrono::milliseconds(100);
 // Keys that are read in one request.
 constexpr std::size_t kKeysAtOnce = 1'000;
+// These bound the load that the whole cluster can put on its delegate.
+constexpr std::size_t kDelegatedBytesMax = 32 << 20;
+constexpr std::size_t kDelegatedWriteBytesMin = 16 << 10;
 
 GatewayAnswer FailedWrite(Status status) {
   GatewayAnswer answer;
@@ -42,8 +46,8 @@ bool IsRange(const kv::WriteOp& op) { return op.kind == kv::WriteKind::kDeleteRa
 
 // It depends on what the key has: the condition, or whether there is anything to delete.
 bool MustRead(const kv::WriteOp& op) {
-  return !IsRange(op) &&
-         (op.condition != kv::ConditionKind::kNone || op.kind == kv::WriteKind::kDelete);
+  return !IsRange(op) && (op.condition != kv::ConditionKind::kNone ||
+                          op.kind == kv::WriteKind::kDelete || op.keeps_value || op.keeps_lease);
 }
 
 // The first key of the command that is written in any case, whatever there is; of ranges alone the
@@ -56,15 +60,41 @@ std::string AnchorOf(const kv::CommandView& command) {
   return start.empty() ? std::string(1, '\0') : std::string(start);
 }
 
+// Copies the leases of the guards into the operations.
+Status DecodeWithLeases(const WriteCall& write, kv::CommandView& command) {
+  RETURN_IF_ERROR(kv::DecodeCommand(write.command.view(), command));
+  for (std::size_t i = 0; write.guards != nullptr && i < command.ops.size(); ++i) {
+    // The command names its leases if it was meant for one shard, which has split since.
+    if (command.ops[i].lease == 0) command.ops[i].lease = write.guards->LeaseOf(i).value();
+  }
+  return absl::OkStatus();
+}
+
+void AddBranches(const kv::CommandView& command, TxnFootprint& footprint) {
+  using enum kv::Comparison::Field;
+  for (const kv::Predicate& predicate : command.predicates) {
+    for (const kv::Comparison& one : predicate.comparisons) {
+      footprint.keys.Add(command.keyspace, one.keys, KeySet::kRead);
+      if (one.number <= 0 || (one.field != kVersion && one.field != kCreated)) continue;
+      footprint.newest_named =
+          std::max(footprint.newest_named, Timestamp(static_cast<std::uint64_t>(one.number)));
+    }
+  }
+  for (const kv::BranchRead& read : command.reads) {
+    footprint.keys.Add(command.keyspace, {read.key}, KeySet::kRead);
+  }
+}
+
 TxnOptions OptionsFor(const kv::CommandView& command, const WriteGuards& guards) {
   auto footprint = std::make_shared<TxnFootprint>();
-  for (std::size_t i = 0; i < command.ops.size(); ++i) {
-    const kv::WriteOp& op = command.ops[i];
+  for (const kv::WriteOp& op : command.ops) {
     footprint->keys.Add(command.keyspace, op.keys(),
                         MustRead(op) ? KeySet::kRead | KeySet::kWrite : KeySet::kWrite);
     footprint->newest_named = std::max(footprint->newest_named, op.condition_version);
-    if (guards.LeaseOf(i)) footprint->leases.insert(guards.LeaseOf(i));
+    if (op.lease != 0) footprint->leases.emplace(op.lease);
   }
+  AddBranches(command, *footprint);
+  if (guards.delegated) footprint->delegation = TxnFootprint::Delegation::kReceived;
   footprint->session = command.session;
   return {.fence = guards.fence, .footprint = std::move(footprint)};
 }
@@ -80,17 +110,26 @@ GatewayAnswer AnswerWith(const kv::WriteResult& result) {
   return answer;
 }
 
+// The response to a TxnDecline, as the response to its write.
+GatewayAnswer AnswerFromSession(GatewayAnswer answer) {
+  if (auto* result = std::get_if<kv::WriteResult>(&answer.result)) {
+    result->outcome = kv::WriteOutcome::kApplied;  // an earlier try was
+  }
+  answer.origin = {.group = {}, .node = {}, .timestamp = answer.origin.timestamp};  // for them all
+  return answer;
+}
+
 // What the command makes of what there is; how many keys it deletes.
 class Effects {
  public:
   explicit Effects(const kv::CommandView& command) : command_(command) {}
 
-  Status Put(const kv::WriteOp& op, LeaseId lease) {
+  Status Put(const kv::WriteOp& op) {
     return writes_.Add({{.keyspace = command_.keyspace,
                          .key = std::string(op.key),
                          .value = std::string(op.value),
                          .ttl_ms = op.ttl_ms,
-                         .lease = lease}});
+                         .lease = LeaseId(op.lease)}});
   }
   // `was_there`: before the command.
   Status Delete(const std::string& key, bool was_there) {
@@ -123,18 +162,40 @@ class Effects {
 }  // namespace
 
 Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
+  const std::size_t weight =
+      write.is_delegated() ? std::max(write.command.size(), kDelegatedWriteBytesMin) : 0;
+  if (delegated_bytes_ + weight > kDelegatedBytesMax) {
+    co_return FailedWrite(Error(Reason::kOverloaded, "too many contended writes are waiting"));
+  }
+  delegated_bytes_ += weight;
+  GatewayAnswer answer = co_await Retry(std::move(write), deadline);
+  delegated_bytes_ -= weight;
+  co_return answer;
+}
+
+Task<GatewayAnswer> SpanningWrite::Retry(WriteCall write, MonoTime deadline) {
   const WriteGuards no_guards;
   const LocalClient& client = calls_->client();
   Backoff backoff = client.NewBackoff(kFirstPause, kPauseMax);
   for (TxnOptions options;;) {
     auto attempt = std::make_shared<Attempt>();
-    const Status decoded = kv::DecodeCommand(write.command.view(), attempt->command);
+    const Status decoded = DecodeWithLeases(write, attempt->command);
     attempt->guards = write.guards != nullptr ? write.guards.get() : &no_guards;
     if (!decoded.ok()) co_return FailedWrite(decoded);
     if (options.footprint == nullptr) options = OptionsFor(attempt->command, *attempt->guards);
+    if (auto delegated = co_await Delegate(write, options, deadline))
+      co_return *std::move(delegated);
+    attempt->anchor = AnchorOf(attempt->command);
     GatewayAnswer answer;
     answer.status = co_await Begin(attempt, options, deadline);
-    if (answer.status.ok()) answer = co_await Try(attempt, deadline);
+    if (answer.status.ok()) {
+      Task<GatewayAnswer> task =
+          attempt->command.branches() ? TryBranches(attempt, deadline) : Try(attempt, deadline);
+      answer = co_await std::move(task);
+    }
+    if (std::exchange(options.footprint->may_be_repeated, false)) {
+      if (auto first = co_await Recall(attempt.get(), deadline)) co_return *std::move(first);
+    }
     if (!options.first_try) options.first_try = attempt->txn;
     attempt = nullptr;
     if (!RunsAgain(answer.status)) co_return answer;
@@ -151,14 +212,42 @@ Task<GatewayAnswer> SpanningWrite::Run(WriteCall write, MonoTime deadline) {
   }
 }
 
+Task<std::optional<GatewayAnswer>> SpanningWrite::Delegate(WriteCall write, TxnOptions options,
+                                                           MonoTime deadline) {
+  if (!combiner_->ShouldDelegate(options)) co_return std::nullopt;
+  write.guards = ForDelegation(write.guards.get());
+  GatewayAnswer answer = co_await calls_->client().Call(std::move(write), deadline);
+  if (combiner_->EndDelegation(options, answer.status)) co_return std::nullopt;
+  co_return answer;
+}
+
+Task<std::optional<GatewayAnswer>> SpanningWrite::Recall(const Attempt* attempt,
+                                                         MonoTime deadline) {
+  const kv::TxnDecline lookup{.session = attempt->command.session,
+                              .outcome = kv::WriteOutcome::kApplied};
+  if (!lookup.session.client) co_return std::nullopt;
+  std::string anchor = kv::EncodeKey(attempt->command.keyspace, attempt->anchor);
+  GatewayAnswer answer = co_await calls_->Step(attempt->txn, std::move(anchor), lookup, deadline);
+  if (answer.status.ok() &&
+      std::get<kv::WriteResult>(answer.result).outcome != kv::WriteOutcome::kRepeated) {
+    co_return std::nullopt;
+  }
+  co_return AnswerFromSession(std::move(answer));
+}
+
 Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, TxnOptions options,
                                   MonoTime deadline) {
   const LocalClient& client = calls_->client();
-  if (combiner_->ShouldLock(options)) {
+  const bool is_refused =
+      attempt->command.branches() && options.footprint->mode == TxnFootprint::Mode::kAlone;
+  if (!is_refused && combiner_->ShouldLock(options)) {
     const auto begin = [&](auto done) { combiner_->Begin(options, deadline, std::move(done)); };
     auto begun = co_await AwaitResult<std::shared_ptr<Transaction>>(begin);
-    // A node that is stopping begins no transactions, but still finishes its writes.
-    if (!begun.ok() && ReasonOf(begun.status()) != Reason::kNodeStopping) co_return begun.status();
+    // A node that is stopping begins no transactions, but still finishes its own writes.
+    if (!begun.ok() &&
+        (ReasonOf(begun.status()) != Reason::kNodeStopping || attempt->guards->delegated)) {
+      co_return begun.status();
+    }
     attempt->locks = std::move(begun).value_or(nullptr);
   }
   if (attempt->locks != nullptr) {
@@ -179,6 +268,26 @@ Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, TxnOptions o
     attempt->begun = client.Now();
   }
   co_return absl::OkStatus();
+}
+
+Task<GatewayAnswer> SpanningWrite::TryBranches(std::shared_ptr<Attempt> attempt,
+                                               MonoTime deadline) {
+  if (attempt->combined != nullptr) {
+    const Status evaluated =
+        co_await attempt->branches.emplace(attempt->combined, &attempt->command, deadline).Run();
+    if (evaluated.ok()) {
+      GatewayAnswer answer = co_await Try(attempt, deadline);
+      if (answer.status.ok()) {
+        std::get<kv::WriteResult>(answer.result).reads = attempt->branches->TakeReads();
+      }
+      co_return answer;
+    }
+    if (ReasonOf(evaluated) != Reason::kBatchTooLarge) co_return FailedWrite(evaluated);
+  }
+  kv::TxnDecline decline{.outcome = kv::WriteOutcome::kTooLarge, .seen_at = attempt->start};
+  if (!Planted(Plant::kDelegateRefusalForgotten)) decline.session = attempt->command.session;
+  GatewayAnswer declined = co_await Decline(std::move(attempt), decline, deadline);
+  co_return declined;
 }
 
 Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTime deadline) {
@@ -205,11 +314,9 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   Effects effects(command);
   std::size_t ranges = 0;
   Status added;
-  for (std::size_t i = 0; i < command.ops.size(); ++i) {
-    const kv::WriteOp& op = command.ops[i];
+  for (const kv::WriteOp& op : command.ops) {
     if (op.kind == kv::WriteKind::kPut) {
-      // The command names its leases if it was meant for one shard, which has split since.
-      added = effects.Put(op, op.lease != 0 ? LeaseId(op.lease) : attempt->guards->LeaseOf(i));
+      added = effects.Put(op);
     } else if (op.kind == kv::WriteKind::kDelete) {
       added = effects.Delete(std::string(op.key), attempt->found.find(op.key)->second.found);
     } else {
@@ -226,11 +333,14 @@ Task<GatewayAnswer> SpanningWrite::Try(std::shared_ptr<Attempt> attempt, MonoTim
   }
   if (!added.ok()) co_return FailedWrite(added);
   if (attempt->combined != nullptr) {
-    const kv::WriteResult result{.affected = effects.affected()};
+    kv::WriteResult result{.affected = effects.affected()};
+    if (attempt->branches && !Planted(Plant::kDelegatedBranchForgotten)) {
+      result.failed_op = attempt->branches->failed_predicates();
+    }
     GatewayAnswer answer = co_await CommitCombined(attempt, std::move(effects.writes()), result);
     co_return answer;
   }
-  const std::string anchor = AnchorOf(command);
+  const std::string& anchor = attempt->anchor;
   effects.writes().Anchor({command.keyspace, anchor});
   CommitRequest request;
   request.txn = attempt->txn;
@@ -275,7 +385,7 @@ Task<GatewayAnswer> SpanningWrite::CommitCombined(std::shared_ptr<Attempt> attem
   const kv::CommandView& command = attempt->command;
   std::optional<AnchoredResult> session;
   if (command.session.client) {
-    session = AnchoredResult{{command.keyspace, AnchorOf(command)}, command.session, result};
+    session = AnchoredResult{{command.keyspace, attempt->anchor}, command.session, result};
   }
   const StatusOr<Timestamp> at = co_await AwaitResult<Timestamp>([&](auto done) {
     attempt->combined->Submit({std::move(writes), std::move(session), std::move(done)});
@@ -396,13 +506,9 @@ Task<GatewayAnswer> SpanningWrite::Decline(std::shared_ptr<Attempt> attempt, kv:
     co_return answer;
   }
   if (!decline.session.client) co_return AnswerWith(declined);
-  std::string anchor = kv::EncodeKey(attempt->command.keyspace, AnchorOf(attempt->command));
+  std::string anchor = kv::EncodeKey(attempt->command.keyspace, attempt->anchor);
   GatewayAnswer answer = co_await calls_->Step(attempt->txn, std::move(anchor), decline, deadline);
-  if (auto* result = std::get_if<kv::WriteResult>(&answer.result)) {
-    result->outcome = kv::WriteOutcome::kApplied;  // an earlier try was
-  }
-  answer.origin = {.group = {}, .node = {}, .timestamp = answer.origin.timestamp};  // for them all
-  co_return answer;
+  co_return AnswerFromSession(std::move(answer));
 }
 
 }  // namespace flotilla

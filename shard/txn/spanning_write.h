@@ -13,12 +13,16 @@
 // that commits it. A condition that does not hold is remembered there as well, before it is told:
 // else a try that is under way elsewhere might yet be committed, or have made it so.
 //
+// A contended write is delegated. Its delegate runs it here too, also if it branches. Only a
+// combined commit can record branches in a session, so otherwise it refuses those as too large.
+//
 // On the strand of its scope.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +31,7 @@
 #include "base/task.h"
 #include "kv/format/command.h"
 #include "shard/api/transactions.h"
+#include "shard/txn/branch_evaluator.h"
 #include "shard/txn/calls.h"
 #include "shard/txn/combiner.h"
 #include "shard/txn/coordinator.h"
@@ -61,13 +66,23 @@ class SpanningWrite {
     LockOwner owner;
     kv::CommandView command;              // views into the encoded one
     const WriteGuards* guards = nullptr;  // Run() owns them.
+    // The same for all attempts, whichever branches they take.
+    std::string anchor;
+    std::optional<BranchEvaluator> branches;
     std::map<std::string, kv::GetResult, std::less<>> found;
     // The keys of range i of the command.
     std::vector<std::vector<std::string>> ranges;
     ReadSet reads;
   };
+  Task<GatewayAnswer> Retry(WriteCall write, MonoTime deadline);
+  // Returns nothing if this node has to run the write.
+  Task<std::optional<GatewayAnswer>> Delegate(WriteCall write, TxnOptions options,
+                                              MonoTime deadline);
+  // The result of an earlier copy of the write, if its session has one. It takes no locks.
+  Task<std::optional<GatewayAnswer>> Recall(const Attempt* attempt, MonoTime deadline);
   // Sets the attempt's timestamps, and takes the locks if there is contention.
   Task<Status> Begin(std::shared_ptr<Attempt> attempt, TxnOptions options, MonoTime deadline);
+  Task<GatewayAnswer> TryBranches(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Try(std::shared_ptr<Attempt> attempt, MonoTime deadline);
   Task<GatewayAnswer> Commit(std::shared_ptr<Attempt> attempt, CommitRequest request,
                              MonoTime deadline);
@@ -85,6 +100,8 @@ class SpanningWrite {
   TxnCalls* const calls_;
   Coordinator* const coordinator_;
   Combiner* const combiner_;
+  // The weight of the delegated writes that it is running.
+  std::size_t delegated_bytes_ = 0;
 };
 
 }  // namespace flotilla

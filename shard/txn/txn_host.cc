@@ -24,13 +24,9 @@ constexpr std::uint64_t kRecordLingersMs = 2'000;
 
 TxnHost::TxnHost(const Options& options, const World& world)
     : world_(world),
-      probe_(options.probe_timeout,
-             {.clock = world.clock,
-              .calls = world.calls,
-              .on_silent =
-                  [this](NodeId node) {
-                    world_.control->Post([this, node] { TakeOverFrom(node); });
-                  }}),
+      probe_(options.probe_timeout, {.clock = world.clock,
+                                     .calls = world.calls,
+                                     .on_orphans = std::bind_front(&TxnHost::OnOrphans, this)}),
       registry_(RegistryWorld(options.open_max)),
       lock_watch_(LockWatchWorld()) {
   world_.calls->Handle(raft::PeerMethod::kHurry, [this](NodeId, std::uint64_t, const Bytes& body,
@@ -57,7 +53,7 @@ TxnRegistry::World TxnHost::RegistryWorld(std::size_t open_max) {
     if (const auto replica = world_.replicas->Find(group)) replica->RefuseYounger(obstacle);
   };
   world.hurry = [this](const kv::LockHolder& holder) { Hurry(holder); };
-  world.probe = [this](NodeId coordinator) { Probe(coordinator); };
+  world.probe = std::bind_front(&TxnHost::Probe, this);
   world.resolver_paused = world_.resolver_paused;
   world.open_max = open_max;
   return world;
@@ -70,9 +66,12 @@ LockWatch::World TxnHost::LockWatchWorld() {
           .self = [this] { return world_.router->self(); },
           .directory_leader = [this] { return world_.replicas->LeaderOf(kDirectoryGroup); },
           .replicas = [this] { return world_.replicas->All(); },
-          .open = [this](const std::vector<kv::TxnId>& txns) { return registry_.OpenOf(txns); },
+          .open =
+              [this](const std::vector<kv::TxnId>& txns) {
+                return txns.empty() ? std::vector{registry_.first_txn()} : registry_.OpenOf(txns);
+              },
           .stopped_nodes = [this] { return StoppedNodes(); },
-          .probe = [this](NodeId coordinator) { Probe(coordinator); }};
+          .probe = std::bind_front(&TxnHost::Probe, this)};
 }
 
 std::set<NodeId> TxnHost::StoppedNodes() const {
@@ -94,16 +93,23 @@ void TxnHost::Hurry(const kv::LockHolder& holder) {
   }
 }
 
-void TxnHost::Probe(NodeId coordinator) {
-  if (coordinator && coordinator != world_.router->self()) probe_.Probe(coordinator);
+void TxnHost::Probe(NodeId coordinator, kv::TxnId txn) {
+  if (!coordinator) return;
+  if (coordinator != world_.router->self()) return probe_.Probe(coordinator, txn);
+  if (const kv::TxnId first = registry_.first_txn(); txn < first) OnOrphans(coordinator, first);
 }
 
-void TxnHost::TakeOverFrom(NodeId coordinator) {
-  lock_watch_.ReleaseLocksOf(coordinator);
+void TxnHost::OnOrphans(NodeId coordinator, kv::TxnId before) {
+  world_.control->Post([=, this] { TakeOverFrom(coordinator, before); });
+}
+
+void TxnHost::TakeOverFrom(NodeId coordinator, kv::TxnId before) {
+  lock_watch_.ReleaseLocksOf(coordinator, before);
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
     if (!replica->leads()) continue;
     for (const kv::Obstacle& one : replica->store().locks().Holders(kTakenOverMax)) {
-      if (one.holder.coordinator == coordinator) registry_.settler().TakeOver(replica->id(), one);
+      if (one.holder.coordinator != coordinator || one.holder.txn >= before) continue;
+      registry_.settler().TakeOver(replica->id(), one);
     }
   }
 }

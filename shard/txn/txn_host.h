@@ -67,9 +67,11 @@ class TxnHost {
   std::set<NodeId> StoppedNodes() const;
   // Asks the transaction's coordinator to resolve its intents without delay.
   void Hurry(const kv::LockHolder& holder);
-  void Probe(NodeId coordinator);
+  void Probe(NodeId coordinator, kv::TxnId txn);
   // Ends the transactions of a silent coordinator in the groups that this node leads.
-  void TakeOverFrom(NodeId coordinator);
+  void TakeOverFrom(NodeId coordinator, kv::TxnId before);
+  // The same, from any thread.
+  void OnOrphans(NodeId coordinator, kv::TxnId before);
 
   const World world_;
   CoordinatorProbe probe_;

@@ -29,6 +29,9 @@ struct CallWriter {
 
   void operator()(const WriteCall& call) const {
     out.set_command_bytes(frame.AddPayload(call.command.view()));
+    if (!call.is_delegated()) return;
+    RequestMessage::Delegation& delegation = *out.mutable_delegation();
+    for (const LeaseId lease : call.guards->leases) delegation.add_lease_ids(lease.value());
   }
   void operator()(const GetCall& call) const {
     RequestMessage::Get& get = *out.mutable_get();
@@ -127,7 +130,7 @@ struct CallReader {
       case RequestMessage::kCommandBytes: {
         std::string_view command;
         if (!frame.TakePayload(in.command_bytes(), command)) return false;
-        out.call = WriteCall{.command = Bytes(body.owner(), command)};
+        out.call = WriteCall{.command = Bytes(body.owner(), command), .guards = GuardsOf(in)};
         return true;
       }
       case RequestMessage::kGet:
@@ -161,6 +164,12 @@ struct CallReader {
   }
 
  private:
+  static std::shared_ptr<const WriteGuards> GuardsOf(const RequestMessage& in) {
+    if (!in.has_delegation()) return nullptr;
+    WriteGuards guards;
+    for (const std::uint64_t lease : in.delegation().lease_ids()) guards.leases.emplace_back(lease);
+    return ForDelegation(&guards);
+  }
   bool Read(const RequestMessage::Get& in, GetCall& call) const {
     call.key = in.key();
     if (in.has_reader()) call.reader = FromMessage(in.reader());
@@ -224,7 +233,7 @@ struct CallReader {
     lock.keys_only = in.keys_only();
     lock.early = in.early();
     return ReadEnum(in.strength(), LockStrength::kShare, LockStrength::kUpdate, lock.strength) &&
-           ReadEnum(in.wait_policy(), LockPatience::kWait, LockPatience::kSkipLocked,
+           ReadEnum(in.wait_policy(), LockPatience::kWait, LockPatience::kWaitForIntents,
                     lock.patience);
   }
 };

@@ -23,7 +23,7 @@ var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
 	mode      = flag.String("mode", "", "fill, put, get, update or hot")
 	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
-	second    = flag.String("second", "", "hot also puts a key after \"m\": same or own; disjoint and wide put 2 and 8 new keys")
+	second    = flag.String("second", "", "hot also puts a key after \"m\": same or own; disjoint and wide put 2 and 8 new keys, random 2 of 200")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
 	size      = flag.Int("bytes", 256, "the size of a value")
@@ -143,6 +143,10 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 					fresh := fmt.Sprintf("%c/%d/%d", prefix, worker, start.UnixNano())
 					writes = append(writes, clientv3.OpPut(fresh, "v"))
 				}
+			}
+			if *second == "random" {
+				writes = []clientv3.Op{clientv3.OpPut(fmt.Sprint("a/", rand.Intn(100)), "v"),
+					clientv3.OpPut(fmt.Sprint("z/", rand.Intn(100)), "v")}
 			}
 			response := must(client.Txn(background).If(conditions...).Then(writes...).Else(get).Commit())
 			if revision = response.Header.Revision; !response.Succeeded {

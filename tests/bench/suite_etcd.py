@@ -74,6 +74,7 @@ def etcd_spanning(run):
     """The same transactions, with a second put in another shard."""
     cases = {shape: {"shape": shape, "second": "same"} for shape in (*HOT_SHAPES, "blind")}
     cases["refresh, own second key"] = {"shape": "refresh", "second": "own"}
+    cases["blind, 2 of 200 keys"] = {"shape": "blind", "second": "random"}
     cases["blind, two new keys"] = {"shape": "blind", "second": "disjoint"}
     compare_hot(run, cases, (2, 50, 500), split_at=["m"])
     compare_hot(run, {"blind, new keys in 8 shards": {"shape": "blind", "second": "wide"}},

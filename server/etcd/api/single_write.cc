@@ -161,6 +161,15 @@ bool DeletesWhatItPuts(const kv::CommandView& command) {
   return false;
 }
 
+std::optional<SingleWrite> WithBranches(const pb::TxnRequest& request, const Keyspace& keyspace) {
+  SingleWrite write{.command = {.keyspace = keyspace.id}};
+  if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
+      write.command.ops.empty() || DeletesWhatItPuts(write.command)) {
+    return std::nullopt;
+  }
+  return write;
+}
+
 }  // namespace
 
 const std::string* KeyReadBy(const pb::RequestOp& op) {
@@ -182,16 +191,20 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain)) {
     return std::nullopt;
   }
-  SingleWrite write{.command = {.keyspace = keyspace.id}};
-  if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
-      write.command.ops.empty() || DeletesWhatItPuts(write.command)) {
-    return std::nullopt;
-  }
-  if (AllowsBranches(image, write.command)) return write;
+  std::optional<SingleWrite> write = WithBranches(request, keyspace);
+  if (!write || AllowsBranches(image, write->command)) return write;
   // Keys of other shards can be read afterwards.
-  write.command.reads.clear();
-  if (AllowsBranches(image, write.command)) return write;
+  write->command.reads.clear();
+  if (AllowsBranches(image, write->command)) return write;
   return std::nullopt;
+}
+
+std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request,
+                                            const Keyspace& keyspace) {
+  std::optional<SingleWrite> write = WithBranches(request, keyspace);
+  if (!write || !kv::ValidateCommand(write->command).ok()) return std::nullopt;
+  write->guards = ForDelegation(write->guards.get());
+  return write;
 }
 
 std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace) {

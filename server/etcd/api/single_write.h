@@ -24,6 +24,9 @@ struct SingleWrite {
 // it deletes a key that it also puts.
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image);
+// The same for a delegate, which can evaluate it across shards.
+std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request,
+                                            const Keyspace& keyspace);
 // The key whose state before the transaction the operation's response needs, if it is just one.
 const std::string* KeyReadBy(const pb::RequestOp& op);
 

@@ -7,7 +7,6 @@
 
 #include "base/planted.h"
 #include "server/etcd/api/range.h"
-#include "server/etcd/api/single_write.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 
@@ -129,7 +128,18 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
       write.reset();
     }
   }
+  return Send(std::move(write));
+}
+
+Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TryDelegation() {
+  const bool contended = context_->backend().node().transactions().ShouldDelegate(options_);
+  return Send(contended ? AsDelegatedWrite(*request_, context_->keyspace) : std::nullopt);
+}
+
+Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
+    std::optional<SingleWrite> write) {
   if (!write) co_return std::nullopt;
+  Backend& backend = context_->backend();
   // These come first, because they may fail. A transaction then finds out whether that matters.
   std::map<const pb::RangeRequest*, pb::RangeResponse> past;
   for (const pb::RangeRequest* const range : write->past_ranges) {
@@ -137,8 +147,11 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
     const Status read = co_await ReadPastRange(context_, now, range, &past[range]);
     if (!read.ok()) co_return std::nullopt;
   }
-  const GatewayAnswer answer =
-      co_await backend.Write(std::move(write->command), std::move(write->guards));
+  const GatewayAnswer answer = co_await backend.Write(std::move(write->command), write->guards);
+  if (write->guards != nullptr && write->guards->delegated &&
+      backend.node().transactions().EndDelegation(options_, answer.status)) {
+    co_return std::nullopt;
+  }
   // In a branching command, a failed condition is a missing key whose value or lease is to be kept.
   if (ReasonOf(answer.status) == Reason::kConditionFailed ||
       (!write->predicates.empty() && IsTooLargeForOneEntry(answer.status))) {
@@ -191,6 +204,8 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
       options_.footprint = std::make_shared<TxnFootprint>();
       Declare(*request_, context_->keyspace, *options_.footprint);
     }
+    CO_ASSIGN_OR_RETURN(const auto delegated, co_await TryDelegation());
+    if (delegated) co_return *delegated;
     const auto begin = [&](auto done) {
       backend.node().transactions().Begin(options_, deadline, std::move(done));
     };

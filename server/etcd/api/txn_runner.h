@@ -8,8 +8,8 @@
 //
 // A commit checks only what has decided the writes. Ranges and previous values that it does not
 // return are read after it, just below its timestamp, so the contenders for a lock do not conflict
-// over their prefix. etcd never refuses a request for contention, so after a conflict it is retried
-// as part of a combined commit.
+// over their prefix. etcd never refuses a request for contention, so after a conflict it is
+// delegated as a branching command, or else retried as part of a combined commit on this node.
 //
 // Front end's strand. It must outlive its task.
 #pragma once
@@ -20,6 +20,7 @@
 #include <string>
 #include <vector>
 
+#include "server/etcd/api/single_write.h"
 #include "server/etcd/api/snapshot.h"
 #include "shard/api/footprint.h"
 
@@ -54,8 +55,10 @@ class TxnRunner {
     std::shared_ptr<const std::vector<kv::GetResult>> reads = {};
   };
 
-  // Nothing if the request has to run as a transaction.
+  // These return nothing if the request has to run as a transaction.
   Task<StatusOr<std::optional<Outcome>>> TrySingleWrite();
+  Task<StatusOr<std::optional<Outcome>>> TryDelegation();
+  Task<StatusOr<std::optional<Outcome>>> Send(std::optional<SingleWrite> write);
   // Adds the steps that the write has taken in this transaction, and in those nested in it.
   void FollowBranches(const std::vector<const pb::TxnRequest*>& predicates,
                       const kv::WriteResult& result, const pb::TxnRequest& request,

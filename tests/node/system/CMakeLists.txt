@@ -28,6 +28,7 @@ flotilla_test(txn_coordination_test PRECOMPILED node_tests
     blocked_commits_test.cc
     combining_test.cc
     contention_test.cc
+    delegation_test.cc
     isolation_test.cc
     early_reads_test.cc
     snapshot_rules_test.cc

@@ -239,6 +239,26 @@ TEST_F(Combining, APrepareThatHasLostItsLockDoesNotWaitForTheNewHolder) {
   EXPECT_LT(world_.loop().now(), soon);
 }
 
+TEST_F(Combining, NothingWaitsForTheTransactionsOfACoordinatorThatHasRestarted) {
+  for (int node = 0; node < 3; ++node) {
+    const std::string key = At(keyspace_, "z").first;
+    const std::string anchor = At(keyspace_, "a").first;
+    const kv::TxnId txn = Begin(node)->id();
+    kv::TxnPrepare prepare{.anchor = anchor,
+                           .part = 1,
+                           .valid_until_ms = MillisecondsOf(Timestamp(txn.value())) + 10'000,
+                           .coordinator = world_.IdentityOf(node),
+                           .writes = {{.key = key, .value = "orphan"}}};
+    ASSERT_TRUE(Take(node, txn, key, std::move(prepare)).status.ok());
+    world_.cluster().Crash(node);
+    world_.cluster().Start(node);
+    ASSERT_TRUE(world_.Await([&] { return world_.AllReady(); }));
+    const MonoTime soon = Soon(std::chrono::seconds(1));
+    CommitOf(world_.Begin((node + 1) % 3, Puts(keyspace_, {{"z", "later"}})));
+    EXPECT_LT(world_.loop().now(), soon) << node;
+  }
+}
+
 TEST_F(Combining, OthersCommitATransactionWhoseCoordinatorDiedAfterARelease) {
   const std::vector parts{At(keyspace_, "a"), At(keyspace_, "z")};
   const Txn txn = Begin(0);
