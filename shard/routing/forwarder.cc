@@ -10,10 +10,25 @@
 #include "shard/wire/forward_codec.h"
 
 namespace flotilla {
+namespace {
 
-Forwarder::Forwarder(std::uint64_t first_id, const Clock* clock, raft::PeerCalls* calls,
-                     LeaderCache* leaders, RetryQueue* retries)
-    : clock_(clock), calls_(calls), leaders_(leaders), retries_(retries), next_id_(first_id) {
+constexpr Duration kLinkRecoveryMax = std::chrono::seconds(3);
+constexpr Duration kRepeatAfter = std::chrono::milliseconds(500);
+constexpr Duration kRepeatCheckPeriod = kRepeatAfter / 4;
+// These two keep the copies from overloading a link that broke under load.
+constexpr Duration kRepeatAgainAfter = 3 * kRepeatAfter;
+constexpr std::size_t kRepeatedBytesMax = 2 << 20;
+
+}  // namespace
+
+Forwarder::Forwarder(std::uint64_t first_id, const Clock* clock, Strand* strand,
+                     raft::PeerCalls* calls, LeaderCache* leaders, RetryQueue* retries)
+    : clock_(clock),
+      strand_(strand),
+      calls_(calls),
+      leaders_(leaders),
+      retries_(retries),
+      next_id_(first_id) {
   calls_->Handle(raft::PeerMethod::kForwardAnswers,
                  [this](NodeId, std::uint64_t id, const Bytes& body,
                         const raft::PeerCalls::Reply&) { OnResponses(id, body); });
@@ -23,13 +38,18 @@ void Forwarder::Forward(GroupId group, NodeId to, std::vector<Ticket> tickets, r
   std::erase_if(tickets, [](const Ticket& ticket) { return !ticket.batch->Begin(ticket.slot); });
   const auto weigh = [](const Ticket& ticket) { return WeightOf(ticket.request()); };
   SendInChunks(std::move(tickets), weigh, [&](std::vector<Ticket> chunk) {
-    Bytes body(EncodeForwardedRequests(group, chunk, clock_->Now(), term));
+    const MonoTime now = clock_->Now();
+    Bytes body(EncodeForwardedRequests(group, chunk, now, term));
     std::uint64_t id = 0;
     {
       const MutexLock lock(mutex_);
       id = next_id_++;
       const std::size_t open = chunk.size();
-      in_flight_[id] = {.group = group, .to = to, .tickets = std::move(chunk), .open = open};
+      in_flight_[id] = {.group = group,
+                        .to = to,
+                        .tickets = std::move(chunk),
+                        .open = open,
+                        .overdue_at = now + kRepeatAfter};
     }
     calls_->Notify(to, raft::PeerMethod::kForwardRequests, id, std::move(body));
   });
@@ -113,6 +133,42 @@ void Forwarder::Recall(Select select, bool idempotent_only) {
 
 void Forwarder::OnUnreachable(NodeId node) {
   Recall([&](const Message& message) { return message.to == node; }, /*idempotent_only=*/false);
+  {
+    const MutexLock lock(mutex_);
+    if (!broken_at_.insert_or_assign(node, clock_->Now()).second) return;
+  }
+  strand_->After(kRepeatAfter, [this, node] { RepeatOverdue(node); });
+}
+
+void Forwarder::RepeatOverdue(NodeId node) {
+  const MonoTime now = clock_->Now();
+  // A copy has the ids of its original, so the first response to either counts.
+  std::map<std::uint64_t, ForwardedRequests> copies;
+  bool recovered = false;
+  {
+    const MutexLock lock(mutex_);
+    recovered = now - broken_at_.at(node) > kLinkRecoveryMax;
+    if (recovered) broken_at_.erase(node);
+    for (auto& [id, message] : in_flight_) {
+      if (message.to != node || now < message.overdue_at) continue;
+      message.overdue_at = now + kRepeatAgainAfter;
+      for (std::size_t i = 0; i < message.tickets.size(); ++i) {
+        const Ticket& ticket = message.tickets[i];
+        if (!ticket.batch || WeightOf(ticket.request()) > kRepeatedBytesMax ||
+            !IsIdempotent(ticket.request()) || !ticket.batch->Lost(ticket.slot) ||
+            !ticket.batch->Begin(ticket.slot)) {
+          continue;
+        }
+        copies[id].group = message.group;
+        copies[id].requests.emplace_back(ticket.request()).id = i;
+      }
+    }
+  }
+  for (const auto& [id, copy] : copies) {
+    calls_->Notify(node, raft::PeerMethod::kForwardRequests, id,
+                   Bytes(EncodeForwardedRequests(copy, now)));
+  }
+  if (!recovered) strand_->After(kRepeatCheckPeriod, [this, node] { RepeatOverdue(node); });
 }
 
 void Forwarder::OnReconnected(NodeId node) {

@@ -14,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/executor.h"
 #include "base/mutex.h"
 #include "raft/peer_calls.h"
 #include "shard/request/pending_batch.h"
@@ -26,7 +27,7 @@ class Forwarder {
  public:
   // Handles PeerMethod::kForwardAnswers. Messages are numbered from `first_id`. All pointers
   // outlive the forwarder.
-  Forwarder(std::uint64_t first_id, const Clock* clock, raft::PeerCalls* calls,
+  Forwarder(std::uint64_t first_id, const Clock* clock, Strand* strand, raft::PeerCalls* calls,
             LeaderCache* leaders, RetryQueue* retries);
 
   // Sends requests of one group to `to`. Skips those that are in flight or have a response.
@@ -37,6 +38,9 @@ class Forwarder {
   // Parks the idempotent requests that went to `node`, whose responses may have been dropped.
   void OnReconnected(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Parks the idempotent requests that went to `node`. The others fail with OUTCOME_UNKNOWN.
+  // The two directions of a link recover at different times, and responses are dropped without
+  // notice in between. So for a few seconds, idempotent requests to `node` are repeated if they
+  // take long.
   void OnUnreachable(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Parks the group's idempotent requests that went to another node than `leader`, because a former
   // leader may be paused or cut off. The others keep waiting for their response. `leader` is zero
@@ -57,8 +61,10 @@ class Forwarder {
     std::vector<Ticket> tickets;
     // The number of tickets that were not taken out.
     std::size_t open = 0;
+    MonoTime overdue_at;
   };
 
+  void RepeatOverdue(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   void OnResponses(std::uint64_t id, const Bytes& body) ABSL_LOCKS_EXCLUDED(mutex_);
   // Takes the requests out of the messages for which `select` holds. Their destination may or may
   // not have executed them, so they are parked if they are idempotent and fail otherwise.
@@ -66,6 +72,7 @@ class Forwarder {
   void Recall(Select select, bool idempotent_only) ABSL_LOCKS_EXCLUDED(mutex_);
 
   const Clock* const clock_;
+  Strand* const strand_;
   raft::PeerCalls* const calls_;
   LeaderCache* const leaders_;
   RetryQueue* const retries_;
@@ -73,6 +80,8 @@ class Forwarder {
   Mutex mutex_;
   std::uint64_t next_id_ ABSL_GUARDED_BY(mutex_);
   std::map<std::uint64_t, Message> in_flight_ ABSL_GUARDED_BY(mutex_);
+  // When each link last broke, if that is recent. Each entry has a timer for RepeatOverdue().
+  std::map<NodeId, MonoTime> broken_at_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla

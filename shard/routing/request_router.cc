@@ -84,7 +84,7 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                 .misplaced_timeout = options.misplaced_timeout,
                 .missing_quorum = options.missing_quorum},
                clock, strand, &admission_, this),
-      forwarder_(options.first_forward, clock, calls, &leaders_, &retries_),
+      forwarder_(options.first_forward, clock, strand, calls, &leaders_, &retries_),
       announcer_({.strand = strand,
                   .calls = calls,
                   .directory = directory,

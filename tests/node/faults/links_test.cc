@@ -62,6 +62,24 @@ TEST(Reconnection, ARequestWhoseResponseWasDroppedIsSentAgain) {
   EXPECT_EQ(NodeWorld::ValueOf(world.Wait(read)), "v");
 }
 
+TEST(Reconnection, AResponseThatIsDroppedAfterTheLinkSeemsToWorkIsRequestedAgain) {
+  NodeWorld world;
+  const int leader = world.AwaitLeader();
+  const int follower = (leader + 1) % 3;
+  const NodeId follower_id = world.IdentityOf(follower);
+  ASSERT_TRUE(world.Put(follower, "k", "v").status.ok());
+  world.network().BreakConnection(sim::SimCluster::AddressOf(follower), world.IdentityOf(leader));
+  world.RunFor(milliseconds(600));
+  world.network().DropIf(
+      [=](const raft::PeerMessage& message) { return message.to == follower_id; });
+  const NodeWorld::Answer read = world.Begin(follower, NodeWorld::Get("k"));
+  world.RunFor(milliseconds(30));
+  EXPECT_FALSE(read->has_value());
+  world.network().DropIf(nullptr);
+  ASSERT_TRUE(world.Await([&] { return read->has_value(); }, seconds(1)));
+  EXPECT_EQ(NodeWorld::ValueOf(world.Wait(read)), "v");
+}
+
 TEST(LinkTable, APauseOfThisProcessBreaksNoLink) {
   LinkTable table;
   MonoTime now;

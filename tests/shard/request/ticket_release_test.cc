@@ -53,7 +53,7 @@ TEST_F(TicketRelease, OfAForwardedRequestThatHasExpired) {
   AdmissionControl admission(100, 1 << 20);
   LeaderCache leaders(&calls, &directory, [] {});
   RetryQueue retries({}, &loop, &strand, &admission, &router);
-  Forwarder forwarder(1, &loop, &calls, &leaders, &retries);
+  Forwarder forwarder(1, &loop, &strand, &calls, &leaders, &retries);
   const auto forward = [&] { forwarder.Forward(kGroup, kNode2, TicketsFor({GetCall{}})); };
   forwarder.Forward(kGroup, kNode2, {TicketThatCalls(forward)});
   Expire();

@@ -40,7 +40,7 @@ class ForwarderTest : public Fixture {
   AdmissionControl admission_{100, 1 << 20};
   LeaderCache leaders_{&calls, &directory, [] {}};
   RetryQueue retries_{{}, &loop, &strand, &admission_, &router};
-  Forwarder forwarder_{kFirstId, &loop, &calls, &leaders_, &retries_};
+  Forwarder forwarder_{kFirstId, &loop, &strand, &calls, &leaders_, &retries_};
 };
 
 TEST_F(ForwarderTest, MatchesResponsesAndIgnoresStrayOnes) {
