@@ -102,8 +102,13 @@ func (w *worker) repeat(request func(context.Context) error) {
 	}
 }
 
+// The first grants hold it, so that no fault is injected before they have ended.
+var settingUp sync.RWMutex
+
 // Holds a lease as Patroni does, and replaces it if it is lost.
 func (w *worker) holdLease() func() clientv3.LeaseID {
+	settingUp.RLock()
+	defer settingUp.RUnlock()
 	var id atomic.Int64
 	grant := func(ctx context.Context) error {
 		granted, err := w.Grant(ctx, leaseSeconds)
@@ -242,6 +247,8 @@ func main() {
 		}
 	}
 	time.Sleep(2 * time.Second)
+	settingUp.Lock()
+	settingUp.Unlock()
 	mutex.Lock()
 	for _, one := range results {
 		*one = figures{lastSuccess: time.Now()}
