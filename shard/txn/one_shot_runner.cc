@@ -76,6 +76,10 @@ void OneShotRunner::Branched(const GatewayAnswer& answer) {
 }
 
 void OneShotRunner::Delegated(const GatewayAnswer& answer) {
+  // These also end the writes of a node that is being destroyed, whose transactions may be gone.
+  const Reason reason = ReasonOf(answer.status);
+  if (reason == Reason::kNodeStopping || reason == Reason::kOutcomeUnknown)
+    return End(answer.status);
   if (world_.transactions->EndDelegation({.footprint = footprint_}, answer.status))
     return Transact();
   Branched(answer);

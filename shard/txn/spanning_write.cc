@@ -15,6 +15,7 @@
 #include "kv/format/key_codec.h"
 #include "kv/types/limits.h"
 #include "shard/request/answers.h"
+#include "shard/txn/command_footprint.h"
 #include "shard/txn/commit_guards.h"
 #include "shard/txn/condition.h"
 
@@ -40,63 +41,6 @@ bool RunsAgain(const Status& status) {
   const Reason reason = ReasonOf(status);
   return reason == Reason::kTxnConflict || reason == Reason::kDeadlock ||
          reason == Reason::kTxnAborted || reason == Reason::kTimestampTooOld;
-}
-
-bool IsRange(const kv::WriteOp& op) { return op.kind == kv::WriteKind::kDeleteRange; }
-
-// It depends on what the key has: the condition, or whether there is anything to delete.
-bool MustRead(const kv::WriteOp& op) {
-  return !IsRange(op) && (op.condition != kv::ConditionKind::kNone ||
-                          op.kind == kv::WriteKind::kDelete || op.keeps_value || op.keeps_lease);
-}
-
-// The first key of the command that is written in any case, whatever there is; of ranges alone the
-// first that the first of them can have.
-std::string AnchorOf(const kv::CommandView& command) {
-  for (const kv::WriteOp& op : command.ops) {
-    if (!IsRange(op)) return std::string(op.key);
-  }
-  const std::string_view start = command.ops.front().key;
-  return start.empty() ? std::string(1, '\0') : std::string(start);
-}
-
-// Copies the leases of the guards into the operations.
-Status DecodeWithLeases(const WriteCall& write, kv::CommandView& command) {
-  RETURN_IF_ERROR(kv::DecodeCommand(write.command.view(), command));
-  for (std::size_t i = 0; write.guards != nullptr && i < command.ops.size(); ++i) {
-    // The command names its leases if it was meant for one shard, which has split since.
-    if (command.ops[i].lease == 0) command.ops[i].lease = write.guards->LeaseOf(i).value();
-  }
-  return absl::OkStatus();
-}
-
-void AddBranches(const kv::CommandView& command, TxnFootprint& footprint) {
-  using enum kv::Comparison::Field;
-  for (const kv::Predicate& predicate : command.predicates) {
-    for (const kv::Comparison& one : predicate.comparisons) {
-      footprint.keys.Add(command.keyspace, one.keys, KeySet::kRead);
-      if (one.number <= 0 || (one.field != kVersion && one.field != kCreated)) continue;
-      footprint.newest_named =
-          std::max(footprint.newest_named, Timestamp(static_cast<std::uint64_t>(one.number)));
-    }
-  }
-  for (const kv::BranchRead& read : command.reads) {
-    footprint.keys.Add(command.keyspace, {read.key}, KeySet::kRead);
-  }
-}
-
-TxnOptions OptionsFor(const kv::CommandView& command, const WriteGuards& guards) {
-  auto footprint = std::make_shared<TxnFootprint>();
-  for (const kv::WriteOp& op : command.ops) {
-    footprint->keys.Add(command.keyspace, op.keys(),
-                        MustRead(op) ? KeySet::kRead | KeySet::kWrite : KeySet::kWrite);
-    footprint->newest_named = std::max(footprint->newest_named, op.condition_version);
-    if (op.lease != 0) footprint->leases.emplace(op.lease);
-  }
-  AddBranches(command, *footprint);
-  if (guards.delegated) footprint->delegation = TxnFootprint::Delegation::kReceived;
-  footprint->session = command.session;
-  return {.fence = guards.fence, .footprint = std::move(footprint)};
 }
 
 GatewayAnswer AnswerWith(const kv::WriteResult& result) {
