@@ -150,7 +150,7 @@ TEST_F(ReplacedShardIsDown, TheSwapDoesNotBegin) {
   world_.CutOff(down_);
   const Status refusal = world_.End(run);
   EXPECT_EQ(ReasonOf(refusal), Reason::kNoQuorum);
-  EXPECT_NE(MessageOf(refusal).find("did not serve a read: group"), std::string::npos) << refusal;
+  EXPECT_NE(MessageOf(refusal).find("cannot be reached"), std::string::npos) << refusal;
   EXPECT_EQ(world_.node(0).gateway().FindKeyspace("a"), old_);
   world_.network().HealAll();
   EXPECT_EQ(world_.End(world_.StartRestore(replace_)), absl::OkStatus());
