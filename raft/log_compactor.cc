@@ -5,6 +5,7 @@
 
 #include "base/owed.h"
 #include "base/planted.h"
+#include "raft/core/compaction.h"
 
 namespace flotilla::raft {
 namespace {
@@ -104,6 +105,7 @@ void LogCompactor::CompactAndRenewBase() {
 
 Index LogCompactor::TruncationLimit(Index durable) {
   const CoreStatus status = world_.core->Status();
+  if (!MayCompactTo(status, durable)) return std::min(durable, status.snapshot.index);
   // A voter that applies a split late has all of the new group's data but this log. A snapshot
   // would send that data again, and make the voter late for the next split too.
   if (world_.held_log->VoterStartsLate(status, /*patient=*/polls_ < kLateVoterPolls) &&
@@ -127,7 +129,8 @@ Index LogCompactor::TruncationLimit(Index durable) {
 
 void LogCompactor::Truncate(Index durable) {
   const Index target = TruncationLimit(durable);
-  if (target <= world_.core->Status().snapshot.index) return;
+  const CoreStatus status = world_.core->Status();
+  if (target <= status.snapshot.index || !MayCompactTo(status, target)) return;
   // The state machine may have installed a snapshot before the log has been reset to it.
   const std::optional<Term> term = world_.core->TermAt(target);
   if (!term || target > AppliedAndCommitted()) return;

@@ -67,6 +67,20 @@ TEST_F(LogCompactorTest, ALargeLogIsFlushedOnceAndTruncated) {
   EXPECT_EQ(compactor->log_bytes(), 0u);
 }
 
+class UnknownMembersLogTest : public LogCompactorTest {
+ protected:
+  UnknownMembersLogTest()
+      : LogCompactorTest(StateWithLog(0, std::vector<std::uint64_t>(10, 1), 10)) {}
+};
+
+TEST_F(UnknownMembersLogTest, IsKeptBecauseNoSnapshotCouldReplaceIt) {
+  Start(900);
+  compactor->Compact([](const StatusOr<Index>&) {});
+  Settle();
+  EXPECT_EQ(machine.flushes, 1);
+  EXPECT_EQ(log.released, Index());
+}
+
 TEST_F(LogCompactorTest, AMediumLogLosesOnlyWhatIsAlreadyDurable) {
   Start(1500);
   machine.durable_index = Index(4);

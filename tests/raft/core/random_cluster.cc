@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "raft/core/compaction.h"
 
 namespace flotilla::raft {
 namespace {
@@ -153,7 +154,8 @@ void RandomCluster::CompactSomewhere() {
   Node& node = cluster_.at(id);
   if (!node.core || node.install || node.applied_index <= node.durable.snapshot.index) return;
   const std::uint64_t span = node.applied_index - node.durable.snapshot.index;
-  cluster_.Compact(id, node.durable.snapshot.index + (1 + random_.Below(span)));
+  const Index index = node.durable.snapshot.index + (1 + random_.Below(span));
+  if (MayCompactTo(node.core->Status(), index)) cluster_.Compact(id, index);
 }
 
 std::string RandomCluster::Recover() {
