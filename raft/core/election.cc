@@ -191,10 +191,8 @@ void Core::Impl::OnVoteRequest(const Message& message, const VoteRequest& reques
     if (granted) {
       // Promises nothing, so it waits for nothing.
       out_.now.push_back({message.from, message.term, VoteReply{true, true}});
-      if (round_trip_ticks_ > 0) {
-        DeferTo(message.from, LogEnd{log_.last_term(), log_.last()} <
-                                  LogEnd{request.last_term, request.last_index});
-      }
+      DeferTo(message.from, LogEnd{log_.last_term(), log_.last()} <
+                                LogEnd{request.last_term, request.last_index});
     } else {
       Send(message.from, VoteReply{.pre_vote = true, .granted = false});
     }

@@ -19,15 +19,17 @@ TEST(RaftCore, ThreeNodesElectOneLeader) {
   }
 }
 
-TEST(RaftCore, DistantNodesThatCampaignTogetherDoNotSplitTheVotes) {
-  Cluster cluster;
-  cluster.Isolate({3});
-  for (const std::uint64_t id : {1, 2}) {
-    cluster.core(id).SetRoundTrip(20);
-    while (cluster.core(id).role() != Role::kPreCandidate) cluster.Tick(id);
+TEST(RaftCore, NodesThatCampaignTogetherDoNotSplitTheVotes) {
+  for (const int round_trip : {0, 20}) {
+    Cluster cluster;
+    cluster.Isolate({3});
+    for (const std::uint64_t id : {1, 2}) {
+      cluster.core(id).SetRoundTrip(round_trip);
+      while (cluster.core(id).role() != Role::kPreCandidate) cluster.Tick(id);
+    }
+    cluster.DeliverAll();
+    EXPECT_EQ(cluster.leader(), 1u) << round_trip;
   }
-  cluster.DeliverAll();
-  EXPECT_EQ(cluster.leader(), 1u);
 }
 
 TEST(RaftCore, ALeaderWaitsForTheRoundTripBeforeItMissesItsQuorum) {
