@@ -1,6 +1,7 @@
 #include "shard/locking/lock_table.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace flotilla {
@@ -423,9 +424,17 @@ bool LockTable::Holds(kv::TxnId txn, const LockSpan& span) const {
 std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
   std::vector<Wait> waits;
   if (waiting_ == 0) return waits;
+  std::set<std::tuple<kv::TxnId, bool, std::string_view, std::string_view, LockStrength>> seen;
   for (const auto& [number, request] : requests_) {
     if (waits.size() >= count) break;
     if (!request.owner.txn || !request.waits()) continue;
+    // A request that was sent again is granted with its first copy. The transactions between the
+    // two would seem to be in a deadlock with it.
+    const LockSpan& span = request.wanted().front();
+    if (!seen.emplace(request.owner.txn, request.passing, span.start, span.end, span.strength)
+             .second) {
+      continue;
+    }
     Wait wait{.number = number,
               .owner = request.owner,
               .key = request.spans[request.next].start,

@@ -64,6 +64,18 @@ TEST_F(LockTableTest, SharedLocksGoTogetherAndUpdatesAlone) {
   EXPECT_EQ(table_.size(), 0u);
 }
 
+TEST_F(LockTableTest, ARequestThatIsSentAgainMakesNoCycle) {
+  ASSERT_EQ(TakeKey(1, "k"), Answer::kHeld);
+  const Number original = Waiting(2, {Key("k")});
+  Waiting(3, {Key("k")});
+  const Number copy = Waiting(2, {Key("k")});
+  const std::vector<LockTable::Wait> waits = table_.Waits(100);
+  ASSERT_EQ(waits.size(), 2u);
+  EXPECT_EQ(waits[0].for_whom.at(0).txn, kv::TxnId(1));
+  EXPECT_EQ(waits[1].for_whom.at(0).txn, kv::TxnId(2));
+  EXPECT_THAT(Release(1), ElementsAre(original, copy));
+}
+
 TEST_F(LockTableTest, TheQueueIsFair) {
   ASSERT_EQ(TakeKey(1, "k", kShare), Answer::kHeld);
   const Number writer = Waiting(2, {Key("k")});
