@@ -462,12 +462,18 @@ std::vector<LockTable::Holder> LockTable::Holders() const {
 std::vector<LockTable::Listed> LockTable::List(MonoTime now, std::size_t count) const {
   std::vector<Listed> listed;
   for (const auto& [key, point] : points_) {
+    // A transaction counts once, even if its request was sent again.
+    std::set<kv::TxnId> txns;
+    std::size_t waiting = 0;
+    for (const auto& [number, queued] : point.queue) {
+      if (!queued.txn || txns.insert(queued.txn).second) ++waiting;
+    }
     for (const Held& held : point.held) {
       if (listed.size() >= count) return listed;
       listed.push_back({.span = {.start = key, .strength = held.strength},
                         .owner = held.owner,
                         .held = now - held.since,
-                        .waiting = point.queue.size()});
+                        .waiting = waiting});
     }
   }
   for (const Range& range : ranges_) {

@@ -73,6 +73,7 @@ TEST_F(LockTableTest, ARequestThatIsSentAgainMakesNoCycle) {
   ASSERT_EQ(waits.size(), 2u);
   EXPECT_EQ(waits[0].for_whom.at(0).txn, kv::TxnId(1));
   EXPECT_EQ(waits[1].for_whom.at(0).txn, kv::TxnId(2));
+  EXPECT_EQ(table_.List(At(0), 1).at(0).waiting, 2u);
   EXPECT_THAT(Release(1), ElementsAre(original, copy));
 }
 
