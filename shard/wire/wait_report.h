@@ -39,7 +39,7 @@ std::string EncodeWaits(const std::vector<ReportedWait>& waits);
 StatusOr<std::vector<ReportedWait>> DecodeWaits(std::string_view bytes);
 std::string EncodeDeadlocks(const std::vector<Deadlock>& deadlocks);
 StatusOr<std::vector<Deadlock>> DecodeDeadlocks(std::string_view bytes);
-// Transactions that somebody asks about, and those of them that are open. From release 0.15.0 on,
+// Transactions that a leader asks about, and those of them that are open. From release 0.15.0 on,
 // the response to an empty list has one element: TxnCalls::first_txn().
 std::string EncodeTxnIds(const std::vector<kv::TxnId>& txns);
 StatusOr<std::vector<kv::TxnId>> DecodeTxnIds(std::string_view bytes);
