@@ -421,20 +421,27 @@ bool LockTable::Holds(kv::TxnId txn, const LockSpan& span) const {
   });
 }
 
-std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
-  std::vector<Wait> waits;
-  if (waiting_ == 0) return waits;
+std::set<LockTable::Number> LockTable::DistinctWaiters() const {
+  std::set<Number> waiters;
+  if (waiting_ == 0) return waiters;
   std::set<std::tuple<kv::TxnId, bool, std::string_view, std::string_view, LockStrength>> seen;
   for (const auto& [number, request] : requests_) {
-    if (waits.size() >= count) break;
-    if (!request.owner.txn || !request.waits()) continue;
-    // A request that was sent again is granted with its first copy. The transactions between the
-    // two would seem to be in a deadlock with it.
+    if (!request.waits()) continue;
+    const kv::TxnId txn = request.owner.txn;
     const LockSpan& span = request.wanted().front();
-    if (!seen.emplace(request.owner.txn, request.passing, span.start, span.end, span.strength)
-             .second) {
-      continue;
+    if (!txn || seen.emplace(txn, request.passing, span.start, span.end, span.strength).second) {
+      waiters.insert(waiters.end(), number);
     }
+  }
+  return waiters;
+}
+
+std::vector<LockTable::Wait> LockTable::Waits(std::size_t count) const {
+  std::vector<Wait> waits;
+  for (const Number number : DistinctWaiters()) {
+    if (waits.size() >= count) break;
+    const Request& request = requests_.at(number);
+    if (!request.owner.txn) continue;
     Wait wait{.number = number,
               .owner = request.owner,
               .key = request.spans[request.next].start,
@@ -461,13 +468,10 @@ std::vector<LockTable::Holder> LockTable::Holders() const {
 
 std::vector<LockTable::Listed> LockTable::List(MonoTime now, std::size_t count) const {
   std::vector<Listed> listed;
+  const std::set<Number> waiters = DistinctWaiters();
   for (const auto& [key, point] : points_) {
-    // A transaction counts once, even if its request was sent again.
-    std::set<kv::TxnId> txns;
     std::size_t waiting = 0;
-    for (const auto& [number, queued] : point.queue) {
-      if (!queued.txn || txns.insert(queued.txn).second) ++waiting;
-    }
+    for (const auto& [number, queued] : point.queue) waiting += waiters.count(number);
     for (const Held& held : point.held) {
       if (listed.size() >= count) return listed;
       listed.push_back({.span = {.start = key, .strength = held.strength},

@@ -237,6 +237,9 @@ class LockTable {
   void TryAgain(Number number, Freed& freed);
   void EraseIfEmpty(const std::string& key);
   void ForgetTxn(kv::TxnId txn);
+  // The requests that wait, without those that were sent again. A copy is granted with its
+  // original, so the transactions between the two would only seem to be in a deadlock with it.
+  std::set<Number> DistinctWaiters() const;
   // Adds the transactions that the request waits for: enough of them to show any cycle.
   void AddOwners(const Request& request, Number number, std::set<kv::TxnId>& seen,
                  std::vector<LockOwner>& owners) const;
