@@ -71,6 +71,8 @@ struct TxnFootprint {
   // The request has been sent to a delegate, or this node is that delegate.
   enum class Delegation : std::uint8_t { kNone, kSent, kReceived };
   Delegation delegation = Delegation::kNone;
+  // The combiner has found no conflict for the first attempt.
+  bool uncontended = false;
   // Its combined commit has failed because one of the sessions has a result already.
   bool may_be_repeated = false;
 };

@@ -87,26 +87,24 @@ Task<QueuedTxns> LockFreeKeys(OrderedLocks* locks, QueuedTxns candidates, MonoTi
 }  // namespace
 
 bool Combiner::ShouldLock(const TxnOptions& options) {
-  const TxnFootprint& footprint = *options.footprint;
+  TxnFootprint& footprint = *options.footprint;
   if (options.first_try || footprint.mode != TxnFootprint::Mode::kOptimistic ||
       footprint.delegation != TxnFootprint::Delegation::kNone) {
     return true;
   }
-  if (footprint.keys.size() > kCombinableKeysMax) return false;
+  if (footprint.uncontended || footprint.keys.size() > kCombinableKeysMax) return false;
   const MutexLock lock(mutex_);
-  // A request that asks again gives way only to those that came before it.
-  const auto own =
-      std::ranges::find(unqueued_, options.footprint, &std::weak_ptr<const TxnFootprint>::lock);
   const auto conflicts = [&](const std::weak_ptr<const TxnFootprint>& earlier) {
     const std::shared_ptr<const TxnFootprint> running = earlier.lock();
     return running != nullptr && running->keys.Blocks(footprint.keys);
   };
   const auto is_queued = [&](const Queue& queue) { return queue.keys.Blocks(footprint.keys); };
   DropExpiredQueues();
-  if (std::ranges::any_of(queues_, is_queued) || std::any_of(unqueued_.begin(), own, conflicts)) {
+  if (std::ranges::any_of(queues_, is_queued) || std::ranges::any_of(unqueued_, conflicts)) {
     return true;
   }
-  if (own == unqueued_.end()) NoteUnqueued(options.footprint);
+  footprint.uncontended = true;
+  NoteUnqueued(options.footprint);
   return false;
 }
 
