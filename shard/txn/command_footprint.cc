@@ -44,8 +44,10 @@ std::string AnchorOf(const kv::CommandView& command) {
 Status DecodeWithLeases(const WriteCall& write, kv::CommandView& command) {
   RETURN_IF_ERROR(kv::DecodeCommand(write.command.view(), command));
   for (std::size_t i = 0; write.guards != nullptr && i < command.ops.size(); ++i) {
+    kv::WriteOp& op = command.ops[i];
     // The command names its leases if it was meant for one shard, which has split since.
-    if (command.ops[i].lease == 0) command.ops[i].lease = write.guards->LeaseOf(i).value();
+    if (op.kind != kv::WriteKind::kPut || op.lease != 0) continue;
+    op.lease = write.guards->LeaseOf(i).value();
   }
   return absl::OkStatus();
 }

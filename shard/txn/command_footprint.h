@@ -9,7 +9,7 @@
 
 namespace flotilla {
 
-// Also copies the leases of the guards into the operations.
+// Also copies the leases of the guards into the puts.
 Status DecodeWithLeases(const WriteCall& write, kv::CommandView& command);
 bool IsRange(const kv::WriteOp& op);
 // Whether the operation depends on the state of its one key.

@@ -9,6 +9,7 @@
 #include "kv/format/key_codec.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
+#include "shard/txn/command_footprint.h"
 
 namespace flotilla {
 namespace {
@@ -22,14 +23,13 @@ LeaseSpan LeaseSpanOf(const ShardDescriptor& shard, kv::KeyspaceId keyspace) {
           shard.end.size() > kSpanBoundBytesMax ? end : std::min(shard.end, end)};
 }
 
-// Copies the leases into the operations. Returns false if a transaction has to report a mistake.
-bool AddLeases(const WriteGuards& guards, kv::CommandView& command) {
-  std::set<LeaseId> leases;
-  for (std::size_t i = 0; i < command.ops.size(); ++i) {
-    kv::WriteOp& op = command.ops[i];
-    if (!guards.LeaseOf(i) || op.kind != kv::WriteKind::kPut) continue;
+// Returns false if a transaction has to report a mistake.
+bool HasValidLeases(const kv::CommandView& command) {
+  std::set<std::uint64_t> leases;
+  for (const kv::WriteOp& op : command.ops) {
+    if (op.lease == 0) continue;
     if (op.ttl_ms != 0 || op.key.size() > kLeasedKeyBytesMax) return false;
-    op.lease = leases.insert(guards.LeaseOf(i)).first->value();
+    leases.insert(op.lease);
   }
   return leases.size() <= kLeasesPerWriteMax;
 }
@@ -38,12 +38,11 @@ bool AddLeases(const WriteGuards& guards, kv::CommandView& command) {
 
 Task<std::optional<GatewayAnswer>> LeasedWrite::Run(WriteCall write, MonoTime deadline) {
   kv::CommandView command;
-  if (write.guards == nullptr || write.guards->fence ||
-      !kv::DecodeCommand(write.command.view(), command).ok()) {
+  if (write.guards == nullptr || write.guards->fence || !DecodeWithLeases(write, command).ok()) {
     co_return std::nullopt;
   }
   GatewayAnswer answer;
-  for (const bool valid = AddLeases(*write.guards, command); valid;) {
+  for (const bool valid = HasValidLeases(command); valid;) {
     std::shared_ptr<const DirectoryImage> image = client_->image();
     if (!AllowsBranches(*image, command)) break;
     answer.status = co_await Register(std::move(image), &command, deadline);
