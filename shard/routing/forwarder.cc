@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "shard/request/answers.h"
@@ -176,8 +177,24 @@ void Forwarder::OnReconnected(NodeId node) {
 }
 
 void Forwarder::OnNewLeader(GroupId group, NodeId leader) {
-  Recall([&](const Message& message) { return message.group == group && message.to != leader; },
-         /*idempotent_only=*/true);
+  const auto is_misdirected = [&](const Message& message) {
+    return message.group == group && message.to != leader;
+  };
+  Recall(is_misdirected, /*idempotent_only=*/true);
+  if (!leader) return;
+  std::set<NodeId> deposed;
+  {
+    const MutexLock lock(mutex_);
+    for (const auto& [id, message] : in_flight_) {
+      if (is_misdirected(message)) deposed.insert(message.to);
+    }
+  }
+  for (const NodeId node : deposed) {
+    leaders_->Probe(group, node, [this, group, node] {
+      Recall([&](const Message& message) { return message.group == group && message.to == node; },
+             /*idempotent_only=*/false);
+    });
+  }
 }
 
 void Forwarder::DropAnswered() {

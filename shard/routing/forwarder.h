@@ -43,8 +43,9 @@ class Forwarder {
   // take long.
   void OnUnreachable(NodeId node) ABSL_LOCKS_EXCLUDED(mutex_);
   // Parks the group's idempotent requests that went to another node than `leader`, because a former
-  // leader may be paused or cut off. The others keep waiting for their response. `leader` is zero
-  // while there is none, which may last: only a parked request learns of a lost quorum.
+  // leader may be paused or cut off. The others keep waiting for their response, or fail with
+  // OUTCOME_UNKNOWN if that node is silent. `leader` is zero while there is none, which may last:
+  // only a parked request learns of a lost quorum.
   void OnNewLeader(GroupId group, NodeId leader) ABSL_LOCKS_EXCLUDED(mutex_);
 
   // Drops the messages whose requests all have a response from elsewhere, such as their deadline.

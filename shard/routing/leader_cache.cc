@@ -68,6 +68,14 @@ void LeaderCache::StartLookup(GroupId group) {
   }
 }
 
+void LeaderCache::Probe(GroupId group, NodeId node, std::function<void()> on_silent) const {
+  calls_->Call(node, raft::PeerMethod::kWhoLeads, EncodeLookupId(group.value()),
+               kLeaderLookupTimeout, {},
+               [on_silent = std::move(on_silent)](const StatusOr<Bytes>& response) {
+                 if (ReasonOf(response.status()) == Reason::kDeadlineExceeded) on_silent();
+               });
+}
+
 void LeaderCache::OnLookup(GroupId group, NodeId voter, const StatusOr<Bytes>& response) {
   const NodeId leader(response.ok() ? DecodeLookupId(*response) : 0);
   {

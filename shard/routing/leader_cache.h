@@ -38,6 +38,8 @@ class LeaderCache {
   NodeId LeaderOrVoter(GroupId group) ABSL_LOCKS_EXCLUDED(mutex_);
   // Asks all voters of the group for its leader, so that a silent one delays nothing.
   void StartLookup(GroupId group) ABSL_LOCKS_EXCLUDED(mutex_);
+  // Calls `on_silent`, on any thread, if `node` does not respond to a lookup in time.
+  void Probe(GroupId group, NodeId node, std::function<void()> on_silent) const;
   // Whether the group has an entry, or a lookup in flight.
   bool IsInUse(GroupId group) const ABSL_LOCKS_EXCLUDED(mutex_);
 

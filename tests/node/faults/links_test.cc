@@ -80,6 +80,20 @@ TEST(Reconnection, AResponseThatIsDroppedAfterTheLinkSeemsToWorkIsRequestedAgain
   EXPECT_EQ(NodeWorld::ValueOf(world.Wait(read)), "v");
 }
 
+TEST(Forwarding, AWriteWithoutASessionDoesNotWaitForAFrozenLeader) {
+  NodeWorld world;
+  world.RunFor(seconds(2));
+  const int leader = world.AwaitLeader();
+  const int follower = (leader + 1) % 3;
+  ASSERT_TRUE(world.Put(follower, "k", "v").status.ok());
+  world.loop().Pause(world.IdOf(leader));
+  const MonoTime frozen = world.loop().now();
+  EXPECT_EQ(ReasonOf(world.Put(follower, "k", "lost").status), Reason::kOutcomeUnknown);
+  EXPECT_TRUE(world.Put(follower, "k", "next").status.ok());
+  EXPECT_LT(world.loop().now() - frozen, seconds(1));
+  world.loop().Resume(world.IdOf(leader), milliseconds(1));
+}
+
 TEST(LinkTable, APauseOfThisProcessBreaksNoLink) {
   LinkTable table;
   MonoTime now;

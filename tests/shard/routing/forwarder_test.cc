@@ -19,6 +19,7 @@ class ForwarderTest : public Fixture {
     leaders_.SetPeers({kNode2, kNode3});
     router.state->has_leader = true;
   }
+  ~ForwarderTest() override { calls.Stop(); }
 
   void Respond(std::uint64_t request, Status status, GatewayResult result = {},
                std::uint64_t message = kFirstId) {
@@ -95,6 +96,21 @@ TEST_F(ForwarderTest, ANewLeaderGetsIdempotentRequestsAndTheOthersKeepWaiting) {
   EXPECT_TRUE(responses->by_id.empty());
   Respond(1, absl::OkStatus(), kv::WriteResult{});
   EXPECT_TRUE(responses->by_id.at(1).status.ok());
+}
+
+TEST_F(ForwarderTest, AWriteFailsOnlyIfItsDeposedLeaderIsSilent) {
+  forwarder_.Forward(kGroup, kNode2, TicketsFor({PutBy(ClientId())}));
+  forwarder_.OnNewLeader(kGroup, NodeId());
+  forwarder_.OnNewLeader(kGroup, kNode3);
+  ASSERT_EQ(transport.sent.size(), 2u);
+  raft::Call response = transport.sent[1].call;
+  response.answer = true;
+  calls.OnCall(kNode2, response);
+  loop.RunFor(std::chrono::seconds(1));
+  EXPECT_TRUE(responses->by_id.empty());
+  forwarder_.OnNewLeader(kGroup, kNode3);
+  loop.RunFor(std::chrono::seconds(1));
+  EXPECT_EQ(responses->ReasonFor(0), Reason::kOutcomeUnknown);
 }
 
 TEST_F(ForwarderTest, NeitherKeepsNorSendsExpiredRequests) {
