@@ -82,6 +82,7 @@ TEST(Reconnection, AResponseThatIsDroppedAfterTheLinkSeemsToWorkIsRequestedAgain
 
 TEST(Forwarding, AWriteWithoutASessionDoesNotWaitForAFrozenLeader) {
   NodeWorld world;
+  world.network().SetKeepAlive(seconds(3));
   world.RunFor(seconds(2));
   const int leader = world.AwaitLeader();
   const int follower = (leader + 1) % 3;
