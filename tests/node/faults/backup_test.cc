@@ -77,17 +77,26 @@ TEST(Backup, RestoresEveryTimestampBetweenTwoBackups) {
 }
 
 TEST(Backup, AfterARecoveryLeavesOutWhatWasLost) {
-  BackupWorld world;
-  const Rows rows = world.Fill(5);
-  world.RunFor(seconds(1));
-  world.CutOff(0);
-  world.RunFor(seconds(3));
-  ASSERT_EQ(world.Put(1, "lost", "1").status, absl::OkStatus());
-  ASSERT_EQ(world.End(world.StartBackup({}, 1)), absl::OkStatus());
-  LoseAndRecover(world, {1, 2});
-  EXPECT_FALSE(world.BackUp().incremental);
-  EXPECT_TRUE(world.BackUp().incremental);
-  EXPECT_EQ(world.Restored(), rows);
+  // A survivor that lags only in the shard has a record of the backup.
+  for (const bool directory_lags : {true, false}) {
+    BackupWorld world;
+    const Rows rows = world.Fill(5);
+    world.RunFor(seconds(1));
+    if (directory_lags) world.CutOff(0);
+    world.network().DropIf([survivor = world.IdentityOf(0)](const raft::PeerMessage& message) {
+      const auto* const sent = std::get_if<raft::GroupMessage>(&message.payload);
+      return sent != nullptr && sent->group == kFirstDataGroup &&
+             (message.to == survivor || message.from == survivor);
+    });
+    world.RunFor(seconds(3));
+    ASSERT_EQ(world.Put(1, "lost", "1").status, absl::OkStatus());
+    ASSERT_EQ(world.End(world.StartBackup({}, 1)), absl::OkStatus());
+    world.RunFor(seconds(1));
+    LoseAndRecover(world, {1, 2});
+    EXPECT_FALSE(world.BackUp().incremental);
+    EXPECT_TRUE(world.BackUp().incremental);
+    EXPECT_EQ(world.Restored(), rows);
+  }
 }
 
 TEST(Backup, FindsDeletionsThatWereGarbageCollected) {
