@@ -5,6 +5,8 @@
 #include <mutex>
 #include <utility>
 
+#include "base/task_status.h"
+
 namespace flotilla {
 namespace {
 
@@ -12,6 +14,7 @@ namespace {
 constexpr Duration kStepWithin = std::chrono::seconds(2);
 // Before a part that was turned away is looked at again: the directory needs a moment.
 constexpr Duration kCallPause = std::chrono::milliseconds(10);
+constexpr std::size_t kResolutionsInFlightMax = 64;
 
 StatusOr<Timestamp> TimestampOf(const GatewayAnswer& answer) {
   if (!answer.status.ok()) return answer.status;
@@ -93,14 +96,23 @@ Task<std::vector<GatewayAnswer>> TxnCalls::Prepare(std::vector<CommitPlan::Part>
   co_return answers;
 }
 
-Task<StatusOr<kv::WriteResult>> TxnCalls::Fence(kv::TxnId txn, kv::TxnPart part,
-                                                std::uint32_t number,
-                                                std::uint64_t valid_until_ms) {
-  kv::TxnFence fence{.part = number, .valid_until_ms = valid_until_ms};
-  const MonoTime deadline = Soon();
-  const GatewayAnswer answer = co_await Step(txn, std::move(part.first), fence, deadline);
-  if (!answer.status.ok()) co_return answer.status;
-  co_return std::get<kv::WriteResult>(answer.result);
+Task<std::vector<StatusOr<kv::WriteResult>>> TxnCalls::Fence(kv::TxnId txn, kv::TxnRecord record) {
+  std::vector<Bytes> commands;
+  for (std::uint32_t part = 0; part < record.parts.size(); ++part) {
+    const kv::TxnFence fence{.part = part, .valid_until_ms = record.valid_until_ms};
+    commands.emplace_back(
+        kv::EncodeTxnCommand({.key = record.parts[part].first, .txn = txn, .step = fence}));
+  }
+  const std::vector<GatewayAnswer> answers = co_await Steps(std::move(commands));
+  std::vector<StatusOr<kv::WriteResult>> results;
+  for (const GatewayAnswer& answer : answers) {
+    if (answer.status.ok()) {
+      results.emplace_back(std::get<kv::WriteResult>(answer.result));
+    } else {
+      results.emplace_back(answer.status);
+    }
+  }
+  co_return results;
 }
 
 Task<StatusOr<Timestamp>> TxnCalls::Decide(kv::TxnId txn, std::string anchor, kv::TxnDecide decide,
@@ -134,10 +146,10 @@ Task<Status> TxnCalls::Resolve(kv::TxnId txn, kv::TxnPart span, Timestamp commit
 
 Task<Status> TxnCalls::Finish(kv::TxnId txn, std::string anchor, std::vector<kv::TxnPart> spans,
                               Timestamp commit) {
-  for (kv::TxnPart& span : spans) {
-    const Status resolved = co_await Resolve(txn, std::move(span), commit);
-    if (!resolved.ok()) co_return resolved;
-  }
+  std::vector<Task<Status>> resolutions;
+  resolutions.reserve(spans.size());
+  for (kv::TxnPart& span : spans) resolutions.push_back(Resolve(txn, std::move(span), commit));
+  CO_RETURN_IF_ERROR(co_await RunConcurrently(std::move(resolutions), kResolutionsInFlightMax));
   const MonoTime deadline = Soon();
   const GatewayAnswer answer = co_await Step(txn, std::move(anchor), kv::TxnForget{}, deadline);
   if (IsDropped(answer.status)) co_return absl::OkStatus();

@@ -59,9 +59,9 @@ class TxnCalls {
   // coordinators then record an abort, unless it is too late for that. Any thread.
   void AbandonPrepares();
 
-  // OK: it is prepared, and this is what its prepare was answered; TXN_ABORTED: it never will be.
-  Task<StatusOr<kv::WriteResult>> Fence(kv::TxnId txn, kv::TxnPart part, std::uint32_t number,
-                                        std::uint64_t valid_until_ms);
+  // Fences all parts of a staged record together, and returns their results in order. OK has the
+  // result of the part's prepare, and TXN_ABORTED means that the part will never be prepared.
+  Task<std::vector<StatusOr<kv::WriteResult>>> Fence(kv::TxnId txn, kv::TxnRecord record);
   // What the record says from then on: OK with the commit's timestamp; TXN_ABORTED;
   // CONDITION_FAILED (if_absent).
   Task<StatusOr<Timestamp>> Decide(kv::TxnId txn, std::string anchor, kv::TxnDecide decide,

@@ -24,10 +24,8 @@ Task<StatusOr<Timestamp>> DecideStaged(TxnCalls* calls, kv::TxnId txn, std::stri
                                        kv::TxnRecord record) {
   Timestamp commit;
   FirstExpiry expiry;
-  for (std::uint32_t number = 0; number < record.parts.size(); ++number) {
-    kv::TxnPart part = record.parts[number];
-    const StatusOr<kv::WriteResult> fenced =
-        co_await calls->Fence(txn, std::move(part), number, record.valid_until_ms);
+  const auto parts = co_await calls->Fence(txn, record);
+  for (const StatusOr<kv::WriteResult>& fenced : parts) {
     // A keyspace waits for what was prepared in it, so that this was not, and never will be.
     const bool dropped = TxnCalls::IsDropped(fenced.status());
     if (!dropped && !TxnCalls::IsKnown(fenced)) co_return fenced.status();

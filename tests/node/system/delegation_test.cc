@@ -150,5 +150,29 @@ TEST_F(Delegation, AWriteWaitsForOneRoundHoweverManyNodesAndShardsThereAre) {
   }
 }
 
+TEST_F(Delegation, TheCommitOfADeadDelegateIsRecoveredInAllShardsTogether) {
+  constexpr Duration kRoundTrip = std::chrono::milliseconds(150);
+  world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip / 2});
+  for (int phase = 0; phase < 8; ++phase) {
+    world_.RunFor(std::chrono::seconds(10));
+    delegate_ = world_.AwaitLeader(-1, kDirectoryGroup);
+    sender_ = (delegate_ + 1) % 3;
+    std::vector<NodeWorld::Answer> writes(2);
+    for (auto& write : writes) {
+      kv::CommandView command = Swap("0", "0");
+      for (const char* key : {"c", "e", "g", "i"}) command.ops.push_back({.key = key});
+      write = world_.Begin(sender_,
+                           WriteCall{Bytes(kv::EncodeCommand(command)), ForDelegation(nullptr)},
+                           std::chrono::seconds(15));
+      world_.RunFor(phase * kRoundTrip / 2);
+    }
+    world_.cluster().Crash(delegate_);
+    const MonoTime crashed = world_.loop().now();
+    for (const auto& write : writes) ResultOf(write);
+    EXPECT_LE((world_.loop().now() - crashed) / kRoundTrip, 25) << phase;
+    world_.cluster().Start(delegate_);
+  }
+}
+
 }  // namespace
 }  // namespace flotilla
