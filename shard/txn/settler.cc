@@ -154,13 +154,16 @@ Task<bool> Settler::Settle(Met met, kv::ShardRange held) {
 }
 
 Task<bool> Settler::Recover(kv::TxnId txn, std::string anchor, kv::TxnRecord record) {
+  if (!recovering_.insert(txn).second) co_return false;
   std::vector<kv::TxnPart> spans = record.parts;
   std::string at = anchor;
   const StatusOr<Timestamp> decided =
       co_await DecideStaged(world_.calls, txn, std::move(at), std::move(record));
-  if (!decided.ok()) co_return false;
-  const Status finished =
-      co_await world_.calls->Finish(txn, std::move(anchor), std::move(spans), *decided);
+  Status finished = decided.status();
+  if (decided.ok()) {
+    finished = co_await world_.calls->Finish(txn, std::move(anchor), std::move(spans), *decided);
+  }
+  recovering_.erase(txn);
   co_return finished.ok();
 }
 

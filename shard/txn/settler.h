@@ -75,6 +75,8 @@ class Settler {
   MonoTime Now() const { return world_.calls->client().Now(); }
 
   const World world_;
+  // Every shard of a transaction meets it, but one recovery serves them all. Only on the strand.
+  std::set<kv::TxnId> recovering_;
   std::mutex mutex_;
   std::set<Known> met_;
   std::set<Known> orphans_;
