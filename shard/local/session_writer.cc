@@ -2,12 +2,15 @@
 
 #include <utility>
 
+#include "shard/request/pending_batch.h"
+
 namespace flotilla {
 namespace {
 
 // A group keeps a bounded number of a session's results, so a write that lags further behind the
 // newest keeps its session to itself.
 constexpr std::uint64_t kSessionSpanMax = 2048;
+constexpr Duration kRepeatPause = std::chrono::milliseconds(50);
 
 }  // namespace
 
@@ -24,9 +27,19 @@ Task<GatewayAnswer> SessionWriter::Write(const LocalClient* client, kv::CommandV
                      .sequence = *sequence,
                      .acknowledged_below = *session->in_flight.begin(),
                      .since = since};
-  GatewayCall call =
-      WriteCall{.command = Bytes(kv::EncodeCommand(command)), .guards = std::move(guards)};
-  GatewayAnswer answer = co_await client->Call(std::move(call), deadline);
+  const WriteCall call{.command = Bytes(kv::EncodeCommand(command)), .guards = std::move(guards)};
+  GatewayAnswer answer = co_await client->Call(call, deadline);
+  // A leader that stops or resigns gives up its writes, and the next one knows their outcome.
+  for (bool repeats = ReasonOf(answer.status) == Reason::kOutcomeUnknown; repeats;) {
+    if (client->Now() + kRepeatPause >= deadline) break;
+    const bool go_on = co_await SleepFor(kRepeatPause);
+    if (!go_on) break;
+    answer = co_await client->Call(call, deadline);
+    const Reason reason = ReasonOf(answer.status);
+    repeats = reason == Reason::kOutcomeUnknown || reason == Reason::kNoQuorum ||
+              reason == Reason::kOverloaded;
+    if (!answer.status.ok()) answer.status = ErrorAfterLoss(answer.status);
+  }
   session->in_flight.erase(sequence);
   co_return answer;
 }

@@ -46,6 +46,8 @@ Status ErrorAfterLoss(const Status& error) {
   // To the client it was sent once, and "forgotten" would mean that it was not done.
   const bool forgotten = reason == Reason::kSessionExpired;
   if (!forgotten && HoldsForEarlierAttempts(reason)) return error;
+  // The session records it, like a failed condition.
+  if (GuardFailureOf(error)) return error;
   return GivenUp(true, MessageOf(error));
 }
 

@@ -70,7 +70,7 @@ class TxnCalls {
   // In all groups that have a part of the span; of a keyspace that was dropped nothing is left.
   // Zero: rolled back.
   Task<Status> Resolve(kv::TxnId txn, kv::TxnPart span, Timestamp commit);
-  // All spans, a few at a time, and then the record: nothing of the transaction is left.
+  // Resolves all spans concurrently, and then forgets the record.
   Task<Status> Finish(kv::TxnId txn, std::string anchor, std::vector<kv::TxnPart> spans,
                       Timestamp commit);
 
