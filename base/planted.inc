@@ -400,3 +400,7 @@ FLOTILLA_PLANT(kDelegatedBranchForgotten, "delegated-branch-forgotten",
                "the result of a delegated write does not say which branches it has taken")
 FLOTILLA_PLANT(kDelegateRefusalForgotten, "delegate-refusal-forgotten",
                "a delegate hands a write back without recording that in its session")
+FLOTILLA_PLANT(kUntimedKeepsTime, "untimed-keeps-time",
+               "a group's time stays below the versions that an entry without a timestamp writes")
+FLOTILLA_PLANT(kUntimedKeepsFloor, "untimed-keeps-floor",
+               "a write may get a timestamp below that of a commit which its group has resolved")

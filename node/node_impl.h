@@ -164,6 +164,9 @@ class NodeImpl final : public Node, private ReplicaHost {
   void Configure(raft::GroupOptions& options) const override {
     core_->storage()->lease_promise()->ApplyTo(options);
   }
+  ClusterVersion active_version() const override {
+    return core_->directory()->image()->cluster_version();
+  }
 
   // The phases of Stop(), in this order. All but StopServices() run on the control strand.
   void Drain(Duration grace, Closure done);

@@ -17,7 +17,7 @@ bool BranchChoice::Decide() {
     });
     if (compared_bytes_ > kComparedBytesMax) return false;
     taken_[Branch(i, passed).code()] = true;
-    if (!passed) failed_ |= std::uint32_t{1} << i;
+    if (!passed && i < kReportedPredicatesMax) failed_ |= std::uint32_t{1} << i;
   }
   return true;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <span>
 #include <utility>
 
 #include "base/coding.h"
@@ -152,6 +153,7 @@ StatusOr<bool> Evaluator::MustStartAfresh(std::string_view payload, std::uint64_
 Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>& results,
                              Timestamp& last_timestamp) {
   ASSIGN_OR_RETURN(CommandBatchReader reader, CommandBatchReader::Open(payload));
+  if (!reader.first()) return ApplyUntimed(reader, results, last_timestamp);
   if (reader.first() <= last_timestamp) {
     return Error(Reason::kDataDamaged,
                  "a log entry's timestamp is not greater than those of earlier entries");
@@ -179,6 +181,27 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
   }
   RETURN_IF_ERROR(reader.status());
   TxnSteps(*this, range_, locks_, sessions_).EndEntry(reader.first());
+  return failure_;
+}
+
+Status Evaluator::ApplyUntimed(CommandBatchReader& reader, std::vector<WriteResult>& results,
+                               Timestamp& last_timestamp) {
+  const std::size_t rows_before = rows_to_write_.size();
+  std::string_view encoded;
+  for (Timestamp unused; reader.Next(encoded, unused);) {
+    if (!UntimedFloor(encoded)) {
+      return Error(Reason::kDataDamaged, "a log entry has a write but no timestamp");
+    }
+    RETURN_IF_ERROR(DecodeTxnCommand(encoded, txn_command_));
+    results.push_back(TxnSteps(*this, range_, locks_, sessions_)
+                          .Apply(txn_command_, last_timestamp, last_timestamp));
+  }
+  // Another group's prepare may have set the commit's timestamp.
+  for (const Row& row : std::span(rows_to_write_).subspan(rows_before)) {
+    if (!Planted(Plant::kUntimedKeepsTime))
+      last_timestamp = std::max(last_timestamp, row.timestamp);
+  }
+  RETURN_IF_ERROR(reader.status());
   return failure_;
 }
 

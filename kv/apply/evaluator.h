@@ -198,6 +198,8 @@ class Evaluator {
   // Keys whose time has come by `now` become tombstones of that timestamp; so many of them at most.
   // Readers hide the rest by themselves.
   Status ExpireDue(Timestamp now, std::size_t slice_max);
+  Status ApplyUntimed(CommandBatchReader& reader, std::vector<WriteResult>& results,
+                      Timestamp& last_timestamp);
   void ReadAt(VersionIterator& rows, Newest& newest, bool want_value);
   void Take(Timestamp timestamp, std::string_view stored, Newest& newest, bool want_value);
   // For ranges of keys.

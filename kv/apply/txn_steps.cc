@@ -445,10 +445,10 @@ WriteResult TxnSteps::Apply(const Context& context, const TxnForget& forget) {
 WriteResult TxnSteps::Apply(const Context& context, const TxnDecline& decline) {
   if (!range_.Contains(context.key)) return Answer(WriteOutcome::kWrongShard, context.at);
   if (const auto first = AnsweredBefore(context, decline.session)) return *first;
-  if (decline.outcome == WriteOutcome::kApplied) return Answer(decline.outcome, context.at);
   if (std::optional<Obstacle> obstacle = locks_.AgainstRead(context.key, context.txn)) {
     return LockedBy(*std::move(obstacle), context.at);
   }
+  if (decline.outcome == WriteOutcome::kApplied) return Answer(decline.outcome, context.at);
   WriteResult result = Answer(decline.outcome, decline.seen_at);
   result.failed_op = decline.failed_op;
   result.actual_version = decline.actual_version;

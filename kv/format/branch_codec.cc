@@ -44,9 +44,9 @@ bool ReadComparison(Reader& reader, Comparison& comparison) {
 }
 
 bool ReadBranch(Reader& reader, Branch& branch) {
-  std::uint8_t code = 0;
-  if (!reader.Byte(code)) return false;
-  branch = Branch(code);
+  std::uint64_t code = 0;
+  if (!reader.Varint(code) || code > 2 * kPredicatesMax) return false;
+  branch = Branch(static_cast<std::uint16_t>(code));
   return true;
 }
 
@@ -62,7 +62,7 @@ bool ReadBranchRead(Reader& reader, BranchRead& read) {
 }  // namespace
 
 void AppendBranches(std::string& out, const CommandView& command) {
-  const auto append = [&out](Branch branch) { out.push_back(static_cast<char>(branch.code())); };
+  const auto append = [&out](Branch branch) { AppendVarint(out, branch.code()); };
   AppendVarint(out, command.predicates.size());
   for (const Predicate& predicate : command.predicates) {
     append(predicate.branch);

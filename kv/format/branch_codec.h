@@ -1,7 +1,7 @@
-// The end of a branching command, after its operations. Counts are varints.
+// The end of a branching command, after its operations. Counts and branches are varints.
 //
-//   predicate count | of each: u8 branch | comparison count | comparisons
-//   | u8 branch of each operation | read count | of each: u8 branch | prefixed key
+//   predicate count | of each: branch | comparison count | comparisons
+//   | branch of each operation | read count | of each: branch | prefixed key
 //   comparison: u8 field | u8 orders, plus 8 for a range | prefixed key | prefixed end of a range
 //       | prefixed value, or the number as fixed64
 //   branch: 0 is the root. Predicate i has 2i+1 if it passes, and 2i+2 if it fails.

@@ -12,6 +12,8 @@
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
 // The commands take consecutive timestamps from the first on, as many each as TimestampsOf() says.
+// From cluster version 16 on, the first timestamp may be zero. Such an untimed entry has only steps
+// for which UntimedFloor() returns a value.
 #pragma once
 
 #include <algorithm>

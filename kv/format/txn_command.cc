@@ -421,6 +421,19 @@ std::uint32_t TimestampsOf(std::string_view encoded) {
   return PeekPrepare(encoded, head) ? std::max(head.prepare.combined, 1U) : 1;
 }
 
+std::optional<Timestamp> UntimedFloor(std::string_view encoded) {
+  if (!IsTxnCommand(encoded) || encoded.size() < 2 || encoded[1] == kPrepare) return std::nullopt;
+  TxnCommand command;
+  if (!DecodeTxnCommand(encoded, command).ok()) return std::nullopt;
+  if (const auto* decide = std::get_if<TxnDecide>(&command.step)) return decide->commit;
+  if (const auto* resolve = std::get_if<TxnResolve>(&command.step)) return resolve->commit;
+  if (const auto* release = std::get_if<TxnRelease>(&command.step)) return release->commit;
+  const auto* const decline = std::get_if<TxnDecline>(&command.step);
+  const bool looks_up = decline != nullptr && decline->outcome == WriteOutcome::kApplied;
+  if (looks_up || std::holds_alternative<TxnFence>(command.step)) return Timestamp();
+  return std::nullopt;
+}
+
 bool PeekTxnId(std::string_view encoded, TxnId& txn) {
   Reader reader(encoded);
   std::uint8_t kind = 0;

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -211,6 +212,9 @@ bool MayCommitAt(std::string_view encoded, Timestamp at);
 Timestamp BroughtTimestamp(std::string_view encoded);
 // How many timestamps a command of any kind takes. Only a combined prepare takes more than one.
 std::uint32_t TimestampsOf(std::string_view encoded);
+// If the command needs no timestamp of its own, the timestamp that later writes of its group must
+// exceed: that of its commit, or zero. These steps only look up or apply an outcome.
+std::optional<Timestamp> UntimedFloor(std::string_view encoded);
 // Whose step it is.
 bool PeekTxnId(std::string_view encoded, TxnId& txn);
 

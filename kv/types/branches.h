@@ -12,8 +12,9 @@
 
 namespace flotilla::kv {
 
-// A result has one bit for each.
-inline constexpr std::size_t kPredicatesMax = 32;
+inline constexpr std::size_t kPredicatesMax = 2048;
+// A result has one bit for each of the first. More than these need cluster version 16.
+inline constexpr std::size_t kReportedPredicatesMax = 32;
 // The comparisons of one command may examine this many bytes. Each key that exists counts with
 // kComparedKeyBytes, and with its value if that is compared.
 inline constexpr std::size_t kComparedBytesMax = 16 << 20;
@@ -25,17 +26,17 @@ class Branch {
  public:
   // The root, which is always taken.
   constexpr Branch() = default;
-  constexpr explicit Branch(std::uint8_t code) : code_(code) {}
+  constexpr explicit Branch(std::uint16_t code) : code_(code) {}
   constexpr Branch(std::size_t predicate, bool passed)
-      : code_(static_cast<std::uint8_t>(2 * predicate + (passed ? 1 : 2))) {}
+      : code_(static_cast<std::uint16_t>(2 * predicate + (passed ? 1 : 2))) {}
 
-  constexpr std::uint8_t code() const { return code_; }
+  constexpr std::uint16_t code() const { return code_; }
   // Whether it is the root, or belongs to one of the first `count` predicates.
   constexpr bool IsWithin(std::size_t count) const { return code_ <= 2 * count; }
   bool operator==(const Branch&) const = default;
 
  private:
-  std::uint8_t code_ = 0;
+  std::uint16_t code_ = 0;
 };
 
 // One user key, or a range of them.

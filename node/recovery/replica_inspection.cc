@@ -49,7 +49,7 @@ StatusOr<Timestamp> TimestampUpTo(raft::Log* log, GroupId group, const raft::Cor
     if (page.front().kind != raft::EntryKind::kCommand) continue;
     ASSIGN_OR_RETURN(const kv::CommandBatchReader batch,
                      kv::CommandBatchReader::Open(page.front().payload.view()));
-    return batch.first();
+    if (batch.first()) return batch.first();
   }
   return Timestamp();
 }

@@ -48,10 +48,14 @@ inline constexpr ClusterVersion kWholeBackupsVersion{14};
 inline constexpr ClusterVersion kForwardedTermsVersion{14};
 // Delegated writes, lookups of session results, and lock requests that wait only for intents.
 inline constexpr ClusterVersion kDelegationVersion{15};
-inline constexpr ClusterVersion kNewestClusterVersion = kDelegationVersion;
+// Log entries without a timestamp, and commands with more predicates than a result reports.
+inline constexpr ClusterVersion kUntimedEntriesVersion{16};
+inline constexpr ClusterVersion kManyPredicatesVersion{16};
+inline constexpr ClusterVersion kNewestClusterVersion = kUntimedEntriesVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kUntimedEntriesVersion) return "0.16.0";
   if (version >= kDelegationVersion) return "0.15.0";
   if (version >= kWholeBackupsVersion) return "0.14.0";
   if (version >= kMemoryRenewalsVersion) return "0.13.0";

@@ -33,14 +33,17 @@ struct WriteGuards {
   std::vector<LeaseId> leases = {};
   // The directory's leader coordinates the write (shard/txn/README.md). This excludes a fence.
   bool delegated = false;
+  // A hint for the delegate that an earlier copy may have taken effect.
+  bool resent = false;
 
   LeaseId LeaseOf(std::size_t op) const { return op < leases.size() ? leases[op] : LeaseId(); }
 };
 
 // The guards with which a write is delegated. `guards` may be null.
-inline std::shared_ptr<WriteGuards> ForDelegation(const WriteGuards* guards) {
+inline std::shared_ptr<WriteGuards> ForDelegation(const WriteGuards* guards, bool resent = false) {
   auto copy = std::make_shared<WriteGuards>(guards != nullptr ? *guards : WriteGuards());
   copy->delegated = true;
+  copy->resent = resent;
   return copy;
 }
 

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "kv/format/txn_command.h"
 #include "shard/request/request_kinds.h"
 
 namespace flotilla {
@@ -98,6 +99,9 @@ void Replica::OnRun() {
 void Replica::Dispatch(Ticket&& ticket) {
   switch (ExecutionPathOf(ticket.request())) {
     case ExecutionPath::kWrite:
+      if (kv::UntimedFloor(ticket.command()) && host_.active_version() >= kUntimedEntriesVersion) {
+        return queue_.AddUntimed(std::move(ticket));
+      }
       return write_path_.Add(std::move(ticket));
     case ExecutionPath::kRead:
     case ExecutionPath::kTxnRecord:

@@ -58,9 +58,12 @@ void CrossShardRequests::TakeDelegated(std::vector<Ticket>& tickets) {
   std::erase_if(tickets, [this](const Ticket& ticket) {
     const auto* const write = std::get_if<WriteCall>(&ticket.request().call);
     if (write == nullptr || !write->is_delegated()) return false;
-    if (ticket.batch->Begin(ticket.slot)) {
-      spanning_writes_(*write, ticket.request().deadline, std::bind_front(RespondToTicket, ticket));
-    }
+    if (!ticket.batch->Begin(ticket.slot)) return true;
+    WriteCall call = *write;
+    if (ticket.batch->LostWrite(ticket.slot))
+      call.guards = ForDelegation(call.guards.get(), /*resent=*/true);
+    spanning_writes_(std::move(call), ticket.request().deadline,
+                     std::bind_front(RespondToTicket, ticket));
     return true;
   });
 }

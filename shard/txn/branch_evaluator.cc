@@ -73,7 +73,7 @@ Task<Status> BranchEvaluator::ChooseBranches() {
       CO_ASSIGN_OR_RETURN(passed, co_await Holds(&predicate.comparisons[next]));
     }
     taken_[kv::Branch(i, passed).code()] = true;
-    if (!passed) failed_ |= std::uint32_t{1} << i;
+    if (!passed && i < kv::kReportedPredicatesMax) failed_ |= std::uint32_t{1} << i;
   }
   co_return absl::OkStatus();
 }

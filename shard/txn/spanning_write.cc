@@ -30,6 +30,9 @@ constexpr std::size_t kKeysAtOnce = 1'000;
 constexpr std::size_t kDelegatedBytesMax = 32 << 20;
 constexpr std::size_t kDelegatedWriteBytesMin = 16 << 10;
 
+// A lookup holds nothing, so it may wait as if it were the oldest transaction.
+constexpr kv::TxnId kLookupTxn{1};
+
 GatewayAnswer FailedWrite(Status status) {
   GatewayAnswer answer;
   answer.status = std::move(status);
@@ -131,15 +134,27 @@ Task<GatewayAnswer> SpanningWrite::Retry(WriteCall write, MonoTime deadline) {
       co_return *std::move(delegated);
     attempt->anchor = AnchorOf(attempt->command);
     GatewayAnswer answer;
-    answer.status = co_await Begin(attempt, options, deadline);
-    if (answer.status.ok()) {
+    std::optional<GatewayAnswer> first;
+    Task<Status> begin = Begin(attempt, options, deadline);
+    if (attempt->guards->resent && !options.first_try) {
+      // Otherwise one repeated write would fail the commit of its whole round.
+      std::vector<Task<Status>> both;
+      both.push_back(std::move(begin));
+      both.push_back(Recall(attempt.get(), deadline, &first));
+      answer.status = co_await RunConcurrently(std::move(both), 2);
+    } else {
+      answer.status = co_await std::move(begin);
+    }
+    if (answer.status.ok() && !first) {
       Task<GatewayAnswer> task =
           attempt->command.branches() ? TryBranches(attempt, deadline) : Try(attempt, deadline);
       answer = co_await std::move(task);
     }
     if (std::exchange(options.footprint->may_be_repeated, false)) {
-      if (auto first = co_await Recall(attempt.get(), deadline)) co_return *std::move(first);
+      const Status recalled = co_await Recall(attempt.get(), deadline, &first);
+      if (!recalled.ok()) answer.status = recalled;
     }
+    if (first) co_return *std::move(first);
     if (!options.first_try) options.first_try = attempt->txn;
     attempt = nullptr;
     if (!RunsAgain(answer.status)) co_return answer;
@@ -165,18 +180,19 @@ Task<std::optional<GatewayAnswer>> SpanningWrite::Delegate(WriteCall write, TxnO
   co_return answer;
 }
 
-Task<std::optional<GatewayAnswer>> SpanningWrite::Recall(const Attempt* attempt,
-                                                         MonoTime deadline) {
+Task<Status> SpanningWrite::Recall(const Attempt* attempt, MonoTime deadline,
+                                   std::optional<GatewayAnswer>* first) {
   const kv::TxnDecline lookup{.session = attempt->command.session,
                               .outcome = kv::WriteOutcome::kApplied};
-  if (!lookup.session.client) co_return std::nullopt;
+  if (!lookup.session.client) co_return absl::OkStatus();
   std::string anchor = kv::EncodeKey(attempt->command.keyspace, attempt->anchor);
-  GatewayAnswer answer = co_await calls_->Step(attempt->txn, std::move(anchor), lookup, deadline);
-  if (answer.status.ok() &&
-      std::get<kv::WriteResult>(answer.result).outcome != kv::WriteOutcome::kRepeated) {
-    co_return std::nullopt;
+  GatewayAnswer answer = co_await calls_->Step(kLookupTxn, std::move(anchor), lookup, deadline);
+  if (RunsAgain(answer.status)) co_return answer.status;
+  if (!answer.status.ok() ||
+      std::get<kv::WriteResult>(answer.result).outcome == kv::WriteOutcome::kRepeated) {
+    *first = AnswerFromSession(std::move(answer));
   }
-  co_return AnswerFromSession(std::move(answer));
+  co_return absl::OkStatus();
 }
 
 Task<Status> SpanningWrite::Begin(std::shared_ptr<Attempt> attempt, TxnOptions options,

@@ -78,8 +78,10 @@ class SpanningWrite {
   // Returns nothing if this node has to run the write.
   Task<std::optional<GatewayAnswer>> Delegate(WriteCall write, TxnOptions options,
                                               MonoTime deadline);
-  // The result of an earlier copy of the write, if its session has one. It takes no locks.
-  Task<std::optional<GatewayAnswer>> Recall(const Attempt* attempt, MonoTime deadline);
+  // Sets `first` to the result of an earlier copy of the write, if its session has one. It takes no
+  // locks, but waits for an intent at the anchor.
+  Task<Status> Recall(const Attempt* attempt, MonoTime deadline,
+                      std::optional<GatewayAnswer>* first);
   // Sets the attempt's timestamps, and takes the locks if there is contention.
   Task<Status> Begin(std::shared_ptr<Attempt> attempt, TxnOptions options, MonoTime deadline);
   Task<GatewayAnswer> TryBranches(std::shared_ptr<Attempt> attempt, MonoTime deadline);

@@ -31,6 +31,7 @@ struct CallWriter {
     out.set_command_bytes(frame.AddPayload(call.command.view()));
     if (!call.is_delegated()) return;
     RequestMessage::Delegation& delegation = *out.mutable_delegation();
+    delegation.set_resent(call.guards->resent);
     for (const LeaseId lease : call.guards->leases) delegation.add_lease_ids(lease.value());
   }
   void operator()(const GetCall& call) const {
@@ -168,7 +169,7 @@ struct CallReader {
     if (!in.has_delegation()) return nullptr;
     WriteGuards guards;
     for (const std::uint64_t lease : in.delegation().lease_ids()) guards.leases.emplace_back(lease);
-    return ForDelegation(&guards);
+    return ForDelegation(&guards, in.delegation().resent());
   }
   bool Read(const RequestMessage::Get& in, GetCall& call) const {
     call.key = in.key();
@@ -241,12 +242,13 @@ struct CallReader {
 class RequestBatchWriter {
  public:
   // The request must stay valid until Finish().
-  void Add(std::uint64_t id, const GatewayRequest& request, MonoTime now) {
+  void Add(std::uint64_t id, const GatewayRequest& request, MonoTime now, bool resent = false) {
     RequestMessage& out = *batch_.get().add_requests();
     out.set_id(id);
     out.set_timeout_ms(TimeoutMs(request.deadline - now));
     out.set_response_bytes_max(request.answer_bytes_max);
     std::visit(CallWriter{out, frame_, request.read_by}, request.call);
+    if (resent && out.has_delegation()) out.mutable_delegation()->set_resent(true);
   }
 
   std::string Finish(GroupId group, raft::Term sender_term) {
@@ -485,7 +487,9 @@ struct ResultReader {
 std::string EncodeForwardedRequests(GroupId group, const std::vector<Ticket>& tickets, MonoTime now,
                                     raft::Term sender_term) {
   RequestBatchWriter writer;
-  for (std::size_t i = 0; i < tickets.size(); ++i) writer.Add(i, tickets[i].request(), now);
+  for (std::size_t id = 0; const Ticket& ticket : tickets) {
+    writer.Add(id++, ticket.request(), now, ticket.batch->LostWrite(ticket.slot));
+  }
   return writer.Finish(group, sender_term);
 }
 

@@ -145,7 +145,8 @@ bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
 }
 
 // etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
-bool DeletesWhatItPuts(const kv::CommandView& command) {
+// With `keeping`, only the puts count that keep a value or a lease.
+bool DeletesWhatItPuts(const kv::CommandView& command, bool keeping = false) {
   for (const kv::WriteOp& removal : command.ops) {
     if (removal.kind == kv::WriteKind::kPut) continue;
     const auto is_removed = [&](const kv::WriteOp& put) {
@@ -154,6 +155,7 @@ bool DeletesWhatItPuts(const kv::CommandView& command) {
               ? put.key == removal.key
               : put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
       return put.kind == kv::WriteKind::kPut && inside &&
+             (!keeping || put.keeps_value || put.keeps_lease) &&
              AreCompatible(command, put.branch, removal.branch);
     };
     if (std::ranges::any_of(command.ops, is_removed)) return true;
@@ -161,12 +163,21 @@ bool DeletesWhatItPuts(const kv::CommandView& command) {
   return false;
 }
 
-std::optional<SingleWrite> WithBranches(const pb::TxnRequest& request, const Keyspace& keyspace) {
+std::optional<SingleWrite> WithBranches(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                        const DirectoryImage& image) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
-      write.command.ops.empty() || DeletesWhatItPuts(write.command)) {
+      write.command.ops.empty()) {
     return std::nullopt;
   }
+  if (write.predicates.size() <= kv::kReportedPredicatesMax) return write;
+  if (image.cluster_version() < kManyPredicatesVersion) return std::nullopt;
+  for (const kv::Predicate& predicate : write.command.predicates) {
+    for (const kv::Comparison& one : predicate.comparisons) {
+      if (!one.keys.is_range) write.compared.insert(one.keys.key);
+    }
+  }
+  for (const std::string_view key : write.compared) write.command.reads.push_back({.key = key});
   return write;
 }
 
@@ -191,18 +202,23 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain)) {
     return std::nullopt;
   }
-  std::optional<SingleWrite> write = WithBranches(request, keyspace);
-  if (!write || AllowsBranches(image, write->command)) return write;
+  std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
+  if (!write || DeletesWhatItPuts(write->command)) return std::nullopt;
+  if (AllowsBranches(image, write->command)) return write;
   // Keys of other shards can be read afterwards.
   write->command.reads.clear();
   if (AllowsBranches(image, write->command)) return write;
   return std::nullopt;
 }
 
-std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request,
-                                            const Keyspace& keyspace) {
-  std::optional<SingleWrite> write = WithBranches(request, keyspace);
-  if (!write || !kv::ValidateCommand(write->command).ok()) return std::nullopt;
+std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                            const DirectoryImage& image) {
+  std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
+  // Such a put fails after the deletion, but a command's conditions see the state before it.
+  if (!write || !kv::ValidateCommand(write->command).ok() ||
+      DeletesWhatItPuts(write->command, /*keeping=*/true)) {
+    return std::nullopt;
+  }
   write->guards = ForDelegation(write->guards.get());
   return write;
 }

@@ -3,6 +3,8 @@
 
 #include <memory>
 #include <optional>
+#include <set>
+#include <string_view>
 #include <vector>
 
 #include "server/etcd/api/backend.h"
@@ -17,6 +19,8 @@ struct SingleWrite {
   std::vector<const pb::TxnRequest*> predicates = {};
   // The ranges of all branches that name a revision. The command does not read them.
   std::vector<const pb::RangeRequest*> past_ranges = {};
+  // If the result cannot report all predicates, the command's last reads are these compared keys.
+  std::set<std::string_view> compared = {};
 };
 
 // The whole request as a branching command, with a read for each key that KeyReadBy() names, or
@@ -24,9 +28,9 @@ struct SingleWrite {
 // it deletes a key that it also puts.
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image);
-// The same for a delegate, which can evaluate it across shards.
-std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request,
-                                            const Keyspace& keyspace);
+// The same for a delegate, which can evaluate it across shards, and stores only its net effect.
+std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
+                                            const DirectoryImage& image);
 // The key whose state before the transaction the operation's response needs, if it is just one.
 const std::string* KeyReadBy(const pb::RequestOp& op);
 

@@ -132,8 +132,9 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
 }
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TryDelegation() {
-  const bool contended = context_->backend().node().transactions().ShouldDelegate(options_);
-  return Send(contended ? AsDelegatedWrite(*request_, context_->keyspace) : std::nullopt);
+  const Backend& backend = context_->backend();
+  if (!backend.node().transactions().ShouldDelegate(options_)) return Send(std::nullopt);
+  return Send(AsDelegatedWrite(*request_, context_->keyspace, *backend.client().image()));
 }
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
@@ -159,7 +160,12 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
   }
   CO_RETURN_IF_ERROR(answer.status);
   const auto& result = std::get<kv::WriteResult>(answer.result);
-  FollowBranches(write->predicates, result, *request_, *response_);
+  if (write->predicates.size() <= kv::kReportedPredicatesMax) {
+    FollowBranches(write->predicates, result, *request_, *response_);
+  } else {
+    const Status retraced = co_await RetraceBranches(&*write, &result);
+    if (!retraced.ok()) co_return ErrorOf(Failure::kTimedOut);
+  }
   for (const Step& step : steps_) {
     const auto read = past.find(&step.request->request_range());
     if (read != past.end()) step.response->mutable_response_range()->Swap(&read->second);
@@ -190,6 +196,17 @@ void TxnRunner::FollowBranches(const std::vector<const pb::TxnRequest*>& predica
       steps_.push_back({.request = &op, .response = added});
     }
   }
+}
+
+Task<Status> TxnRunner::RetraceBranches(const SingleWrite* write, const kv::WriteResult* result) {
+  Snapshot before(context_, result->timestamp.Previous());
+  if (result->reads != nullptr) {
+    std::size_t next = result->reads->size() - write->compared.size();
+    for (const std::string_view key : write->compared)
+      before.Provide(key, result->reads->at(next++));
+  }
+  Status chosen = co_await ChooseSteps(&before, request_, response_);
+  co_return chosen;
 }
 
 Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {

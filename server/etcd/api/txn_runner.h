@@ -63,6 +63,8 @@ class TxnRunner {
   void FollowBranches(const std::vector<const pb::TxnRequest*>& predicates,
                       const kv::WriteResult& result, const pb::TxnRequest& request,
                       pb::TxnResponse& response);
+  // The same if the result does not report all predicates: compares with the state before it.
+  Task<Status> RetraceBranches(const SingleWrite* write, const kv::WriteResult* result);
   Task<StatusOr<Outcome>> Attempt(MonoTime deadline);
   // Chooses the steps, and returns their writes.
   Task<StatusOr<std::vector<TxnMutation>>> Evaluate(const Snapshot* snapshot);

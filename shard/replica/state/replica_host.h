@@ -7,6 +7,7 @@
 #include "base/types.h"
 #include "kv/txn/locks.h"
 #include "raft/group.h"
+#include "shard/api/cluster_version.h"
 #include "shard/request/pending_batch.h"
 
 namespace flotilla {
@@ -31,6 +32,7 @@ class ReplicaHost {
   virtual void OnLockWait() = 0;
   // Completes the options of a group that is being opened; on any thread.
   virtual void Configure(raft::GroupOptions& options) const {}
+  virtual ClusterVersion active_version() const { return kNewestClusterVersion; }
 };
 
 }  // namespace flotilla

@@ -206,6 +206,14 @@ Status TimestampSequencer::BeginEntry(Timestamp first, std::uint64_t commands) {
   return absl::OkStatus();
 }
 
+void TimestampSequencer::OnUntimedProposed(raft::Index index, Timestamp floor) {
+  if (!Planted(Plant::kUntimedKeepsFloor)) floor_ = std::max(floor_, floor);
+  // Unlike other kinds of entries, it spoils no timestamps. But it must not hide one that does.
+  if (last_request_.log_end.Next() == index) last_request_.log_end = index;
+  if (last_proposed_.Next() != index) RequireOracle();
+  last_proposed_ = index;
+}
+
 raft::Index TimestampSequencer::LastEntryUpTo(Timestamp at) const {
   const auto later = std::ranges::upper_bound(recent_, at, {}, &RecentEntry::first);
   return later == recent_.end() ? last_proposed_ : later->predecessor;

@@ -12,8 +12,9 @@
 //
 // ## The sources of timestamps
 //
-// The *floor* is the largest timestamp admitted or closed by Run() in this term. A write takes its
-// timestamp from one of five sources, and must use it within the step of Run() that obtained it.
+// The *floor* is the largest timestamp admitted, closed by Run() or committed at by an untimed
+// entry in this term. A write takes its timestamp from one of five sources, and must use it within
+// the step of Run() that obtained it.
 //
 //   oracle        A timestamp requested after t arrived is above t. One requested earlier may not
 //                 be, so at most one request is open, and Run() admits nothing while it is.
@@ -183,6 +184,11 @@ class TimestampSequencer {
   Status BeginEntry(Timestamp first, std::uint64_t commands);
   // The group has appended that entry.
   void OnEntryProposed(raft::Index index, Timestamp first, std::uint64_t timestamps);
+  // Whether entries without a timestamp may be proposed. They can pass an open request.
+  bool allows_untimed() const { return timestamps_are_unique() && last_timestamp_; }
+  // The group has appended one. `floor` is the largest kv::UntimedFloor() of its steps. The rest of
+  // a combined commit's timestamps are from the same run, so no other write can have one of them.
+  void OnUntimedProposed(raft::Index index, Timestamp floor);
   // The last entry, write or control, proposed in this leadership. Zero if there is none.
   raft::Index last_proposed() const { return last_proposed_; }
   // No entry after this one has a timestamp at or below `at`, which must not exceed

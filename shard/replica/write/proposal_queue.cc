@@ -42,6 +42,14 @@ std::uint64_t TimestampsOfAll(const std::vector<Ticket>& writes) {
   return timestamps;
 }
 
+Timestamp FloorOfAll(const std::vector<Ticket>& steps) {
+  Timestamp floor;
+  for (const Ticket& step : steps) {
+    floor = std::max(floor, kv::UntimedFloor(step.command()).value_or(Timestamp()));
+  }
+  return floor;
+}
+
 // A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
 void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Duration behind) {
   kv::CommandView command;
@@ -148,23 +156,38 @@ std::uint64_t ProposalQueue::MoveUpCommits(std::size_t begin, Timestamp at, std:
   return std::min(static_cast<std::uint64_t>(next - first), limit);
 }
 
+std::vector<Ticket> ProposalQueue::TakeBatch(std::deque<Ticket>& queue, std::uint64_t& count) {
+  std::vector<Ticket> batch;
+  std::size_t bytes = 0;
+  for (; !queue.empty() && count > 0 && batch.size() < kEntryCommandsMax; --count) {
+    Ticket& write = queue.front();
+    if (concurrency_.AdmitWrite(write)) {
+      const std::size_t size = EntryBytesOf(write.command());
+      if (!batch.empty() && bytes + size > kEntryBytesMax) break;
+      if (write.batch->Begin(write.slot)) {
+        bytes += size;
+        batch.push_back(std::move(write));
+      }
+    }
+    queue.pop_front();
+  }
+  return batch;
+}
+
+void ProposalQueue::ProposeUntimed() {
+  if (untimed_.empty()) return;
+  if (!sequencer_.allows_untimed() || group_.disk_full()) {
+    for (Ticket& step : std::exchange(untimed_, {})) Add(std::move(step));
+  }
+  for (std::uint64_t count = untimed_.size(); count > 0 && AdmitEntry(/*long_ago=*/true);) {
+    std::vector<Ticket> batch = TakeBatch(untimed_, count);
+    if (batch.empty() || !ProposeEntry(Timestamp(), std::move(batch), {})) return;
+  }
+}
+
 void ProposalQueue::Propose(Timestamp first, std::uint64_t count, Duration behind) {
   do {
-    std::vector<Ticket> batch;
-    std::size_t bytes = 0;
-    for (; !writes_.empty() && count > 0 && batch.size() < kEntryCommandsMax; --count) {
-      Ticket& write = writes_.front();
-      if (concurrency_.AdmitWrite(write)) {
-        const std::string_view command = write.command();
-        const std::size_t size = EntryBytesOf(command);
-        if (!batch.empty() && bytes + size > kEntryBytesMax) break;
-        if (write.batch->Begin(write.slot)) {
-          bytes += size;
-          batch.push_back(std::move(write));
-        }
-      }
-      writes_.pop_front();
-    }
+    std::vector<Ticket> batch = TakeBatch(writes_, count);
     if (batch.empty()) return;
     const std::uint64_t timestamps = TimestampsOfAll(batch);
     if (!ProposeEntry(first, std::move(batch), behind)) return;
@@ -173,7 +196,10 @@ void ProposalQueue::Propose(Timestamp first, std::uint64_t count, Duration behin
 }
 
 bool ProposalQueue::ProposeEntry(Timestamp first, std::vector<Ticket> writes, Duration behind) {
-  if (const Status status = sequencer_.BeginEntry(first, writes.size()); !status.ok()) {
+  // An asynchronous leader's timestamp may have overflowed to zero.
+  const bool untimed = !first && sequencer_.allows_untimed();
+  if (const Status status = untimed ? Status() : sequencer_.BeginEntry(first, writes.size());
+      !status.ok()) {
     AnswerCollector answers;
     for (const Ticket& write : writes) Fail(write, status, answers);
     return false;
@@ -191,7 +217,11 @@ bool ProposalQueue::ProposeEntry(Timestamp first, std::vector<Ticket> writes, Du
     entry.index = *result.first;
     async_.OnProposed(entry.index, payload.size());
     early_reads_.in_flight().Add(entry.index, payload);
-    sequencer_.OnEntryProposed(entry.index, first, TimestampsOfAll(entry.writes));
+    if (untimed) {
+      sequencer_.OnUntimedProposed(entry.index, FloorOfAll(entry.writes));
+    } else {
+      sequencer_.OnEntryProposed(entry.index, first, TimestampsOfAll(entry.writes));
+    }
     if (sequencer_.timestamps_are_unique()) {
       early_reads_.OnProposed(entry.index, first, entry.writes);
     } else {
@@ -210,7 +240,8 @@ bool ProposalQueue::ProposeEntry(Timestamp first, std::vector<Ticket> writes, Du
   }
   // Leadership is being transferred. The writes wait here for the outcome.
   for (auto write = entry.writes.rbegin(); write != entry.writes.rend(); ++write) {
-    if (write->batch->Return(write->slot)) writes_.push_front(std::move(*write));
+    if (write->batch->Return(write->slot))
+      (untimed ? untimed_ : writes_).push_front(std::move(*write));
   }
   return false;
 }
@@ -237,17 +268,21 @@ void ProposalQueue::FailTxns(const Status& status) {
 }
 
 void ProposalQueue::DropAnswered() {
-  if (sequencer_.request_open()) return;  // Later writes would move up.
-  std::erase_if(writes_, [&](const Ticket& write) {
+  const auto drop = [this](const Ticket& write) {
     if (!write.batch->Answered(write.slot)) return false;
     concurrency_.OnWriteEnded(write);
     return true;
-  });
+  };
+  std::erase_if(untimed_, drop);
+  // While a request is open, later writes must not move up.
+  if (!sequencer_.request_open()) std::erase_if(writes_, drop);
 }
 
 void ProposalQueue::MoveAllTo(std::vector<Ticket>& tickets) {
-  for (Ticket& write : writes_) tickets.push_back(std::move(write));
-  writes_.clear();
+  for (std::deque<Ticket>* const queue : {&untimed_, &writes_}) {
+    for (Ticket& write : *queue) tickets.push_back(std::move(write));
+    queue->clear();
+  }
 }
 
 }  // namespace flotilla

@@ -32,6 +32,8 @@ class ProposalQueue {
     writes_.push_back(std::move(write));
     ++added_;
   }
+  // For a step that needs no timestamp. The accessors below do not count these.
+  void AddUntimed(Ticket step) { untimed_.push_back(std::move(step)); }
   std::uint64_t added() const { return added_; }
   bool empty() const { return writes_.empty(); }
   std::size_t size() const { return writes_.size(); }
@@ -60,6 +62,8 @@ class ProposalQueue {
   // their transactions, must have begun before the timestamps were requested. TTLs are extended by
   // `behind`, which is how far `first` may be behind the current time.
   void Propose(Timestamp first, std::uint64_t count, Duration behind = {});
+  // Proposes such steps ahead of the writes. If that is no longer allowed, they join the writes.
+  void ProposeUntimed();
   // Proposes an empty entry.
   void ProposeTick(Timestamp at) { ProposeEntry(at, {}, {}); }
 
@@ -73,7 +77,10 @@ class ProposalQueue {
   void MoveAllTo(std::vector<Ticket>& tickets);
 
  private:
-  // Returns false if no further entry should be tried in this run.
+  // Takes the commands of one entry from the first `count`, and lowers that number.
+  std::vector<Ticket> TakeBatch(std::deque<Ticket>& queue, std::uint64_t& count);
+  // Returns false if no further entry should be tried in this run. `first` is zero for an untimed
+  // entry.
   bool ProposeEntry(Timestamp first, std::vector<Ticket> writes, Duration behind);
 
   const GroupId id_;
@@ -85,6 +92,7 @@ class ProposalQueue {
   WriteResponder& responder_;
 
   std::deque<Ticket> writes_;
+  std::deque<Ticket> untimed_;
   std::uint64_t added_ = 0;
 };
 

@@ -107,6 +107,7 @@ void WritePath::UseGrant(const TimestampSequencer::Grant& grant) {
 void WritePath::Propose() {
   // The group would refuse the entry, and timestamps would be requested again without a pause.
   if (group_.core().transferring() && !group_.disk_full()) return;
+  queue_.ProposeUntimed();
   ProposeWrites();
   SendPipelined();
   ProposeTickIfDue();

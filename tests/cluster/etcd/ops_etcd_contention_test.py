@@ -79,6 +79,42 @@ class Contention(unittest.TestCase):
         self.etcd.call("lease/revoke", ID=lease)
         self.assertEqual(len(self.etcd.everything()), 1)
 
+    def test_many_nested_transactions_report_their_branches(self):
+        def toggle(key, **span):
+            return {"request_txn": {"compare": [{"key": key, **span}], "success": [put(key)],
+                                    "failure": [{"request_delete_range": {"key": key}}]}}
+
+        for last in b"b", b"z":
+            nested = [toggle(b"a%s%d" % (last, n)) for n in range(99)]
+            nested += [toggle(last, range_end=last + b"~"), get(last)]
+            clients = self.start_clients(
+                lambda etcd: [etcd.call("kv/txn", success=nested) for _ in range(3)])
+            responses = sorted((one for client in clients for one in client.result()),
+                               key=lambda one: int(one["header"]["revision"]))
+            for n, response in enumerate(responses):
+                *toggled, read = response["responses"]
+                self.assertEqual([one["response_txn"].get("succeeded", False) for one in toggled],
+                                 [n % 2 == 0] * 100)
+                self.assertEqual("kvs" in read["response_range"], n % 2 == 0)
+
+    def test_nodes_share_commits_of_transactions_that_delete_what_they_put(self):
+        def replace(etcd):
+            everything = {"request_delete_range": {"key": b"a", "range_end": b"\0"}}
+            return [etcd.call("kv/txn", success=[put(b"b"), everything, put(b"a"), get(b"b")])
+                    for _ in range(20)]
+
+        self.etcd.put(b"a")
+        members = {}
+        for client in self.start_clients(replace):
+            for one in client.result():
+                members[int(one["header"]["revision"])] = one["header"]["member_id"]
+                self.assertEqual(one["responses"][1]["response_delete_range"]["deleted"], "2")
+                self.assertNotIn("kvs", one["responses"][3]["response_range"])
+        self.assertEqual([int(one["version"]) for one in self.etcd.everything().values()],
+                         [20 * CLIENTS + 1])
+        self.assertGreater(sum(members.get(revision + 1, member) != member
+                               for revision, member in members.items()), CLIENTS)
+
     def test_a_counter_while_its_shard_splits_and_merges(self):
         def split_and_merge():
             shard = self.cluster.json("shard", "list", "--keyspace", "etcd")["shards"][0]

@@ -54,6 +54,17 @@ class Branches : public ::testing::Test {
   Machine machine_;
 };
 
+TEST_F(Branches, PredicatesBeyondTheReportedOnesChooseTheirBranches) {
+  machine_.Write(Put("a", "1"));
+  CommandView command{.ops = {In(Branch(kPredicatesMax - 1, false), Put("y", "1")),
+                              In(Branch(kPredicatesMax - 1, true), Put("z", "1"))}};
+  command.predicates.resize(kPredicatesMax);
+  command.predicates.back().comparisons = {ValueIs("a", "2")};
+  EXPECT_EQ(Apply(command).failed_op, 0u);
+  EXPECT_EQ(machine_.Get(kParent, "y"), "1");
+  EXPECT_EQ(machine_.Get(kParent, "z"), std::nullopt);
+}
+
 TEST_F(Branches, OnlyTheBranchThatIsTakenWritesAndReads) {
   const Timestamp version = machine_.Write(Put("a", "1")).timestamp;
   const WriteResult failed = Apply(PutElseGet("2"));

@@ -109,6 +109,14 @@ TEST_F(Delegation, WritesTakeEffectOnceWheneverTheDelegateDies) {
   }
 }
 
+TEST_F(Delegation, AResentPutLearnsThatItsLeaseIsMissing) {
+  const WriteGuards guards{.leases = {LeaseId(5)}};
+  const auto write = world_.Begin(
+      sender_, WriteCall{Bytes(kv::EncodeCommand(Swap("0", "1"))), ForDelegation(&guards)});
+  world_.cluster().Crash(delegate_);
+  EXPECT_EQ(ReasonOf(world_.Wait(write).status), Reason::kLeaseNotFound);
+}
+
 TEST_F(Delegation, ItDoesNotDeadlockWithATransactionThatLocksInOrder) {
   const Txn holder = Hold("a");
   const auto write = Delegate(Swap("held", "1"));
@@ -169,7 +177,7 @@ TEST_F(Delegation, TheCommitOfADeadDelegateIsRecoveredInAllShardsTogether) {
     world_.cluster().Crash(delegate_);
     const MonoTime crashed = world_.loop().now();
     for (const auto& write : writes) ResultOf(write);
-    EXPECT_LE((world_.loop().now() - crashed) / kRoundTrip, 25) << phase;
+    EXPECT_LE((world_.loop().now() - crashed) / kRoundTrip, 21) << phase;
     world_.cluster().Start(delegate_);
   }
 }

@@ -155,6 +155,17 @@ TEST_F(TimestampSequencerTest, ReadsAndClosesWaitForTheOpenRequestAndItsEntry) {
   EXPECT_EQ(promises[1].first, raft::Index(2));
 }
 
+TEST_F(TimestampSequencerTest, AnUntimedEntryDoesNotHideAControlEntry) {
+  Write(100, 1, 10);
+  const Grant grant = Request(200);
+  AppendControl();
+  log.emplace_back();
+  sequencer.OnUntimedProposed(end(), Timestamp());
+  EXPECT_FALSE(Finish(grant));
+  EXPECT_FALSE(Claim(300));
+  EXPECT_EQ(Spare(), 0u);
+}
+
 TEST_F(TimestampSequencerTest, AGrantAtOrBelowTheFloorIsIgnored) {
   read = Timestamp(150);
   RunOnce();

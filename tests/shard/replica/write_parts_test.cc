@@ -94,6 +94,63 @@ TEST_F(WritePathTest, AWriteThatArrivesDuringARequestWaitsForTheNext) {
   EXPECT_EQ(oracle_calls_.size(), 1u);
 }
 
+// A transaction has prepared "a" in this group, and has its anchor in another.
+class UntimedStepTest : public WritePathTest {
+ protected:
+  UntimedStepTest() {
+    Apply(Step(kv::TxnPrepare{.anchor = "elsewhere",
+                              .part = 1,
+                              .valid_until_ms = MillisecondsOf(Issue()) + 60'000,
+                              .writes = {{.key = key_, .value = "1"}}}));
+  }
+  Sent Step(decltype(kv::TxnCommand::step) step) {
+    return Send(WriteCall{
+        Bytes(kv::EncodeTxnCommand({.key = key_, .txn = txn_, .step = std::move(step)}))});
+  }
+  Sent Resolve(Timestamp commit) {
+    Sent resolve = Step(kv::TxnResolve{.commit = commit, .last = key_});
+    queue_.AddUntimed(resolve.ticket);
+    write_path_.Propose();
+    Settle();
+    return resolve;
+  }
+
+  const std::string key_ = kv::Encoded("a");
+  const kv::TxnId txn_ = Begin();
+};
+
+TEST_F(UntimedStepTest, ItNeedsNoOracleAndAdvancesTheTimeToItsCommit) {
+  const Timestamp commit = Issue();
+  EXPECT_TRUE(Resolve(commit).ok());
+  EXPECT_TRUE(oracle_calls_.empty());
+  EXPECT_EQ(store_.visible_timestamp(), commit);
+}
+
+TEST_F(UntimedStepTest, ItPassesAnOpenRequestWithoutSpoilingIt) {
+  const Sent write = Queue(Put("a", "2"));
+  EXPECT_TRUE(Resolve(Issue()).ok());
+  const Timestamp at = Grant();
+  RunWritePath();
+  Settle();
+  ASSERT_TRUE(write.ok());
+  EXPECT_EQ(write.result<kv::WriteResult>().timestamp, at);
+}
+
+TEST_F(UntimedStepTest, AGrantBelowItsCommitIsNotUsed) {
+  Queue(Put("a", "2"));
+  Grant();
+  EXPECT_TRUE(Resolve(Issue()).ok());
+  RunWritePath();
+  EXPECT_EQ(queue_.size(), 1u);
+  EXPECT_EQ(oracle_calls_.size(), 1u);
+}
+
+TEST_F(UntimedStepTest, AnAsynchronousLeaderGivesItATimestamp) {
+  sequencer_.SetAsynchronous(true);
+  EXPECT_FALSE(Resolve(Issue()).answered());
+  EXPECT_EQ(oracle_calls_.size(), 1u);
+}
+
 TEST_F(WritePathTest, TheOraclesErrorFailsTheWrites) {
   const Sent write = Queue(Put("a", "1"));
   oracle_calls_.at(0).done(Error(Reason::kNoQuorum, "no oracle"));
