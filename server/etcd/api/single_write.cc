@@ -145,8 +145,10 @@ bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
 }
 
 // etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
-// With `keeping`, only the puts count that keep a value or a lease.
-bool DeletesWhatItPuts(const kv::CommandView& command, bool keeping = false) {
+// With `only_fallible`, a put counts only if it can fail in a way that the net effect hides: it has
+// a lease and is deleted later, or keeps the value or the lease of a key that was deleted earlier.
+bool DeletesWhatItPuts(const kv::CommandView& command, const WriteGuards* guards = nullptr,
+                       bool only_fallible = false) {
   for (const kv::WriteOp& removal : command.ops) {
     if (removal.kind == kv::WriteKind::kPut) continue;
     const auto is_removed = [&](const kv::WriteOp& put) {
@@ -154,8 +156,10 @@ bool DeletesWhatItPuts(const kv::CommandView& command, bool keeping = false) {
           removal.kind == kv::WriteKind::kDelete
               ? put.key == removal.key
               : put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
-      return put.kind == kv::WriteKind::kPut && inside &&
-             (!keeping || put.keeps_value || put.keeps_lease) &&
+      const bool leased =
+          guards != nullptr && guards->LeaseOf(static_cast<std::size_t>(&put - command.ops.data()));
+      const bool fallible = &put < &removal ? leased : put.keeps_value || put.keeps_lease;
+      return put.kind == kv::WriteKind::kPut && inside && (fallible || !only_fallible) &&
              AreCompatible(command, put.branch, removal.branch);
     };
     if (std::ranges::any_of(command.ops, is_removed)) return true;
@@ -214,9 +218,8 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
 std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image) {
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
-  // Such a put fails after the deletion, but a command's conditions see the state before it.
   if (!write || !kv::ValidateCommand(write->command).ok() ||
-      DeletesWhatItPuts(write->command, /*keeping=*/true)) {
+      DeletesWhatItPuts(write->command, write->guards.get(), /*only_fallible=*/true)) {
     return std::nullopt;
   }
   write->guards = ForDelegation(write->guards.get());

@@ -357,6 +357,12 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
     }
     if (!step.request->has_request_delete_range()) continue;
     const Span span = Span::Of(step.request->request_delete_range());
+    // The commit does not see the leases of the puts that this undoes.
+    for (const Step& earlier : std::span(steps_.data(), &step)) {
+      const pb::PutRequest& put = earlier.request->request_put();
+      if (put.lease() != 0 && span.Contains(put.key()))
+        CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, put.lease()));
+    }
     const std::int64_t before = std::ssize(mutations);
     for (Snapshot::Cursor cursor = span; cursor;) {
       CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot.Next(&cursor, /*keys_only=*/true));
