@@ -29,6 +29,7 @@
 #include "server/host/host_limits.h"
 #include "server/host/process_log.h"
 #include "server/metrics/metrics.h"
+#include "server/net/goaway.h"
 #include "server/net/ports.h"
 #include "server/security.h"
 #include "server/v1/grpc/auth_service.h"
@@ -545,6 +546,7 @@ void Server::Stop() {
     done.get_future().wait();
     if (parts.etcd) parts.etcd->Stop();
     parts.ports->StopHttp();
+    AnnounceShutdown(*parts.grpc);
     parts.grpc->Shutdown(
         gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
   }
