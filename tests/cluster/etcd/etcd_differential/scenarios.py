@@ -195,10 +195,10 @@ def watch_edges(mirror):
 
 def double_writes(mirror):
     """A transaction puts and deletes the same key, which etcd's check for duplicates overlooks."""
+    mirror.call("Txn", {"success": [put(b"a"), put(b"z", lease=77), DELETE_FROM_B]})
     with Watches(mirror) as watches:
         watches.create({**ALL_KEYS, "prev_kv": True})
         for operations in ([put(b"c"), put(b"z"), DELETE_FROM_B],
-                           [put(b"a"), put(b"z", lease=77), DELETE_FROM_B],
                            [DELETE_FROM_B, put(b"z", PUT_AFTER_DELETION)]):
             mirror.call("Put", {"key": b"z"})
             mirror.call("Txn", {"success": operations})
