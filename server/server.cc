@@ -546,7 +546,7 @@ void Server::Stop() {
     done.get_future().wait();
     if (parts.etcd) parts.etcd->Stop();
     parts.ports->StopHttp();
-    AnnounceShutdown(*parts.grpc);
+    AnnounceShutdown(*parts.grpc, *parts.executor);
     parts.grpc->Shutdown(
         gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
   }

@@ -6,7 +6,6 @@
 #include <chrono>
 #include <future>
 #include <memory>
-#include <thread>
 
 namespace flotilla {
 
@@ -14,11 +13,12 @@ namespace flotilla {
 // object of that class.
 [[gnu::weak]] void GrpcSendGoaways(grpc_server* server) asm("_ZN9grpc_core6Server11SendGoawaysEv");
 
-void AnnounceShutdown(grpc::Server& server) {
+void AnnounceShutdown(grpc::Server& server, Executor& executor) {
   constexpr std::chrono::milliseconds kClientRoundTrip{100};
   // The internals are tested with Debian 12's release only.
   if (GrpcSendGoaways == nullptr || !grpc::Version().starts_with("1.51.")) return;
   const auto sent = std::make_shared<std::promise<void>>();
+  const auto received = std::make_shared<std::promise<void>>();
   // It needs an execution context, which the callback of an alarm has.
   grpc::Alarm alarm;
   alarm.Set(gpr_now(GPR_CLOCK_MONOTONIC), [&server, sent](bool /*expired*/) {
@@ -26,7 +26,9 @@ void AnnounceShutdown(grpc::Server& server) {
     sent->set_value();
   });
   sent->get_future().wait();
-  std::this_thread::sleep_for(kClientRoundTrip);
+  const std::unique_ptr<Strand> timers = executor.NewStrand("goaway");
+  timers->After(kClientRoundTrip, [received] { received->set_value(); });
+  received->get_future().wait();
 }
 
 }  // namespace flotilla

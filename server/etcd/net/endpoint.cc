@@ -73,7 +73,7 @@ void Endpoint::HandOver(int descriptor, std::string_view greeting) {
 void Endpoint::Drain() {
   if (listener_ != nullptr) listener_->Stop();
   sniffer_.Stop();
-  if (server_ != nullptr) AnnounceShutdown(*server_);
+  if (server_ != nullptr) AnnounceShutdown(*server_, *world_.frontend.executor);
   // Without a quorum, some calls end only when the node stops, and Shutdown() waits for them.
   shutdown_ = std::async(std::launch::async, [this] {
     if (server_ == nullptr) return;
