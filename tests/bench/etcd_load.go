@@ -21,7 +21,7 @@ const resources = 100
 
 var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
-	mode      = flag.String("mode", "", "fill, put, get, update or hot")
+	mode      = flag.String("mode", "", "one of the modes that main lists")
 	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
 	second    = flag.String("second", "", "hot also puts a key after \"m\": same or own; disjoint and wide put 2 and 8 new keys, random 2 of 200")
 	first     = flag.Int("first", 0, "the first key that fill writes")
@@ -67,6 +67,8 @@ func (l *latencies) addSince(start time.Time) {
 }
 
 func (l *latencies) microseconds(percentile int) float64 {
+	l.Lock()
+	defer l.Unlock()
 	sort.Slice(l.all, func(i, j int) bool { return l.all[i] < l.all[j] })
 	return float64(l.all[len(l.all)*percentile/100].Microseconds())
 }
@@ -217,11 +219,12 @@ func main() {
 	bytes := make([]byte, 64<<20)
 	rand.Read(bytes)
 	noise = string(bytes)
-	measure := closedLoop
-	if *mode == "update" {
-		measure = updates
-	} else if *mode == "hot" {
-		measure = hotKey
+	measure, found := map[string]func(*clientv3.Client) map[string]float64{
+		"fill": closedLoop, "put": closedLoop, "get": closedLoop, "update": updates, "hot": hotKey,
+		"kube-fill": fillPods, "kube-rows": kubeRows, "kube-lone": loneLatencies, "kube-mix": kubeMix,
+	}[*mode]
+	if !found {
+		log.Fatalf("there is no mode %q", *mode)
 	}
 	must(os.Stdout.Write(must(json.Marshal(measure(connect())))))
 }

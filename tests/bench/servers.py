@@ -67,11 +67,11 @@ class Servers(BenchCluster):
         self.kvctl("keyspace", "create", "pairs", "--split-at", "m")
         return ["--flotilla", self.endpoints(), "--flotilla-pids", self.pids()]
 
-    def start_etcd(self):
-        if not shutil.which("etcd"):
-            fail("etcd is not installed", "apt-get install etcd-server etcd-client")
+    def start_etcd(self, prepare=lambda member: None):
+        if not shutil.which(etcd_rig.PROGRAM):
+            fail(f"{etcd_rig.PROGRAM} is not installed", "apt-get install etcd-server etcd-client")
         members = etcd_rig.start_etcd_cluster(
             self.addCleanup, WORK, 3,
-            ("--log-level", "error", "--quota-backend-bytes", str(6 << 30)))
+            ("--log-level", "error", "--quota-backend-bytes", str(16 << 30)), prepare)
         return ["--etcd", ",".join(member.address for member in members),
                 "--etcd-pids", ",".join(str(member.process.pid) for member in members)]

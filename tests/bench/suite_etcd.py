@@ -3,12 +3,15 @@
 import itertools
 import json
 import statistics
+import subprocess
 import time
 
 from servers import harness
 
 import etcd_rig
 
+LOAD_SOURCES = [f"tests/bench/{name}.go"
+                for name in ("etcd_load", "kube_objects", "kube_rows", "kube_mix")]
 OBJECT_BYTES = 16_000
 HOT_SHAPES = ("swap", "refresh", "nested", "leased")
 
@@ -21,14 +24,15 @@ class System:
         def cpu_seconds():
             return sum(map(harness.cpu_seconds_of, self.pids))
 
-        program, before = etcd_rig.go_program("tests/bench/etcd_load.go"), cpu_seconds()
-        result = harness.run(program, "-endpoints", self.endpoints, "-mode", mode,
-                             *(f"-{name}={value}" for name, value in options.items()), timeout=3600)
+        program, before = etcd_rig.go_program(*LOAD_SOURCES), cpu_seconds()
+        result = subprocess.check_output(
+            [program, "-endpoints", self.endpoints, "-mode", mode,
+             *(f"-{name}={value}" for name, value in options.items())], timeout=3600)
         return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}
 
 
-def start_flotilla(bench, split_at=None):
-    bench.form(3, prepare=etcd_rig.listen_for_etcd)
+def start_flotilla(bench, split_at=None, prepare=etcd_rig.listen_for_etcd):
+    bench.form(3, prepare=prepare)
     if split_at:
         bench.kvctl("keyspace", "create", etcd_rig.KEYSPACE,
                     *(f"--split-at={key}" for key in split_at))

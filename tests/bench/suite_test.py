@@ -7,6 +7,7 @@ import unittest
 import xml.etree.ElementTree
 
 import curve
+from kube import largest
 from suite import parse_settings
 from suite_run import Table
 
@@ -33,6 +34,10 @@ class Reports(unittest.TestCase):
         self.assertEqual(parse_settings(["shards=4"], ["groups", "disk"]), {"shards": 4})
         for wrong in ("shards=many", "gib=1"):
             self.assertRaises(ValueError, parse_settings, [wrong], ["groups"])
+
+    def test_the_search_doubles_and_then_bisects(self):
+        for bound, found in (2600, 2500), (300, 250), (0, 0), (10**6, 16_000):
+            self.assertEqual(largest(lambda nodes: nodes <= bound, 1000, 5), found)
 
     def test_the_picture_has_two_lines_for_each_system(self):
         picture = xml.etree.ElementTree.fromstring(

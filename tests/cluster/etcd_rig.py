@@ -14,14 +14,15 @@ import tempfile
 import harness
 
 KEYSPACE = "etcd"
+PROGRAM = os.environ.get("BENCH_ETCD") or "etcd"
 
 
 @functools.cache
-def go_program(source):
-    """Builds a Go file of the repository against Debian's copy of etcd's client."""
+def go_program(source, *more):
+    """Builds Go files of the repository against Debian's copy of etcd's client."""
     tools = harness.REPOSITORY / "build/tools"
     program = tools / pathlib.Path(source).stem
-    harness.run("go", "build", "-o", program, source, cwd=harness.REPOSITORY, timeout=600,
+    harness.run("go", "build", "-o", program, source, *more, cwd=harness.REPOSITORY, timeout=600,
                 env={**os.environ, "GO111MODULE": "off", "CGO_ENABLED": "0",
                      "GOPATH": "/usr/share/gocode", "GOCACHE": tools / "go-cache"})
     return program
@@ -49,7 +50,7 @@ class Etcd:
         client = f"http://{self.address}"
         with open(self.directory / "etcd.log", "a") as log:
             self.process = subprocess.Popen(
-                ["etcd", "--name", self.name, "--data-dir", self.directory / "data",
+                [PROGRAM, "--name", self.name, "--data-dir", self.directory / "data",
                  "--listen-client-urls", client, "--advertise-client-urls", client,
                  "--listen-peer-urls", f"http://{self.peer}",
                  "--initial-advertise-peer-urls", f"http://{self.advertised_peer}",

@@ -1,0 +1,132 @@
+#!/usr/bin/python3
+"""Measures Kubernetes' requests on Flotilla and on etcd. docs/kubernetes-speed.md has the method."""
+
+import argparse
+
+from servers import WORK, harness
+
+import etcd_rig
+import kube_objects
+from delaying_proxy import DelayingProxy
+from suite import positive
+from suite_etcd import System, start_flotilla
+from suite_run import Run, number
+
+RESOURCES = [f"/registry/{name}/" for name in ("leases", "minions", "pods")]
+OBJECTIVES_MS = {"object_ms": 1_000, "list_ms": 30_000, "lag_ms": 3_000}
+ROUND_TRIP_MS = 20
+# The field of the load's result, its name, and the ratio to etcd that is aimed at.
+ROWS = (("count_ms", "count, ms", "0.1"), ("page_ms", "first page of 500, ms", "0.1"),
+        ("keys_ms", "all keys without values, ms", ""), ("list_ms", "whole list, ms", "0.33"),
+        ("creations_per_s", "leased creations/s", "4"), ("updates_per_s", "updates/s", "4"),
+        ("update_p99_ms", "p99 of an update during lists, ms", "0.33"))
+SYSTEMS = {"Flotilla": lambda bench: start_flotilla(bench, RESOURCES),
+           "etcd": lambda bench: System(*bench.start_etcd()[1::2])}
+
+
+def measure(system, mode, **options):
+    return system.measure(f"kube-{mode}", templates=kube_objects.templates(), **options)
+
+
+def disk_mib(directory):
+    # Files may vanish meanwhile.
+    return int(harness.run("sh", "-c", 'du -sm "$0" || true', directory).split()[0])
+
+
+def rows(run, args):
+    """Each kind of request alone, with --objects pods and with ten times as many."""
+    with run.servers() as bench:
+        systems = [start(bench) for start in SYSTEMS.values()]
+        for first, keys in (0, args.objects), (args.objects, 10 * args.objects):
+            for system in systems:
+                measure(system, "fill", first=first, keys=keys)
+            bench.settle()
+            for _ in run.rounds:
+                ours, etcd = (measure(one, "rows", keys=keys, seconds=run.seconds)
+                              for one in systems)
+                for field, name, aim in ROWS:
+                    run.table.add(f"{keys:,} pods: {name}", ours[field], "etcd", etcd[field], aim)
+        run.table.add("disk of a node, MiB", disk_mib(bench.nodes[0].data), "etcd",
+                      disk_mib(WORK / "e1"), "0.25")
+
+
+def trips(run, _):
+    """The round trips of lone requests, from their latency with 20 ms between the nodes."""
+    with run.servers() as bench:
+        def delayed(address):
+            return bench.enterContext(DelayingProxy(address, ROUND_TRIP_MS / 2000)).address
+
+        def prepare(node):
+            etcd_rig.listen_for_etcd(node)
+            node.flags += ["--advertise", delayed(node.address)]
+
+        members = bench.start_etcd(lambda one: setattr(one, "advertised_peer", delayed(one.peer)))
+        systems = start_flotilla(bench, RESOURCES, prepare), System(*members[1::2])
+        for _ in run.rounds:
+            ours, etcd = (measure(one, "lone") for one in systems)
+            for name, aim in ("get", "0.5"), ("update", "1"), ("leased creation", "1"):
+                run.table.add(f"round trips: {name}", ours[name] / ROUND_TRIP_MS, "etcd",
+                              etcd[name] / ROUND_TRIP_MS, aim)
+
+
+def carries(run, name, nodes, period):
+    """Whether a fresh cluster keeps the objectives."""
+    with run.servers() as bench:
+        result = measure(SYSTEMS[name](bench), "mix", nodes=nodes, seconds=period)
+    if "failed_after_s" in result:
+        kept, text = False, f"failed after {result['failed_after_s']:.0f} s"
+    else:
+        kept = all(result[field] <= bound for field, bound in OBJECTIVES_MS.items())
+        text = "; ".join(number(result[field]) for field in OBJECTIVES_MS)
+    run.table.note(f"{name}, {nodes:,} nodes: p99 of an object; a list; the watch lag, ms", text,
+                   "kept" if kept else "missed")
+    return kept
+
+
+def largest(passes, start, steps):
+    """Doubles, and then bisects. Returns the largest number that has passed, or 0."""
+    low, high = 0, None
+    for _ in range(steps):
+        low, high = (start, high) if passes(start) else (low, start)
+        start = 2 * low if high is None else (low + high) // 2
+        if start == low:
+            break
+    return low
+
+
+def mix(run, args):
+    """All traffic together, from --nodes on, to find the largest cluster within the objectives."""
+    for name in SYSTEMS:
+        nodes = largest(lambda n: carries(run, name, n, args.period), args.nodes, args.steps)
+        run.table.note(f"{name}: the most nodes that kept the objectives", f"{nodes:,}")
+
+
+def main():
+    parts = {part.__name__: part for part in (rows, trips, mix)}
+    parser = argparse.ArgumentParser(
+        prog="./dev bench kube", description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        epilog="parts:" + "".join(f"\n  {name:6} {part.__doc__}" for name, part in parts.items()))
+    parser.add_argument("parts", nargs="*", metavar="PART", help="default: all")
+    for name, default, text in (
+            ("nodes", 1000, "the first size of the mix"), ("steps", 5, "how many sizes it tries"),
+            ("period", 300, "the seconds of one mix, in which each periodic task runs once"),
+            ("objects", 20_000, "the smaller number of pods in the rows, at least 1,000"),
+            ("rounds", 3, "of the rows"), ("seconds", 3, "of one row")):
+        parser.add_argument(f"--{name}", type=positive(int), default=default, metavar="N",
+                            help=f"{text}; default: {default}")
+    parser.add_argument("--kvd", action="append", default=[], metavar="FLAG",
+                        help="a further flag of kvd, as in --kvd=--threads=4")
+    args = parser.parse_args()
+    if unknown := set(args.parts) - set(parts):
+        parser.error(f"there is no part {min(unknown)}; choose from {', '.join(parts)}")
+    if args.objects < 1000 or args.period < 10:
+        parser.error("--objects must be at least 1000, and --period at least 10")
+    run = Run(args.rounds, args.seconds, 1, args.kvd, {})
+    for name in args.parts or parts:
+        parts[name](run, args)
+    print(f"\n{run.table.markdown()}")
+
+
+if __name__ == "__main__":
+    main()
