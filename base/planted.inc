@@ -404,3 +404,11 @@ FLOTILLA_PLANT(kUntimedKeepsTime, "untimed-keeps-time",
                "a group's time stays below the versions that an entry without a timestamp writes")
 FLOTILLA_PLANT(kUntimedKeepsFloor, "untimed-keeps-floor",
                "a write may get a timestamp below that of a commit which its group has resolved")
+FLOTILLA_PLANT(kIndexNotRebuilt, "index-not-rebuilt",
+               "the version index counts as complete after a merge or a restore")
+FLOTILLA_PLANT(kStaleHeadsKept, "stale-heads-kept",
+               "keys that return to a group keep the heads that they had there before")
+FLOTILLA_PLANT(kExpiryNotIndexed, "expiry-not-indexed",
+               "the version index has no change row for the expiry of a key")
+FLOTILLA_PLANT(kCountsOutliveLog, "counts-outlive-log",
+               "a cached count is moved over a time whose creations and deletions were collected")

@@ -221,6 +221,10 @@ class Store : public raft::StateMachine {
   // Nobody waits for it but who takes the state away.
   virtual StatusOr<bool> CollectSlice(VacuumPass& pass) = 0;
 
+  // Builds one slice of the version index (kv/README.md), if the group lacks any. Returns true if
+  // the next can follow at once. Apply strand.
+  virtual bool IndexSlice() { return false; }
+
   // Bytes of writes that no flush has begun with. Any thread.
   virtual std::uint64_t unflushed_bytes() const = 0;
   // Looks the sizes up again, which RocksDB holds up for as long as a flush waits for the disk. A

@@ -142,6 +142,7 @@ void NodeCore::OnClusterVersion(ClusterVersion active) {
   const ClusterVersion stored = std::min(active, storage_.identity()->Get().data_version);
   if (stored >= kSeparateValuesVersion) storage_.resources()->separate_values->store(true);
   if (stored >= kLeasedPutsVersion) storage_.resources()->summarize_deletions->store(true);
+  if (stored >= kIndexVersion) storage_.resources()->index_versions->store(true);
 }
 
 void NodeCore::WithAdmission(UniqueFunction<void(const Status&)> start) {

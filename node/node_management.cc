@@ -131,6 +131,7 @@ void NodeManagement::Housekeep(bool full) {
   const std::shared_ptr<const DirectoryImage> image = core_->directory()->image();
   for (const auto& [group, replica] : ticker_->active()) {
     ApplyRetention(*image, *replica);
+    MaintainIndex(*image, *replica);
     replication_->Look(replica);
     ReviewFollowers(replica);
   }

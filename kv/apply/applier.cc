@@ -58,6 +58,7 @@ Status Applier::Reload() {
   applied_.Reset(record);
   safe_point_.Reset(record.safe_point);
   RETURN_IF_ERROR(deletions_.Load(database));
+  RETURN_IF_ERROR(index_.Load(engine_.strand_database()));
   RETURN_IF_ERROR(ReloadLocks());
   return ReloadNextExpiry();
 }
@@ -114,7 +115,7 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     PointReader points(database, {caches_.rows, changes_}, engine_.resources().post_disk_read,
                        std::span(entries).subspan(committed, end - committed));
     Evaluator evaluator(database, points, {caches_.rows, caches_.ranges, changes_, intents_},
-                        engine_.strand_range(), sessions_, locks_, {leases_, deletions_},
+                        engine_.strand_range(), sessions_, locks_, {leases_, deletions_, index_},
                         listener_ != nullptr ? &followed_ : nullptr);
     evaluator.Reserve(bytes);
     for (; next < end; ++next) {
@@ -215,6 +216,17 @@ Status Applier::FinishWrite(const rocksdb::WriteBatch& batch, const raft::Entry&
   RETURN_IF_ERROR(engine_.NoteWritten(batch.GetDataSize()));
   session_count_.store(sessions_.size());
   return absl::OkStatus();
+}
+
+Status Applier::BuildIndex() {
+  RETURN_IF_ERROR(engine_.PrepareToWrite());
+  const StatusOr<std::size_t> bytes =
+      index_.Build(engine_.strand_database(), {.range = engine_.strand_range(),
+                                               .now = applied_.last_timestamp(),
+                                               .safe_point = safe_point_.value()});
+  RETURN_IF_ERROR(engine_.LocateCorruption(bytes.status()));
+  engine_.flushes().NoteUnloggedWrite(engine_.strand_database().db().GetLatestSequenceNumber());
+  return engine_.NoteWritten(*bytes);
 }
 
 FlushTracker::Commit Applier::CommitAt(raft::Index index) const {

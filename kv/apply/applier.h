@@ -18,6 +18,7 @@
 #include "kv/apply/applied_state.h"
 #include "kv/apply/deletion_summary.h"
 #include "kv/apply/followed_rows.h"
+#include "kv/apply/index_writer.h"
 #include "kv/apply/lease_index.h"
 #include "kv/apply/sessions.h"
 #include "kv/cache/change_index.h"
@@ -79,6 +80,12 @@ class Applier {
     changes_.Reset();
     change_index_.RaiseFloor(timestamp);
   }
+  // See IndexWriter::Invalidate().
+  Status InvalidateIndex(std::string_view from, rocksdb::WriteBatch& batch) {
+    return index_.Invalidate(engine_.strand_database(), from, batch);
+  }
+  // Writes the next slice of the version index.
+  Status BuildIndex();
   // Adds a merged group's locks, expiries, leased keys and sessions to the batch, and adopts its
   // time and safe point where they are later. Its versions must have been ingested.
   Status MergeFrom(const Engine& right, Timestamp last_timestamp, Timestamp safe_point,
@@ -109,6 +116,7 @@ class Applier {
   FollowedRows followed_;
   Sessions sessions_;
   LeaseIndex leases_;
+  IndexWriter index_;
   DeletionSummary deletions_{safe_point_};
   ChangeTable changes_;
   RecentIntents intents_;

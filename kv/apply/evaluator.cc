@@ -54,7 +54,8 @@ Evaluator::Evaluator(const Database& database, PointReader& points, const Caches
       sessions_(sessions),
       locks_(locks),
       leases_(indexes.leases),
-      deletions_(indexes.deletions) {}
+      deletions_(indexes.deletions),
+      indexed_(indexes.versions.active()) {}
 
 Evaluator::~Evaluator() = default;
 
@@ -65,7 +66,7 @@ void Evaluator::Reserve(std::size_t bytes) {
 }
 
 void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
-                       std::string_view value) {
+                       std::string_view value, const Newest& before) {
   Row& row = rows_to_write_.emplace_back();
   row.key_offset = static_cast<std::uint32_t>(keys_.size());
   keys_.append(encoded_key);
@@ -76,6 +77,7 @@ void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::s
   headers_.append(header);
   row.timestamp = timestamp;
   row.value = value;
+  row.before = IndexWriter::PresenceOf(before.present && !before.tombstone, before.expires_at_ms);
   gathered_bytes_ += sizeof(Row) + encoded_key.size() + value.size();
   changes_.Note(encoded_key, timestamp);
 }
@@ -95,8 +97,11 @@ Status Evaluator::Finish() {
   };
   const bool ranges_want_it = ranges_.wants_writes();
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
-    if (IsOverwritten(i)) continue;
     const Row& row = rows_to_write_[i];
+    if (IsOverwritten(i)) {
+      rows_to_write_[i + 1].before = row.before;
+      continue;
+    }
     const std::string_view version_key = VersionKeyOf(row);
     const std::string_view header = HeaderOf(row);
     const std::string_view encoded = EncodedKeyOf(row);
@@ -104,6 +109,9 @@ Status Evaluator::Finish() {
     if (followed_ != nullptr) followed_->Note(encoded, header, row.value);
     if (ranges_want_it) range_writes_.push_back({encoded, row.timestamp, header, row.value});
     ForEachRow(version_key, header, row.value, database_.IsLarge(row.value), put);
+    if (!indexed_) continue;
+    failure_.Update(
+        IndexWriter::Add(database_, version_key, header, row.value.size(), row.before, batch_));
   }
   ranges_.BeginWrites(ranges_want_it ? &range_writes_ : nullptr);
   return failure_;
@@ -115,7 +123,9 @@ ChangeIndex::Batch Evaluator::ChangedKeys() const {
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
     if (IsOverwritten(i)) continue;
     const Row& row = rows_to_write_[i];
-    batch.written.push_back({.timestamp = row.timestamp, .key = std::string(EncodedKeyOf(row))});
+    batch.written.push_back({.timestamp = row.timestamp,
+                             .key = std::string(EncodedKeyOf(row)),
+                             .value_bytes = row.value.size()});
     VersionView version;
     if (row.value.size() <= ChangeIndex::kValueBytesMax &&
         DecodeVersionOrHead(HeaderOf(row), version) && !version.tombstone &&
@@ -143,11 +153,10 @@ StatusOr<bool> Evaluator::MustStartAfresh(std::string_view payload, std::uint64_
   if (gathered_bytes_ > kGatheredBytesMax) return true;
   const bool empty = rows_to_write_.empty() && batch_.Count() == 0;
   ASSIGN_OR_RETURN(CommandBatchReader reader, CommandBatchReader::Open(payload));
-  expiry_due_ = ExpiryIsDue(reader, next_expiry_ms);
   next_expiry_ms_ = next_expiry_ms;
   // The index is read as the database has it: what the batch has changed in it would be met again,
   // and what it has added would go with the old rows.
-  return expiry_due_ && !empty;
+  return ExpiryIsDue(reader, next_expiry_ms) && !empty;
 }
 
 Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>& results,
@@ -159,7 +168,7 @@ Status Evaluator::ApplyBatch(std::string_view payload, std::vector<WriteResult>&
                  "a log entry's timestamp is not greater than those of earlier entries");
   }
   last_timestamp = reader.first();
-  if (expiry_due_) {
+  if (ExpiryIsDue(reader, next_expiry_ms_)) {
     const std::size_t slice =
         reader.empty() ? kExpireSliceMax : kExpireSliceMin + payload.size() / kPutBytesMin;
     RETURN_IF_ERROR(ExpireDue(reader.first(), slice));
@@ -245,11 +254,10 @@ void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint6
                        TxnId txn, std::string_view value, std::uint64_t lease) {
   const bool revisions = HasRevisions(KeyspaceOf(encoded));
   KeyMetadata metadata{.lease = lease};
-  std::uint64_t indexed = 0;
+  Newest before;
   if (revisions || leases_.MayHave(encoded)) {
     // An intent keeps other writes away, so this is the predecessor of a transaction's put too.
-    const Newest before = Read(encoded, /*want_value=*/false);
-    indexed = before.indexed_lease();
+    before = Read(encoded, /*want_value=*/false);
     if (revisions && before.Exists(MillisecondsOf(timestamp))) {
       // A command that puts a key twice stores one version.
       metadata = before.timestamp == timestamp ? before.metadata
@@ -259,9 +267,10 @@ void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint6
       deletions_.Note(encoded, before.ChangedAt(MillisecondsOf(timestamp)));  // It has expired.
     }
   }
-  failure_.Update(leases_.Move(database_, encoded, indexed, txn ? 0 : lease, batch_));
+  failure_.Update(
+      leases_.Move(database_, encoded, before.indexed_lease(), txn ? 0 : lease, batch_));
   AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value(), metadata),
-         value);
+         value, before);
   if (expires_at_ms != 0) {
     const std::uint64_t look_ms = LookAt(expires_at_ms, MillisecondsOf(timestamp));
     std::string row;
@@ -350,11 +359,13 @@ void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId t
   deletions_.Note(encoded, expired_at_ms != 0
                                ? TimestampAt(std::chrono::milliseconds(expired_at_ms))
                                : timestamp);
-  if (leases_.MayHave(encoded)) {
-    const std::uint64_t indexed = Read(encoded, /*want_value=*/false).indexed_lease();
-    failure_.Update(leases_.Move(database_, encoded, indexed, 0, batch_));
+  Newest before;
+  if (indexed_ || leases_.MayHave(encoded)) {
+    before = Read(encoded, /*want_value=*/false);
+    failure_.Update(leases_.Move(database_, encoded, before.indexed_lease(), 0, batch_));
   }
-  AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {});
+  AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {},
+         before);
 }
 
 const Evaluator::RowsByKey& Evaluator::Written() {

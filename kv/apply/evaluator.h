@@ -21,6 +21,7 @@
 #include "base/timestamp.h"
 #include "kv/apply/deletion_summary.h"
 #include "kv/apply/followed_rows.h"
+#include "kv/apply/index_writer.h"
 #include "kv/apply/lease_index.h"
 #include "kv/apply/point_reader.h"
 #include "kv/apply/sessions.h"
@@ -54,6 +55,7 @@ class Evaluator {
   struct Indexes {
     LeaseIndex& leases;
     DeletionSummary& deletions;
+    const IndexWriter& versions;
   };
   // A command some of whose keys are not in `range` is refused as a whole, and leaves no trace.
   // `followed`: null when nobody listens.
@@ -171,6 +173,8 @@ class Evaluator {
     std::uint32_t header_size = 0;
     Timestamp timestamp;
     std::string_view value;  // in the entry's payload, or in taken_
+    // Only if the group has a version index.
+    IndexWriter::Presence before = {};
   };
   // By encoded key, the number of its last row.
   using RowsByKey = absl::btree_map<std::string, std::size_t, std::less<>>;
@@ -205,7 +209,7 @@ class Evaluator {
   // For ranges of keys.
   VersionIterator& Rows();
   void AddRow(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
-              std::string_view value);
+              std::string_view value, const Newest& before);
   void Check(const rocksdb::Status& status, std::string_view what);
   // A key gets a value, or loses it.
   void AddPut(std::string_view encoded, Timestamp timestamp, std::uint64_t expires_at_ms, TxnId txn,
@@ -223,6 +227,7 @@ class Evaluator {
   Locks& locks_;
   LeaseIndex& leases_;
   DeletionSummary& deletions_;
+  const bool indexed_;
   rocksdb::WriteBatch batch_;
   std::vector<Row> rows_to_write_;
   std::vector<RangeCache::Write> range_writes_;
@@ -231,8 +236,7 @@ class Evaluator {
   std::size_t gathered_bytes_ = 0;  // of rows_to_write_, with keys and values
   std::unique_ptr<VersionIterator> rows_;
   RowsByKey written_;
-  std::size_t rows_in_written_ = 0;  // the first so many of rows_to_write_
-  bool expiry_due_ = false;
+  std::size_t rows_in_written_ = 0;   // the first so many of rows_to_write_
   std::uint64_t next_expiry_ms_ = 0;  // before the entry
   std::uint64_t earliest_expiry_ms_ = 0;
   std::vector<ChangeIndex::Entry> expired_;  // keys that have left the expiry index

@@ -92,7 +92,7 @@ void ChangeIndex::RaiseFloor(Timestamp timestamp) {
 
 std::optional<ChangeIndex::Found> ChangeIndex::Find(
     Timestamp after, Timestamp as_of, bool with_values,
-    const std::function<bool(std::string_view)>& wanted) {
+    const std::function<bool(std::string_view)>& wanted, std::size_t bytes_max) {
   const MutexLock lock(mutex_);
   // A batch that has found the index inactive has already advanced the time.
   if (!active_.exchange(true)) floor_ = std::max(floor_, time_());
@@ -100,6 +100,7 @@ std::optional<ChangeIndex::Found> ChangeIndex::Find(
   Trim(last_read_);
   if (after < floor_) return std::nullopt;
   Found found{.keys = {}, .puts = {}, .through = as_of};
+  std::size_t bytes = 0;
   for (auto one = FirstAfter(written_, after);
        one != written_.end() && one->timestamp <= found.through; ++one) {
     if (!wanted(one->key)) continue;
@@ -108,7 +109,9 @@ std::optional<ChangeIndex::Found> ChangeIndex::Find(
     } else {
       found.keys.push_back(one->key);
     }
-    if (found.keys.size() + found.puts.size() == kChangedKeysMax) found.through = one->timestamp;
+    bytes += one->value_bytes;
+    if (found.keys.size() + found.puts.size() == kChangedKeysMax || bytes > bytes_max)
+      found.through = one->timestamp;
   }
   for (auto one = FirstAfter(expired_, after); one != expired_.end(); ++one) {
     if (wanted(one->key)) found.keys.push_back(one->key);

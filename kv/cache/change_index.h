@@ -30,6 +30,8 @@ class ChangeIndex {
     std::string key;
     // Only a put without a TTL may have one.
     std::optional<std::string> value = {};
+    // The size of the value, also if it is not here.
+    std::size_t value_bytes = 0;
   };
   static constexpr std::size_t kValueBytesMax = 64 << 10;
   // What one write batch changes.
@@ -61,9 +63,11 @@ class ChangeIndex {
   void RaiseFloor(Timestamp timestamp);
 
   // The keys that `wanted` accepts and that changed in (after, as_of], or in a first part of that.
-  // It returns nothing if the index does not reach back to `after`.
+  // That part ends once its values exceed `bytes_max`. It returns nothing if the index does not
+  // reach back to `after`.
   std::optional<Found> Find(Timestamp after, Timestamp as_of, bool with_values,
-                            const std::function<bool(std::string_view)>& wanted);
+                            const std::function<bool(std::string_view)>& wanted,
+                            std::size_t bytes_max = SIZE_MAX);
 
  private:
   void Trim(Timestamp now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

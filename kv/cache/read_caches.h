@@ -3,6 +3,7 @@
 
 #include <memory>
 
+#include "kv/cache/count_cache.h"
 #include "kv/cache/range_cache.h"
 #include "kv/cache/row_cache.h"
 
@@ -21,10 +22,12 @@ struct ReadCaches {
   void Forget() {
     rows.Forget();
     ranges.Forget();
+    counts.Forget();
   }
 
   RowCache rows;
   RangeCache ranges;
+  CountCache counts;
 };
 
 }  // namespace flotilla::kv

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "kv/format/index_rows.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/large_version.h"
 #include "kv/format/version_codec.h"
@@ -22,8 +23,9 @@ class Collector final : public rocksdb::CompactionFilter {
  public:
   // A tombstone must not go before what it hides. The tombstone point may be of another state as
   // long as the safe point is none, so that it is looked at last.
-  Collector(std::shared_ptr<CollectorState> state, const Context& context)
+  Collector(std::shared_ptr<CollectorState> state, const Context& context, bool of_index)
       : state_(std::move(state)),
+        of_index_(of_index),
         safe_point_(state_->safe_point.load()),
         tombstone_point_(std::min(safe_point_, TombstonePoint(*state_, context))) {}
 
@@ -43,6 +45,9 @@ class Collector final : public rocksdb::CompactionFilter {
   Decision Judge(const rocksdb::Slice& key, const rocksdb::Slice* value) const {
     std::string_view encoded;
     Timestamp timestamp;
+    if (of_index_ && SplitIndexLogKey(key.ToStringView(), timestamp, encoded)) {
+      return timestamp.value() <= safe_point_ ? Decision::kRemove : Decision::kKeep;
+    }
     const std::string_view version_key = VersionKeyOfRow(key.ToStringView());
     if (!SplitVersionKey(version_key, encoded, timestamp)) return Decision::kKeep;
     const bool older = encoded == key_;
@@ -61,11 +66,13 @@ class Collector final : public rocksdb::CompactionFilter {
     }
     dropped_ = drop;
     if (!drop) return Decision::kKeep;
-    if (version_key.size() == key.size()) state_->collected.fetch_add(1, std::memory_order_relaxed);
+    if (!of_index_ && version_key.size() == key.size())
+      state_->collected.fetch_add(1, std::memory_order_relaxed);
     return Decision::kRemove;
   }
 
   const std::shared_ptr<CollectorState> state_;
+  const bool of_index_;
   const std::uint64_t safe_point_;
   const std::uint64_t tombstone_point_;
   // A filter sees one compaction's keys in order, on one thread.
@@ -78,7 +85,7 @@ class Collector final : public rocksdb::CompactionFilter {
 
 std::unique_ptr<rocksdb::CompactionFilter> CollectorFactory::CreateCompactionFilter(
     const rocksdb::CompactionFilter::Context& context) {
-  return std::make_unique<Collector>(state_, context);
+  return std::make_unique<Collector>(state_, context, of_index_);
 }
 
 }  // namespace flotilla::kv

@@ -19,7 +19,9 @@ namespace flotilla::kv {
 
 class CollectorFactory final : public rocksdb::CompactionFilterFactory {
  public:
-  explicit CollectorFactory(std::shared_ptr<CollectorState> state) : state_(std::move(state)) {}
+  // In the version index, it also drops the rows of the logs up to the safe point.
+  explicit CollectorFactory(std::shared_ptr<CollectorState> state, bool of_index = false)
+      : state_(std::move(state)), of_index_(of_index) {}
 
   const char* Name() const override { return "flotilla.Collector"; }
   std::unique_ptr<rocksdb::CompactionFilter> CreateCompactionFilter(
@@ -27,6 +29,7 @@ class CollectorFactory final : public rocksdb::CompactionFilterFactory {
 
  private:
   const std::shared_ptr<CollectorState> state_;
+  const bool of_index_;
 };
 
 }  // namespace flotilla::kv

@@ -164,10 +164,10 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
   db_options.env = database->env_.get();
   database->table_bytes_max_ = TableBytesMax(options);
   database->large_value_bytes_ = options.large_value_bytes;
+  database->index_chunk_rows_ = options.index_chunk_rows;
   database->separate_values_ = resources.separate_values;
   const std::vector<rocksdb::ColumnFamilyDescriptor> families{
-      // Unused; but RocksDB resumes after a full disk only once the largest memtable would fit.
-      {rocksdb::kDefaultColumnFamilyName, SmallFamily(options, resources)},
+      {rocksdb::kDefaultColumnFamilyName, IndexFamily(options, resources, collector)},
       {"versions", VersionsFamily(options, resources, std::move(collector))},
       {"locks", SmallFamily(options, resources)},
       {"meta", SmallFamily(options, resources)}};
@@ -197,6 +197,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const std::string& path,
     return LacksPlace(status) ? Annotate(status, FindDamage(*resources.env, path)) : status;
   }
   database->monitor_->set_running(true);
+  database->index_ = database->handles_[0];
   database->versions_ = database->handles_[1];
   database->locks_ = database->handles_[2];
   database->meta_ = database->handles_[3];
@@ -220,6 +221,16 @@ std::unique_ptr<rocksdb::Iterator> Database::Iterate(rocksdb::ReadOptions option
   // the stale rows that it sees, and its files may go to a replica that runs 7.8.
   options.ignore_range_deletions = true;
   return std::unique_ptr<rocksdb::Iterator>(db_->NewIterator(options, family));
+}
+
+std::unique_ptr<VersionIterator> Database::IterateHeads(const rocksdb::ReadOptions& options) const {
+  rocksdb::ReadOptions gets;
+  gets.ignore_range_deletions = true;
+  return std::make_unique<VersionIterator>(
+      Iterate(options, index_),
+      [this, gets](const rocksdb::Slice& key, rocksdb::PinnableSlice* row) {
+        return db_->Get(gets, versions_, key, row);
+      });
 }
 
 StatusOr<std::optional<std::string>> Database::ReadMeta(const char* key,
@@ -286,7 +297,7 @@ bool Database::MemtablesAreEmpty() const {
 
 std::uint64_t Database::SealedMemtables() const {
   std::uint64_t most = 0;
-  for (rocksdb::ColumnFamilyHandle* family : {versions_, locks_, meta_}) {
+  for (rocksdb::ColumnFamilyHandle* family : handles_) {
     std::uint64_t sealed = 0;
     db_->GetIntProperty(family, rocksdb::DB::Properties::kNumImmutableMemTable, &sealed);
     most = std::max(most, sealed);
@@ -353,7 +364,7 @@ Status Database::ScheduleFlush() {
   rocksdb::FlushOptions options;
   options.wait = false;
   options.allow_write_stall = true;
-  const rocksdb::Status asked = db_->Flush(options, {versions_, locks_, meta_});
+  const rocksdb::Status asked = db_->Flush(options, handles_);
   // So much is being flushed already that writes are stopped.
   if (asked.IsTryAgain()) return FlushesAreBehind();
   return FromRocks(asked, "flushing the state machine");
@@ -369,18 +380,21 @@ StatusOr<bool> Database::HasRows(rocksdb::ColumnFamilyHandle* family) const {
 }
 
 Status Database::RemoveOutside(const ShardRange& range, rocksdb::WriteBatch& batch) const {
-  // RocksDB 7.8 asserts the wrong thing of a compaction whose empty table cannot be synced, and
-  // ends the process: ranges that are removed from nothing would come to that on a full disk.
-  if constexpr (kAssertsOnIoErrors) {
-    ASSIGN_OR_RETURN(const bool some, HasRows(versions_));
-    if (!some) return absl::OkStatus();
-  }
-  if (!range.start.empty()) {
-    RETURN_IF_ERROR(FromRocks(batch.DeleteRange(versions_, "", range.start), "removing a range"));
-  }
-  if (!range.end.empty()) {
-    const rocksdb::Slice last(kKeysEnd.data(), kKeysEnd.size());
-    RETURN_IF_ERROR(FromRocks(batch.DeleteRange(versions_, range.end, last), "removing a range"));
+  for (rocksdb::ColumnFamilyHandle* const family : {versions_, index_}) {
+    // RocksDB 7.8 asserts the wrong thing of a compaction whose empty table cannot be synced, and
+    // ends the process: ranges that are removed from nothing would come to that on a full disk.
+    // Most groups have no index, and are to get no table for it.
+    if (kAssertsOnIoErrors || family == index_) {
+      ASSIGN_OR_RETURN(const bool some, HasRows(family));
+      if (!some) continue;
+    }
+    if (!range.start.empty()) {
+      RETURN_IF_ERROR(FromRocks(batch.DeleteRange(family, "", range.start), "removing a range"));
+    }
+    if (!range.end.empty()) {
+      RETURN_IF_ERROR(
+          FromRocks(batch.DeleteRange(family, range.end, kKeysEnd), "removing a range"));
+    }
   }
   return absl::OkStatus();
 }
@@ -454,6 +468,26 @@ Status Database::Compact(const VacuumSlice& slice, bool blobs) {
     db_->SetOptions(versions_, {{"blob_garbage_collection_age_cutoff", fmt::format("{}", part)}})
         .PermitUncheckedError();
   };
+  if (blobs) empty_blob_files(1);
+  Status done = CompactTables(versions_, slice);
+  if (blobs) empty_blob_files(kBlobFilesEmptied);
+  return done;
+}
+
+VacuumSlice Database::IndexTables() const {
+  rocksdb::ColumnFamilyMetaData family;
+  db_->GetColumnFamilyMetaData(index_, &family);
+  VacuumSlice slice;
+  slice.output_level = db_->NumberLevels(index_) - 1;
+  slice.bytes = family.size;
+  for (const rocksdb::LevelMetaData& level : family.levels) {
+    for (const rocksdb::SstFileMetaData& file : level.files)
+      slice.tables.push_back(file.file_number);
+  }
+  return slice;
+}
+
+Status Database::CompactTables(rocksdb::ColumnFamilyHandle* family, const VacuumSlice& slice) {
   rocksdb::CompactionOptions options;
   options.compression = rocksdb::kDisableCompressionOption;  // the family's
   options.output_file_size_limit = table_bytes_max_;
@@ -462,9 +496,7 @@ Status Database::Compact(const VacuumSlice& slice, bool blobs) {
   for (const std::uint64_t table : slice.tables) {
     names.push_back(TableName(table));
   }
-  if (blobs) empty_blob_files(1);
-  const rocksdb::Status done = db_->CompactFiles(options, versions_, names, slice.output_level);
-  if (blobs) empty_blob_files(kBlobFilesEmptied);
+  const rocksdb::Status done = db_->CompactFiles(options, family, names, slice.output_level);
   if (done.IsShutdownInProgress()) {
     return Error(Reason::kNotReady,
                  "the compaction was cancelled because the database is being replaced");

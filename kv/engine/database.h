@@ -72,6 +72,18 @@ class Database {
   std::unique_ptr<VersionIterator> IterateVersions(const rocksdb::ReadOptions& options) const {
     return std::make_unique<VersionIterator>(Iterate(options, versions_));
   }
+  // The same versions, from the heads of the index. Requires indexed_since(). It looks up each
+  // value that is read, which fails if the version has been collected in the meantime.
+  std::unique_ptr<VersionIterator> IterateHeads(const rocksdb::ReadOptions& options) const;
+  // Nothing unless the version index is complete. It has all count rows after this timestamp.
+  std::optional<Timestamp> indexed_since() const {
+    const Timestamp since = indexed_since_.load();
+    return since != kNotIndexed ? std::optional(since) : std::nullopt;
+  }
+  void set_indexed_since(std::optional<Timestamp> since) {
+    indexed_since_ = since.value_or(kNotIndexed);
+  }
+  std::size_t index_chunk_rows() const { return index_chunk_rows_; }
   // Whether a new version with this value is written as a large one (kv/format/large_version.h).
   bool IsLarge(std::string_view value) const {
     return value.size() >= large_value_bytes_ && separate_values_->load();
@@ -79,6 +91,7 @@ class Database {
   rocksdb::ColumnFamilyHandle* versions() const { return versions_; }
   rocksdb::ColumnFamilyHandle* locks() const { return locks_; }
   rocksdb::ColumnFamilyHandle* meta() const { return meta_; }
+  rocksdb::ColumnFamilyHandle* index() const { return index_; }
 
   // The row of `meta` with this key, or nothing if there is none. An error names `path`.
   StatusOr<std::optional<std::string>> ReadMeta(const char* key, const std::string& path) const;
@@ -128,6 +141,9 @@ class Database {
   // Compacts these in the calling thread. `blobs`: and moves all blobs that they refer to into new
   // files. SHARD_BUSY: another compaction has some of them.
   Status Compact(const VacuumSlice& slice, bool blobs);
+  // All tables of the version index, for CompactIndex(), which is like Compact().
+  VacuumSlice IndexTables() const;
+  Status CompactIndex(const VacuumSlice& slice) { return CompactTables(index_, slice); }
   // Compactions under way end soon; there are none from here on.
   void EndCompactions();
   // A write may have to wait for the disk now. Any thread.
@@ -138,7 +154,10 @@ class Database {
   void PrepareForLoad(bool reads);
 
  private:
+  static constexpr Timestamp kNotIndexed{UINT64_MAX};
+
   Database() = default;
+  Status CompactTables(rocksdb::ColumnFamilyHandle* family, const VacuumSlice& slice);
   Status ScheduleFlush();
   // OK unless the last flush has failed for a shortage. Then it requests another, if none is
   // pending, and waits briefly for its result.
@@ -153,6 +172,8 @@ class Database {
   std::unique_ptr<rocksdb::Env> env_;
   std::uint64_t table_bytes_max_ = 0;
   std::size_t large_value_bytes_ = 0;
+  std::size_t index_chunk_rows_ = 0;
+  std::atomic<Timestamp> indexed_since_ = kNotIndexed;
   std::shared_ptr<const std::atomic<bool>> separate_values_;
   std::shared_ptr<EngineMonitor> monitor_;
   std::shared_ptr<EngineLog> log_;
@@ -164,6 +185,7 @@ class Database {
   rocksdb::ColumnFamilyHandle* versions_ = nullptr;
   rocksdb::ColumnFamilyHandle* locks_ = nullptr;
   rocksdb::ColumnFamilyHandle* meta_ = nullptr;
+  rocksdb::ColumnFamilyHandle* index_ = nullptr;
   std::vector<rocksdb::ColumnFamilyHandle*> handles_;
 };
 

@@ -141,4 +141,23 @@ rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
   return family;
 }
 
+rocksdb::ColumnFamilyOptions IndexFamily(const StoreOptions& options,
+                                         const StoreResources& resources,
+                                         std::shared_ptr<CollectorState> collector) {
+  rocksdb::ColumnFamilyOptions family = CommonOptions(options, TableOptions(resources));
+  family.compression = rocksdb::kLZ4Compression;
+  // Its flushes are small and span all keys, so leveled compaction would rewrite it far more often.
+  family.compaction_style = rocksdb::kCompactionStyleUniversal;
+  family.compaction_options_universal.size_ratio = 50;
+  family.compaction_options_universal.max_size_amplification_percent = 100;
+  family.level0_file_num_compaction_trigger = 6;
+  family.level0_slowdown_writes_trigger = 32;
+  family.level0_stop_writes_trigger = 64;
+  family.periodic_compaction_seconds = 0;
+  family.ttl = 0;
+  family.compaction_filter_factory =
+      std::make_shared<CollectorFactory>(std::move(collector), /*of_index=*/true);
+  return family;
+}
+
 }  // namespace flotilla::kv

@@ -30,5 +30,9 @@ rocksdb::ColumnFamilyOptions SmallFamily(const StoreOptions& options,
 rocksdb::ColumnFamilyOptions VersionsFamily(const StoreOptions& options,
                                             const StoreResources& resources,
                                             std::shared_ptr<CollectorState> collector);
+// For the version index (kv/format/index_rows.h).
+rocksdb::ColumnFamilyOptions IndexFamily(const StoreOptions& options,
+                                         const StoreResources& resources,
+                                         std::shared_ptr<CollectorState> collector);
 
 }  // namespace flotilla::kv

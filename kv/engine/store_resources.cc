@@ -37,6 +37,7 @@ StoreResources MakeStoreResources(rocksdb::Env* env, const ResourceOptions& opti
                                                                          resources.block_cache);
   resources.unflushed_bytes = std::make_shared<UnflushedBytes::Total>(0);
   resources.separate_values = std::make_shared<std::atomic<bool>>(false);
+  resources.index_versions = std::make_shared<std::atomic<bool>>(false);
   resources.summarize_deletions = std::make_shared<std::atomic<bool>>(false);
   resources.readers = std::make_shared<ReaderHorizon>();
   resources.log = std::make_shared<EngineLog>(options.logger, env->GetSystemClock());

@@ -2,6 +2,7 @@
 
 #include "kv/engine/engine_errors.h"
 #include "kv/format/key_codec.h"
+#include "kv/types/memory_only_reads.h"
 
 namespace flotilla::kv {
 
@@ -63,13 +64,32 @@ void VersionIterator::SettleBackward() {
 void VersionIterator::Arrive() {
   value_ = rows_->value();
   position_ = IsHead(value_.ToStringView()) ? Position::kHead : Position::kWhole;
-  if (position_ == Position::kWhole) return;
+  if (position_ == Position::kHead && get_version_) position_ = Position::kIndexed;
+  if (position_ != Position::kHead) return;
   head_.assign(key_.data(), key_.size()).append(value_.data(), value_.size());
   key_ = {head_.data(), key_.size()};
   value_ = {head_.data() + key_.size(), value_.size()};
 }
 
+StatusOr<bool> VersionIterator::Fetch() {
+  if (MemoryOnlyReads::Active()) return NotInMemory();
+  fetched_.Reset();
+  rocksdb::Status read = get_version_(key_, &fetched_);
+  if (read.ok() && IsHead(fetched_.ToStringView())) {
+    fetched_.Reset();
+    read = get_version_(PartKey(key_.ToStringView(), VersionPart::kBody), &fetched_);
+  }
+  if (read.IsNotFound()) return false;
+  RETURN_IF_ERROR(FromRocks(read, "reading a value"));
+  position_ = Position::kFetched;
+  return true;
+}
+
 StatusOr<bool> VersionIterator::ReadValueIfKept(VersionView& version) {
+  if (position_ == Position::kIndexed) {
+    ASSIGN_OR_RETURN(const bool kept, Fetch());
+    if (!kept) return false;
+  }
   if (position_ == Position::kHead) {
     rows_->Next();
     const bool found =
@@ -93,6 +113,7 @@ Status VersionIterator::ReadBody(VersionView& version) {
 
 std::string_view VersionIterator::stored() const {
   if (position_ == Position::kWhole) return value_.ToStringView();
+  if (position_ == Position::kFetched) return fetched_.ToStringView();
   return position_ == Position::kBody ? rows_->value().ToStringView() : std::string_view();
 }
 

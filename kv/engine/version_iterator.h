@@ -7,6 +7,7 @@
 
 #include <rocksdb/iterator.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -21,7 +22,11 @@ inline Status Malformed() { return Error(Reason::kDataDamaged, "a stored version
 
 class VersionIterator final : public rocksdb::Iterator {
  public:
-  explicit VersionIterator(std::unique_ptr<rocksdb::Iterator> rows) : rows_(std::move(rows)) {}
+  using GetRow =
+      std::function<rocksdb::Status(const rocksdb::Slice& key, rocksdb::PinnableSlice* row)>;
+  // With `get_version`, which reads a row of `versions`, `rows` are the heads of the version index.
+  explicit VersionIterator(std::unique_ptr<rocksdb::Iterator> rows, GetRow get_version = nullptr)
+      : rows_(std::move(rows)), get_version_(std::move(get_version)) {}
 
   bool Valid() const override { return valid_; }
   rocksdb::Slice key() const override { return key_; }
@@ -52,19 +57,25 @@ class VersionIterator final : public rocksdb::Iterator {
 
  private:
   enum class Position : std::uint8_t {
-    kWhole,   // rows_ is at a version that is one row
-    kHead,    // at the head of a large version
-    kBody,    // at its body
-    kNoBody,  // after its head, where the body was not found
+    kWhole,    // rows_ is at a version that is one row
+    kHead,     // at the head of a large version
+    kBody,     // at its body
+    kNoBody,   // after its head, where the body was not found
+    kIndexed,  // at a head of the index
+    kFetched,  // the same, and `fetched_` has its version
   };
 
   Status ReadBody(VersionView& version);
+  // Returns false if the version is missing.
+  StatusOr<bool> Fetch();
   // These skip bodies and tails, and then make the row that rows_ is at the current version.
   void SettleForward();
   void SettleBackward();
   void Arrive();
 
   const std::unique_ptr<rocksdb::Iterator> rows_;
+  const GetRow get_version_;
+  rocksdb::PinnableSlice fetched_;
   Position position_ = Position::kWhole;
   bool valid_ = false;
   rocksdb::Slice key_;

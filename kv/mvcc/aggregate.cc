@@ -69,7 +69,7 @@ Status CountRows(VersionIterator& rows, const UserRange& range, const AggregateR
                  std::uint64_t now_ms, AggregatePage& page) {
   VisibleRows visible(rows, request.as_of);
   visible.Settle();
-  const bool needs_values = request.sum || request.filter != ValueFilter::kAll;
+  const bool needs_values = request.needs_values();
   Allowance allowance;
   KeyspaceId keyspace;
   std::string key;

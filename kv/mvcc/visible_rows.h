@@ -57,6 +57,7 @@ class VisibleRows {
     last_ = encoded;
     ++keys_;
     for (int i = 0; i < kSteppedOverMax; ++i) {
+      skipped_bytes_ += rows_.value().size();
       rows_.Next();
       if (!OnLast()) return false;
       if (Split(encoded, timestamp) && timestamp <= as_of_) return true;
@@ -76,11 +77,14 @@ class VisibleRows {
     for (int i = 0; i < kSteppedOverMax; ++i) {
       rows_.Next();
       if (!OnLast()) return;
+      skipped_bytes_ += rows_.value().size();
     }
     AppendVersionSuffix(last_, Timestamp(0));  // which no version has
     rows_.Seek(last_);
   }
   const std::string& last() const { return last_; }
+  // The size of the versions that it has stepped over because they are not visible.
+  std::size_t skipped_bytes() const { return skipped_bytes_; }
 
  private:
   static constexpr int kSteppedOverMax = 16;
@@ -99,6 +103,7 @@ class VisibleRows {
   std::string last_;
   std::size_t keys_ = 0;
   std::size_t bytes_ = 0;
+  std::size_t skipped_bytes_ = 0;
 };
 
 // A walk backwards meets the oldest version of a key first. From there to the one that is visible,

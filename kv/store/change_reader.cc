@@ -12,6 +12,7 @@
 #include "kv/engine/table_profile.h"
 #include "kv/format/key_codec.h"
 #include "kv/mvcc/expiry_index.h"
+#include "kv/mvcc/index_log.h"
 #include "kv/mvcc/intact_history.h"
 #include "kv/mvcc/visible_rows.h"
 
@@ -23,6 +24,14 @@ constexpr std::size_t kDueExpiriesMax = 20'000;
 // These bound the time and the memory of one page's scan.
 constexpr std::size_t kScannedKeysMax = 500'000;
 constexpr std::size_t kFoundKeyBytesMax = 8 << 20;
+
+// With more changed keys than this, the first ones soon limit the page by themselves.
+constexpr std::size_t kLimitingKeysMax = 256;
+
+// A previous value is assumed to be as large as the new one.
+std::size_t NewBytesPerPage(const ChangesRequest& request) {
+  return request.page_bytes / (request.previous_values ? 2 : 1);
+}
 
 // The encoded key, if the request is for exactly one.
 std::optional<std::string> OnlyKeyOf(const ChangesRequest& request) {
@@ -65,7 +74,7 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
   ASSIGN_OR_RETURN(std::optional<Keys> expiring, FindExpiring(span, page.through));
   std::optional<ChangeIndex::Found> indexed = applier_.change_index().Find(
       request.after, page.through, /*with_values=*/!request.previous_values,
-      [&](std::string_view key) { return span.Contains(key); });
+      [&](std::string_view key) { return span.Contains(key); }, NewBytesPerPage(request));
   if (page.through == request.after) return page;
   Keys keys;
   Puts puts;
@@ -75,9 +84,14 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
     page.through = indexed->through;
   } else {
     if (MemoryOnlyReads::Active()) return NotInMemory();
-    // A key that has expired has a later version, or still has its row in the expiry index.
-    RETURN_IF_ERROR(engine_.LocateCorruption(
-        ScanForKeys(span, expiring ? request.after : Timestamp(), keys, page.end)));
+    const StatusOr<bool> logged = ReadChangeLog(request, span, keys, page.through);
+    RETURN_IF_ERROR(engine_.LocateCorruption(logged.status()));
+    if (!*logged) {
+      // A key that has expired has a later version, or still has its row in the expiry index.
+      RETURN_IF_ERROR(engine_.LocateCorruption(
+          ScanForKeys(span, expiring ? request.after : Timestamp(), keys, page.end)));
+      RETURN_IF_ERROR(engine_.LocateCorruption(LimitByVersions(request, keys, page.through)));
+    }
   }
   if (expiring) keys.insert(keys.end(), expiring->begin(), expiring->end());
   RETURN_IF_ERROR(
@@ -117,6 +131,69 @@ StatusOr<std::optional<ChangeReader::Keys>> ChangeReader::FindExpiring(const Spa
   RETURN_IF_ERROR(
       engine_.LocateCorruption(FromRocks(due->status(), "reading the index of expiring keys")));
   return keys;
+}
+
+StatusOr<bool> ChangeReader::HasManyKeys(const Span& span) const {
+  const Database& database = engine_.database();
+  const std::unique_ptr<VersionIterator> heads = database.IterateHeads({});
+  VisibleRows newest(*heads);
+  heads->Seek(span.start);
+  for (std::size_t keys = 0; heads->Valid() && heads->key().compare(span.end) < 0;
+       newest.NextKey()) {
+    if (keys++ > database.index_chunk_rows() / 16) return true;
+  }
+  RETURN_IF_ERROR(FromRocks(heads->status(), "reading the version index"));
+  return false;
+}
+
+StatusOr<bool> ChangeReader::ReadChangeLog(const ChangesRequest& request, const Span& span,
+                                           Keys& keys, Timestamp& through) const {
+  if (!engine_.database().indexed_since()) return false;
+  ASSIGN_OR_RETURN(const bool many, HasManyKeys(span));
+  IndexLogReader log(engine_.database(), IndexLog::kChanges);
+  if (!many || request.after < safe_point_.value()) return false;
+  std::size_t scanned = 0;
+  std::size_t bytes = 0;
+  RETURN_IF_ERROR(log.Scan(request.after, through,
+                           [&](Timestamp at, std::string_view key, std::string_view row) {
+                             if (at > through) return false;
+                             if (span.Contains(key)) {
+                               bytes += sizeof(Change) + keys.emplace_back(key).size();
+                               if (std::uint64_t value_bytes = 0; Reader(row).Varint(value_bytes))
+                                 bytes += value_bytes;
+                             }
+                             if (++scanned > kScannedKeysMax || bytes > NewBytesPerPage(request))
+                               through = at;
+                             return true;
+                           }));
+  return true;
+}
+
+Status ChangeReader::LimitByVersions(const ChangesRequest& request, const Keys& keys,
+                                     Timestamp& through) const {
+  if (keys.empty() || keys.size() > kLimitingKeysMax) return absl::OkStatus();
+  const Database& database = engine_.database();
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  const std::unique_ptr<VersionIterator> rows =
+      database.indexed_since() ? database.IterateHeads(options) : database.IterateVersions(options);
+  for (const std::string& key : keys) {
+    std::string oldest = key;
+    AppendVersionSuffix(oldest, request.after.Next());
+    rows->SeekForPrev(oldest);
+    for (std::size_t bytes = 0; rows->Valid() && rows->key().starts_with(key); rows->Prev()) {
+      std::string_view same;
+      Timestamp at;
+      VersionView version;
+      if (!SplitVersionKey(rows->key().ToStringView(), same, at) || !rows->Decode(version))
+        return Malformed();
+      if (at > through) break;
+      bytes += sizeof(Change) + key.size() + version.value_bytes;
+      if (bytes > NewBytesPerPage(request)) through = at;
+    }
+    RETURN_IF_ERROR(FromRocks(rows->status(), "scanning for changes"));
+  }
+  return absl::OkStatus();
 }
 
 Status ChangeReader::ScanForKeys(const Span& span, Timestamp after, Keys& keys,

@@ -1,9 +1,9 @@
 // ChangeReader: serves Store::Changes().
 //
 // It first finds the keys that may have changed, and ChangeCollector then reads their versions. The
-// keys come from the change index, or else from a scan of the tables with recent versions, and from
-// the rows of the expiry index that are due. If the change index has all of a key's new values, its
-// versions are not read.
+// keys come from the change index, or the version index, or else a scan of the tables with recent
+// versions, and from the rows of the expiry index that are due. If the change index has all of a
+// key's new values, its versions are not read.
 //
 // The apply strand keeps writing meanwhile. That is safe because each step looks at a place that a
 // change passes before the place of the next step: the applied time, intents, the expiry index, the
@@ -63,6 +63,16 @@ class ChangeReader {
   std::optional<Obstacle> FindIntent(const Span& span, Timestamp as_of) const;
   // The keys of the expiry index that may expire up to `as_of`, or nothing if they are too many.
   StatusOr<std::optional<Keys>> FindExpiring(const Span& span, Timestamp as_of) const
+      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  // Finds the changed keys in the version index, and lowers `through` to where they fill a page.
+  // Returns false if there is no index for that time, or if a scan of the span is cheaper.
+  StatusOr<bool> ReadChangeLog(const ChangesRequest& request, const Span& span, Keys& keys,
+                               Timestamp& through) const
+      ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  StatusOr<bool> HasManyKeys(const Span& span) const ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
+  // Lowers `through` to where the versions of any one key fill a page. Versions are collected from
+  // the newest on, so each page would otherwise read the whole backlog.
+  Status LimitByVersions(const ChangesRequest& request, const Keys& keys, Timestamp& through) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex());
   // Adds the keys that have a version after `after`. It lowers `end` if they are too many.
   Status ScanForKeys(const Span& span, Timestamp after, Keys& keys, std::string& end) const

@@ -151,6 +151,7 @@ StatusOr<WriteResult> Ingester::Evaluate(const TxnCommand& command, Timestamp at
   RETURN_IF_ERROR(FromRocks(engine_.env().CreateDir(directory), directory));
   const std::string path = directory + "/1.sst";
   Status status = BuildTable(command, *block, path, batch, result);
+  if (status.ok()) status = applier_.InvalidateIndex(command.key, batch);
   if (status.ok() && result.affected > 0) status = AddTable(path);
   const Status removed = RemoveTree(engine_.env(), directory);
   RETURN_IF_ERROR(engine_.LocateCorruption(status));

@@ -11,6 +11,7 @@
 #include "kv/mvcc/page_overlay.h"
 #include "kv/mvcc/slot_scan.h"
 #include "kv/mvcc/visible_rows.h"
+#include "kv/store/key_counter.h"
 #include "kv/store/mvcc_reader.h"
 
 namespace flotilla::kv {
@@ -99,7 +100,14 @@ struct Walk {
   Timestamp as_of;
   std::uint64_t now_ms;
   Filling& fill;
+  // If not null, a forward scan that mostly steps over other versions stops, and sets this to the
+  // key at which the page continues.
+  std::string* wasteful_from = nullptr;
 };
+
+// A lookup of one value costs about as much as stepping over this many bytes.
+constexpr std::size_t kLookupBytes = 4 << 10;
+constexpr std::size_t kSkippedBytesMin = 128 << 10;
 
 // Adds the version that the iterator is at.
 Status AddRow(const Walk& walk, std::string_view encoded, Timestamp timestamp, VersionView& version,
@@ -118,6 +126,11 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
     VersionView version;
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp)) {
       return Malformed();
+    }
+    if (walk.wasteful_from != nullptr && !visible.tired() &&
+        visible.skipped_bytes() > kSkippedBytesMin + kLookupBytes * page.rows.size()) {
+      *walk.wasteful_from = encoded;
+      return absl::OkStatus();
     }
     if (!rows.Decode(version)) return Malformed();
     if (!visible.tired() && !version.Exists(walk.now_ms)) continue;
@@ -260,18 +273,23 @@ StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   const rocksdb::Slice upper(end);
   options.iterate_lower_bound = &lower;
   options.iterate_upper_bound = &upper;
-  const std::unique_ptr<VersionIterator> rows = IterateVersions(options);
-  RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
   ScanPage page;
   PageBuilder builder(request, page);
-  const auto scan = request.reverse ? ScanReverse : ScanForward;
-  const Walk walk{.rows = *rows,
-                  .start = start,
-                  .end = end,
-                  .as_of = request.as_of,
-                  .now_ms = now_ms,
-                  .fill = fill};
-  RETURN_IF_ERROR(engine_.LocateCorruption(scan(walk, builder, page)));
+  const auto scan = [&](VersionIterator& rows, const std::string& from,
+                        std::string* wasteful_from) {
+    RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
+    const Walk walk{rows, from, end, request.as_of, now_ms, fill, wasteful_from};
+    const Status scanned = (request.reverse ? ScanReverse : ScanForward)(walk, builder, page);
+    // The value of a head may have been collected.
+    if (!scanned.ok()) RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
+    return engine_.LocateCorruption(scanned);
+  };
+  const bool indexed = request.as_of && engine_.database().indexed_since();
+  std::string heads_from = indexed && request.keys_only ? start : "";
+  if (heads_from.empty()) {
+    RETURN_IF_ERROR(scan(*IterateVersions(options), start, indexed ? &heads_from : nullptr));
+  }
+  if (!heads_from.empty()) RETURN_IF_ERROR(scan(*IterateHeads(options), heads_from, nullptr));
   go_on_elsewhere(page);
   return page;
 }
@@ -364,15 +382,21 @@ StatusOr<AggregatePage> MvccReader::Aggregate(const AggregateRequest& asked,
     }
     if (first) end = first->key;
     upper = end;
-    rows = IterateVersions(options);
+    rows = request.needs_values() ? IterateVersions(options) : IterateHeads(options);
     Status kept = safe_point_.CheckReadable(request.as_of);
     if (kept.ok()) continue;
     if (asked.as_of || round == kRetriesMax) return kept;
     rows.reset();
   }
-  rows->Seek(lower);
-  RETURN_IF_ERROR(engine_.LocateCorruption(
-      CountRows(*rows, range, request, MillisecondsAt(request.as_of), page)));
+  if (request.count_only && asked.as_of && !request.needs_values() &&
+      engine_.database().indexed_since()) {
+    KeyCounter counter(engine_.database(), safe_point_, caches_.counts, request.as_of);
+    RETURN_IF_ERROR(engine_.LocateCorruption(counter.Count(*rows, begin, end, page)));
+  } else {
+    rows->Seek(lower);
+    RETURN_IF_ERROR(engine_.LocateCorruption(
+        CountRows(*rows, range, request, MillisecondsAt(request.as_of), page)));
+  }
   if (!page.more && end != range.past_last()) {
     page.more = true;
     page.resume = end;

@@ -134,6 +134,10 @@ Status RangeOps::ChangeRange(const ShardRange& range, const raft::Entry& entry,
   }
   const bool bounds_change = range.start != before.start || range.end != before.end;
   if (bounds_change) RETURN_IF_ERROR(RemoveOutside(range, batch));
+  if (!before.Covers(range)) {
+    RETURN_IF_ERROR(
+        applier_.InvalidateIndex(range.start < before.start ? range.start : before.end, batch));
+  }
   RETURN_IF_ERROR(
       FromRocks(batch.Put(engine_.strand_database().meta(), kRangeKey, EncodeShardRange(range)),
                 "changing the range"));

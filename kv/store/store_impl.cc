@@ -157,12 +157,14 @@ class StoreImpl final : public Store {
   }
   void SetHold(Timestamp hold) override { safe_point_.set_hold(hold); }
   StatusOr<bool> CollectSlice(VacuumPass& pass) override { return VacuumNextSlice(engine_, pass); }
+  bool IndexSlice() override;
 
  private:
   // Every Store is a StoreImpl.
   static const Engine& EngineOf(const Store& store) {
     return static_cast<const StoreImpl&>(store).engine_;
   }
+  bool NeedsIndexing() const;
   // Loads all parts from the open database.
   Status LoadState() ABSL_EXCLUSIVE_LOCKS_REQUIRED(engine_.mutex());
   // Empties the caches and closes the database, so that its directory can be replaced.
@@ -265,6 +267,19 @@ Status StoreImpl::Apply(std::vector<raft::AppliedEntry>& entries) {
                fmt::format("cannot resume applying log entries, because reads fail: {}; the data "
                            "is intact, restart the node",
                            MessageOf(reloaded.ok() ? status : reloaded)));
+}
+
+bool StoreImpl::NeedsIndexing() const {
+  const ReaderMutexLock lock(engine_.mutex());
+  return resources_.index_versions->load() && engine_.is_open() &&
+         IndexWriter::IsWanted(engine_.range()) && !engine_.database().indexed_since();
+}
+
+bool StoreImpl::IndexSlice() {
+  if (!NeedsIndexing()) return false;
+  const Status built = applier_.BuildIndex();
+  if (!built.ok()) engine_.Warn(MessageOf(Annotate(built, "building the version index is paused")));
+  return built.ok() && NeedsIndexing();
 }
 
 void StoreImpl::CloseState() {

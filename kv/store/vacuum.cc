@@ -31,6 +31,16 @@ std::optional<VacuumSlice> PlanBlobs(const VersionFiles& files, const VacuumPass
   return slice;
 }
 
+// The index is rewritten whole, so only after a pass of a comparable cost.
+Status VacuumIndex(Engine& engine, Database& database, const VacuumPass& pass) {
+  const VacuumSlice index = database.IndexTables();
+  if (index.tables.empty() || (!pass.thorough && 4 * pass.bytes_read < index.bytes))
+    return absl::OkStatus();
+  if (!CheckRoom(engine.env(), engine.path(), index.bytes + kRoomBytes).ok())
+    return absl::OkStatus();
+  return engine.LocateCorruption(database.CompactIndex(index));
+}
+
 // What one step of a pass has done.
 struct SliceOutcome {
   std::optional<VacuumSlice> slice;  // nothing if the pass is over
@@ -60,7 +70,7 @@ Status CompactNextSlice(Engine& engine, Database& database, const VacuumPass& pa
   slice = PlanSlice(tables, pass.cursor, rules);
   const bool blobs = !slice && pass.cursor.from != kKeysEnd;
   if (blobs) slice = PlanBlobs(files, pass, rules.last_level);
-  if (!slice) return absl::OkStatus();
+  if (!slice) return VacuumIndex(engine, database, pass);
   outcome.room =
       CheckRoom(engine.env(), engine.path(), slice->bytes - slice->deleted_bytes + kRoomBytes);
   if (!outcome.room.ok()) return absl::OkStatus();

@@ -218,7 +218,10 @@ struct AggregateRequest {
   std::string filter_value = {};
   bool sum = false;         // add up the values that are decimal integers
   std::string resume = {};  // of the page before; empty: from the beginning
+  // The page may leave out `bytes`, which is faster. The group must have closed `as_of`.
+  bool count_only = false;
 
+  bool needs_values() const { return sum || filter != ValueFilter::kAll; }
   bool operator==(const AggregateRequest&) const = default;
 };
 

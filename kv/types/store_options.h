@@ -58,6 +58,8 @@ struct StoreResources {
   std::shared_ptr<std::atomic<bool>> separate_values;
   // Set once no binary that would leave kv/apply/deletion_summary.h out of date can open the data.
   std::shared_ptr<std::atomic<bool>> summarize_deletions;
+  // The same for kv/apply/index_writer.h.
+  std::shared_ptr<std::atomic<bool>> index_versions;
   // Runs a function on a thread that may wait for the disk. It may be empty.
   std::function<void(std::function<void()>)> post_disk_read;
 };
@@ -120,6 +122,8 @@ struct StoreOptions {
   std::size_t large_value_bytes = 64 << 10;
   // The most memory of the index of recent changes, which exists only while there are watches.
   std::size_t change_index_bytes = 8 << 20;
+  // The version index is built, and its counts are cached, in chunks of this size. At least 1.
+  std::size_t index_chunk_rows = 1024;
   // Results kept per client beyond what it has acknowledged; sessions kept per group; replicated
   // time after which an idle session is forgotten. The same on every node of a cluster: they are
   // part of the evaluation.

@@ -32,6 +32,7 @@ void LoadSampler::Sample(Duration elapsed) {
     if (load.writes_per_s >= 1 || samples_ % every == phase) {
       to_measure.push_back(replica);
       ApplyRetention(*image, *replica);
+      MaintainIndex(*image, *replica);
     }
     const kv::StoreSizes sizes = replica->store().Sizes();
     ShardStats& shard = shards_[replica->id()];

@@ -51,10 +51,13 @@ inline constexpr ClusterVersion kDelegationVersion{15};
 // Log entries without a timestamp, and commands with more predicates than a result reports.
 inline constexpr ClusterVersion kUntimedEntriesVersion{16};
 inline constexpr ClusterVersion kManyPredicatesVersion{16};
-inline constexpr ClusterVersion kNewestClusterVersion = kUntimedEntriesVersion;
+// Replicas of keyspaces with revisions keep an index of their versions.
+inline constexpr ClusterVersion kIndexVersion{17};
+inline constexpr ClusterVersion kNewestClusterVersion = kIndexVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kIndexVersion) return "0.17.0";
   if (version >= kUntimedEntriesVersion) return "0.16.0";
   if (version >= kDelegationVersion) return "0.15.0";
   if (version >= kWholeBackupsVersion) return "0.14.0";

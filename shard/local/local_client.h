@@ -56,7 +56,8 @@ class LocalClient {
   // Waits until image() has everything that was committed before the call.
   Task<Status> RefreshDirectory(MonoTime deadline) const;
 
-  Task<GatewayAnswer> Call(GatewayCall call, MonoTime deadline) const;
+  Task<GatewayAnswer> Call(GatewayCall call, MonoTime deadline,
+                           ReadBy read_by = ReadBy::kLeader) const;
   // Submits the calls together. The responses are in their order.
   Task<std::vector<GatewayAnswer>> CallAll(std::vector<GatewayCall> calls, MonoTime deadline) const;
 

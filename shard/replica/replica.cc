@@ -233,6 +233,15 @@ void Replica::MoveTimeTo(std::uint64_t ms) {
   group_.Post([replica = shared_from_this()] { replica->group_.Wake(); });
 }
 
+void Replica::BuildIndex() {
+  if (indexing_.exchange(true)) return;
+  group_.PostToApply([this] {
+    const bool more = !inbox_.stopped() && store_->IndexSlice();
+    indexing_ = false;
+    if (more) BuildIndex();
+  });
+}
+
 raft::Configuration Replica::configuration() const {
   const MutexLock lock(mutex_);
   return configuration_;

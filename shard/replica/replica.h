@@ -106,6 +106,8 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   bool Overslept() const { return leads() && asleep() && ttl_.TickIsNear(); }
   // Asks the leader to advance the group's time to about `ms`, the current time. Best effort.
   void MoveTimeTo(std::uint64_t ms);
+  // Completes the store's version index in the background, between log entries. Any thread.
+  void BuildIndex();
   // While the node's disk is nearly full, writes are refused.
   void SetSpaceLimit(const SpaceLimit* limit) { write_path_.SetSpaceLimit(limit); }
 
@@ -210,6 +212,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   ProposalQueue queue_;
   TtlTicker ttl_;
   WritePath write_path_;
+  std::atomic<bool> indexing_ = false;
 
   mutable Mutex mutex_;
   raft::Configuration configuration_ ABSL_GUARDED_BY(mutex_);

@@ -67,6 +67,7 @@ struct CallWriter {
     aggregate.set_filter(static_cast<RequestMessage::Aggregate::Filter>(request.filter));
     aggregate.set_filter_value(request.filter_value);
     aggregate.set_sum(request.sum);
+    aggregate.set_count_only(request.count_only);
     aggregate.set_resume(request.resume);
   }
   void operator()(const TxnRecordCall& call) const {
@@ -198,6 +199,7 @@ struct CallReader {
     kv::AggregateRequest& request = call.request;
     request.filter_value = in.filter_value();
     request.sum = in.sum();
+    request.count_only = in.count_only();
     request.resume = in.resume();
     return ReadEnum(in.filter(), kv::ValueFilter::kAll, kv::ValueFilter::kBeginsWith,
                     request.filter) &&

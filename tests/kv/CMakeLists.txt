@@ -19,6 +19,7 @@ flotilla_test(kv_space_test
     engine/engine_test.cc
     store/page_limit_test.cc
     engine/space_test.cc
+    store/version_index_test.cc
   DEPS flotilla_kv_testing
   LABELS unit)
 

@@ -75,6 +75,7 @@ Status Machine::PowerOn() {
       {.cache_bytes = 1 << 20, .write_buffer_bytes = 1 << 20, .inline_background_work = true});
   *resources_.separate_values = separate_values_;
   *resources_.summarize_deletions = true;
+  *resources_.index_versions = true;
   return OpenAll();
 }
 

@@ -62,6 +62,14 @@ void ApplyRetention(const DirectoryImage& image, Replica& replica) {
   replica.store().SetRetention(retention);
 }
 
+void MaintainIndex(const DirectoryImage& image, Replica& replica) {
+  const ShardDescriptor* const shard = image.Find(replica.id());
+  if (shard == nullptr || !kv::HasRevisions(shard->keyspace)) return;
+  // Each block of a restore would make the build start over.
+  const KeyspaceDescriptor* const keyspace = image.Find(shard->keyspace);
+  if (keyspace != nullptr && !keyspace->restoring) replica.BuildIndex();
+}
+
 void FlushSoon(const std::shared_ptr<Replica>& replica) {
   replica->group().Post(
       [replica] { replica->group().Compact([](const StatusOr<raft::Index>&) {}); });

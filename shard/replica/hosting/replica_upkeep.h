@@ -15,6 +15,8 @@ class Replica;
 // Sets the store's retention to that of its keyspace, if the directory knows the shard. A
 // compaction of the keyspace shortens it.
 void ApplyRetention(const DirectoryImage& image, Replica& replica);
+// Has the replica build its version index, if its keyspace needs one.
+void MaintainIndex(const DirectoryImage& image, Replica& replica);
 
 // Starts to flush the store and truncate the log.
 void FlushSoon(const std::shared_ptr<Replica>& replica);

@@ -172,6 +172,7 @@ void Apply(const Climate& climate, NodeOptions& options) {
   options.compact_after_bytes = climate.compact_after_bytes;
   options.store.memtable_bytes = climate.memtable_bytes;
   options.store.large_value_bytes = climate.large_value_bytes;
+  options.store.index_chunk_rows = 2;  // The workloads have few keys.
   options.store.change_index_bytes = climate.change_index_bytes;
   options.store.session_idle_ms_max = climate.session_idle_ms_max;
   options.vacuum = climate.vacuum;

@@ -1,0 +1,239 @@
+// Reads through the version index: they agree with those of the versions, and cost what they
+// return.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/timestamp.h"
+#include "kv/format/row_block.h"
+#include "tests/kv/machine.h"
+
+namespace flotilla::kv {
+namespace {
+
+class IndexedMachine : public Machine {
+ public:
+  static constexpr KeyspaceId kKeyspace{5 | kRevisionsBit};
+  using Rows = std::map<std::string, std::string>;
+
+  explicit IndexedMachine(std::size_t chunk_rows) : Machine(OptionsWith(chunk_rows)) {
+    Control(kParent, SetRange{.start = KeyspaceStart(kKeyspace), .end = KeyspaceEnd(kKeyspace)});
+  }
+
+  void Index() {
+    for (int slices = 0; store().IndexSlice(); ++slices) ASSERT_LT(slices, 100'000);
+  }
+  Timestamp Apply(std::vector<WriteOp> ops, GroupId group = kParent, std::uint64_t advance_ms = 1) {
+    return Write(group, {{.keyspace = kKeyspace, .ops = std::move(ops)}}, advance_ms)
+        .at(0)
+        .timestamp;
+  }
+  void SplitOff(std::string_view key) {
+    Control(kParent, Split{.child = kChild, .split_key = EncodeKey(kKeyspace, key)});
+  }
+  void MergeBack() {
+    Control(kParent, FreezeFor(kChild));
+    Remove(kChild);
+  }
+  // Collects all history, and the tombstones.
+  Timestamp Collect(GroupId group = kParent) {
+    const Timestamp now = Apply({Delete(group == kParent ? "!" : "~")}, group, 2 * kTxnAgeMsMax);
+    store(group).Flush([](const StatusOr<raft::Index>&) {});
+    VacuumPass pass;
+    pass.thorough = true;
+    for (int i = 0; i < 100 && store(group).CollectSlice(pass).value(); ++i) continue;
+    return now;
+  }
+  void Restart() {
+    Kill();
+    ASSERT_TRUE(Replay(kParent).ok());
+  }
+
+  std::uint64_t Count(Timestamp at, std::string start = "", std::string end = "") {
+    AggregateRequest request{.keyspace = kKeyspace,
+                             .start = std::move(start),
+                             .end = std::move(end),
+                             .as_of = at,
+                             .count_only = true};
+    AggregatePage total{.more = true};
+    for (; total.more; request.resume = total.resume) {
+      EXPECT_TRUE(AddPage(store().Aggregate(request, &obstacle_).value(), total).ok());
+    }
+    return total.keys;
+  }
+  Rows List(Timestamp at, bool keys_only = false) {
+    ScanRequest request{.keyspace = kKeyspace, .as_of = at, .keys_only = keys_only};
+    Rows rows;
+    for (bool more = true; more;) {
+      const ScanPage page = store().Scan(request, &obstacle_).value();
+      for (const ScanRow& row : page.rows) EXPECT_TRUE(rows.emplace(row.key, row.value).second);
+      more = page.more;
+      request.start = page.resume_key;
+    }
+    return rows;
+  }
+  std::vector<Change> Changes(Timestamp after, Timestamp as_of, std::size_t page_bytes = 64 << 10) {
+    ChangesRequest request{.start = KeyspaceStart(kKeyspace),
+                           .end = KeyspaceEnd(kKeyspace),
+                           .after = after,
+                           .as_of = as_of,
+                           .page_bytes = page_bytes};
+    std::vector<Change> all;
+    while (request.after < as_of) {
+      const ChangesPage page = store().Changes(request, &obstacle_).value();
+      EXPECT_EQ(page.end, request.end);
+      all.insert(all.end(), page.changes.begin(), page.changes.end());
+      request.after = page.through;
+    }
+    return all;
+  }
+  // The disk calls of a read on empty caches.
+  template <class Read>
+  std::uint64_t ColdCallsOf(Read read) {
+    store().Flush([](const StatusOr<raft::Index>&) {});
+    Restart();
+    const std::uint64_t before = disk().calls();
+    read();
+    return disk().calls() - before;
+  }
+
+ private:
+  static StoreOptions OptionsWith(std::size_t chunk_rows) {
+    StoreOptions options;
+    options.index_chunk_rows = chunk_rows;
+    options.change_index_bytes = 0;
+    return options;
+  }
+
+  std::optional<Obstacle> obstacle_;
+};
+
+// One of the two machines never builds an index.
+TEST(VersionIndex, ReadsAgreeWithThoseOfTheVersions) {
+  for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    IndexedMachine indexed(seed), plain(seed);
+    const auto any_key = [&] { return Key(static_cast<int>(random.Below(30))); };
+    std::vector<Timestamp> times;
+    for (int step = 0; step < 400; ++step) {
+      const std::string key = any_key(), other = key + "0", end = key.substr(0, 3) + "~";
+      const std::string value = std::to_string(step) +
+                                std::string(random.Chance(0.1) ? 40'000 * random.Below(3) : 0, 'v');
+      const std::vector<std::vector<WriteOp>> choices{{Put(key, value)},
+                                                      {Put(key, value), Put(other, "")},
+                                                      {Put(key, value), Delete(key)},
+                                                      {Delete(key), Put(key, value)},
+                                                      {Delete(key)},
+                                                      {Put(key, value, random.Below(20))},
+                                                      {DeleteRange(key, end)}};
+      const std::vector<WriteOp>& ops = choices[random.Below(choices.size())];
+      for (IndexedMachine* machine : {&indexed, &plain}) {
+        const bool splits = step % 150 == 149;
+        if (splits) machine->SplitOff(key);
+        times.push_back(machine->Apply(ops, splits ? kChild : kParent));
+        if (splits) machine->MergeBack();
+        if (step == 200) times = {machine->Collect()};
+      }
+      if (step % 90 == 89) indexed.Restart();
+      for (int slice = 0; step > 40 && slice < 8; ++slice) indexed.store().IndexSlice();
+      const Timestamp at =
+          times[times.size() - 1 -
+                random.Below(std::min<std::size_t>(times.size(), random.Chance(0.8) ? 10 : 1000))];
+      const std::string start = random.Chance(0.5) ? any_key() : "";
+      const std::string limit = random.Chance(0.5) ? std::max(start, any_key()) + "0" : "";
+      ASSERT_EQ(indexed.Count(at, start, limit), plain.Count(at, start, limit)) << step;
+      if (step % 5 != 0) continue;
+      ASSERT_EQ(indexed.List(at, step % 2 == 0), plain.List(at, step % 2 == 0)) << step;
+      ASSERT_EQ(indexed.Changes(at, times.back(), 100'000),
+                plain.Changes(at, times.back(), 100'000))
+          << step;
+    }
+  }
+}
+
+TEST(VersionIndex, AKeyThatWasDeletedInAnotherGroupDoesNotComeBack) {
+  IndexedMachine machine(2);
+  machine.Index();
+  machine.Apply({Put("a", ""), Put("y", ""), Put("z", "")});
+  machine.store().Flush([](const StatusOr<raft::Index>&) {});
+  machine.SplitOff("m");
+  machine.Apply({Delete("y")}, kChild);
+  const Timestamp now = machine.Collect(kChild);
+  machine.MergeBack();
+  EXPECT_EQ(machine.Count(now), 2u);
+  machine.Index();
+  EXPECT_EQ(machine.Count(now), 2u);
+}
+
+TEST(VersionIndex, RestoredKeysAreIndexed) {
+  IndexedMachine machine(2);
+  machine.Index();
+  const std::string key = EncodeKey(IndexedMachine::kKeyspace, "b");
+  std::string rows;
+  AppendBlockRow(rows, {.key = std::string_view(key).substr(kKeyspaceBytes),
+                        .timestamp = Timestamp(1),
+                        .value = "1"});
+  const std::string block = CompressBlock(rows);
+  const TxnIngest ingest{.last = key, .valid_until_ms = UINT32_MAX, .block = block};
+  const Timestamp at = machine.Step(kParent, {{key, machine.Begin(), ingest}}).at(0).timestamp;
+  EXPECT_EQ(machine.Count(at), 1u);
+  machine.Index();
+  EXPECT_EQ(machine.Count(at), 1u);
+}
+
+TEST(VersionIndex, ACachedCountIsNotUsedOnceItsHistoryIsCollected) {
+  IndexedMachine machine(2);
+  machine.Index();
+  EXPECT_EQ(machine.Count(machine.Apply({Put("a", ""), Put("b", ""), Put("c", "")})), 3u);
+  machine.Apply({Delete("a")});
+  EXPECT_EQ(machine.Count(machine.Collect()), 2u);
+}
+
+TEST(VersionIndex, AnExpiryIsFoundAlthoughItsTombstoneIsLater) {
+  IndexedMachine machine(2);
+  machine.Index();
+  const Timestamp put = machine.Apply({Put("a", "", 10), Put("b", "")});
+  const Timestamp later = machine.Apply({Put("c", "")}, kParent, 100);
+  EXPECT_EQ(machine.Changes(put, later.Previous()).size(), 1u);
+}
+
+TEST(VersionIndex, ReadsCostWhatTheyReturn) {
+  constexpr std::size_t kKeys = 200;
+  IndexedMachine machine(64);
+  const std::string value(5'000, 'v');
+  std::vector<Timestamp> times;
+  for (std::size_t i = 0; i < 10 * kKeys; ++i)
+    times.push_back(machine.Apply({Put(Key(static_cast<int>(i % kKeys)), value)}));
+  const Timestamp now = times.back();
+  const auto count = [&] { EXPECT_EQ(machine.Count(now), kKeys); };
+  const auto keys = [&] { EXPECT_EQ(machine.List(now, true).size(), kKeys); };
+  const auto list = [&] { EXPECT_EQ(machine.List(now).size(), kKeys); };
+  const auto catch_up = [&] { EXPECT_EQ(machine.Changes(times[500], times[510]).size(), 10u); };
+  EXPECT_GT(machine.ColdCallsOf(count), 10 * kKeys);
+  machine.Index();
+  EXPECT_LT(machine.ColdCallsOf(count), kKeys / 2);
+  EXPECT_LT(machine.ColdCallsOf(keys), kKeys / 2);
+  EXPECT_LT(machine.ColdCallsOf(list), 3 * kKeys);
+  EXPECT_LT(machine.ColdCallsOf(catch_up), kKeys);
+}
+
+TEST(VersionIndex, CatchingUpOnOneKeyIsLinearWithAndWithoutIt) {
+  constexpr std::size_t kUpdates = 1000;
+  IndexedMachine machine(64);
+  const Timestamp first = machine.Apply({Put("a", "")});
+  Timestamp last;
+  for (std::size_t i = 0; i < kUpdates; ++i)
+    last = machine.Apply({Put("a", std::string(5'000, 'v'))});
+  const auto catch_up = [&] { EXPECT_EQ(machine.Changes(first, last).size(), kUpdates); };
+  EXPECT_LT(machine.ColdCallsOf(catch_up), 6 * kUpdates);
+  machine.Index();
+  EXPECT_LT(machine.ColdCallsOf(catch_up), 6 * kUpdates);
+}
+
+}  // namespace
+}  // namespace flotilla::kv
