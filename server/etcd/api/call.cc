@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/task_status.h"
+
 namespace flotilla::etcd {
 
 void Call::OnRead(std::unique_ptr<Message> request) {
@@ -38,6 +40,14 @@ std::unique_ptr<Message> Call::TakeRequest() {
   }
   if (!std::exchange(reading_, true) || request != nullptr) BeginRead();
   return request;
+}
+
+Task<StatusOr<std::unique_ptr<Message>>> Call::AwaitRequest() {
+  for (;;) {
+    if (std::unique_ptr<Message> request = TakeRequest()) co_return request;
+    if (requests_ended()) co_return Error(Reason::kBadRequest, "the call has no request");
+    CO_RETURN_IF_ERROR(co_await Wait());
+  }
 }
 
 bool Call::requests_ended() const {

@@ -39,6 +39,8 @@ class Call : public std::enable_shared_from_this<Call> {
 
   // The next request of a stream, or null if it has not arrived. Its arrival ends Wait().
   std::unique_ptr<Message> TakeRequest();
+  // Waits for the request of a stream that has just one.
+  Task<StatusOr<std::unique_ptr<Message>>> AwaitRequest();
   // Whether the client has sent everything, and all of that has been taken.
   bool requests_ended() const;
   // These three return the error of Abort().
@@ -48,6 +50,9 @@ class Call : public std::enable_shared_from_this<Call> {
   Task<Status> Send(const Message* response);
 
   virtual auth::Credentials credentials() const = 0;
+  // Encodes a part of a unary response now, so that a large one does not occupy the strand at its
+  // end. The client gets the parts and the response merged. Returns false if the transport cannot.
+  virtual bool Prepend(const Message& /*part*/) { return false; }
   // The last call. `response` is that of a unary method that has succeeded, and otherwise null. A
   // read or a write may still be in flight.
   virtual void End(const Status& status, const Message* response) = 0;

@@ -87,6 +87,8 @@ std::optional<Failure> FailureOf(Reason reason) {
       return Failure::kInvalidToken;
     case Reason::kPermissionDenied:
       return Failure::kPermissionDenied;
+    case Reason::kConsistencyUnavailable:
+      return Failure::kNoLeader;
     case Reason::kNodeStopping:
       return Failure::kStopped;
     case Reason::kDataDamaged:

@@ -5,8 +5,11 @@
 #include "server/etcd/api/txn_runner.h"
 
 namespace flotilla::etcd {
+namespace {
 
-Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response) {
+// Checks the request, fills the header, and returns the timestamp to read at.
+Task<StatusOr<Timestamp>> BeginRange(Context* context, const pb::RangeRequest* request,
+                                     pb::RangeResponse* response) {
   CO_RETURN_IF_ERROR(Validate(*request));
   CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, Span::Of(*request)));
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->backend().Present());
@@ -14,11 +17,31 @@ Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeRespons
   const auto [first, last] =
       context->shared->read_listeners.equal_range(WithoutSlash(request->key()));
   for (auto listener = first; listener != last; ++listener) listener->second(now);
-  const Snapshot present(context, now);
-  Task<Status> read = request->revision() > 0 ? ReadPastRange(context, now, request, response)
-                                              : ReadRange(&present, request, response);
-  Status status = co_await std::move(read);
+  if (request->revision() <= 0) co_return now;
+  StatusOr<Timestamp> past = co_await CheckRevision(context, now, request->revision());
+  co_return past;
+}
+
+}  // namespace
+
+Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response) {
+  CO_ASSIGN_OR_RETURN(const Timestamp at, co_await BeginRange(context, request, response));
+  const Snapshot snapshot(context, at);
+  Status status = co_await ReadRange(&snapshot, request, response, Delivery::kParts);
   co_return status;
+}
+
+Task<Status> RangeStream(Context* context) {
+  CO_ASSIGN_OR_RETURN(const auto message, co_await context->call->AwaitRequest());
+  const auto* const request = static_cast<const pb::RangeRequest*>(message.get());
+  CO_RETURN_IF_ERROR(context->RenewPermit());
+  pb::RangeStreamResponse last;
+  pb::RangeResponse* const response = last.mutable_range_response();
+  CO_ASSIGN_OR_RETURN(const Timestamp at, co_await BeginRange(context, request, response));
+  const Snapshot snapshot(context, at);
+  CO_RETURN_IF_ERROR(co_await ReadRange(&snapshot, request, response, Delivery::kStream));
+  Status sent = co_await context->call->Send(&last);
+  co_return sent;
 }
 
 Task<Status> Txn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response) {

@@ -237,12 +237,7 @@ Task<Status> Leader(Context* context, v3electionpb::LeaderRequest* request,
 }
 
 Task<Status> Observe(Context* context) {
-  std::unique_ptr<Message> request;
-  while ((request = context->call->TakeRequest()) == nullptr) {
-    if (context->call->requests_ended())
-      co_return Error(Reason::kBadRequest, "the call has no request");
-    CO_RETURN_IF_ERROR(co_await context->call->Wait());
-  }
+  CO_ASSIGN_OR_RETURN(const auto request, co_await context->call->AwaitRequest());
   const std::string& name = static_cast<v3electionpb::LeaderRequest&>(*request).name();
   CO_ASSIGN_OR_RETURN(Timestamp at, co_await context->backend().Present());
   for (;;) {

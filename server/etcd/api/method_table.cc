@@ -45,6 +45,7 @@ MethodInfo Stream(std::string_view name, std::string_view http_path) {
 std::span<const MethodInfo> AllMethods() {
   static const auto* const methods = new std::vector<MethodInfo>{
       Unary<Range>("etcdserverpb.KV.Range", "kv/range", kUnary, Method::kGet),
+      Stream<RangeStream, pb::RangeRequest>("etcdserverpb.KV.RangeStream", "kv/rangestream"),
       Unary<Put>("etcdserverpb.KV.Put", "kv/put", kUnary, Method::kPut),
       Unary<DeleteRange>("etcdserverpb.KV.DeleteRange", "kv/deleterange", kUnary,
                          Method::kDeleteRange),

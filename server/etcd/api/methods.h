@@ -10,6 +10,7 @@ namespace flotilla::etcd {
 
 // kv_methods.cc
 Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response);
+Task<Status> RangeStream(Context* context);
 Task<Status> Put(Context* context, pb::PutRequest* request, pb::PutResponse* response);
 Task<Status> DeleteRange(Context* context, pb::DeleteRangeRequest* request,
                          pb::DeleteRangeResponse* response);

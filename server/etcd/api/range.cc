@@ -81,7 +81,7 @@ class RangeBuilder {
       context_.shared->response_bytes += MemoryOf(added);
       if (!PassesFilter(request_, added)) DropLast();
     }
-    if (response_.kvs_size() > (in_key_order() ? limit_ : 2 * limit_)) SortAndTrim();
+    if (delivered_ + response_.kvs_size() > (in_key_order() ? limit_ : 2 * limit_)) SortAndTrim();
     if (context_.response_bytes > kResponseBytesMax) {
       return ErrorOf(absl::StatusCode::kResourceExhausted,
                      "flotilla: the response would exceed 1 GiB: read the range with a limit");
@@ -101,7 +101,31 @@ class RangeBuilder {
                   return std::is_gt(order) == (request_.sort_order() == pb::RangeRequest::DESCEND);
                 });
     }
-    for (; all.size() > limit_; DropLast()) response_.set_more(true);
+    for (; delivered_ + all.size() > limit_; DropLast()) response_.set_more(true);
+  }
+
+  // The number of keys that the client gets, and the last of them.
+  std::int64_t returned() const { return delivered_ + response_.kvs_size(); }
+  const std::string& last_key() const {
+    return response_.kvs().empty() ? last_delivered_ : response_.kvs().rbegin()->key();
+  }
+  // Passes on the keys that it has, which must be some.
+  Task<Status> Deliver(Delivery delivery) {
+    if (delivery == Delivery::kWhole || !in_key_order()) co_return absl::OkStatus();
+    last_delivered_ = last_key();
+    pb::RangeStreamResponse chunk;
+    pb::RangeResponse& part = *chunk.mutable_range_response();
+    part.mutable_kvs()->Swap(response_.mutable_kvs());
+    if (delivery == Delivery::kStream) {
+      CO_RETURN_IF_ERROR(co_await context_.call->Send(&chunk));
+      context_.ReleaseResponses();
+      CO_RETURN_IF_ERROR(context_.RenewPermit());
+      CO_RETURN_IF_ERROR(context_.Check(auth::Permission::kRead, Span::Of(request_)));
+    } else if (!context_.call->Prepend(part)) {
+      part.mutable_kvs()->Swap(response_.mutable_kvs());
+    }
+    delivered_ += part.kvs_size();
+    co_return absl::OkStatus();
   }
 
  private:
@@ -115,11 +139,15 @@ class RangeBuilder {
   const pb::RangeRequest& request_;
   pb::RangeResponse& response_;
   const std::int64_t limit_;
+  std::int64_t delivered_ = 0;
+  std::string last_delivered_;
 };
 
 // Adds the keys of `rest` to the count, which covers the whole range whatever the limit.
 Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request, Span rest,
-                       bool paged, pb::RangeResponse* response) {
+                       const RangeBuilder* builder, pb::RangeResponse* response) {
+  const bool paged = response->more() && builder->in_key_order() && !HasFilter(*request) &&
+                     !snapshot->has_writes();
   auto& counts = snapshot->context().shared->remaining_counts;
   const auto known = paged ? counts.find({snapshot->at(), request->key(), rest.end}) : counts.end();
   if (known != counts.end()) {
@@ -130,19 +158,20 @@ Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request
   }
   if (!paged) co_return absl::OkStatus();
   if (counts.size() == kRemainingCountsMax) counts.erase(counts.begin());
-  counts[{snapshot->at(), response->kvs().rbegin()->key() + '\0', rest.end}] =
-      response->count() - response->kvs_size();
+  counts[{snapshot->at(), builder->last_key() + '\0', rest.end}] =
+      response->count() - builder->returned();
   co_return absl::OkStatus();
 }
 
 }  // namespace
 
 Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request,
-                       pb::RangeResponse* response) {
+                       pb::RangeResponse* response, Delivery delivery) {
   RangeBuilder builder(&snapshot->context(), request, response);
   const bool keys_only = request->keys_only() && request->sort_target() != pb::RangeRequest::VALUE;
   Snapshot::Cursor cursor = Span::Of(*request);
   while (cursor && !request->count_only() && builder.wanted() > 0) {
+    if (!response->kvs().empty()) CO_RETURN_IF_ERROR(co_await builder.Deliver(delivery));
     CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&cursor, keys_only, builder.wanted()));
     CO_RETURN_IF_ERROR(builder.Add(std::move(rows)));
   }
@@ -151,19 +180,24 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
     for (KeyValue& one : *response->mutable_kvs()) one.clear_value();
   }
   if (!cursor) co_return absl::OkStatus();
-  const bool paged =
-      response->more() && builder.in_key_order() && !HasFilter(*request) && !snapshot->has_writes();
-  Status counted = co_await CountRest(snapshot, request, *std::move(cursor), paged, response);
+  Status counted = co_await CountRest(snapshot, request, *std::move(cursor), &builder, response);
   co_return counted;
+}
+
+Task<StatusOr<Timestamp>> CheckRevision(Context* context, Timestamp present,
+                                        std::int64_t revision) {
+  const Revisions revisions = context->keyspace.revisions;
+  if (revision > revisions.Of(present)) co_return ErrorOf(Failure::kFutureRevision);
+  CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
+  if (revision < context->keyspace.compacted) co_return ErrorOf(Failure::kCompacted);
+  co_return revisions.TimestampOf(revision);
 }
 
 Task<Status> ReadPastRange(Context* context, Timestamp present, const pb::RangeRequest* request,
                            pb::RangeResponse* response) {
-  const Revisions revisions = context->keyspace.revisions;
-  if (request->revision() > revisions.Of(present)) co_return ErrorOf(Failure::kFutureRevision);
-  CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
-  if (request->revision() < context->keyspace.compacted) co_return ErrorOf(Failure::kCompacted);
-  const Snapshot snapshot(context, revisions.TimestampOf(request->revision()));
+  CO_ASSIGN_OR_RETURN(const Timestamp at,
+                      co_await CheckRevision(context, present, request->revision()));
+  const Snapshot snapshot(context, at);
   Status read = co_await ReadRange(&snapshot, request, response);
   co_return read;
 }

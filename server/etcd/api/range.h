@@ -5,10 +5,21 @@
 
 namespace flotilla::etcd {
 
-// Both leave the header to the caller. The first ignores the request's revision.
+// How the keys of a range in key order leave. Except with kWhole, the response keeps only the last.
+enum class Delivery : std::uint8_t {
+  kWhole,
+  // As the messages of a RangeStream.
+  kStream,
+  // Through Call::Prepend().
+  kParts,
+};
+
+// It leaves the header to the caller, and ignores the request's revision.
 Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request,
-                       pb::RangeResponse* response);
-// Reads at the request's revision, which must be positive.
+                       pb::RangeResponse* response, Delivery delivery = Delivery::kWhole);
+// The timestamp of a revision that is neither in the future nor compacted.
+Task<StatusOr<Timestamp>> CheckRevision(Context* context, Timestamp present, std::int64_t revision);
+// Like ReadRange(), at the request's revision, which must be positive.
 Task<Status> ReadPastRange(Context* context, Timestamp present, const pb::RangeRequest* request,
                            pb::RangeResponse* response);
 

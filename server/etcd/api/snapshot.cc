@@ -70,7 +70,8 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(kv::ScanRequest request) const {
     co_return page;
   }
   GatewayCall call = ScanCall{.request = std::move(request)};
-  GatewayAnswer answer = co_await backend.client().Call(std::move(call), backend.Deadline());
+  GatewayAnswer answer =
+      co_await backend.client().Call(std::move(call), backend.Deadline(), ReadBy::kAnyReplica);
   CO_RETURN_IF_ERROR(answer.status);
   co_return std::get<kv::ScanPage>(std::move(answer.result));
 }
@@ -105,12 +106,15 @@ Task<StatusOr<std::int64_t>> Snapshot::Count(Span span) const {
     co_return count;
   }
   const Backend& backend = context_->backend();
-  kv::AggregateRequest request{
-      .keyspace = context_->keyspace.id, .start = span.start, .end = span.end, .as_of = at_};
+  kv::AggregateRequest request{.keyspace = context_->keyspace.id,
+                               .start = span.start,
+                               .end = span.end,
+                               .as_of = at_,
+                               .count_only = true};
   for (;;) {
     GatewayCall call = AggregateCall{.request = request};
     const GatewayAnswer answer =
-        co_await backend.client().Call(std::move(call), backend.Deadline());
+        co_await backend.client().Call(std::move(call), backend.Deadline(), ReadBy::kAnyReplica);
     CO_RETURN_IF_ERROR(answer.status);
     const auto& page = std::get<kv::AggregatePage>(answer.result);
     count += static_cast<std::int64_t>(page.keys);

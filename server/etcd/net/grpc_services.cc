@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "server/etcd/api/errors.h"
 #include "server/net/grpc_calls.h"
@@ -79,8 +80,19 @@ class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
   UnaryGrpcCall(const grpc::CallbackServerContext* context, grpc::ByteBuffer* response)
       : GrpcCall(context), response_(response) {}
 
+  // Protocol Buffers merges concatenated messages.
+  bool Prepend(const Message& part) override {
+    grpc_slice bytes = grpc_slice_malloc(part.ByteSizeLong());
+    part.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(bytes));
+    parts_.emplace_back(bytes, grpc::Slice::STEAL_REF);
+    return true;
+  }
   void End(const Status& status, const Message* response) override {
-    if (response != nullptr) Serialize(*response, *response_);
+    if (response != nullptr) {
+      Prepend(*response);
+      grpc::ByteBuffer(parts_.data(), parts_.size()).Swap(response_);
+    }
+    parts_.clear();
     Finish(ToGrpcStatus(status));
   }
   // OnCancel() and OnDone() do not block, so gRPC need not hand them to another thread.
@@ -88,6 +100,7 @@ class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
 
  private:
   grpc::ByteBuffer* const response_;
+  std::vector<grpc::Slice> parts_;
 };
 
 class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {

@@ -1,0 +1,88 @@
+#!/usr/bin/python3
+"""Large ranges of the etcd API: counts, pages and streams, through any node."""
+
+import itertools
+import unittest
+
+import grpc
+from etcd3 import etcdrpc as pb
+
+import etcd_rig
+import harness
+
+KEYS = 5000
+ALL = {"key": b"k", "range_end": b"l"}
+
+
+def key_of(number):
+    return b"k%05d" % number
+
+
+class Lists(unittest.TestCase):
+    def setUp(self):
+        self.cluster = etcd_rig.start_flotilla(self.addCleanup, 3, split_at=["k01000"])
+        options = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)]
+        self.channels = itertools.cycle(
+            [self.enterContext(grpc.insecure_channel(node.etcd, options))
+             for node in self.cluster.nodes])
+        for first in range(0, KEYS, 100):
+            self.filled = self.kv().Txn(pb.TxnRequest(success=[
+                {"request_put": {"key": key_of(n), "value": key_of(n) * 300}}
+                for n in range(first, first + 100)]), timeout=30).header.revision
+
+    def kv(self):
+        return pb.KVStub(next(self.channels))
+
+    def range(self, **fields):
+        return self.kv().Range(pb.RangeRequest(**{**ALL, **fields}), timeout=30)
+
+    def stream(self, **fields):
+        # Debian's stubs lack RangeStreamResponse. ResponseOp has the same first field.
+        call = next(self.channels).unary_stream(
+            "/etcdserverpb.KV/RangeStream", pb.RangeRequest.SerializeToString,
+            pb.ResponseOp.FromString)
+        request = pb.RangeRequest(**{**ALL, **fields})
+        return [one.response_range for one in call(request, timeout=30)]
+
+    def test_pages_and_counts_stay_exact_while_keys_and_shards_change(self):
+        shard = self.cluster.json("shard", "list", "--keyspace", "etcd")["shards"][0]["group_id"]
+        start = ALL["key"]
+        for deleted, first in enumerate(range(0, KEYS, 250)):
+            if first == 1500:
+                self.cluster.kvctl("shard", "merge", shard)
+            if first == 3000:
+                self.cluster.kvctl("shard", "split", shard, "--at", "k04000")
+            page = self.range(key=start, limit=250, revision=self.filled, keys_only=deleted % 2)
+            self.assertEqual([one.key for one in page.kvs],
+                             [key_of(n) for n in range(first, first + 250)])
+            self.assertEqual(page.count, KEYS - first)
+            self.assertEqual(self.range(count_only=True).count, KEYS - deleted)
+            self.kv().DeleteRange(pb.DeleteRangeRequest(key=key_of(KEYS - 1 - first)), timeout=30)
+            start = page.kvs[-1].key + b"\0"
+
+    def test_a_stream_has_the_response_of_a_range_in_chunks(self):
+        self.assertEqual([one.value for one in self.range().kvs],
+                         [key_of(n) * 300 for n in range(KEYS)])
+        self.assertLess(max(one.ByteSize() for one in self.stream()), 4 << 20)
+        page = self.range(limit=1000)
+        self.assertEqual((len(page.kvs), page.more, page.count), (1000, True, KEYS))
+        for fields in ({}, {"limit": 1000}, {"limit": 4000}, {"limit": KEYS}, {"keys_only": True},
+                       {"count_only": True}, {"revision": self.filled - 1}, {"range_end": b""},
+                       {"min_mod_revision": self.filled}, {"sort_order": 2, "limit": 3}):
+            merged, whole = pb.RangeResponse(), self.range(**fields)
+            for chunk in self.stream(**fields):
+                self.assertFalse(merged.HasField("header") or merged.more or merged.count)
+                merged.MergeFrom(chunk)
+            self.assertGreater(merged.header.revision, whole.header.revision)
+            merged.header.CopyFrom(whole.header)
+            self.assertTrue(merged == whole, fields)
+        self.kv().Compact(pb.CompactionRequest(revision=self.filled), timeout=30)
+        for fields, error in (({"revision": self.filled - 1}, "compacted"),
+                              ({"key": b""}, "key is not provided")):
+            with self.assertRaisesRegex(grpc.RpcError, error):
+                self.stream(**fields)
+
+
+if __name__ == "__main__":
+    harness.start()
+    unittest.main(verbosity=2)
