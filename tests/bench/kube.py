@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures Kubernetes' requests on Flotilla and on etcd. docs/kubernetes-speed.md has the method."""
+"""Measures Kubernetes' requests beside etcd. docs/kubernetes-speed.md has the method."""
 
 import argparse
 
