@@ -412,3 +412,13 @@ FLOTILLA_PLANT(kExpiryNotIndexed, "expiry-not-indexed",
                "the version index has no change row for the expiry of a key")
 FLOTILLA_PLANT(kCountsOutliveLog, "counts-outlive-log",
                "a cached count is moved over a time whose creations and deletions were collected")
+FLOTILLA_PLANT(kLocalReadUnawaited, "local-read-unawaited",
+               "a follower reads at a timestamp before it has applied the index that closes it")
+FLOTILLA_PLANT(kCommitsNotAnnounced, "commits-not-announced",
+               "a follower that serves reads learns of a commit only with the next tick")
+FLOTILLA_PLANT(kStaleRevisionTooNew, "stale-revision-too-new",
+               "a read without a quorum reports a revision that one of its shards has not reached")
+FLOTILLA_PLANT(kRetraceSeesExpired, "retrace-sees-expired",
+               "a transaction's response compares keys that have expired at its commit")
+FLOTILLA_PLANT(kTombstoneHeadLeftBehind, "tombstone-head-left-behind",
+               "an old version's head is written later than that of the tombstone that hides it")

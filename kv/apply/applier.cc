@@ -166,12 +166,13 @@ void Applier::BeginDeletionSummary(std::string_view payload, Timestamp last) {
 Status Applier::Commit(Evaluator& evaluator, const ShardRange& range, const raft::Entry& last) {
   const Database& database = engine_.strand_database();
   const bool epoch_changes = range != engine_.strand_range();
-  Status written = evaluator.Finish();
+  std::optional<ChangeIndex::Batch> changed;
+  Status written = evaluator.Finish(change_index_, changed);
   if (written.ok() && epoch_changes) {
     written = FromRocks(evaluator.batch().Put(database.meta(), kRangeKey, EncodeShardRange(range)),
                         "commit");
   }
-  if (written.ok() && change_index_.active()) change_index_.Add(evaluator.ChangedKeys());
+  if (written.ok() && changed) change_index_.Add(*std::move(changed));
   if (written.ok()) written = Write(evaluator.batch(), last);
   caches_.EndWrites(written.ok());
   std::vector<RowChange> followed = followed_.Take();

@@ -82,13 +82,14 @@ void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::s
   changes_.Note(encoded_key, timestamp);
 }
 
-Status Evaluator::Finish() {
+Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Batch>& changed) {
   // The newest version of a key first, which is what the cache goes by. A batch may put a key
   // twice, at one timestamp: the later one counts.
   std::sort(rows_to_write_.begin(), rows_to_write_.end(), [&](const Row& a, const Row& b) {
     const int order = VersionKeyOf(a).compare(VersionKeyOf(b));
     return order != 0 ? order < 0 : a.key_offset < b.key_offset;
   });
+  if (index.active()) changed = ChangedKeys(index.wants_previous());
   const auto put = [this](std::string_view row_key, std::string_view first,
                           std::string_view second) {
     const rocksdb::Slice key = ToSlice(row_key);
@@ -117,7 +118,7 @@ Status Evaluator::Finish() {
   return failure_;
 }
 
-ChangeIndex::Batch Evaluator::ChangedKeys() const {
+ChangeIndex::Batch Evaluator::ChangedKeys(bool with_previous) const {
   ChangeIndex::Batch batch{.written = {}, .expired = expired_};
   batch.written.reserve(rows_to_write_.size());
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
@@ -129,11 +130,46 @@ ChangeIndex::Batch Evaluator::ChangedKeys() const {
     VersionView version;
     if (row.value.size() <= ChangeIndex::kValueBytesMax &&
         DecodeVersionOrHead(HeaderOf(row), version) && !version.tombstone &&
-        version.expires_at_ms == 0 && version.metadata.empty()) {
+        version.expires_at_ms == 0) {
       batch.written.back().value = row.value;
+      ChangeIndex::Details details{.metadata = version.metadata};
+      // A transaction may be resolved twice, and then meets later versions.
+      if (with_previous && version.transaction == 0) details.previous = FindPrevious(i);
+      if (details.metadata.empty() && !details.previous) continue;
+      batch.written.back().details =
+          std::make_shared<const ChangeIndex::Details>(std::move(details));
     }
   }
   return batch;
+}
+
+std::optional<ChangeIndex::Previous> Evaluator::FindPrevious(std::size_t row) const {
+  std::optional<ChangeIndex::Previous> previous;
+  const std::string_view key = EncodedKeyOf(rows_to_write_[row]);
+  const auto take = [&](Timestamp at, const VersionView& version, std::string_view value) {
+    if (version.expires_at_ms != 0 || value.size() > ChangeIndex::kValueBytesMax) return;
+    previous = version.tombstone ? ChangeIndex::Previous()
+                                 : ChangeIndex::Previous{at, std::string(value), version.metadata};
+  };
+  VersionView version;
+  if (row + 1 < rows_to_write_.size() && EncodedKeyOf(rows_to_write_[row + 1]) == key) {
+    const Row& older = rows_to_write_[row + 1];
+    if (!IsOverwritten(row + 1) && DecodeVersionOrHead(HeaderOf(older), version) &&
+        version.transaction == 0) {
+      take(older.timestamp, version, older.value);
+    }
+    return previous;
+  }
+  // Only with revisions has the put read its predecessor, which may be its own command's deletion.
+  if (HasRevisions(KeyspaceOf(key)) &&
+      rows_to_write_[row].before == IndexWriter::Presence::kAbsent &&
+      (row == 0 || !IsOverwritten(row - 1))) {
+    return ChangeIndex::Previous();
+  }
+  cache_.Find(key, [&](Timestamp at, std::string_view stored) {
+    if (DecodeVersion(stored, version)) take(at, version, version.value);
+  });
+  return previous;
 }
 
 void Evaluator::Check(const rocksdb::Status& status, std::string_view what) {
@@ -198,10 +234,10 @@ Status Evaluator::ApplyUntimed(CommandBatchReader& reader, std::vector<WriteResu
   const std::size_t rows_before = rows_to_write_.size();
   std::string_view encoded;
   for (Timestamp unused; reader.Next(encoded, unused);) {
-    if (!UntimedFloor(encoded)) {
+    if (!IsTxnCommand(encoded) || !DecodeTxnCommand(encoded, txn_command_).ok() ||
+        !UntimedFloor(txn_command_)) {
       return Error(Reason::kDataDamaged, "a log entry has a write but no timestamp");
     }
-    RETURN_IF_ERROR(DecodeTxnCommand(encoded, txn_command_));
     results.push_back(TxnSteps(*this, range_, locks_, sessions_)
                           .Apply(txn_command_, last_timestamp, last_timestamp));
   }
@@ -355,13 +391,13 @@ std::optional<std::pair<std::string, Timestamp>> Evaluator::ChangeAfter(Timestam
 }
 
 void Evaluator::Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn,
-                          std::uint64_t expired_at_ms) {
+                          std::uint64_t expired_at_ms, const Newest* known) {
   deletions_.Note(encoded, expired_at_ms != 0
                                ? TimestampAt(std::chrono::milliseconds(expired_at_ms))
                                : timestamp);
   Newest before;
   if (indexed_ || leases_.MayHave(encoded)) {
-    before = Read(encoded, /*want_value=*/false);
+    before = known != nullptr ? *known : Read(encoded, /*want_value=*/false);
     failure_.Update(leases_.Move(database_, encoded, before.indexed_lease(), 0, batch_));
   }
   AddRow(encoded, timestamp, VersionHeader(kTombstoneVersion, expired_at_ms, txn.value()), {},
@@ -502,7 +538,7 @@ Status Evaluator::ExpireDue(Timestamp now, std::size_t slice_max) {
       Check(batch_.Put(database_.meta(), ExpiryKey(newest.expires_at_ms, encoded), due->value()),
             "building a write batch");
     } else if (same) {
-      Tombstone(encoded, now, TxnId(), newest.expires_at_ms);
+      Tombstone(encoded, now, TxnId(), newest.expires_at_ms, &newest);
     }
     Check(batch_.Delete(database_.meta(), due->key()), "building a write batch");
     expired_.push_back({.timestamp = now, .key = encoded});

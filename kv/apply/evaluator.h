@@ -82,14 +82,13 @@ class Evaluator {
 
   // After the last entry, once, while the entries' payloads are still there. The caches know what
   // is about to become visible from then on: tell them how it ended.
-  Status Finish();
+  // If `index` is active, `changed` gets the batch for it.
+  Status Finish(const ChangeIndex& index, std::optional<ChangeIndex::Batch>& changed);
   // All that is to be written; the versions only after Finish().
   rocksdb::WriteBatch& batch() { return batch_; }
   // The earliest expiry among the keys written; 0: none had one.
   std::uint64_t earliest_expiry_ms() const { return earliest_expiry_ms_; }
   bool expired_some() const { return !expired_.empty(); }
-  // The keys that the batch changes. Call it after Finish().
-  ChangeIndex::Batch ChangedKeys() const;
 
   // ---- for the steps of transactions (kv/apply/txn_steps.h)
   // ------------------------------------------
@@ -160,8 +159,9 @@ class Evaluator {
   // How many keys commands have attached to the lease.
   std::size_t CountLeasedKeys(std::uint64_t lease);
   // `expired_at_ms`: of a key that is gone since then; 0: it is deleted now.
+  // `known` is the key's newest version, if the caller has read it.
   void Tombstone(std::string_view encoded, Timestamp timestamp, TxnId txn = {},
-                 std::uint64_t expired_at_ms = 0);
+                 std::uint64_t expired_at_ms = 0, const Newest* known = nullptr);
 
  private:
   // A version to be written. They are sorted before they go into the batch: neighbours in a
@@ -193,6 +193,10 @@ class Evaluator {
     return row + 1 < rows_to_write_.size() &&
            VersionKeyOf(rows_to_write_[row + 1]) == VersionKeyOf(rows_to_write_[row]);
   }
+  // These two need sorted rows, and a row cache that has not seen them.
+  ChangeIndex::Batch ChangedKeys(bool with_previous) const;
+  // What the put of a command in this row replaces, if that is in memory and has no TTL.
+  std::optional<ChangeIndex::Previous> FindPrevious(std::size_t row) const;
   // What this batch has written. It is put in order when somebody reads, which in most nobody does.
   const RowsByKey& Written();
   Newest ReadWritten(std::size_t number, bool want_value);

@@ -43,6 +43,20 @@ Status AddHeadAndChanges(const Database& database, std::string_view version_key,
   return put(IndexLogKey(IndexLog::kChanges, at, key), size);
 }
 
+// A compaction drops a tombstone if its tables have nothing beneath it. So where a slice continues
+// with the older versions of a key, their heads must not reach a table without its tombstones.
+Status RewriteTombstones(const Database& database, rocksdb::Iterator& heads, std::string_view start,
+                         std::string_view end, rocksdb::WriteBatch& batch) {
+  if (Planted(Plant::kTombstoneHeadLeftBehind)) return absl::OkStatus();
+  for (heads.Seek(start); heads.Valid() && heads.key().compare(end) < 0; heads.Next()) {
+    VersionView version;
+    if (!DecodeVersionOrHead(heads.value().ToStringView(), version)) return Malformed();
+    if (!version.tombstone) continue;
+    RETURN_IF_ERROR(FromRocks(batch.Put(database.index(), heads.key(), heads.value()), kIndexing));
+  }
+  return FromRocks(heads.status(), kIndexing);
+}
+
 }  // namespace
 
 bool IndexWriter::IsWanted(const ShardRange& range) {
@@ -118,6 +132,7 @@ StatusOr<std::size_t> IndexWriter::Build(Database& database, const Slice& slice)
   const std::string end = to.RowKey();
   const std::unique_ptr<rocksdb::Iterator> heads =
       database.Iterate(UncachedReads(), database.index());
+  RETURN_IF_ERROR(RewriteTombstones(database, *heads, from.key, from.RowKey(), batch));
   for (heads->Seek(from.RowKey()); heads->Valid() && heads->key().compare(end) < 0; heads->Next()) {
     if (std::ranges::binary_search(copied, heads->key().ToStringView()) ||
         Planted(Plant::kStaleHeadsKept))

@@ -22,8 +22,8 @@ constexpr std::size_t kThreadsMax = 16;
 // touch the database, which may be closed by then.
 class SharedReads {
  public:
-  SharedReads(const Database& database, std::vector<std::string> keys)
-      : database_(database), keys_(std::move(keys)), unread_(std::ssize(keys_)) {}
+  SharedReads(const Database& database, RowCache& cache, std::vector<std::string> keys)
+      : database_(database), cache_(cache), keys_(std::move(keys)), unread_(std::ssize(keys_)) {}
 
   void Work() {
     std::ptrdiff_t read = 0;
@@ -31,7 +31,12 @@ class SharedReads {
     for (std::size_t i = next_++; i < keys_.size(); i = next_++, ++read) {
       if (!rows) rows = database_.IterateVersions(PointReads());
       // The evaluation meets any error again.
-      SeekVersion(*rows, keys_[i]);
+      if (!SeekVersion(*rows, keys_[i]) || rows->stored().empty()) continue;
+      // No write can come between, because the apply strand waits.
+      std::string_view key;
+      if (Timestamp at; SplitVersionKey(rows->key().ToStringView(), key, at)) {
+        cache_.Keep(key, cache_.Begin(key), at, rows->stored());
+      }
     }
     rows.reset();
     if (read > 0) unread_.count_down(read);
@@ -40,6 +45,7 @@ class SharedReads {
 
  private:
   const Database& database_;
+  RowCache& cache_;
   const std::vector<std::string> keys_;
   std::atomic<std::size_t> next_ = 0;
   std::latch unread_;
@@ -120,7 +126,7 @@ std::vector<std::string> PointReader::KeysToRead() const {
 void PointReader::Prefetch(std::vector<std::string> keys) const {
   const std::size_t threads = std::min(keys.size() / kKeysPerThreadMin, kThreadsMax);
   if (threads < 2) return;
-  const auto reads = std::make_shared<SharedReads>(database_, std::move(keys));
+  const auto reads = std::make_shared<SharedReads>(database_, caches_.rows, std::move(keys));
   for (std::size_t i = 1; i < threads; ++i) post_([reads] { reads->Work(); });
   reads->Work();
   reads->Wait();

@@ -25,7 +25,7 @@ class PointReader {
  public:
   // What spares an evaluation the read of a key.
   struct Caches {
-    const RowCache& rows;
+    RowCache& rows;
     const ChangeTable& changes;
   };
   using Post = std::function<void(std::function<void()>)>;

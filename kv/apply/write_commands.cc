@@ -165,7 +165,7 @@ WriteResult WriteCommands::Write(const CommandView& command, const BranchChoice&
             .actual_version = newest.Exists(now_ms) ? newest.timestamp : Timestamp()};
   }
   if (std::optional<WriteResult> refused = CheckLeases(command, choice, at)) return *refused;
-  std::vector<std::string> deleted;
+  LiveKeys deleted;
   for (const WriteOp& op : command.ops) {
     if (op.kind != WriteKind::kDeleteRange || !choice.Takes(op.branch)) continue;
     AddDeleted(command.keyspace, op, at, kBatchOpsMax, deleted);
@@ -186,7 +186,9 @@ WriteResult WriteCommands::Write(const CommandView& command, const BranchChoice&
         deleted.clear();
         AddDeleted(command.keyspace, op, at, SIZE_MAX, deleted);
       }
-      for (const std::string& encoded : deleted) versions_.Tombstone(encoded, at);
+      for (const auto& [encoded, newest] : deleted) {
+        versions_.Tombstone(encoded, at, TxnId(), /*expired_at_ms=*/0, &newest);
+      }
       result.affected += deleted.size();
     }
   }
@@ -194,11 +196,11 @@ WriteResult WriteCommands::Write(const CommandView& command, const BranchChoice&
 }
 
 void WriteCommands::AddDeleted(KeyspaceId keyspace, const WriteOp& op, Timestamp at,
-                               std::size_t limit, std::vector<std::string>& keys) {
+                               std::size_t limit, LiveKeys& keys) {
   versions_.AnyLiveKey(UserRange(keyspace, op.key, op.end), MillisecondsOf(at),
                        /*want_value=*/false,
-                       [&](std::string_view encoded, const Evaluator::Newest& /*newest*/) {
-                         keys.emplace_back(encoded);
+                       [&](std::string_view encoded, const Evaluator::Newest& newest) {
+                         keys.emplace_back(encoded, newest);
                          return keys.size() > limit;
                        });
 }

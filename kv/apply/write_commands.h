@@ -24,6 +24,7 @@ class WriteCommands {
  private:
   // How many of a command's keys the group holds.
   enum class Share : std::uint8_t { kNone, kSome, kAll };
+  using LiveKeys = std::vector<std::pair<std::string, Evaluator::Newest>>;
 
   Share ShareOf(const CommandView& command);
   Share ShareOf(KeyspaceId keyspace, const KeySpan& span);
@@ -37,7 +38,7 @@ class WriteCommands {
   WriteResult Write(const CommandView& command, const BranchChoice& choice, Timestamp at);
   // Adds the keys that a range deletion removes. It stops once there are more than `limit`.
   void AddDeleted(KeyspaceId keyspace, const WriteOp& op, Timestamp at, std::size_t limit,
-                  std::vector<std::string>& keys);
+                  LiveKeys& keys);
 
   Evaluator& versions_;
   const ShardRange& range_;

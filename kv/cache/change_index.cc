@@ -17,8 +17,17 @@ constexpr std::uint64_t kChangedValuesKeptMs = 500;
 constexpr std::size_t kChangedKeysMax = 4096;
 
 std::size_t BytesOf(const ChangeIndex::Entry& entry) { return sizeof(entry) + entry.key.size(); }
+const ChangeIndex::Previous* PreviousOf(const ChangeIndex::Entry& entry) {
+  return entry.details && entry.details->previous ? &*entry.details->previous : nullptr;
+}
 std::size_t ValueBytesOf(const ChangeIndex::Entry& entry) {
-  return entry.value ? entry.value->size() : 0;
+  const ChangeIndex::Previous* const previous = PreviousOf(entry);
+  return (entry.value ? entry.value->size() : 0) + (entry.details ? sizeof(*entry.details) : 0) +
+         (previous != nullptr ? previous->value.size() : 0);
+}
+void DropValues(ChangeIndex::Entry& entry) {
+  entry.value.reset();
+  entry.details = nullptr;
 }
 
 bool IsLongBefore(Timestamp timestamp, Timestamp now) {
@@ -37,6 +46,7 @@ void ChangeIndex::Add(Batch batch) {
   const MutexLock lock(mutex_);
   if (IsLongBefore(last_read_, now)) {
     active_.store(false);
+    wants_previous_.store(false);
     written_ = std::deque<Entry>();
     expired_ = std::deque<Entry>();
     bytes_ = 0;
@@ -50,7 +60,7 @@ void ChangeIndex::Add(Batch batch) {
     return BytesOf(*to.insert(place, std::move(entry)));
   };
   for (Entry& entry : batch.written) {
-    if (entry.timestamp <= values_floor_) entry.value.reset();
+    if (entry.timestamp <= values_floor_) DropValues(entry);
     value_bytes_ += ValueBytesOf(entry);
     bytes_ += add(written_, entry);
   }
@@ -80,7 +90,7 @@ void ChangeIndex::TrimValues(Timestamp now, std::size_t bytes_max) {
     if (one->timestamp > values_floor_ && recent && value_bytes_ <= bytes_max) return;
     values_floor_ = one->timestamp;
     value_bytes_ -= ValueBytesOf(*one);
-    one->value.reset();
+    DropValues(*one);
   }
 }
 
@@ -91,12 +101,13 @@ void ChangeIndex::RaiseFloor(Timestamp timestamp) {
 }
 
 std::optional<ChangeIndex::Found> ChangeIndex::Find(
-    Timestamp after, Timestamp as_of, bool with_values,
+    Timestamp after, Timestamp as_of, bool with_previous,
     const std::function<bool(std::string_view)>& wanted, std::size_t bytes_max) {
   const MutexLock lock(mutex_);
   // A batch that has found the index inactive has already advanced the time.
   if (!active_.exchange(true)) floor_ = std::max(floor_, time_());
   last_read_ = std::max({last_read_, after, as_of, time_()});
+  if (with_previous) wants_previous_.store(true);
   Trim(last_read_);
   if (after < floor_) return std::nullopt;
   Found found{.keys = {}, .puts = {}, .through = as_of};
@@ -104,7 +115,7 @@ std::optional<ChangeIndex::Found> ChangeIndex::Find(
   for (auto one = FirstAfter(written_, after);
        one != written_.end() && one->timestamp <= found.through; ++one) {
     if (!wanted(one->key)) continue;
-    if (with_values && one->value) {
+    if (one->value && (!with_previous || PreviousOf(*one) != nullptr)) {
       found.puts.push_back(*one);
     } else {
       found.keys.push_back(one->key);

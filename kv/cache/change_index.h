@@ -2,7 +2,7 @@
 //
 // It may name a key that has not changed, but never omits one that changed after its floor. A
 // reader takes the changes themselves from the versions, except for the latest puts without a TTL,
-// whose values are here. It is empty and costs writes nothing until a reader uses it, and again
+// which are here whole. It is empty and costs writes nothing until a reader uses it, and again
 // soon after the last one has.
 //
 // Any thread.
@@ -12,6 +12,7 @@
 #include <cstddef>
 #include <deque>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,11 +20,22 @@
 
 #include "base/mutex.h"
 #include "base/types.h"
+#include "kv/types/key_metadata.h"
 
 namespace flotilla::kv {
 
 class ChangeIndex {
  public:
+  // What a put has replaced. The version is zero if the key did not exist.
+  struct Previous {
+    Timestamp version = {};
+    std::string value = {};
+    KeyMetadata metadata = {};
+  };
+  struct Details {
+    KeyMetadata metadata = {};
+    std::optional<Previous> previous = {};
+  };
   struct Entry {
     Timestamp timestamp;
     // Encoded.
@@ -32,6 +44,8 @@ class ChangeIndex {
     std::optional<std::string> value = {};
     // The size of the value, also if it is not here.
     std::size_t value_bytes = 0;
+    // It goes with the value. Null if it would be empty.
+    std::shared_ptr<const Details> details = nullptr;
   };
   static constexpr std::size_t kValueBytesMax = 64 << 10;
   // What one write batch changes.
@@ -44,7 +58,7 @@ class ChangeIndex {
   struct Found {
     // Encoded, and in no order. A key may be repeated.
     std::vector<std::string> keys;
-    // The entries with values, if they were requested. Their keys need not be in `keys`.
+    // The entries that have all that was requested. Their keys need not be in `keys`.
     std::vector<Entry> puts;
     // Both together have all keys that changed up to this timestamp.
     Timestamp through;
@@ -57,6 +71,8 @@ class ChangeIndex {
 
   // Whether Add() wants the next batch.
   bool active() const { return active_.load(); }
+  // Whether a reader has asked for previous values since the index became active.
+  bool wants_previous() const { return wants_previous_.load(); }
   // Call it before the batch is written.
   void Add(Batch batch);
   // Keys have changed up to `timestamp` without a call of Add(), or added batches were undone.
@@ -65,7 +81,7 @@ class ChangeIndex {
   // The keys that `wanted` accepts and that changed in (after, as_of], or in a first part of that.
   // That part ends once its values exceed `bytes_max`. It returns nothing if the index does not
   // reach back to `after`.
-  std::optional<Found> Find(Timestamp after, Timestamp as_of, bool with_values,
+  std::optional<Found> Find(Timestamp after, Timestamp as_of, bool with_previous,
                             const std::function<bool(std::string_view)>& wanted,
                             std::size_t bytes_max = SIZE_MAX);
 
@@ -76,6 +92,7 @@ class ChangeIndex {
   const std::size_t bytes_max_;
   const std::function<Timestamp()> time_;
   std::atomic<bool> active_{false};
+  std::atomic<bool> wants_previous_{false};
 
   Mutex mutex_;
   // Both are ordered by timestamp.

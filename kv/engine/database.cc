@@ -224,6 +224,7 @@ std::unique_ptr<rocksdb::Iterator> Database::Iterate(rocksdb::ReadOptions option
 }
 
 std::unique_ptr<VersionIterator> Database::IterateHeads(const rocksdb::ReadOptions& options) const {
+  if (!indexed_since()) return IterateVersions(options);
   rocksdb::ReadOptions gets;
   gets.ignore_range_deletions = true;
   return std::make_unique<VersionIterator>(

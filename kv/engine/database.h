@@ -72,8 +72,9 @@ class Database {
   std::unique_ptr<VersionIterator> IterateVersions(const rocksdb::ReadOptions& options) const {
     return std::make_unique<VersionIterator>(Iterate(options, versions_));
   }
-  // The same versions, from the heads of the index. Requires indexed_since(). It looks up each
-  // value that is read, which fails if the version has been collected in the meantime.
+  // The same versions, from the heads of the index. It reads the versions themselves unless
+  // indexed_since(). It looks up each value that is read, which fails if the version has been
+  // collected in the meantime.
   std::unique_ptr<VersionIterator> IterateHeads(const rocksdb::ReadOptions& options) const;
   // Nothing unless the version index is complete. It has all count rows after this timestamp.
   std::optional<Timestamp> indexed_since() const {

@@ -8,6 +8,7 @@
 #include <map>
 
 #include "kv/format/key_codec.h"
+#include "kv/format/prefix_boundary.h"
 #include "kv/format/slots.h"
 
 namespace flotilla::kv {
@@ -16,7 +17,8 @@ namespace {
 constexpr std::size_t kRowsRead = 20'000;
 // The group applies no writes meanwhile, so medium-sized values must not make the read long.
 constexpr std::size_t kBytesRead = 2 << 20;
-constexpr int kHalvingsMax = 64;
+// A step finds one bit of the key, and most keys may share a long prefix that the last one lacks.
+constexpr int kHalvingsMax = 1024;
 
 // Between two strings: as many bytes as they share, and the mean of the eight that follow.
 std::string Between(std::string_view low, std::string_view high) {
@@ -101,7 +103,13 @@ StatusOr<std::string> MiddleOfBlobs(const Database& database, const ShardRange& 
   auto middle = std::partition_point(candidates.begin(), candidates.end() - 1,
                                      [&](const Candidate& one) { return below(one) < half; });
   if (middle != candidates.begin() && half - below(*(middle - 1)) < below(*middle) - half) --middle;
-  return BoundaryAt(middle->first, range);
+  const auto share_below = [&](const std::string& key) {
+    if (key <= blob_bytes.begin()->first) return 0.0;
+    const auto next =
+        std::ranges::lower_bound(candidates, std::string_view(key), {}, &Candidate::first);
+    return next == candidates.end() ? 1.0 : below({key, next->second}) / (2 * half);
+  };
+  return BoundaryAt(PrefixBoundaryNear(std::string(middle->first), share_below), range);
 }
 
 }  // namespace
@@ -130,7 +138,7 @@ StatusOr<std::string> FindMiddleKey(const Database& database, const ShardRange& 
     }
   }
   RETURN_IF_ERROR(FromRocks(rows->status(), path));
-  if (!rows->Valid()) return keys.empty() ? "" : BoundaryAt(keys[keys.size() / 2], range);
+  if (!rows->Valid()) return keys.empty() ? "" : BoundaryAt(PrefixBoundaryIn(keys), range);
 
   rows->SeekToLast();
   RETURN_IF_ERROR(FromRocks(rows->status(), path));
@@ -152,11 +160,18 @@ StatusOr<std::string> FindMiddleKey(const Database& database, const ShardRange& 
   for (int step = 0; step < kHalvingsMax; ++step) {
     const std::string middle = Between(low, high);
     if (middle <= low || middle >= high) break;
-    (below(middle) < half ? low : high) = middle;
+    const std::uint64_t bytes = below(middle);
+    (bytes < half ? low : high) = middle;
+    if (bytes >= half && bytes <= half + half / 64) break;
   }
   rows->Seek(high);
   RETURN_IF_ERROR(FromRocks(rows->status(), path));
-  return rows->Valid() ? BoundaryAt(KeyOf(*rows), range) : std::string();
+  if (!rows->Valid()) return std::string();
+  const auto share_below = [&](const std::string& key) {
+    if (key <= first || !range.Contains(key)) return key <= first ? 0.0 : 1.0;
+    return static_cast<double>(below(key)) / static_cast<double>(2 * half + 1);
+  };
+  return BoundaryAt(PrefixBoundaryNear(std::string(KeyOf(*rows)), share_below), range);
 }
 
 }  // namespace flotilla::kv

@@ -1,4 +1,5 @@
-// Finds a split key: one with about half of a group's bytes on either side.
+// Finds a split key: one with about half of a group's bytes on either side, or a
+// boundary between paths (kv/format/prefix_boundary.h).
 #pragma once
 
 #include <string>

@@ -425,6 +425,10 @@ std::optional<Timestamp> UntimedFloor(std::string_view encoded) {
   if (!IsTxnCommand(encoded) || encoded.size() < 2 || encoded[1] == kPrepare) return std::nullopt;
   TxnCommand command;
   if (!DecodeTxnCommand(encoded, command).ok()) return std::nullopt;
+  return UntimedFloor(command);
+}
+
+std::optional<Timestamp> UntimedFloor(const TxnCommand& command) {
   if (const auto* decide = std::get_if<TxnDecide>(&command.step)) return decide->commit;
   if (const auto* resolve = std::get_if<TxnResolve>(&command.step)) return resolve->commit;
   if (const auto* release = std::get_if<TxnRelease>(&command.step)) return release->commit;

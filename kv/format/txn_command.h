@@ -215,6 +215,7 @@ std::uint32_t TimestampsOf(std::string_view encoded);
 // If the command needs no timestamp of its own, the timestamp that later writes of its group must
 // exceed: that of its commit, or zero. These steps only look up or apply an outcome.
 std::optional<Timestamp> UntimedFloor(std::string_view encoded);
+std::optional<Timestamp> UntimedFloor(const TxnCommand& command);
 // Whose step it is.
 bool PeekTxnId(std::string_view encoded, TxnId& txn);
 

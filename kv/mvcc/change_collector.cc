@@ -82,9 +82,7 @@ Status ChangeCollector::AddKey(std::string_view encoded_key, VersionIterator& ro
   return absl::OkStatus();
 }
 
-Status ChangeCollector::AddPut(std::string_view encoded_key, Timestamp timestamp,
-                               std::string value) {
-  Change change{.timestamp = timestamp, .value = std::move(value)};
+Status ChangeCollector::AddPut(std::string_view encoded_key, Change change) {
   if (KeyspaceId keyspace; !DecodeKey(encoded_key, keyspace, change.key)) return Malformed();
   Add(std::move(change));
   return absl::OkStatus();

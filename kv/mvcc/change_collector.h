@@ -30,9 +30,8 @@ class ChangeCollector {
   // Keys must be added in ascending order, each by one of these two. `rows` must keep every version
   // that is visible at `request.after` or later.
   Status AddKey(std::string_view encoded_key, VersionIterator& rows);
-  // Adds one change of a key that has had nothing but puts without a TTL. The request must not ask
-  // for previous values.
-  Status AddPut(std::string_view encoded_key, Timestamp timestamp, std::string value);
+  // Adds one change of a key that has had nothing but puts without a TTL, and sets its key.
+  Status AddPut(std::string_view encoded_key, Change change);
   // One timestamp has filled the page, so no further key should be added.
   bool full() const { return full_; }
   // Sets the page's changes and `through`.

@@ -33,6 +33,19 @@ std::size_t NewBytesPerPage(const ChangesRequest& request) {
   return request.page_bytes / (request.previous_values ? 2 : 1);
 }
 
+// Takes the entry's value, and leaves the key to the caller.
+Change ChangeOf(ChangeIndex::Entry& put, const ChangesRequest& request) {
+  Change change{.timestamp = put.timestamp, .value = std::move(put.value).value_or("")};
+  if (put.details == nullptr) return change;
+  change.metadata = put.details->metadata;
+  if (const auto& previous = put.details->previous; previous && request.previous_values) {
+    change.previous_version = previous->version;
+    change.previous_value = previous->value;
+    change.previous_metadata = previous->metadata;
+  }
+  return change;
+}
+
 // The encoded key, if the request is for exactly one.
 std::optional<std::string> OnlyKeyOf(const ChangesRequest& request) {
   const KeyspaceId keyspace = KeyspaceOf(request.start);
@@ -73,7 +86,7 @@ StatusOr<ChangesPage> ChangeReader::Read(const ChangesRequest& request, Store::I
 
   ASSIGN_OR_RETURN(std::optional<Keys> expiring, FindExpiring(span, page.through));
   std::optional<ChangeIndex::Found> indexed = applier_.change_index().Find(
-      request.after, page.through, /*with_values=*/!request.previous_values,
+      request.after, page.through, request.previous_values,
       [&](std::string_view key) { return span.Contains(key); }, NewBytesPerPage(request));
   if (page.through == request.after) return page;
   Keys keys;
@@ -135,7 +148,9 @@ StatusOr<std::optional<ChangeReader::Keys>> ChangeReader::FindExpiring(const Spa
 
 StatusOr<bool> ChangeReader::HasManyKeys(const Span& span) const {
   const Database& database = engine_.database();
-  const std::unique_ptr<VersionIterator> heads = database.IterateHeads({});
+  rocksdb::ReadOptions options;
+  options.total_order_seek = true;
+  const std::unique_ptr<VersionIterator> heads = database.IterateHeads(options);
   VisibleRows newest(*heads);
   heads->Seek(span.start);
   for (std::size_t keys = 0; heads->Valid() && heads->key().compare(span.end) < 0;
@@ -175,8 +190,7 @@ Status ChangeReader::LimitByVersions(const ChangesRequest& request, const Keys& 
   const Database& database = engine_.database();
   rocksdb::ReadOptions options;
   options.total_order_seek = true;
-  const std::unique_ptr<VersionIterator> rows =
-      database.indexed_since() ? database.IterateHeads(options) : database.IterateVersions(options);
+  const std::unique_ptr<VersionIterator> rows = database.IterateHeads(options);
   for (const std::string& key : keys) {
     std::string oldest = key;
     AppendVersionSuffix(oldest, request.after.Next());
@@ -287,7 +301,7 @@ Status ChangeReader::Collect(const ChangesRequest& request, const Span& span, Ke
     if (key >= page.end) break;
     if (!is_put) RETURN_IF_ERROR(collector.AddKey(key, *rows));
     for (; put != puts.end() && put->key == key; ++put) {
-      RETURN_IF_ERROR(collector.AddPut(key, put->timestamp, std::move(put->value).value_or("")));
+      RETURN_IF_ERROR(collector.AddPut(key, ChangeOf(*put, request)));
     }
   }
   collector.Finish(page);

@@ -80,9 +80,7 @@ class MvccReader {
   // Reads the heads of the version index instead, if that is complete.
   std::unique_ptr<VersionIterator> IterateHeads(const rocksdb::ReadOptions& options) const
       ABSL_SHARED_LOCKS_REQUIRED(engine_.mutex()) {
-    const Database& database = engine_.database();
-    return database.indexed_since() ? database.IterateHeads(WithReadTier(options))
-                                    : IterateVersions(options);
+    return engine_.database().IterateHeads(WithReadTier(options));
   }
 
   // Reads versions and ignores intents. Raises `newest` to the largest timestamp that it has read.

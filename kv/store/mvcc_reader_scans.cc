@@ -287,7 +287,13 @@ StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   const bool indexed = request.as_of && engine_.database().indexed_since();
   std::string heads_from = indexed && request.keys_only ? start : "";
   if (heads_from.empty()) {
-    RETURN_IF_ERROR(scan(*IterateVersions(options), start, indexed ? &heads_from : nullptr));
+    rocksdb::ReadOptions sequential = options;
+    // A large list would push the blocks of small requests out of the cache.
+    if (indexed && LimitOf(request) > kScanRowsDefault) {
+      sequential.fill_cache = false;
+      sequential.readahead_size = 64 << 10;
+    }
+    RETURN_IF_ERROR(scan(*IterateVersions(sequential), start, indexed ? &heads_from : nullptr));
   }
   if (!heads_from.empty()) RETURN_IF_ERROR(scan(*IterateHeads(options), heads_from, nullptr));
   go_on_elsewhere(page);

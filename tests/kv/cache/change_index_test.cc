@@ -21,9 +21,9 @@ class ChangeIndexValues : public ::testing::Test {
     index_.Add({.written = {{At(ms), key, std::string(bytes, 'v')}}, .expired = {}});
   }
   // The changed keys, with "=" after those that have a value.
-  std::vector<std::string> Describe(bool with_values = true) {
+  std::vector<std::string> Describe(bool with_previous = false) {
     ChangeIndex::Found found =
-        index_.Find(At(1), now_, with_values, [](std::string_view) { return true; }).value();
+        index_.Find(At(1), now_, with_previous, [](std::string_view) { return true; }).value();
     for (const ChangeIndex::Entry& put : found.puts) found.keys.push_back(put.key + "=");
     return found.keys;
   }
@@ -37,7 +37,7 @@ TEST_F(ChangeIndexValues, TheOldestValuesGoFirstAndTheirKeysStay) {
   Put(10, "a", 400);
   Put(20, "b", 400);
   EXPECT_THAT(Describe(), ElementsAre("a=", "b="));
-  EXPECT_THAT(Describe(/*with_values=*/false), ElementsAre("a", "b"));
+  EXPECT_THAT(Describe(/*with_previous=*/true), ElementsAre("a", "b"));
   Put(30, "c", 400);
   Put(5, "late", 1);
   EXPECT_THAT(Describe(), ElementsAre("late", "a", "b=", "c="));

@@ -1,14 +1,17 @@
 // Reads through the version index: they agree with those of the versions, and cost what they
 // return.
+#include <absl/cleanup/cleanup.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "base/timestamp.h"
+#include "kv/apply/index_writer.h"
 #include "kv/format/row_block.h"
 #include "tests/kv/machine.h"
 
@@ -20,7 +23,8 @@ class IndexedMachine : public Machine {
   static constexpr KeyspaceId kKeyspace{5 | kRevisionsBit};
   using Rows = std::map<std::string, std::string>;
 
-  explicit IndexedMachine(std::size_t chunk_rows) : Machine(OptionsWith(chunk_rows)) {
+  explicit IndexedMachine(std::size_t chunk_rows, std::size_t change_index_bytes = 0)
+      : Machine(OptionsWith(chunk_rows, change_index_bytes)) {
     Control(kParent, SetRange{.start = KeyspaceStart(kKeyspace), .end = KeyspaceEnd(kKeyspace)});
   }
 
@@ -76,11 +80,13 @@ class IndexedMachine : public Machine {
     }
     return rows;
   }
-  std::vector<Change> Changes(Timestamp after, Timestamp as_of, std::size_t page_bytes = 64 << 10) {
+  std::vector<Change> Changes(Timestamp after, Timestamp as_of, std::size_t page_bytes = 64 << 10,
+                              bool previous_values = false) {
     ChangesRequest request{.start = KeyspaceStart(kKeyspace),
                            .end = KeyspaceEnd(kKeyspace),
                            .after = after,
                            .as_of = as_of,
+                           .previous_values = previous_values,
                            .page_bytes = page_bytes};
     std::vector<Change> all;
     while (request.after < as_of) {
@@ -102,10 +108,10 @@ class IndexedMachine : public Machine {
   }
 
  private:
-  static StoreOptions OptionsWith(std::size_t chunk_rows) {
+  static StoreOptions OptionsWith(std::size_t chunk_rows, std::size_t change_index_bytes) {
     StoreOptions options;
     options.index_chunk_rows = chunk_rows;
-    options.change_index_bytes = 0;
+    options.change_index_bytes = change_index_bytes;
     return options;
   }
 
@@ -220,6 +226,93 @@ TEST(VersionIndex, ReadsCostWhatTheyReturn) {
   EXPECT_LT(machine.ColdCallsOf(keys), kKeys / 2);
   EXPECT_LT(machine.ColdCallsOf(list), 3 * kKeys);
   EXPECT_LT(machine.ColdCallsOf(catch_up), kKeys);
+}
+
+TEST(VersionIndex, AShardIsSplitBetweenPathsIfBothSidesGetEnough) {
+  for (const std::size_t bytes : {10u, 30'000u, 100'000u}) {
+    for (const int small : {2, 40}) {
+      IndexedMachine machine(64);
+      machine.Apply({Put("compact_rev_key", "")});
+      for (int i = 0; i < 200; ++i) {
+        const std::string path = i < small ? "/registry/a/"
+                                 : i < 110 ? "/registry/b/x/"
+                                           : "/registry/b/y/";
+        machine.Apply({Put(path + Key(i), std::string(bytes, 'v'))});
+      }
+      machine.store().Flush([](const StatusOr<raft::Index>&) {});
+      EXPECT_EQ(UserKeyAt(machine.store().MiddleKey().value()),
+                small == 2 ? "/registry/b/x0" : "/registry/b/")
+          << bytes;
+    }
+  }
+}
+
+// A compaction may choose its tables before a flush, and learn the safe point after it.
+TEST(VersionIndex, ACompactionBetweenSlicesRevivesNoKey) {
+  std::string path = testing::TempDir() + "index-XXXXXX";
+  ASSERT_NE(mkdtemp(path.data()), nullptr);
+  const absl::Cleanup remove = [&] { std::filesystem::remove_all(path); };
+  const auto collector = std::make_shared<CollectorState>();
+  StoreOptions options;
+  options.index_chunk_rows = 1;
+  const auto database =
+      Database::Open(path, options, MakeStoreResources(rocksdb::Env::Default(), {}), collector,
+                     {[] {}, [](auto) {}, [](const auto&) {}, [](bool) {}})
+          .value();
+  constexpr KeyspaceId kKeyspace = IndexedMachine::kKeyspace;
+  rocksdb::WriteBatch batch;
+  for (const std::uint64_t at : {1u, 2u}) {
+    std::string key = EncodeKey(kKeyspace, "k");
+    AppendVersionSuffix(key, Timestamp(at));
+    batch.Put(database->versions(), key,
+              std::string_view(VersionHeader(at == 1 ? kPutVersion : kTombstoneVersion, 0, 0)));
+  }
+  ASSERT_TRUE(database->Write(batch).ok());
+  ShardRange range;
+  range.start = KeyspaceStart(kKeyspace);
+  range.end = KeyspaceEnd(kKeyspace);
+  IndexWriter writer;
+  ASSERT_TRUE(writer.Build(*database, {range, Timestamp(3), Timestamp()}).ok());
+  ASSERT_TRUE(database->db().Flush({}, database->index()).ok());
+  ASSERT_TRUE(writer.Build(*database, {range, Timestamp(3), Timestamp()}).ok());
+  ASSERT_TRUE(database->indexed_since());
+  collector->safe_point = collector->tombstone_point = 3;
+  rocksdb::ColumnFamilyMetaData tables;
+  database->db().GetColumnFamilyMetaData(database->index(), &tables);
+  ASSERT_TRUE(database->db()
+                  .CompactFiles({}, database->index(), {tables.levels[0].files.at(0).name}, 1)
+                  .ok());
+  const auto heads = database->IterateHeads({});
+  heads->Seek(range.start);
+  VersionView newest;
+  EXPECT_TRUE(heads->Decode(newest) && newest.tombstone);
+}
+
+TEST(VersionIndex, RecentChangesFromMemoryAgreeWithThoseOfTheVersions) {
+  IndexedMachine cached(64, 1 << 20), plain(64);
+  Random random(1);
+  plain.Apply({Put("a", "")});
+  Timestamp after = cached.Apply({Put("a", "")});
+  for (int step = 0; step < 1'000; ++step) {
+    const std::string values[] = {Key(step), Key(step + 1), Key(step + 2)};
+    std::vector<CommandView> commands(1 + random.Below(3), {.keyspace = IndexedMachine::kKeyspace});
+    for (CommandView& command : commands) {
+      for (auto ops = 1 + random.Below(3); ops > 0; --ops) {
+        const std::string_view key = std::string_view("abcd").substr(random.Below(4), 1);
+        command.ops.push_back(random.Chance(0.2)
+                                  ? Delete(key)
+                                  : Put(key, values[random.Below(3)], random.Chance(0.1) ? 2 : 0));
+      }
+    }
+    plain.Write(kParent, commands);
+    const Timestamp now = cached.Write(kParent, commands).back().timestamp;
+    for (const bool previous : {true, false}) {
+      ASSERT_TRUE(cached.Changes(after, now, 1 << 20, previous) ==
+                  plain.Changes(after, now, 1 << 20, previous))
+          << step;
+    }
+    after = now;
+  }
 }
 
 TEST(VersionIndex, CatchingUpOnOneKeyIsLinearWithAndWithoutIt) {
