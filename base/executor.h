@@ -63,6 +63,10 @@ class Strand {
 
   // True once the executor has stopped: nothing runs here any more. Any thread.
   virtual bool Stopped() const = 0;
+
+  // An estimate of the CPU time of its closures so far, without what they have dispatched to other
+  // strands. Zero if the executor does not measure it. Any thread.
+  virtual Duration CpuTime() const { return Duration(0); }
 };
 
 class Executor {
@@ -93,6 +97,12 @@ class Executor {
   // that want it, but for a thirtieth of a core. While the process is busy it is also held back
   // (base/long_work_pace.h), for `patience` at most.
   virtual void PostLong(Duration patience, Closure closure) { Post(std::move(closure)); }
+
+  // The same for long work that a client waits for. Its threads get a third of the share of other
+  // threads, and it is not held back. Work that is `urgent` starts before the rest.
+  virtual void PostScan(bool /*urgent*/, Closure closure) {
+    PostLong(Duration(0), std::move(closure));
+  }
 };
 
 }  // namespace flotilla

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/check.h"
+#include "base/cpu_meter.h"
 #include "base/long_work_pace.h"
 #include "base/thread_pool.h"
 #include "base/turn.h"
@@ -28,12 +29,8 @@ constexpr std::size_t kTurnMax = 64;
 // Of threads for long work. Linux gives one with it a thirtieth of what it gives a busy thread
 // without.
 constexpr int kNiceness = 15;
-
-Duration CpuTime(clockid_t whose) {
-  timespec time{};
-  clock_gettime(whose, &time);
-  return std::chrono::seconds(time.tv_sec) + Duration(time.tv_nsec);
-}
+// This gives a third.
+constexpr int kScanNiceness = 5;
 
 }  // namespace
 
@@ -64,7 +61,10 @@ class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_fr
       dispatched_ = true;
     }
     outer_ = std::exchange(current_, this);
-    std::exchange(closure, nullptr)();
+    {
+      const CpuMeter::Turn metered(cpu_);
+      std::exchange(closure, nullptr)();
+    }
     current_ = outer_;
     {
       std::lock_guard lock(mutex_);
@@ -91,7 +91,7 @@ class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_fr
       }
     }
     outer_ = std::exchange(current_, this);
-    for (Closure& closure : turn) {
+    for (const CpuMeter::Turn metered(cpu_); Closure & closure : turn) {
       std::exchange(closure, nullptr)();
     }
     current_ = outer_;
@@ -169,6 +169,7 @@ class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_fr
     while (queue != nullptr && queue != this) queue = queue->outer_;
     return queue != nullptr;
   }
+  Duration cpu_time() const { return cpu_.total(); }
   bool closed() const {
     std::lock_guard lock(mutex_);
     return closed_;
@@ -183,6 +184,7 @@ class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_fr
 
   // Whose closure has dispatched the one that runs here. Of the thread that runs it.
   Queue* outer_ = nullptr;
+  CpuMeter cpu_;
 
   mutable std::mutex mutex_;
   std::vector<Closure> closures_;
@@ -269,29 +271,47 @@ class RealExecutor::Timers {
 class RealExecutor::Registry {
  public:
   // Queues that come after Stop() are born closed.
-  void Add(const std::shared_ptr<Queue>& queue) {
+  void Add(const std::shared_ptr<Queue>& queue, std::string_view name) {
     std::lock_guard lock(mutex_);
     if (stopped_) {
       queue->Close();
       return;
     }
-    std::erase_if(queues_, [](const std::weak_ptr<Queue>& one) { return one.expired(); });
-    queues_.push_back(queue);
+    std::erase_if(queues_, [](const Entry& one) { return one.queue.expired(); });
+    queues_.push_back({queue, std::string(name) + " #" + std::to_string(++serial_)});
+  }
+  std::vector<std::pair<std::string, Duration>> CpuTimes() {
+    std::vector<Entry> entries;
+    {
+      std::lock_guard lock(mutex_);
+      entries = queues_;
+    }
+    std::vector<std::pair<std::string, Duration>> times;
+    for (Entry& one : entries) {
+      if (const auto queue = one.queue.lock()) times.emplace_back(one.name, queue->cpu_time());
+    }
+    return times;
   }
   std::vector<std::shared_ptr<Queue>> Stop() {
     std::lock_guard lock(mutex_);
     stopped_ = true;
     std::vector<std::shared_ptr<Queue>> all;
-    for (const std::weak_ptr<Queue>& one : queues_) {
-      if (std::shared_ptr<Queue> queue = one.lock()) all.push_back(std::move(queue));
+    for (const Entry& one : queues_) {
+      if (std::shared_ptr<Queue> queue = one.queue.lock()) all.push_back(std::move(queue));
     }
     return all;
   }
 
  private:
+  struct Entry {
+    std::weak_ptr<Queue> queue;
+    std::string name;
+  };
+
   std::mutex mutex_;
   bool stopped_ = false;
-  std::vector<std::weak_ptr<Queue>> queues_;
+  std::uint64_t serial_ = 0;
+  std::vector<Entry> queues_;
 };
 
 namespace {
@@ -322,6 +342,7 @@ class StrandFace : public Strand {
   bool Cancel(TimerId timer) override { return queue_->Cancel(timer); }
   bool IsCurrent() const override { return queue_->IsCurrent(); }
   bool Stopped() const override { return queue_->closed(); }
+  Duration CpuTime() const override { return queue_->cpu_time(); }
 
  private:
   const std::shared_ptr<Queue> queue_;
@@ -429,30 +450,34 @@ RealExecutor::RealExecutor(std::size_t threads)
       ThreadPool::Options{.name = "disk-read-",
                           .threads_at_first = 1,
                           .threads_max = std::max(kDiskReadThreads, 4 * threads)});
+  scan_pool_ = std::make_shared<ThreadPool>(ThreadPool::Options{.name = "scan-",
+                                                                .threads_at_first = 1,
+                                                                .threads_max = 2 * threads,
+                                                                .niceness = kScanNiceness});
   long_pool_ = std::make_shared<ThreadPool>(ThreadPool::Options{
       .name = "long-", .threads_at_first = 1, .threads_max = 2 * threads, .niceness = kNiceness});
-  long_pace_ =
-      std::make_unique<LongWorkPace>(threads, RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID));
+  long_pace_ = std::make_unique<LongWorkPace>(threads, RealClock().Now(),
+                                              ReadCpuClock(CLOCK_PROCESS_CPUTIME_ID));
   held_back_ = NewStrand("held back");
 }
 
 RealExecutor::~RealExecutor() { Stop(); }
 
-std::unique_ptr<Strand> RealExecutor::NewStrand(std::string_view) {
+std::unique_ptr<Strand> RealExecutor::NewStrand(std::string_view name) {
   std::shared_ptr<Queue> queue = std::make_shared<PoolStrand>(pool_);
-  registry_->Add(queue);
+  registry_->Add(queue, name);
   return std::make_unique<StrandFace<Queue, Timers, true>>(std::move(queue), timers_);
 }
 
-std::unique_ptr<Strand> RealExecutor::NewBlockingStrand(std::string_view) {
+std::unique_ptr<Strand> RealExecutor::NewBlockingStrand(std::string_view name) {
   std::shared_ptr<Queue> queue = std::make_shared<BlockingStrand>(blocking_pool_);
-  registry_->Add(queue);
+  registry_->Add(queue, name);
   return std::make_unique<StrandFace<Queue, Timers, true>>(std::move(queue), timers_);
 }
 
 std::unique_ptr<Strand> RealExecutor::NewThreadStrand(std::string_view name) {
   std::shared_ptr<Queue> queue = std::make_shared<ThreadStrand>(std::string(name));
-  registry_->Add(queue);
+  registry_->Add(queue, name);
   return std::make_unique<StrandFace<Queue, Timers, false>>(std::move(queue), timers_);
 }
 
@@ -462,15 +487,23 @@ void RealExecutor::PostDiskRead(Closure closure) { disk_read_pool_->Add(std::mov
 
 void RealExecutor::PostLong(Duration patience, Closure closure) {
   Closure work = [this, closure = std::move(closure)]() mutable {
-    const Duration before = CpuTime(CLOCK_THREAD_CPUTIME_ID);
+    const Duration before = ReadCpuClock(CLOCK_THREAD_CPUTIME_ID);
     closure();
-    long_pace_->Worked(RealClock().Now(), CpuTime(CLOCK_THREAD_CPUTIME_ID) - before);
+    long_pace_->Worked(RealClock().Now(), ReadCpuClock(CLOCK_THREAD_CPUTIME_ID) - before);
   };
-  const Duration pause =
-      std::min(patience, long_pace_->Pause(RealClock().Now(), CpuTime(CLOCK_PROCESS_CPUTIME_ID)));
+  const Duration pause = std::min(
+      patience, long_pace_->Pause(RealClock().Now(), ReadCpuClock(CLOCK_PROCESS_CPUTIME_ID)));
   if (pause <= Duration(0)) return long_pool_->Add(std::move(work));
   held_back_->After(pause,
                     [this, work = std::move(work)]() mutable { long_pool_->Add(std::move(work)); });
+}
+
+void RealExecutor::PostScan(bool urgent, Closure closure) {
+  urgent ? scan_pool_->AddUrgent(std::move(closure)) : scan_pool_->Add(std::move(closure));
+}
+
+std::vector<std::pair<std::string, Duration>> RealExecutor::CpuTimes() const {
+  return registry_->CpuTimes();
 }
 
 void RealExecutor::Stop() {
@@ -481,6 +514,7 @@ void RealExecutor::Stop() {
   }
   blocking_pool_->Stop();
   disk_read_pool_->Stop();
+  scan_pool_->Stop();
   long_pool_->Stop();
   pool_->Stop();
   for (const std::shared_ptr<Queue>& queue : queues) queue->Close();

@@ -8,7 +8,10 @@
 
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "base/executor.h"
 
@@ -34,6 +37,10 @@ class RealExecutor final : public Executor {
   static constexpr std::size_t kDiskReadThreads = 16;
   void PostDiskRead(Closure closure) override;
   void PostLong(Duration patience, Closure closure) override;
+  void PostScan(bool urgent, Closure closure) override;
+
+  // Strand::CpuTime() of all strands, each under its name and a serial number. Any thread.
+  std::vector<std::pair<std::string, Duration>> CpuTimes() const;
 
   // Any thread but the executor's own. Idempotent.
   void Stop();
@@ -49,6 +56,7 @@ class RealExecutor final : public Executor {
   std::shared_ptr<ThreadPool> pool_;
   std::shared_ptr<ThreadPool> blocking_pool_;
   std::shared_ptr<ThreadPool> disk_read_pool_;
+  std::shared_ptr<ThreadPool> scan_pool_;
   std::shared_ptr<ThreadPool> long_pool_;
   std::unique_ptr<LongWorkPace> long_pace_;
   std::shared_ptr<Timers> timers_;

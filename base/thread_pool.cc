@@ -44,14 +44,14 @@ void ThreadPool::AddThread() {
   });
 }
 
-void ThreadPool::Push(Item item) {
+void ThreadPool::Push(Item item, bool urgent) {
   bool wake = false;
   {
     const std::lock_guard lock(mutex_);
     if (stopped_) return;
     // A thread of this pool that is about to come back takes the only item itself.
     const bool mine = current == this && BriefTurn::Active() && items_.empty();
-    items_.push_back(std::move(item));
+    items_.insert(urgent ? items_.begin() + urgent_++ : items_.end(), std::move(item));
     wake = idle_ > 0 && !mine;
     // Each idle thread already has an item waiting for it.
     const bool all_taken = items_.size() > idle_;
@@ -78,6 +78,7 @@ void ThreadPool::Work() {
     if (stopped_) return;
     Item item = std::move(items_.front());
     items_.pop_front();
+    if (urgent_ > 0) --urgent_;
     lock.unlock();
     bool more = false;
     if (item.job) {

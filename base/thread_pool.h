@@ -41,6 +41,8 @@ class ThreadPool {
 
   void Add(std::shared_ptr<Job> job) { Push({std::move(job), nullptr}); }
   void Add(Closure closure) { Push({nullptr, std::move(closure)}); }
+  // It passes all waiting work that is not urgent.
+  void AddUrgent(Closure closure) { Push({nullptr, std::move(closure)}, /*urgent=*/true); }
 
   // Joins the threads, and destroys what has not run. Call it before the destructor.
   void Stop();
@@ -53,7 +55,7 @@ class ThreadPool {
 
   // With the lock held.
   void AddThread();
-  void Push(Item item);
+  void Push(Item item, bool urgent = false);
   void Work();
 
   // The pool that this thread belongs to.
@@ -63,6 +65,8 @@ class ThreadPool {
   std::mutex mutex_;
   std::condition_variable wake_;
   std::deque<Item> items_;
+  // How many of the first items are urgent.
+  std::ptrdiff_t urgent_ = 0;
   std::size_t idle_ = 0;
   bool stopped_ = false;
   std::vector<std::thread> threads_;

@@ -13,8 +13,10 @@
 #include <thread>
 #include <vector>
 
+#include "base/cpu_meter.h"
 #include "base/gathering_strand.h"
 #include "base/real_executor.h"
+#include "base/thread_pool.h"
 #include "base/turn.h"
 #include "tests/base/executor_contract.h"
 
@@ -72,6 +74,37 @@ TEST(RealExecutor, LongWorkGivesWayToTheRest) {
   executor.PostLong(Duration(0), [&] { note(long_work); });
   done.wait();
   EXPECT_GE(long_work, std::min(pool + 15, 19));
+}
+
+TEST(ThreadPool, UrgentWorkGoesFirstAndInOrder) {
+  ThreadPool pool({.name = "test", .threads_at_first = 1, .threads_max = 1});
+  std::string order;
+  std::latch done(1);
+  pool.Add([&] {
+    pool.Add([&] { order += 'c', done.count_down(); });
+    pool.AddUrgent([&] { order += 'a'; });
+    pool.AddUrgent([&] { order += 'b'; });
+  });
+  done.wait();
+  pool.Stop();
+  EXPECT_EQ(order, "abc");
+}
+
+TEST(CpuMeter, EstimatesShortTurnsAndLeavesOutNestedOnes) {
+  const auto work_for = [](int us) {
+    const Duration end = ReadCpuClock(CLOCK_THREAD_CPUTIME_ID) + std::chrono::microseconds(us);
+    while (ReadCpuClock(CLOCK_THREAD_CPUTIME_ID) < end) continue;
+  };
+  CpuMeter outer, inner;
+  for (int i = 0; i < 1'000; ++i) {
+    const CpuMeter::Turn turn(outer);
+    work_for(100);
+    const CpuMeter::Turn nested(inner);
+    work_for(400);
+  }
+  EXPECT_GT(InSeconds(outer.total()), 0.09);
+  EXPECT_LT(InSeconds(outer.total()), 0.45);
+  EXPECT_GT(InSeconds(inner.total()), 0.36);
 }
 
 TEST(RealExecutor, LongWorkThatIsHeldBackTakesNoThread) {
