@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "node/feed/feed_hub.h"
+#include "node/feed/feed_lanes.h"
 #include "node/lease/lease_host.h"
 #include "node/node_core.h"
 #include "node/node_management.h"
@@ -21,11 +21,11 @@ class NodeCoordination {
   // Requests to the gateway must have ended or be about to. `done` runs on any strand.
   void Stop(Closure done);
 
-  FeedHub& feeds() { return feeds_; }
+  FeedLanes& feeds() { return feeds_; }
   LeaseHost& leases() { return leases_; }
 
  private:
-  FeedHub feeds_;
+  FeedLanes feeds_;
   LeaseHost leases_;
 };
 

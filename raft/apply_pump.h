@@ -55,6 +55,9 @@ class ApplyPump {
   // The state machine waits for space on the disk. Any thread.
   bool out_of_space() const { return out_of_space_.load(std::memory_order_relaxed); }
 
+  // Any thread.
+  Duration cpu_time() const { return strand_->CpuTime(); }
+
   // Fails the proposals that wait and applies nothing more. Any thread.
   void Stop();
   // Drops what waits. Once the strand runs nothing any more.

@@ -117,6 +117,7 @@ class Group final : private Mailbox::Handler {
   // What is committed, and on this node's disk. The state machine may be ahead of it: see
   // ReplicateAsynchronously().
   Index committed() const { return Index(committed_.load()); }
+  Duration apply_cpu_time() const { return pump_.cpu_time(); }
   // Somebody reads from the state machine, follower or not: it is kept up to date for a while.
   void OnRead() {
     if (late_apply_.OnRead()) Schedule();
@@ -153,6 +154,7 @@ class Group final : private Mailbox::Handler {
   ProposeResult Propose(Bytes payload, std::unique_ptr<Proposal>& proposal,
                         EntryKind kind = EntryKind::kCommand);
   void ReadIndex(std::uint64_t context) { core_.ReadIndex(context); }
+  void AnnounceCommitsTo(NodeId follower) { core_.AnnounceCommitsTo(follower); }
   MembershipRefusal ProposeMembership(MembershipChange change);
   // A leader applies, and so answers, what is on its own disk, whether or not it is committed; and
   // leads on without a quorum (raft/ahead.h). Soon; until it says otherwise or leads no more.

@@ -19,12 +19,14 @@
 #include "node/node.h"
 #include "raft/transport/grpc_transport.h"
 #include "server/config/node_certificates.h"
+#include "server/config/node_options.h"
 #include "server/config/start_checks.h"
 #include "server/console/console.h"
 #include "server/etcd/api/identity.h"
 #include "server/etcd/net/endpoint.h"
 #include "server/host/ballast.h"
 #include "server/host/descriptors.h"
+#include "server/host/free_memory.h"
 #include "server/host/host_files.h"
 #include "server/host/host_limits.h"
 #include "server/host/process_log.h"
@@ -53,56 +55,8 @@ constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
 constexpr int kDescriptorsFew = 16'384;
 // Only server reflection is synchronous: each of its open streams holds one of these threads.
 constexpr int kGrpcSyncThreadsMax = 16;
-
-std::uint32_t ThreadsFor(const Config& config, const HostLimits& host) {
-  return config.threads != 0 ? config.threads : host.cpus;
-}
-
-NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uint32_t threads) {
-  NodeOptions options;
-  options.data_directory = config.data_dir;
-  options.advertise_address = config.advertise;
-  options.join = config.join;
-  options.bootstrap_expect = config.bootstrap_expect;
-  options.promote_joined = config.promote_joined;
-  options.fork_cluster = config.fork_cluster;
-  options.binary_version = FLOTILLA_VERSION;
-  options.labels = config.labels;
-  options.weight = config.weight;
-  options.balance = config.placement.balance;
-  options.balancer.dead_after = config.placement.replace_after;
-  options.balancer.split_bytes = config.placement.split_size;
-  options.balancer.split_requests_per_s = config.placement.split_load;
-  options.election_timeout = config.election_timeout;
-  options.heartbeat_interval = config.heartbeat_interval;
-  options.leases = config.leases;
-  options.quiesce_after = config.quiesce_after;
-  options.slow_disk_after = config.slow_disk_after;
-  options.block_cache_bytes = config.storage.block_cache;
-  options.log.segment_bytes = config.storage.wal_segment;
-  options.log.cache_bytes = config.storage.wal_cache;
-  options.log.live_bytes_soft_max = config.storage.wal_max;
-  // RocksDB raises a smaller memtable to this, but the sizes of its levels would stay too small.
-  options.store.memtable_bytes = std::max<std::uint64_t>(config.storage.memtable, 64 << 10);
-  options.store.direct_reads = config.storage.direct_reads;
-  options.admitted_requests_max = config.requests_max;
-  options.compact_after_bytes = config.storage.compact_after;
-  options.background_bytes_per_second_max =
-      config.storage.compaction_rate.value_or(AutoCompactionRate(threads));
-  options.snapshot_bytes_per_second_max = config.storage.snapshot_rate;
-  options.disk_reserve_bytes = config.storage.disk_reserve;
-  options.vacuum.automatic = config.vacuum.automatic;
-  options.vacuum.versions_min = config.vacuum.threshold;
-  options.vacuum.fraction_min = config.vacuum.percent / 100.0;
-  options.vacuum.age_max = config.vacuum.age;
-  options.vacuum.hold_max = config.vacuum.hold;
-  options.log.stamp_file = StampHostFile;
-  options.capacity = CapacityOfHost(host.memory_bytes);
-  FitToMemory(host.memory_bytes, options);
-  options.write_buffer_bytes = config.storage.write_buffer.value_or(
-      AutoWriteBuffer(threads, host.memory_bytes, options.block_cache_bytes));
-  return options;
-}
+// The largest message must fit beside others.
+constexpr std::size_t kIncomingBytesMin = std::size_t{raft::kPeerMessageBytesMax} * 2;
 
 bool IsLoopback(std::string_view address) {
   return address.starts_with("127.") || address.starts_with("[::1]") ||
@@ -173,13 +127,13 @@ struct Server::Parts {
   bool stopped = false;
 
   StatusOr<raft::PeerSecurity> LoadTls();
-  Status Listen(const std::string& version);
+  Status Listen(const std::string& version, const HostLimits& host);
   void MakeDiagnostics();
   std::string RenderMetrics(const NodeInfo& info);
-  Status OpenEtcd();
+  Status OpenEtcd(const HostLimits& host);
   Status StartHttp();
   void WatchHealth();
-  void WatchBallast();
+  void CheckResources(std::uint64_t memory_bytes);
   bool Ready() const { return node->Ready() && security->control().ready(); }
 };
 
@@ -188,7 +142,7 @@ Server::Server(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Server::~Server() { Stop(); }
 
 std::optional<std::string> Server::MemoryWarning(const Config& config) {
-  const HostLimits host = DetectHostLimits();
+  const HostLimits host = LimitsFor(config);
   return CacheSizeWarning(host.memory_bytes, ToNodeOptions(config, host, ThreadsFor(config, host)));
 }
 
@@ -208,7 +162,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
     parts->logger->warn("{}", *warning);
   }
   RaiseDescriptorLimit();
-  const HostLimits host = DetectHostLimits();
+  const HostLimits host = LimitsFor(config);
   const std::uint32_t threads = ThreadsFor(config, host);
   const NodeOptions options = ToNodeOptions(config, host, threads);
   LogLimits(*parts->logger, host, threads, options);
@@ -236,6 +190,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.logger = parts->logger;
   world.seed = SeedFromSystem();
   world.cores = threads;
+  world.feeds = {.memory_bytes = host.memory_bytes / 8, .lanes = LanesFor(threads)};
   if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor, backup_key](const archive::S3Location& location) {
@@ -258,15 +213,15 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
         "node: restart it with --tls-dir and without --tls-mode");
   }
   all.MakeDiagnostics();
-  RETURN_IF_ERROR(all.Listen(version));
-  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd());
+  RETURN_IF_ERROR(all.Listen(version, host));
+  if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd(host));
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
   all.collector->Start();
   all.ballast = std::make_unique<Ballast>(config.data_dir, config.storage.disk_reserve, all.logger);
   all.ballast_strand = all.executor->NewBlockingStrand("ballast");
-  all.WatchBallast();
+  all.CheckResources(host.memory_bytes);
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   if (all.etcd) {
@@ -299,7 +254,7 @@ StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
   return peers;
 }
 
-Status Server::Parts::Listen(const std::string& version) {
+Status Server::Parts::Listen(const std::string& version, const HostLimits& host) {
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
@@ -335,7 +290,9 @@ Status Server::Parts::Listen(const std::string& version) {
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
-  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kGrpcSyncThreadsMax));
+  const auto incoming_bytes = std::max<std::size_t>(host.memory_bytes / 4, kIncomingBytesMin);
+  builder.SetResourceQuota(
+      grpc::ResourceQuota().SetMaxThreads(kGrpcSyncThreadsMax).Resize(incoming_bytes));
   builder.SetMaxReceiveMessageSize(raft::kPeerMessageBytesMax);
   builder.SetMaxSendMessageSize(raft::kPeerMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
@@ -408,7 +365,7 @@ std::string Server::Parts::RenderMetrics(const NodeInfo& info) {
                              &lasting, log_queue->dropped(), tls ? tls->expiry() : 0);
 }
 
-Status Server::Parts::OpenEtcd() {
+Status Server::Parts::OpenEtcd(const HostLimits& host) {
   const bool requires_tls = tls && config.tls.mode == TlsMode::kRequire;
   if (!requires_tls && !IsLoopback(config.etcd.listen)) {
     logger->warn(
@@ -429,7 +386,9 @@ Status Server::Parts::OpenEtcd() {
                               .requires_tls = requires_tls,
                               .frontend = {.keyspace = config.etcd.keyspace,
                                            .timeout = config.request_timeout,
-                                           .calls_max = config.requests_max}},
+                                           .calls_max = config.requests_max,
+                                           .lanes = LanesFor(ThreadsFor(config, host)),
+                                           .memory_bytes = host.memory_bytes}},
       etcd::Endpoint::World{
           .frontend = frontend,
           .clock = &clock,
@@ -476,6 +435,13 @@ Status Server::Parts::StartHttp() {
     return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
                             .body = RenderMetrics(info.get())};
   };
+  pages.strands = [this] {
+    HttpServer::Page page;
+    for (const auto& [name, time] : executor->CpuTimes()) {
+      page.body += fmt::format("{:.3f}\t{}\n", InSeconds(time), name);
+    }
+    return page;
+  };
   if (config.diagnostics.console) {
     const console::Console console(
         {.values = config.diagnostics.console_values,
@@ -498,9 +464,10 @@ void Server::Parts::WatchHealth() {
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 
-void Server::Parts::WatchBallast() {
+void Server::Parts::CheckResources(std::uint64_t memory_bytes) {
   ballast->Check();
-  ballast_strand->After(kHealthPeriod, [this] { WatchBallast(); });
+  ReleaseFreeMemoryAbove(memory_bytes / 8 * 5);
+  ballast_strand->After(kHealthPeriod, [this, memory_bytes] { CheckResources(memory_bytes); });
 }
 
 Server::Phase Server::phase() const {

@@ -93,6 +93,7 @@ ClusterView ClusterWatch::View(const DirectoryImage& image, const std::set<NodeI
       shard.bytes = stats.bytes;
       shard.reads_per_s = stats.reads_per_s;
       shard.writes_per_s = stats.writes_per_s;
+      shard.write_load = stats.write_load;
       shard.load_median = stats.load_median;
     }
     Watched& watched = watched_[group];

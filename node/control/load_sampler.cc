@@ -26,7 +26,7 @@ void LoadSampler::Sample(Duration elapsed) {
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
     if (replica->id() == kDirectoryGroup) continue;
     world_.store_clock->Note(replica->store().last_timestamp());
-    const LoadMeter::Load load = replica->load().Take(elapsed);
+    const LoadMeter::Load load = replica->load().Take(elapsed, replica->group().apply_cpu_time());
     const int every = replica->asleep() ? kSamplesPerQuiescedSizeLookup : kSamplesPerSizeLookup;
     const auto phase = static_cast<int>(replica->id().value() % static_cast<std::uint64_t>(every));
     if (load.writes_per_s >= 1 || samples_ % every == phase) {
@@ -40,6 +40,7 @@ void LoadSampler::Sample(Duration elapsed) {
     shard.keys = sizes.keys_estimate;
     shard.reads_per_s = load.reads_per_s;
     shard.writes_per_s = load.writes_per_s;
+    if (image->cluster_version() >= kSnapshotIndexVersion) shard.write_load = load.write_load;
     shard.load_median = load.median;
     node_load_.bytes_stored += shard.bytes;
     requests_per_s += shard.reads_per_s + shard.writes_per_s;

@@ -11,6 +11,8 @@ namespace {
 constexpr std::size_t kReportedShardsMax = 100'000;
 constexpr int kLaggingNodesMax = 100;
 
+bool IsRate(double rate) { return std::isfinite(rate) && rate >= 0; }
+
 // `Shard` is ShardStats or ShardSurvey.
 template <class Shard>
 void WriteShardLoad(const Shard& shard, internal::ShardLoad& out) {
@@ -28,8 +30,7 @@ bool ReadShardLoad(const internal::ShardLoad& in, Shard& shard) {
   shard.keys = in.keys();
   shard.reads_per_s = in.reads_per_second();
   shard.writes_per_s = in.writes_per_second();
-  const auto is_rate = [](double rate) { return std::isfinite(rate) && rate >= 0; };
-  return is_rate(shard.reads_per_s) && is_rate(shard.writes_per_s);
+  return IsRate(shard.reads_per_s) && IsRate(shard.writes_per_s);
 }
 
 }  // namespace
@@ -43,6 +44,8 @@ std::string EncodeNodeStats(const NodeStats& stats) {
     WriteShardLoad(shard, *one.mutable_load());
     for (const NodeId node : shard.behind) one.add_lagging_nodes(node.value());
     one.set_load_median(shard.load_median);
+    one.set_written_bytes_per_second(shard.write_load.bytes_per_s);
+    one.set_apply_share(shard.write_load.apply_share);
   }
   return out.SerializeAsString();
 }
@@ -52,6 +55,8 @@ StatusOr<NodeStats> DecodeNodeStats(std::string_view body) {
     if (one.lagging_nodes_size() > kLaggingNodesMax) return false;
     for (const std::uint64_t node : one.lagging_nodes()) shard.behind.emplace(node);
     shard.load_median = one.load_median();
+    shard.write_load = {one.written_bytes_per_second(), one.apply_share()};
+    if (!IsRate(one.written_bytes_per_second()) || !IsRate(one.apply_share())) return false;
     return ReadShardLoad(one.load(), shard);
   };
   internal::NodeStatsReport in;

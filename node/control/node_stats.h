@@ -10,6 +10,7 @@
 
 #include "base/status.h"
 #include "base/types.h"
+#include "shard/api/write_load.h"
 #include "shard/directory/calls.h"
 
 namespace flotilla {
@@ -22,6 +23,7 @@ struct ShardStats {
   double writes_per_s = 0;
   std::set<NodeId> behind;  // members that have not caught up
   std::string load_median;  // as of ShardView
+  WriteLoad write_load = {};
 
   bool operator==(const ShardStats&) const = default;
 };

@@ -19,7 +19,8 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
   std::size_t bytes = 0;
   while (request.start < request.end) {
     GatewayCall call = ChangesCall{request};
-    GatewayAnswer answer = co_await client->Call(std::move(call), client->Now() + timeout);
+    GatewayAnswer answer =
+        co_await client->Call(std::move(call), client->Now() + timeout, ReadBy::kNearest);
     if (!answer.status.ok()) co_return answer.status;
     auto& page = std::get<kv::ChangesPage>(answer.result);
     all.through = std::min(all.through, page.through);

@@ -29,10 +29,10 @@ constexpr std::uint64_t kStartAheadMsMax = 5'000;
 constexpr std::uint64_t kBulkAfterMs = 5'000;
 constexpr int kWatcherReadsMax = 16;
 
-// While the node holds more changes, every watcher with a queue leaves the live feeds. Slow
-// watchers go first, at half of that.
-constexpr std::size_t kHeldChangesBytesMax = 256 << 20;
-constexpr std::size_t kAllWatchersBytesMax = 1 << 30;
+// Each stream can go on at this pace, however much memory the stalled ones hold.
+constexpr std::size_t kStreamBytesMin = 32 << 10;
+// A snapshot's page is limited by its rows.
+constexpr std::size_t kExpectedRowBytes = 4 << 10;
 
 std::size_t MemoryOf(const WatchSpec& spec) {
   constexpr std::size_t kFixedBytes = 768;
@@ -98,31 +98,22 @@ class FeedHub::Stream final : public WatchStream {
   const std::shared_ptr<Outlet> outlet_;
 };
 
-FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client)
+FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client,
+                 Memory* memory)
     : options_(options),
       client_(client),
       strand_(std::make_unique<GatheringStrand>(executor->NewStrand("feeds"))),
       scope_(strand_.get()),
+      memory_(*memory),
       live_({.client = client,
              .scope = &scope_,
-             .shared = &shared_,
+             .shared = &memory_.changes,
              .listener = this,
              .page_bytes = options.live_page_bytes}) {}
 
 std::unique_ptr<WatchStream> FeedHub::Open(std::shared_ptr<WatchSink> sink) {
   return std::make_unique<Stream>(this,
                                   std::make_shared<Outlet>(std::move(sink), options_.window_bytes));
-}
-
-std::vector<WatchRange> FeedHub::Partition(const WatchRange& range) const {
-  const std::shared_ptr<const DirectoryImage> image = client_->image();
-  std::vector<WatchRange> parts;
-  for (const ShardDescriptor* shard : ShardsOf(range, *image)) {
-    WatchRange part = PartInShard(range, *shard);
-    if (part.end.empty() || part.start < part.end) parts.push_back(std::move(part));
-  }
-  if (parts.empty()) parts.push_back(range);
-  return parts;
 }
 
 FeedStats FeedHub::stats() const {
@@ -153,9 +144,9 @@ void FeedHub::Add(Outlet& outlet, WatchSpec spec) {
   watcher->outlet = &outlet;
   outlet.watchers().emplace(watcher->spec.id, watcher);
   watchers_.emplace(watcher->serial, watcher);
-  watcher_bytes_ += MemoryOf(watcher->spec);
+  memory_.watcher_bytes += MemoryOf(watcher->spec);
   if (scope_.stopping()) return Fail(*watcher, StoppingError());
-  if (watcher_bytes_ > kAllWatchersBytesMax) {
+  if (memory_.watcher_bytes > 2 * options_.memory_bytes) {
     return Fail(*watcher,
                 Error(Reason::kOverloaded, "the node has too many watches: use another node"));
   }
@@ -170,7 +161,7 @@ void FeedHub::Remove(Watcher& watcher) {
   outlet.stalled().erase(watcher.serial);
   outlet.watchers().erase(watcher.spec.id);
   watchers_.erase(watcher.serial);
-  watcher_bytes_ -= MemoryOf(watcher.spec);
+  memory_.watcher_bytes -= MemoryOf(watcher.spec);
 }
 
 void FeedHub::Fail(Watcher& watcher, Status error) {
@@ -183,6 +174,7 @@ void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
   events_ += update.changes.size();
   // Ticks decide when a checkpoint is due, and the next one should not miss it by a moment.
   watcher.next_checkpoint = client_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;
+  watcher.outlet->set_window_bytes(std::min(options_.window_bytes, ShareOfMemory()));
   if (!watcher.outlet->Add(std::move(update))) return;
   strand_->Post([outlet = watcher.outlet->shared_from_this()] { outlet->Flush(); });
 }
@@ -190,6 +182,12 @@ void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
 void FeedHub::SendCreated(Watcher& watcher) {
   watcher.created = true;
   Send(watcher, {.kind = WatchUpdate::Kind::kCreated, .checkpoint = watcher.position});
+}
+
+std::size_t FeedHub::ShareOfMemory() const {
+  const std::size_t limit = options_.memory_bytes / 2;
+  const std::size_t free = limit - std::min(limit, memory_.changes.held_bytes());
+  return std::max(kStreamBytesMin, free / (options_.lanes + 1) / kWatcherReadsMax);
 }
 
 void FeedHub::OnConsumed(Outlet& outlet, std::size_t bytes) {
@@ -247,7 +245,8 @@ void FeedHub::OnProgress(Watcher& watcher) {
 void FeedHub::LeaveIfTooFarBehind(Watcher& watcher) {
   if (watcher.queue.empty()) return;
   const bool is_slow = watcher.busy || watcher.outlet->blocked();
-  const bool short_of_memory = shared_.held_bytes() > kHeldChangesBytesMax / (is_slow ? 2 : 1);
+  const bool short_of_memory =
+      memory_.changes.held_bytes() > options_.memory_bytes / (is_slow ? 2 : 1);
   if (watcher.queue_bytes <= (short_of_memory ? 0 : options_.queue_bytes)) return;
   ++fell_behind_;
   LiveFeeds::Leave(watcher);
@@ -389,15 +388,17 @@ Task<Status> FeedHub::ReadSnapshotPage(std::shared_ptr<Watcher> watcher) {
   kv::ScanPage page;
   const std::string start = std::max(range.start, watcher->spec.snapshot_from.value_or(""));
   if (range.end.empty() || start < range.end) {
+    const auto rows_max =
+        std::min<std::size_t>(options_.snapshot_page_rows, ShareOfMemory() / kExpectedRowBytes);
     GatewayCall call = ScanCall{.request = {.keyspace = range.keyspace,
                                             .start = start,
                                             .end = range.end,
                                             .as_of = watcher->position,
-                                            .limit = options_.snapshot_page_rows,
+                                            .limit = static_cast<std::uint32_t>(rows_max),
                                             .first_slot = range.first_slot,
                                             .past_last_slot = range.past_last_slot}};
-    GatewayAnswer answer =
-        co_await client_->Call(std::move(call), client_->Now() + kSnapshotPageTimeout);
+    GatewayAnswer answer = co_await client_->Call(
+        std::move(call), client_->Now() + kSnapshotPageTimeout, ReadBy::kNearest);
     if (!answer.status.ok() || watcher->outlet == nullptr) co_return answer.status;
     page = std::get<kv::ScanPage>(std::move(answer.result));
   }
@@ -413,7 +414,7 @@ Task<Status> FeedHub::ReadSnapshotPage(std::shared_ptr<Watcher> watcher) {
   watcher->spec.snapshot_from.reset();
   if (page.more) watcher->spec.snapshot_from = std::move(page.resume_key);
   Send(*watcher, {.kind = WatchUpdate::Kind::kSnapshot,
-                  .changes = shared_.Share(std::move(rows)),
+                  .changes = memory_.changes.Share(std::move(rows)),
                   .checkpoint = watcher->position,
                   .snapshot_from = watcher->spec.snapshot_from});
   co_return absl::OkStatus();
@@ -426,7 +427,7 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   request.as_of = watcher->joined;
   request.previous_values = watcher->spec.previous_values;
   request.bulk = MillisecondsOf(request.after) + kBulkAfterMs < MillisecondsOf(request.as_of);
-  request.page_bytes = options_.catch_up_page_bytes;
+  request.page_bytes = std::min(options_.catch_up_page_bytes, ShareOfMemory());
   // A lost read stalls the watch until its timeout, so that grows only for reads that need it.
   const Duration timeout = std::clamp(2 * watcher->last_read, kChangesTimeout, kCatchUpTimeoutMax);
   const MonoTime began = client_->Now();
@@ -434,7 +435,8 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   watcher->last_read = client_->Now() - began;
   if (!page.ok() || watcher->outlet == nullptr) co_return page.status();
   watcher->position = page->through;
-  Send(*watcher, {.changes = shared_.Share(std::move(page->changes)), .checkpoint = page->through});
+  Send(*watcher,
+       {.changes = memory_.changes.Share(std::move(page->changes)), .checkpoint = page->through});
   co_return absl::OkStatus();
 }
 
@@ -486,7 +488,7 @@ Task<> FeedHub::RunTicks() {
     live_.Measure(client_->Now(), stats);
     live_.Tick(now.value_or(Timestamp()));
     stats.catching_up = ReviewWatchers();
-    stats.queued_bytes = shared_.held_bytes();
+    stats.queued_bytes = memory_.changes.held_bytes();
     active = !watchers_.empty();
     const MutexLock lock(mutex_);
     stats_ = active ? stats : FeedStats{.events = events_, .fell_behind = fell_behind_};

@@ -1,10 +1,10 @@
-// FeedHub: implements Feeds. It takes each watcher through these steps, and back to the first if it
-// falls behind:
+// FeedHub: serves the watches of one lane (feed_lanes.h). It takes each watcher through these
+// steps, and back to the first if it falls behind:
 //
 //   fresh timestamp ──▶ [snapshot] ──▶ join the live feeds ──▶ catch up ──▶ send their changes
 //
-// It has a strand of its own, and does nothing while there are no watches. The methods of Feeds,
-// OnDirectoryChange() and Stop() may be called from any thread.
+// It has a strand of its own, and does nothing while there are no watches. Its public methods may
+// be called from any thread.
 #pragma once
 
 #include <atomic>
@@ -26,15 +26,21 @@
 
 namespace flotilla {
 
-class FeedHub final : public Feeds, private ShardFeed::Listener {
+class FeedHub final : private ShardFeed::Listener {
  public:
+  // What the hubs of a node count together.
+  struct Memory {
+    SharedChanges changes;
+    // An estimate for all watchers, without their queues.
+    std::atomic<std::size_t> watcher_bytes = 0;
+  };
   // The pointers outlive the hub.
-  FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client);
+  FeedHub(const FeedOptions& options, Executor* executor, const LocalClient* client,
+          Memory* memory);
 
-  // Feeds
-  std::unique_ptr<WatchStream> Open(std::shared_ptr<WatchSink> sink) override;
-  std::vector<WatchRange> Partition(const WatchRange& range) const override;
-  FeedStats stats() const override;
+  // See Feeds.
+  std::unique_ptr<WatchStream> Open(std::shared_ptr<WatchSink> sink);
+  FeedStats stats() const;
 
   void OnDirectoryChange();
   // Fails all watches. The gateway must have stopped. `done` runs on the hub's strand.
@@ -53,6 +59,8 @@ class FeedHub final : public Feeds, private ShardFeed::Listener {
   void Fail(Watcher& watcher, Status error);
   void Send(Watcher& watcher, WatchUpdate update);
   void SendCreated(Watcher& watcher);
+  // How much of the free memory one stream or one page may take.
+  std::size_t ShareOfMemory() const;
   void OnConsumed(Outlet& outlet, std::size_t bytes);
 
   // Takes the watcher's next step.
@@ -83,15 +91,13 @@ class FeedHub final : public Feeds, private ShardFeed::Listener {
   const LocalClient* const client_;
   const std::unique_ptr<Strand> strand_;
   TaskScope scope_;
-  const SharedChanges shared_;
+  Memory& memory_;
   LiveFeeds live_;
 
   // The live feeds have the shards of this image.
   std::shared_ptr<const DirectoryImage> image_;
   std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
   std::uint64_t next_serial_ = 1;
-  // An estimate of the memory of all watchers, without their queues.
-  std::size_t watcher_bytes_ = 0;
   // These two may hold watchers that have ended.
   Watchers starting_;
   std::deque<std::shared_ptr<Watcher>> reading_;

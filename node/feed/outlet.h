@@ -36,6 +36,8 @@ class Outlet : public std::enable_shared_from_this<Outlet> {
 
   // While it is blocked, only the first and the last update of a watch may be added.
   bool blocked() const { return unconsumed_bytes_ >= window_bytes_; }
+  // Call it only before Add(), whose Consumed() then resumes the stalled watchers.
+  void set_window_bytes(std::size_t bytes) { window_bytes_ = bytes; }
   // Returns whether it is the first since the last Flush().
   bool Add(WatchUpdate update) {
     std::size_t bytes = sizeof(update);
@@ -50,7 +52,7 @@ class Outlet : public std::enable_shared_from_this<Outlet> {
 
  private:
   const std::shared_ptr<WatchSink> sink_;
-  const std::size_t window_bytes_;
+  std::size_t window_bytes_;
   std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
   WatcherSet stalled_;
   std::uint64_t last_taken_ = 0;

@@ -108,7 +108,8 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
     const std::string end = request.end;
     const MonoTime deadline = world_.client->Now() + kTailTimeout;
     GatewayCall call = ChangesCall{std::move(request)};
-    GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
+    GatewayAnswer answer =
+        co_await world_.client->Call(std::move(call), deadline, ReadBy::kNearest);
     if (const auto* page = std::get_if<kv::ChangesPage>(&answer.result);
         page != nullptr && page->changes.size() * watchers_.size() > kInlineEventsMax) {
       const bool go_on = co_await SleepFor(Duration(0));

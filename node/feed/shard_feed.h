@@ -1,7 +1,7 @@
 // ShardFeed: follows the changes of one shard for all of this node's watchers of it.
 //
 // It has queued every change up to resolved() at each watcher that had joined before. Two tasks
-// advance that timestamp. One keeps a tail read waiting at the shard's leader, which brings new
+// advance that timestamp. One keeps a tail read waiting at the nearest replica, which brings new
 // changes at once. The other reads as of a wanted timestamp, which closes it and waits for intents.
 //
 // Its span is fixed, so it stays correct when the shard splits or merges. Feed strand.

@@ -118,6 +118,7 @@ struct AnswerEncoder {
   void operator()(const kv::ExportPage&) const { out.push_back('\xff'); }
   void operator()(const kv::ChangesPage&) const { out.push_back('\xff'); }
   void operator()(const kv::LeasedKeysPage&) const { out.push_back('\xff'); }
+  void operator()(const SnapshotIndex&) const { out.push_back('\xff'); }
 
   void operator()(const kv::HistoryPage& page) const {
     Kind(AnswerKind::kHistory);

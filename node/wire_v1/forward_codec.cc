@@ -94,6 +94,7 @@ struct RequestEncoder {
   void operator()(const ExportCall&) const { out.push_back('\xff'); }
   void operator()(const ChangesCall&) const { out.push_back('\xff'); }
   void operator()(const LeasedKeysCall&) const { out.push_back('\xff'); }
+  void operator()(const SnapshotIndexCall&) const { out.push_back('\xff'); }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
     Head(RequestKind::kHistory, request.keyspace, call.consistency, request.before);

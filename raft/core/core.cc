@@ -65,6 +65,7 @@ void Core::Returned() { impl_->Returned(); }
 void Core::SetRoundTrip(int ticks) { impl_->SetRoundTrip(ticks); }
 std::size_t Core::ExtraInFlight() const { return impl_->ExtraInFlight(); }
 void Core::Wake() { impl_->Wake(); }
+void Core::AnnounceCommitsTo(NodeId follower) { impl_->AnnounceCommitsTo(follower); }
 void Core::KeepAwake() { impl_->KeepAwake(); }
 void Core::ReportUnreachable(NodeId node) { impl_->ReportUnreachable(node); }
 void Core::Campaign() { impl_->CampaignUnled(); }

@@ -192,6 +192,9 @@ class Core {
   // leader holds the read back. On a follower the request goes to the leader. Contexts that wait
   // together share one confirmation.
   void ReadIndex(std::uint64_t context);
+  // This follower serves reads or watches. For twenty election timeouts, a leader tells it of each
+  // commit at once.
+  void AnnounceCommitsTo(NodeId follower);
 
   // Hands leadership to a voter; zero picks the one whose log is furthest along. False when not
   // leading, when the target is not a voter, or when one is under way. The transfer is given up

@@ -56,6 +56,7 @@ class Core::Impl {
   std::size_t ExtraInFlight() const { return static_cast<std::size_t>(round_trip_ticks_); }
   void Wake();
   void KeepAwake();
+  void AnnounceCommitsTo(NodeId node);
   void ReportUnreachable(NodeId node);
   void LeadAlone(bool alone);
   void CampaignUnled();

@@ -78,6 +78,8 @@ struct Progress {
   bool active_before = false;
   // The highest commit index that the follower was told.
   Index commit_sent;
+  // The tick until which Core::AnnounceCommitsTo() holds.
+  std::uint64_t announces_until = 0;
   // The newest heartbeat round that it echoed.
   std::uint64_t read_round = 0;
   // The leader's heartbeat round when `match` last changed. A follower that has received a later

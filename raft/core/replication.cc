@@ -65,7 +65,19 @@ void Core::Impl::CommitReached() {
 }
 
 void Core::Impl::ReplicateToAll(Leading& lead) {
-  for (Progress& follower : lead.followers) ReplicateTo(follower);
+  for (Progress& follower : lead.followers) {
+    ReplicateTo(follower);
+    if (ticks_ < follower.announces_until) SendCommitAlone(follower);
+  }
+}
+
+void Core::Impl::AnnounceCommitsTo(NodeId node) {
+  constexpr std::uint64_t kElectionTimeouts = 20;
+  Progress* const follower = leading() != nullptr ? leading()->Find(node) : nullptr;
+  if (follower == nullptr || Planted(Plant::kCommitsNotAnnounced)) return;
+  follower->announces_until =
+      ticks_ + kElectionTimeouts * static_cast<std::uint64_t>(options_.election_timeout_ticks);
+  work_ = true;
 }
 
 void Core::Impl::ReplicateTo(Progress& follower) {
@@ -117,7 +129,8 @@ void Core::Impl::SendRange(Progress& follower, Term previous_term, Index end) {
 // of all that are sent.
 void Core::Impl::SendCommitAlone(Progress& follower) {
   const Index known = std::min(commit_, follower.match);
-  if (known <= follower.commit_sent || !follower.inflights.empty() || follower.probe_paused) return;
+  const bool can_wait = !follower.inflights.empty() && ticks_ >= follower.announces_until;
+  if (known <= follower.commit_sent || can_wait || follower.probe_paused) return;
   follower.commit_sent = known;
   Send(follower.node, Heartbeat{.commit = known, .read_round = 0, .quiesce = false});
 }

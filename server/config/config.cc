@@ -337,6 +337,8 @@ class Loader {
     Require(config.storage.wal_segment >= (1 << 20) && config.storage.wal_segment <= (1 << 30) &&
                 config.storage.wal_segment % (4 << 10) == 0,
             {"wal-segment"}, "must be a multiple of 4KiB, from 1MiB to 1GiB");
+    Require(config.storage.memory.value_or(UINT64_MAX) >= (256 << 20), {"memory"},
+            "must be at least 256MiB");
     Require(config.storage.memtable > 0, {"memtable"},
             "must be above 0: leave it out for the default");
     Require(config.weight == 0 || (config.weight >= 20 && config.weight <= 1000), {"weight"},

@@ -24,6 +24,7 @@ struct PlacementConfig {
 };
 
 struct StorageConfig {
+  std::optional<std::uint64_t> memory;  // empty: auto
   std::uint64_t block_cache = 0;
   bool direct_reads = false;
   std::optional<std::uint64_t> write_buffer;  // empty: auto

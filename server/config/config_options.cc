@@ -416,6 +416,10 @@ std::vector<ConfigOption> TimingTopic() {
 
 std::vector<ConfigOption> StorageTopic() {
   return {
+      {"memory", "SIZE", "auto",
+       "Memory for caches, requests, responses and watches together. At least 256MiB. auto is what "
+       "the host or the control group allows.",
+       SizeOrAuto(&Config::storage, &StorageConfig::memory)},
       {"block-cache", "SIZE", "0",
        "Size of the block and row cache that all replicas share. 0 uses 1/8 of memory, or up to "
        "1/4 on a small machine.",

@@ -26,7 +26,8 @@ struct HttpRoute {
 };
 constexpr HttpRoute kHttpRoutes[] = {{"/healthz", &HttpServer::Pages::healthz, true},
                                      {"/readyz", &HttpServer::Pages::readyz, true},
-                                     {"/metrics", &HttpServer::Pages::metrics}};
+                                     {"/metrics", &HttpServer::Pages::metrics},
+                                     {"/debug/strands", &HttpServer::Pages::strands}};
 
 HttpServer::Request WholeRequestOf(MHD_Connection* connection, std::string_view method,
                                    std::string_view path) {

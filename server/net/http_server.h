@@ -41,7 +41,8 @@ class HttpServer {
     std::function<Page()> healthz;
     std::function<Page()> readyz;
     std::function<Page()> metrics;
-    // Decides about /metrics. It may block.
+    std::function<Page()> strands = nullptr;
+    // Decides about /metrics and /debug/strands. It may block.
     std::function<Status(const Request&)> admit = nullptr;
     // Serves further paths, and checks their access itself. It may block.
     std::function<std::optional<Page>(const Request&)> other = nullptr;

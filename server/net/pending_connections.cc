@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
+#include <filesystem>
 #include <string_view>
 #include <utility>
 
@@ -17,6 +19,15 @@ namespace {
 ino_t SocketInode(int descriptor) {
   struct stat status{};
   return fstat(descriptor, &status) == 0 && S_ISSOCK(status.st_mode) ? status.st_ino : 0;
+}
+
+// Its owner may close the descriptor at any moment, and its number be reused. A copy cannot change.
+template <class Matches>
+void ShutDownIf(int descriptor, Matches matches) {
+  const int copy = fcntl(descriptor, F_DUPFD_CLOEXEC, 0);
+  if (copy < 0) return;
+  if (matches(copy)) shutdown(copy, SHUT_RDWR);
+  close(copy);
 }
 
 }  // namespace
@@ -37,6 +48,19 @@ std::string PeerAddressOf(int descriptor) {
   if (host.starts_with(kMappedV4)) host.remove_prefix(kMappedV4.size());
   if (host.find(':') == std::string_view::npos) return fmt::format("{}:{}", host, port);
   return fmt::format("[{}]:{}", host, port);
+}
+
+void ShutDownConnectionWith(const std::string& address) {
+  if (address.empty()) return;
+  const auto matches = [&](int descriptor) { return PeerAddressOf(descriptor) == address; };
+  std::error_code error;
+  for (std::filesystem::directory_iterator one("/proc/self/fd", error), last; one != last;
+       one.increment(error)) {
+    const auto descriptor =
+        static_cast<int>(std::strtol(one->path().filename().c_str(), nullptr, 10));
+    // Closing a copy of a file's descriptor would release the locks on that file.
+    if (matches(descriptor)) ShutDownIf(descriptor, matches);
+  }
 }
 
 bool PendingConnections::Connection::Is(int other_descriptor) const {
@@ -63,10 +87,7 @@ void PendingConnections::CloseOne() {
   const auto victim = std::ranges::max_element(connections_, {}, [&](const auto& one) {
     return std::pair(counts[host_of(one.first)], UINT64_MAX - one.second.number);
   });
-  // gRPC may close the descriptor at any moment, and its number be reused. A copy cannot change.
-  const int copy = fcntl(victim->second.descriptor, F_DUPFD_CLOEXEC, 0);
-  if (victim->second.Is(copy)) shutdown(copy, SHUT_RDWR);
-  if (copy >= 0) close(copy);
+  ShutDownIf(victim->second.descriptor, [&](int copy) { return victim->second.Is(copy); });
   connections_.erase(victim);
 }
 

@@ -18,6 +18,9 @@ namespace flotilla {
 
 // HOST:PORT of the other end, as gRPC writes it; empty if the socket is not connected.
 std::string PeerAddressOf(int descriptor);
+// Ends the connection whose other end has that address, even if a write to it is blocked. It looks
+// at all descriptors of the process.
+void ShutDownConnectionWith(const std::string& address);
 
 class PendingConnections {
  public:

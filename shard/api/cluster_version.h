@@ -53,7 +53,9 @@ inline constexpr ClusterVersion kUntimedEntriesVersion{16};
 inline constexpr ClusterVersion kManyPredicatesVersion{16};
 // Replicas of keyspaces with revisions keep an index of their versions.
 inline constexpr ClusterVersion kIndexVersion{17};
-inline constexpr ClusterVersion kNewestClusterVersion = kIndexVersion;
+// A follower can ask for the index from which it may read at a timestamp.
+inline constexpr ClusterVersion kSnapshotIndexVersion{18};
+inline constexpr ClusterVersion kNewestClusterVersion = kSnapshotIndexVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {

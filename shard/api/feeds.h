@@ -31,6 +31,11 @@ struct FeedOptions {
   std::uint64_t live_page_bytes = 2 << 20;
   std::uint64_t catch_up_page_bytes = 8 << 20;
   std::uint32_t snapshot_page_rows = 1000;
+  // For all changes that the node holds. Windows and pages shrink as half of it fills. Beyond that,
+  // slow watchers leave the live feeds, and beyond all of it every watcher with a queue does.
+  std::size_t memory_bytes = 256 << 20;
+  // The number of strands that serve watches.
+  std::size_t lanes = 1;
 };
 
 struct WatchRange {

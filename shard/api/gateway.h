@@ -100,6 +100,15 @@ struct LeasedKeysCall {
   kv::LeasedKeysRequest request;
 };
 
+// Needs cluster version 18. A read at a timestamp that returns no data, but a log index: a replica
+// that has applied it can serve all reads at that timestamp. Only the router sends it, to a group.
+struct SnapshotIndexCall {
+  Timestamp as_of;
+};
+struct SnapshotIndex {
+  std::uint64_t index = 0;
+};
+
 // What the anchor, an encoded key, has of a transaction (kv/txn).
 struct TxnRecordCall {
   std::string anchor;
@@ -119,14 +128,14 @@ struct UnlockCall {
 // moment that it stands for: they see exactly what was committed at it or before, in all groups.
 //
 // Each alternative has a description in shard/request/request_kinds.h.
-using GatewayCall =
-    std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall, TxnRecordCall,
-                 UnlockCall, HistoryCall, ExportCall, ChangesCall, LeasedKeysCall>;
+using GatewayCall = std::variant<WriteCall, GetCall, BatchGetCall, ScanCall, AggregateCall,
+                                 TxnRecordCall, UnlockCall, HistoryCall, ExportCall, ChangesCall,
+                                 LeasedKeysCall, SnapshotIndexCall>;
 
 using GatewayResult =
     std::variant<std::monostate, kv::WriteResult, kv::GetResult, std::vector<kv::GetResult>,
                  kv::ScanPage, kv::AggregatePage, TxnRecordResult, kv::HistoryPage, kv::ExportPage,
-                 kv::ChangesPage, kv::LeasedKeysPage>;
+                 kv::ChangesPage, kv::LeasedKeysPage, SnapshotIndex>;
 
 // Who may answer a read.
 enum class ReadBy : std::uint8_t {
@@ -138,6 +147,10 @@ enum class ReadBy : std::uint8_t {
   // Any replica that is whole up to a moment that will do: the one that the call names, or else one
   // that is not before what its session has seen, and not too long ago.
   kAnyReplica = 2,
+  // For a read at a timestamp, or a tail read. The result is that of kLeader, but it comes from
+  // this
+  // node's replica unless that lags.
+  kNearest = 3,
 };
 
 struct GatewayRequest {
@@ -224,6 +237,9 @@ class Gateway {
 
   // Of the newest write that this node has applied; zero: of none. Any thread.
   virtual Timestamp Newest() const { return {}; }
+  // This node's replica of the group has all writes up to this timestamp. Zero if there is no such
+  // replica. Any thread.
+  virtual Timestamp CompleteUpTo(GroupId /*group*/) const { return {}; }
 };
 
 }  // namespace flotilla

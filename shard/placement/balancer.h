@@ -37,6 +37,9 @@ struct BalancerOptions {
   // A group that has its commands in step serves many more than several do with the same cores
   // (tests/bench/README.md): only what is too much for one is better off as two.
   double split_requests_per_s = 200'000;
+  // So is a shard of a keyspace with revisions that exceeds this. Its small writes would wait
+  // behind the large ones.
+  WriteLoad split_write_load = {.bytes_per_s = 32 << 20, .apply_share = 0.5};
   // Neighbours that have less of both together are merged; at most a quarter of the above counts.
   std::uint64_t merge_bytes = 64ull << 20;
   double merge_requests_per_s = 500;

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/types.h"
+#include "shard/api/write_load.h"
 #include "shard/directory/descriptors.h"
 
 namespace flotilla {
@@ -37,6 +38,7 @@ struct ShardView {
   std::string load_median;
   // When its range, its members or its leader last changed, or when it was first watched.
   MonoTime changed;
+  WriteLoad write_load = {};
 
   double load() const { return reads_per_s + writes_per_s; }
 };

@@ -20,6 +20,24 @@ std::string BytesText(std::uint64_t bytes) {
 
 std::string LoadText(double per_s) { return fmt::format("{:.0f} requests/s", per_s); }
 
+std::string WriteLoadText(const WriteLoad& load, std::string_view conjunction) {
+  return fmt::format("{:.1f} MiB/s of writes {} {:.0f}% of a core to apply them",
+                     load.bytes_per_s / (1 << 20), conjunction, 100 * load.apply_share);
+}
+
+// Why the shard is too busy. Empty if it is not.
+std::string OverloadOf(const ShardView& view, const BalancerOptions& options) {
+  if (view.load() > options.split_requests_per_s) {
+    return fmt::format("{}; the split threshold is {}", LoadText(view.load()),
+                       LoadText(options.split_requests_per_s));
+  }
+  if (!kv::HasRevisions(view.descriptor.keyspace) ||
+      !view.write_load.Exceeds(options.split_write_load))
+    return {};
+  return fmt::format("{}; the split threshold is {}", WriteLoadText(view.write_load, "and"),
+                     WriteLoadText(options.split_write_load, "or"));
+}
+
 // Where a split near `wish` can be; none when the shard would not fall in two.
 std::optional<std::string> SplitKey(const ShardState& shard, const std::string& wish) {
   const ShardDescriptor& descriptor = shard.view->descriptor;
@@ -91,7 +109,8 @@ MergeLimits LimitsOf(const BalancerOptions& options) {
 
 bool Mergeable(const Draft& draft, const ShardState& shard) {
   return shard.group() != kDirectoryGroup && !shard.view->descriptor.pinned && draft.Free(shard) &&
-         draft.Quiet(shard, draft.options().merge_after);
+         draft.Quiet(shard, draft.options().merge_after) &&
+         !shard.view->write_load.Exceeds(draft.options().split_write_load, 1.0 / 8);
 }
 
 // Shards that a keyspace will have once running merges are done.
@@ -153,7 +172,8 @@ void SplitShards(Draft& draft) {
       continue;
     }
     const bool big = view.bytes > options.split_bytes;
-    const bool hot = view.load() > options.split_requests_per_s;
+    std::string overload = OverloadOf(view, options);
+    const bool hot = !overload.empty();
     if (!big && !hot) continue;
     const std::vector<NodeId> members = view.descriptor.Members();
     const auto full = std::ranges::find_if(
@@ -166,11 +186,7 @@ void SplitShards(Draft& draft) {
       continue;
     }
     for (const NodeId node : members) ++added[node];
-    if (hot && SplitHot(draft, shard,
-                        fmt::format("{}; the split threshold is {}", LoadText(view.load()),
-                                    LoadText(options.split_requests_per_s)))) {
-      continue;
-    }
+    if (hot && SplitHot(draft, shard, std::move(overload))) continue;
     if (big) {
       SplitBig(draft, shard,
                fmt::format("{}; the split threshold is {}", BytesText(view.bytes),

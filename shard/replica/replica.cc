@@ -133,6 +133,7 @@ void Replica::DropAnswered() {
 }
 
 void Replica::RunAsFollower() {
+  read_path_.ServeNearest([this](Timestamp at) { return SnapshotIndexFor(at); });
   std::vector<Ticket> for_leader = read_path_.TakeLeaderOnly();
   queue_.MoveAllTo(for_leader);
   leadership_.Redirect(std::move(for_leader));
@@ -226,6 +227,17 @@ std::optional<raft::Index> Replica::CloseAtOnce(Timestamp at, const OracleAsker&
     return std::nullopt;
   }
   return closed->index;
+}
+
+Timestamp Replica::CompleteUpTo() {
+  const Timestamp by_leader = closed().At(store_->applied()).timestamp;
+  return std::max(by_leader, store_->visible_timestamp());
+}
+
+std::optional<raft::Index> Replica::SnapshotIndexFor(Timestamp at) {
+  const bool complete = at <= CompleteUpTo();
+  if (store_->mark().index > group_.committed()) return std::nullopt;
+  return complete ? raft::Index() : closed().IndexFor(at);
 }
 
 void Replica::MoveTimeTo(std::uint64_t ms) {

@@ -98,6 +98,10 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // The same, if it is possible without running the group, which may stay quiesced.
   std::optional<raft::Index> CloseAtOnce(Timestamp at, const OracleAsker& asker);
   ClosedTimes& closed() { return sequencer_.closed(); }
+  // A settled() replica has applied all entries with timestamps up to this one.
+  Timestamp CompleteUpTo();
+  // The index from which a follower can serve reads at `at`, if it knows one.
+  std::optional<raft::Index> SnapshotIndexFor(Timestamp at);
 
   void Receive(std::vector<raft::Message> messages) { group_.Receive(std::move(messages)); }
   void Tick() { group_.Tick(); }

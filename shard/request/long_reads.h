@@ -1,7 +1,8 @@
-// Long reads: those that are served by the executor's threads for long work (Executor::PostLong).
+// Long reads: those that are served by the executor's threads for scans or for long work.
 #pragma once
 
 #include "base/clock.h"
+#include "base/executor.h"
 #include "shard/api/gateway.h"
 
 namespace flotilla {
@@ -10,5 +11,8 @@ namespace flotilla {
 bool ReadsMuch(const GatewayRequest& request);
 // For how long such a read may be held back.
 Duration PatienceOf(const GatewayRequest& request, MonoTime now);
+// Runs its evaluation on the threads for its kind.
+void PostLongRead(Executor& executor, const GatewayRequest& request, MonoTime now,
+                  Closure evaluate);
 
 }  // namespace flotilla

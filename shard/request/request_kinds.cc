@@ -127,7 +127,8 @@ bool Eventual(const GatewayRequest& request) {
 }
 
 bool MayFollowerRead(const GatewayRequest& request) {
-  return request.read_by != ReadBy::kLeader && !AsOf(request);
+  return request.read_by != ReadBy::kLeader && request.read_by != ReadBy::kNearest &&
+         !AsOf(request);
 }
 
 }  // namespace flotilla

@@ -196,7 +196,7 @@ struct RequestTraits<ScanCall> {
     // A locking scan keeps other transactions waiting, so it is never throttled.
     if (call.request.paced && !call.lock) return ReadLength::kThrottled;
     constexpr std::size_t kShortRowsMax = 1'000;
-    return kv::LimitOf(call.request) > kShortRowsMax ? ReadLength::kLong : ReadLength::kShort;
+    return kv::LimitOf(call.request) > kShortRowsMax ? ReadLength::kList : ReadLength::kShort;
   }
   static StatusOr<Result> Evaluate(const ScanCall& call, kv::Store& store,
                                    const EvaluationContext& context) {
@@ -235,7 +235,9 @@ struct RequestTraits<AggregateCall> {
   static ReadView View(const AggregateCall& call) {
     return {call.consistency, call.request.as_of, nullptr};
   }
-  static ReadLength Length(const AggregateCall&) { return ReadLength::kLong; }
+  static ReadLength Length(const AggregateCall& call) {
+    return call.request.count_only ? ReadLength::kList : ReadLength::kLong;
+  }
   static StatusOr<Result> Evaluate(const AggregateCall& call, kv::Store& store,
                                    const EvaluationContext& context) {
     kv::AggregateRequest request = call.request;
@@ -345,7 +347,7 @@ struct RequestTraits<ChangesCall> {
     return {kv::Consistency::kLinearizable, call.request.as_of, nullptr};
   }
   static ReadLength Length(const ChangesCall& call) {
-    return call.request.bulk ? ReadLength::kLong : ReadLength::kShort;
+    return call.request.bulk ? ReadLength::kCatchUp : ReadLength::kShort;
   }
   static StatusOr<Result> Evaluate(const ChangesCall& call, kv::Store& store,
                                    const EvaluationContext& context) {
@@ -386,6 +388,34 @@ struct RequestTraits<LeasedKeysCall> {
   static StatusOr<Result> Evaluate(const LeasedKeysCall& call, kv::Store& store,
                                    const EvaluationContext& /*context*/) {
     return store.LeasedKeys(call.request);
+  }
+};
+
+template <>
+struct RequestTraits<SnapshotIndexCall> {
+  using Result = SnapshotIndex;
+  static constexpr bool kReadsStore = true;
+  static constexpr ClusterVersion kSinceVersion = kSnapshotIndexVersion;
+
+  static ExecutionPath Path(const SnapshotIndexCall&) { return ExecutionPath::kRead; }
+  // Its ticket names the group, so it is never located.
+  static EncodedKeyTarget<std::string_view> Target(const SnapshotIndexCall&) { return {}; }
+  static std::size_t Weight(const SnapshotIndexCall&) { return 0; }
+  static std::size_t BulkWeight(const SnapshotIndexCall&) { return 0; }
+  static bool IsIdempotent(const SnapshotIndexCall&) { return true; }
+  static std::optional<BlockedTxn> Blocked(const SnapshotIndexCall&) { return std::nullopt; }
+  static std::string SampleKey(const SnapshotIndexCall&) { return {}; }
+  static std::size_t ResultWeight(const Result&) { return 0; }
+  static bool Matches(const SnapshotIndexCall&, const Result&) { return true; }
+
+  static ReadView View(const SnapshotIndexCall& call) {
+    return {kv::Consistency::kLinearizable, call.as_of, nullptr};
+  }
+  static ReadLength Length(const SnapshotIndexCall&) { return ReadLength::kShort; }
+  // Unlike the applied index, the mark moves before an entry becomes visible.
+  static StatusOr<Result> Evaluate(const SnapshotIndexCall&, kv::Store& store,
+                                   const EvaluationContext& /*context*/) {
+    return Result{store.mark().index.value()};
   }
 };
 

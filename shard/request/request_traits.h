@@ -27,7 +27,7 @@ enum class ExecutionPath : std::uint8_t {
   kLockingScan,  // A ScanCall that acquires locks first.
   kTxnRecord,    // Evaluated by the replica itself, because it needs Raft state.
   kUnlock,       // Changes only the leader's in-memory lock table.
-  kTail,         // A ChangesCall that waits at the leader for a change.
+  kTail,         // A ChangesCall that waits at a replica for a change.
 };
 
 // The transaction that waits while a request is blocked, and the first encoded key of the request.
@@ -88,8 +88,11 @@ struct ReadView {
   const LockRequest* lock;  // The lock to acquire before reading, or null.
 };
 
+// In the order of their priority.
 enum class ReadLength : std::uint8_t {
   kShort,
+  kCatchUp,  // These two run on the executor's threads for scans.
+  kList,
   kLong,       // Runs on the executor's threads for long work.
   kThrottled,  // Long, and a busy node may delay it.
 };

@@ -1,11 +1,25 @@
 #include "shard/routing/admission_control.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "shard/request/answers.h"
 #include "shard/request/request_kinds.h"
 
 namespace flotilla {
+namespace {
+
+// How many eighths of the bounds may be in use when the request is admitted. Long reads have few
+// bytes themselves, so only their number is held lower.
+std::uint64_t EighthsFor(const GatewayRequest& request) {
+  const ReadLength length = ReadLengthOf(request);
+  if (length != ReadLength::kShort) return length == ReadLength::kCatchUp ? 7 : 6;
+  const bool live = std::holds_alternative<ChangesCall>(request.call) ||
+                    std::holds_alternative<SnapshotIndexCall>(request.call);
+  return live ? 16 : 8;
+}
+
+}  // namespace
 
 void RefuseRequests(std::span<const GatewayRequest> requests, const Status& status,
                     AnswerSink& sink) {
@@ -46,21 +60,27 @@ std::shared_ptr<AnswerSink> AdmissionControl::Admit(std::vector<GatewayRequest>&
   // If a batch were refused as a whole, a large one would starve on a busy node.
   std::uint64_t bytes = 0;
   std::size_t count = 0;
-  for (const GatewayRequest& request : requests) {
+  std::vector<GatewayRequest> refused;
+  std::uint64_t refused_eighths = 0;
+  std::erase_if(requests, [&](GatewayRequest& request) {
     const std::uint64_t more = bytes + WeightOf(request);
-    if (usage_->requests.load() + count >= requests_max_ ||
-        usage_->bytes.load() + more > bytes_max_) {
-      break;
+    const std::uint64_t eighths = EighthsFor(request);
+    if (eighths <= refused_eighths ||
+        8 * (usage_->requests.load() + count) >= eighths * requests_max_ ||
+        8 * (usage_->bytes.load() + more) > std::max<std::uint64_t>(eighths, 8) * bytes_max_) {
+      refused_eighths = std::max(refused_eighths, eighths);
+      refused.push_back(std::move(request));
+      return true;
     }
     bytes = more;
     ++count;
-  }
-  if (count < requests.size()) {
-    RefuseRequests(std::span(requests).subspan(count),
+    return false;
+  });
+  if (!refused.empty()) {
+    RefuseRequests(refused,
                    Error(Reason::kOverloaded,
                          "the node has too many requests in flight: slow down and try again"),
                    *sink);
-    requests.resize(count);
   }
   if (count == 0) return nullptr;
   usage_->requests += count;

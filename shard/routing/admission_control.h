@@ -1,5 +1,7 @@
 // AdmissionControl: decides whether the node accepts a request. It bounds the number and the bytes
 // of the requests in flight, and refuses all requests once the node stops or has left the cluster.
+// As the node fills, it refuses lists first, then the catch-up of watches, then small requests, and
+// the reads of live watches last.
 //
 // Any thread; lock-free. The bounds are soft: callers that race may each fill the remaining room.
 // A request counts until it has a response. Its bytes count until its whole batch is released,
@@ -27,9 +29,9 @@ class AdmissionControl {
   AdmissionControl(std::size_t requests_max, std::size_t bytes_max)
       : requests_max_(requests_max), bytes_max_(bytes_max) {}
 
-  // Admits the longest prefix of `requests` that fits. The rest is removed and refused through
-  // `sink`, with OVERLOADED or Refusal(). Returns the sink that the admitted requests must respond
-  // to, which may outlive this object, or null if none was admitted.
+  // Admits the longest prefix of each class of `requests` that fits. The rest is removed and
+  // refused through `sink`, with OVERLOADED or Refusal(). Returns the sink that the admitted
+  // requests must respond to, which may outlive this object, or null if none was admitted.
   std::shared_ptr<AnswerSink> Admit(std::vector<GatewayRequest>& requests,
                                     std::shared_ptr<AnswerSink> sink);
 

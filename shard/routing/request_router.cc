@@ -6,6 +6,7 @@
 #include "base/revisions.h"
 #include "kv/format/txn_command.h"
 #include "shard/api/leases.h"
+#include "shard/api/one_answer.h"
 #include "shard/directory/job_edits.h"
 #include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
@@ -239,6 +240,13 @@ Timestamp RequestRouter::Newest() const {
   return newest;
 }
 
+Timestamp RequestRouter::CompleteUpTo(GroupId group) const {
+  const std::shared_ptr<Replica> replica = FindMember(group);
+  if (!replica || !replica->settled()) return {};
+  const Timestamp applied = replica->CompleteUpTo();
+  return std::min(applied, replica->store().locks().CompleteUpTo());
+}
+
 std::optional<kv::KeyspaceId> RequestRouter::FindKeyspace(std::string_view name) const {
   if (name == kLeaseKeyspaceName) return std::nullopt;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
@@ -329,6 +337,7 @@ std::vector<Ticket> RequestRouter::ReadLocally(const std::shared_ptr<Replica>& r
   const bool leads = replica->leads();
   // A deposed asynchronous leader has applied entries that may still be lost.
   if (!leads && !replica->settled()) return tickets;
+  if (!leads) ReadNearest(replica, tickets);
   std::vector<Ticket> anywhere;
   std::vector<Ticket> by_follower;
   std::erase_if(tickets, [&](Ticket& ticket) {
@@ -355,6 +364,57 @@ std::vector<Ticket> RequestRouter::ReadLocally(const std::shared_ptr<Replica>& r
     replica->Submit(std::move(by_follower));
   }
   return tickets;
+}
+
+void RequestRouter::ReadNearest(const std::shared_ptr<Replica>& follower,
+                                std::vector<Ticket>& tickets) {
+  const auto is_nearest = [](const Ticket& one) {
+    return one.request().read_by == ReadBy::kNearest;
+  };
+  if (std::ranges::none_of(tickets, is_nearest)) return;
+  const std::shared_ptr<const DirectoryImage> image = directory_->image();
+  // An asynchronous leader sends its entries late.
+  if (image->cluster_version() < kSnapshotIndexVersion ||
+      image->ReplicationOf(follower->id()).asynchronous()) {
+    return;
+  }
+  std::vector<Ticket> ready;
+  std::vector<Ticket> unclosed;
+  std::erase_if(tickets, [&](Ticket& ticket) {
+    if (!is_nearest(ticket)) return false;
+    const Timestamp at = AsOf(ticket.request());
+    (!at || follower->SnapshotIndexFor(at) ? ready : unclosed).push_back(std::move(ticket));
+    return true;
+  });
+  follower->group().OnRead();
+  if (!unclosed.empty()) RequestSnapshotIndex(follower->id(), std::move(unclosed));
+  if (!ready.empty()) follower->Submit(std::move(ready));
+}
+
+void RequestRouter::RequestSnapshotIndex(GroupId group, std::vector<Ticket> reads) {
+  Timestamp at;
+  MonoTime deadline;
+  for (const Ticket& read : reads) {
+    at = std::max(at, AsOf(read.request()));
+    deadline = std::max(deadline, read.request().deadline);
+  }
+  auto done = [this, group, at, reads = std::move(reads)](const GatewayAnswer& answer) mutable {
+    if (!answer.status.ok()) {
+      AnswerCollector answers;
+      for (const Ticket& read : reads) answers.Fail(read, answer.status);
+      return;
+    }
+    const std::shared_ptr<Replica> replica = FindMember(group);
+    if (!replica) return Route(std::move(reads));
+    const raft::Index index(std::get<SnapshotIndex>(answer.result).index);
+    replica->closed().Note({.index = index, .timestamp = at});
+    replica->Submit(std::move(reads));
+  };
+  const std::shared_ptr<PendingBatch> batch(
+      new PendingBatch({{.deadline = deadline, .call = SnapshotIndexCall{at}}},
+                       std::make_shared<OneAnswer>(std::move(done))));
+  deadlines_.Watch(batch, deadline);
+  RouteTo(group, TicketsOf(batch, group));
 }
 
 void RequestRouter::OnMisrouted(GroupId group, NodeId leader, std::vector<Ticket> tickets) {

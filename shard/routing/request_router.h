@@ -76,6 +76,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   }
   NodeId self() const override { return NodeId(self_.load()); }
   Timestamp Newest() const override;
+  Timestamp CompleteUpTo(GroupId group) const override;
   std::optional<kv::KeyspaceId> FindKeyspace(std::string_view name) const override;
   bool AwaitsReplacement(std::string_view name) const override;
   std::uint64_t FindRestoreJob(std::string_view name) const override;
@@ -145,6 +146,10 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   // Gives the local replica the reads that need no leader. Returns the other requests.
   std::vector<Ticket> ReadLocally(const std::shared_ptr<Replica>& replica,
                                   std::vector<Ticket> tickets);
+  // Takes the reads of ReadBy::kNearest that this follower can serve out of `tickets`.
+  void ReadNearest(const std::shared_ptr<Replica>& follower, std::vector<Ticket>& tickets);
+  // Has the leader close the timestamps of these reads, and then gives them to the local replica.
+  void RequestSnapshotIndex(GroupId group, std::vector<Ticket> reads);
   void ForwardOrPark(GroupId group, NodeId leader, std::vector<Ticket> tickets);
   void OnAnnounced(NodeId leader, const std::vector<GroupId>& groups);
   bool IsOtherNode(NodeId node) const { return node && node != self(); }

@@ -87,6 +87,9 @@ struct CallWriter {
   void operator()(const LeasedKeysCall& call) const {
     ToMessage(call.request, *out.mutable_leased_keys_span());
   }
+  void operator()(const SnapshotIndexCall& call) const {
+    out.set_snapshot_index_at(call.as_of.value());
+  }
   void operator()(const HistoryCall& call) const {
     const kv::HistoryRequest& request = call.request;
     RequestMessage::History& history = *out.mutable_history();
@@ -157,6 +160,9 @@ struct CallReader {
         return FromMessage(in.changes_span(), out.call.emplace<ChangesCall>().request);
       case RequestMessage::kLeasedKeysSpan:
         return FromMessage(in.leased_keys_span(), out.call.emplace<LeasedKeysCall>().request);
+      case RequestMessage::kSnapshotIndexAt:
+        out.call = SnapshotIndexCall{Timestamp(in.snapshot_index_at())};
+        return in.snapshot_index_at() != 0;
       case RequestMessage::kHistory:
         return Read(in.history(), out.call.emplace<HistoryCall>());
       case RequestMessage::CALL_NOT_SET:
@@ -335,6 +341,7 @@ struct ResultWriter {
   void operator()(const kv::LeasedKeysPage& page) const {
     ToMessage(page, *out.mutable_leased_keys_page());
   }
+  void operator()(const SnapshotIndex& result) const { out.set_snapshot_index(result.index); }
   void operator()(const kv::HistoryPage& page) const {
     ResponseMessage::History& history = *out.mutable_history();
     for (const kv::HistoryVersion& version : page.versions) {
@@ -415,6 +422,9 @@ struct ResultReader {
         return FromMessage(in.changed_page(), result.emplace<kv::ChangesPage>());
       case ResponseMessage::kLeasedKeysPage:
         result = FromMessage(in.leased_keys_page());
+        return true;
+      case ResponseMessage::kSnapshotIndex:
+        result = SnapshotIndex{in.snapshot_index()};
         return true;
       case ResponseMessage::kHistory: {
         kv::HistoryPage& page = result.emplace<kv::HistoryPage>();

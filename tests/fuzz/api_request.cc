@@ -35,6 +35,7 @@ struct Inspector {
   void operator()(const ExportCall&) const { CHECK(false) << "no API request is an export"; }
   void operator()(const ChangesCall&) const { CHECK(false) << "no API request reads changes"; }
   void operator()(const LeasedKeysCall&) const { CHECK(false) << "it is no API request"; }
+  void operator()(const SnapshotIndexCall&) const { CHECK(false) << "it is no API request"; }
   void operator()(const HistoryCall& call) const {
     ExpectKey(call.request.key);
     CHECK_LE(call.request.limit, kv::kHistoryVersionsMax);

@@ -15,7 +15,6 @@ namespace {
 // came from. No term is common to all shards, so this one is constant and large.
 constexpr std::uint64_t kReportedTerm = 1'000'000;
 constexpr Duration kRecentWithin = std::chrono::milliseconds(500);
-constexpr Duration kRecentPollMin = std::chrono::milliseconds(1);
 constexpr Duration kReplacementPollPeriod = std::chrono::milliseconds(10);
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
@@ -87,46 +86,66 @@ Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
 }
 
 Task<StatusOr<Timestamp>> Backend::Present() {
-  if (Planted(Plant::kEtcdStaleRevision) && known_) co_return known_;
+  if (Planted(Plant::kEtcdStaleRevision) && known()) co_return known();
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await client().FreshTimestamp(Deadline()));
+  Note(now);
+  co_return now;
+}
+
+Task<Timestamp> Backend::PresentWithin(Duration patience) {
+  TimerId timer = 0;
+  const Timestamp now = co_await AwaitCallback<Timestamp>([&](Completion<Timestamp> done) {
+    const auto first =
+        [done = std::make_shared<Completion<Timestamp>>(std::move(done)),
+         ended = std::make_shared<std::atomic<bool>>()](const StatusOr<Timestamp>& taken) {
+          if (!ended->exchange(true)) (*done)(taken.value_or(Timestamp()));
+        };
+    timer = strand_->After(patience, std::bind_front(first, Timestamp()));
+    client().TakeTimestamp(client().Now() + patience, first);
+  });
+  strand_->Cancel(timer);
   Note(now);
   co_return now;
 }
 
 Task<Timestamp> Backend::Recent() {
   Timestamp taken = co_await client().IdleTimestamp();
-  if (!taken) {
-    // A request that waits for the oracle's disk does not end at its deadline.
-    const MonoTime deadline = client().Now() + kRecentWithin;
-    const auto fresh = std::make_shared<std::atomic<Timestamp>>();
-    client().TakeTimestamp(
-        deadline, [fresh](const StatusOr<Timestamp>& now) { *fresh = now.value_or(Timestamp()); });
-    for (Duration pause = kRecentPollMin; !fresh->load() && client().Now() < deadline; pause *= 2) {
-      const bool go_on = co_await SleepFor(pause);
-      if (!go_on) break;
-    }
-    taken = *fresh;
-  }
-  idle_ = std::max(idle_, taken);
-  co_return std::max(idle_, known_);
+  if (!taken) taken = co_await PresentWithin(kRecentWithin);
+  const MutexLock lock(known_->mutex);
+  known_->idle = std::max(known_->idle, taken);
+  co_return std::max(known_->idle, known_->newest);
+}
+
+Timestamp Backend::known() const {
+  const MutexLock lock(known_->mutex);
+  return known_->newest;
+}
+
+Timestamp Backend::KnownForSession(MonoTime now) const {
+  const MutexLock lock(known_->mutex);
+  return now - known_->seen_at > kSessionTimestampAgeMax ? Timestamp() : known_->newest;
 }
 
 void Backend::Note(Timestamp timestamp) {
-  if (MillisecondsOf(timestamp) > MillisecondsOf(known_)) known_at_ = client().Now();
-  known_ = std::max(known_, timestamp);
+  if (timestamp && quorum_lost()) known_->quorum_lost = false;
+  const MutexLock lock(known_->mutex);
+  if (MillisecondsOf(timestamp) > MillisecondsOf(known_->newest)) known_->seen_at = client().Now();
+  known_->newest = std::max(known_->newest, timestamp);
 }
 
 Task<GatewayAnswer> Backend::Write(kv::CommandView command,
                                    std::shared_ptr<const WriteGuards> guards) {
   const MonoTime now = client().Now();
   GatewayAnswer answer;
-  if (!known_ || now - known_at_ > kSessionTimestampAgeMax) {
+  Timestamp since = KnownForSession(now);
+  if (!since) {
     const StatusOr<Timestamp> present = co_await Present();
     answer.status = present.status();
+    since = known();
   }
   if (answer.status.ok()) answer.status = kv::ValidateCommand(command);
   if (!answer.status.ok()) co_return answer;
-  answer = co_await writer_.Write(&client(), std::move(command), std::move(guards), known_,
+  answer = co_await writer_.Write(&client(), std::move(command), std::move(guards), since,
                                   now + timeout_);
   if (answer.status.ok()) Note(std::get<kv::WriteResult>(answer.result).timestamp);
   co_return answer;

@@ -1,14 +1,16 @@
-// Backend: the front end's access to the node: its keyspace, timestamps and exactly-once writes.
+// Backend: a lane's access to the node: its keyspace, timestamps and exactly-once writes.
 //
-// Front end's strand.
+// Lane's strand.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
+#include "base/mutex.h"
 #include "base/revisions.h"
 #include "base/task.h"
 #include "etcd/server.pb.h"
@@ -32,12 +34,29 @@ struct Keyspace {
   bool restored = false;
 };
 
+// The newest timestamps that the lanes of a node have seen.
+struct KnownTime {
+  Mutex mutex;
+  Timestamp newest ABSL_GUARDED_BY(mutex);
+  MonoTime seen_at ABSL_GUARDED_BY(mutex);
+  // It is kept apart, because it may be too old for a session.
+  Timestamp idle ABSL_GUARDED_BY(mutex);
+  std::atomic<bool> quorum_lost = false;
+};
+
 class Backend {
  public:
-  // The node outlives all tasks. `timeout` bounds each step of a call.
-  Backend(std::string keyspace_name, Duration timeout, Node* node, std::uint64_t seed)
-      : keyspace_name_(std::move(keyspace_name)), timeout_(timeout), node_(node), writer_(seed) {}
+  // The pointers outlive all tasks. `timeout` bounds each step of a call.
+  Backend(std::string keyspace_name, Duration timeout, Node* node, KnownTime* known, Strand* strand,
+          std::uint64_t seed)
+      : keyspace_name_(std::move(keyspace_name)),
+        timeout_(timeout),
+        node_(node),
+        known_(known),
+        strand_(strand),
+        writer_(seed) {}
 
+  Strand& strand() const { return *strand_; }
   Node& node() const { return *node_; }
   const LocalClient& client() const { return node_->local_client(); }
   const std::string& keyspace_name() const { return keyspace_name_; }
@@ -51,8 +70,13 @@ class Backend {
 
   // A timestamp above that of every call that has ended, on any node.
   Task<StatusOr<Timestamp>> Present();
+  // The same, but zero once `patience` has passed, even if the oracle waits for its disk.
+  Task<Timestamp> PresentWithin(Duration patience);
   // The newest timestamp that this front end has seen.
-  Timestamp known() const { return known_; }
+  Timestamp known() const;
+  // Whether a read has waited in vain for a timestamp since the last one came.
+  bool quorum_lost() const { return known_->quorum_lost; }
+  void NoteQuorumLost() { known_->quorum_lost = true; }
   // Like Present(), but an idle cluster writes nothing for it. While the oracle is stalled, it is
   // the newest timestamp that this node knows.
   Task<Timestamp> Recent();
@@ -65,14 +89,14 @@ class Backend {
  private:
   Task<Status> CreateKeyspace(MonoTime deadline);
   void Note(Timestamp timestamp);
+  // Zero unless known() is recent enough for a session.
+  Timestamp KnownForSession(MonoTime now) const;
 
   const std::string keyspace_name_;
   const Duration timeout_;
   Node* const node_;
-  Timestamp known_;
-  MonoTime known_at_;
-  // Apart from `known_`, because it may be too old for a session.
-  Timestamp idle_;
+  KnownTime* const known_;
+  Strand* const strand_;
   SessionWriter writer_;
 };
 

@@ -1,7 +1,7 @@
 // Call: one RPC, between its transport and the task that serves it.
 //
 // A transport derives from it. It may call the public methods up to Abort() on any thread. The
-// others, and the transport's own, run on the front end's strand.
+// others, and the transport's own, run on the strand of the call's lane.
 #pragma once
 
 #include <google/protobuf/message.h>
@@ -13,6 +13,7 @@
 #include "base/status.h"
 #include "base/task.h"
 #include "server/auth/caller.h"
+#include "server/etcd/api/memory_queue.h"
 
 namespace flotilla::etcd {
 
@@ -24,16 +25,14 @@ inline std::optional<std::string> TokenOf(std::string_view header) {
   return std::string(header.starts_with("Bearer ") ? header.substr(header.find(' ') + 1) : header);
 }
 
-class Call : public std::enable_shared_from_this<Call> {
+class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Holder {
  public:
-  virtual ~Call() = default;
-
   // Completes BeginRead(), with null if the client has sent everything.
   void OnRead(std::unique_ptr<Message> request);
   // Completes BeginWrite().
   void OnWritten();
   // Ends the current Wait(), or else the next one.
-  void Wake();
+  void Wake() final;
   // Asks the task to end with this error. Only the first one counts.
   void Abort(const Status& error);
 
@@ -46,10 +45,15 @@ class Call : public std::enable_shared_from_this<Call> {
   // These three return the error of Abort().
   Status aborted() const;
   Task<Status> Wait();
-  // Waits until the transport has room for more.
+  // The task waits until the transport has room for more. It does not use the response.
   Task<Status> Send(const Message* response);
 
+  // The memory of a large response. A unary call keeps it until it is destroyed.
+  std::optional<MemoryQueue::Claim>& claim() { return claim_; }
+
   virtual auth::Credentials credentials() const = 0;
+  // How many times its size a response takes in memory while it is sent.
+  virtual std::size_t copies_of_response() const { return 1; }
   // Encodes a part of a unary response now, so that a large one does not occupy the strand at its
   // end. The client gets the parts and the response merged. Returns false if the transport cannot.
   virtual bool Prepend(const Message& /*part*/) { return false; }
@@ -68,6 +72,7 @@ class Call : public std::enable_shared_from_this<Call> {
   void ResumeIfReady() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   bool reading_ = false;
+  std::optional<MemoryQueue::Claim> claim_;
   // It guards the fields below.
   mutable Mutex mutex_;
   std::unique_ptr<Message> request_;

@@ -1,65 +1,72 @@
-// Context: what the task of one call works with. Front end's strand.
+// Context: what the task of one call works with. Lane's strand.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <memory>
-#include <string>
-#include <tuple>
+#include <optional>
 #include <utility>
 
-#include "server/auth/passwords.h"
 #include "server/etcd/api/backend.h"
 #include "server/etcd/api/call.h"
 #include "server/etcd/api/errors.h"
 #include "server/etcd/api/requests.h"
+#include "server/etcd/api/shared_state.h"
 
 namespace flotilla::etcd {
 
-// What all calls of a front end share.
-struct SharedState {
-  Backend backend;
-  Strand* strand = nullptr;
-  // Both are null without access control.
-  auth::AccessControl* access = nullptr;
-  auth::Passwords* passwords = nullptr;
-  // Of the responses that are being gathered.
-  std::size_t response_bytes = 0;
-  // The number of keys in the rest of recent paged ranges, by timestamp, start and end. Each page
-  // reports it, and counting again for each would take quadratic time.
-  std::map<std::tuple<Timestamp, std::string, std::string>, std::int64_t> remaining_counts = {};
-  // Kubernetes reads a prefix as a key to learn the present revision, and then waits until its
-  // watch of the prefix has reached that. These tell such watches, by the prefix without its slash.
-  using ReadListeners = std::multimap<std::string, std::function<void(Timestamp)>, std::less<>>;
-  ReadListeners read_listeners = {};
-};
-
-inline std::string_view WithoutSlash(std::string_view prefix) {
-  return prefix.substr(0, prefix.size() - (prefix.ends_with('/') ? 1 : 0));
-}
+// How long a serializable read waits for a quorum.
+inline constexpr Duration kQuorumPatience = std::chrono::milliseconds(750);
 
 struct Context {
   SharedState* shared = nullptr;
+  Backend* lane_backend = nullptr;
   std::shared_ptr<Call> call = nullptr;
   std::shared_ptr<auth::Caller> caller = nullptr;
   auth::Permit permit = {};
   // Its id is zero if it does not exist, for a method that does not need it.
   Keyspace keyspace = {};
-  // This call's part of SharedState::response_bytes.
+  // The memory of a call that does not last, without its response.
+  std::size_t request_bytes = 0;
+  // The size of the keys and values in the response so far.
   std::size_t response_bytes = 0;
+  // Reads of the present may take the state of local replicas instead, if they find no quorum.
+  bool serializable = false;
+  // Set once that has happened. The response has all changes up to here, and perhaps later ones.
+  std::optional<Timestamp> stale_since = {};
 
-  Backend& backend() const { return shared->backend; }
+  Backend& backend() const { return *lane_backend; }
+  // The timestamp for a call that only reads.
+  Task<StatusOr<Timestamp>> BeginReading(bool may_be_stale);
+  // The revision to report for what was read at `at`.
+  std::int64_t RevisionOf(Timestamp at) const {
+    return keyspace.revisions.Of(stale_since.value_or(at));
+  }
   template <class Response>
   void FillHeader(Timestamp at, Response& response) const {
-    backend().FillHeader(keyspace.id ? keyspace.revisions.Of(at) : 1, *response.mutable_header());
+    backend().FillHeader(keyspace.id ? RevisionOf(at) : 1, *response.mutable_header());
   }
   Status Check(auth::Permission permission, const Span& span) const {
     if (!permit.enforced()) return absl::OkStatus();
     return permit.CheckRange(permission, backend().keyspace_name(), span.start, span.end);
   }
-  void ReleaseResponses() { shared->response_bytes -= std::exchange(response_bytes, 0); }
+  bool is_large() const { return request_bytes > (64 << 10); }
+  // Waits until the node has memory to run a large request.
+  Task<Status> AwaitTurn(MemoryQueue::Claim* claim) const;
+  // Takes the call out of the shared counts.
+  void Close() const;
+  // Whether the response may grow by `bytes` now. If not, AwaitRoom() must follow.
+  StatusOr<bool> TryReserve(std::size_t bytes, bool is_only_page = false) const;
+  Task<Status> AwaitRoom(std::size_t bytes) const;
+  // The response so far goes to the transport.
+  void BeginSending() const {
+    if (auto& claim = call->claim())
+      claim->BeginSending(response_bytes * call->copies_of_response(), backend().client().Now());
+  }
+  void ReleaseResponses() {
+    response_bytes = 0;
+    call->claim().reset();
+  }
   // For a call that lasts: takes the caller's present rights.
   Status RenewPermit() {
     permit = auth::PermitOf(caller);

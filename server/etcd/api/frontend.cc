@@ -2,49 +2,72 @@
 
 #include <utility>
 
-#include "base/gathering_strand.h"
-#include "server/etcd/api/context.h"
+#include "base/random.h"
+#include "server/etcd/api/lane.h"
 
 namespace flotilla::etcd {
 namespace {
 
-constexpr Duration kLeaderPollPeriod = std::chrono::milliseconds(500);
-// An ordinary election ends no stream.
-constexpr int kPollsWithoutLeaderMax = 6;
+// Each class of calls has lanes of its own, so that none waits for the encoding of another.
+enum class CallClass : std::uint8_t { kSmall, kWatch, kList };
+constexpr std::string_view kLaneNames[] = {"etcd calls", "etcd watches", "etcd lists"};
+// This many small calls in a row take the same lane, where they form batches.
+constexpr std::uint64_t kSmallCallsPerLane = 32;
+// What an open call takes besides its request, mostly in the transport.
+constexpr std::size_t kCallBytes = 16 << 10;
+constexpr std::int64_t kSmallRangeKeysMax = 16;
 
-// The Go client gives up a stream that ends with "no leader", and reopens it after other errors.
-Status ErrorForClient(const Invocation& invocation, const Status& status) {
-  Status error = ToEtcdError(status);
-  const bool goes_on = invocation.method->streams() && !invocation.require_leader;
-  return goes_on && error == ErrorOf(Failure::kNoLeader) ? ErrorOf(Failure::kTimedOut) : error;
+CallClass ClassOf(const Invocation& invocation) {
+  const Message* const type = invocation.method->request;
+  if (type == &pb::WatchRequest::default_instance()) return CallClass::kWatch;
+  if (type != &pb::RangeRequest::default_instance()) return CallClass::kSmall;
+  const auto* const range = static_cast<const pb::RangeRequest*>(invocation.request.get());
+  const bool small =
+      range != nullptr && (range->range_end().empty() || range->count_only() ||
+                           (range->limit() > 0 && range->limit() <= kSmallRangeKeysMax));
+  return small ? CallClass::kSmall : CallClass::kList;
+}
+
+// A full node refuses lists first, and renewals and watches last.
+std::size_t OpenCallsMaxFor(const MethodInfo& method, CallClass kind, std::size_t calls_max) {
+  if (kind == CallClass::kList) return calls_max - calls_max / 4;
+  return method.streams() ? calls_max + calls_max / 4 : calls_max;
 }
 
 }  // namespace
 
-Frontend::Frontend(const Options& options, World world)
-    : calls_max_(options.calls_max),
+Frontend::Frontend(Options options, World world)
+    : options_(std::move(options)),
       world_(std::move(world)),
-      strand_(std::make_unique<GatheringStrand>(world_.executor->NewStrand("etcd"))),
-      shared_(
-          new SharedState{.backend = {options.keyspace, options.timeout, world_.node, world_.seed},
-                          .strand = strand_.get(),
-                          .access = world_.access,
-                          .passwords = world_.passwords}),
-      scope_(strand_.get()) {}
+      shared_(new SharedState{.access = world_.access,
+                              .passwords = world_.passwords,
+                              .metrics = world_.metrics,
+                              .memory_bytes = options_.memory_bytes}) {
+  Random seeds(world_.seed);
+  for (const std::string_view name : kLaneNames) {
+    for (std::size_t i = 0; i < options_.lanes; ++i) {
+      lanes_.push_back(std::make_unique<Lane>(name, options_, world_, shared_.get(), seeds.Next()));
+    }
+  }
+}
 
 Frontend::~Frontend() = default;
 
 void Frontend::Start(Invocation invocation) {
   Context context{.shared = shared_.get(), .call = invocation.call};
-  Status admitted = Admit(*invocation.method, context);
-  strand_->Post([this, invocation = std::move(invocation), context = std::move(context),
-                 admitted = std::move(admitted)]() mutable {
-    if (scope_.stopping()) admitted = ErrorOf(Failure::kStopped);
-    if (open_calls_ >= calls_max_) admitted = ErrorOf(Failure::kTooManyRequests);
-    if (!admitted.ok()) return invocation.call->End(ErrorForClient(invocation, admitted), nullptr);
-    ++open_calls_;
-    scope_.Spawn(Serve(std::move(invocation), std::move(context)));
-  });
+  const CallClass kind = ClassOf(invocation);
+  if (!invocation.method->lasts())
+    context.request_bytes = kCallBytes + invocation.request->ByteSizeLong();
+  const std::size_t bytes = shared_->request_bytes += context.request_bytes;
+  const std::size_t sixteenths = context.is_large() || kind == CallClass::kList ? 3 : 4;
+  const bool full =
+      shared_->open_calls++ >= OpenCallsMaxFor(*invocation.method, kind, options_.calls_max) ||
+      (context.request_bytes > 0 && bytes > options_.memory_bytes / 16 * sixteenths);
+  Status admitted = full ? ErrorOf(Failure::kTooManyRequests) : Admit(*invocation.method, context);
+  const auto row = static_cast<std::size_t>(kind);
+  const std::uint64_t turn = started_[row]++ / (kind == CallClass::kSmall ? kSmallCallsPerLane : 1);
+  lanes_[row * options_.lanes + turn % options_.lanes]->Start(
+      std::move(invocation), std::move(context), std::move(admitted));
 }
 
 Status Frontend::Admit(const MethodInfo& method, Context& context) const {
@@ -65,7 +88,7 @@ Status Frontend::Admit(const MethodInfo& method, Context& context) const {
   RETURN_IF_ERROR(counted);
   if (method.kind == MethodInfo::Kind::kStatus) return absl::OkStatus();
   RETURN_IF_ERROR(context.permit.CheckCurrent());
-  RETURN_IF_ERROR(context.permit.CheckSees(shared_->backend.keyspace_name()));
+  RETURN_IF_ERROR(context.permit.CheckSees(options_.keyspace));
   if (!method.lasts()) return absl::OkStatus();
   ASSIGN_OR_RETURN(auth::Slot slot, context.permit.OpenStream());
   context.caller->Monitor(std::move(slot),
@@ -73,64 +96,18 @@ Status Frontend::Admit(const MethodInfo& method, Context& context) const {
   return absl::OkStatus();
 }
 
-Task<> Frontend::Serve(Invocation invocation, Context context) {
-  const MethodInfo& method = *invocation.method;
-  const MonoTime begun = shared_->backend.client().Now();
-  const std::uint64_t serial = next_serial_++;
-  if (method.lasts()) lasting_[serial] = &invocation;
-  const std::unique_ptr<Message> response(method.streams() ? nullptr : method.response->New());
-  const Status status = co_await Run(&invocation, &context, response.get());
-  if (method.lasts()) lasting_.erase(serial);
-  if (context.caller != nullptr) context.caller->Close();
-  if (world_.metrics != nullptr && method.metric) {
-    world_.metrics->Count(method.metric, WithReason(status),
-                          shared_->backend.client().Now() - begun);
-  }
-  invocation.call->End(
-      ErrorForClient(invocation, IsEtcdError(status) ? status : context.permit.Redact(status)),
-      status.ok() ? response.get() : nullptr);
-  context.ReleaseResponses();
-  --open_calls_;
-}
-
-Task<Status> Frontend::Run(Invocation* invocation, Context* context, Message* response) {
-  const MethodInfo& method = *invocation->method;
-  if (method.lasts() && draining_) co_return ErrorOf(Failure::kStopped);
-  if (invocation->require_leader) {
-    if (!world_.node->HasLeader()) co_return ErrorOf(Failure::kNoLeader);
-    if (method.lasts() && !std::exchange(monitoring_, true)) scope_.Spawn(MonitorLeader());
-  }
-  context->keyspace = shared_->backend.FindKeyspace().value_or(Keyspace());
-  if (!context->keyspace.id && method.kind >= MethodInfo::Kind::kUnary) {
-    CO_ASSIGN_OR_RETURN(context->keyspace, co_await shared_->backend.OpenKeyspace());
-  }
-  Status status = co_await method.serve(context, invocation->request.get(), response);
-  co_return status;
-}
-
-Task<> Frontend::MonitorLeader() {
-  for (int polls = 0; !lasting_.empty();) {
-    const bool go_on = co_await SleepFor(kLeaderPollPeriod);
-    if (!go_on) break;
-    polls = world_.node->HasLeader() ? 0 : polls + 1;
-    if (polls < kPollsWithoutLeaderMax) continue;
-    for (const auto& [serial, invocation] : lasting_) {
-      if (invocation->require_leader) invocation->call->Abort(ErrorOf(Failure::kNoLeader));
-    }
-  }
-  monitoring_ = false;
-}
-
 void Frontend::Drain() {
-  strand_->Post([this] {
-    draining_ = true;
-    for (const auto& [serial, invocation] : lasting_)
-      invocation->call->Abort(ErrorOf(Failure::kStopped));
-  });
+  for (const std::unique_ptr<Lane>& lane : lanes_) lane->Drain();
 }
 
 void Frontend::Stop(Closure done) {
-  strand_->Post([this, done = std::move(done)]() mutable { scope_.Stop(std::move(done)); });
+  const auto running = std::make_shared<std::atomic<std::size_t>>(lanes_.size());
+  const auto last = std::make_shared<Closure>(std::move(done));
+  for (const std::unique_ptr<Lane>& lane : lanes_) {
+    lane->Stop([running, last] {
+      if (--*running == 0) (*last)();
+    });
+  }
 }
 
 }  // namespace flotilla::etcd

@@ -1,15 +1,17 @@
-// Frontend: admits the calls of etcd's clients, and runs a task for each on one strand. It knows no
+// Frontend: admits the calls of etcd's clients, and spreads them over its lanes. It knows no
 // transport, so the simulator runs it too. server/etcd/README.md explains the design.
 //
 // Any thread. Destroy it after the executor has stopped, and before the node.
 #pragma once
 
+#include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/executor.h"
 #include "node/node.h"
@@ -18,6 +20,7 @@
 
 namespace flotilla::etcd {
 
+class Lane;
 struct SharedState;
 
 struct Invocation {
@@ -36,6 +39,10 @@ class Frontend {
     // For each step of a call.
     Duration timeout = std::chrono::seconds(10);
     std::size_t calls_max = 100'000;
+    // For each of the three classes: small calls, watches and lists.
+    std::size_t lanes = 1;
+    // The memory of the whole node. docs/hosts.md has the shares.
+    std::size_t memory_bytes = std::size_t{8} << 30;
   };
   // The pointers outlive this object's use. Those after `seed` are optional.
   struct World {
@@ -48,7 +55,7 @@ class Frontend {
     // Gets the address of each call that has valid credentials.
     std::function<void(const std::string&)> on_authenticated = [](const std::string&) {};
   };
-  Frontend(const Options& options, World world);
+  Frontend(Options options, World world);
   ~Frontend();
 
   // Leads to exactly one Call::End().
@@ -61,22 +68,13 @@ class Frontend {
  private:
   // Identifies the caller, and counts the call against its limits.
   Status Admit(const MethodInfo& method, Context& context) const;
-  Task<> Serve(Invocation invocation, Context context);
-  Task<Status> Run(Invocation* invocation, Context* context, Message* response);
-  // Runs while any call requires a leader.
-  Task<> MonitorLeader();
 
-  const std::size_t calls_max_;
+  const Options options_;
   const World world_;
-  const std::unique_ptr<Strand> strand_;
   const std::unique_ptr<SharedState> shared_;
-  std::size_t open_calls_ = 0;
-  // The calls that last, by a serial number.
-  std::map<std::uint64_t, const Invocation*> lasting_;
-  std::uint64_t next_serial_ = 0;
-  bool monitoring_ = false;
-  bool draining_ = false;
-  TaskScope scope_;
+  std::vector<std::unique_ptr<Lane>> lanes_;
+  // The number of calls of each class.
+  std::array<std::atomic<std::uint64_t>, 3> started_ = {};
 };
 
 }  // namespace flotilla::etcd

@@ -7,28 +7,25 @@
 namespace flotilla::etcd {
 namespace {
 
-// Checks the request, fills the header, and returns the timestamp to read at.
-Task<StatusOr<Timestamp>> BeginRange(Context* context, const pb::RangeRequest* request,
-                                     pb::RangeResponse* response) {
+Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
+                        pb::RangeResponse* response, Delivery delivery) {
   CO_RETURN_IF_ERROR(Validate(*request));
   CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, Span::Of(*request)));
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->backend().Present());
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->BeginReading(request->serializable()));
+  if (!context->stale_since) context->shared->read_listeners.OnRead(request->key(), now);
+  const Snapshot present(context, now);
+  Task<Status> read = request->revision() > 0
+                          ? ReadPastRange(context, now, request, response, delivery)
+                          : ReadRange(&present, request, response, delivery);
+  CO_RETURN_IF_ERROR(co_await std::move(read));
   context->FillHeader(now, *response);
-  const auto [first, last] =
-      context->shared->read_listeners.equal_range(WithoutSlash(request->key()));
-  for (auto listener = first; listener != last; ++listener) listener->second(now);
-  if (request->revision() <= 0) co_return now;
-  StatusOr<Timestamp> past = co_await CheckRevision(context, now, request->revision());
-  co_return past;
+  co_return absl::OkStatus();
 }
 
 }  // namespace
 
 Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response) {
-  CO_ASSIGN_OR_RETURN(const Timestamp at, co_await BeginRange(context, request, response));
-  const Snapshot snapshot(context, at);
-  Status status = co_await ReadRange(&snapshot, request, response, Delivery::kParts);
-  co_return status;
+  return ServeRange(context, request, response, Delivery::kParts);
 }
 
 Task<Status> RangeStream(Context* context) {
@@ -36,10 +33,9 @@ Task<Status> RangeStream(Context* context) {
   const auto* const request = static_cast<const pb::RangeRequest*>(message.get());
   CO_RETURN_IF_ERROR(context->RenewPermit());
   pb::RangeStreamResponse last;
-  pb::RangeResponse* const response = last.mutable_range_response();
-  CO_ASSIGN_OR_RETURN(const Timestamp at, co_await BeginRange(context, request, response));
-  const Snapshot snapshot(context, at);
-  CO_RETURN_IF_ERROR(co_await ReadRange(&snapshot, request, response, Delivery::kStream));
+  CO_RETURN_IF_ERROR(
+      co_await ServeRange(context, request, last.mutable_range_response(), Delivery::kStream));
+  context->BeginSending();
   Status sent = co_await context->call->Send(&last);
   co_return sent;
 }

@@ -1,5 +1,5 @@
 // The tasks that serve etcd's methods. Each checks its request and the caller's rights on its keys,
-// and may take the request's contents. Front end's strand.
+// and may take the request's contents. Lane's strand.
 #pragma once
 
 #include "etcd/election.pb.h"

@@ -9,14 +9,32 @@ namespace {
 
 using mvccpb::KeyValue;
 
-// For all responses that a node is gathering.
-constexpr std::size_t kResponseBytesMax = 1 << 30;
-// Responses up to this size are never refused.
-constexpr std::size_t kSmallResponseBytes = 2 << 20;
-constexpr std::size_t kRemainingCountsMax = 256;
-
 std::size_t MemoryOf(const KeyValue& one) {
   return 2 * sizeof(KeyValue) + one.key().size() + one.value().size();
+}
+
+// Reads the next rows once the node has memory for them. The first page of a response is read at
+// once, because most are small; if it finds no room, it is dropped for the time of the wait.
+Task<Status> NextWithinMemory(const Snapshot* snapshot, Snapshot::Cursor* cursor, bool keys_only,
+                              std::int64_t wanted, std::vector<kv::ScanRow>* page) {
+  const Context& context = snapshot->context();
+  std::size_t bytes = kv::kScanBytesMax;
+  if (!context.call->claim()) {
+    const Snapshot::Cursor start = *cursor;
+    CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(cursor, keys_only, wanted));
+    bytes = 0;
+    for (const kv::ScanRow& row : rows) bytes += sizeof(row) + row.key.size() + row.value.size();
+    CO_ASSIGN_OR_RETURN(const bool reserved,
+                        context.TryReserve(bytes, !*cursor || std::ssize(rows) >= wanted));
+    if (reserved) {
+      *page = std::move(rows);
+      co_return absl::OkStatus();
+    }
+    *cursor = start;
+  }
+  CO_RETURN_IF_ERROR(co_await context.AwaitRoom(bytes));
+  CO_ASSIGN_OR_RETURN(*page, co_await snapshot->Next(cursor, keys_only, wanted));
+  co_return absl::OkStatus();
 }
 
 bool HasFilter(const pb::RangeRequest& request) {
@@ -70,7 +88,7 @@ class RangeBuilder {
     return limit_ + 1 - response_.count();
   }
 
-  Status Add(std::vector<kv::ScanRow> rows) {
+  void Add(std::vector<kv::ScanRow> rows) {
     for (kv::ScanRow& row : rows) {
       const bool matters = wanted() > 0;
       response_.set_count(response_.count() + 1);
@@ -78,17 +96,9 @@ class RangeBuilder {
       KeyValue& added = *response_.add_kvs();
       ToKeyValue(std::move(row), context_.keyspace.revisions, added);
       context_.response_bytes += MemoryOf(added);
-      context_.shared->response_bytes += MemoryOf(added);
       if (!PassesFilter(request_, added)) DropLast();
     }
-    if (delivered_ + response_.kvs_size() > (in_key_order() ? limit_ : 2 * limit_)) SortAndTrim();
-    if (context_.response_bytes > kResponseBytesMax) {
-      return ErrorOf(absl::StatusCode::kResourceExhausted,
-                     "flotilla: the response would exceed 1 GiB: read the range with a limit");
-    }
-    const bool fits = context_.response_bytes <= kSmallResponseBytes ||
-                      context_.shared->response_bytes <= kResponseBytesMax;
-    return fits ? Status() : ErrorOf(Failure::kTooManyRequests);
+    if (returned() > (in_key_order() ? limit_ : 2 * limit_)) SortAndTrim();
   }
 
   void SortAndTrim() {
@@ -112,11 +122,15 @@ class RangeBuilder {
   // Passes on the keys that it has, which must be some.
   Task<Status> Deliver(Delivery delivery) {
     if (delivery == Delivery::kWhole || !in_key_order()) co_return absl::OkStatus();
+    // The request for the next page leaves at the end of this turn.
+    const bool go_on = co_await SleepFor(Duration(0));
+    if (!go_on) co_return ErrorOf(Failure::kStopped);
     last_delivered_ = last_key();
     pb::RangeStreamResponse chunk;
     pb::RangeResponse& part = *chunk.mutable_range_response();
     part.mutable_kvs()->Swap(response_.mutable_kvs());
     if (delivery == Delivery::kStream) {
+      context_.BeginSending();
       CO_RETURN_IF_ERROR(co_await context_.call->Send(&chunk));
       context_.ReleaseResponses();
       CO_RETURN_IF_ERROR(context_.RenewPermit());
@@ -132,7 +146,6 @@ class RangeBuilder {
   void DropLast() {
     const std::unique_ptr<KeyValue> last(response_.mutable_kvs()->ReleaseLast());
     context_.response_bytes -= MemoryOf(*last);
-    context_.shared->response_bytes -= MemoryOf(*last);
   }
 
   Context& context_;
@@ -147,19 +160,18 @@ class RangeBuilder {
 Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request, Span rest,
                        const RangeBuilder* builder, pb::RangeResponse* response) {
   const bool paged = response->more() && builder->in_key_order() && !HasFilter(*request) &&
-                     !snapshot->has_writes();
+                     !snapshot->has_writes() && !snapshot->context().stale_since;
   auto& counts = snapshot->context().shared->remaining_counts;
-  const auto known = paged ? counts.find({snapshot->at(), request->key(), rest.end}) : counts.end();
-  if (known != counts.end()) {
-    response->set_count(counts.extract(known).mapped());
+  const auto known = paged ? counts.Take({snapshot->at(), request->key(), rest.end}) : std::nullopt;
+  if (known) {
+    response->set_count(*known);
   } else {
     CO_ASSIGN_OR_RETURN(const std::int64_t count, co_await snapshot->Count(rest));
     response->set_count(response->count() + count);
   }
-  if (!paged) co_return absl::OkStatus();
-  if (counts.size() == kRemainingCountsMax) counts.erase(counts.begin());
-  counts[{snapshot->at(), builder->last_key() + '\0', rest.end}] =
-      response->count() - builder->returned();
+  if (!paged || snapshot->context().stale_since) co_return absl::OkStatus();
+  counts.Add({snapshot->at(), builder->last_key() + '\0', rest.end},
+             response->count() - builder->returned());
   co_return absl::OkStatus();
 }
 
@@ -171,9 +183,19 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
   const bool keys_only = request->keys_only() && request->sort_target() != pb::RangeRequest::VALUE;
   Snapshot::Cursor cursor = Span::Of(*request);
   while (cursor && !request->count_only() && builder.wanted() > 0) {
-    if (!response->kvs().empty()) CO_RETURN_IF_ERROR(co_await builder.Deliver(delivery));
-    CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(&cursor, keys_only, builder.wanted()));
-    CO_RETURN_IF_ERROR(builder.Add(std::move(rows)));
+    std::vector<kv::ScanRow> rows;
+    Task<Status> read = NextWithinMemory(snapshot, &cursor, keys_only, builder.wanted(), &rows);
+    if (delivery == Delivery::kParts && !response->kvs().empty()) {
+      std::vector<Task<Status>> both;
+      both.push_back(builder.Deliver(delivery));
+      both.push_back(std::move(read));
+      CO_RETURN_IF_ERROR(co_await RunConcurrently(std::move(both), 2));
+    } else {
+      // A stream returns the memory of its chunk before it reads on.
+      if (!response->kvs().empty()) CO_RETURN_IF_ERROR(co_await builder.Deliver(delivery));
+      CO_RETURN_IF_ERROR(co_await std::move(read));
+    }
+    builder.Add(std::move(rows));
   }
   builder.SortAndTrim();
   if (request->keys_only()) {
@@ -187,18 +209,20 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
 Task<StatusOr<Timestamp>> CheckRevision(Context* context, Timestamp present,
                                         std::int64_t revision) {
   const Revisions revisions = context->keyspace.revisions;
-  if (revision > revisions.Of(present)) co_return ErrorOf(Failure::kFutureRevision);
-  CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
+  if (revision > revisions.Of(present)) {
+    co_return ErrorOf(context->stale_since ? Failure::kNoLeader : Failure::kFutureRevision);
+  }
+  if (!context->stale_since) CO_RETURN_IF_ERROR(co_await context->RefreshKeyspace());
   if (revision < context->keyspace.compacted) co_return ErrorOf(Failure::kCompacted);
   co_return revisions.TimestampOf(revision);
 }
 
 Task<Status> ReadPastRange(Context* context, Timestamp present, const pb::RangeRequest* request,
-                           pb::RangeResponse* response) {
+                           pb::RangeResponse* response, Delivery delivery) {
   CO_ASSIGN_OR_RETURN(const Timestamp at,
                       co_await CheckRevision(context, present, request->revision()));
-  const Snapshot snapshot(context, at);
-  Status read = co_await ReadRange(&snapshot, request, response);
+  const Snapshot snapshot = Snapshot::OfPast(context, at);
+  Status read = co_await ReadRange(&snapshot, request, response, delivery);
   co_return read;
 }
 

@@ -1,4 +1,4 @@
-// Range requests: filters, order, limit and count. Front end's strand.
+// Range requests: filters, order, limit and count. Lane's strand.
 #pragma once
 
 #include "server/etcd/api/snapshot.h"
@@ -21,6 +21,6 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
 Task<StatusOr<Timestamp>> CheckRevision(Context* context, Timestamp present, std::int64_t revision);
 // Like ReadRange(), at the request's revision, which must be positive.
 Task<Status> ReadPastRange(Context* context, Timestamp present, const pb::RangeRequest* request,
-                           pb::RangeResponse* response);
+                           pb::RangeResponse* response, Delivery delivery = Delivery::kWhole);
 
 }  // namespace flotilla::etcd

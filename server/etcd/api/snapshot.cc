@@ -3,7 +3,22 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted.h"
+#include "node/feed/watch_range.h"
+
 namespace flotilla::etcd {
+
+Snapshot Snapshot::OfPast(Context* context, Timestamp at) {
+  Snapshot snapshot(context, at);
+  snapshot.exact_ = true;
+  return snapshot;
+}
+
+Snapshot Snapshot::SeenBy(Context* context, Timestamp commit) {
+  Snapshot snapshot(context, commit.Previous());
+  if (!Planted(Plant::kRetraceSeesExpired)) snapshot.expired_ms_ = MillisecondsOf(commit);
+  return snapshot;
+}
 
 void Snapshot::Delete(Span span) {
   std::erase_if(puts_, [&](const auto& put) { return span.Contains(put.first); });
@@ -15,24 +30,56 @@ Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool key
   Span span = *std::exchange(*cursor, std::nullopt);
   if (span.empty()) co_return std::vector<kv::ScanRow>();
   const std::int64_t limit = rows > 0 && rows < kv::kScanRowsMax ? rows : kv::kScanRowsMax;
-  Task<StatusOr<kv::ScanPage>> read = span.is_key()
-                                          ? ReadKey(span.start)
-                                          : ReadPage({.keyspace = context_->keyspace.id,
-                                                      .start = span.start,
-                                                      .end = span.end,
-                                                      .as_of = at_,
-                                                      .limit = static_cast<std::uint32_t>(limit),
-                                                      .keys_only = keys_only});
+  Task<StatusOr<kv::ScanPage>> read =
+      span.is_key() ? ReadKey(&span)
+                    : ReadPage(&span, {.keyspace = context_->keyspace.id,
+                                       .start = span.start,
+                                       .end = span.end,
+                                       .as_of = at_,
+                                       .limit = static_cast<std::uint32_t>(limit),
+                                       .keys_only = keys_only});
   CO_ASSIGN_OR_RETURN(kv::ScanPage page, co_await std::move(read));
   if (page.more) {
     *cursor = Span{page.resume_key, std::exchange(span.end, page.resume_key)};
     CO_RETURN_IF_ERROR(context_->call->aborted());
   }
+  std::erase_if(page.rows, [this](const kv::ScanRow& row) {
+    return row.expires_at_ms != 0 && row.expires_at_ms <= expired_ms_;
+  });
   if (has_writes()) Overlay(span, page.rows);
   co_return std::move(page.rows);
 }
 
-Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(std::string key) const {
+Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make) const {
+  const LocalClient& client = context_->backend().client();
+  const MonoTime deadline = context_->backend().Deadline();
+  const bool may_be_stale = context_->serializable && !exact_;
+  GatewayAnswer answer;
+  if (!may_be_stale || !context_->stale_since) {
+    const MonoTime limit = may_be_stale ? client.Now() + kQuorumPatience : deadline;
+    for (const ReadBy by : {ReadBy::kNearest, ReadBy::kLeader}) {
+      GatewayCall call = make(kv::Consistency::kLinearizable, at_);
+      answer = co_await client.Call(std::move(call), limit, by);
+      // That is also the error of a replica that has just been removed.
+      if (ReasonOf(answer.status) != Reason::kNodeStopping) break;
+    }
+    if (!may_be_stale || !absl::IsUnavailable(ToEtcdError(answer.status))) co_return answer;
+  }
+  Timestamp complete = context_->stale_since.value_or(at_);
+  const std::shared_ptr<const DirectoryImage> image = client.image();
+  for (const ShardDescriptor* shard :
+       ShardsOf({context_->keyspace.id, span->start, span->end}, *image)) {
+    if (Planted(Plant::kStaleRevisionTooNew)) break;
+    complete = std::min(complete, client.gateway()->CompleteUpTo(shard->group));
+  }
+  context_->stale_since = complete;
+  GatewayCall call = make(kv::Consistency::kEventual, Timestamp());
+  answer = co_await client.Call(std::move(call), deadline);
+  co_return answer;
+}
+
+Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(const Span* span) const {
+  const std::string& key = span->start;
   const Backend& backend = context_->backend();
   kv::GetResult found;
   if (const auto provided = provided_.find(key); provided != provided_.end()) {
@@ -45,22 +92,25 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(std::string key) const {
     CO_RETURN_IF_ERROR(got.status());
     found = std::move(got->front());
   } else {
-    GatewayCall call = GetCall{.keyspace = context_->keyspace.id, .key = key, .as_of = at_};
-    GatewayAnswer answer = co_await backend.client().Call(std::move(call), backend.Deadline());
+    const auto make = [&](kv::Consistency consistency, Timestamp at) -> GatewayCall {
+      return GetCall{context_->keyspace.id, consistency, key, at};
+    };
+    GatewayAnswer answer = co_await Read(span, make);
     CO_RETURN_IF_ERROR(answer.status);
     found = std::get<kv::GetResult>(std::move(answer.result));
   }
   kv::ScanPage page;
   if (found.found) {
-    page.rows.push_back({.key = std::move(key),
+    page.rows.push_back({.key = key,
                          .value = std::move(found.value),
                          .version = found.version,
+                         .expires_at_ms = found.expires_at_ms,
                          .metadata = found.metadata});
   }
   co_return page;
 }
 
-Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(kv::ScanRequest request) const {
+Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(const Span* span, kv::ScanRequest request) const {
   const Backend& backend = context_->backend();
   if (txn_ != nullptr) {
     using Page = StatusOr<kv::ScanPage>;
@@ -69,9 +119,11 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(kv::ScanRequest request) const {
     });
     co_return page;
   }
-  GatewayCall call = ScanCall{.request = std::move(request)};
-  GatewayAnswer answer =
-      co_await backend.client().Call(std::move(call), backend.Deadline(), ReadBy::kAnyReplica);
+  const auto make = [&](kv::Consistency consistency, Timestamp at) -> GatewayCall {
+    request.as_of = at;
+    return ScanCall{consistency, request};
+  };
+  GatewayAnswer answer = co_await Read(span, make);
   CO_RETURN_IF_ERROR(answer.status);
   co_return std::get<kv::ScanPage>(std::move(answer.result));
 }
@@ -105,16 +157,14 @@ Task<StatusOr<std::int64_t>> Snapshot::Count(Span span) const {
     }
     co_return count;
   }
-  const Backend& backend = context_->backend();
-  kv::AggregateRequest request{.keyspace = context_->keyspace.id,
-                               .start = span.start,
-                               .end = span.end,
-                               .as_of = at_,
-                               .count_only = true};
+  kv::AggregateRequest request{
+      .keyspace = context_->keyspace.id, .start = span.start, .end = span.end, .count_only = true};
+  const auto make = [&](kv::Consistency consistency, Timestamp at) -> GatewayCall {
+    request.as_of = at;
+    return AggregateCall{consistency, request};
+  };
   for (;;) {
-    GatewayCall call = AggregateCall{.request = request};
-    const GatewayAnswer answer =
-        co_await backend.client().Call(std::move(call), backend.Deadline(), ReadBy::kAnyReplica);
+    const GatewayAnswer answer = co_await Read(&span, make);
     CO_RETURN_IF_ERROR(answer.status);
     const auto& page = std::get<kv::AggregatePage>(answer.result);
     count += static_cast<std::int64_t>(page.keys);

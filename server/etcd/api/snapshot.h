@@ -1,7 +1,9 @@
 // Snapshot: the keys at one timestamp, with the writes of a transaction laid over them.
 //
-// Front end's strand. It must outlive its tasks.
+// Lane's strand. It must outlive its tasks.
 #pragma once
+
+#include <absl/functional/function_ref.h>
 
 #include <cstdint>
 #include <map>
@@ -20,6 +22,11 @@ class Snapshot {
   // With `txn`, it reads through that transaction, whose commit then checks what was read.
   Snapshot(Context* context, Timestamp at, Transaction* txn = nullptr)
       : context_(context), at_(at), txn_(txn) {}
+  // For a revision that the client has named. It is exact even for a serializable read.
+  static Snapshot OfPast(Context* context, Timestamp at);
+  // The keys as the comparisons of a write at `commit` have seen them. Count() ignores that some
+  // may have expired at the commit.
+  static Snapshot SeenBy(Context* context, Timestamp commit);
 
   Context& context() const { return *context_; }
   Timestamp at() const { return at_; }
@@ -48,13 +55,19 @@ class Snapshot {
     std::int64_t lease = 0;
   };
 
-  Task<StatusOr<kv::ScanPage>> ReadKey(std::string key) const;
-  Task<StatusOr<kv::ScanPage>> ReadPage(kv::ScanRequest request) const;
+  // Makes the call for a part of `span`, with the consistency and the timestamp that it is given.
+  using MakeCall = absl::FunctionRef<GatewayCall(kv::Consistency, Timestamp)>;
+  Task<GatewayAnswer> Read(const Span* span, MakeCall make) const;
+  Task<StatusOr<kv::ScanPage>> ReadKey(const Span* span) const;
+  Task<StatusOr<kv::ScanPage>> ReadPage(const Span* span, kv::ScanRequest request) const;
   void Overlay(const Span& span, std::vector<kv::ScanRow>& rows) const;
 
   Context* const context_;
   const Timestamp at_;
   Transaction* const txn_;
+  bool exact_ = false;
+  // Keys that expire up to this time are left out.
+  std::uint64_t expired_ms_ = 0;
   std::map<std::string_view, kv::GetResult> provided_;
   // A put hides the deletions, because a later deletion removes it from here.
   std::map<std::string_view, PendingPut> puts_;

@@ -57,6 +57,14 @@ void Declare(const pb::TxnRequest& request, const Keyspace& keyspace, TxnFootpri
   }
 }
 
+// Whether it has operations, and all of them are serializable ranges.
+bool IsSerializable(const pb::TxnRequest& request) {
+  const auto allows = [](const pb::RequestOp& op) { return op.request_range().serializable(); };
+  return request.success_size() + request.failure_size() > 0 &&
+         std::ranges::all_of(request.success(), allows) &&
+         std::ranges::all_of(request.failure(), allows);
+}
+
 Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
                           pb::PutResponse* response) {
   pb::RangeRequest request;
@@ -199,7 +207,7 @@ void TxnRunner::FollowBranches(const std::vector<const pb::TxnRequest*>& predica
 }
 
 Task<Status> TxnRunner::RetraceBranches(const SingleWrite* write, const kv::WriteResult* result) {
-  Snapshot before(context_, result->timestamp.Previous());
+  Snapshot before = Snapshot::SeenBy(context_, result->timestamp);
   if (result->reads != nullptr) {
     std::size_t next = result->reads->size() - write->compared.size();
     for (const std::string_view key : write->compared)
@@ -231,7 +239,7 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
     start = txn->start();
     if (!options_.first_try) options_.first_try = txn->id();
   } else {
-    CO_ASSIGN_OR_RETURN(start, co_await backend.Present());
+    CO_ASSIGN_OR_RETURN(start, co_await context_->BeginReading(IsSerializable(*request_)));
   }
   const Snapshot snapshot(context_, start,
                           Planted(Plant::kEtcdCompareUnchecked) ? nullptr : txn.get());
@@ -415,7 +423,7 @@ Task<Status> TxnRunner::Respond(Outcome outcome) {
       changed = changed || step.response->response_delete_range().deleted() > 0;
       header = step.response->mutable_response_delete_range()->mutable_header();
     }
-    header->set_revision(context_->keyspace.revisions.Of(changed ? outcome.at : snapshot.at()));
+    header->set_revision(context_->RevisionOf(changed ? outcome.at : snapshot.at()));
   }
   context_->FillHeader(outcome.at, *response_);
   co_return absl::OkStatus();

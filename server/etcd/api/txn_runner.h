@@ -11,7 +11,7 @@
 // over their prefix. etcd never refuses a request for contention, so after a conflict it is
 // delegated as a branching command, or else retried as part of a combined commit on this node.
 //
-// Front end's strand. It must outlive its task.
+// Lane's strand. It must outlive its task.
 #pragma once
 
 #include <cstdint>

@@ -3,6 +3,7 @@
 // A progress response says that every watch of the stream has had exactly the events up to its
 // revision, and clients resume from there. So while one is due, later events are held back.
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <map>
 #include <optional>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "base/planted.h"
+#include "base/raise.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/update_inbox.h"
 
@@ -26,8 +28,10 @@ constexpr Duration kSilentCheckpointInterval = std::chrono::minutes(1);
 // revision. The time doubles with each move.
 constexpr Duration kHoldBackMin = std::chrono::milliseconds(250);
 constexpr Duration kHoldBackMax = std::chrono::seconds(4);
-// A response ends with the revision in which it reaches this size.
+// A response ends with the revision in which it reaches this size, or the smaller one while slow
+// clients hold much memory.
 constexpr std::size_t kEventBatchBytes = 512 << 10;
+constexpr std::size_t kEventBatchBytesMin = 16 << 10;
 
 struct ActiveWatch {
   pb::WatchCreateRequest request;
@@ -35,9 +39,10 @@ struct ActiveWatch {
   std::int64_t start = 0;
   // It has had all events up to here.
   Timestamp sent = {};
-  // It is to be told when it has reached this timestamp, unless that is zero.
-  Timestamp awaited = {};
-  std::optional<SharedState::ReadListeners::iterator> listener = {};
+  // It is to be told when it has reached this timestamp, unless that is zero. Readers on other
+  // lanes raise it.
+  std::atomic<std::uint64_t> awaited = 0;
+  std::optional<ReadListeners::Map::iterator> listener = {};
 
   bool Reports(const kv::Change& change, std::int64_t revision) const {
     const int filter = change.kind == kv::ChangeKind::kPut ? pb::WatchCreateRequest::NOPUT
@@ -106,12 +111,15 @@ class WatchSession {
   Task<Status> Fail(std::uint64_t serial, Status error);
   Task<Status> CancelForbidden();
   void StopListening(const ActiveWatch& watch) const {
-    if (watch.listener) context_->shared->read_listeners.erase(*watch.listener);
+    if (watch.listener) context_->shared->read_listeners.Remove(*watch.listener);
   }
 
   // Sends the updates, except what lies beyond `progress_at_`.
   Task<Status> Deliver();
   Task<Status> SendEvents(const ActiveWatch* watch, Changes changes);
+  std::size_t BatchBytes() const;
+  // Sends the response, and frees its events.
+  Task<Status> SendBatch(pb::WatchResponse* response, std::size_t bytes);
   Task<Status> SendProgress(std::int64_t id, Timestamp at);
   void AimProgressAt(Timestamp at);
   Task<Status> AdvanceProgress();
@@ -234,15 +242,16 @@ void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch) {
         .previous_values = watch.request.prev_kv(),
         .checkpoint_interval = notified ? kProgressNotifyInterval : kSilentCheckpointInterval}});
   if (!notified || span.is_key()) return;
-  watch.listener = context_->shared->read_listeners.emplace(
-      WithoutSlash(span.start), [this, serial, &watch](Timestamp read) {
-        watch.awaited = std::max(watch.awaited, read);
+  watch.listener =
+      context_->shared->read_listeners.Add(span.start, [this, serial, &watch](Timestamp read) {
+        Raise(watch.awaited, read.value());
         stream_->RequestCheckpoint({serial}, read);
       });
 }
 
 Task<Status> WatchSession::Cancel(std::uint64_t serial, Status error, std::int64_t compacted) {
-  const ActiveWatch watch = std::move(watches_.extract(serial).mapped());
+  const auto removed = watches_.extract(serial);
+  const ActiveWatch& watch = removed.mapped();
   StopListening(watch);
   serials_.erase(watch.request.watch_id());
   stream_->Remove({serial});
@@ -311,9 +320,11 @@ Task<Status> WatchSession::Deliver() {
     if (update.checkpoint > limit) {
       changes.erase(changes.begin(), later);
       updates_.push_back(std::move(update));
-    } else if (watch.request.progress_notify() && (changes.empty() || watch.awaited) &&
+    } else if (watch.request.progress_notify() && (changes.empty() || watch.awaited != 0) &&
                revisions().Of(watch.sent) >= watch.start) {
-      if (watch.sent >= watch.awaited) watch.awaited = {};
+      if (std::uint64_t awaited = watch.awaited; watch.sent.value() >= awaited) {
+        watch.awaited.compare_exchange_strong(awaited, 0);
+      }
       CO_RETURN_IF_ERROR(co_await SendProgress(watch.request.watch_id(), watch.sent));
     }
   }
@@ -333,10 +344,9 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
         change->bytes() - (watch->request.prev_kv() ? 0 : change->previous_value.size());
     const bool continues = revision == response.header().revision();
     if (continues ? watch->request.fragment() && bytes + size > kWriteBytesMax
-                  : bytes >= kEventBatchBytes) {
+                  : bytes >= BatchBytes()) {
       response.set_fragment(continues);
-      CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
-      response.clear_events();
+      CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));
       response.clear_fragment();
       bytes = 0;
     }
@@ -344,8 +354,23 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
     ToEvent(*change, watch->request.prev_kv(), revisions(), *response.add_events());
     bytes += size;
   }
-  if (!response.events().empty()) CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
+  if (!response.events().empty()) CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));
   co_return absl::OkStatus();
+}
+
+std::size_t WatchSession::BatchBytes() const {
+  const SharedState& shared = *context_->shared;
+  return shared.unsent_event_bytes < shared.memory_bytes / 32 ? kEventBatchBytes
+                                                              : kEventBatchBytesMin;
+}
+
+Task<Status> WatchSession::SendBatch(pb::WatchResponse* response, std::size_t bytes) {
+  context_->shared->unsent_event_bytes += bytes;
+  Task<Status> sending = context_->call->Send(response);
+  response->mutable_events()->DeleteSubrange(0, response->events_size());
+  Status sent = co_await std::move(sending);
+  context_->shared->unsent_event_bytes -= bytes;
+  co_return sent;
 }
 
 Task<Status> WatchSession::SendProgress(std::int64_t id, Timestamp at) {
@@ -377,7 +402,7 @@ Task<Status> WatchSession::AdvanceProgress() {
   if (!std::ranges::all_of(watches_, has_arrived) && !Planted(Plant::kEtcdProgressEarly)) {
     if (!held_since_ && !updates_.empty()) {
       held_since_ = Now();
-      context_->shared->strand->After(hold_back_, [call = context_->call] { call->Wake(); });
+      context_->backend().strand().After(hold_back_, [call = context_->call] { call->Wake(); });
     }
     if (!held_since_ || Now() < *held_since_ + hold_back_) co_return absl::OkStatus();
     hold_back_ = std::min(2 * hold_back_, kHoldBackMax);

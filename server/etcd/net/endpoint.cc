@@ -31,7 +31,9 @@ Endpoint::Endpoint(Options options, World world)
 Status Endpoint::Open() {
   ASSIGN_OR_RETURN(listener_, Listener::Open(options_.address, "--etcd-listen", world_.logger));
   grpc::ServerBuilder builder;
-  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kReflectionThreadsMax));
+  builder.SetResourceQuota(grpc::ResourceQuota()
+                               .SetMaxThreads(kReflectionThreadsMax)
+                               .Resize(options_.frontend.memory_bytes / 4));
   builder.SetMaxReceiveMessageSize(kMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,

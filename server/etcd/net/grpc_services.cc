@@ -11,6 +11,7 @@
 
 #include "server/etcd/api/errors.h"
 #include "server/net/grpc_calls.h"
+#include "server/net/pending_connections.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -28,8 +29,8 @@ std::optional<std::string> MetadataValue(const grpc::CallbackServerContext& cont
   return std::string(found->second.data(), found->second.size());
 }
 
-// Null if the bytes are malformed.
-std::unique_ptr<Message> ParseRequest(const MethodInfo& method, grpc::ByteBuffer bytes) {
+// Frees the bytes. Null if they are malformed.
+std::unique_ptr<Message> ParseRequest(const MethodInfo& method, grpc::ByteBuffer& bytes) {
   std::unique_ptr<Message> request(method.request->New());
   return Serialization::Deserialize(&bytes, request.get()).ok() ? std::move(request) : nullptr;
 }
@@ -68,10 +69,22 @@ class GrpcCall : public Call, public Reactor {
             TokenOf(token.value_or(""))};
   }
   void OnCancel() override { Abort(CanceledError()); }
-  void OnDone() override { self_ = nullptr; }
+  void OnDone() override {
+    const std::shared_ptr<Call> last = std::move(self_);
+    const MutexLock lock(context_mutex_);
+    done_ = true;
+  }
+  // Canceling the call would not free a response that is in a blocked write.
+  void Evict() override {
+    const MutexLock lock(context_mutex_);
+    if (!done_) ShutDownConnectionWith(GrpcClientOf(*context_).address);
+  }
 
  private:
+  // It is valid until `done_`.
   const grpc::CallbackServerContext* const context_;
+  Mutex context_mutex_;
+  bool done_ ABSL_GUARDED_BY(context_mutex_) = false;
   std::shared_ptr<Call> self_;
 };
 
@@ -116,7 +129,10 @@ class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {
     std::unique_ptr<Message> request = ParseRequest(*method_, request_);
     request != nullptr ? OnRead(std::move(request)) : Abort(MalformedRequest());
   }
-  void OnWriteDone(bool ok) override { ok ? OnWritten() : Abort(CanceledError()); }
+  void OnWriteDone(bool ok) override {
+    response_.Clear();
+    ok ? OnWritten() : Abort(CanceledError());
+  }
 
  private:
   void BeginRead() override { StartRead(&request_); }
@@ -150,7 +166,8 @@ class UnaryService final : public grpc::Service {
                                          const grpc::ByteBuffer* bytes,
                                          grpc::ByteBuffer* response) {
     const auto call = std::make_shared<UnaryGrpcCall>(context, response);
-    if (std::unique_ptr<Message> request = ParseRequest(*method, *bytes)) {
+    // gRPC would keep its buffer until the end of the call, but never reads it again.
+    if (auto request = ParseRequest(*method, const_cast<grpc::ByteBuffer&>(*bytes))) {
       call->Begin(*frontend, method, std::move(request));
     } else {
       call->Refuse(MalformedRequest());

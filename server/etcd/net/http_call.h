@@ -14,6 +14,7 @@
 
 #include "server/etcd/api/call.h"
 #include "server/etcd/api/errors.h"
+#include "server/net/pending_connections.h"
 
 namespace flotilla::etcd {
 
@@ -40,6 +41,9 @@ class HttpCall final : public Call {
   }
 
   auth::Credentials credentials() const override { return credentials_; }
+  void Evict() override { ShutDownConnectionWith(peer_); }
+  // The conversion holds the message, its encoding, and copies of the text with base64.
+  std::size_t copies_of_response() const override { return 6; }
   void End(const Status& status, const Message* response) override {
     if (response != nullptr) BeginWrite(*response);
     const std::scoped_lock lock(responses_mutex_);
@@ -62,6 +66,7 @@ class HttpCall final : public Call {
   }
 
   const int descriptor_;
+  const std::string peer_ = PeerAddressOf(descriptor_);
   const auth::Credentials credentials_;
   std::deque<std::unique_ptr<Message>> requests_;
   // It guards the fields below.

@@ -120,7 +120,11 @@ MHD_Result Exchange::OnComplete(std::string_view verb, std::string_view path) {
     return Respond(MHD_HTTP_SERVICE_UNAVAILABLE, R"({"health":"false","reason":"ALARM NOSPACE"})");
   }
   if (path == "/health" || path == "/readyz") {
-    const bool healthy = world_->healthy();
+    const char* const local =
+        MHD_lookup_connection_value(connection_, MHD_GET_ARGUMENT_KIND, "serializable");
+    const bool serializable =
+        path == "/health" && local != nullptr && std::string_view(local) == "true";
+    const bool healthy = serializable || world_->healthy();
     const unsigned code = healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
     if (path == "/readyz") return Respond(code, healthy ? "ok\n" : "not ready\n", kText);
     return Respond(code, fmt::format(R"({{"health":"{}"}})", healthy));

@@ -106,6 +106,7 @@ struct ResultSizeCheck {
   Status operator()(const kv::ExportPage&) const { return absl::OkStatus(); }
   Status operator()(const kv::ChangesPage&) const { return absl::OkStatus(); }
   Status operator()(const kv::LeasedKeysPage&) const { return absl::OkStatus(); }
+  Status operator()(const SnapshotIndex&) const { return absl::OkStatus(); }
 };
 
 }  // namespace

@@ -62,6 +62,9 @@ ReadPath::ReadPath(raft::Group& group, const Leadership& leadership,
       clock_(clock) {}
 
 void ReadPath::AddRead(Ticket read) {
+  if (std::holds_alternative<SnapshotIndexCall>(read.request().call)) {
+    group_.AnnounceCommitsTo(read.batch->sender().node);
+  }
   std::vector<Ticket>& queue = AsOf(read.request()) ? snapshot_ : ready_.reads;
   queue.push_back(std::move(read));
 }
@@ -211,6 +214,19 @@ void ReadPath::ServeWithoutQuorum() {
   Serve(std::move(local));
 }
 
+void ReadPath::ServeNearest(absl::FunctionRef<std::optional<raft::Index>(Timestamp)> index_for) {
+  std::map<raft::Index, std::vector<Ticket>> by_index;
+  std::erase_if(snapshot_, [&](Ticket& read) {
+    if (read.request().read_by != ReadBy::kNearest) return false;
+    const std::optional<raft::Index> index = index_for(AsOf(read.request()));
+    if (index && read.batch->Begin(read.slot)) by_index[*index].push_back(std::move(read));
+    return index.has_value();
+  });
+  for (auto& [index, reads] : by_index) {
+    ServeAt(Planted(Plant::kLocalReadUnawaited) ? raft::Index() : index, std::move(reads));
+  }
+}
+
 std::vector<Ticket> ReadPath::TakeLeaderOnly() {
   if (!ready_.confirms.empty() || !closes_.empty()) {
     const Status status = leadership_.NotLeader();
@@ -303,11 +319,8 @@ void ReadPath::OnApplied(raft::Index index) {
 void ReadPath::Serve(std::vector<Ticket> reads) {
   std::erase_if(reads, [this](Ticket& read) {
     if (!ReadsMuch(read.request())) return false;
-    const Duration patience = PatienceOf(read.request(), clock_.Now());
-    executor_.PostLong(patience,
-                       [this, hold = group_.Hold(), one = std::vector<Ticket>{std::move(read)}] {
-                         evaluator_.Evaluate(one);
-                       });
+    PostLongRead(executor_, read.request(), clock_.Now(),
+                 [this, hold = group_.Hold(), read] { evaluator_.Evaluate({read}); });
     return true;
   });
   // Portions let several threads share a large batch.

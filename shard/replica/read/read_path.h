@@ -15,6 +15,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "base/clock.h"
@@ -62,6 +63,9 @@ class ReadPath {
 
   // ---- a follower's run ----------------------------------------------------------------------
 
+  // Serves each snapshot read of ReadBy::kNearest for whose timestamp there is an index, once that
+  // is applied.
+  void ServeNearest(absl::FunctionRef<std::optional<raft::Index>(Timestamp)> index_for);
   // Fails confirmations and closes, and returns the queued reads that only a leader may serve.
   std::vector<Ticket> TakeLeaderOnly();
   // StartRound(), and redirects the reads that have waited too long for this replica to catch up.

@@ -26,8 +26,8 @@ bool StaleReads::Defer(const Ticket& ticket) {
   if (!ReadsMuch(ticket.request())) return false;
   std::shared_ptr<void> hold = group_.Hold();
   if (hold == nullptr) return false;
-  executor_.PostLong(PatienceOf(ticket.request(), clock_.Now()),
-                     [this, hold = std::move(hold), ticket] { ServeDeferred({ticket}); });
+  PostLongRead(executor_, ticket.request(), clock_.Now(),
+               [this, hold = std::move(hold), ticket] { ServeDeferred({ticket}); });
   return true;
 }
 

@@ -13,14 +13,16 @@ void TailReads::Run() {
     if (read.ticket.batch->Answered(read.ticket.slot)) continue;
     if (!stopped_.ok()) {
       answers.Fail(read.ticket, stopped_);
-    } else if (!leadership_.core_leads()) {
+    } else if (!leadership_.core_leads() && !ServesAsFollower(read)) {
       redirected.push_back(std::move(read.ticket));
     } else {
       if (std::exchange(read.term, group_.core().term()) != group_.core().term()) {
         read.after = std::get<ChangesCall>(read.ticket.request().call).request.after;
         read.seen.reset();
       }
-      const bool waits = !leadership_.serving() || read.seen == store_.applied();
+      group_.OnRead();
+      const bool waits =
+          (leadership_.core_leads() && !leadership_.serving()) || read.seen == store_.applied();
       (waits ? parked_ : due).push_back(std::move(read));
     }
   }
@@ -29,6 +31,12 @@ void TailReads::Run() {
   executor_.Post([this, hold = group_.Hold(), due = std::move(due)]() mutable {
     Evaluate(std::move(due), /*memory_only=*/true);
   });
+}
+
+// A deposed asynchronous leader has applied entries that may be lost.
+bool TailReads::ServesAsFollower(const Read& read) const {
+  return read.ticket.request().read_by == ReadBy::kNearest && group_.core().leader() &&
+         async_.IsCommitted(store_.mark().index);
 }
 
 void TailReads::Stop(const Status& status) {
@@ -86,6 +94,7 @@ void TailReads::Respond(Read read, StatusOr<kv::ChangesPage> page, AnswerCollect
       AnswerCollector held;
       return async_.AnswerOnceCommitted(index, read.ticket, std::move(answer), held);
     }
+    read.seen.reset();
     parked_.push_back(std::move(read));
     Run();
   });

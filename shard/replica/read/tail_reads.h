@@ -2,7 +2,7 @@
 // change of their keys.
 //
 // A tail read needs no ReadIndex. Entry timestamps increase, so committed state is complete up to
-// its last timestamp, except for intents, even if this node is no longer the leader.
+// its last timestamp, except for intents, also on a follower.
 //
 // Raft strand. The reads are evaluated on the pool.
 #pragma once
@@ -27,7 +27,8 @@ class TailReads {
       : store_(store), group_(group), leadership_(leadership), async_(async), executor_(executor) {}
 
   void Add(Ticket ticket) { parked_.push_back({.ticket = std::move(ticket)}); }
-  // Evaluates the reads that have not seen all applied entries, or redirects them on a follower.
+  // Evaluates the reads that have not seen all applied entries. A follower redirects those that are
+  // not of ReadBy::kNearest.
   void Run();
   // Fails all reads, and those that are added later.
   void Stop(const Status& status);
@@ -35,7 +36,7 @@ class TailReads {
  private:
   struct Read {
     Ticket ticket;
-    // The rest holds only while this node leads in this term, because an asynchronous leader
+    // The rest holds only in this term, because an asynchronous leader
     // applies entries that may be lost.
     raft::Term term = {};
     // No key of the request has changed between its `after` and this timestamp.
@@ -44,6 +45,7 @@ class TailReads {
     std::optional<raft::Index> seen = {};
   };
 
+  bool ServesAsFollower(const Read& read) const;
   // Any thread. Responds to the reads that have changes, and gives the others back to the strand.
   void Evaluate(std::vector<Read> reads, bool memory_only);
   // Any thread. The response waits until everything that the read has seen is committed.

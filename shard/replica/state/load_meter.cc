@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "kv/format/prefix_boundary.h"
 #include "shard/request/request_kinds.h"
 
 namespace flotilla {
@@ -22,7 +23,13 @@ constexpr double kNothing = 0.01;
 
 void LoadMeter::Count(const std::vector<Ticket>& tickets) {
   std::uint64_t writes = 0;
-  for (const Ticket& ticket : tickets) writes += ticket.is_write();
+  std::uint64_t bytes = 0;
+  for (const Ticket& ticket : tickets) {
+    if (!ticket.is_write()) continue;
+    ++writes;
+    bytes += ticket.command().size();
+  }
+  new_bytes_ += bytes;
   const std::uint64_t before =
       writes_.fetch_add(writes) + reads_.fetch_add(tickets.size() - writes);
   if (before / kEvery == (before + tickets.size()) / kEvery) return;
@@ -36,9 +43,9 @@ void LoadMeter::Count(const std::vector<Ticket>& tickets) {
   }
 }
 
-LoadMeter::Load LoadMeter::Take(Duration since_last) {
+LoadMeter::Load LoadMeter::Take(Duration since_last, Duration apply_time) {
   const double seconds = InSeconds(since_last);
-  const auto smooth = [seconds](double& rate, std::uint64_t count) {
+  const auto smooth = [seconds](double& rate, auto count) {
     rate += kNewest * (static_cast<double>(count) / seconds - rate);
     if (count == 0 && rate < kNothing) rate = 0;
     return rate;
@@ -47,6 +54,9 @@ LoadMeter::Load LoadMeter::Take(Duration since_last) {
   const Totals before = std::exchange(taken_, totals());
   load.reads_per_s = smooth(reads_per_s_, taken_.reads - before.reads);
   load.writes_per_s = smooth(writes_per_s_, taken_.writes - before.writes);
+  smooth(write_load_.bytes_per_s, new_bytes_.exchange(0));
+  smooth(write_load_.apply_share, InSeconds(apply_time - std::exchange(apply_time_, apply_time)));
+  if (load.writes_per_s >= 1) load.write_load = write_load_;
   if (load.reads_per_s + load.writes_per_s == 0) return load;
   std::vector<std::string> sample;
   {
@@ -58,7 +68,8 @@ LoadMeter::Load LoadMeter::Take(Duration since_last) {
   const std::string& middle = sample[sample.size() / 2];
   const auto below = static_cast<std::size_t>(
       std::lower_bound(sample.begin(), sample.end(), middle) - sample.begin());
-  if (below >= sample.size() / 4) load.median = middle;
+  std::string boundary = kv::PrefixBoundaryIn(sample);
+  if (boundary != middle || below >= sample.size() / 4) load.median = std::move(boundary);
   return load;
 }
 

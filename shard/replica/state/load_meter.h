@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "shard/api/write_load.h"
 #include "shard/request/pending_batch.h"
 
 namespace flotilla {
@@ -25,9 +26,11 @@ class LoadMeter {
     // An encoded key below which about half of the requests lie; empty: too few, or one key has
     // more than half.
     std::string median;
+    WriteLoad write_load = {};
   };
   // Since the last call, smoothed over some; at a fixed pace by one caller.
-  Load Take(Duration since_last);
+  // `apply_time` is the total since the replica was opened.
+  Load Take(Duration since_last, Duration apply_time = {});
 
   // Since the replica was opened.
   struct Totals {
@@ -47,7 +50,10 @@ class LoadMeter {
  private:
   std::atomic<std::uint64_t> reads_{0};
   std::atomic<std::uint64_t> writes_{0};
+  std::atomic<std::uint64_t> new_bytes_{0};
   Totals taken_;
+  Duration apply_time_{0};
+  WriteLoad write_load_;
   double reads_per_s_ = 0;
   double writes_per_s_ = 0;
 

@@ -17,10 +17,20 @@ ClosedTimes::Closed ClosedTimes::At(raft::Index applied) {
     if (close.index > applied) return false;
     index_ = std::max(index_, close.index);
     closed_.timestamp = std::max(closed_.timestamp, close.timestamp);
-    closed_.asked = std::max(closed_.asked.value_or(close.asked), close.asked);
+    closed_.asked = std::max(closed_.asked, close.asked);
     return true;
   });
   return index_ <= applied ? closed_ : Closed();
+}
+
+std::optional<raft::Index> ClosedTimes::IndexFor(Timestamp at) {
+  std::lock_guard lock(mutex_);
+  if (at <= closed_.timestamp) return index_;
+  std::optional<raft::Index> lowest;
+  for (const Close& close : pending_) {
+    if (at <= close.timestamp) lowest = std::min(lowest.value_or(close.index), close.index);
+  }
+  return lowest;
 }
 
 bool ClosedTimes::StillWanted(MonoTime now, Duration patience) {

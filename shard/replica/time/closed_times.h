@@ -25,8 +25,8 @@ class ClosedTimes {
     raft::Index index;  // no entry after it has a timestamp at or below this one
     Timestamp timestamp;
     // By the clock of this node, before the timestamp was taken: all that had been acknowledged by
-    // then has a smaller one.
-    MonoTime asked;
+    // then has a smaller one. Absent if the timestamp may be older.
+    std::optional<MonoTime> asked = {};
   };
 
   void Note(const Close& close);
@@ -37,6 +37,8 @@ class ClosedTimes {
     std::optional<MonoTime> asked;
   };
   Closed At(raft::Index applied);
+  // The lowest index that is known to close `at`, whether or not it is applied.
+  std::optional<raft::Index> IndexFor(Timestamp at);
 
   // Somebody reads here. True: nobody has for a while, and the closer does not know yet.
   bool Want(MonoTime now) {

@@ -1,7 +1,9 @@
 #!/usr/bin/python3
 """Large ranges of the etcd API: counts, pages and streams, through any node."""
 
+import contextlib
 import itertools
+import signal
 import unittest
 
 import grpc
@@ -20,7 +22,8 @@ def key_of(number):
 
 class Lists(unittest.TestCase):
     def setUp(self):
-        self.cluster = etcd_rig.start_flotilla(self.addCleanup, 3, split_at=["k01000"])
+        self.cluster = etcd_rig.start_flotilla(self.addCleanup, 3, split_at=["k01000"],
+                                               flags=["--threads=6"])
         options = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)]
         self.channels = itertools.cycle(
             [self.enterContext(grpc.insecure_channel(node.etcd, options))
@@ -81,6 +84,47 @@ class Lists(unittest.TestCase):
                               ({"key": b""}, "key is not provided")):
             with self.assertRaisesRegex(grpc.RpcError, error):
                 self.stream(**fields)
+
+    def test_serializable_reads_need_no_quorum_even_after_a_restart(self):
+        survivor = self.cluster.nodes[0]
+        self.channels = itertools.repeat(self.enterContext(grpc.insecure_channel(
+            survivor.etcd, [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
+                            ("grpc.max_reconnect_backoff_ms", 200)])))
+        whole = self.range()
+        # A commit is on a follower's disk once that has the next entry.
+        for key in b"a", b"z":
+            self.kv().Put(pb.PutRequest(key=key), timeout=30)
+            harness.wait_for("the replica", lambda: self.cluster.kvctl(
+                "--keyspace=etcd", "--consistency=eventual", "get", key.decode(),
+                nodes=[survivor], check=False).returncode == 0)
+
+        def has_all():
+            with contextlib.suppress(grpc.RpcError):
+                return self.range(serializable=True, count_only=True).count == KEYS
+
+        for node in self.cluster.others(survivor):
+            node.end()
+        for restart in False, True:
+            if restart:
+                survivor.end(signal.SIGTERM)
+                self.cluster.start(survivor)
+                harness.wait_for("the replay of the log", has_all)
+            self.assertTrue(self.range(serializable=True).kvs == whole.kvs)
+            self.assertEqual(self.range(serializable=True, limit=1).count, KEYS)
+            txn = pb.TxnRequest(
+                success=[{"request_range": {"key": key_of(7), "serializable": True}}])
+            self.assertEqual(self.kv().Txn(txn, timeout=30).responses[0].response_range.count, 1)
+            self.assertEqual(
+                harness.fetch(f"http://{survivor.etcd}/health?serializable=true", 10)[0], 200)
+        with self.assertRaisesRegex(grpc.RpcError, "no leader|timed out"):
+            self.range()
+
+    def test_calls_use_all_lanes(self):
+        for _ in range(9):
+            self.range()
+        page = harness.fetch(f"http://{self.cluster.nodes[0].http}/debug/strands", 10)[1]
+        seconds = [float(line.split()[0]) for line in page.splitlines() if "etcd lists" in line]
+        self.assertEqual([one > 0 for one in seconds], [True] * 3, page)
 
 
 if __name__ == "__main__":

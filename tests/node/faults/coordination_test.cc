@@ -157,8 +157,17 @@ TEST_F(Coordination, TheLagNamesTheShardThatIsDownAndOtherWatchesGoOn) {
 }
 
 TEST_F(Coordination, ALostReadDoesNotStallAWatchThatCatchesUp) {
-  const Timestamp start = world_.Put(0, "before", "v").origin.timestamp;
-  ASSERT_TRUE(world_.Put(0, "missed", "v").status.ok());
+  // Only a node without a replica forwards the read.
+  const kv::KeyspaceId keyspace =
+      world_
+          .Change(0, CreateKeyspaceCall{{.name = "lone", .replicas = 1, .retention = seconds(600)}})
+          .keyspace;
+  const auto put = [&](std::string_view key) {
+    const kv::CommandView command{.keyspace = keyspace, .ops = {{.key = key, .value = "v"}}};
+    return world_.Wait(world_.Begin(0, WriteCall{Bytes(kv::EncodeCommand(command))}));
+  };
+  const AnswerOrigin start = put("before").origin;
+  ASSERT_TRUE(put("missed").status.ok());
   world_.RunFor(seconds(6));
   const auto dropped = std::make_shared<bool>(false);
   world_.network().DropIf([dropped](const raft::PeerMessage& message) {
@@ -170,8 +179,8 @@ TEST_F(Coordination, ALostReadDoesNotStallAWatchThatCatchesUp) {
                });
   });
   const auto sink = std::make_shared<RecordingSink>();
-  const auto stream = world_.node((world_.AwaitLeader() + 1) % 3).feeds().Open(sink);
-  stream->Add({{.after = start}});
+  const auto stream = world_.node((world_.AwaitLeader(-1, start.group) + 1) % 3).feeds().Open(sink);
+  stream->Add({{.range = {keyspace}, .after = start.timestamp}});
   EXPECT_TRUE(world_.Await([&] { return !sink->keys.empty(); }, seconds(6)));
   EXPECT_TRUE(*dropped);
   EXPECT_THAT(sink->keys, testing::ElementsAre("missed"));

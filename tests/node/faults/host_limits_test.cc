@@ -102,6 +102,9 @@ TEST(ReplicaCapacity, ARestartServesTheOldestShardsAndLosesNothing) {
   cluster.AllowOpen(3);
   for (int node = 0; node < 3; ++node) cluster.Restart(node);
   ASSERT_TRUE(cluster.world_.Await([&] { return cluster.world_.AllReady(); }));
+  // The API would refresh the directory before it reports a missing keyspace.
+  ASSERT_TRUE(cluster.world_.Await(
+      [&] { return cluster.world_.node(0).DirectoryView()->Find(keyspace) != nullptr; }));
   EXPECT_EQ(cluster.Get(keyspace, "a"), "a");
   EXPECT_EQ(cluster.OpenOn(0), 3u);
   cluster.AllowOpen(SIZE_MAX);

@@ -67,6 +67,27 @@ TEST_F(WithRevisions, CompactionReleasesExactlyTheHistoryThatNoWatchNeeds) {
             Reason::kBadRequest);
 }
 
+class HeavyWrites : public Shards {
+ protected:
+  HeavyWrites() : Shards(3, Options()) {}
+  static NodeOptions Options() {
+    NodeOptions options;
+    options.balancer.split_write_load.bytes_per_s = 50'000;
+    return options;
+  }
+};
+
+TEST_F(HeavyWrites, SplitAShardBetweenPaths) {
+  const kv::KeyspaceId keyspace = Make({.name = "r", .revision_origin = Timestamp()});
+  for (int i = 0; i < 20'000 && ShardsOf(0, keyspace) == 1; ++i) {
+    const std::string path = i % 5 == 0 ? "/registry/leases/" : "/registry/pods/";
+    world_.Begin(0, Puts(keyspace, {{path + std::to_string(i % 97), std::string(200, 'v')}}));
+    world_.RunFor(std::chrono::milliseconds(2));
+  }
+  const GroupId pods = Ask(0, Puts(keyspace, {{"/registry/pods/0", ""}})).origin.group;
+  EXPECT_EQ(kv::UserKeyAt(world_.node(0).DirectoryView()->Find(pods)->start), "/registry/pods/");
+}
+
 TEST(Revisions, StayBelowTwoToThe53ForSeventeenYears) {
   const std::chrono::years origin(56);
   const Revisions revisions(TimestampAt(origin));

@@ -99,11 +99,13 @@ class NodeWorld {
 
   using Answer = std::shared_ptr<std::optional<GatewayAnswer>>;
 
-  Answer Begin(int node_number, GatewayCall call, Duration timeout = std::chrono::seconds(5)) {
+  Answer Begin(int node_number, GatewayCall call, Duration timeout = std::chrono::seconds(5),
+               ReadBy read_by = ReadBy::kLeader) {
     auto answer = std::make_shared<std::optional<GatewayAnswer>>();
     std::vector<GatewayRequest> requests(1);
     requests[0].deadline = loop_.now() + timeout;
     requests[0].call = std::move(call);
+    requests[0].read_by = read_by;
     node(node_number).gateway().Submit(std::move(requests), std::make_shared<Sink>(answer));
     return answer;
   }

@@ -27,6 +27,19 @@ TEST(AdmissionControl, AdmitsThePrefixThatFitsAndFreesRoomWithEachResponse) {
   EXPECT_EQ(admission.requests_in_flight(), 1u);
 }
 
+TEST(AdmissionControl, EachClassLeavesRoomForTheMoreUrgentOnes) {
+  AdmissionControl admission(8, 1 << 20);
+  for (const auto& [call, admitted] :
+       std::vector<std::pair<GatewayCall, std::size_t>>{{ScanCall{.request = {.limit = 10'000}}, 6},
+                                                        {ChangesCall{{.bulk = true}}, 1},
+                                                        {GetCall{}, 1},
+                                                        {ChangesCall{}, 8}}) {
+    std::vector<GatewayRequest> requests = Numbered(std::vector<GatewayCall>(20, call));
+    admission.Admit(requests, std::make_shared<Responses>());
+    EXPECT_EQ(requests.size(), admitted);
+  }
+}
+
 TEST(AdmissionControl, CountsBytesUntilTheBatchIsReleased) {
   AdmissionControl admission(100, 1'500);
   const auto admit = [&] {

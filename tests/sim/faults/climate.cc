@@ -59,6 +59,7 @@ void DrawFeedLimits(Random& random, Climate& climate) {
     feeds.catch_up_page_bytes = OneOf<std::uint64_t>(random, {8 << 10, 64 << 10});
   }
   if (random.Chance(0.6)) feeds.snapshot_page_rows = OneOf<std::uint32_t>(random, {10, 100});
+  feeds.lanes = feeds.snapshot_page_rows == 10 ? 1 : 3;
   if (random.Chance(0.4)) climate.change_index_bytes = OneOf<std::size_t>(random, {1, 8}) << 10;
 }
 

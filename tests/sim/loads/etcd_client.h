@@ -29,7 +29,7 @@ class EtcdCall final : public etcd::Call {
     std::shared_ptr<void>& frontend = cluster.frontend(node);
     if (frontend == nullptr) {
       frontend = std::make_shared<etcd::Frontend>(
-          etcd::Frontend::Options{.timeout = cluster.etcd_timeout()},
+          etcd::Frontend::Options{.timeout = cluster.etcd_timeout(), .lanes = 2},
           etcd::Frontend::World{.executor = cluster.process(node),
                                 .node = cluster.node(node),
                                 .seed = cluster.life(node)});

@@ -1,0 +1,105 @@
+#include "server/etcd/api/lane.h"
+
+#include <utility>
+
+#include "base/gathering_strand.h"
+
+namespace flotilla::etcd {
+namespace {
+
+constexpr Duration kLeaderPollPeriod = std::chrono::milliseconds(500);
+// An ordinary election ends no stream.
+constexpr int kPollsWithoutLeaderMax = 6;
+
+// The Go client gives up a stream that ends with "no leader", and reopens it after other errors.
+Status ErrorForClient(const Invocation& invocation, const Status& status) {
+  Status error = ToEtcdError(status);
+  const bool goes_on = invocation.method->streams() && !invocation.require_leader;
+  return goes_on && error == ErrorOf(Failure::kNoLeader) ? ErrorOf(Failure::kTimedOut) : error;
+}
+
+}  // namespace
+
+Lane::Lane(std::string_view name, const Frontend::Options& options, const Frontend::World& world,
+           SharedState* shared, std::uint64_t seed)
+    : shared_(shared),
+      strand_(std::make_unique<GatheringStrand>(world.executor->NewStrand(name))),
+      backend_(options.keyspace, options.timeout, world.node, &shared->known_time, strand_.get(),
+               seed),
+      scope_(strand_.get()) {}
+
+void Lane::Start(Invocation invocation, Context context, Status admitted) {
+  context.lane_backend = &backend_;
+  strand_->Post([this, invocation = std::move(invocation), context = std::move(context),
+                 admitted = std::move(admitted)]() mutable {
+    if (scope_.stopping()) admitted = ErrorOf(Failure::kStopped);
+    if (admitted.ok()) return scope_.Spawn(Serve(std::move(invocation), std::move(context)));
+    context.Close();
+    invocation.call->End(ErrorForClient(invocation, admitted), nullptr);
+  });
+}
+
+Task<> Lane::Serve(Invocation invocation, Context context) {
+  const MethodInfo& method = *invocation.method;
+  const MonoTime begun = backend_.client().Now();
+  const std::uint64_t serial = next_serial_++;
+  if (method.lasts()) lasting_[serial] = &invocation;
+  const std::unique_ptr<Message> response(method.streams() ? nullptr : method.response->New());
+  const Status status = co_await Run(&invocation, &context, response.get());
+  if (method.lasts()) lasting_.erase(serial);
+  context.Close();
+  if (shared_->metrics != nullptr && method.metric) {
+    shared_->metrics->Count(method.metric, WithReason(status), backend_.client().Now() - begun);
+  }
+  context.BeginSending();
+  invocation.call->End(
+      ErrorForClient(invocation, IsEtcdError(status) ? status : context.permit.Redact(status)),
+      status.ok() ? response.get() : nullptr);
+}
+
+Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* response) {
+  const MethodInfo& method = *invocation->method;
+  if (method.lasts() && draining_) co_return ErrorOf(Failure::kStopped);
+  if (invocation->require_leader) {
+    if (!backend_.node().HasLeader()) co_return ErrorOf(Failure::kNoLeader);
+    if (method.lasts() && !std::exchange(monitoring_, true)) scope_.Spawn(MonitorLeader());
+  }
+  context->keyspace = backend_.FindKeyspace().value_or(Keyspace());
+  if (!context->keyspace.id && method.kind >= MethodInfo::Kind::kUnary) {
+    CO_ASSIGN_OR_RETURN(context->keyspace, co_await backend_.OpenKeyspace());
+  }
+  std::optional<MemoryQueue::Claim> running;
+  if (context->is_large()) {
+    running.emplace(shared_->requests, context->call);
+    CO_RETURN_IF_ERROR(co_await context->AwaitTurn(&*running));
+  }
+  Status status = co_await method.serve(context, invocation->request.get(), response);
+  co_return status;
+}
+
+Task<> Lane::MonitorLeader() {
+  for (int polls = 0; !lasting_.empty();) {
+    const bool go_on = co_await SleepFor(kLeaderPollPeriod);
+    if (!go_on) break;
+    polls = backend_.node().HasLeader() ? 0 : polls + 1;
+    if (polls < kPollsWithoutLeaderMax) continue;
+    for (const auto& [serial, invocation] : lasting_) {
+      if (invocation->require_leader) invocation->call->Abort(ErrorOf(Failure::kNoLeader));
+    }
+  }
+  monitoring_ = false;
+}
+
+void Lane::Drain() {
+  strand_->Post([this] {
+    draining_ = true;
+    for (const auto& [serial, invocation] : lasting_)
+      invocation->call->Abort(ErrorOf(Failure::kStopped));
+  });
+}
+
+void Lane::Stop(Closure done) {
+  strand_->Post([this, done = std::move(done)]() mutable { scope_.Stop(std::move(done)); });
+}
+
+}  // namespace flotilla::etcd

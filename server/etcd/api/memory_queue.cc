@@ -1,0 +1,97 @@
+#include "server/etcd/api/memory_queue.h"
+
+#include <chrono>
+#include <utility>
+#include <vector>
+
+namespace flotilla::etcd {
+namespace {
+
+constexpr std::size_t kWaitingClaimsMax = 4096;
+// A client has this long to read a response, and as long again as it takes at 10 MB/s.
+constexpr Duration kSendingTimeMin = std::chrono::seconds(5);
+constexpr Duration kSendingTimePerByte = std::chrono::nanoseconds(100);
+
+}  // namespace
+
+MemoryQueue::Claim::Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder)
+    : memory_(std::move(memory)), serial_(memory_->Add(std::move(holder))) {}
+
+MemoryQueue::Claim::~Claim() {
+  BeginSending(0, MonoTime());
+  const MutexLock lock(memory_->mutex_);
+  memory_->entries_.erase(serial_);
+}
+
+bool MemoryQueue::Claim::TryGrow(std::size_t bytes, MonoTime now) {
+  MemoryQueue& all = *memory_;
+  bool granted = false;
+  {
+    const MutexLock lock(all.mutex_);
+    Entry& entry = all.entries_.at(serial_);
+    if (bytes <= entry.bytes) return true;
+    all.waiting_.insert(serial_);
+    if (*all.waiting_.begin() != serial_) return false;
+    const std::size_t others = all.bytes_ - entry.bytes;
+    granted = others + (*all.growing_.begin() == serial_ ? 0 : bytes) <= all.bytes_max_;
+    if (granted) {
+      entry.bytes = bytes;
+      all.bytes_ = others + bytes;
+      all.waiting_.erase(serial_);
+    }
+  }
+  granted ? all.WakeFirst() : all.EvictOverdue(now);
+  return granted;
+}
+
+void MemoryQueue::Claim::BeginSending(std::size_t bytes, MonoTime now) {
+  MemoryQueue& all = *memory_;
+  {
+    const MutexLock lock(all.mutex_);
+    Entry& entry = all.entries_.at(serial_);
+    all.bytes_ = all.bytes_ + bytes - std::exchange(entry.bytes, bytes);
+    entry.evict_at =
+        now + kSendingTimeMin + static_cast<Duration::rep>(bytes) * kSendingTimePerByte;
+    all.growing_.erase(serial_);
+    all.waiting_.erase(serial_);
+  }
+  all.WakeFirst();
+}
+
+bool MemoryQueue::IsQueueFull() const {
+  const MutexLock lock(mutex_);
+  return waiting_.size() >= kWaitingClaimsMax;
+}
+
+std::uint64_t MemoryQueue::Add(std::weak_ptr<Holder> holder) {
+  const MutexLock lock(mutex_);
+  entries_[next_serial_].holder = std::move(holder);
+  growing_.insert(next_serial_);
+  return next_serial_++;
+}
+
+void MemoryQueue::WakeFirst() {
+  std::shared_ptr<Holder> first;
+  {
+    const MutexLock lock(mutex_);
+    if (!waiting_.empty()) first = entries_.at(*waiting_.begin()).holder.lock();
+  }
+  if (first != nullptr) first->Wake();
+}
+
+void MemoryQueue::EvictOverdue(MonoTime now) {
+  std::vector<std::weak_ptr<Holder>> overdue;
+  {
+    const MutexLock lock(mutex_);
+    for (auto& [serial, entry] : entries_) {
+      if (entry.bytes == 0 || entry.evict_at > now) continue;
+      entry.evict_at = MonoTime::max();
+      overdue.push_back(entry.holder);
+    }
+  }
+  for (const std::weak_ptr<Holder>& one : overdue) {
+    if (const std::shared_ptr<Holder> holder = one.lock()) holder->Evict();
+  }
+}
+
+}  // namespace flotilla::etcd

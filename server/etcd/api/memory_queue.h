@@ -1,0 +1,79 @@
+// MemoryQueue: a budget for which calls wait. A node has one for its large requests while they
+// run, and two for its large responses, from their first page until they have been sent.
+//
+// The size of a response is known only at its end, so calls that each hold a part of the budget
+// could wait for each other. Therefore the oldest may exceed the budget, and the total is bounded
+// by the budget and one response. Calls are served in the order of their first request.
+//
+// Any thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <set>
+
+#include "base/clock.h"
+#include "base/mutex.h"
+
+namespace flotilla::etcd {
+
+class MemoryQueue {
+ public:
+  class Holder {
+   public:
+    virtual ~Holder() = default;
+    // Claim::TryGrow() may succeed now.
+    virtual void Wake() = 0;
+    // Drops a response that its client does not read.
+    virtual void Evict() {}
+  };
+
+  // One call's part, which it returns when it is destroyed.
+  class Claim {
+   public:
+    Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder);
+    ~Claim();
+    Claim(const Claim&) = delete;
+    Claim& operator=(const Claim&) = delete;
+
+    // Raises the claim to at least `bytes`, or returns false and keeps its place in the queue.
+    bool TryGrow(std::size_t bytes, MonoTime now);
+    // The response has this size, and leaves the queue. If its client reads too slowly from now on
+    // while other calls wait, it is evicted.
+    void BeginSending(std::size_t bytes, MonoTime now);
+
+   private:
+    const std::shared_ptr<MemoryQueue> memory_;
+    const std::uint64_t serial_;
+  };
+
+  explicit MemoryQueue(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  // Whether so many calls wait that further ones should be refused.
+  bool IsQueueFull() const;
+
+ private:
+  struct Entry {
+    std::weak_ptr<Holder> holder;
+    std::size_t bytes = 0;
+    MonoTime evict_at = MonoTime::max();
+  };
+
+  std::uint64_t Add(std::weak_ptr<Holder> holder);
+  // Call these two without the mutex, because a holder's last reference owns its claim.
+  void WakeFirst();
+  void EvictOverdue(MonoTime now);
+
+  const std::size_t bytes_max_;
+  mutable Mutex mutex_;
+  std::uint64_t next_serial_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::map<std::uint64_t, Entry> entries_ ABSL_GUARDED_BY(mutex_);
+  // The claims that may still grow, and those of them that wait.
+  std::set<std::uint64_t> growing_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::uint64_t> waiting_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla::etcd

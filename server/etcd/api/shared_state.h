@@ -1,0 +1,103 @@
+// What the calls of all lanes share. Any thread.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+
+#include "base/mutex.h"
+#include "server/auth/passwords.h"
+#include "server/etcd/api/backend.h"
+#include "server/etcd/api/memory_queue.h"
+#include "server/metrics/request_metrics.h"
+
+namespace flotilla::etcd {
+
+// The number of keys in the rest of recent paged ranges. Each page reports it.
+class RemainingCounts {
+ public:
+  // A timestamp, a start and an end.
+  using Rest = std::tuple<Timestamp, std::string, std::string>;
+
+  void Add(Rest rest, std::int64_t count) {
+    constexpr std::size_t kCountsMax = 256;
+    const MutexLock lock(mutex_);
+    if (counts_.size() == kCountsMax) counts_.erase(counts_.begin());
+    counts_[std::move(rest)] = count;
+  }
+  std::optional<std::int64_t> Take(const Rest& rest) {
+    const MutexLock lock(mutex_);
+    const auto found = counts_.extract(rest);
+    return found ? std::optional(found.mapped()) : std::nullopt;
+  }
+
+ private:
+  Mutex mutex_;
+  std::map<Rest, std::int64_t> counts_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Kubernetes reads a prefix as a key to learn the present revision, and then waits until its watch
+// of the prefix has reached that. This tells such watches of the read.
+class ReadListeners {
+ public:
+  // It runs on the reader's thread, under a lock.
+  using Listener = std::function<void(Timestamp)>;
+  using Map = std::multimap<std::string, Listener, std::less<>>;
+
+  Map::iterator Add(std::string_view prefix, Listener listener) {
+    const MutexLock lock(mutex_);
+    return listeners_.emplace(WithoutSlash(prefix), std::move(listener));
+  }
+  void Remove(Map::iterator listener) {
+    const MutexLock lock(mutex_);
+    listeners_.erase(listener);
+  }
+  void OnRead(std::string_view key, Timestamp at) {
+    const MutexLock lock(mutex_);
+    const auto [first, last] = listeners_.equal_range(WithoutSlash(key));
+    for (auto listener = first; listener != last; ++listener) listener->second(at);
+  }
+
+ private:
+  static std::string_view WithoutSlash(std::string_view prefix) {
+    return prefix.substr(0, prefix.size() - (prefix.ends_with('/') ? 1 : 0));
+  }
+
+  Mutex mutex_;
+  Map listeners_ ABSL_GUARDED_BY(mutex_);
+};
+
+struct SharedState {
+  // Both are null without access control.
+  auth::AccessControl* access = nullptr;
+  auth::Passwords* passwords = nullptr;
+  // Optional.
+  RequestMetrics* metrics = nullptr;
+  // See Frontend::Options.
+  std::size_t memory_bytes = 0;
+  std::shared_ptr<MemoryQueue> responses = std::make_shared<MemoryQueue>(memory_bytes / 8);
+  // For the responses of one page, which do not wait for the longer ones.
+  std::shared_ptr<MemoryQueue> pages = std::make_shared<MemoryQueue>(memory_bytes / 32);
+  // A write is copied several times on its way to the disk, and delays the later ones of its shard.
+  std::shared_ptr<MemoryQueue> requests =
+      std::make_shared<MemoryQueue>(std::min<std::size_t>(memory_bytes / 32, 128 << 20));
+  // The sum of Context::request_bytes.
+  std::atomic<std::size_t> request_bytes = 0;
+  // The events that watches have given to their transports, and that have not left yet.
+  std::atomic<std::size_t> unsent_event_bytes = 0;
+  std::atomic<std::size_t> open_calls = 0;
+  KnownTime known_time = {};
+  RemainingCounts remaining_counts = {};
+  ReadListeners read_listeners = {};
+};
+
+}  // namespace flotilla::etcd

@@ -1,0 +1,165 @@
+// Reads and watches of the etcd API through a follower.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "server/etcd/api/backend.h"
+#include "tests/node/system/shards.h"
+#include "tests/sim/loads/etcd_client.h"
+
+namespace flotilla {
+namespace {
+
+class LocalReads : public Shards {
+ protected:
+  LocalReads() : Shards(3) {
+    keyspace_ = Make({.name = "etcd", .split_keys = {"m"}, .revision_origin = Timestamp()});
+    group_ = Ask(0, Puts(keyspace_, {{"a", "first"}})).origin.group;
+    leader_ = world_.AwaitLeader(-1, group_);
+    follower_ = (leader_ + 1) % 3;
+    world_.RunFor(std::chrono::seconds(1));
+  }
+
+  Timestamp Put(const std::string& key, const std::string& value) {
+    return Ask(leader_, Puts(keyspace_, {{key, value}})).origin.timestamp;
+  }
+  GatewayAnswer ReadAt(Timestamp at) {
+    return world_.Wait(world_.Begin(follower_,
+                                    GetCall{.keyspace = keyspace_, .key = "a", .as_of = at},
+                                    std::chrono::seconds(5), ReadBy::kNearest));
+  }
+  template <class Response>
+  Response Next(sim::EtcdCall& call) {
+    std::optional<Response> response;
+    world_.Await([&] { return response || (response = call.Take<Response>()) || call.end(); });
+    EXPECT_TRUE(response) << call.end().value_or(Status());
+    return response.value_or(Response());
+  }
+  etcd::pb::RangeResponse List(bool serializable = false) {
+    etcd::pb::RangeRequest request;
+    request.set_key("a");
+    request.set_range_end("z");
+    request.set_serializable(serializable);
+    return Next<etcd::pb::RangeResponse>(
+        *sim::EtcdCall::Start(world_.cluster(), follower_, "kv/range", &request));
+  }
+  std::shared_ptr<sim::EtcdCall> Watch(std::int64_t start = 0) {
+    etcd::pb::WatchRequest request;
+    request.mutable_create_request()->set_key("a");
+    request.mutable_create_request()->set_start_revision(start);
+    auto call = sim::EtcdCall::Start(world_.cluster(), follower_, "watch");
+    call->Request(request);
+    EXPECT_TRUE(Next<etcd::pb::WatchResponse>(*call).created());
+    return call;
+  }
+  std::string NextValue(sim::EtcdCall& watch) {
+    const auto response = Next<etcd::pb::WatchResponse>(watch);
+    return response.events().empty() ? "(none)" : response.events(0).kv().value();
+  }
+  // The follower still gets heartbeats.
+  void WithholdEntries() {
+    world_.network().DropIf(
+        [to = world_.IdentityOf(follower_), group = group_](const raft::PeerMessage& message) {
+          const auto* const one = std::get_if<raft::GroupMessage>(&message.payload);
+          return message.to == to && one != nullptr && one->group == group &&
+                 std::holds_alternative<raft::AppendRequest>(one->message.body);
+        });
+  }
+
+  kv::KeyspaceId keyspace_{0};
+  GroupId group_;
+  int leader_ = 0;
+  int follower_ = 0;
+};
+
+TEST_F(LocalReads, NoValueComesFromTheLeader) {
+  const auto bytes = std::make_shared<std::size_t>();
+  world_.network().DropIf([bytes](const raft::PeerMessage& message) {
+    if (const auto* const call = std::get_if<raft::Call>(&message.payload))
+      *bytes += call->body.size();
+    return false;
+  });
+  const auto watch = Watch();
+  const std::int64_t start = List().header().revision();
+  for (const char letter : {'x', 'y', 'z'}) {
+    const std::string value(100'000, letter);
+    EXPECT_EQ(ReadAt(Put("a", value)).origin.node, world_.IdentityOf(follower_));
+    EXPECT_TRUE(List().kvs(0).value() == value);
+    EXPECT_TRUE(NextValue(*watch) == value);
+  }
+  EXPECT_EQ(NextValue(*Watch(start)).back(), 'x');
+  EXPECT_LT(*bytes, 100'000u);
+}
+
+TEST_F(LocalReads, AnEventWaitsForNoTick) {
+  const auto watch = Watch();
+  for (int i = 0; i < 30; ++i) {
+    world_.RunFor(std::chrono::milliseconds(333));
+    Put("a", std::to_string(i));
+    world_.RunFor(std::chrono::milliseconds(4));
+    ASSERT_TRUE(watch->Take<etcd::pb::WatchResponse>()) << i;
+  }
+}
+
+TEST_F(LocalReads, ALaggingFollowerFallsBackToTheLeader) {
+  const auto watch = Watch();
+  WithholdEntries();
+  const MonoTime begun = world_.loop().now();
+  EXPECT_EQ(NodeWorld::ValueOf(ReadAt(Put("a", "new"))), "new");
+  EXPECT_LT(world_.loop().now() - begun, std::chrono::milliseconds(200));
+  EXPECT_EQ(NextValue(*watch), "new");
+  EXPECT_LT(world_.loop().now() - begun, std::chrono::milliseconds(1500));
+}
+
+TEST_F(LocalReads, AWatchFromAReadWithoutAQuorumMissesNothing) {
+  WithholdEntries();
+  Put("a", "missed");
+  Put("n", "later");
+  world_.RunFor(std::chrono::milliseconds(100));
+  world_.CutOff(follower_);
+  const etcd::pb::RangeResponse stale = List(/*serializable=*/true);
+  ASSERT_EQ(stale.count(), 2);
+  EXPECT_EQ(stale.kvs(0).value(), "first");
+  world_.network().HealAll();
+  world_.RunFor(std::chrono::seconds(5));
+  EXPECT_EQ(NextValue(*Watch(stale.header().revision() + 1)), "missed");
+}
+
+TEST_F(LocalReads, ASerializableReadAfterARestartWaitsForTheQuorum) {
+  // This entry brings the keyspace's commit to the follower's disk.
+  Make({.name = "other"});
+  world_.RunFor(std::chrono::seconds(1));
+  world_.cluster().Kill(follower_);
+  Put("a", "new");
+  ASSERT_TRUE(world_.cluster().Start(follower_));
+  world_.Await([&] { return world_.node(follower_).DirectoryView()->Find(keyspace_) != nullptr; });
+  const etcd::pb::RangeResponse response = List(/*serializable=*/true);
+  ASSERT_EQ(response.count(), 1);
+  EXPECT_EQ(response.kvs(0).value(), "new");
+}
+
+// The result of so many predicates is derived from reads.
+TEST_F(LocalReads, TheReportedBranchIsTheOneTakenWhileAKeyExpires) {
+  etcd::pb::TxnRequest txn;
+  etcd::pb::Compare& exists = *txn.add_compare();
+  exists.set_key("b");
+  exists.set_range_end("c");
+  exists.set_result(etcd::pb::Compare::GREATER);
+  for (const bool succeeded : {true, false}) {
+    auto& put = *(succeeded ? txn.add_success() : txn.add_failure())->mutable_request_put();
+    put.set_key("a");
+    put.set_value(succeeded ? "success" : "failure");
+  }
+  for (int i = 0; i < 40; ++i) txn.add_success()->mutable_request_txn();
+  for (std::uint64_t i = 0; i < 100; ++i) {
+    const kv::CommandView command{.keyspace = keyspace_,
+                                  .ops = {{.key = "b", .ttl_ms = 1 + i % 10}}};
+    Ask(leader_, WriteCall{Bytes(kv::EncodeCommand(command))});
+    const auto response = Next<etcd::pb::TxnResponse>(
+        *sim::EtcdCall::Start(world_.cluster(), leader_, "kv/txn", &txn));
+    ASSERT_EQ(List().kvs(0).value(), response.succeeded() ? "success" : "failure");
+  }
+}
+
+}  // namespace
+}  // namespace flotilla
