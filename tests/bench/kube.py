@@ -2,6 +2,10 @@
 """Measures Kubernetes' requests beside etcd. docs/kubernetes-speed.md has the method."""
 
 import argparse
+import functools
+import json
+import os
+import signal
 
 from servers import WORK, harness
 
@@ -96,34 +100,81 @@ def largest(passes, start, steps):
 
 def mix(run, args):
     """All traffic together, from --nodes on, to find the largest cluster within the objectives."""
-    for name in SYSTEMS:
+    for name in args.system or SYSTEMS:
         nodes = largest(lambda n: carries(run, name, n, args.period), args.nodes, args.steps)
         run.table.note(f"{name}: the most nodes that kept the objectives", f"{nodes:,}")
 
 
+def strand_seconds(node):
+    page = harness.fetch(f"http://{node.http}/debug/strands", 10)[1]
+    return {name: float(time) for time, name in (line.split("\t") for line in page.splitlines())}
+
+
+def strands(run, args):
+    """The busiest strand's share of a node's CPU time in the mix, with 16 threads and shards."""
+    pods = [f"/registry/pods/ns{number:02}" for number in range(4, 50, 4)]
+    with run.servers("--threads=16") as bench:
+        result = measure(start_flotilla(bench, RESOURCES + pods), "mix", nodes=args.nodes,
+                         seconds=args.period)
+        assert "failed_after_s" not in result, result
+        for node in bench.nodes:
+            total = node.cpu_seconds()
+            busiest = sorted(strand_seconds(node).items(), key=lambda one: -one[1])[:3]
+            run.table.note(f"busiest strands of node {bench.nodes.index(node) + 1}", ", ".join(
+                f"{name}: {seconds / total:.1%}" for name, seconds in busiest), "15%")
+
+
+def kill_leader(system):
+    """For Flotilla, that is the node with the timestamp oracle."""
+    for endpoint, pid in zip(system.endpoints.split(","), system.pids):
+        [one] = json.loads(harness.run("etcdctl", "--endpoints", endpoint, "--command-timeout=60s",
+                                       "--dial-timeout=60s", "endpoint", "status", "-w", "json"))
+        if one["Status"]["leader"] == one["Status"]["header"]["member_id"]:
+            return os.kill(int(pid), signal.SIGKILL)
+    raise AssertionError("no member is the leader")
+
+
+def server(run, args):
+    """A real API server with --nodes nodes, for --minutes, through its restart and a kill."""
+    import kube_server  # It needs Debian's python3-etcd3.
+    for name in args.system or SYSTEMS:
+        with run.servers("--memory=2GiB") as bench:
+            system = start_flotilla(bench) if name == "Flotilla" else SYSTEMS[name](bench)
+            figures = kube_server.hold(bench, system, functools.partial(kill_leader, system),
+                                       args.nodes, 60 * args.minutes)
+            peaks = harness.run("grep", "-h", "VmHWM",
+                                *(f"/proc/{pid}/status" for pid in system.pids)).split()[1::3]
+            figures["peak memory of a node, MiB"] = f"{max(map(int, peaks)) >> 10:,}"
+            for what, text in figures.items():
+                run.table.note(f"{name}, {args.nodes:,} nodes: {what}", text)
+
+
 def main():
-    parts = {part.__name__: part for part in (rows, trips, mix)}
+    parts = {part.__name__: part for part in (rows, trips, mix, strands, server)}
     parser = argparse.ArgumentParser(
         prog="./dev bench kube", description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
-        epilog="parts:" + "".join(f"\n  {name:6} {part.__doc__}" for name, part in parts.items()))
-    parser.add_argument("parts", nargs="*", metavar="PART", help="default: all")
+        epilog="parts:" + "".join(f"\n  {name:7} {part.__doc__}" for name, part in parts.items()))
+    parser.add_argument("parts", nargs="*", metavar="PART", help="default: all but server")
     for name, default, text in (
             ("nodes", 1000, "the first size of the mix"), ("steps", 5, "how many sizes it tries"),
             ("period", 300, "the seconds of one mix, in which each periodic task runs once"),
             ("objects", 20_000, "the smaller number of pods in the rows, at least 1,000"),
+            ("minutes", 30, "of the part server"),
             ("rounds", 3, "of the rows"), ("seconds", 3, "of one row")):
         parser.add_argument(f"--{name}", type=positive(int), default=default, metavar="N",
                             help=f"{text}; default: {default}")
     parser.add_argument("--kvd", action="append", default=[], metavar="FLAG",
                         help="a further flag of kvd, as in --kvd=--threads=4")
+    parser.add_argument("--system", action="append", choices=SYSTEMS,
+                        help="the only system of the parts mix and server")
     args = parser.parse_args()
     if unknown := set(args.parts) - set(parts):
         parser.error(f"there is no part {min(unknown)}; choose from {', '.join(parts)}")
     if args.objects < 1000 or args.period < 10:
         parser.error("--objects must be at least 1000, and --period at least 10")
     run = Run(args.rounds, args.seconds, 1, args.kvd, {})
-    for name in args.parts or parts:
+    for name in args.parts or list(parts)[:-1]:
         parts[name](run, args)
     print(f"\n{run.table.markdown()}")
 

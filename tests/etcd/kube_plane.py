@@ -119,10 +119,11 @@ class ControlPlane:
         command = [PROGRAMS / name, "--bind-address=127.0.0.1", *flags]
         return store.Background(self.add_cleanup, self.directory, command, self.env)
 
-    def start_api_server(self, urls, event_ttl_seconds):
+    def start_api_server(self, urls, event_ttl_seconds, compaction_seconds=COMPACTION_SECONDS,
+                         start_seconds=120):
         server = self.start(
             "kube-apiserver", f"--etcd-servers={','.join(urls)}", f"--secure-port={self.port}",
-            f"--etcd-compaction-interval={COMPACTION_SECONDS}s",
+            f"--etcd-compaction-interval={compaction_seconds}s",
             f"--event-ttl={event_ttl_seconds}s",
             # Lists and watches of secrets go straight to the store.
             "--watch-cache-sizes=secrets#0",
@@ -136,7 +137,7 @@ class ControlPlane:
             "--shutdown-watch-termination-grace-period=1s",
             # No kubelet reports that the nodes are ready.
             "--disable-admission-plugins=TaintNodesByCondition")
-        server.wait_for("the API server", lambda: self.api.status("/readyz") == 200, 120)
+        server.wait_for("the API server", lambda: self.api.status("/readyz") == 200, start_seconds)
         return server
 
     def start_component(self, name, *flags):
