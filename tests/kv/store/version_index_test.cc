@@ -249,8 +249,7 @@ TEST(VersionIndex, AShardIsSplitBetweenPathsIfBothSidesGetEnough) {
 
 // A compaction may choose its tables before a flush, and learn the safe point after it.
 TEST(VersionIndex, ACompactionBetweenSlicesRevivesNoKey) {
-  std::string path = testing::TempDir() + "index-XXXXXX";
-  ASSERT_NE(mkdtemp(path.data()), nullptr);
+  const std::string path = testing::TempDir() + "index-" + std::to_string(SeedFromSystem());
   const absl::Cleanup remove = [&] { std::filesystem::remove_all(path); };
   const auto collector = std::make_shared<CollectorState>();
   StoreOptions options;
