@@ -148,8 +148,7 @@ enum class ReadBy : std::uint8_t {
   // that is not before what its session has seen, and not too long ago.
   kAnyReplica = 2,
   // For a read at a timestamp, or a tail read. The result is that of kLeader, but it comes from
-  // this
-  // node's replica unless that lags.
+  // this node's replica unless that lags.
   kNearest = 3,
 };
 
