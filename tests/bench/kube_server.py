@@ -21,10 +21,16 @@ SENDERS = 50
 PODS_PER_NODE = 30
 PREFIXES = {"small-pod": "pods/default", "node": "minions", "lease": "leases/default"}
 CHECKS = 'apiserver_storage_consistency_checks_total.*resource="pods",status="{}"'
+UPDATES = 'etcd_request_duration_seconds_bucket.*operation="update",resource="leases",le="{}"'
+COMPACTION_SECONDS = 300
 
 
 def name_of(kind, number):
     return f"{kind}-{number // 20:010x}-{number:010x}"
+
+
+def connect(endpoint):
+    return grpc.insecure_channel(endpoint, [("grpc.enable_http_proxy", 0)])
 
 
 def fill(endpoint, kind, count):
@@ -45,8 +51,7 @@ def fill(endpoint, kind, count):
                              "value": vary(name.encode().join(parts), b"q")}}
             for name in names]), timeout=60)
 
-    with (grpc.insecure_channel(endpoint, [("grpc.enable_http_proxy", 0)]) as channel,
-          concurrent.futures.ThreadPoolExecutor(8) as pool):
+    with connect(endpoint) as channel, concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(write_workload, range(0, count, 20)))
 
 
@@ -97,6 +102,18 @@ class Heartbeats:
             api.connection.close()
 
 
+def read(endpoint, revision=0):
+    """Returns the present revision, or None if `revision` is compacted."""
+    with connect(endpoint) as channel:
+        try:
+            request = pb.RangeRequest(key=b"/", revision=revision)
+            return pb.KVStub(channel).Range(request, timeout=60).header.revision
+        except grpc.RpcError as error:
+            if "compacted" not in error.details():
+                raise
+            return None
+
+
 def hold(bench, system, kill_leader, nodes, seconds):
     """Returns figures by name. Fails if an object is lost, or the cache differs from the store."""
     endpoints = system.endpoints.split(",")
@@ -104,11 +121,12 @@ def hold(bench, system, kill_leader, nodes, seconds):
         fill(endpoints[0], kind, nodes * (PODS_PER_NODE if kind == "small-pod" else 1))
     plane = ControlPlane(bench.addCleanup, WORK)
     api, heartbeats = plane.api, Heartbeats(plane, nodes)
-    starts, checks = [], collections.Counter()
+    starts, checks, updates = [], collections.Counter(), collections.Counter()
+    filled = read(endpoints[0])
     for halfway in (lambda: None), kill_leader:
         begun = time.monotonic()
         server = plane.start_api_server([f"http://{one}" for one in endpoints], 3600,
-                                        compaction_seconds=300, start_seconds=600)
+                                        compaction_seconds=COMPACTION_SECONDS, start_seconds=600)
         # A list with a selector is refused until the cache is complete.
         server.wait_for("the cache of pods", lambda: api.status(
             path_of("pods"), labelSelector="none", resourceVersion=0) == 200, 600)
@@ -117,6 +135,11 @@ def hold(bench, system, kill_leader, nodes, seconds):
         api.connection.close()
         for status in "success", "error", "failure":
             checks[status] += api.metric(CHECKS.format(status))
+        for bound in "0.1", "1", ".Inf":
+            updates[bound] += api.metric(UPDATES.format(bound))
+        # The API server's first compaction comes after two of its intervals.
+        if halfway is not kill_leader and seconds / 2 >= 3 * COMPACTION_SECONDS:
+            assert read(endpoints[0], filled) is None, "the API server has not compacted"
         pods = api.get(path_of("pods"), limit=1)["metadata"]["remainingItemCount"] + 1
         assert pods == nodes * PODS_PER_NODE and not checks["failure"], (pods, checks)
         for stored in api.list(path_of("leases", "default"))[1]:
@@ -129,4 +152,6 @@ def hold(bench, system, kill_leader, nodes, seconds):
             "p50; p99; maximum of a heartbeat, ms": "; ".join(
                 f"{1000 * latencies[(len(latencies) - 1) * part // 100]:,.0f}"
                 for part in (50, 99, 100)),
+            "updates that the API server timed above 0.1 s; 1 s": "; ".join(
+                f"{1 - updates[bound] / updates['.Inf']:.2%}" for bound in ("0.1", "1")),
             "checks of the pods' cache; errors": f"{checks['success']:.0f}; {checks['error']:.0f}"}
