@@ -514,12 +514,13 @@ void Database::EndCompactions() {
   rocksdb::CancelAllBackgroundWork(db_.get(), /*wait=*/false);
 }
 
-void Database::PrepareForLoad(bool reads) {
+void Database::PrepareForLoad(bool reads, bool compress) {
   const std::string keep = reads ? "kFlushOnly" : "kDisable";
-  db_->SetOptions(versions_,
-                  {{"memtable_prefix_bloom_size_ratio", "0.01"},
-                   {"block_based_table_factory", "{prepopulate_block_cache=" + keep + ";}"}})
-      .PermitUncheckedError();
+  std::unordered_map<std::string, std::string> options{
+      {"memtable_prefix_bloom_size_ratio", "0.01"},
+      {"block_based_table_factory", "{prepopulate_block_cache=" + keep + ";}"}};
+  if (compress) options["compression_per_level"] = "kLZ4Compression";
+  db_->SetOptions(versions_, options).PermitUncheckedError();
 }
 
 }  // namespace flotilla::kv

@@ -151,8 +151,9 @@ class Database {
   bool MayWait() const { return monitor_->MayWait(); }
   // Much is written from here on: further memtables get a bloom filter, which costs memory.
   // `reads`: and read as well, so that the blocks of a flush go into the block cache; the page
-  // cache does not have them. Waits for the disk. Best effort.
-  void PrepareForLoad(bool reads);
+  // cache does not have them. With `compress`, the upper levels are compressed too. Waits for the
+  // disk. Best effort.
+  void PrepareForLoad(bool reads, bool compress);
 
  private:
   static constexpr Timestamp kNotIndexed{UINT64_MAX};

@@ -10,6 +10,7 @@
 #include "kv/engine/engine_version.h"
 #include "kv/engine/file_ops.h"
 #include "kv/engine/inline_env.h"
+#include "kv/format/key_codec.h"
 #include "raft/state_machine.h"
 
 namespace flotilla::kv {
@@ -103,7 +104,7 @@ Status Engine::PrepareToWrite() {
   must_resume_ = false;
   if (MustPrepareForLoad()) {
     prepared_leading_ = leading_;
-    strand_database().PrepareForLoad(leading_);
+    strand_database().PrepareForLoad(leading_, HasRevisions(KeyspaceOf(strand_range().start)));
   }
   // This imitates RocksDB, which stops a writer that its flushes cannot keep up with.
   const bool stalled = inline_background_work() && unflushed_.load() > 4 * options_.memtable_bytes;

@@ -19,6 +19,10 @@
 namespace flotilla::kv {
 namespace {
 
+// For keyspaces with revisions. Their objects have a few KB and resemble their neighbors, so a
+// block compresses well only if it holds several.
+constexpr std::size_t kObjectBlockBytes = 16 << 10;
+
 // Bloom filters and point reads use this prefix of a version's key.
 class KeyWithoutTimestamp final : public rocksdb::SliceTransform {
  public:
@@ -39,20 +43,29 @@ class LargeRowsBeginBlocks final : public rocksdb::FlushBlockPolicyFactory {
   rocksdb::FlushBlockPolicy* NewFlushBlockPolicy(
       const rocksdb::BlockBasedTableOptions& table,
       const rocksdb::BlockBuilder& block) const override {
-    return new Policy(rocksdb::FlushBlockBySizePolicyFactory().NewFlushBlockPolicy(table, block));
+    const rocksdb::FlushBlockBySizePolicyFactory by_size;
+    rocksdb::BlockBasedTableOptions wide = table;
+    wide.block_size = kObjectBlockBytes;
+    return new Policy(by_size.NewFlushBlockPolicy(table, block),
+                      by_size.NewFlushBlockPolicy(wide, block));
   }
 
  private:
   class Policy final : public rocksdb::FlushBlockPolicy {
    public:
-    explicit Policy(rocksdb::FlushBlockPolicy* by_size) : by_size_(by_size) {}
+    Policy(rocksdb::FlushBlockPolicy* by_size, rocksdb::FlushBlockPolicy* wide)
+        : by_size_(by_size), wide_(wide) {}
     bool Update(const rocksdb::Slice& key, const rocksdb::Slice& value) override {
       const bool first = std::exchange(first_, false);
-      return by_size_->Update(key, value) || (!first && value.size() >= kBlobBytesMin);
+      const bool objects =
+          key.size() >= kKeyspaceBytes && HasRevisions(KeyspaceOf(key.ToStringView()));
+      return (objects ? wide_ : by_size_)->Update(key, value) ||
+             (!first && value.size() >= kBlobBytesMin);
     }
 
    private:
     const std::unique_ptr<rocksdb::FlushBlockPolicy> by_size_;
+    const std::unique_ptr<rocksdb::FlushBlockPolicy> wide_;
     bool first_ = true;
   };
 };

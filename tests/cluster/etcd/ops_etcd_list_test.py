@@ -3,6 +3,7 @@
 
 import contextlib
 import itertools
+import os
 import signal
 import unittest
 
@@ -125,6 +126,24 @@ class Lists(unittest.TestCase):
         page = harness.fetch(f"http://{self.cluster.nodes[0].http}/debug/strands", 10)[1]
         seconds = [float(line.split()[0]) for line in page.splitlines() if "etcd lists" in line]
         self.assertEqual([one > 0 for one in seconds], [True] * 3, page)
+
+
+class Space(unittest.TestCase):
+    def test_similar_objects_are_compressed_together(self):
+        [node] = etcd_rig.start_flotilla(self.addCleanup, 1, flags=["--memtable=16MiB"]).nodes
+        kv = pb.KVStub(self.enterContext(
+            grpc.insecure_channel(node.etcd, [("grpc.enable_http_proxy", 0)])))
+        template = os.urandom(4000)
+        for first in range(0, KEYS, 100):
+            kv.Txn(pb.TxnRequest(success=[{"request_put": {"key": key_of(n), "value": template}}
+                                          for n in range(first, first + 100)]), timeout=30)
+
+        def table_mib():
+            return sum(path.stat().st_size for path in node.data.rglob("*.sst")) >> 20
+
+        harness.wait_for("a flush", table_mib)
+        node.end(signal.SIGTERM)
+        self.assertLess(table_mib(), 10)
 
 
 if __name__ == "__main__":
