@@ -318,6 +318,12 @@ void CommandBatchWriter::Add(std::string_view encoded_command) {
 
 Bytes CommandBatchWriter::Finish() && { return Bytes(std::move(payload_)); }
 
+Bytes CommandBatchWriter::FinishAt(Timestamp first) {
+  std::ranges::copy(CommandBatchWriter(first).payload_, payload_.begin());
+  count_ = 0;
+  return Bytes(std::move(payload_));
+}
+
 StatusOr<CommandBatchReader> CommandBatchReader::Open(std::string_view payload) {
   Reader reader(payload);
   std::uint8_t version = 0;

@@ -92,6 +92,8 @@ class CommandBatchWriter {
   std::size_t count() const { return count_; }
   std::size_t bytes() const { return payload_.size(); }
   Bytes Finish() &&;
+  // The same, with another timestamp than the constructor's. count() is zero afterwards.
+  Bytes FinishAt(Timestamp first);
 
  private:
   std::string payload_;

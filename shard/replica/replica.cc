@@ -13,6 +13,7 @@ namespace {
 
 // The pause between sweeps for requests that already have a response.
 constexpr Duration kDropAnsweredPause = std::chrono::milliseconds(100);
+constexpr std::size_t kLargeWriteBytes = kv::kValueBytesMax + (1 << 20);
 
 raft::GroupOptions ConfiguredBy(const ReplicaHost& host, raft::GroupOptions options) {
   host.Configure(options);
@@ -42,6 +43,7 @@ class CallbackControlProposal final : public kv::ControlProposal {
 Replica::Replica(const raft::GroupOptions& options, const World& world,
                  std::unique_ptr<kv::Store> store, const raft::RestoredState& restored)
     : clock_(*world.clock),
+      executor_(*world.executor),
       host_(*world.host),
       store_(std::move(store)),
       group_(ConfiguredBy(host_, options), GroupWorldWith(world.group, store_.get(), this),
@@ -102,6 +104,7 @@ void Replica::Dispatch(Ticket&& ticket) {
       if (kv::UntimedFloor(ticket.command()) && host_.active_version() >= kUntimedEntriesVersion) {
         return queue_.AddUntimed(std::move(ticket));
       }
+      if (ticket.command().size() > kLargeWriteBytes) return PrepareLargeWrite(std::move(ticket));
       return write_path_.Add(std::move(ticket));
     case ExecutionPath::kRead:
     case ExecutionPath::kTxnRecord:
@@ -118,6 +121,16 @@ void Replica::Dispatch(Ticket&& ticket) {
       return AnswerCollector().Add(ticket, std::move(answer));
     }
   }
+}
+
+// On a busy machine the copy outlasts an election timeout. On the raft strand it would hold up the
+// heartbeats, and the write would then depose one leader after the other.
+void Replica::PrepareLargeWrite(Ticket write) {
+  executor_.PostDiskRead([this, hold = group_.Hold(), write = std::move(write)]() mutable {
+    write.entry = std::make_shared<kv::CommandBatchWriter>(Timestamp());
+    write.entry->Add(write.command());
+    group_.Post([this, write = std::move(write)]() mutable { write_path_.Add(std::move(write)); });
+  });
 }
 
 // Failed followers or a full disk can keep requests queued long past their deadlines, and each of
@@ -236,7 +249,7 @@ Timestamp Replica::CompleteUpTo() {
 
 std::optional<raft::Index> Replica::SnapshotIndexFor(Timestamp at) {
   const bool complete = at <= CompleteUpTo();
-  if (store_->mark().index > group_.committed()) return std::nullopt;
+  if (!settled()) return std::nullopt;
   return complete ? raft::Index() : closed().IndexFor(at);
 }
 
@@ -310,6 +323,7 @@ void Replica::ProposeControl(const kv::ControlCommand& command, ControlDone done
 
 void Replica::Retire(Closure done) {
   inbox_.SetMerged(store_->range().frozen);
+  if (id() != kDirectoryGroup) inbox_.SetRemoved();
   Stop();
   group_.Retire(std::move(done));
 }

@@ -71,7 +71,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   void Submit(std::vector<Ticket> tickets) { inbox_.Submit(std::move(tickets)); }
   // Whether everything applied is committed. It may not be on an asynchronous leader, or briefly on
   // one that was deposed.
-  bool settled() const { return store_->applied() <= group_.committed(); }
+  bool settled() const { return async_.IsCommitted(store_->mark().index); }
   // Serves reads from the state as it is, on the calling thread.
   void ReadLocal(const std::vector<Ticket>& tickets) { evaluator_.Evaluate(tickets); }
   // See StaleReads::Serve().
@@ -190,12 +190,14 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   }
 
   void Dispatch(Ticket&& ticket);
+  void PrepareLargeWrite(Ticket write);
   void DropAnswered();
   void RunAsFollower();
   void RunAsLeader(const std::optional<TimestampSequencer::Grant>& grant);
   void StartServing();
 
   const Clock& clock_;
+  Executor& executor_;
   ReplicaHost& host_;
   const std::unique_ptr<kv::Store> store_;
   raft::Group group_;

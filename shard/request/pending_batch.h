@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "base/planted.h"
+#include "kv/format/command.h"
 #include "shard/api/gateway.h"
 #include "shard/oracle/asker.h"
 #include "shard/request/request_kinds.h"
@@ -115,6 +116,8 @@ struct Ticket {
   GroupId group = {};  // that serves it, by what is known of the directory
   // Since when groups have turned it away; zero: none has.
   MonoTime misplaced_since{};
+  // A very large write's log entry, which still lacks its timestamp. One proposal uses it up.
+  std::shared_ptr<kv::CommandBatchWriter> entry = nullptr;
 
   const GatewayRequest& request() const { return batch->request(slot); }
   bool is_write() const { return batch->IsWrite(slot); }
@@ -161,6 +164,9 @@ class AnswerCollector {
     const GatewayRequest& request = ticket.request();
     answer.id = request.id;
     if (request.answer_bytes_max < kv::kBatchBytesMax) KeepWithin(request, answer);
+    if (request.repeatable_above != SIZE_MAX && WeightOf(answer) > request.repeatable_above) {
+      answer.repeatable = std::make_shared<GatewayRequest>(request);
+    }
     if (request.session) {
       answer.origin.session = std::max(*request.session, answer.origin.timestamp);
     }

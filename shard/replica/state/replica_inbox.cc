@@ -88,7 +88,7 @@ bool ReplicaInbox::stopped() const {
 }
 
 Status ReplicaInbox::StopStatus() const {
-  return merged() ? kv::WrongShard(id_, store_.range()) : StoppingError();
+  return merged() || removed_ ? kv::WrongShard(id_, store_.range()) : StoppingError();
 }
 
 }  // namespace flotilla

@@ -72,6 +72,8 @@ class ReplicaInbox {
   // Whether the group was merged into another, so that no more entries take effect here.
   void SetMerged(bool merged) { merged_.store(merged); }
   bool merged() const { return merged_.load(); }
+  // The node goes on without this replica, so its requests are to be routed again.
+  void SetRemoved() { removed_.store(true); }
   // The error for requests to a stopped replica.
   Status StopStatus() const;
 
@@ -85,6 +87,7 @@ class ReplicaInbox {
   const kv::Store& store_;
   LoadMeter load_;
   std::atomic<bool> merged_{false};
+  std::atomic<bool> removed_{false};
 
   mutable Mutex mutex_;
   Contents contents_ ABSL_GUARDED_BY(mutex_);

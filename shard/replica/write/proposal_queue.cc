@@ -51,7 +51,8 @@ Timestamp FloorOfAll(const std::vector<Ticket>& steps) {
 }
 
 // A TTL counts from the write's timestamp. If that is `behind` the time, the TTL grows by as much.
-void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Duration behind) {
+// Returns nothing if the command stays as it is.
+std::optional<std::string> ExtendTtls(std::string_view encoded, Duration behind) {
   kv::CommandView command;
   bool extended = false;
   if (behind > Duration(0) && kv::DecodeCommand(encoded, command).ok()) {
@@ -63,19 +64,23 @@ void AddCommand(kv::CommandBatchWriter& writer, std::string_view encoded, Durati
       extended = true;
     }
   }
-  if (extended && kv::ValidateCommand(command).ok()) {
-    writer.Add(kv::EncodeCommand(command));
-  } else {
-    writer.Add(encoded);
-  }
+  if (!extended || !kv::ValidateCommand(command).ok()) return std::nullopt;
+  return kv::EncodeCommand(command);
 }
 
 Bytes EncodeWriteEntry(Timestamp first, const std::vector<Ticket>& writes, Duration behind) {
+  kv::CommandBatchWriter* const prepared = writes.size() == 1 ? writes[0].entry.get() : nullptr;
+  if (prepared != nullptr && prepared->count() == 1 && !ExtendTtls(writes[0].command(), behind)) {
+    return prepared->FinishAt(first);
+  }
   std::size_t command_bytes = 0;
   for (const Ticket& write : writes) command_bytes += write.command().size();
   kv::CommandBatchWriter writer(first);
   writer.Reserve(writes.size(), command_bytes);
-  for (const Ticket& write : writes) AddCommand(writer, write.command(), behind);
+  for (const Ticket& write : writes) {
+    const std::optional<std::string> extended = ExtendTtls(write.command(), behind);
+    writer.Add(extended ? std::string_view(*extended) : write.command());
+  }
   return std::move(writer).Finish();
 }
 

@@ -581,6 +581,21 @@ class Limits(Base):
         many = kv.BatchRequest(operations=[put(b"k", b"")] * 100_001)
         self.refused("BATCH_TOO_LARGE", self.kv.Batch, many)
 
+    def test_the_largest_batch_is_not_copied_where_heartbeats_are_sent(self):
+        def pool_nanoseconds():
+            return sum(int((task / "schedstat").read_text().split()[0])
+                       for node in self.harness.nodes
+                       for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
+                       if is_in_pool(task))
+
+        def is_in_pool(task):
+            with contextlib.suppress(OSError):  # The thread may have ended.
+                return (task / "comm").read_text().startswith("disk-read")
+
+        before = pool_nanoseconds()
+        self.kv.Batch(kv.BatchRequest(operations=self.largest_batch()), timeout=30)
+        self.assertGreater(pool_nanoseconds() - before, 2_000_000)
+
     def test_values_that_no_answer_can_carry_are_refused_and_the_cluster_stays_whole(self):
         for i in range(11):
             self.kv.Put(kv.PutRequest(key=b"many/%d" % i, value=bytes(VALUE_MAX)), timeout=30)

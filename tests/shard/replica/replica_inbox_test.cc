@@ -26,6 +26,14 @@ TEST_F(ReplicaInboxTest, ALateGrantDoesNotReplaceANewerOne) {
   EXPECT_EQ(inbox_.Take().grant.value().request, 2u);
 }
 
+TEST_F(ReplicaInboxTest, ARemovedReplicaDoesNotSayThatTheNodeStops) {
+  inbox_.SetRemoved();
+  EXPECT_TRUE(inbox_.Stop().tickets.empty());
+  const Sent late = Put("a", "1");
+  inbox_.Submit({late.ticket});
+  EXPECT_TRUE(late.FailedWith(Reason::kWrongShard));
+}
+
 TEST_F(ReplicaInboxTest, FailsWhatArrivesAfterStop) {
   inbox_.Submit({Put("a", "1").ticket});
   EXPECT_EQ(inbox_.Stop().tickets.size(), 1u);

@@ -20,6 +20,18 @@ TEST_F(ProposalQueueTest, BatchesTheFirstWritesIntoOneEntryWithConsecutiveTimest
   EXPECT_FALSE(c.answered());
 }
 
+TEST_F(ProposalQueueTest, UsesAPreparedEntry) {
+  Sent write = Put("a", "1");
+  write.ticket.entry = std::make_shared<kv::CommandBatchWriter>(Timestamp());
+  write.ticket.entry->Add(write.ticket.command());
+  queue_.Add(write.ticket);
+  const Timestamp at = Issue(1);
+  queue_.Propose(at, 1);
+  Settle();
+  EXPECT_EQ(write.result<kv::WriteResult>().timestamp, at);
+  EXPECT_EQ(write.ticket.entry->count(), 0u);
+}
+
 TEST_F(ProposalQueueTest, SplitsLargeBatchesAndKeepsAtMostTwoEntriesInFlight) {
   for (const char* key : {"a", "b", "c"}) queue_.Add(Put(key, std::string(600'000, 'v')).ticket);
   queue_.Propose(Issue(3), 3);
