@@ -314,6 +314,21 @@ TEST(BalancerSizes, AJobFromBeforeTheClocksWereSetBackDelaysNothing) {
   EXPECT_FALSE(EndedLately(view, job));
 }
 
+TEST(BalancerSizes, AShardWithRevisionsIsTooBusyOnceApplyingTakesHalfACore) {
+  KeyspaceDescriptor policy = Policy(3);
+  policy.id = kv::KeyspaceId(5 | kv::kRevisionsBit);
+  World world(3, {}, policy);
+  world.Shards(1, {{1, 2, 3}});
+  for (std::uint16_t i = 0; i < 100; ++i) world.Put(world.keyspace_id(), 100 + i, 10, 1000);
+  world.SettleWell();
+  const auto splits_at = [&](double share) {
+    for (ShardView& shard : world.view().shards) shard.write_load.apply_share = share;
+    return std::ranges::count(world.Make().actions, ActionKind::kSplit, &Action::kind);
+  };
+  EXPECT_EQ(splits_at(0.4), 0);
+  EXPECT_EQ(splits_at(0.6), 1);
+}
+
 TEST(BalancerSizes, SaysThatASingleHotKeyCannotBeSplit) {
   World world(3, SplitFrom(20'000));
   world.Shards(3, {{1, 2, 3}, {2, 3, 1}, {3, 1, 2}});

@@ -42,7 +42,8 @@ NodeId PlacementSim::AddNode(Labels labels, std::uint32_t weight) {
 kv::KeyspaceId PlacementSim::AddKeyspace(KeyspaceDescriptor keyspace) {
   const auto number = static_cast<std::uint32_t>(view_.keyspaces.size() + 1);
   const bool hashed = keyspace.partitioning == Partitioning::kHash;
-  keyspace.id = kv::KeyspaceId(hashed ? number | kv::kHashedBit : number);
+  const std::uint32_t revisions = keyspace.id.value() & kv::kRevisionsBit;
+  keyspace.id = kv::KeyspaceId(hashed ? number | kv::kHashedBit : number | revisions);
   view_.keyspaces.push_back(keyspace);
   return keyspace.id;
 }
