@@ -145,10 +145,11 @@ bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
 }
 
 // etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
-// With `only_fallible`, a put counts only if it can fail in a way that the net effect hides: it has
-// a lease and is deleted later, or keeps the value or the lease of a key that was deleted earlier.
+// One entry does that unless the deletion comes first. With `delegated`, a put counts only if it
+// can fail in a way that the net effect hides: it has a lease and is deleted later, or keeps the
+// value or the lease of a key that was deleted earlier.
 bool DeletesWhatItPuts(const kv::CommandView& command, const WriteGuards* guards = nullptr,
-                       bool only_fallible = false) {
+                       bool delegated = false) {
   for (const kv::WriteOp& removal : command.ops) {
     if (removal.kind == kv::WriteKind::kPut) continue;
     const auto is_removed = [&](const kv::WriteOp& put) {
@@ -159,7 +160,8 @@ bool DeletesWhatItPuts(const kv::CommandView& command, const WriteGuards* guards
       const bool leased =
           guards != nullptr && guards->LeaseOf(static_cast<std::size_t>(&put - command.ops.data()));
       const bool fallible = &put < &removal ? leased : put.keeps_value || put.keeps_lease;
-      return put.kind == kv::WriteKind::kPut && inside && (fallible || !only_fallible) &&
+      return put.kind == kv::WriteKind::kPut && inside &&
+             (delegated ? fallible : &removal < &put) &&
              AreCompatible(command, put.branch, removal.branch);
     };
     if (std::ranges::any_of(command.ops, is_removed)) return true;
@@ -203,7 +205,12 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   const auto is_plain = [](const pb::RequestOp& op) {
     return !op.has_request_txn() && KeyReadBy(op) == nullptr;
   };
-  if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain)) {
+  const bool leases_and_deletes =
+      std::ranges::any_of(request.success(), &pb::RequestOp::has_request_delete_range) &&
+      std::ranges::any_of(request.success(),
+                          [](const auto& op) { return op.request_put().lease() != 0; });
+  if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain) &&
+      !leases_and_deletes) {
     return std::nullopt;
   }
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
@@ -219,7 +226,7 @@ std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const
                                             const DirectoryImage& image) {
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
   if (!write || !kv::ValidateCommand(write->command).ok() ||
-      DeletesWhatItPuts(write->command, write->guards.get(), /*only_fallible=*/true)) {
+      DeletesWhatItPuts(write->command, write->guards.get(), /*delegated=*/true)) {
     return std::nullopt;
   }
   write->guards = ForDelegation(write->guards.get());
@@ -239,7 +246,10 @@ std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Ke
                       op->condition == kv::ConditionKind::kNone;
     if (!fits || !SetCondition(compare, keyspace.revisions, *op)) return std::nullopt;
   }
-  if (ops.empty() || DeletesWhatItPuts(write.command)) return std::nullopt;
+  // Across shards it runs like a delegated one.
+  if (ops.empty() || DeletesWhatItPuts(write.command) ||
+      DeletesWhatItPuts(write.command, write.guards.get(), /*delegated=*/true))
+    return std::nullopt;
   return write;
 }
 
