@@ -416,6 +416,8 @@ FLOTILLA_PLANT(kLocalReadUnawaited, "local-read-unawaited",
                "a follower reads at a timestamp before it has applied the index that closes it")
 FLOTILLA_PLANT(kCommitsNotAnnounced, "commits-not-announced",
                "a follower that serves reads learns of a commit only with the next tick")
+FLOTILLA_PLANT(kOutageSkipsHistory, "outage-skips-history",
+               "a watch that is created without a quorum skips what its node has applied")
 FLOTILLA_PLANT(kStaleRevisionTooNew, "stale-revision-too-new",
                "a read without a quorum reports a revision that one of its shards has not reached")
 FLOTILLA_PLANT(kRetraceSeesExpired, "retrace-sees-expired",

@@ -5,6 +5,7 @@
 
 #include "base/planted.h"
 #include "kv/mvcc/change_collector.h"
+#include "node/feed/watch_range.h"
 
 namespace flotilla {
 namespace {
@@ -37,6 +38,16 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
   }
   kv::FitChanges(all, request.page_bytes);
   co_return all;
+}
+
+Timestamp LocallyCompleteUpTo(const LocalClient& client, const WatchRange& range) {
+  const std::shared_ptr<const DirectoryImage> image = client.image();
+  std::optional<Timestamp> all;
+  for (const ShardDescriptor* shard : ShardsOf(range, *image)) {
+    const Timestamp one = client.gateway()->CompleteUpTo(shard->group);
+    all = std::min(all.value_or(one), one);
+  }
+  return all.value_or(Timestamp());
 }
 
 bool EndsWatch(const Status& error) {

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "base/task.h"
+#include "shard/api/feeds.h"
 #include "shard/local/local_client.h"
 
 namespace flotilla {
@@ -18,5 +19,8 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
 
 // Whether repeating a read of changes or of a snapshot would fail again.
 bool EndsWatch(const Status& error);
+
+// This node's replicas have all changes of the range up to here. Zero if it lacks one of them.
+Timestamp LocallyCompleteUpTo(const LocalClient& client, const WatchRange& range);
 
 }  // namespace flotilla

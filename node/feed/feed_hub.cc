@@ -151,7 +151,9 @@ void FeedHub::Add(Outlet& outlet, WatchSpec spec) {
                 Error(Reason::kOverloaded, "the node has too many watches: use another node"));
   }
   if (!active_.exchange(true)) scope_.Spawn(RunTicks());
-  Advance(*watcher);
+  if (!watcher->spec.in_outage) return Advance(*watcher);
+  FollowDirectory();
+  ReplayLocally(*watcher);
 }
 
 void FeedHub::Remove(Watcher& watcher) {
@@ -284,7 +286,10 @@ Task<> FeedHub::RunStarts() {
     for (const std::shared_ptr<Watcher>& watcher : watchers) {
       watcher->busy = false;
       if (watcher->outlet == nullptr) continue;
-      if (!now.ok()) {
+      if (!now.ok() && watcher->spec.outlasts_outages &&
+          ReasonOf(now.status()) != Reason::kNodeStopping) {
+        ReplayLocally(*watcher);
+      } else if (!now.ok()) {
         Fail(*watcher, now.status());
       } else if (watcher->position <= *now) {
         started = true;
@@ -314,6 +319,16 @@ void FeedHub::Start(Watcher& watcher, Timestamp now) {
   if (!watcher.created && watcher.spec.after) SendCreated(watcher);
   if (watcher.spec.snapshot_from) return Advance(watcher);
   Join(watcher, now);
+}
+
+void FeedHub::ReplayLocally(Watcher& watcher) {
+  const Timestamp local = LocallyCompleteUpTo(*client_, watcher.spec.range);
+  if (watcher.position < std::min(local, image_->window().end) && CheckWatchable(watcher).ok()) {
+    if (!watcher.created) SendCreated(watcher);
+    watcher.joined = local;
+    if (Planted(Plant::kOutageSkipsHistory)) watcher.position = local;
+  }
+  Advance(watcher);
 }
 
 void FeedHub::Join(Watcher& watcher, Timestamp recent) {
@@ -425,6 +440,10 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   kv::ChangesRequest request = ChangesRequestFor(watcher->spec.range);
   request.after = watcher->position;
   request.as_of = watcher->joined;
+  if (watcher->prefers_local) {  // A shard may have no quorum.
+    const Timestamp local = LocallyCompleteUpTo(*client_, watcher->spec.range);
+    if (local > request.after) request.as_of = std::min(request.as_of, local);
+  }
   request.previous_values = watcher->spec.previous_values;
   request.bulk = MillisecondsOf(request.after) + kBulkAfterMs < MillisecondsOf(request.as_of);
   request.page_bytes = std::min(options_.catch_up_page_bytes, ShareOfMemory());
@@ -433,6 +452,8 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   const MonoTime began = client_->Now();
   StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request), timeout);
   watcher->last_read = client_->Now() - began;
+  watcher->prefers_local =
+      !page.ok() || (watcher->prefers_local && page->through < watcher->joined);
   if (!page.ok() || watcher->outlet == nullptr) co_return page.status();
   watcher->position = page->through;
   Send(*watcher,

@@ -71,6 +71,8 @@ class FeedHub final : private ShardFeed::Listener {
   // Takes timestamps for the watchers in `starting_`.
   Task<> RunStarts();
   void Start(Watcher& watcher, Timestamp now);
+  // Lets it catch up as far as it can without a quorum. It then tries to start again.
+  void ReplayLocally(Watcher& watcher);
   void Join(Watcher& watcher, Timestamp recent);
   Status CheckWatchable(const Watcher& watcher) const;
   // Serves the watchers in `reading_`, one page at a time.

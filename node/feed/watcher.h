@@ -39,6 +39,8 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   std::size_t queue_bytes = 0;
   // How long its latest read of missed changes took, whether or not it succeeded.
   Duration last_read{0};
+  // One of those reads has failed since it fell behind.
+  bool prefers_local = false;
   MonoTime next_checkpoint;
   // A checkpoint that was requested and has not been sent, or zero.
   Timestamp requested;

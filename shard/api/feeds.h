@@ -64,6 +64,10 @@ struct WatchSpec {
   std::optional<std::string> snapshot_from = {};
   // How often it gets a checkpoint while it has no events. The resolution is one second.
   Duration checkpoint_interval = std::chrono::seconds(5);
+  // Without the oracle it does not fail. It gets what this node's replicas have, and then waits.
+  bool outlasts_outages = false;
+  // The caller has just missed the oracle, so that replay comes first.
+  bool in_outage = false;
 };
 
 struct WatchUpdate {

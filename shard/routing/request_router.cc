@@ -139,6 +139,11 @@ void RequestRouter::HoldFutureReads(std::vector<GatewayRequest>& requests,
   std::vector<GatewayRequest> held;
   std::erase_if(requests, [&](GatewayRequest& request) {
     if (as_of_gate_.Passes(AsOf(request))) return false;
+    // This needs no oracle, and closes nothing.
+    if (request.read_by == ReadBy::kNearest &&
+        AsOf(request) <= CompleteUpTo(Locate(*directory_->image(), request).group)) {
+      return false;
+    }
     held.push_back(std::move(request));
     return true;
   });
@@ -374,15 +379,14 @@ void RequestRouter::ReadNearest(const std::shared_ptr<Replica>& follower,
   if (std::ranges::none_of(tickets, is_nearest)) return;
   const std::shared_ptr<const DirectoryImage> image = directory_->image();
   // An asynchronous leader sends its entries late.
-  if (image->cluster_version() < kSnapshotIndexVersion ||
-      image->ReplicationOf(follower->id()).asynchronous()) {
-    return;
-  }
+  if (image->ReplicationOf(follower->id()).asynchronous()) return;
+  const bool may_ask = image->cluster_version() >= kSnapshotIndexVersion;
   std::vector<Ticket> ready;
   std::vector<Ticket> unclosed;
   std::erase_if(tickets, [&](Ticket& ticket) {
     if (!is_nearest(ticket)) return false;
     const Timestamp at = AsOf(ticket.request());
+    if (!may_ask && (!at || at > follower->CompleteUpTo())) return false;
     (!at || follower->SnapshotIndexFor(at) ? ready : unclosed).push_back(std::move(ticket));
     return true;
   });
