@@ -1,9 +1,9 @@
 # The API without gRPC, which the simulator links too.
 file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
-  auth/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
+  auth/*.cc memory/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
 flotilla_library(flotilla_kvd_api PRECOMPILED node
   SOURCES ${api_sources}
-  BATCHES "auth metrics"
+  BATCHES "auth memory metrics"
   DEPS flotilla_node flotilla_proto OpenSSL::Crypto)
 find_package(nlohmann_json 3.9 REQUIRED)
 target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)

@@ -258,11 +258,16 @@ Status Server::Parts::Listen(const std::string& version, const HostLimits& host)
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
+  options.memory = std::make_shared<ResponseMemory>(
+      std::make_shared<MemoryQueue>(host.memory_bytes / 16,
+                                    MemoryPressureFor(host.memory_bytes, &clock)),
+      executor.get(), &clock);
   const CallGate gate = security->gate();
   kv = MakeKvService(options, &node->gateway(), &clock, &metrics, gate);
   transactions = std::make_unique<TransactionsService>(
       TransactSession::Options{.default_timeout = config.request_timeout,
-                               .requests_max = config.requests_max},
+                               .requests_max = config.requests_max,
+                               .memory = options.memory},
       node.get(), executor.get(), &clock, &metrics, SeedFromSystem(), gate);
   cluster = std::make_unique<ClusterService>(
       ClusterService::Options{.version = version,
@@ -382,13 +387,15 @@ Status Server::Parts::OpenEtcd(const HostLimits& host) {
       .passwords = &security->passwords(),
       .on_authenticated = std::bind_front(&Security::OnAuthenticated, security.get())};
   etcd = std::make_unique<etcd::Endpoint>(
-      etcd::Endpoint::Options{.address = config.etcd.listen,
-                              .requires_tls = requires_tls,
-                              .frontend = {.keyspace = config.etcd.keyspace,
-                                           .timeout = config.request_timeout,
-                                           .calls_max = config.requests_max,
-                                           .lanes = LanesFor(ThreadsFor(config, host)),
-                                           .memory_bytes = host.memory_bytes}},
+      etcd::Endpoint::Options{
+          .address = config.etcd.listen,
+          .requires_tls = requires_tls,
+          .frontend = {.keyspace = config.etcd.keyspace,
+                       .timeout = config.request_timeout,
+                       .calls_max = config.requests_max,
+                       .lanes = LanesFor(ThreadsFor(config, host)),
+                       .memory_bytes = host.memory_bytes,
+                       .memory_pressure = MemoryPressureFor(host.memory_bytes, &clock)}},
       etcd::Endpoint::World{
           .frontend = frontend,
           .clock = &clock,
@@ -512,10 +519,9 @@ void Server::Stop() {
     parts.node->Stop(parts.config.shutdown_grace, [&done] { done.set_value(); });
     done.get_future().wait();
     if (parts.etcd) parts.etcd->Stop();
-    parts.ports->StopHttp();
-    AnnounceShutdown(*parts.grpc, *parts.executor);
-    parts.grpc->Shutdown(
-        gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_seconds(1, GPR_TIMESPAN)));
+    parts.ports->Stop();
+    ShutDownWithin(*parts.grpc,
+                   DisconnectClients(*parts.grpc, parts.config.listen, *parts.executor));
   }
   if (parts.ports) parts.ports->Stop();
   parts.transport->Stop();

@@ -2,21 +2,47 @@
 
 #include <unistd.h>
 
+#include <atomic>
 #include <cstddef>
 #include <fstream>
+#include <memory>
 
 // Null unless jemalloc is linked.
 // NOLINTNEXTLINE(readability-identifier-naming)
 extern "C" [[gnu::weak]] int mallctl(const char*, void*, std::size_t*, void*, std::size_t);
 
 namespace flotilla {
+namespace {
 
-void ReleaseFreeMemoryAbove(std::uint64_t resident_bytes_max) {
+constexpr Duration kPressureSamplePeriod = std::chrono::milliseconds(5);
+
+// Other allocators may never return memory, so the figure would mean little.
+bool IsResidentAbove(std::uint64_t bytes) {
   std::uint64_t mapped_pages = 0;
   std::uint64_t resident_pages = 0;
   std::ifstream("/proc/self/statm") >> mapped_pages >> resident_pages;
   const auto page_bytes = static_cast<std::uint64_t>(sysconf(_SC_PAGE_SIZE));
-  if (mallctl == nullptr || resident_pages * page_bytes <= resident_bytes_max) return;
+  return mallctl != nullptr && resident_pages * page_bytes > bytes;
+}
+
+}  // namespace
+
+std::function<bool()> MemoryPressureFor(std::uint64_t memory_bytes, const Clock* clock) {
+  struct Sample {
+    std::atomic<MonoTime> expires = MonoTime();
+    std::atomic<bool> above = false;
+  };
+  return [memory_bytes, clock, last = std::make_shared<Sample>()] {
+    if (const MonoTime now = clock->Now(); now >= last->expires.load()) {
+      last->expires = now + kPressureSamplePeriod;
+      last->above = IsResidentAbove(memory_bytes / 4 * 3);
+    }
+    return last->above.load();
+  };
+}
+
+void ReleaseFreeMemoryAbove(std::uint64_t resident_bytes_max) {
+  if (!IsResidentAbove(resident_bytes_max)) return;
   // 4096 stands for all arenas.
   mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
 }

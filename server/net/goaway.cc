@@ -7,18 +7,23 @@
 #include <future>
 #include <memory>
 
+#include "server/net/pending_connections.h"
+
 namespace flotilla {
 
 // grpc_core::Server::SendGoaways(), for which there is no public function. A grpc_server is an
 // object of that class.
 [[gnu::weak]] void GrpcSendGoaways(grpc_server* server) asm("_ZN9grpc_core6Server11SendGoawaysEv");
 
-void AnnounceShutdown(grpc::Server& server, Executor& executor) {
-  constexpr std::chrono::milliseconds kClientRoundTrip{100};
+namespace {
+
+constexpr Duration kDisconnectTime = std::chrono::seconds(1);
+constexpr int kDisconnectPolls = 20;
+
+bool SendGoaways(grpc::Server& server) {
   // The internals are tested with Debian 12's release only.
-  if (GrpcSendGoaways == nullptr || !grpc::Version().starts_with("1.51.")) return;
+  if (GrpcSendGoaways == nullptr || !grpc::Version().starts_with("1.51.")) return false;
   const auto sent = std::make_shared<std::promise<void>>();
-  const auto received = std::make_shared<std::promise<void>>();
   // It needs an execution context, which the callback of an alarm has.
   grpc::Alarm alarm;
   alarm.Set(gpr_now(GPR_CLOCK_MONOTONIC), [&server, sent](bool /*expired*/) {
@@ -26,9 +31,29 @@ void AnnounceShutdown(grpc::Server& server, Executor& executor) {
     sent->set_value();
   });
   sent->get_future().wait();
+  return true;
+}
+
+}  // namespace
+
+Duration DisconnectClients(grpc::Server& server, std::string_view address, Executor& executor,
+                           Closure end_streams) {
+  const bool sent = SendGoaways(server);
+  end_streams();
+  if (!sent) return kDisconnectTime;
+  constexpr Duration kPause = kDisconnectTime / kDisconnectPolls;
   const std::unique_ptr<Strand> timers = executor.NewStrand("goaway");
-  timers->After(kClientRoundTrip, [received] { received->set_value(); });
-  received->get_future().wait();
+  for (int i = 0; i < kDisconnectPolls && HasConnectionsTo(address); ++i) {
+    const auto elapsed = std::make_shared<std::promise<void>>();
+    timers->After(kPause, [elapsed] { elapsed->set_value(); });
+    elapsed->get_future().wait();
+  }
+  return kPause;
+}
+
+void ShutDownWithin(grpc::Server& server, Duration patience) {
+  server.Shutdown(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
+                               gpr_time_from_nanos(patience.count(), GPR_TIMESPAN)));
 }
 
 }  // namespace flotilla

@@ -3,13 +3,22 @@
 
 #include <grpcpp/server.h>
 
+#include <string_view>
+
 #include "base/executor.h"
 
 namespace flotilla {
 
 // Shutdown() ends the calls that cross its GOAWAY frame with CANCELLED, which clients do not retry.
-// This sends the frame earlier, and blocks for a moment in which such calls are still served. The
-// executor must be running.
-void AnnounceShutdown(grpc::Server& server, Executor& executor);
+// This sends the frame earlier, runs `end_streams`, and blocks until the connections to `address`
+// have closed, for a second at most. It returns the time that Shutdown() should then allow.
+//
+// The executor must be running, and the listener stopped.
+Duration DisconnectClients(
+    grpc::Server& server, std::string_view address, Executor& executor,
+    Closure end_streams = [] {});
+
+// Shutdown(), which cancels the calls that remain after `patience`.
+void ShutDownWithin(grpc::Server& server, Duration patience);
 
 }  // namespace flotilla

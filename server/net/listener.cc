@@ -24,6 +24,7 @@ constexpr std::size_t kConnectionsInReserveMax = 8;
 // Gives gRPC the time to close a connection that has made room for a new one.
 constexpr int kEvictionPauseMs = 2;
 constexpr std::size_t kSpareDescriptors = 4;
+constexpr int kKeepaliveSeconds = 30;
 
 // Descriptors from this number on are kept for other things.
 int ConnectionsBelow(int limit) { return limit - DescriptorReserve(limit); }
@@ -67,7 +68,11 @@ void Listener::Start(Executor& executor, HandOver hand_over) {
   strand_->Post([this] { Run(); });
 }
 
-void Listener::Stop() { eventfd_write(wake_, 1); }
+void Listener::Stop() {
+  eventfd_write(wake_, 1);
+  // New clients are refused, and do not wait in the backlog.
+  for (const int socket : sockets_) shutdown(socket, SHUT_RDWR);
+}
 
 void Listener::Run() {
   std::vector<pollfd> polled{{.fd = wake_, .events = POLLIN, .revents = 0}};
@@ -123,6 +128,10 @@ void Listener::AcceptFrom(int socket) {
   }
   const int on = 1;
   setsockopt(taken, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+  setsockopt(taken, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+  for (const int option : {TCP_KEEPIDLE, TCP_KEEPINTVL}) {
+    setsockopt(taken, IPPROTO_TCP, option, &kKeepaliveSeconds, sizeof kKeepaliveSeconds);
+  }
   hand_over_(taken);
 }
 

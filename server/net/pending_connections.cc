@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 namespace flotilla {
 namespace {
@@ -30,15 +31,24 @@ void ShutDownIf(int descriptor, Matches matches) {
   close(copy);
 }
 
-}  // namespace
+std::vector<int> OpenDescriptors() {
+  std::vector<int> all;
+  std::error_code error;
+  for (std::filesystem::directory_iterator one("/proc/self/fd", error), last; one != last;
+       one.increment(error)) {
+    all.push_back(static_cast<int>(std::strtol(one->path().filename().c_str(), nullptr, 10)));
+  }
+  return all;
+}
 
-std::string PeerAddressOf(int descriptor) {
+// `get_name` is getpeername or getsockname.
+std::string SocketAddressOf(int descriptor, decltype(&getpeername) get_name) {
   sockaddr_storage storage{};
   auto* const peer = reinterpret_cast<sockaddr*>(&storage);
   socklen_t size = sizeof storage;
   char name[NI_MAXHOST];
   char port[NI_MAXSERV];
-  if (getpeername(descriptor, peer, &size) != 0 ||
+  if (get_name(descriptor, peer, &size) != 0 ||
       getnameinfo(peer, size, name, sizeof name, port, sizeof port,
                   NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
     return "";
@@ -50,14 +60,21 @@ std::string PeerAddressOf(int descriptor) {
   return fmt::format("[{}]:{}", host, port);
 }
 
+}  // namespace
+
+std::string PeerAddressOf(int descriptor) { return SocketAddressOf(descriptor, getpeername); }
+
+bool HasConnectionsTo(std::string_view address) {
+  const std::string_view port = address.substr(address.rfind(':'));
+  return std::ranges::any_of(OpenDescriptors(), [port](int one) {
+    return SocketAddressOf(one, getsockname).ends_with(port) && !PeerAddressOf(one).empty();
+  });
+}
+
 void ShutDownConnectionWith(const std::string& address) {
   if (address.empty()) return;
   const auto matches = [&](int descriptor) { return PeerAddressOf(descriptor) == address; };
-  std::error_code error;
-  for (std::filesystem::directory_iterator one("/proc/self/fd", error), last; one != last;
-       one.increment(error)) {
-    const auto descriptor =
-        static_cast<int>(std::strtol(one->path().filename().c_str(), nullptr, 10));
+  for (const int descriptor : OpenDescriptors()) {
     // Closing a copy of a file's descriptor would release the locks on that file.
     if (matches(descriptor)) ShutDownIf(descriptor, matches);
   }

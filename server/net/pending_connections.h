@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <string_view>
 
 #include "base/mutex.h"
 
@@ -21,6 +22,8 @@ std::string PeerAddressOf(int descriptor);
 // Ends the connection whose other end has that address, even if a write to it is blocked. It looks
 // at all descriptors of the process.
 void ShutDownConnectionWith(const std::string& address);
+// Whether this process has a connection whose own end has the port of that HOST:PORT.
+bool HasConnectionsTo(std::string_view address);
 
 class PendingConnections {
  public:

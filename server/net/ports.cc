@@ -79,13 +79,9 @@ void Ports::WatchCertificates() {
   reloading_->After(kCertificatePollPeriod, [this] { WatchCertificates(); });
 }
 
-void Ports::StopHttp() {
+void Ports::Stop() {
   if (http_listener_) http_listener_->Stop();
   if (http_) http_->Stop();
-}
-
-void Ports::Stop() {
-  StopHttp();
   if (grpc_listener_) grpc_listener_->Stop();
   if (sniffer_) sniffer_->Stop();
 }

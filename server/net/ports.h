@@ -53,7 +53,6 @@ class Ports {
   void AcceptGrpc();
   Status ServeHttp(HttpServer::Pages pages);
   // Waits for the HTTP requests in progress.
-  void StopHttp();
   void Stop();
 
  private:

@@ -171,7 +171,7 @@ Status OneShotRunner::CheckRoom(const StatusOr<std::size_t>& bytes) const {
   RETURN_IF_ERROR(bytes.status());
   if (!world_.has_room || world_.has_room(*bytes)) return absl::OkStatus();
   return Error(Reason::kOverloaded,
-               "too many responses are waiting on this stream: read them, then retry");
+               "too many responses are waiting to be sent: read them, then retry");
 }
 
 void OneShotRunner::Commit() {

@@ -6,6 +6,7 @@
 #include <atomic>
 
 #include "base/planted.h"
+#include "node/feed/watch_range.h"
 #include "server/etcd/api/errors.h"
 
 namespace flotilla::etcd {
@@ -14,6 +15,7 @@ namespace {
 // Patroni rejects a lower term than it has seen, from any node and also from the etcd that the data
 // came from. No term is common to all shards, so this one is constant and large.
 constexpr std::uint64_t kReportedTerm = 1'000'000;
+constexpr Duration kQuorumRetryPause = std::chrono::milliseconds(20);
 constexpr Duration kRecentWithin = std::chrono::milliseconds(500);
 constexpr Duration kReplacementPollPeriod = std::chrono::milliseconds(10);
 // A group that has forgotten a session refuses writes that name an older timestamp.
@@ -108,6 +110,27 @@ Task<Timestamp> Backend::PresentWithin(Duration patience) {
   co_return now;
 }
 
+Task<Timestamp> Backend::PresentIfQuorum() {
+  Timestamp now;
+  const MonoTime deadline = client().Now() + kQuorumPatience;
+  for (bool go_on = node_->HasLeader() || !known_->quorum_lost; go_on;) {
+    now = co_await PresentWithin(deadline - client().Now());
+    if (now || client().Now() + kQuorumRetryPause >= deadline) break;
+    go_on = co_await SleepFor(kQuorumRetryPause);
+  }
+  if (!now) known_->quorum_lost = true;
+  co_return now;
+}
+
+Timestamp Backend::NewestLocal(kv::KeyspaceId keyspace) const {
+  Timestamp newest = known();
+  const std::shared_ptr<const DirectoryImage> image = client().image();
+  for (const ShardDescriptor* shard : ShardsOf({keyspace, "", ""}, *image)) {
+    newest = std::max(newest, client().gateway()->CompleteUpTo(shard->group));
+  }
+  return newest;
+}
+
 Task<Timestamp> Backend::Recent() {
   Timestamp taken = co_await client().IdleTimestamp();
   if (!taken) taken = co_await PresentWithin(kRecentWithin);
@@ -127,7 +150,7 @@ Timestamp Backend::KnownForSession(MonoTime now) const {
 }
 
 void Backend::Note(Timestamp timestamp) {
-  if (timestamp && quorum_lost()) known_->quorum_lost = false;
+  if (timestamp && known_->quorum_lost) known_->quorum_lost = false;
   const MutexLock lock(known_->mutex);
   if (MillisecondsOf(timestamp) > MillisecondsOf(known_->newest)) known_->seen_at = client().Now();
   known_->newest = std::max(known_->newest, timestamp);

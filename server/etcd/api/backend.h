@@ -23,6 +23,9 @@ namespace flotilla::etcd {
 
 namespace pb = etcdserverpb;
 
+// How long a request that can do without a quorum waits for one.
+inline constexpr Duration kQuorumPatience = std::chrono::milliseconds(750);
+
 // The keyspace, as this node's copy of the directory described it at some time.
 struct Keyspace {
   kv::KeyspaceId id{0};
@@ -41,6 +44,7 @@ struct KnownTime {
   MonoTime seen_at ABSL_GUARDED_BY(mutex);
   // It is kept apart, because it may be too old for a session.
   Timestamp idle ABSL_GUARDED_BY(mutex);
+  // Whether a call has waited in vain for a timestamp since the last one came.
   std::atomic<bool> quorum_lost = false;
 };
 
@@ -70,13 +74,12 @@ class Backend {
 
   // A timestamp above that of every call that has ended, on any node.
   Task<StatusOr<Timestamp>> Present();
-  // The same, but zero once `patience` has passed, even if the oracle waits for its disk.
-  Task<Timestamp> PresentWithin(Duration patience);
+  // The same, but zero after kQuorumPatience. Only the first calls of an outage wait.
+  Task<Timestamp> PresentIfQuorum();
   // The newest timestamp that this front end has seen.
   Timestamp known() const;
-  // Whether a read has waited in vain for a timestamp since the last one came.
-  bool quorum_lost() const { return known_->quorum_lost; }
-  void NoteQuorumLost() { known_->quorum_lost = true; }
+  // The same, or the newest that this node's replicas of the keyspace have reached.
+  Timestamp NewestLocal(kv::KeyspaceId keyspace) const;
   // Like Present(), but an idle cluster writes nothing for it. While the oracle is stalled, it is
   // the newest timestamp that this node knows.
   Task<Timestamp> Recent();
@@ -88,6 +91,8 @@ class Backend {
 
  private:
   Task<Status> CreateKeyspace(MonoTime deadline);
+  // Zero once `patience` has passed, even if the oracle waits for its disk.
+  Task<Timestamp> PresentWithin(Duration patience);
   void Note(Timestamp timestamp);
   // Zero unless known() is recent enough for a session.
   Timestamp KnownForSession(MonoTime now) const;

@@ -13,7 +13,7 @@
 #include "base/status.h"
 #include "base/task.h"
 #include "server/auth/caller.h"
-#include "server/etcd/api/memory_queue.h"
+#include "server/memory/memory_queue.h"
 
 namespace flotilla::etcd {
 

@@ -7,12 +7,7 @@
 namespace flotilla::etcd {
 namespace {
 
-// A response up to this size waits for no memory.
-constexpr std::size_t kSmallResponseBytes = 128 << 10;
 constexpr std::size_t kResponseBytesMax = 1 << 30;
-constexpr Duration kQuorumRetryPause = std::chrono::milliseconds(20);
-// A waiting call looks this often for responses to evict, and whether the node stops.
-constexpr Duration kRoomPollPeriod = std::chrono::milliseconds(500);
 
 Task<Status> AwaitMemory(const Context* context, std::function<StatusOr<bool>()> reserve) {
   const std::shared_ptr<Call>& call = context->call;
@@ -24,7 +19,7 @@ Task<Status> AwaitMemory(const Context* context, std::function<StatusOr<bool>()>
       if (waited) call->Wake();
       co_return absl::OkStatus();
     }
-    const TimerId timer = strand.After(kRoomPollPeriod, [call] { call->Wake(); });
+    const TimerId timer = strand.After(MemoryQueue::kPollPeriod, [call] { call->Wake(); });
     const Status woken = co_await call->Wait();
     strand.Cancel(timer);
     CO_RETURN_IF_ERROR(woken);
@@ -41,17 +36,8 @@ Task<StatusOr<Timestamp>> Context::BeginReading(bool may_be_stale) {
     StatusOr<Timestamp> now = co_await backend().Present();
     co_return now;
   }
-  Timestamp now;
-  const LocalClient& client = backend().client();
-  const MonoTime deadline = client.Now() + kQuorumPatience;
-  // Only the first reads of an outage wait.
-  for (bool go_on = backend().node().HasLeader() || !backend().quorum_lost(); go_on;) {
-    now = co_await backend().PresentWithin(deadline - client.Now());
-    if (now || client.Now() + kQuorumRetryPause >= deadline) break;
-    go_on = co_await SleepFor(kQuorumRetryPause);
-  }
-  if (!now) backend().NoteQuorumLost();
-  if (!now) stale_since = now = std::max(backend().known(), client.gateway()->Newest());
+  Timestamp now = co_await backend().PresentIfQuorum();
+  if (!now) stale_since = now = std::max(backend().known(), backend().client().gateway()->Newest());
   co_return now;
 }
 
@@ -74,8 +60,8 @@ StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
   return claim->TryGrow((response_bytes + bytes) * copies, backend().client().Now());
 }
 
-Task<Status> Context::AwaitRoom(std::size_t bytes) const {
-  return AwaitMemory(this, [this, bytes] { return TryReserve(bytes); });
+Task<Status> Context::AwaitRoom(std::size_t bytes, bool is_only_page) const {
+  return AwaitMemory(this, std::bind_front(&Context::TryReserve, this, bytes, is_only_page));
 }
 
 Task<Status> Context::AwaitTurn(MemoryQueue::Claim* claim) const {

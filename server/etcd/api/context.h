@@ -15,9 +15,6 @@
 
 namespace flotilla::etcd {
 
-// How long a serializable read waits for a quorum.
-inline constexpr Duration kQuorumPatience = std::chrono::milliseconds(750);
-
 struct Context {
   SharedState* shared = nullptr;
   Backend* lane_backend = nullptr;
@@ -57,7 +54,7 @@ struct Context {
   void Close() const;
   // Whether the response may grow by `bytes` now. If not, AwaitRoom() must follow.
   StatusOr<bool> TryReserve(std::size_t bytes, bool is_only_page = false) const;
-  Task<Status> AwaitRoom(std::size_t bytes) const;
+  Task<Status> AwaitRoom(std::size_t bytes, bool is_only_page = false) const;
   // The response so far goes to the transport.
   void BeginSending() const {
     if (auto& claim = call->claim())

@@ -42,7 +42,8 @@ Frontend::Frontend(Options options, World world)
       shared_(new SharedState{.access = world_.access,
                               .passwords = world_.passwords,
                               .metrics = world_.metrics,
-                              .memory_bytes = options_.memory_bytes}) {
+                              .memory_bytes = options_.memory_bytes,
+                              .pressure = options_.memory_pressure}) {
   Random seeds(world_.seed);
   for (const std::string_view name : kLaneNames) {
     for (std::size_t i = 0; i < options_.lanes; ++i) {
@@ -59,7 +60,9 @@ void Frontend::Start(Invocation invocation) {
   if (!invocation.method->lasts())
     context.request_bytes = kCallBytes + invocation.request->ByteSizeLong();
   const std::size_t bytes = shared_->request_bytes += context.request_bytes;
-  const std::size_t sixteenths = context.is_large() || kind == CallClass::kList ? 3 : 4;
+  std::size_t sixteenths = 4;
+  if (context.is_large() || kind == CallClass::kList) sixteenths = 3;
+  if (context.is_large() && shared_->pressure()) sixteenths = 1;
   const bool full =
       shared_->open_calls++ >= OpenCallsMaxFor(*invocation.method, kind, options_.calls_max) ||
       (context.request_bytes > 0 && bytes > options_.memory_bytes / 16 * sixteenths);

@@ -43,6 +43,7 @@ class Frontend {
     std::size_t lanes = 1;
     // The memory of the whole node. docs/hosts.md has the shares.
     std::size_t memory_bytes = std::size_t{8} << 30;
+    MemoryPressure memory_pressure = [] { return false; };
   };
   // The pointers outlive this object's use. Those after `seed` are optional.
   struct World {

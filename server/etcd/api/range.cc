@@ -16,10 +16,10 @@ std::size_t MemoryOf(const KeyValue& one) {
 // Reads the next rows once the node has memory for them. The first page of a response is read at
 // once, because most are small; if it finds no room, it is dropped for the time of the wait.
 Task<Status> NextWithinMemory(const Snapshot* snapshot, Snapshot::Cursor* cursor, bool keys_only,
-                              std::int64_t wanted, std::vector<kv::ScanRow>* page) {
+                              std::int64_t wanted, bool is_large, std::vector<kv::ScanRow>* page) {
   const Context& context = snapshot->context();
   std::size_t bytes = kv::kScanBytesMax;
-  if (!context.call->claim()) {
+  if (!is_large) {
     const Snapshot::Cursor start = *cursor;
     CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(cursor, keys_only, wanted));
     bytes = 0;
@@ -184,7 +184,9 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
   Snapshot::Cursor cursor = Span::Of(*request);
   while (cursor && !request->count_only() && builder.wanted() > 0) {
     std::vector<kv::ScanRow> rows;
-    Task<Status> read = NextWithinMemory(snapshot, &cursor, keys_only, builder.wanted(), &rows);
+    const bool is_large = snapshot->context().call->claim().has_value();
+    Task<Status> read =
+        NextWithinMemory(snapshot, &cursor, keys_only, builder.wanted(), is_large, &rows);
     if (delivery == Delivery::kParts && !response->kvs().empty()) {
       std::vector<Task<Status>> both;
       both.push_back(builder.Deliver(delivery));

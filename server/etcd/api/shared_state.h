@@ -17,7 +17,7 @@
 #include "base/mutex.h"
 #include "server/auth/passwords.h"
 #include "server/etcd/api/backend.h"
-#include "server/etcd/api/memory_queue.h"
+#include "server/memory/memory_queue.h"
 #include "server/metrics/request_metrics.h"
 
 namespace flotilla::etcd {
@@ -84,12 +84,14 @@ struct SharedState {
   RequestMetrics* metrics = nullptr;
   // See Frontend::Options.
   std::size_t memory_bytes = 0;
-  std::shared_ptr<MemoryQueue> responses = std::make_shared<MemoryQueue>(memory_bytes / 8);
+  MemoryPressure pressure;
+  std::shared_ptr<MemoryQueue> responses =
+      std::make_shared<MemoryQueue>(memory_bytes / 8, pressure);
   // For the responses of one page, which do not wait for the longer ones.
-  std::shared_ptr<MemoryQueue> pages = std::make_shared<MemoryQueue>(memory_bytes / 32);
+  std::shared_ptr<MemoryQueue> pages = std::make_shared<MemoryQueue>(memory_bytes / 32, pressure);
   // A write is copied several times on its way to the disk, and delays the later ones of its shard.
   std::shared_ptr<MemoryQueue> requests =
-      std::make_shared<MemoryQueue>(std::min<std::size_t>(memory_bytes / 32, 128 << 20));
+      std::make_shared<MemoryQueue>(std::min<std::size_t>(memory_bytes / 32, 128 << 20), pressure);
   // The sum of Context::request_bytes.
   std::atomic<std::size_t> request_bytes = 0;
   // The events that watches have given to their transports, and that have not left yet.

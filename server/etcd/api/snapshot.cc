@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/planted.h"
-#include "node/feed/watch_range.h"
+#include "node/feed/change_reads.h"
 
 namespace flotilla::etcd {
 
@@ -56,21 +56,17 @@ Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make) const {
   const bool may_be_stale = context_->serializable && !exact_;
   GatewayAnswer answer;
   if (!may_be_stale || !context_->stale_since) {
-    const MonoTime limit = may_be_stale ? client.Now() + kQuorumPatience : deadline;
-    for (const ReadBy by : {ReadBy::kNearest, ReadBy::kLeader}) {
-      GatewayCall call = make(kv::Consistency::kLinearizable, at_);
-      answer = co_await client.Call(std::move(call), limit, by);
-      // That is also the error of a replica that has just been removed.
-      if (ReasonOf(answer.status) != Reason::kNodeStopping) break;
-    }
+    // A scan may be slow despite a quorum, so it leaves that verdict to the router.
+    const bool impatient = may_be_stale && span->is_key();
+    const MonoTime limit = impatient ? client.Now() + kQuorumPatience : deadline;
+    GatewayCall call = make(kv::Consistency::kLinearizable, at_);
+    answer = co_await client.Call(std::move(call), limit, ReadBy::kNearest);
     if (!may_be_stale || !absl::IsUnavailable(ToEtcdError(answer.status))) co_return answer;
   }
   Timestamp complete = context_->stale_since.value_or(at_);
-  const std::shared_ptr<const DirectoryImage> image = client.image();
-  for (const ShardDescriptor* shard :
-       ShardsOf({context_->keyspace.id, span->start, span->end}, *image)) {
-    if (Planted(Plant::kStaleRevisionTooNew)) break;
-    complete = std::min(complete, client.gateway()->CompleteUpTo(shard->group));
+  if (!Planted(Plant::kStaleRevisionTooNew)) {
+    complete = std::min(
+        complete, LocallyCompleteUpTo(client, {context_->keyspace.id, span->start, span->end}));
   }
   context_->stale_since = complete;
   GatewayCall call = make(kv::Consistency::kEventual, Timestamp());

@@ -23,6 +23,7 @@ using Changes = std::span<const std::shared_ptr<const kv::Change>>;
 
 constexpr std::int64_t kNoWatchId = -1;
 constexpr Duration kProgressNotifyInterval = std::chrono::seconds(5);
+constexpr Duration kProgressRetryPause = std::chrono::milliseconds(100);
 constexpr Duration kSilentCheckpointInterval = std::chrono::minutes(1);
 // If a slow watch holds back the others for this long, the progress response moves to a later
 // revision. The time doubles with each move.
@@ -104,8 +105,11 @@ class WatchSession {
   Task<Status> Create(pb::WatchCreateRequest* request);
   // Also refreshes the keyspace, if a watch from `start` needs that.
   Task<StatusOr<Timestamp>> PresentForCreation(std::int64_t start);
+  // The result of `present`, or zero without a quorum. An error would end all watches of the
+  // stream.
+  Task<StatusOr<Timestamp>> UnlessOutage(Task<StatusOr<Timestamp>> present);
   Status CheckCreation(const pb::WatchCreateRequest& request) const;
-  void Subscribe(std::uint64_t serial, ActiveWatch& watch);
+  void Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_outage);
   // With the reason of `error` unless that is OK.
   Task<Status> Cancel(std::uint64_t serial, Status error, std::int64_t compacted = 0);
   Task<Status> Fail(std::uint64_t serial, Status error);
@@ -117,7 +121,9 @@ class WatchSession {
   // Sends the updates, except what lies beyond `progress_at_`.
   Task<Status> Deliver();
   Task<Status> SendEvents(const ActiveWatch* watch, Changes changes);
-  std::size_t BatchBytes() const;
+  bool IsShortOfMemory() const;
+  // A revision cannot be divided, so a large one waits like a list. It is the first of `changes`.
+  Task<Status> ReserveRevision(Changes changes);
   // Sends the response, and frees its events.
   Task<Status> SendBatch(pb::WatchResponse* response, std::size_t bytes);
   Task<Status> SendProgress(std::int64_t id, Timestamp at);
@@ -126,6 +132,9 @@ class WatchSession {
 
   const Revisions& revisions() const { return context_->keyspace.revisions; }
   MonoTime Now() const { return context_->backend().client().Now(); }
+  void WakeAfter(Duration time) const {
+    context_->backend().strand().After(time, [call = context_->call] { call->Wake(); });
+  }
 
   Context* const context_;
   const std::shared_ptr<UpdateInbox> inbox_;
@@ -141,6 +150,7 @@ class WatchSession {
   bool progress_requested_ = false;
   // The timestamp of the progress response that is due, or zero.
   Timestamp progress_at_;
+  MonoTime progress_retry_at_;
   std::optional<MonoTime> held_since_;
   Duration hold_back_ = kHoldBackMin;
 };
@@ -196,10 +206,31 @@ Task<StatusOr<Timestamp>> WatchSession::PresentForCreation(std::int64_t start) {
   co_return now;
 }
 
+Task<StatusOr<Timestamp>> WatchSession::UnlessOutage(Task<StatusOr<Timestamp>> present) {
+  Backend& backend = context_->backend();
+  if (!backend.node().HasLeader()) {
+    const Timestamp probe = co_await backend.PresentIfQuorum();
+    if (!probe) co_return probe;
+  }
+  const StatusOr<Timestamp> now = co_await std::move(present);
+  const Status error = ToEtcdError(now.status());
+  if (error == ErrorOf(Failure::kNoLeader) || error == ErrorOf(Failure::kTimedOut))
+    co_return Timestamp();
+  co_return now;
+}
+
 Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
-  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await PresentForCreation(start));
+  CO_ASSIGN_OR_RETURN(Timestamp now, co_await UnlessOutage(PresentForCreation(start)));
+  const bool in_outage = !now;
+  if (in_outage) {
+    context_->keyspace = context_->backend().FindKeyspace().value_or(context_->keyspace);
+    now = context_->backend().NewestLocal(context_->keyspace.id);
+    if (!now && start == 0) co_return ErrorOf(Failure::kNoLeader);
+    now = std::max(now,
+                   revisions().TimestampOf(std::max(context_->keyspace.compacted, kFirstRevision)));
+  }
   pb::WatchResponse response;
   context_->FillHeader(now, response);
   response.set_created(true);
@@ -225,14 +256,16 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
     Status canceled = co_await Cancel(serial, Status(), compacted);
     co_return canceled;
   }
-  // A watch from the future follows the feed from now, and skips the events before its start.
-  watch.sent = std::min(now, revisions().TimestampOf(watch.start).Previous());
-  Subscribe(serial, watch);
-  if (progress_at_) AimProgressAt(now);
+  watch.sent = revisions().TimestampOf(watch.start).Previous();
+  // A watch from the future follows the feed from now, and skips the events before its start. In an
+  // outage the start may as well be from an abandoned history, which the feed has to check.
+  if (!in_outage) watch.sent = std::min(watch.sent, now);
+  Subscribe(serial, watch, in_outage);
+  if (progress_at_) AimProgressAt(std::max(now, progress_at_));
   co_return absl::OkStatus();
 }
 
-void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch) {
+void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_outage) {
   const Span span = Span::Of(watch.request);
   const bool notified = watch.request.progress_notify();
   stream_->Add(
@@ -240,7 +273,9 @@ void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch) {
         .range = {context_->keyspace.id, span.start, span.end},
         .after = watch.sent,
         .previous_values = watch.request.prev_kv(),
-        .checkpoint_interval = notified ? kProgressNotifyInterval : kSilentCheckpointInterval}});
+        .checkpoint_interval = notified ? kProgressNotifyInterval : kSilentCheckpointInterval,
+        .outlasts_outages = true,
+        .in_outage = in_outage}});
   if (!notified || span.is_key()) return;
   watch.listener =
       context_->shared->read_listeners.Add(span.start, [this, serial, &watch](Timestamp read) {
@@ -271,6 +306,8 @@ Task<Status> WatchSession::Fail(std::uint64_t serial, Status error) {
   // The end of the stream makes clients resume their watches, perhaps on another node.
   if (reason == Reason::kKeyspaceNotFound || absl::IsUnavailable(ToEtcdError(error)))
     co_return error;
+  // It was created in an outage, and its start has proved to be in the future.
+  if (reason == Reason::kBadRequest) co_return ErrorOf(Failure::kTimedOut);
   std::int64_t compacted = 0;
   if (reason == Reason::kTimestampTooOld) {
     CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
@@ -344,11 +381,14 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
         change->bytes() - (watch->request.prev_kv() ? 0 : change->previous_value.size());
     const bool continues = revision == response.header().revision();
     if (continues ? watch->request.fragment() && bytes + size > kWriteBytesMax
-                  : bytes >= BatchBytes()) {
+                  : bytes >= (IsShortOfMemory() ? kEventBatchBytesMin : kEventBatchBytes)) {
       response.set_fragment(continues);
       CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));
       response.clear_fragment();
       bytes = 0;
+    }
+    if (!continues && !watch->request.fragment() && IsShortOfMemory()) {
+      CO_RETURN_IF_ERROR(co_await ReserveRevision(Changes(&change, &changes.back() + 1)));
     }
     if (!continues) context_->FillHeader(change->timestamp, response);
     ToEvent(*change, watch->request.prev_kv(), revisions(), *response.add_events());
@@ -358,18 +398,31 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
   co_return absl::OkStatus();
 }
 
-std::size_t WatchSession::BatchBytes() const {
+bool WatchSession::IsShortOfMemory() const {
   const SharedState& shared = *context_->shared;
-  return shared.unsent_event_bytes < shared.memory_bytes / 32 ? kEventBatchBytes
-                                                              : kEventBatchBytesMin;
+  return shared.unsent_event_bytes >= shared.memory_bytes / 32;
+}
+
+Task<Status> WatchSession::ReserveRevision(Changes changes) {
+  std::size_t bytes = 0;
+  for (const auto& change : changes) {
+    if (change->timestamp != changes.front()->timestamp) break;
+    bytes += change->bytes();
+  }
+  if (bytes > kEventBatchBytes)
+    CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bytes, /*is_only_page=*/true));
+  co_return absl::OkStatus();
 }
 
 Task<Status> WatchSession::SendBatch(pb::WatchResponse* response, std::size_t bytes) {
   context_->shared->unsent_event_bytes += bytes;
+  context_->response_bytes = bytes;
+  context_->BeginSending();
   Task<Status> sending = context_->call->Send(response);
   response->mutable_events()->DeleteSubrange(0, response->events_size());
   Status sent = co_await std::move(sending);
   context_->shared->unsent_event_bytes -= bytes;
+  context_->ReleaseResponses();
   co_return sent;
 }
 
@@ -391,7 +444,13 @@ void WatchSession::AimProgressAt(Timestamp at) {
 
 Task<Status> WatchSession::AdvanceProgress() {
   if (!progress_at_) {
-    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+    if (Now() < progress_retry_at_) co_return absl::OkStatus();
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await UnlessOutage(context_->backend().Present()));
+    if (!now) {
+      progress_retry_at_ = Now() + kProgressRetryPause;
+      WakeAfter(kProgressRetryPause);
+      co_return absl::OkStatus();
+    }
     progress_requested_ = false;
     AimProgressAt(now);
   }
@@ -402,7 +461,7 @@ Task<Status> WatchSession::AdvanceProgress() {
   if (!std::ranges::all_of(watches_, has_arrived) && !Planted(Plant::kEtcdProgressEarly)) {
     if (!held_since_ && !updates_.empty()) {
       held_since_ = Now();
-      context_->backend().strand().After(hold_back_, [call = context_->call] { call->Wake(); });
+      WakeAfter(hold_back_);
     }
     if (!held_since_ || Now() < *held_since_ + hold_back_) co_return absl::OkStatus();
     hold_back_ = std::min(2 * hold_back_, kHoldBackMax);

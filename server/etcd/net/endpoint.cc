@@ -10,7 +10,6 @@
 namespace flotilla::etcd {
 namespace {
 
-constexpr int kDrainMs = 1'000;
 constexpr int kHandshakeMs = 10'000;
 constexpr int kClientPingsMsMin = 500;
 constexpr int kReflectionThreadsMax = 4;
@@ -75,15 +74,13 @@ void Endpoint::HandOver(int descriptor, std::string_view greeting) {
 void Endpoint::Drain() {
   if (listener_ != nullptr) listener_->Stop();
   sniffer_.Stop();
-  if (server_ != nullptr) AnnounceShutdown(*server_, *world_.frontend.executor);
+  if (server_ == nullptr) return frontend_.Drain();
+  const Duration patience = DisconnectClients(*server_, options_.address, *world_.frontend.executor,
+                                              [this] { frontend_.Drain(); });
   // Without a quorum, some calls end only when the node stops, and Shutdown() waits for them.
-  shutdown_ = std::async(std::launch::async, [this] {
-    if (server_ == nullptr) return;
-    server_->Shutdown(
-        gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(kDrainMs, GPR_TIMESPAN)));
-  });
-  frontend_.Drain();
-  shutdown_.wait_for(std::chrono::milliseconds(kDrainMs));
+  shutdown_ =
+      std::async(std::launch::async, [this, patience] { ShutDownWithin(*server_, patience); });
+  shutdown_.wait_for(patience);
 }
 
 void Endpoint::Stop() {
@@ -91,7 +88,7 @@ void Endpoint::Stop() {
   frontend_.Stop([&finished] { finished.set_value(); });
   finished.get_future().wait();
   gateway_.Stop();
-  shutdown_.wait();
+  if (shutdown_.valid()) shutdown_.wait();
 }
 
 }  // namespace flotilla::etcd

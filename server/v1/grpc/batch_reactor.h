@@ -16,6 +16,7 @@
 #include "base/turn.h"
 #include "server/metrics/request_metrics.h"
 #include "server/v1/grpc/call_gate.h"
+#include "server/v1/grpc/unsent_bytes.h"
 #include "server/v1/session/move_responses.h"
 
 namespace flotilla {
@@ -31,11 +32,12 @@ class BatchReactor final
   // `make` gets the session's way to send, and gives the session. Lives until gRPC is done with it.
   template <class Make>
   static grpc::ServerBidiReactor<Incoming, Outgoing>* Start(RequestMetrics* metrics,
-                                                            CallAdmission admission, Make make) {
+                                                            CallAdmission admission,
+                                                            UnsentBytes unsent, Make make) {
     if (!admission.status.ok()) {
       return new RefusedStream<grpc::ServerBidiReactor<Incoming, Outgoing>>(admission.status);
     }
-    auto* const reactor = new BatchReactor(metrics, admission.caller);
+    auto* const reactor = new BatchReactor(metrics, admission.caller, std::move(unsent));
     reactor->session_ = make([reactor](Outgoing response) { reactor->Send(std::move(response)); });
     reactor->session_->CountIn(metrics);
     reactor->StartRead(&reactor->request_);
@@ -58,8 +60,8 @@ class BatchReactor final
   // With more than this unwritten, no further requests are read, and none are asked again.
   static constexpr std::size_t kUnwrittenBytesMax = 16 << 20;
 
-  BatchReactor(RequestMetrics* metrics, std::shared_ptr<auth::Caller> caller)
-      : metrics_(metrics), caller_(std::move(caller)) {}
+  BatchReactor(RequestMetrics* metrics, std::shared_ptr<auth::Caller> caller, UnsentBytes unsent)
+      : metrics_(metrics), caller_(std::move(caller)), unsent_(std::move(unsent)) {}
 
   // A caller that has lost only rights keeps the stream. One without credentials loses it.
   void OnLoss(const auth::Permit& now);
@@ -84,6 +86,8 @@ class BatchReactor final
   };
   std::deque<Message> outgoing_;  // the front one is under way if any is
   std::size_t outgoing_bytes_ = 0;
+  UnsentBytes unsent_;
+  bool behind_ = false;
   // Requests that were read and whose answers were not given to Send() yet.
   std::size_t unanswered_ = 0;
   bool write_under_way_ = false;
@@ -111,7 +115,7 @@ void BatchReactor<Session>::OnReadDone(bool ok) {
   session_->OnRequests(request_);
   request_.Clear();
   std::lock_guard lock(mutex_);
-  read_waits_ = outgoing_bytes_ > kUnwrittenBytesMax;
+  read_waits_ = behind_;
   if (!read_waits_ && !finished_) this->StartRead(&request_);
 }
 
@@ -165,7 +169,9 @@ void BatchReactor<Session>::Add(Outgoing& response, std::size_t bytes) {
 template <class Session>
 void BatchReactor<Session>::CountUnwritten(std::size_t bytes) {
   outgoing_bytes_ = bytes;
-  session_->SetBehind(outgoing_bytes_ > kUnwrittenBytesMax);
+  unsent_.Set(bytes);
+  behind_ = bytes > kUnwrittenBytesMax || unsent_.IsExcessive();
+  session_->SetBehind(behind_);
 }
 
 template <class Session>
@@ -192,10 +198,10 @@ void BatchReactor<Session>::OnWriteDone(bool ok) {
     }
     return;
   }
-  const bool was_behind = outgoing_bytes_ > kUnwrittenBytesMax;
+  const bool was_behind = behind_;
   CountUnwritten(outgoing_bytes_ - outgoing_.front().bytes);
   outgoing_.pop_front();
-  if (read_waits_ && outgoing_bytes_ <= kUnwrittenBytesMax) {
+  if (read_waits_ && !behind_) {
     read_waits_ = false;
     this->StartRead(&request_);
   }

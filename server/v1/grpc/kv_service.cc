@@ -10,15 +10,17 @@
 #include "server/v1/grpc/batch_reactor.h"
 #include "server/v1/grpc/rpc.h"
 #include "server/v1/grpc/scan_reactor.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
 
 // Ends a unary call.
 struct UnaryEnd {
-  grpc::ServerUnaryReactor* reactor = nullptr;
+  MeteredCall* reactor = nullptr;
   RequestTimer timer;
   auth::Permit permit;
+  std::shared_ptr<auth::Caller> caller;
 
   void operator()(const Status& status) const {
     timer.Done(status);
@@ -35,6 +37,7 @@ class UnarySink final : public AnswerSink {
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     GatewayAnswer& answer = answers.front();
     if (answer.status.ok()) answer.status = CheckAnswer(answer);
+    end_.reactor->Count(WeightOf(answer));
     if (answer.status.ok()) EncodeAnswer(answer, *response_);
     end_(answer.status);
   }
@@ -177,7 +180,9 @@ class KvService final : public v1::KV::CallbackService {
     if (!admission.status.ok()) {
       return new RefusedStream<grpc::ServerWriteReactor<v1::ScanResponse>>(admission.status);
     }
-    return ScanReactor::Start(gateway_, clock_, *request, std::move(admission),
+    const MeteredGateway route = RouteFor(admission.caller);
+    return ScanReactor::Start(route, UnsentBytes(route.memory, context), clock_, *request,
+                              std::move(admission),
                               DeadlineOf(*context, *clock_, options_.default_timeout),
                               RequestTimer(metrics_, Method::kScan, clock_));
   }
@@ -188,19 +193,25 @@ class KvService final : public v1::KV::CallbackService {
     PipelineSession::Options options = options_;
     options.caller = admission.caller;
     return BatchReactor<PipelineSession>::Start(
-        metrics_, std::move(admission), [&](PipelineSession::Send send) {
+        metrics_, std::move(admission), UnsentBytes(options_.memory.get(), context),
+        [&](PipelineSession::Send send) {
           return std::make_shared<PipelineSession>(options, gateway_, clock_, std::move(send));
         });
   }
 
  private:
+  MeteredGateway RouteFor(std::shared_ptr<auth::Caller> caller) const {
+    return {gateway_, options_.memory.get(), std::move(caller)};
+  }
+
   template <class Request, class Response>
   grpc::ServerUnaryReactor* Unary(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Response* response) {
     return Serve(method, context, request,
                  [this, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
-                   gateway_->Submit(std::move(calls),
-                                    std::make_shared<UnarySink<Response>>(end, response));
+                   RouteFor(end.caller)
+                       .Submit(std::move(calls),
+                               std::make_shared<UnarySink<Response>>(end, response));
                  });
   }
 
@@ -208,10 +219,10 @@ class KvService final : public v1::KV::CallbackService {
   template <class Request, class Submit>
   grpc::ServerUnaryReactor* Serve(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Submit submit) {
-    grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+    auto* const reactor = new MeteredCall(options_.memory.get(), context);
     CallAdmission admission = gate_.Admit<Request>(*context);
-    const UnaryEnd end{reactor, RequestTimer(metrics_, method, clock_),
-                       std::move(admission.permit)};
+    const UnaryEnd end{reactor, RequestTimer(metrics_, method, clock_), std::move(admission.permit),
+                       std::move(admission.caller)};
     if (admission.status.ok()) admission.status = Authorize(*request, end.permit);
     if (!admission.status.ok()) {
       end(admission.status);

@@ -5,6 +5,7 @@
 
 #include "server/v1/codec/authorize.h"
 #include "server/v1/grpc/rpc.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -26,20 +27,21 @@ class ScanReactor::Page final : public AnswerSink {
   const std::shared_ptr<ScanReactor> reactor_;
 };
 
-ScanReactor* ScanReactor::Start(Gateway* gateway, const Clock* clock,
+ScanReactor* ScanReactor::Start(MeteredGateway route, UnsentBytes unsent, const Clock* clock,
                                 const v1::ScanRequest& request, CallAdmission admission,
                                 MonoTime deadline, RequestTimer timer) {
   const std::shared_ptr<ScanReactor> reactor(
-      new ScanReactor(gateway, clock, request, deadline, timer));
+      new ScanReactor(std::move(route), std::move(unsent), clock, request, deadline, timer));
   reactor->self_ = reactor;
   reactor->admission_ = std::move(admission);
   reactor->AskForPage();
   return reactor.get();
 }
 
-ScanReactor::ScanReactor(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
-                         MonoTime deadline, RequestTimer timer)
-    : gateway_(gateway),
+ScanReactor::ScanReactor(MeteredGateway route, UnsentBytes unsent, const Clock* clock,
+                         const v1::ScanRequest& request, MonoTime deadline, RequestTimer timer)
+    : route_(std::move(route)),
+      unsent_(std::move(unsent)),
       clock_(clock),
       request_(request),
       deadline_(deadline),
@@ -58,10 +60,10 @@ void ScanReactor::AskForPage() {
   auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
   calls->front().deadline = deadline_;
   const auto decode = [this, calls] {
-    KeyspaceNames names(gateway_);
+    KeyspaceNames names(route_.gateway);
     return DecodeRequest(request_, names, calls->front());
   };
-  DecodeOrRefresh(*gateway_, deadline_, decode, [self = self_, calls](const Status& status) {
+  DecodeOrRefresh(*route_.gateway, deadline_, decode, [self = self_, calls](const Status& status) {
     if (!status.ok()) {
       self->End(status);
       return;
@@ -69,7 +71,7 @@ void ScanReactor::AskForPage() {
     kv::ScanRequest& range = std::get<ScanCall>(calls->front().call).request;
     if (self->clock_->Now() >= self->paced_until_) range.paced = false;
     self->scan_ = TokenOf(self->request_, range.keyspace);
-    self->gateway_->Submit(std::move(*calls), std::make_shared<Page>(self));
+    self->route_.Submit(std::move(*calls), std::make_shared<Page>(self));
   });
 }
 
@@ -78,6 +80,7 @@ void ScanReactor::OnPage(GatewayAnswer answer) {
     End(answer.status);
     return;
   }
+  unsent_.Set(WeightOf(answer));
   page_.Clear();
   EncodeAnswer(answer, scan_, page_);
   rows_left_ -= std::min(rows_left_, static_cast<std::uint64_t>(page_.rows_size()));
@@ -85,6 +88,8 @@ void ScanReactor::OnPage(GatewayAnswer answer) {
 }
 
 void ScanReactor::OnWriteDone(bool ok) {
+  page_.mutable_rows()->DeleteSubrange(0, page_.rows_size());
+  unsent_.Set(0);
   if (!ok) {
     End(Error(Reason::kCancelled, "the client cancelled the request or disconnected"));
   } else if (page_.continuation_token().empty() || (limited_ && rows_left_ == 0)) {

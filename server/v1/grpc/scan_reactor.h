@@ -9,6 +9,7 @@
 #include "server/metrics/metrics.h"
 #include "server/v1/codec/api_codec.h"
 #include "server/v1/grpc/call_gate.h"
+#include "server/v1/grpc/unsent_bytes.h"
 #include "shard/api/gateway.h"
 
 namespace flotilla {
@@ -16,8 +17,9 @@ namespace flotilla {
 class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
  public:
   // Lives until gRPC is done with it and no page is under way.
-  static ScanReactor* Start(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
-                            CallAdmission admission, MonoTime deadline, RequestTimer timer);
+  static ScanReactor* Start(MeteredGateway route, UnsentBytes unsent, const Clock* clock,
+                            const v1::ScanRequest& request, CallAdmission admission,
+                            MonoTime deadline, RequestTimer timer);
 
   void OnWriteDone(bool ok) override;
   void OnDone() override { self_ = nullptr; }
@@ -25,14 +27,15 @@ class ScanReactor final : public grpc::ServerWriteReactor<v1::ScanResponse> {
  private:
   class Page;
 
-  ScanReactor(Gateway* gateway, const Clock* clock, const v1::ScanRequest& request,
-              MonoTime deadline, RequestTimer timer);
+  ScanReactor(MeteredGateway route, UnsentBytes unsent, const Clock* clock,
+              const v1::ScanRequest& request, MonoTime deadline, RequestTimer timer);
 
   void AskForPage();
   void OnPage(GatewayAnswer answer);
   void End(const Status& status);
 
-  Gateway* const gateway_;
+  const MeteredGateway route_;
+  UnsentBytes unsent_;
   const Clock* const clock_;
   v1::ScanRequest request_;
   const MonoTime deadline_;

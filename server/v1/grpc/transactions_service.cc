@@ -39,7 +39,8 @@ grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transactions
   TransactSession::Options options = options_;
   options.caller = admission.caller;
   return BatchReactor<TransactSession>::Start(
-      metrics_, std::move(admission), [&](TransactSession::Send send) {
+      metrics_, std::move(admission), UnsentBytes(options_.memory.get(), context),
+      [&](TransactSession::Send send) {
         const auto execute = [this](OneShotTxn plan, MonoTime deadline,
                                     OneShotRunner::HasRoom has_room, OneShotRunner::Callback done) {
           Run(std::move(plan), deadline, std::move(has_room), std::move(done));
@@ -63,7 +64,8 @@ void TransactionsService::Run(OneShotTxn plan, MonoTime deadline, OneShotRunner:
 grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerContext* context,
                                                        const v1::ExecuteRequest* request,
                                                        v1::ExecuteResponse* response) {
-  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  const ResponseMemory* const memory = options_.memory.get();
+  auto* const reactor = new MeteredCall(memory, context);
   const RequestTimer timer(metrics_, Method::kExecute, clock_);
   const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
   const CallAdmission admission = gate_.Admit<v1::ExecuteRequest>(*context);
@@ -88,12 +90,16 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
     *slot = nullptr;
     timer.Done(result.status());
     if (result.ok()) EncodeExecuted(*result, *response);
+    reactor->Count(response->ByteSizeLong());
     reactor->Finish(ToGrpc(permit.Redact(result.status())));
   };
+  const auto has_room = [memory](std::size_t bytes) {
+    return memory == nullptr || bytes <= kSmallResponseBytes || memory->HasRoom(bytes);
+  };
   DecodeOrRefresh(node_->gateway(), deadline, decode,
-                  [this, plan, deadline, answer](const Status& status) {
+                  [this, plan, deadline, has_room, answer](const Status& status) {
                     if (!status.ok()) return answer(status);
-                    Run(std::move(*plan), deadline, nullptr, answer);
+                    Run(std::move(*plan), deadline, has_room, answer);
                   });
   return reactor;
 }

@@ -194,7 +194,7 @@ void PipelineSession::Admit(Intake intake) {
   }
   calls.erase(calls.begin() + static_cast<std::ptrdiff_t>(admitted), calls.end());
   if (intake.refused.responses_size() > 0) Emit(std::move(intake.refused));
-  if (!calls.empty()) gateway_->Submit(std::move(calls), shared_from_this());
+  if (!calls.empty()) Submit(std::move(calls));
 }
 
 void PipelineSession::Hold(std::vector<Held> unknown) {
@@ -332,8 +332,13 @@ void PipelineSession::AskAgain() {
       return true;
     });
     if (!late.empty()) OnAnswers(std::move(late));
-    if (!calls.empty()) gateway_->Submit(std::move(calls), shared_from_this());
+    if (!calls.empty()) Submit(std::move(calls));
   });
+}
+
+void PipelineSession::Submit(std::vector<GatewayRequest> calls) {
+  MeteredGateway{gateway_, options_.memory.get(), options_.caller}.Submit(std::move(calls),
+                                                                          shared_from_this());
 }
 
 void PipelineSession::Emit(v1::PipelineResponse response) {

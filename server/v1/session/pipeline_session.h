@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "flotilla/v1/kv.pb.h"
 #include "server/auth/caller.h"
+#include "server/memory/response_memory.h"
 #include "server/metrics/request_metrics.h"
 #include "server/v1/codec/api_codec.h"
 #include "server/v1/session/put_off_reads.h"
@@ -37,6 +38,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     std::size_t open_max = 100'000;
     // Null if every request is allowed.
     std::shared_ptr<auth::Caller> caller = nullptr;
+    // Null if responses have no limit beyond that of their stream.
+    std::shared_ptr<ResponseMemory> memory = nullptr;
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::PipelineResponse)>;
@@ -100,6 +103,7 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
   // Takes in once more what was held, with a newer copy of the directory.
   void Hold(std::vector<Held> unknown);
   void Release(std::vector<Held>& held, const Status& refreshed);
+  void Submit(std::vector<GatewayRequest> calls);
   void Emit(v1::PipelineResponse response);
 
   const Options options_;

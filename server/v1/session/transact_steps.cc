@@ -59,9 +59,16 @@ void TransactSession::RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan
       });
 }
 
+bool TransactSession::NodeHasRoom(Step& step, std::size_t bytes) const {
+  step.lacks_memory = bytes > kSmallResponseBytes && options_.memory != nullptr &&
+                      step.reservation == nullptr && !options_.memory->HasRoom(bytes);
+  return !step.lacks_memory;
+}
+
 bool TransactSession::TakeRoom(Step& step, std::size_t bytes) {
-  if (bytes <= std::max(step.room, kRoomBytesMin)) return true;
-  if (put_off_.Take(bytes - step.room)) {
+  const bool fits = NodeHasRoom(step, bytes);
+  if (fits && bytes <= std::max(step.room, kRoomBytesMin)) return true;
+  if (fits && put_off_.Take(bytes - step.room)) {
     step.room = bytes;
     return true;
   }

@@ -1,19 +1,25 @@
 #!/usr/bin/python3
 """A node stays within --memory, and slow clients stop no others."""
 
+import concurrent.futures
+import importlib
 import os
 import queue
 import socket
 import struct
+import tempfile
+import time
 import unittest
 
 import grpc
 from etcd3 import etcdrpc as pb
 
 import etcd_rig
+import grpc_stubs
 import harness
 
 MEMORY_MIB = 512
+LARGE = 6 << 20
 ALL = {"key": b"k", "range_end": b"l"}
 
 
@@ -22,6 +28,11 @@ def frame(kind, flags, stream, body):
 
 
 class Memory(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        grpc_stubs.generate(cls.enterClassContext(tempfile.TemporaryDirectory()),
+                            "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto")
+
     def setUp(self):
         self.cluster = etcd_rig.start_flotilla(self.addCleanup, 1,
                                                flags=[f"--memory={MEMORY_MIB}MiB"])
@@ -35,8 +46,8 @@ class Memory(unittest.TestCase):
         if not sanitized:
             self.assertLess(self.node.process_status("VmHWM") >> 10, MEMORY_MIB)
 
-    def channel(self):
-        return self.enterContext(grpc.insecure_channel(self.node.etcd, [
+    def channel(self, address=None):
+        return self.enterContext(grpc.insecure_channel(address or self.node.etcd, [
             ("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
             ("grpc.use_local_subchannel_pool", 1), ("grpc.http2.bdp_probe", 0)]))
 
@@ -47,9 +58,9 @@ class Memory(unittest.TestCase):
             for n in range(first, first + 10)]), timeout=30).header.revision
             for first in range(0, keys, 10)][0]
 
-    def watch(self, revision):
+    def watch(self, revision, **more):
         requests = queue.Queue()
-        requests.put(pb.WatchRequest(create_request={**ALL, "start_revision": revision}))
+        requests.put(pb.WatchRequest(create_request={**ALL, "start_revision": revision, **more}))
         self.addCleanup(requests.put, None)
         stream = pb.WatchStub(self.channel()).Watch(iter(requests.get, None), timeout=120)
         next(stream)
@@ -112,6 +123,62 @@ class Memory(unittest.TestCase):
         self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
         self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
                          {grpc.StatusCode.OK})
+
+    def native(self, method, request):
+        """Starts a call on a connection of its own. Its responses are their sizes."""
+        service, name = method.split("/")
+        module = importlib.import_module(f"flotilla.v1.{service.lower()}_pb2")
+        message = getattr(module, f"{name}Request")(**request).SerializeToString()
+        return self.channel(self.node.address).stream_stream(
+            f"/flotilla.v1.{method}", None, len)(iter([message]), timeout=120)
+
+    def start_native_reads(self, rounds):
+        """Each call returns one value."""
+        get, slow = {"key": b"large"}, {"timeout_ms": 120_000}
+        list(self.native("KV/Put", {**get, "value": os.urandom(LARGE)}))
+        return [self.native(*call) for call in rounds * [
+            ("KV/Get", get), ("KV/Scan", {}), ("KV/Pipeline", {"requests": [{"get": get, **slow}]}),
+            ("Transactions/Transact", {"requests": [{"transaction": 1, "begin": {}},
+                                                    {"transaction": 1, "get": get, **slow}]}),
+            ("Transactions/Transact",
+             {"requests": [{"execute": {"success": [{"get": get}]}, **slow}]})]]
+
+    def finish_native_reads(self, calls):
+        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+            self.assertGreater(min(pool.map(sum, calls)), LARGE)
+
+    def test_native_reads_wait_for_memory(self):
+        calls = self.start_native_reads(30)
+        self.assertLess(sum(self.native("KV/Get", {"key": b"small"})), 100)
+        time.sleep(1)
+        self.finish_native_reads(calls)
+
+    def test_native_responses_that_are_not_read_give_way(self):
+        stalled = self.start_native_reads(1)
+        time.sleep(1)
+        self.assertGreater(sum(self.native("KV/Get", {"key": b"large"})), LARGE)
+        self.assertRaises(grpc.RpcError, lambda: [sum(call) for call in stalled])
+
+    def test_watchers_of_one_large_revision_take_turns(self):
+        self.fill(1000)
+        streams = [self.watch(0, prev_kv=True) for _ in range(50)]
+        self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=30)
+        time.sleep(2)
+        with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
+            self.assertEqual(set(pool.map(lambda one: len(next(one).events), streams)), {1000})
+
+    def test_floods_of_all_kinds_at_once(self):
+        first = self.fill(6000)
+        stalled = [self.watch(first) for _ in range(50)]
+        lists = [self.channel().unary_unary("/etcdserverpb.KV/Range", None, len).future(
+            pb.RangeRequest(**ALL).SerializeToString(), timeout=120) for _ in range(6)]
+        request = pb.PutRequest(key=b"p", value=os.urandom(1 << 20))
+        puts = [self.kv.Put.future(request, timeout=120) for _ in range(300)]
+        self.finish_native_reads(self.start_native_reads(10))
+        self.assertGreater(min(one.result() for one in lists), 6000 * 16_000)
+        self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
+                         {grpc.StatusCode.OK})
+        self.assertTrue(next(stalled[0]).events)
 
 
 if __name__ == "__main__":

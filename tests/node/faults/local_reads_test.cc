@@ -4,6 +4,7 @@
 #include <string>
 
 #include "server/etcd/api/backend.h"
+#include "server/etcd/api/single_write.h"
 #include "tests/node/system/shards.h"
 #include "tests/sim/loads/etcd_client.h"
 
@@ -123,6 +124,96 @@ TEST_F(LocalReads, AWatchFromAReadWithoutAQuorumMissesNothing) {
   world_.network().HealAll();
   world_.RunFor(std::chrono::seconds(5));
   EXPECT_EQ(NextValue(*Watch(stale.header().revision() + 1)), "missed");
+}
+
+TEST_F(LocalReads, AWatchWithoutAQuorumReplaysHistoryAndGoesOnLater) {
+  const std::int64_t start = List().header().revision();
+  Put("a", "before");
+  world_.RunFor(std::chrono::seconds(1));
+  world_.CutOff(follower_);
+  world_.RunFor(std::chrono::seconds(3));
+  Put("a", "during");
+  const MonoTime begun = world_.loop().now();
+  const auto from_past = Watch(start), from_now = Watch();
+  EXPECT_EQ(NextValue(*from_past), "before");
+  EXPECT_LT(world_.loop().now() - begun, std::chrono::seconds(1));
+  world_.RunFor(std::chrono::seconds(30));
+  world_.network().HealAll();
+  EXPECT_EQ(NextValue(*from_past), "during");
+  EXPECT_EQ(NextValue(*from_now), "during");
+}
+
+TEST_F(LocalReads, AWatchReplaysHistoryWhileOnlyItsShardLacksAQuorum) {
+  const std::int64_t start = List().header().revision();
+  Put("a", "before");
+  world_.RunFor(std::chrono::seconds(1));
+  world_.network().DropIf([group = group_](const raft::PeerMessage& message) {
+    const auto* const one = std::get_if<raft::GroupMessage>(&message.payload);
+    return one != nullptr && one->group == group;
+  });
+  world_.Begin(leader_, Puts(keyspace_, {{"b", "wakes the group"}}));
+  world_.RunFor(std::chrono::seconds(3));
+  EXPECT_EQ(NextValue(*Watch(start)), "before");
+}
+
+TEST_F(LocalReads, AProgressRequestOutlastsAnOutage) {
+  const auto watch = Watch();
+  world_.CutOff(follower_);
+  etcd::pb::WatchRequest request;
+  request.mutable_progress_request();
+  watch->Request(request);
+  world_.RunFor(std::chrono::seconds(30));
+  world_.network().HealAll();
+  EXPECT_EQ(Next<etcd::pb::WatchResponse>(*watch).watch_id(), -1);
+}
+
+TEST_F(LocalReads, ASlowSerializableListIsStillASnapshot) {
+  WithholdEntries();
+  Put("a", "new");
+  const MonoTime until = world_.loop().now() + std::chrono::milliseconds(900);
+  world_.network().DropIf([this, until](const raft::PeerMessage& message) {
+    const auto* const one = std::get_if<raft::GroupMessage>(&message.payload);
+    return one != nullptr && one->group == group_ && world_.loop().now() < until;
+  });
+  // The list has to wait for this entry.
+  world_.Begin(leader_, Puts(keyspace_, {{"b", ""}}));
+  world_.RunFor(std::chrono::milliseconds(10));
+  EXPECT_EQ(List(/*serializable=*/true).kvs(0).value(), "new");
+}
+
+TEST_F(LocalReads, ATransactionThatDeletesWhatItHasPutIsOneWrite) {
+  etcd::pb::TxnRequest txn;
+  etcd::pb::PutRequest& put = *txn.add_success()->mutable_request_put();
+  put.set_key("x");
+  put.set_lease(7);
+  etcd::pb::DeleteRangeRequest& removal = *txn.add_success()->mutable_request_delete_range();
+  removal.set_key("x");
+  removal.set_range_end(std::string(1, '\0'));
+  EXPECT_TRUE(etcd::AsBranchingWrite(txn, {.id = keyspace_}, *world_.node(0).DirectoryView()));
+}
+
+TEST_F(LocalReads, AFullNodeRefusesListsFirstAndWatchesLast) {
+  sim::SimCluster& cluster = world_.cluster();
+  cluster.frontend(follower_) =
+      std::make_shared<etcd::Frontend>(etcd::Frontend::Options{.calls_max = 4},
+                                       etcd::Frontend::World{.executor = cluster.process(follower_),
+                                                             .node = cluster.node(follower_)});
+  const auto admits = [&](const char* range_end) {
+    etcd::pb::RangeRequest request;
+    request.set_key("a");
+    request.set_range_end(range_end);
+    const auto call = sim::EtcdCall::Start(cluster, follower_, "kv/range", &request);
+    world_.Await([&] { return call->end().has_value(); });
+    return call->end() == absl::OkStatus();
+  };
+  std::vector watches{Watch(), Watch()};
+  EXPECT_TRUE(admits("z"));
+  watches.push_back(Watch());
+  EXPECT_FALSE(admits("z"));
+  EXPECT_TRUE(admits(""));
+  watches.push_back(Watch());
+  EXPECT_FALSE(admits(""));
+  EXPECT_EQ(NextValue(*Watch(1)), "first");
 }
 
 TEST_F(LocalReads, ASerializableReadAfterARestartWaitsForTheQuorum) {

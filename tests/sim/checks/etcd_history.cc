@@ -191,6 +191,25 @@ std::string CheckWatch(const EtcdHistory::Watch& watch, std::vector<mvccpb::Even
       watch.events.size(), watch.key, watch.range_end, watch.position, all.size());
 }
 
+// Each key must be as it was at the header's revision, or at a later one.
+std::string CheckSerializableList(const epb::RangeResponse& list, const EtcdStates& states) {
+  const auto first = std::prev(states.upper_bound(list.header().revision()));
+  EtcdState seen;
+  for (const auto& [key, unused] : first->second) seen[key];
+  for (const mvccpb::KeyValue& one : list.kvs()) seen[one.key()] = one;
+  for (const auto& one : seen) {
+    const auto matches = [&one](const auto& state) {
+      const auto found = state.second.find(one.first);
+      return SameMessage(one.second,
+                         found != state.second.end() ? found->second : mvccpb::KeyValue());
+    };
+    if (std::any_of(first, states.end(), matches)) continue;
+    return fmt::format("{} is too old or was never so in the serializable list {{{}}}", one.first,
+                       list.ShortDebugString());
+  }
+  return "";
+}
+
 }  // namespace
 
 std::string EtcdHistory::Watch::Add(const epb::WatchResponse& response) {
@@ -226,6 +245,9 @@ std::string EtcdHistory::Check() const {
       failure =
           fmt::format("no etcd request and no lease explains the events of revision {}", revision);
     }
+  }
+  for (const epb::RangeResponse& list : lists) {
+    if (failure.empty()) failure = CheckSerializableList(list, states);
   }
   for (const Watch& watch : watches) {
     if (failure.empty()) failure = CheckWatch(watch, watches.front().events);

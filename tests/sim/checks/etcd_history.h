@@ -38,6 +38,8 @@ struct EtcdHistory {
   std::string Check() const;
 
   std::vector<Request> requests;
+  // Serializable reads of all keys.
+  std::vector<etcdserverpb::RangeResponse> lists;
   std::deque<Watch> watches;
 };
 

@@ -83,6 +83,7 @@ Task<> EtcdLoad::RunClient() {
                       caller_.UpTo(kEtcdPause / 25));
     const bool last = ended_;
     if (!last && caller_.random().Chance(0.1)) co_await ChangeLease();
+    if (!last && caller_.random().Chance(0.1)) co_await ListSerializably();
     if (!last && caller_.random().Chance(0.02)) co_await Compact();
     if (!last && caller_.random().Chance(0.03)) {
       const NodeCaller::Target target = co_await caller_.AnyNode();
@@ -120,6 +121,15 @@ Task<bool> EtcdLoad::Transact(std::optional<NodeCaller::Target> target) {
     history_.requests.push_back(std::move(request));
   }
   co_return status.ok();
+}
+
+Task<> EtcdLoad::ListSerializably() {
+  epb::RangeRequest request;
+  request.set_key("k");
+  request.set_range_end("l");
+  request.set_serializable(true);
+  const auto response = co_await Invoke<epb::RangeResponse>("kv/range", &request);
+  if (response.ok()) history_.lists.push_back(*response);
 }
 
 Task<> EtcdLoad::ChangeLease() {

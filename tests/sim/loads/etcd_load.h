@@ -39,6 +39,7 @@ class EtcdLoad {
   Task<> JoinBurst(NodeCaller::Target target);
   // Returns whether it has succeeded.
   Task<bool> Transact(std::optional<NodeCaller::Target> target = {});
+  Task<> ListSerializably();
   Task<> ChangeLease();
   Task<> Compact();
   template <class Response>

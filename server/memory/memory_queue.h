@@ -1,5 +1,5 @@
 // MemoryQueue: a budget for which calls wait. A node has one for its large requests while they
-// run, and two for its large responses, from their first page until they have been sent.
+// run, and several for its large responses, from their first page until they have been sent.
 //
 // The size of a response is known only at its end, so calls that each hold a part of the budget
 // could wait for each other. Therefore the oldest may exceed the budget, and the total is bounded
@@ -10,17 +10,28 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <set>
+#include <utility>
 
 #include "base/clock.h"
 #include "base/mutex.h"
 
-namespace flotilla::etcd {
+namespace flotilla {
+
+// A response up to this size waits for no memory.
+inline constexpr std::size_t kSmallResponseBytes = 128 << 10;
+
+// Whether the process as a whole is near its budget. All shares shrink while it is.
+using MemoryPressure = std::function<bool()>;
 
 class MemoryQueue {
  public:
+  // A waiting call tries again this often, which evicts the responses that are overdue.
+  static constexpr Duration kPollPeriod = std::chrono::milliseconds(500);
+
   class Holder {
    public:
     virtual ~Holder() = default;
@@ -49,7 +60,8 @@ class MemoryQueue {
     const std::uint64_t serial_;
   };
 
-  explicit MemoryQueue(std::size_t bytes_max) : bytes_max_(bytes_max) {}
+  MemoryQueue(std::size_t bytes_max, MemoryPressure pressure)
+      : bytes_max_(bytes_max), pressure_(std::move(pressure)) {}
 
   // Whether so many calls wait that further ones should be refused.
   bool IsQueueFull() const;
@@ -67,13 +79,15 @@ class MemoryQueue {
   void EvictOverdue(MonoTime now);
 
   const std::size_t bytes_max_;
+  const MemoryPressure pressure_;
   mutable Mutex mutex_;
   std::uint64_t next_serial_ ABSL_GUARDED_BY(mutex_) = 0;
   std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::size_t sending_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   std::map<std::uint64_t, Entry> entries_ ABSL_GUARDED_BY(mutex_);
   // The claims that may still grow, and those of them that wait.
   std::set<std::uint64_t> growing_ ABSL_GUARDED_BY(mutex_);
   std::set<std::uint64_t> waiting_ ABSL_GUARDED_BY(mutex_);
 };
 
-}  // namespace flotilla::etcd
+}  // namespace flotilla

@@ -1,10 +1,10 @@
-#include "server/etcd/api/memory_queue.h"
+#include "server/memory/memory_queue.h"
 
 #include <chrono>
 #include <utility>
 #include <vector>
 
-namespace flotilla::etcd {
+namespace flotilla {
 namespace {
 
 constexpr std::size_t kWaitingClaimsMax = 4096;
@@ -25,6 +25,7 @@ MemoryQueue::Claim::~Claim() {
 
 bool MemoryQueue::Claim::TryGrow(std::size_t bytes, MonoTime now) {
   MemoryQueue& all = *memory_;
+  const std::size_t bytes_max = all.bytes_max_ / (all.pressure_() ? 8 : 1);
   bool granted = false;
   {
     const MutexLock lock(all.mutex_);
@@ -33,7 +34,10 @@ bool MemoryQueue::Claim::TryGrow(std::size_t bytes, MonoTime now) {
     all.waiting_.insert(serial_);
     if (*all.waiting_.begin() != serial_) return false;
     const std::size_t others = all.bytes_ - entry.bytes;
-    granted = others + (*all.growing_.begin() == serial_ ? 0 : bytes) <= all.bytes_max_;
+    // The oldest must not depend on what the younger ones got before the budget shrank.
+    granted = *all.growing_.begin() == serial_
+                  ? others <= all.bytes_max_ && all.sending_bytes_ <= bytes_max
+                  : others + bytes <= bytes_max;
     if (granted) {
       entry.bytes = bytes;
       all.bytes_ = others + bytes;
@@ -49,6 +53,7 @@ void MemoryQueue::Claim::BeginSending(std::size_t bytes, MonoTime now) {
   {
     const MutexLock lock(all.mutex_);
     Entry& entry = all.entries_.at(serial_);
+    all.sending_bytes_ += bytes - (all.growing_.contains(serial_) ? 0 : entry.bytes);
     all.bytes_ = all.bytes_ + bytes - std::exchange(entry.bytes, bytes);
     entry.evict_at =
         now + kSendingTimeMin + static_cast<Duration::rep>(bytes) * kSendingTimePerByte;
@@ -94,4 +99,4 @@ void MemoryQueue::EvictOverdue(MonoTime now) {
   }
 }
 
-}  // namespace flotilla::etcd
+}  // namespace flotilla

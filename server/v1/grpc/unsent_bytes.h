@@ -1,0 +1,70 @@
+// UnsentBytes: counts a call's large responses against the node's memory until gRPC has sent them.
+// If the client does not read them while other calls wait, its connection is closed.
+//
+// One thread at a time, and Set() only before the call is done.
+#pragma once
+
+#include <grpcpp/grpcpp.h>
+
+#include <cstddef>
+#include <memory>
+#include <string>
+
+#include "server/memory/response_memory.h"
+#include "server/net/grpc_calls.h"
+#include "server/net/pending_connections.h"
+
+namespace flotilla {
+
+class UnsentBytes {
+ public:
+  // `memory` is null if there is no limit.
+  UnsentBytes(const ResponseMemory* memory, const grpc::CallbackServerContext* context)
+      : memory_(memory), context_(context) {}
+
+  void Set(std::size_t bytes) {
+    if (memory_ == nullptr || bytes <= kSmallResponseBytes) return claim_.reset();
+    if (connection_ == nullptr) {
+      connection_ = std::make_shared<Connection>();
+      connection_->address = ClientAddressOf(*context_);
+    }
+    if (claim_ == nullptr)
+      claim_ = std::make_unique<MemoryQueue::Claim>(memory_->queue(), connection_);
+    // A message lasts beside its encoding.
+    claim_->BeginSending(2 * bytes, memory_->Now());
+  }
+  // Whether it holds memory of which the node has no more.
+  bool IsExcessive() const { return claim_ != nullptr && !memory_->HasRoom(1); }
+
+ private:
+  struct Connection final : MemoryQueue::Holder {
+    void Wake() override {}
+    void Evict() override { ShutDownConnectionWith(address); }
+
+    std::string address;
+  };
+
+  const ResponseMemory* memory_;
+  const grpc::CallbackServerContext* context_;
+  std::shared_ptr<Connection> connection_;
+  std::unique_ptr<MemoryQueue::Claim> claim_;
+};
+
+// The reactor of a unary call whose response may be large. It deletes itself.
+class MeteredCall final : public grpc::ServerUnaryReactor {
+ public:
+  MeteredCall(const ResponseMemory* memory, const grpc::CallbackServerContext* context)
+      : unsent_(memory, context) {}
+
+  // Call it before Finish().
+  void Count(std::size_t bytes) { unsent_.Set(bytes); }
+
+  void OnDone() override { delete this; }
+  // OnDone() does not block, so gRPC need not hand it to another thread.
+  bool InternalInlineable() override { return true; }
+
+ private:
+  UnsentBytes unsent_;
+};
+
+}  // namespace flotilla
