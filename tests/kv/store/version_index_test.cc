@@ -211,7 +211,7 @@ TEST(VersionIndex, AnExpiryIsFoundAlthoughItsTombstoneIsLater) {
 TEST(VersionIndex, ReadsCostWhatTheyReturn) {
   constexpr std::size_t kKeys = 200;
   IndexedMachine machine(64);
-  const std::string value(5'000, 'v');
+  const std::string value(20'000, 'v');  // Each fills a block.
   std::vector<Timestamp> times;
   for (std::size_t i = 0; i < 10 * kKeys; ++i)
     times.push_back(machine.Apply({Put(Key(static_cast<int>(i % kKeys)), value)}));
