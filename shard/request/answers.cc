@@ -112,6 +112,9 @@ namespace {
 
 // Answers with more than this do not wait for others.
 constexpr std::size_t kGatheredBytesMax = 1 << 20;
+// Reads from memory share their threads with Raft. Beyond so many bytes they go on like those from
+// disk.
+constexpr std::size_t kInlineReadBytesMax = 2 << 20;
 
 GatewayAnswer EvaluateRead(const GatewayRequest& request, kv::Store& store,
                            const EvaluationContext& context, bool memory_only) {
@@ -163,7 +166,7 @@ class ReadServer {
                              {.as_of = gets.as_of,
                               .obstacle = &obstacle,
                               .one_moment = false,
-                              .bytes_max = std::min(gets.bytes_max, kv::kBatchBytesMax),
+                              .bytes_max = LimitNow(gets.bytes_max),
                               .not_in_memory = &missed});
     }();
     const Reason reason = ReasonOf(results.status());
@@ -195,14 +198,19 @@ class ReadServer {
 
   void Answer(const Ticket& ticket) {
     const GatewayRequest& request = ticket.request();
+    if (memory_only() && read_bytes_ > kInlineReadBytesMax)
+      return rules_.not_in_memory->push_back(ticket);
+    const std::size_t limit = LimitNow(request.answer_bytes_max);
     std::optional<kv::Obstacle> found;
     const Timestamp as_of = MomentOf(request);
-    GatewayAnswer answer = EvaluateRead(request, store_,
-                                        {.as_of = as_of,
-                                         .conflict = Eventual(request) ? nullptr : &found,
-                                         .bytes_max = request.answer_bytes_max},
-                                        memory_only());
-    if (answer.status == kv::NotInMemory()) {
+    GatewayAnswer answer = EvaluateRead(
+        request, store_,
+        {.as_of = as_of, .conflict = Eventual(request) ? nullptr : &found, .bytes_max = limit},
+        memory_only());
+    const bool too_large = ReasonOf(answer.status) == Reason::kBatchTooLarge;
+    if (too_large) read_bytes_ += limit;
+    if (answer.status == kv::NotInMemory() ||
+        (too_large && memory_only() && limit < request.answer_bytes_max)) {
       rules_.not_in_memory->push_back(ticket);
     } else if (found) {
       blocked_.push_back({.ticket = ticket, .obstacle = *std::move(found)});
@@ -218,9 +226,14 @@ class ReadServer {
 
  private:
   bool memory_only() const { return rules_.not_in_memory != nullptr; }
+  std::size_t LimitNow(std::size_t bytes) const {
+    return std::min(bytes, memory_only() ? kInlineReadBytesMax : kv::kBatchBytesMax);
+  }
 
   void Add(const Ticket& ticket, GatewayAnswer answer) {
-    gathered_bytes_ += WeightOf(answer);
+    const std::size_t bytes = WeightOf(answer);
+    read_bytes_ += bytes;
+    gathered_bytes_ += bytes;
     answers_.Add(ticket, std::move(answer));
     if (gathered_bytes_ <= kGatheredBytesMax) return;
     gathered_bytes_ = 0;
@@ -244,6 +257,7 @@ class ReadServer {
   const ReadRules rules_;
   std::vector<Blocked> blocked_;
   std::size_t gathered_bytes_ = 0;
+  std::size_t read_bytes_ = 0;
 };
 
 }  // namespace

@@ -127,6 +127,18 @@ TEST_F(ReadPathTest, StopFailsReadsAtEveryStage) {
 
 using ReadEvaluatorTest = ReplicaPartsTest;
 
+TEST_F(ReadEvaluatorTest, LargeReadsLeaveTheThreadsOfRaft) {
+  Apply(Put("a", std::string(10'000, 'v')));
+  const Sent small = Send(BatchGetCall{.keys = {"a"}});
+  const Sent large = Send(BatchGetCall{.keys = std::vector<std::string>(300, "a")});
+  std::vector<Ticket> deferred;
+  evaluator_.Evaluate({small.ticket, large.ticket}, &deferred);
+  EXPECT_TRUE(small.answered());
+  ASSERT_EQ(deferred.size(), 1u);
+  evaluator_.Evaluate(deferred);
+  EXPECT_EQ(large.result<std::vector<kv::GetResult>>().size(), 300u);
+}
+
 TEST_F(ReadEvaluatorTest, ALockingScanLocksItsRangeAndReadsAgain) {
   Apply(Put("b", "1"));
   const Sent scan =
