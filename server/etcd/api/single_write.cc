@@ -1,6 +1,7 @@
 #include "server/etcd/api/single_write.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "server/etcd/api/requests.h"
@@ -144,6 +145,54 @@ bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
   return true;
 }
 
+// Whether `outer` is taken whenever `inner` is.
+bool Encloses(const kv::CommandView& command, kv::Branch outer, kv::Branch inner) {
+  while (inner.code() > outer.code()) inner = command.predicates[PredicateOf(inner)].branch;
+  return inner == outer;
+}
+
+bool Removes(const kv::WriteOp& removal, const kv::WriteOp& put) {
+  if (put.kind != kv::WriteKind::kPut) return false;
+  if (removal.kind == kv::WriteKind::kDelete) return put.key == removal.key;
+  return put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
+}
+
+// The keys of that deletion that are certainly put after it.
+std::set<std::string_view> KeysPutAfter(const kv::CommandView& command, std::size_t index) {
+  std::set<std::string_view> keys;
+  const kv::WriteOp& removal = command.ops[index];
+  if (removal.kind == kv::WriteKind::kPut) return keys;
+  for (const kv::WriteOp& put : std::span(command.ops).subspan(index + 1)) {
+    if (Removes(removal, put) && !put.keeps_value && !put.keeps_lease &&
+        Encloses(command, put.branch, removal.branch)) {
+      keys.insert(put.key);
+    }
+  }
+  return keys;
+}
+
+// Divides the deletions around those keys, which gives the net effect.
+void SpareLaterPuts(SingleWrite& write) {
+  constexpr std::size_t kAddedPartsMax = 1024;
+  write.spared = std::make_shared<std::deque<std::string>>();
+  std::vector<kv::WriteOp> ops;
+  std::vector<LeaseId> leases;
+  for (std::size_t i = 0; i < write.command.ops.size(); ++i) {
+    if (write.spared->size() > kAddedPartsMax) return;
+    kv::WriteOp rest = write.command.ops[i];
+    const std::set<std::string_view> keys = KeysPutAfter(write.command, i);
+    if (rest.kind == kv::WriteKind::kDelete && !keys.empty()) continue;
+    for (const std::string_view key : keys) {
+      if (rest.key < key) ops.emplace_back(rest).end = key;
+      rest.key = write.spared->emplace_back(std::string(key) + '\0');
+    }
+    if (rest.end.empty() || rest.key < rest.end) ops.push_back(rest);
+    leases.resize(ops.size(), write.guards != nullptr ? write.guards->LeaseOf(i) : LeaseId());
+  }
+  write.command.ops = std::move(ops);
+  if (write.guards != nullptr) write.guards->leases = std::move(leases);
+}
+
 // etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
 // One entry does that unless the deletion comes first. With `delegated`, a put counts only if it
 // can fail in a way that the net effect hides: it has a lease and is deleted later, or keeps the
@@ -153,15 +202,10 @@ bool DeletesWhatItPuts(const kv::CommandView& command, const WriteGuards* guards
   for (const kv::WriteOp& removal : command.ops) {
     if (removal.kind == kv::WriteKind::kPut) continue;
     const auto is_removed = [&](const kv::WriteOp& put) {
-      const bool inside =
-          removal.kind == kv::WriteKind::kDelete
-              ? put.key == removal.key
-              : put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
       const bool leased =
           guards != nullptr && guards->LeaseOf(static_cast<std::size_t>(&put - command.ops.data()));
       const bool fallible = &put < &removal ? leased : put.keeps_value || put.keeps_lease;
-      return put.kind == kv::WriteKind::kPut && inside &&
-             (delegated ? fallible : &removal < &put) &&
+      return Removes(removal, put) && (delegated ? fallible : &removal < &put) &&
              AreCompatible(command, put.branch, removal.branch);
     };
     if (std::ranges::any_of(command.ops, is_removed)) return true;
@@ -205,16 +249,19 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   const auto is_plain = [](const pb::RequestOp& op) {
     return !op.has_request_txn() && KeyReadBy(op) == nullptr;
   };
-  const bool leases_and_deletes =
+  const bool puts_and_deletes =
       std::ranges::any_of(request.success(), &pb::RequestOp::has_request_delete_range) &&
-      std::ranges::any_of(request.success(),
-                          [](const auto& op) { return op.request_put().lease() != 0; });
+      std::ranges::any_of(request.success(), &pb::RequestOp::has_request_put);
   if (request.compare().empty() && std::ranges::all_of(request.success(), is_plain) &&
-      !leases_and_deletes) {
+      !puts_and_deletes) {
     return std::nullopt;
   }
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
-  if (!write || DeletesWhatItPuts(write->command)) return std::nullopt;
+  if (!write) return std::nullopt;
+  if (DeletesWhatItPuts(write->command)) {
+    SpareLaterPuts(*write);
+    if (DeletesWhatItPuts(write->command)) return std::nullopt;
+  }
   if (AllowsBranches(image, write->command)) return write;
   // Keys of other shards can be read afterwards.
   write->command.reads.clear();

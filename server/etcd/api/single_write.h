@@ -1,6 +1,7 @@
 // The transactions that are one write of the store, and so need no reads before their commit.
 #pragma once
 
+#include <deque>
 #include <memory>
 #include <optional>
 #include <set>
@@ -21,6 +22,9 @@ struct SingleWrite {
   std::vector<const pb::RangeRequest*> past_ranges = {};
   // If the result cannot report all predicates, the command's last reads are these compared keys.
   std::set<std::string_view> compared = {};
+  // Set if deletions leave out keys that are put afterwards, so that the result counts too few. It
+  // owns the bounds of their parts.
+  std::shared_ptr<std::deque<std::string>> spared = nullptr;
 };
 
 // The whole request as a branching command, with a read for each key that KeyReadBy() names, or

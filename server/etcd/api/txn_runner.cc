@@ -179,7 +179,7 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
     if (read != past.end()) step.response->mutable_response_range()->Swap(&read->second);
   }
   const auto deletes = [](const Step& step) { return step.request->has_request_delete_range(); };
-  if (std::ranges::count_if(steps_, deletes) == 1) {
+  if (std::ranges::count_if(steps_, deletes) == 1 && write->spared == nullptr) {
     std::ranges::find_if(steps_, deletes)->deleted = static_cast<std::int64_t>(result.affected);
   }
   const auto reads = [](const Step& step) { return step.request->has_request_range(); };
