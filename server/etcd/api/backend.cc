@@ -57,8 +57,8 @@ std::optional<Keyspace> Backend::FindKeyspace() const {
   return keyspace;
 }
 
-Task<StatusOr<Keyspace>> Backend::OpenKeyspace() {
-  const MonoTime deadline = Deadline();
+Task<StatusOr<Keyspace>> Backend::OpenKeyspace(MonoTime deadline) {
+  deadline = std::min(deadline, Deadline());
   CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
   while (client().gateway()->AwaitsReplacement(keyspace_name_)) {
     const bool go_on = co_await SleepFor(kReplacementPollPeriod);

@@ -70,10 +70,12 @@ class Backend {
   // Nothing unless the keyspace exists and can be served.
   std::optional<Keyspace> FindKeyspace() const;
   // Sees every earlier change of the keyspace, and creates it if it does not exist.
-  Task<StatusOr<Keyspace>> OpenKeyspace();
+  Task<StatusOr<Keyspace>> OpenKeyspace(MonoTime deadline = MonoTime::max());
 
   // A timestamp above that of every call that has ended, on any node.
   Task<StatusOr<Timestamp>> Present();
+  // The same, but zero once `patience` has passed, even if the oracle waits for its disk.
+  Task<Timestamp> PresentWithin(Duration patience);
   // The same, but zero after kQuorumPatience. Only the first calls of an outage wait.
   Task<Timestamp> PresentIfQuorum();
   // The newest timestamp that this front end has seen.
@@ -91,8 +93,6 @@ class Backend {
 
  private:
   Task<Status> CreateKeyspace(MonoTime deadline);
-  // Zero once `patience` has passed, even if the oracle waits for its disk.
-  Task<Timestamp> PresentWithin(Duration patience);
   void Note(Timestamp timestamp);
   // Zero unless known() is recent enough for a session.
   Timestamp KnownForSession(MonoTime now) const;

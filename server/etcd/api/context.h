@@ -70,8 +70,8 @@ struct Context {
     return permit.CheckCurrent();
   }
   // Learns of all earlier compactions.
-  Task<Status> RefreshKeyspace() {
-    CO_ASSIGN_OR_RETURN(const Keyspace now, co_await backend().OpenKeyspace());
+  Task<Status> RefreshKeyspace(MonoTime deadline = MonoTime::max()) {
+    CO_ASSIGN_OR_RETURN(const Keyspace now, co_await backend().OpenKeyspace(deadline));
     // One that was restored or undropped is compacted at its start.
     if (now.id != keyspace.id && !now.restored)
       co_return Error(Reason::kKeyspaceNotFound, "the keyspace was dropped");

@@ -81,9 +81,9 @@ std::string CancelReasonOf(const Status& error) {
                                          : text;
 }
 
-Task<Status> TakePresent(Backend* backend, Timestamp* now) {
-  CO_ASSIGN_OR_RETURN(*now, co_await backend->Present());
-  co_return absl::OkStatus();
+Task<Status> TakePresent(Backend* backend, Duration patience, Timestamp* now) {
+  *now = co_await backend->PresentWithin(patience);
+  co_return *now ? Status() : ErrorOf(Failure::kTimedOut);
 }
 
 class WatchSession {
@@ -103,11 +103,12 @@ class WatchSession {
  private:
   Task<Status> Handle(std::unique_ptr<Message> message);
   Task<Status> Create(pb::WatchCreateRequest* request);
-  // Also refreshes the keyspace, if a watch from `start` needs that.
-  Task<StatusOr<Timestamp>> PresentForCreation(std::int64_t start);
-  // The result of `present`, or zero without a quorum. An error would end all watches of the
-  // stream.
-  Task<StatusOr<Timestamp>> UnlessOutage(Task<StatusOr<Timestamp>> present);
+  // Zero without a quorum, because an error would end all watches of the stream. With `refresh`, it
+  // also refreshes the keyspace.
+  Task<StatusOr<Timestamp>> PresentUnlessOutage(bool refresh);
+  Task<StatusOr<Timestamp>> TryPresent(bool refresh, Duration patience);
+  // For a watch that was created in an outage, and whose start has proved to be in the future.
+  Task<Status> Resubscribe(std::uint64_t serial);
   Status CheckCreation(const pb::WatchCreateRequest& request) const;
   void Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_outage);
   // With the reason of `error` unless that is OK.
@@ -192,40 +193,58 @@ Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const 
   return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
 }
 
-Task<StatusOr<Timestamp>> WatchSession::PresentForCreation(std::int64_t start) {
+Task<StatusOr<Timestamp>> WatchSession::TryPresent(bool refresh, Duration patience) {
   Backend& backend = context_->backend();
   const kv::KeyspaceId before = context_->keyspace.id;
   Timestamp now;
   std::vector<Task<Status>> steps;
-  steps.push_back(TakePresent(&backend, &now));
-  if (start != 0 || backend.FindKeyspace().value_or(Keyspace()).id != before)
-    steps.push_back(context_->RefreshKeyspace());
+  steps.push_back(TakePresent(&backend, patience, &now));
+  if (refresh) steps.push_back(context_->RefreshKeyspace(Now() + patience));
   CO_RETURN_IF_ERROR(co_await RunConcurrently(std::move(steps), 2));
   // The timestamp may be from before the replacement.
-  if (context_->keyspace.id != before) CO_RETURN_IF_ERROR(co_await TakePresent(&backend, &now));
+  if (context_->keyspace.id != before)
+    CO_RETURN_IF_ERROR(co_await TakePresent(&backend, patience, &now));
   co_return now;
 }
 
-Task<StatusOr<Timestamp>> WatchSession::UnlessOutage(Task<StatusOr<Timestamp>> present) {
+Task<StatusOr<Timestamp>> WatchSession::PresentUnlessOutage(bool refresh) {
   Backend& backend = context_->backend();
-  if (!backend.node().HasLeader()) {
-    const Timestamp probe = co_await backend.PresentIfQuorum();
-    if (!probe) co_return probe;
+  // The first attempts are short, because the quorum may have gone a moment ago.
+  for (Duration patience = kQuorumPatience; patience <= 8 * kQuorumPatience; patience *= 2) {
+    if (!backend.node().HasLeader()) {
+      const Timestamp probe = co_await backend.PresentIfQuorum();
+      if (!probe) break;
+    }
+    const StatusOr<Timestamp> now = co_await TryPresent(refresh, patience);
+    const Status error = ToEtcdError(now.status());
+    if (error != ErrorOf(Failure::kNoLeader) && error != ErrorOf(Failure::kTimedOut)) co_return now;
   }
-  const StatusOr<Timestamp> now = co_await std::move(present);
-  const Status error = ToEtcdError(now.status());
-  if (error == ErrorOf(Failure::kNoLeader) || error == ErrorOf(Failure::kTimedOut))
-    co_return Timestamp();
-  co_return now;
+  co_return Timestamp();
+}
+
+Task<Status> WatchSession::Resubscribe(std::uint64_t serial) {
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+  stream_->Remove({serial});
+  auto entry = watches_.extract(serial);
+  serial = entry.key() = next_serial_++;
+  ActiveWatch& watch = watches_.insert(std::move(entry)).position->second;
+  serials_[watch.request.watch_id()] = serial;
+  StopListening(watch);
+  watch.sent = std::min(watch.sent, now);
+  Subscribe(serial, watch, /*in_outage=*/false);
+  co_return absl::OkStatus();
 }
 
 Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
-  CO_ASSIGN_OR_RETURN(Timestamp now, co_await UnlessOutage(PresentForCreation(start)));
+  const Keyspace local = context_->backend().FindKeyspace().value_or(Keyspace());
+  const bool replaced = local.id != context_->keyspace.id;
+  CO_ASSIGN_OR_RETURN(Timestamp now, co_await PresentUnlessOutage(start != 0 || replaced));
   const bool in_outage = !now;
   if (in_outage) {
-    context_->keyspace = context_->backend().FindKeyspace().value_or(context_->keyspace);
+    if (replaced) co_return ErrorOf(Failure::kNoLeader);
+    context_->keyspace = local;
     now = context_->backend().NewestLocal(context_->keyspace.id);
     if (!now && start == 0) co_return ErrorOf(Failure::kNoLeader);
     now = std::max(now,
@@ -291,7 +310,9 @@ Task<Status> WatchSession::Cancel(std::uint64_t serial, Status error, std::int64
   serials_.erase(watch.request.watch_id());
   stream_->Remove({serial});
   pb::WatchResponse response;
-  context_->FillHeader(std::max(watch.sent, context_->backend().known()), response);
+  // Until it has started, the position of a watch from an outage may be in the future.
+  const Timestamp reached = revisions().Of(watch.sent) >= watch.start ? watch.sent : Timestamp();
+  context_->FillHeader(std::max(reached, context_->backend().known()), response);
   if (compacted != 0) response.mutable_header()->clear_revision();
   response.set_watch_id(watch.request.watch_id());
   response.set_canceled(true);
@@ -306,8 +327,10 @@ Task<Status> WatchSession::Fail(std::uint64_t serial, Status error) {
   // The end of the stream makes clients resume their watches, perhaps on another node.
   if (reason == Reason::kKeyspaceNotFound || absl::IsUnavailable(ToEtcdError(error)))
     co_return error;
-  // It was created in an outage, and its start has proved to be in the future.
-  if (reason == Reason::kBadRequest) co_return ErrorOf(Failure::kTimedOut);
+  if (reason == Reason::kBadRequest) {
+    Status subscribed = co_await Resubscribe(serial);
+    co_return subscribed;
+  }
   std::int64_t compacted = 0;
   if (reason == Reason::kTimestampTooOld) {
     CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
@@ -445,7 +468,7 @@ void WatchSession::AimProgressAt(Timestamp at) {
 Task<Status> WatchSession::AdvanceProgress() {
   if (!progress_at_) {
     if (Now() < progress_retry_at_) co_return absl::OkStatus();
-    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await UnlessOutage(context_->backend().Present()));
+    CO_ASSIGN_OR_RETURN(const Timestamp now, co_await PresentUnlessOutage(/*refresh=*/false));
     if (!now) {
       progress_retry_at_ = Now() + kProgressRetryPause;
       WakeAfter(kProgressRetryPause);

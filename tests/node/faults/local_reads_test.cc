@@ -156,6 +156,20 @@ TEST_F(LocalReads, AWatchReplaysHistoryWhileOnlyItsShardLacksAQuorum) {
   EXPECT_EQ(NextValue(*Watch(start)), "before");
 }
 
+TEST_F(LocalReads, AWatchOfTheFutureIsCreatedSoonAfterTheQuorumHasGone) {
+  const std::int64_t start = List().header().revision() + 20'000 * std::int64_t{kRevisionsPerMs};
+  world_.CutOff(follower_);
+  const MonoTime begun = world_.loop().now();
+  const auto watch = Watch(start);
+  EXPECT_LT(world_.loop().now() - begun, std::chrono::seconds(2));
+  world_.network().HealAll();
+  world_.RunFor(std::chrono::seconds(5));
+  Put("a", "early");
+  world_.RunFor(std::chrono::seconds(20));
+  Put("a", "late");
+  EXPECT_EQ(NextValue(*watch), "late");
+}
+
 TEST_F(LocalReads, AProgressRequestOutlastsAnOutage) {
   const auto watch = Watch();
   world_.CutOff(follower_);
@@ -181,7 +195,7 @@ TEST_F(LocalReads, ASlowSerializableListIsStillASnapshot) {
   EXPECT_EQ(List(/*serializable=*/true).kvs(0).value(), "new");
 }
 
-TEST_F(LocalReads, ATransactionThatDeletesWhatItHasPutIsOneWrite) {
+TEST_F(LocalReads, ATransactionThatPutsAndDeletesAKeyIsOneWrite) {
   etcd::pb::TxnRequest txn;
   etcd::pb::PutRequest& put = *txn.add_success()->mutable_request_put();
   put.set_key("x");
@@ -190,6 +204,19 @@ TEST_F(LocalReads, ATransactionThatDeletesWhatItHasPutIsOneWrite) {
   removal.set_key("x");
   removal.set_range_end(std::string(1, '\0'));
   EXPECT_TRUE(etcd::AsBranchingWrite(txn, {.id = keyspace_}, *world_.node(0).DirectoryView()));
+
+  txn.mutable_success()->SwapElements(0, 1);
+  removal.set_key("w");
+  const auto write =
+      etcd::AsBranchingWrite(txn, {.id = keyspace_}, *world_.node(0).DirectoryView());
+  EXPECT_TRUE(write && write->guards->LeaseOf(2) == LeaseId(7));
+  put.clear_lease();
+  for (const char* key : {"w", "x", "x0"}) Put(key, "old");
+  const auto response =
+      Next<etcd::pb::TxnResponse>(*sim::EtcdCall::Start(world_.cluster(), leader_, "kv/txn", &txn));
+  EXPECT_EQ(response.responses(0).response_delete_range().deleted(), 3);
+  ASSERT_EQ(List().count(), 2);
+  EXPECT_EQ(List().kvs(1).version(), 2);
 }
 
 TEST_F(LocalReads, AFullNodeRefusesListsFirstAndWatchesLast) {
