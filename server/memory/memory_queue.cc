@@ -25,7 +25,7 @@ MemoryQueue::Claim::~Claim() {
 
 bool MemoryQueue::Claim::TryGrow(std::size_t bytes, MonoTime now) {
   MemoryQueue& all = *memory_;
-  const std::size_t bytes_max = all.bytes_max_ / (all.pressure_() ? 8 : 1);
+  const std::size_t bytes_max = all.CurrentBytesMax();
   bool granted = false;
   {
     const MutexLock lock(all.mutex_);
@@ -66,6 +66,11 @@ void MemoryQueue::Claim::BeginSending(std::size_t bytes, MonoTime now) {
 bool MemoryQueue::IsQueueFull() const {
   const MutexLock lock(mutex_);
   return waiting_.size() >= kWaitingClaimsMax;
+}
+
+bool MemoryQueue::IsExhausted() const {
+  const MutexLock lock(mutex_);
+  return !waiting_.empty() || (sending_bytes_ > 0 && sending_bytes_ > CurrentBytesMax());
 }
 
 std::uint64_t MemoryQueue::Add(std::weak_ptr<Holder> holder) {

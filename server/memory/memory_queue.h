@@ -65,6 +65,9 @@ class MemoryQueue {
 
   // Whether so many calls wait that further ones should be refused.
   bool IsQueueFull() const;
+  // Whether calls wait, or the budget is used up.
+  bool IsExhausted() const;
+  std::size_t bytes_max() const { return bytes_max_; }
 
  private:
   struct Entry {
@@ -73,6 +76,7 @@ class MemoryQueue {
     MonoTime evict_at = MonoTime::max();
   };
 
+  std::size_t CurrentBytesMax() const { return bytes_max_ / (pressure_() ? 8 : 1); }
   std::uint64_t Add(std::weak_ptr<Holder> holder);
   // Call these two without the mutex, because a holder's last reference owns its claim.
   void WakeFirst();

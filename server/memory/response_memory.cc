@@ -3,9 +3,8 @@
 #include <algorithm>
 #include <cstdint>
 
-#include "shard/api/one_answer.h"
+#include "kv/types/limits.h"
 #include "shard/request/answers.h"
-#include "shard/request/request_kinds.h"
 #include "shard/routing/admission_control.h"
 
 namespace flotilla {
@@ -13,6 +12,32 @@ namespace {
 
 // Reads that come together share kSmallResponseBytes, but each has at least this.
 constexpr std::size_t kUnmeteredBytesMin = 4 << 10;
+// Reads in flight also take the CPU and the links between nodes, so these do not grow with memory.
+constexpr std::size_t kFirstLimitMax = 64 << 20;
+constexpr std::size_t kReservedBytesMax = 128 << 20;
+constexpr std::size_t kLimitGrowth = 8;
+// Enough for any page of one shard.
+constexpr std::size_t kScanPageBytesMax =
+    kv::kScanBytesMax + kv::kValueBytesMax + kv::kKeyBytesMax + 64 * std::size_t{kv::kScanRowsMax};
+
+class OpenCountSink final : public AnswerSink {
+ public:
+  OpenCountSink(std::atomic<std::size_t>* open, std::shared_ptr<AnswerSink> sink)
+      : open_(*open), sink_(std::move(sink)) {}
+
+  void OnAnswers(std::vector<GatewayAnswer> answers) override {
+    open_ -= answers.size();
+    sink_->OnAnswers(std::move(answers));
+  }
+
+ private:
+  std::atomic<std::size_t>& open_;
+  const std::shared_ptr<AnswerSink> sink_;
+};
+
+bool IsWriteRequest(const GatewayRequest& request) {
+  return std::holds_alternative<WriteCall>(request.call);
+}
 
 std::uint64_t LossesOf(const MeteredGateway& route) {
   return auth::PermitOf(route.caller).standing().losses;
@@ -24,31 +49,21 @@ class MeteringSink final : public AnswerSink, public std::enable_shared_from_thi
       : route_(std::move(route)), losses_(LossesOf(route_)), sink_(std::move(sink)) {}
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
-    std::size_t bytes = 0;
-    for (const GatewayAnswer& one : answers) bytes += one.repeatable ? WeightOf(one) : 0;
-    if (bytes > 0 && !route_.memory->HasRoom(bytes)) {
-      std::erase_if(answers, [this](const GatewayAnswer& one) {
-        if (one.repeatable != nullptr) Defer(one);
-        return one.repeatable != nullptr;
-      });
-    }
-    if (!answers.empty()) sink_->OnAnswers(std::move(answers));
-  }
-
- private:
-  void Defer(const GatewayAnswer& dropped) {
-    GatewayRequest& read = *dropped.repeatable;
-    read.id = dropped.id;
+    const ResponseMemory::Reservation room = std::move(room_);
+    if (answers.front().again == nullptr) return sink_->OnAnswers(std::move(answers));
+    GatewayRequest& read = *answers.front().again;
+    read.answer_bytes_max = NextResponseLimit(read);
     if (route_.memory->queue()->IsQueueFull()) {
       return Refuse(
           read, Error(Reason::kOverloaded,
                       "too many large reads wait for the node's memory: slow down and try again"));
     }
-    route_.memory->Await(WeightOf(dropped), read.deadline,
+    route_.memory->Await(read.answer_bytes_max, read.deadline,
                          std::bind_front(&MeteringSink::Repeat, shared_from_this(), read));
   }
 
-  void Repeat(const GatewayRequest& read, ResponseMemory::Reservation room) const {
+ private:
+  void Repeat(const GatewayRequest& read, ResponseMemory::Reservation room) {
     if (room == nullptr) {
       return Refuse(read, GivenUp(/*in_flight_write=*/false,
                                   "the read was still waiting for the node's memory"));
@@ -57,13 +72,8 @@ class MeteringSink final : public AnswerSink, public std::enable_shared_from_thi
       return Refuse(read, Error(Reason::kPermissionDenied,
                                 "the user has lost a right while the read waited"));
     }
-    auto pass = [sink = sink_, room = std::move(room)](GatewayAnswer answer) mutable {
-      std::vector<GatewayAnswer> one;
-      one.push_back(std::move(answer));
-      sink->OnAnswers(std::move(one));
-      room = nullptr;
-    };
-    route_.gateway->Submit({read}, std::make_shared<OneAnswer>(std::move(pass)));
+    room_ = std::move(room);
+    route_.gateway->Submit({read}, shared_from_this());
   }
 
   void Refuse(const GatewayRequest& read, const Status& error) const {
@@ -72,6 +82,7 @@ class MeteringSink final : public AnswerSink, public std::enable_shared_from_thi
 
   const MeteredGateway route_;
   const std::uint64_t losses_;
+  ResponseMemory::Reservation room_;
   const std::shared_ptr<AnswerSink> sink_;
 };
 
@@ -114,24 +125,52 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
   TimerId timer_ = 0;
 };
 
-bool ResponseMemory::HasRoom(std::size_t bytes) const {
-  return MemoryQueue::Claim(queue_, {}).TryGrow(bytes, Now());
+std::size_t LargestResponseLimit(const GatewayRequest& read) {
+  return std::holds_alternative<GetCall>(read.call) ? kv::kValueBytesMax + (1 << 10)
+                                                    : kv::kBatchBytesMax;
+}
+
+std::size_t NextResponseLimit(const GatewayRequest& read) {
+  const std::size_t least = std::holds_alternative<ScanCall>(read.call) ? kScanPageBytesMax : 0;
+  return std::min(std::max(read.answer_bytes_max * kLimitGrowth, least),
+                  LargestResponseLimit(read));
+}
+
+std::shared_ptr<AnswerSink> ResponseMemory::LimitFirstAttempts(
+    std::vector<GatewayRequest>& requests, std::shared_ptr<AnswerSink> sink) const {
+  if (std::ranges::all_of(requests, IsWriteRequest)) return sink;
+  auto& open = std::holds_alternative<ScanCall>(requests.front().call) ? open_scans_ : open_others_;
+  // The n-th open read gets 1/n of this.
+  const std::size_t first =
+      queue_->IsExhausted() ? 0 : std::min(queue_->bytes_max() / 8, kFirstLimitMax);
+  const std::size_t least = std::max(kSmallResponseBytes / requests.size(), kUnmeteredBytesMin);
+  for (std::size_t place = open.fetch_add(requests.size()); GatewayRequest & one : requests) {
+    if (IsWriteRequest(one)) continue;
+    one.answer_bytes_max = std::min(one.answer_bytes_max, std::max(first / ++place, least));
+  }
+  return std::make_shared<OpenCountSink>(&open, std::move(sink));
+}
+
+std::size_t ResponseMemory::ClaimFor(std::size_t bytes) const {
+  return bytes * std::max<std::size_t>(queue_->bytes_max() / kReservedBytesMax, 1);
+}
+
+ResponseMemory::Reservation ResponseMemory::TryReserve(std::size_t bytes) const {
+  auto claim = std::make_shared<MemoryQueue::Claim>(queue_, std::weak_ptr<Waiter>());
+  return claim->TryGrow(ClaimFor(bytes), Now()) ? claim : nullptr;
 }
 
 void ResponseMemory::Await(std::size_t bytes, MonoTime deadline,
                            UniqueFunction<void(Reservation)> done) const {
-  std::make_shared<Waiter>(this, bytes, deadline, std::move(done))->Wake();
+  std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done))->Wake();
 }
 
 void MeteredGateway::Submit(std::vector<GatewayRequest> requests,
                             std::shared_ptr<AnswerSink> sink) const {
-  bool reads = false;
-  for (GatewayRequest& one : requests) {
-    if (memory == nullptr || std::holds_alternative<WriteCall>(one.call)) continue;
-    one.repeatable_above = std::max(kSmallResponseBytes / requests.size(), kUnmeteredBytesMin);
-    reads = true;
+  if (memory != nullptr && !IsWriteRequest(requests.front())) {
+    sink = memory->LimitFirstAttempts(requests,
+                                      std::make_shared<MeteringSink>(*this, std::move(sink)));
   }
-  if (reads) sink = std::make_shared<MeteringSink>(*this, std::move(sink));
   gateway->Submit(std::move(requests), std::move(sink));
 }
 

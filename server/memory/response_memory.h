@@ -1,11 +1,13 @@
 // ResponseMemory: the share of a node's memory for the responses of the native API.
 //
-// The size of a response is known only once it has been read. If it then finds no room, it is
-// dropped, and read again when its turn has come. The transports count what they have yet to send.
+// The size of a response is known only once it has been read. So a read's first attempt has a
+// limit, which falls with the number of open reads. A read that exceeds it waits for a reservation,
+// and is made again. The transports count what they have yet to send.
 //
 // Any thread. Destroy it after the executor has stopped.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <memory>
 #include <utility>
@@ -26,23 +28,43 @@ class ResponseMemory {
   ResponseMemory(std::shared_ptr<MemoryQueue> queue, Executor* executor, const Clock* clock)
       : queue_(std::move(queue)), strand_(executor->NewStrand("response memory")), clock_(clock) {}
 
-  // Whether a response may go to its transport now. It overtakes none that waits.
-  bool HasRoom(std::size_t bytes) const;
+  // Lowers the limits of the reads. The requests count as open until the result has their
+  // responses.
+  std::shared_ptr<AnswerSink> LimitFirstAttempts(std::vector<GatewayRequest>& requests,
+                                                 std::shared_ptr<AnswerSink> sink) const;
+  // Whether a response that has been read may go to its transport now.
+  bool HasRoom(std::size_t bytes) const {
+    return bytes <= kSmallResponseBytes || !queue_->IsExhausted();
+  }
+  // Null unless there is room now.
+  Reservation TryReserve(std::size_t bytes) const;
   // Calls `done` once there is room, or with null after the deadline.
   void Await(std::size_t bytes, MonoTime deadline, UniqueFunction<void(Reservation)> done) const;
 
+  // What one stream may have reserved, so that a stalled one leaves room for the others.
+  std::size_t stream_bytes_max() const { return queue_->bytes_max() / 16; }
   const std::shared_ptr<MemoryQueue>& queue() const { return queue_; }
   MonoTime Now() const { return clock_->Now(); }
 
  private:
   class Waiter;
 
+  std::size_t ClaimFor(std::size_t bytes) const;
+
   const std::shared_ptr<MemoryQueue> queue_;
   const std::unique_ptr<Strand> strand_;
   const Clock* const clock_;
+  // Scans are counted apart, because one that exceeds its limit has read its whole page in vain.
+  mutable std::atomic<std::size_t> open_scans_ = 0;
+  mutable std::atomic<std::size_t> open_others_ = 0;
 };
 
-// One caller's access to the gateway, with reads that wait for memory.
+// The limit for the next attempt of a read whose response has exceeded its limit.
+std::size_t NextResponseLimit(const GatewayRequest& read);
+// The limit within which any response to the read fits.
+std::size_t LargestResponseLimit(const GatewayRequest& read);
+
+// The gateway for a call that has one request open at a time. Its reads wait for memory.
 struct MeteredGateway {
   Gateway* gateway = nullptr;
   // Null if there is no limit.

@@ -168,8 +168,6 @@ struct GatewayRequest {
   // Of a read: with more bytes than these the answer does not come, but the request comes back
   // (GatewayAnswer::again). Not below the limit of a batch: it comes whatever it has.
   std::size_t answer_bytes_max = kv::kBatchBytesMax;
-  // A response with more bytes comes with a copy of this request, so that the caller can drop it.
-  std::size_t repeatable_above = SIZE_MAX;
 };
 
 // Who answered, and as of when.
@@ -197,8 +195,6 @@ struct GatewayAnswer {
   AnswerOrigin origin;
   // BATCH_TOO_LARGE only for what the request has room for: this is it, to be asked with more.
   std::shared_ptr<GatewayRequest> again = {};
-  // See GatewayRequest::repeatable_above.
-  std::shared_ptr<GatewayRequest> repeatable = {};
 };
 
 // Gets every submitted request's answer exactly once, in any order, those that became ready

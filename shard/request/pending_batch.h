@@ -164,9 +164,6 @@ class AnswerCollector {
     const GatewayRequest& request = ticket.request();
     answer.id = request.id;
     if (request.answer_bytes_max < kv::kBatchBytesMax) KeepWithin(request, answer);
-    if (request.repeatable_above != SIZE_MAX && WeightOf(answer) > request.repeatable_above) {
-      answer.repeatable = std::make_shared<GatewayRequest>(request);
-    }
     if (request.session) {
       answer.origin.session = std::max(*request.session, answer.origin.timestamp);
     }

@@ -170,7 +170,7 @@ template <class Session>
 void BatchReactor<Session>::CountUnwritten(std::size_t bytes) {
   outgoing_bytes_ = bytes;
   unsent_.Set(bytes);
-  behind_ = bytes > kUnwrittenBytesMax || unsent_.IsExcessive();
+  behind_ = bytes > kUnwrittenBytesMax || unsent_.IsExcessive(bytes);
   session_->SetBehind(behind_);
 }
 

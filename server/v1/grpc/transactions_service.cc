@@ -94,7 +94,8 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
     reactor->Finish(ToGrpc(permit.Redact(result.status())));
   };
   const auto has_room = [memory](std::size_t bytes) {
-    return memory == nullptr || bytes <= kSmallResponseBytes || memory->HasRoom(bytes);
+    return memory == nullptr || bytes <= kSmallResponseBytes ||
+           memory->TryReserve(bytes) != nullptr;
   };
   DecodeOrRefresh(node_->gateway(), deadline, decode,
                   [this, plan, deadline, has_room, answer](const Status& status) {

@@ -33,8 +33,11 @@ class UnsentBytes {
     // A message lasts beside its encoding.
     claim_->BeginSending(2 * bytes, memory_->Now());
   }
-  // Whether it holds memory of which the node has no more.
-  bool IsExcessive() const { return claim_ != nullptr && !memory_->HasRoom(1); }
+  // Whether a stream with so much unsent should wait for its client.
+  bool IsExcessive(std::size_t bytes) const {
+    return memory_ != nullptr &&
+           (2 * bytes > memory_->stream_bytes_max() || !memory_->HasRoom(bytes));
+  }
 
  private:
   struct Connection final : MemoryQueue::Holder {

@@ -19,23 +19,6 @@ Status TooManyOpen() {
 // The answer of the n-th open read has room for 1/n of the first one's, which for 100,000 comes to
 // less than 16 times as much.
 constexpr std::size_t kFirstRoomBytes = 64 << 20;
-// Each time that a read is asked again it has so much more.
-constexpr std::size_t kRoomGrowth = 8;
-// A scan reads its whole page to find out that there is no room for it, and is not to do so again:
-// enough for any page of one shard.
-constexpr std::size_t kScanRoomBytes =
-    kv::kScanBytesMax + kv::kValueBytesMax + kv::kKeyBytesMax + 64 * std::size_t{kv::kScanRowsMax};
-
-// Enough for any answer.
-std::size_t RoomMax(const GatewayRequest& read) {
-  return std::holds_alternative<GetCall>(read.call) ? kv::kValueBytesMax + kRoomBytesMin
-                                                    : kv::kBatchBytesMax;
-}
-
-std::size_t MoreRoom(const GatewayRequest& read) {
-  const std::size_t least = std::holds_alternative<ScanCall>(read.call) ? kScanRoomBytes : 0;
-  return std::min(std::max(read.answer_bytes_max * kRoomGrowth, least), RoomMax(read));
-}
 
 // None: this version does not know the request.
 std::optional<Method> MethodOf(v1::Request::RequestCase kind) {
@@ -66,7 +49,12 @@ std::optional<Method> MethodOf(v1::Request::RequestCase kind) {
 
 PipelineSession::PipelineSession(const Options& options, Gateway* gateway, const Clock* clock,
                                  Send send)
-    : options_(options), gateway_(gateway), clock_(clock), send_(std::move(send)) {}
+    : options_(options),
+      gateway_(gateway),
+      clock_(clock),
+      send_(std::move(send)),
+      put_off_(std::min(kRoomAgainBytes,
+                        options.memory ? options.memory->stream_bytes_max() : SIZE_MAX)) {}
 
 std::size_t PipelineSession::BytesOf(const v1::Response& response) {
   constexpr std::size_t kSmall = 64;
@@ -185,8 +173,9 @@ void PipelineSession::Admit(Intake intake) {
       calls[admitted].id = next_++;
       open_.emplace(calls[admitted].id, std::move(intake.opened[admitted]));
       if (std::holds_alternative<WriteCall>(calls[admitted].call)) continue;
-      calls[admitted].answer_bytes_max = std::min(
-          std::max(kFirstRoomBytes / open_.size(), kRoomBytesMin), RoomMax(calls[admitted]));
+      calls[admitted].answer_bytes_max =
+          std::min(std::max(kFirstRoomBytes / open_.size(), kRoomBytesMin),
+                   LargestResponseLimit(calls[admitted]));
     }
   }
   for (std::size_t i = admitted; i < calls.size(); ++i) {
@@ -194,7 +183,10 @@ void PipelineSession::Admit(Intake intake) {
   }
   calls.erase(calls.begin() + static_cast<std::ptrdiff_t>(admitted), calls.end());
   if (intake.refused.responses_size() > 0) Emit(std::move(intake.refused));
-  if (!calls.empty()) Submit(std::move(calls));
+  if (calls.empty()) return;
+  std::shared_ptr<AnswerSink> sink = shared_from_this();
+  if (options_.memory) sink = options_.memory->LimitFirstAttempts(calls, std::move(sink));
+  gateway_->Submit(std::move(calls), std::move(sink));
 }
 
 void PipelineSession::Hold(std::vector<Held> unknown) {
@@ -259,7 +251,8 @@ void PipelineSession::OnAnswers(std::vector<GatewayAnswer> answers) {
       if (answers[i].again != nullptr) {
         GatewayRequest& again = *answers[i].again;
         again.id = answers[i].id;
-        again.answer_bytes_max = found->second.room = MoreRoom(again);
+        again.answer_bytes_max = found->second.room = NextResponseLimit(again);
+        opened[i].reservation = std::move(found->second.reservation);
         put_off_.Add(std::move(again), found->second.room);
         put_off = true;
         continue;
@@ -313,32 +306,53 @@ void PipelineSession::OnAnswers(std::vector<GatewayAnswer> answers) {
   }
   tally.Finish();
   if (batch.responses_size() > 0) Emit(std::move(batch));
+  opened.clear();
   if (given_back > 0) put_off_.GiveBack(given_back);
   if (put_off || given_back > 0) AskAgain();
 }
 
 void PipelineSession::AskAgain() {
   put_off_.AskAgain([this](std::vector<GatewayRequest> calls) {
-    const MonoTime now = clock_->Now();
-    std::vector<GatewayAnswer> late;
-    std::erase_if(calls, [&](const GatewayRequest& call) {
-      const bool allowed = call.id >= first_allowed_;
-      if (allowed && call.deadline > now) return false;
-      GatewayAnswer& answer = late.emplace_back();
-      answer.id = call.id;
-      answer.status = allowed ? PutOffTooLong()
-                              : Error(Reason::kPermissionDenied,
-                                      "the user has lost a right while the read waited");
-      return true;
-    });
-    if (!late.empty()) OnAnswers(std::move(late));
-    if (!calls.empty()) Submit(std::move(calls));
+    std::erase_if(calls, [this](const GatewayRequest& read) { return !Reserve(read); });
+    SubmitAgain(std::move(calls));
   });
 }
 
-void PipelineSession::Submit(std::vector<GatewayRequest> calls) {
-  MeteredGateway{gateway_, options_.memory.get(), options_.caller}.Submit(std::move(calls),
-                                                                          shared_from_this());
+bool PipelineSession::Reserve(const GatewayRequest& read) {
+  if (options_.memory == nullptr) return true;
+  if (auto reservation = options_.memory->TryReserve(read.answer_bytes_max)) {
+    Keep(read.id, std::move(reservation));
+    return true;
+  }
+  options_.memory->Await(
+      read.answer_bytes_max, read.deadline,
+      [self = shared_from_this(), read](ResponseMemory::Reservation reservation) {
+        self->Keep(read.id, std::move(reservation));
+        self->SubmitAgain({read});
+      });
+  return false;
+}
+
+void PipelineSession::Keep(std::uint64_t id, ResponseMemory::Reservation reservation) {
+  const std::lock_guard lock(mutex_);
+  open_.at(id).reservation = std::move(reservation);
+}
+
+void PipelineSession::SubmitAgain(std::vector<GatewayRequest> calls) {
+  const MonoTime now = clock_->Now();
+  std::vector<GatewayAnswer> late;
+  std::erase_if(calls, [&](const GatewayRequest& call) {
+    const bool allowed = call.id >= first_allowed_;
+    if (allowed && call.deadline > now) return false;
+    GatewayAnswer& answer = late.emplace_back();
+    answer.id = call.id;
+    answer.status = allowed ? PutOffTooLong()
+                            : Error(Reason::kPermissionDenied,
+                                    "the user has lost a right while the read waited");
+    return true;
+  });
+  if (!late.empty()) OnAnswers(std::move(late));
+  if (!calls.empty()) gateway_->Submit(std::move(calls), shared_from_this());
 }
 
 void PipelineSession::Emit(v1::PipelineResponse response) {

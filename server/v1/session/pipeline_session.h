@@ -75,6 +75,7 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     MonoTime arrived;
     ScanToken scan = {};
     std::size_t room = 0;  // of a read that was put off
+    ResponseMemory::Reservation reservation = nullptr;
   };
 
   // A request whose keyspace this node does not know, until it has looked again.
@@ -103,7 +104,11 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
   // Takes in once more what was held, with a newer copy of the directory.
   void Hold(std::vector<Held> unknown);
   void Release(std::vector<Held>& held, const Status& refreshed);
-  void Submit(std::vector<GatewayRequest> calls);
+  // These are for deferred reads. Reserve() returns false if the read has to wait for the node's
+  // memory, and then submits it later.
+  bool Reserve(const GatewayRequest& read);
+  void Keep(std::uint64_t id, ResponseMemory::Reservation reservation);
+  void SubmitAgain(std::vector<GatewayRequest> calls);
   void Emit(v1::PipelineResponse response);
 
   const Options options_;

@@ -26,8 +26,9 @@ inline constexpr std::size_t kRoomAgainBytes = kv::kBatchBytesMax + 2 * kv::kVal
 // Of a read whose deadline has passed meanwhile: nobody waits for it any more.
 inline Status PutOffTooLong() {
   return Error(Reason::kDeadlineExceeded,
-               "the deadline passed while earlier responses on this stream were unread; the "
-               "request had no effect: read responses as they arrive, or request less at a time");
+               "the deadline passed while earlier responses on this stream were unread, or the "
+               "node had no memory for more; the request had no effect: read responses as they "
+               "arrive, or request less at a time");
 }
 
 template <class Read>

@@ -60,8 +60,8 @@ void TransactSession::RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan
 }
 
 bool TransactSession::NodeHasRoom(Step& step, std::size_t bytes) const {
-  step.lacks_memory = bytes > kSmallResponseBytes && options_.memory != nullptr &&
-                      step.reservation == nullptr && !options_.memory->HasRoom(bytes);
+  step.lacks_memory =
+      options_.memory != nullptr && step.reservation == nullptr && !options_.memory->HasRoom(bytes);
   return !step.lacks_memory;
 }
 

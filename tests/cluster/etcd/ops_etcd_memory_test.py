@@ -28,23 +28,25 @@ def frame(kind, flags, stream, body):
 
 
 class Memory(unittest.TestCase):
+    NODES = 1
+
     @classmethod
     def setUpClass(cls):
         grpc_stubs.generate(cls.enterClassContext(tempfile.TemporaryDirectory()),
                             "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto")
 
     def setUp(self):
-        self.cluster = etcd_rig.start_flotilla(self.addCleanup, 1,
+        self.cluster = etcd_rig.start_flotilla(self.addCleanup, self.NODES,
                                                flags=[f"--memory={MEMORY_MIB}MiB"])
-        [self.node] = self.cluster.nodes
+        self.node = self.cluster.nodes[0]
         self.kv = pb.KVStub(self.channel())
 
     def tearDown(self):
         with open(f"/proc/{self.node.process.pid}/smaps") as maps:
             # A sanitizer maps terabytes, and multiplies the memory in use.
             sanitized = any(int(x.split()[1]) > 1 << 30 for x in maps if x.startswith("Size:"))
-        if not sanitized:
-            self.assertLess(self.node.process_status("VmHWM") >> 10, MEMORY_MIB)
+        for node in () if sanitized else self.cluster.nodes:
+            self.assertLess(node.process_status("VmHWM") >> 10, MEMORY_MIB)
 
     def channel(self, address=None):
         return self.enterContext(grpc.insecure_channel(address or self.node.etcd, [
@@ -66,6 +68,31 @@ class Memory(unittest.TestCase):
         next(stream)
         return stream
 
+    def native(self, method, request):
+        """Starts a call on a connection of its own. Its responses are their sizes."""
+        service, name = method.split("/")
+        module = importlib.import_module(f"flotilla.v1.{service.lower()}_pb2")
+        message = getattr(module, f"{name}Request")(**request).SerializeToString()
+        return self.channel(self.node.address).stream_stream(
+            f"/flotilla.v1.{method}", None, len)(iter([message]), timeout=120)
+
+    def start_native_reads(self, rounds):
+        """Each call returns one value."""
+        get, slow = {"key": b"large"}, {"timeout_ms": 120_000}
+        list(self.native("KV/Put", {**get, "value": os.urandom(LARGE)}))
+        return [self.native(*call) for call in rounds * [
+            ("KV/Get", get), ("KV/Scan", {}), ("KV/Pipeline", {"requests": [{"get": get, **slow}]}),
+            ("Transactions/Transact", {"requests": [{"transaction": 1, "begin": {}},
+                                                    {"transaction": 1, "get": get, **slow}]}),
+            ("Transactions/Transact",
+             {"requests": [{"execute": {"success": [{"get": get}]}, **slow}]})]]
+
+    def finish_native_reads(self, calls):
+        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+            self.assertGreater(min(pool.map(sum, calls)), LARGE)
+
+
+class OneNode(Memory):
     def test_large_lists_wait_for_each_other_and_small_requests_pass_them(self):
         self.fill(3000)
         lists = [self.channel().unary_unary("/etcdserverpb.KV/Range", None, len).future(
@@ -124,29 +151,6 @@ class Memory(unittest.TestCase):
         self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
                          {grpc.StatusCode.OK})
 
-    def native(self, method, request):
-        """Starts a call on a connection of its own. Its responses are their sizes."""
-        service, name = method.split("/")
-        module = importlib.import_module(f"flotilla.v1.{service.lower()}_pb2")
-        message = getattr(module, f"{name}Request")(**request).SerializeToString()
-        return self.channel(self.node.address).stream_stream(
-            f"/flotilla.v1.{method}", None, len)(iter([message]), timeout=120)
-
-    def start_native_reads(self, rounds):
-        """Each call returns one value."""
-        get, slow = {"key": b"large"}, {"timeout_ms": 120_000}
-        list(self.native("KV/Put", {**get, "value": os.urandom(LARGE)}))
-        return [self.native(*call) for call in rounds * [
-            ("KV/Get", get), ("KV/Scan", {}), ("KV/Pipeline", {"requests": [{"get": get, **slow}]}),
-            ("Transactions/Transact", {"requests": [{"transaction": 1, "begin": {}},
-                                                    {"transaction": 1, "get": get, **slow}]}),
-            ("Transactions/Transact",
-             {"requests": [{"execute": {"success": [{"get": get}]}, **slow}]})]]
-
-    def finish_native_reads(self, calls):
-        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
-            self.assertGreater(min(pool.map(sum, calls)), LARGE)
-
     def test_native_reads_wait_for_memory(self):
         calls = self.start_native_reads(30)
         self.assertLess(sum(self.native("KV/Get", {"key": b"small"})), 100)
@@ -179,6 +183,17 @@ class Memory(unittest.TestCase):
         self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
                          {grpc.StatusCode.OK})
         self.assertTrue(next(stalled[0]).events)
+
+
+class ThreeNodes(Memory):
+    NODES = 3
+
+    def test_forwarded_reads_wait_before_the_leader_reads_them(self):
+        list(self.native("KV/Put", {"key": b"large", "value": os.urandom(LARGE // 2)}))
+        calls = []
+        for self.node in 25 * self.cluster.nodes:
+            calls.append(self.native("KV/BatchGet", {"keys": 6 * [b"large"]}))
+        self.finish_native_reads(calls)
 
 
 if __name__ == "__main__":
