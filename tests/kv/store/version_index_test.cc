@@ -23,8 +23,9 @@ class IndexedMachine : public Machine {
   static constexpr KeyspaceId kKeyspace{5 | kRevisionsBit};
   using Rows = std::map<std::string, std::string>;
 
-  explicit IndexedMachine(std::size_t chunk_rows, std::size_t change_index_bytes = 0)
-      : Machine(OptionsWith(chunk_rows, change_index_bytes)) {
+  explicit IndexedMachine(std::size_t chunk_rows, std::size_t change_index_bytes = 0,
+                          std::size_t memtable_bytes = 16 << 10)
+      : Machine(OptionsWith(chunk_rows, change_index_bytes, memtable_bytes)) {
     Control(kParent, SetRange{.start = KeyspaceStart(kKeyspace), .end = KeyspaceEnd(kKeyspace)});
   }
 
@@ -108,8 +109,10 @@ class IndexedMachine : public Machine {
   }
 
  private:
-  static StoreOptions OptionsWith(std::size_t chunk_rows, std::size_t change_index_bytes) {
+  static StoreOptions OptionsWith(std::size_t chunk_rows, std::size_t change_index_bytes,
+                                  std::size_t memtable_bytes) {
     StoreOptions options;
+    options.memtable_bytes = memtable_bytes;
     options.index_chunk_rows = chunk_rows;
     options.change_index_bytes = change_index_bytes;
     return options;
@@ -210,7 +213,7 @@ TEST(VersionIndex, AnExpiryIsFoundAlthoughItsTombstoneIsLater) {
 
 TEST(VersionIndex, ReadsCostWhatTheyReturn) {
   constexpr std::size_t kKeys = 200;
-  IndexedMachine machine(64);
+  IndexedMachine machine(64, 0, 64 << 10);
   const std::string value(20'000, 'v');  // Each fills a block.
   std::vector<Timestamp> times;
   for (std::size_t i = 0; i < 10 * kKeys; ++i)
