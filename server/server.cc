@@ -473,8 +473,9 @@ void Server::Parts::WatchHealth() {
 
 void Server::Parts::CheckResources(std::uint64_t memory_bytes) {
   ballast->Check();
-  ReleaseFreeMemoryAbove(memory_bytes / 8 * 5);
-  ballast_strand->After(kHealthPeriod, [this, memory_bytes] { CheckResources(memory_bytes); });
+  const bool tight = ReleaseFreeMemory(memory_bytes);
+  ballast_strand->After(kHealthPeriod / (tight ? 10 : 1),
+                        [this, memory_bytes] { CheckResources(memory_bytes); });
 }
 
 Server::Phase Server::phase() const {

@@ -35,16 +35,17 @@ std::function<bool()> MemoryPressureFor(std::uint64_t memory_bytes, const Clock*
   return [memory_bytes, clock, last = std::make_shared<Sample>()] {
     if (const MonoTime now = clock->Now(); now >= last->expires.load()) {
       last->expires = now + kPressureSamplePeriod;
-      last->above = IsResidentAbove(memory_bytes / 4 * 3);
+      last->above = IsResidentAbove(memory_bytes / 8 * 5);
     }
     return last->above.load();
   };
 }
 
-void ReleaseFreeMemoryAbove(std::uint64_t resident_bytes_max) {
-  if (!IsResidentAbove(resident_bytes_max)) return;
+bool ReleaseFreeMemory(std::uint64_t memory_bytes) {
+  constexpr std::uint64_t kSmallMemoryBytes = std::uint64_t{2} << 30;
   // 4096 stands for all arenas.
-  mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
+  if (IsResidentAbove(memory_bytes / 2)) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
+  return memory_bytes < kSmallMemoryBytes && IsResidentAbove(memory_bytes / 3);
 }
 
 }  // namespace flotilla

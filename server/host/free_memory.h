@@ -9,10 +9,11 @@
 
 namespace flotilla {
 
-// Does so if more than `resident_bytes_max` is resident. It may block for a moment.
-void ReleaseFreeMemoryAbove(std::uint64_t resident_bytes_max);
+// Does so if more than half of `memory_bytes` is resident. It may block for a moment. Returns
+// whether a flood could use up the rest quickly, so that the next call should come soon.
+bool ReleaseFreeMemory(std::uint64_t memory_bytes);
 
-// The result tells whether more than three quarters of `memory_bytes` are resident. It is cheap,
+// The result tells whether more than five eighths of `memory_bytes` are resident. It is cheap,
 // and any thread may call it.
 std::function<bool()> MemoryPressureFor(std::uint64_t memory_bytes, const Clock* clock);
 

@@ -86,7 +86,7 @@ struct SharedState {
   std::size_t memory_bytes = 0;
   MemoryPressure pressure;
   std::shared_ptr<MemoryQueue> responses =
-      std::make_shared<MemoryQueue>(memory_bytes / 8, pressure);
+      std::make_shared<MemoryQueue>(memory_bytes / 16, pressure);
   // For the responses of one page, which do not wait for the longer ones.
   std::shared_ptr<MemoryQueue> pages = std::make_shared<MemoryQueue>(memory_bytes / 32, pressure);
   // A write is copied several times on its way to the disk, and delays the later ones of its shard.
