@@ -416,6 +416,10 @@ FLOTILLA_PLANT(kLocalReadUnawaited, "local-read-unawaited",
                "a follower reads at a timestamp before it has applied the index that closes it")
 FLOTILLA_PLANT(kCommitsNotAnnounced, "commits-not-announced",
                "a follower that serves reads learns of a commit only with the next tick")
+FLOTILLA_PLANT(kFeedSharesOtherChange, "feed-shares-other-change",
+               "a watcher gets another watcher's copy of a change, although the two differ")
+FLOTILLA_PLANT(kOutageProgressAhead, "outage-progress-ahead",
+               "without a quorum, a watch's progress is that of the node's newest shard")
 FLOTILLA_PLANT(kOutageSkipsHistory, "outage-skips-history",
                "a watch that is created without a quorum skips what its node has applied")
 FLOTILLA_PLANT(kStaleRevisionTooNew, "stale-revision-too-new",

@@ -11,11 +11,12 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
+constexpr std::size_t kOversizeBytes = 1 << 20;
 
 }  // namespace
 
 Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
-                                            Duration timeout) {
+                                            Duration timeout, bool* oversized) {
   kv::ChangesPage all{.end = request.end, .through = request.as_of};
   std::size_t bytes = 0;
   while (request.start < request.end) {
@@ -32,6 +33,11 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
       co_return Error(Reason::kBatchTooLarge,
                       "the changes at one timestamp exceed 256 MiB: watch a smaller range, or "
                       "without previous values");
+    }
+    if (oversized != nullptr && page.end < request.end &&
+        bytes > 2 * request.page_bytes + kOversizeBytes) {
+      *oversized = true;
+      co_return kv::ChangesPage();
     }
     request.as_of = all.through;
     request.start = Planted(Plant::kFeedEndsAtShard) ? request.end : std::move(page.end);

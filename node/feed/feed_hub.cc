@@ -28,6 +28,7 @@ constexpr std::uint64_t kStartAheadMsMax = 5'000;
 // Older changes are probably not in the change index.
 constexpr std::uint64_t kBulkAfterMs = 5'000;
 constexpr int kWatcherReadsMax = 16;
+constexpr std::size_t kOversizedPageBytes = 512 << 10;
 
 // Each stream can go on at this pace, however much memory the stalled ones hold.
 constexpr std::size_t kStreamBytesMin = 32 << 10;
@@ -210,11 +211,7 @@ void FeedHub::Advance(Watcher& watcher) {
   if (watcher.created && watcher.outlet->blocked()) {
     watcher.outlet->stalled().emplace(watcher.serial, &watcher);
   } else if (MustCloseStart(watcher) || IsBehindItsFeeds(watcher)) {
-    watcher.busy = true;
-    reading_.push_back(watcher.shared_from_this());
-    if (reads_running_ == kWatcherReadsMax) return;
-    ++reads_running_;
-    scope_.Spawn(RunReads());
+    QueueRead(watcher);
   } else if (watcher.feeds.empty()) {
     watcher.busy = true;
     starting_.push_back(watcher.shared_from_this());
@@ -365,10 +362,19 @@ Status FeedHub::CheckWatchable(const Watcher& watcher) const {
 
 // ---- snapshots and catching up ---------------------------------------------------------------
 
-Task<> FeedHub::RunReads() {
-  while (!reading_.empty()) {
-    const std::shared_ptr<Watcher> watcher = std::move(reading_.front());
-    reading_.pop_front();
+void FeedHub::QueueRead(Watcher& watcher) {
+  ReadQueue& queue = watcher.oversized ? oversized_reads_ : reads_;
+  watcher.busy = true;
+  queue.watchers.push_back(watcher.shared_from_this());
+  if (queue.running == (watcher.oversized ? 1 : kWatcherReadsMax)) return;
+  ++queue.running;
+  scope_.Spawn(RunReads(&queue));
+}
+
+Task<> FeedHub::RunReads(ReadQueue* queue) {
+  while (!queue->watchers.empty()) {
+    const std::shared_ptr<Watcher> watcher = std::move(queue->watchers.front());
+    queue->watchers.pop_front();
     Status read;
     if (watcher->outlet != nullptr && MustCloseStart(*watcher)) {
       read = co_await CloseStart(watcher);
@@ -386,7 +392,7 @@ Task<> FeedHub::RunReads() {
     watcher->busy = false;
     Advance(*watcher);
   }
-  --reads_running_;
+  --queue->running;
 }
 
 Task<Status> FeedHub::CloseStart(std::shared_ptr<Watcher> watcher) {
@@ -450,7 +456,12 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   // A lost read stalls the watch until its timeout, so that grows only for reads that need it.
   const Duration timeout = std::clamp(2 * watcher->last_read, kChangesTimeout, kCatchUpTimeoutMax);
   const MonoTime began = client_->Now();
-  StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request), timeout);
+  bool* const oversized = watcher->oversized ? nullptr : &watcher->oversized;
+  if (oversized == nullptr) request.page_bytes = std::max(request.page_bytes, kOversizedPageBytes);
+  watcher->oversized = false;
+  StatusOr<kv::ChangesPage> page =
+      co_await ReadChanges(client_, std::move(request), timeout, oversized);
+  if (watcher->oversized) co_return absl::OkStatus();
   watcher->last_read = client_->Now() - began;
   watcher->prefers_local =
       !page.ok() || (watcher->prefers_local && page->through < watcher->joined);

@@ -49,6 +49,10 @@ class FeedHub final : private ShardFeed::Listener {
  private:
   class Stream;
   using Watchers = std::vector<std::shared_ptr<Watcher>>;
+  struct ReadQueue {
+    std::deque<std::shared_ptr<Watcher>> watchers;
+    int running = 0;
+  };
 
   // ShardFeed::Listener
   void OnProgress(Watcher& watcher) override;
@@ -75,8 +79,9 @@ class FeedHub final : private ShardFeed::Listener {
   void ReplayLocally(Watcher& watcher);
   void Join(Watcher& watcher, Timestamp recent);
   Status CheckWatchable(const Watcher& watcher) const;
-  // Serves the watchers in `reading_`, one page at a time.
-  Task<> RunReads();
+  void QueueRead(Watcher& watcher);
+  // Serves its watchers, one page at a time.
+  Task<> RunReads(ReadQueue* queue);
   // Has every shard close the start of a snapshot, and then sends kCreated.
   Task<Status> CloseStart(std::shared_ptr<Watcher> watcher);
   Task<Status> ReadSnapshotPage(std::shared_ptr<Watcher> watcher);
@@ -100,11 +105,12 @@ class FeedHub final : private ShardFeed::Listener {
   std::shared_ptr<const DirectoryImage> image_;
   std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
   std::uint64_t next_serial_ = 1;
-  // These two may hold watchers that have ended.
+  // These three may hold watchers that have ended.
   Watchers starting_;
-  std::deque<std::shared_ptr<Watcher>> reading_;
+  ReadQueue reads_;
+  // These run one at a time.
+  ReadQueue oversized_reads_;
   bool starts_running_ = false;
-  int reads_running_ = 0;
   // Whether RunTicks() runs, as it does while there are watchers or feeds.
   std::atomic<bool> active_{false};
   std::uint64_t events_ = 0;

@@ -41,6 +41,8 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   Duration last_read{0};
   // One of those reads has failed since it fell behind.
   bool prefers_local = false;
+  // Its next timestamp has far more changes than fit a page.
+  bool oversized = false;
   MonoTime next_checkpoint;
   // A checkpoint that was requested and has not been sent, or zero.
   Timestamp requested;
