@@ -10,8 +10,6 @@ namespace {
 constexpr char kWatchIdTag = v1::WatchUpdate::kWatchIdFieldNumber << 3;
 constexpr char kWatchUpdatesTag = v1::WatchResponse::kUpdatesFieldNumber << 3 | 2;
 
-constexpr std::size_t kWatchUpdateBytesMax = 2 << 20;
-
 static_assert(static_cast<int>(kv::ChangeKind::kPut) == v1::WATCH_EVENT_KIND_PUT &&
               static_cast<int>(kv::ChangeKind::kDeleted) == v1::WATCH_EVENT_KIND_DELETED &&
               static_cast<int>(kv::ChangeKind::kExpired) == v1::WATCH_EVENT_KIND_EXPIRED);
@@ -27,46 +25,19 @@ void EncodeWatchEvent(const kv::Change& change, bool previous_values, v1::WatchE
   out.set_previous_version(change.previous_version.value());
 }
 
-// Where the piece ends that begins at `first`. It divides a timestamp only if that fills it alone.
-std::size_t EndOfPiece(const WatchUpdate& update, std::size_t first) {
-  const auto& changes = update.changes;
-  if (update.kind == WatchUpdate::Kind::kSnapshot) return changes.size();
-  std::size_t bytes = 0;
-  std::size_t whole = first;
-  for (std::size_t next = first; next < changes.size(); ++next) {
-    if (next > first && changes[next]->timestamp != changes[next - 1]->timestamp) whole = next;
-    bytes += changes[next]->bytes();
-    if (bytes > kWatchUpdateBytesMax && next > first) return whole > first ? whole : next;
+std::string EncodeEvents(std::uint32_t part, const WatchUpdate& update, bool previous_values) {
+  v1::WatchUpdate out;
+  v1::WatchEvents& events = *out.mutable_events();
+  events.set_part(part);
+  events.mutable_events()->Reserve(static_cast<int>(update.changes.size()));
+  for (const auto& change : update.changes) {
+    EncodeWatchEvent(*change, previous_values, *events.add_events());
   }
-  return changes.size();
-}
-
-std::vector<std::string> EncodePieces(std::uint32_t part, const WatchUpdate& update,
-                                      bool previous_values) {
-  const auto& changes = update.changes;
-  std::vector<std::string> pieces;
-  std::size_t first = 0;
-  do {
-    const std::size_t end = EndOfPiece(update, first);
-    v1::WatchUpdate piece;
-    v1::WatchEvents& events = *piece.mutable_events();
-    events.set_part(part);
-    events.mutable_events()->Reserve(static_cast<int>(end - first));
-    for (; first < end; ++first) {
-      EncodeWatchEvent(*changes[first], previous_values, *events.add_events());
-    }
-    if (end == changes.size()) {
-      events.set_checkpoint(update.checkpoint.value());
-    } else if (changes[end]->timestamp != changes[end - 1]->timestamp) {
-      events.set_checkpoint(changes[end - 1]->timestamp.value());
-    } else {
-      events.set_fragment(true);
-    }
-    events.set_snapshot(update.kind == WatchUpdate::Kind::kSnapshot);
-    if (update.snapshot_from) events.set_snapshot_from(*update.snapshot_from);
-    pieces.push_back(piece.SerializeAsString());
-  } while (first < changes.size());
-  return pieces;
+  events.set_checkpoint(update.checkpoint.value());
+  events.set_fragment(!update.checkpoint);
+  events.set_snapshot(update.kind == WatchUpdate::Kind::kSnapshot);
+  if (update.snapshot_from) events.set_snapshot_from(*update.snapshot_from);
+  return out.SerializeAsString();
 }
 
 bool HaveSameEvents(const WatchUpdate& a, const WatchUpdate& b) {
@@ -87,9 +58,9 @@ void WatchResponses::AddEvents(std::uint64_t watch_id, std::uint32_t part,
     last_ = {.update = &update,
              .part = part,
              .previous_values = previous_values,
-             .pieces = EncodePieces(part, update, previous_values)};
+             .message = EncodeEvents(part, update, previous_values)};
   }
-  for (const std::string& piece : last_.pieces) Append(watch_id, piece);
+  Append(watch_id, last_.message);
 }
 
 void WatchResponses::Append(std::uint64_t watch_id, std::string_view update) {

@@ -22,19 +22,20 @@ class WatchResponses {
 
   // The update has no watch id.
   void Add(std::uint64_t watch_id, const v1::WatchUpdate& update);
-  // Adds a kSnapshot or kChanges update, in pieces if it is large. It must outlive later calls.
+  // Adds a kSnapshot or kChanges update, which is a fragment if it has no checkpoint. It must
+  // outlive later calls.
   void AddEvents(std::uint64_t watch_id, std::uint32_t part, const WatchUpdate& update,
                  bool previous_values);
   // The messages. Concatenating some of them gives one message with all their updates.
   std::vector<std::string> Take() { return std::move(messages_); }
 
  private:
-  // The arguments of the last AddEvents(), and its pieces as WatchUpdate messages without an id.
+  // The arguments of the last AddEvents(), and its WatchUpdate message without an id.
   struct Encoded {
     const WatchUpdate* update = nullptr;
     std::uint32_t part = 0;
     bool previous_values = false;
-    std::vector<std::string> pieces = {};
+    std::string message = {};
   };
 
   void Append(std::uint64_t watch_id, std::string_view update);

@@ -31,14 +31,14 @@ void WatchSession::OnRequest(v1::WatchRequest request, Closure done) {
   });
   auto handle = [self = shared_from_this(), request = std::move(request),
                  done = std::move(done)](const Status& refreshed) mutable {
-    self->Handle(request, refreshed);
-    done();
+    self->Handle(request, refreshed, done);
+    if (done != nullptr) done();
   };
   if (all_known) return handle(absl::OkStatus());
   world_.gateway->RefreshKeyspaces(world_.clock->Now() + kWatchRefreshTimeout, std::move(handle));
 }
 
-void WatchSession::Handle(v1::WatchRequest& request, const Status& refreshed) {
+void WatchSession::Handle(v1::WatchRequest& request, const Status& refreshed, Closure& done) {
   const MutexLock lock(mutex_);
   if (wire_ == nullptr) return;
   const auth::Permit permit = auth::PermitOf(world_.caller);
@@ -65,7 +65,8 @@ void WatchSession::Handle(v1::WatchRequest& request, const Status& refreshed) {
     if (!error.ok()) AddWatchError(create.watch_id(), error, out);
   }
   if (!specs.empty()) stream_->Add(std::move(specs));
-  Flush(out, 0);
+  Flush(out);
+  if (backlog_.full()) request_done_ = std::exchange(done, nullptr);
 }
 
 Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
@@ -108,13 +109,22 @@ Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
 void WatchSession::OnUpdates(std::vector<WatchUpdate> updates, std::size_t bytes) {
   const MutexLock lock(mutex_);
   if (wire_ == nullptr) return;
+  backlog_.Add(std::move(updates), bytes);
+  Deliver();
+}
+
+void WatchSession::Deliver() {
   const auth::Permit permit = auth::PermitOf(world_.caller);
-  WatchResponses out;
-  Review(permit, out);
-  for (const WatchUpdate& update : updates) {
-    if (end_.ok()) Forward(update, permit, out);
+  for (bool more = true; more && wire_ != nullptr;) {
+    const WatchBacklog::Portion portion = backlog_.Take();
+    WatchResponses out;
+    Review(permit, out);
+    for (const WatchUpdate& update : portion.updates) {
+      if (end_.ok()) Forward(update, permit, out);
+    }
+    Flush(out, portion.weight);
+    more = !portion.updates.empty();
   }
-  Flush(out, bytes);
 }
 
 void WatchSession::Forward(const WatchUpdate& update, const auth::Permit& permit,
@@ -175,26 +185,37 @@ void WatchSession::Remove(Watches::iterator watch) {
   watches_.erase(watch);
 }
 
-void WatchSession::Flush(WatchResponses& out, std::size_t credit) {
+void WatchSession::Flush(WatchResponses& out, WatchBacklog::Weight weight) {
   if (!removed_.empty()) stream_->Remove(std::exchange(removed_, {}));
   if (std::vector<std::string> messages = out.Take(); !messages.empty()) {
-    wire_->Send(std::move(messages), credit);
-  } else if (credit > 0) {
-    stream_->Consumed(credit);
+    backlog_.NoteSent(weight);
+    wire_->Send(std::move(messages), /*credit=*/1);
+  } else if (weight.credit > 0) {
+    stream_->Consumed(weight.credit);
   }
   if (end_.ok()) return;
   std::exchange(wire_, nullptr)->End(end_);
+  backlog_ = {};
   stream_ = nullptr;
 }
 
 void WatchSession::Consumed(std::size_t credit) {
-  const MutexLock lock(mutex_);
-  if (stream_ != nullptr) stream_->Consumed(credit);
+  Closure done;
+  {
+    const MutexLock lock(mutex_);
+    if (stream_ == nullptr) return;
+    if (const std::size_t bytes = backlog_.NoteWritten(credit); bytes > 0) stream_->Consumed(bytes);
+    Deliver();
+    if (!backlog_.full()) done = std::exchange(request_done_, nullptr);
+  }
+  if (done != nullptr) done();
 }
 
 void WatchSession::Close() {
   const MutexLock lock(mutex_);
   wire_ = nullptr;
+  backlog_ = {};
+  request_done_ = nullptr;
   stream_ = nullptr;
 }
 

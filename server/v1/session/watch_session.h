@@ -18,6 +18,7 @@
 #include "server/auth/caller.h"
 #include "server/v1/codec/keyspace_names.h"
 #include "server/v1/codec/watch_responses.h"
+#include "server/v1/session/watch_backlog.h"
 #include "shard/api/feeds.h"
 #include "shard/api/gateway.h"
 
@@ -77,7 +78,10 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   using Watches = std::map<std::uint64_t, Watch>;
 
   // `refreshed` is the error for a keyspace that is still unknown or different, unless it is OK.
-  void Handle(v1::WatchRequest& request, const Status& refreshed);
+  // It takes `done` if the next request has to wait.
+  void Handle(v1::WatchRequest& request, const Status& refreshed, Closure& done);
+  // Sends as much of the backlog as the wire takes.
+  void Deliver() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status Create(v1::WatchCreate& create, const auth::Permit& permit, KeyspaceNames& names,
                 std::vector<WatchSpec>& specs) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Forward(const WatchUpdate& update, const auth::Permit& permit, WatchResponses& out)
@@ -89,7 +93,8 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   void Remove(Watches::iterator watch) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Passes on the messages and the removals that have gathered, and ends the stream if `end_` is
   // set.
-  void Flush(WatchResponses& out, std::size_t credit) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Flush(WatchResponses& out, WatchBacklog::Weight weight = {})
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const World world_;
 
@@ -98,6 +103,9 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   Wire* wire_ ABSL_GUARDED_BY(mutex_);
   // It holds this session. Null before the first request and after the end.
   std::unique_ptr<WatchStream> stream_ ABSL_GUARDED_BY(mutex_);
+  WatchBacklog backlog_ ABSL_GUARDED_BY(mutex_);
+  // The `done` of the last request, while the backlog is full.
+  Closure request_done_ ABSL_GUARDED_BY(mutex_);
   Watches watches_ ABSL_GUARDED_BY(mutex_);
   // From the client's id to the key in `watches_`.
   std::unordered_map<std::uint64_t, std::uint64_t> by_client_id_ ABSL_GUARDED_BY(mutex_);

@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "server/v1/session/watch_backlog.h"
+
 namespace flotilla {
 namespace {
 
@@ -52,12 +54,19 @@ TEST(WatchResponses, WatchesShareOnlyWhatIsEqual) {
 
 TEST(WatchResponses, ALargeUpdateIsDividedBetweenTimestampsOrIntoFragments) {
   const std::string value(1'500'000, 'v');
-  const WatchUpdate update{.changes = {PutAt(5, value), PutAt(6, value), PutAt(6, value)},
-                           .checkpoint = Timestamp(9)};
-  WatchResponses out;
-  out.AddEvents(1, 0, update, false);
-  out.AddEvents(2, 0, update, false);
-  const std::vector<std::string> messages = out.Take();
+  WatchUpdate update{.changes = {PutAt(5, value), PutAt(6, value), PutAt(6, value)},
+                     .checkpoint = Timestamp(9)};
+  WatchBacklog backlog;
+  for (update.id = 1; update.id <= 2; ++update.id) backlog.Add({update}, /*credit=*/7);
+  std::vector<std::string> messages;
+  for (auto next = backlog.Take(); !next.updates.empty(); next = backlog.Take()) {
+    WatchResponses out;
+    for (const WatchUpdate& piece : next.updates) out.AddEvents(piece.id, 0, piece, false);
+    for (const std::string& message : out.Take()) messages.push_back(message);
+    backlog.NoteSent(next.weight);
+    EXPECT_TRUE(backlog.Take().updates.empty());
+    EXPECT_EQ(backlog.NoteWritten(1), messages.size() % 3 == 0 ? 7U : 0U);
+  }
   EXPECT_EQ(messages.size(), 6U);
   const v1::WatchResponse response = Concatenated(messages);
   ASSERT_EQ(response.updates_size(), 6);
@@ -69,6 +78,27 @@ TEST(WatchResponses, ALargeUpdateIsDividedBetweenTimestampsOrIntoFragments) {
     EXPECT_EQ(events.fragment(), i % 3 == 1);
     EXPECT_EQ(events.events(0).value(), value);
   }
+}
+
+TEST(WatchResponses, OnlyATimestampAbove2MiBHasFragments) {
+  for (const std::size_t count : {20U, 21U}) {
+    WatchUpdate update{.checkpoint = Timestamp(9)};
+    update.changes.assign(count, PutAt(5, std::string(100'000, 'v')));
+    WatchBacklog backlog;
+    backlog.Add({update}, 0);
+    EXPECT_EQ(backlog.Take().updates.at(0).changes.size(), count == 20 ? 20U : 1U);
+  }
+}
+
+TEST(WatchResponses, APieceOfASnapshotNamesTheNextKey) {
+  WatchUpdate update{.kind = WatchUpdate::Kind::kSnapshot, .checkpoint = Timestamp(9)};
+  update.changes.assign(2, PutAt(5, std::string(100'000, 'v')));
+  WatchBacklog backlog;
+  backlog.Add({update}, 0);
+  const WatchUpdate first = backlog.Take().updates.at(0);
+  EXPECT_EQ(first.snapshot_from, "k");
+  EXPECT_EQ(first.checkpoint, Timestamp(9));
+  EXPECT_EQ(backlog.Take().updates.at(0).snapshot_from, std::nullopt);
 }
 
 }  // namespace
