@@ -69,8 +69,9 @@ bool MemoryQueue::IsQueueFull() const {
 }
 
 bool MemoryQueue::IsExhausted() const {
+  const std::size_t bytes_max = CurrentBytesMax();
   const MutexLock lock(mutex_);
-  return !waiting_.empty() || (sending_bytes_ > 0 && sending_bytes_ > CurrentBytesMax());
+  return !waiting_.empty() || sending_bytes_ > bytes_max;
 }
 
 std::uint64_t MemoryQueue::Add(std::weak_ptr<Holder> holder) {

@@ -4,8 +4,7 @@
 #include <cstdint>
 
 #include "kv/types/limits.h"
-#include "shard/request/answers.h"
-#include "shard/routing/admission_control.h"
+#include "shard/request/request_kinds.h"
 
 namespace flotilla {
 namespace {
@@ -32,57 +31,6 @@ class OpenCountSink final : public AnswerSink {
 
  private:
   std::atomic<std::size_t>& open_;
-  const std::shared_ptr<AnswerSink> sink_;
-};
-
-bool IsWriteRequest(const GatewayRequest& request) {
-  return std::holds_alternative<WriteCall>(request.call);
-}
-
-std::uint64_t LossesOf(const MeteredGateway& route) {
-  return auth::PermitOf(route.caller).standing().losses;
-}
-
-class MeteringSink final : public AnswerSink, public std::enable_shared_from_this<MeteringSink> {
- public:
-  MeteringSink(MeteredGateway route, std::shared_ptr<AnswerSink> sink)
-      : route_(std::move(route)), losses_(LossesOf(route_)), sink_(std::move(sink)) {}
-
-  void OnAnswers(std::vector<GatewayAnswer> answers) override {
-    const ResponseMemory::Reservation room = std::move(room_);
-    if (answers.front().again == nullptr) return sink_->OnAnswers(std::move(answers));
-    GatewayRequest& read = *answers.front().again;
-    read.answer_bytes_max = NextResponseLimit(read);
-    if (route_.memory->queue()->IsQueueFull()) {
-      return Refuse(
-          read, Error(Reason::kOverloaded,
-                      "too many large reads wait for the node's memory: slow down and try again"));
-    }
-    route_.memory->Await(read.answer_bytes_max, read.deadline,
-                         std::bind_front(&MeteringSink::Repeat, shared_from_this(), read));
-  }
-
- private:
-  void Repeat(const GatewayRequest& read, ResponseMemory::Reservation room) {
-    if (room == nullptr) {
-      return Refuse(read, GivenUp(/*in_flight_write=*/false,
-                                  "the read was still waiting for the node's memory"));
-    }
-    if (LossesOf(route_) != losses_) {
-      return Refuse(read, Error(Reason::kPermissionDenied,
-                                "the user has lost a right while the read waited"));
-    }
-    room_ = std::move(room);
-    route_.gateway->Submit({read}, shared_from_this());
-  }
-
-  void Refuse(const GatewayRequest& read, const Status& error) const {
-    RefuseRequests({&read, 1}, error, *sink_);
-  }
-
-  const MeteredGateway route_;
-  const std::uint64_t losses_;
-  ResponseMemory::Reservation room_;
   const std::shared_ptr<AnswerSink> sink_;
 };
 
@@ -138,14 +86,14 @@ std::size_t NextResponseLimit(const GatewayRequest& read) {
 
 std::shared_ptr<AnswerSink> ResponseMemory::LimitFirstAttempts(
     std::vector<GatewayRequest>& requests, std::shared_ptr<AnswerSink> sink) const {
-  if (std::ranges::all_of(requests, IsWriteRequest)) return sink;
+  if (std::ranges::all_of(requests, WriteCommandOf)) return sink;
   auto& open = std::holds_alternative<ScanCall>(requests.front().call) ? open_scans_ : open_others_;
   // The n-th open read gets 1/n of this.
   const std::size_t first =
       queue_->IsExhausted() ? 0 : std::min(queue_->bytes_max() / 8, kFirstLimitMax);
   const std::size_t least = std::max(kSmallResponseBytes / requests.size(), kUnmeteredBytesMin);
   for (std::size_t place = open.fetch_add(requests.size()); GatewayRequest & one : requests) {
-    if (IsWriteRequest(one)) continue;
+    if (WriteCommandOf(one) != nullptr) continue;
     one.answer_bytes_max = std::min(one.answer_bytes_max, std::max(first / ++place, least));
   }
   return std::make_shared<OpenCountSink>(&open, std::move(sink));
@@ -165,13 +113,10 @@ void ResponseMemory::Await(std::size_t bytes, MonoTime deadline,
   std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done))->Wake();
 }
 
-void MeteredGateway::Submit(std::vector<GatewayRequest> requests,
-                            std::shared_ptr<AnswerSink> sink) const {
-  if (memory != nullptr && !IsWriteRequest(requests.front())) {
-    sink = memory->LimitFirstAttempts(requests,
-                                      std::make_shared<MeteringSink>(*this, std::move(sink)));
-  }
-  gateway->Submit(std::move(requests), std::move(sink));
+void ResponseMemory::ExpireSoon(const Reservation& reservation) const {
+  strand_->After(std::chrono::seconds(1), [this, weak = std::weak_ptr(reservation)] {
+    if (const Reservation claim = weak.lock()) claim->BeginSending(0, Now());
+  });
 }
 
 }  // namespace flotilla

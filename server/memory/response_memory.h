@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "base/executor.h"
-#include "server/auth/caller.h"
 #include "server/memory/memory_queue.h"
 #include "shard/api/gateway.h"
 
@@ -41,6 +40,9 @@ class ResponseMemory {
   // Calls `done` once there is room, or with null after the deadline.
   void Await(std::size_t bytes, MonoTime deadline, UniqueFunction<void(Reservation)> done) const;
 
+  // Ends the reservation after a second. Its read may wait for a lock whose holder needs memory.
+  void ExpireSoon(const Reservation& reservation) const;
+
   // What one stream may have reserved, so that a stalled one leaves room for the others.
   std::size_t stream_bytes_max() const { return queue_->bytes_max() / 16; }
   const std::shared_ptr<MemoryQueue>& queue() const { return queue_; }
@@ -63,16 +65,5 @@ class ResponseMemory {
 std::size_t NextResponseLimit(const GatewayRequest& read);
 // The limit within which any response to the read fits.
 std::size_t LargestResponseLimit(const GatewayRequest& read);
-
-// The gateway for a call that has one request open at a time. Its reads wait for memory.
-struct MeteredGateway {
-  Gateway* gateway = nullptr;
-  // Null if there is no limit.
-  const ResponseMemory* memory = nullptr;
-  // A read is not repeated after the caller has lost a right. It may be null.
-  std::shared_ptr<auth::Caller> caller = nullptr;
-
-  void Submit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink) const;
-};
 
 }  // namespace flotilla

@@ -227,6 +227,7 @@ Task<StatusOr<std::shared_ptr<Transaction>>> Combiner::BeginLocking(TxnOptions o
                                                                     MonoTime deadline) const {
   options.locking = Locking::kPessimistic;
   options.footprint = nullptr;
+  options.meter = nullptr;
   auto txn = co_await AwaitResult<std::shared_ptr<Transaction>>(
       [&](auto done) { world_.transactions->Begin(options, deadline, std::move(done)); });
   co_return txn;

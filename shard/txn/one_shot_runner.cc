@@ -39,7 +39,7 @@ void OneShotRunner::Begin() {
     branching = AsBranchingWrite(plan_, world_.image().get());
   }
   if (branching) {
-    if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok()) return End(room);
+    if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok()) return Failed(room);
     Write(std::move(branching->write), &OneShotRunner::Branched);
   } else if (plain) {
     Write({*std::move(plain)}, &OneShotRunner::Written);
@@ -92,9 +92,12 @@ void OneShotRunner::Transact() {
   if (footprint_ == nullptr) footprint_ = std::make_shared<TxnFootprint>(plan_.Footprint());
   options.footprint = footprint_;
   options.fence = plan_.fence;
+  options.meter = world_.meter;
   if (world_.transactions->ShouldDelegate(options)) {
     std::optional<BranchingOneShot> branching = AsBranchingWrite(plan_, /*image=*/nullptr);
-    if (branching && CheckRoom(branching->result_bytes_max).ok()) {
+    if (branching) {
+      if (const Status room = CheckRoom(branching->result_bytes_max); !room.ok())
+        return Failed(room);
       return Write(std::move(branching->write), &OneShotRunner::Delegated);
     }
   }
@@ -169,7 +172,10 @@ void OneShotRunner::Run(std::size_t next) {
 
 Status OneShotRunner::CheckRoom(const StatusOr<std::size_t>& bytes) const {
   RETURN_IF_ERROR(bytes.status());
-  if (!world_.has_room || world_.has_room(*bytes)) return absl::OkStatus();
+  if ((world_.meter == nullptr || world_.meter->HasRoom(*bytes)) &&
+      (!world_.has_room || world_.has_room(*bytes))) {
+    return absl::OkStatus();
+  }
   return Error(Reason::kOverloaded,
                "too many responses are waiting to be sent: read them, then retry");
 }
@@ -186,6 +192,10 @@ void OneShotRunner::Commit() {
 
 void OneShotRunner::Failed(const Status& status) {
   if (txn_ != nullptr) std::exchange(txn_, nullptr)->RollBack();
+  if (ReasonOf(status) == Reason::kOverloaded && world_.meter != nullptr &&
+      world_.meter->exceeded()) {
+    return RetryWithRoom();
+  }
   const Duration pause = BackoffPause(attempts_, kOneShotBackoffMin, kOneShotBackoffMax, random_);
   if (InfoOf(ReasonOf(status)).retry != Retry::kRestartTxn ||
       world_.clock->Now() + pause >= deadline_) {
@@ -194,9 +204,22 @@ void OneShotRunner::Failed(const Status& status) {
   world_.timers->After(pause, [self = shared_from_this()] { self->Begin(); });
 }
 
+void OneShotRunner::RetryWithRoom() {
+  result_ = {};
+  // The attempt has met no conflict, so it gives no reason to lock.
+  if (--attempts_ == 0) {
+    first_try_ = {};
+    footprint_ = nullptr;
+  }
+  world_.meter->AwaitRoom(deadline_, [self = shared_from_this()](const Status& room) {
+    room.ok() ? self->Begin() : self->End(room);
+  });
+}
+
 void OneShotRunner::End(StatusOr<OneShotResult> result) {
   txn_ = nullptr;
   std::exchange(done_, nullptr)(std::move(result));
+  if (world_.meter != nullptr) world_.meter->Release();
 }
 
 }  // namespace flotilla

@@ -24,6 +24,7 @@
 #include "base/random.h"
 #include "base/status.h"
 #include "shard/api/gateway.h"
+#include "shard/api/read_meter.h"
 #include "shard/api/transactions.h"
 #include "shard/txn/one_shot.h"
 
@@ -41,6 +42,8 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
     const Clock* clock = nullptr;
     std::function<std::shared_ptr<const DirectoryImage>()> image;
     HasRoom has_room = {};  // Null means that there is always room.
+    // Optional. The runner waits for it between attempts, when it holds no locks.
+    std::shared_ptr<ResponseMeter> meter = nullptr;
   };
   using Callback = UniqueFunction<void(StatusOr<OneShotResult>)>;
 
@@ -69,6 +72,7 @@ class OneShotRunner : public std::enable_shared_from_this<OneShotRunner> {
   void Commit();
   // Retries if that may help and there is time. Otherwise `status` is the result.
   void Failed(const Status& status);
+  void RetryWithRoom();
   void End(StatusOr<OneShotResult> result);
 
   const World world_;

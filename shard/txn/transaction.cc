@@ -11,6 +11,7 @@
 #include "kv/mvcc/page_overlay.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
+#include "shard/api/read_meter.h"
 #include "shard/txn/commit_guards.h"
 
 namespace flotilla {
@@ -102,8 +103,10 @@ void TransactionImpl::Read(GatewayCall call, MonoTime deadline,
   std::vector<GatewayRequest> requests(1);
   requests[0].deadline = std::min(deadline, expires());
   requests[0].call = std::move(call);
-  world_->client->gateway()->Submit(std::move(requests),
-                                    std::make_shared<OneAnswer>(std::move(done)));
+  auto sink = std::make_shared<OneAnswer>(std::move(done));
+  if (options_.meter != nullptr)
+    return options_.meter->Submit(std::move(requests), std::move(sink));
+  world_->client->gateway()->Submit(std::move(requests), std::move(sink));
 }
 
 void TransactionImpl::Get(kv::KeyspaceId keyspace, std::vector<std::string> keys,

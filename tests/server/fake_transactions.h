@@ -88,6 +88,7 @@ class FakeTransactions final : public Transactions {
     begins.push_back(std::move(done));
     if (at_once) AnswerBegin();
   }
+  bool ShouldDelegate(const TxnOptions&) override { return contended; }
   std::vector<TransactionInfo> List() const override { return listed; }
   Status Abort(kv::TxnId txn) override {
     journal.push_back(std::to_string(txn.value()) + ": abort");
@@ -111,6 +112,7 @@ class FakeTransactions final : public Transactions {
   }
   std::vector<std::string> TakeJournal() { return std::exchange(journal, {}); }
 
+  bool contended = false;
   bool at_once = true;  // begins are answered so
   Status next_write;
   std::uint64_t next = 1;

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "base/clock.h"
+#include "server/memory/metered_gateway.h"
 #include "server/metrics/metrics.h"
 #include "server/v1/codec/api_codec.h"
 #include "server/v1/grpc/call_gate.h"

@@ -41,31 +41,30 @@ grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transactions
   return BatchReactor<TransactSession>::Start(
       metrics_, std::move(admission), UnsentBytes(options_.memory.get(), context),
       [&](TransactSession::Send send) {
-        const auto execute = [this](OneShotTxn plan, MonoTime deadline,
-                                    OneShotRunner::HasRoom has_room, OneShotRunner::Callback done) {
-          Run(std::move(plan), deadline, std::move(has_room), std::move(done));
-        };
+        const auto execute = std::bind_front(&TransactionsService::Run, this, options.caller);
         return std::make_shared<TransactSession>(options, &node_->transactions(), &node_->gateway(),
                                                  clock_, execute, std::move(send));
       });
 }
 
-void TransactionsService::Run(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+void TransactionsService::Run(std::shared_ptr<auth::Caller> caller, OneShotTxn plan,
+                              MonoTime deadline, OneShotRunner::HasRoom has_room,
                               OneShotRunner::Callback done) {
+  const MeteredGateway route{&node_->gateway(), options_.memory.get(), std::move(caller)};
   OneShotRunner::Start({.transactions = &node_->transactions(),
                         .gateway = &node_->gateway(),
                         .timers = timers_.get(),
                         .clock = clock_,
                         .image = [node = node_] { return node->DirectoryView(); },
-                        .has_room = std::move(has_room)},
+                        .has_room = std::move(has_room),
+                        .meter = route.NewOneShotMeter()},
                        std::move(plan), deadline, NextRandom(), std::move(done));
 }
 
 grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerContext* context,
                                                        const v1::ExecuteRequest* request,
                                                        v1::ExecuteResponse* response) {
-  const ResponseMemory* const memory = options_.memory.get();
-  auto* const reactor = new MeteredCall(memory, context);
+  auto* const reactor = new MeteredCall(options_.memory.get(), context);
   const RequestTimer timer(metrics_, Method::kExecute, clock_);
   const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
   const CallAdmission admission = gate_.Admit<v1::ExecuteRequest>(*context);
@@ -93,14 +92,10 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
     reactor->Count(response->ByteSizeLong());
     reactor->Finish(ToGrpc(permit.Redact(result.status())));
   };
-  const auto has_room = [memory](std::size_t bytes) {
-    return memory == nullptr || bytes <= kSmallResponseBytes ||
-           memory->TryReserve(bytes) != nullptr;
-  };
   DecodeOrRefresh(node_->gateway(), deadline, decode,
-                  [this, plan, deadline, has_room, answer](const Status& status) {
+                  [this, plan, deadline, caller = admission.caller, answer](const Status& status) {
                     if (!status.ok()) return answer(status);
-                    Run(std::move(*plan), deadline, has_room, answer);
+                    Run(caller, std::move(*plan), deadline, /*has_room=*/nullptr, answer);
                   });
   return reactor;
 }

@@ -46,8 +46,8 @@ class TransactionsService final : public v1::Transactions::CallbackService {
  private:
   Random NextRandom();
   // Of Execute, and of the streams' requests that are the same.
-  void Run(OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
-           OneShotRunner::Callback done);
+  void Run(std::shared_ptr<auth::Caller> caller, OneShotTxn plan, MonoTime deadline,
+           OneShotRunner::HasRoom has_room, OneShotRunner::Callback done);
 
   const TransactSession::Options options_;
   Node* const node_;

@@ -319,7 +319,6 @@ void TransactSession::Finish(const LanePtr& lane, const Step& step, v1::TxnRespo
 
 void TransactSession::GiveRoomBack(const Step& step) {
   if (step.room == 0) return;
-  step.reservation = nullptr;
   put_off_.GiveBack(step.room);
   AskAgain();
 }
@@ -327,8 +326,7 @@ void TransactSession::GiveRoomBack(const Step& step) {
 void TransactSession::FinishRead(const LanePtr& lane, const std::shared_ptr<Step>& step,
                                  v1::TxnResponse response) {
   const std::size_t bytes = BytesOf(response);
-  if ((!put_off_.behind() || bytes <= std::max(step->room, kRoomBytesMin)) &&
-      NodeHasRoom(*step, bytes)) {
+  if (!put_off_.behind() || bytes <= std::max(step->room, kRoomBytesMin)) {
     return Finish(lane, *step, std::move(response));
   }
   response.Clear();
@@ -338,13 +336,7 @@ void TransactSession::FinishRead(const LanePtr& lane, const std::shared_ptr<Step
 void TransactSession::PutOff(const LanePtr& lane, const std::shared_ptr<Step>& step,
                              std::size_t room) {
   put_off_.GiveBack(std::exchange(step->room, room));
-  auto add = [self = shared_from_this(), lane, step](ResponseMemory::Reservation reservation) {
-    step->reservation = std::move(reservation);
-    self->put_off_.Add({lane, step}, step->room);
-    self->AskAgain();
-  };
-  if (!std::exchange(step->lacks_memory, false)) return add(nullptr);
-  options_.memory->Await(room, step->deadline, std::move(add));
+  put_off_.Add({lane, step}, room);
   AskAgain();
 }
 

@@ -25,7 +25,7 @@
 #include "base/clock.h"
 #include "flotilla/v1/transactions.pb.h"
 #include "server/auth/caller.h"
-#include "server/memory/response_memory.h"
+#include "server/memory/metered_gateway.h"
 #include "server/metrics/request_metrics.h"
 #include "server/v1/codec/txn_codec.h"
 #include "server/v1/session/put_off_reads.h"
@@ -98,9 +98,6 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
     // Of a transaction that is one request, if it reads.
     std::unique_ptr<const OneShotTxn> plan = {};
     std::size_t room_wanted = 0;  // in vain
-    // The node had no room for its response; and the room that it has then waited for.
-    bool lacks_memory = false;
-    mutable ResponseMemory::Reservation reservation = {};
     // Counts a transaction that is one request, or is about to begin, against the user's limit.
     auth::Slot slot = {};
     std::uint64_t losses = 0;  // The caller's Standing::losses when the step was authorized.
@@ -144,7 +141,6 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   Status AdmitTransaction(Step& step);
   void RunAlone(const std::shared_ptr<Step>& step);
   void RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan);
-  bool NodeHasRoom(Step& step, std::size_t bytes) const;
   bool TakeRoom(Step& step, std::size_t bytes);
   void Executed(Step& step, StatusOr<OneShotResult> result);
   void Begin(const LanePtr& lane, const std::shared_ptr<Step>& step);
@@ -180,6 +176,8 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   Gateway* const gateway_;
   const Clock* const clock_;
   const Execute execute_;
+  const std::shared_ptr<ReadMeter> meter_ =
+      MeteredGateway{gateway_, options_.memory.get(), options_.caller}.NewTransactionMeter();
   RequestMetrics* metrics_ = nullptr;
   PutOffReads<PutOffRead> put_off_;  // under way still, as their lanes see it
 

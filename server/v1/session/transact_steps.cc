@@ -59,16 +59,9 @@ void TransactSession::RunPlan(const std::shared_ptr<Step>& step, OneShotTxn plan
       });
 }
 
-bool TransactSession::NodeHasRoom(Step& step, std::size_t bytes) const {
-  step.lacks_memory =
-      options_.memory != nullptr && step.reservation == nullptr && !options_.memory->HasRoom(bytes);
-  return !step.lacks_memory;
-}
-
 bool TransactSession::TakeRoom(Step& step, std::size_t bytes) {
-  const bool fits = NodeHasRoom(step, bytes);
-  if (fits && bytes <= std::max(step.room, kRoomBytesMin)) return true;
-  if (fits && put_off_.Take(bytes - step.room)) {
+  if (bytes <= std::max(step.room, kRoomBytesMin)) return true;
+  if (put_off_.Take(bytes - step.room)) {
     step.room = bytes;
     return true;
   }
@@ -116,11 +109,12 @@ void TransactSession::Begin(const LanePtr& lane, const std::shared_ptr<Step>& st
   }
   Decoded(
       step, [step](KeyspaceNames& names) { return Decode(step->request.begin(), names); },
-      [self = shared_from_this(), lane, step](const StatusOr<DecodedBegin>& decoded) {
+      [self = shared_from_this(), lane, step](StatusOr<DecodedBegin> decoded) {
         if (!decoded.ok()) {
           self->Finish(lane, *step, decoded.status());
           return;
         }
+        decoded->options.meter = self->meter_;
         self->transactions_->Begin(decoded->options, step->deadline,
                                    [self, lane, step, begin = *decoded](
                                        const StatusOr<std::shared_ptr<Transaction>>& begun) {

@@ -125,6 +125,15 @@ TEST_F(ExecutionTest, WithoutRoomForTheAnswerNothingIsCommitted) {
   EXPECT_TRUE(transactions_.commits.empty());
 }
 
+// A stream repeats a transaction for which it had no room, which would then take effect twice.
+TEST_F(ExecutionTest, WithoutRoomAContendedTransactionDoesNotRunInAnotherWay) {
+  transactions_.contended = true;
+  ASSERT_TRUE(Start(kSwap, [](std::size_t bytes) { return bytes < 1024; }).ok());
+  ASSERT_TRUE(result_);
+  EXPECT_EQ(ReasonOf(result_->status()), Reason::kOverloaded);
+  EXPECT_TRUE(transactions_.begun.empty());
+}
+
 TEST_F(ExecutionTest, WhenOneDoesNotTheOtherSideIsRun) {
   ASSERT_TRUE(Start(kSwap).ok());
   Give({{.found = true, .value = "1"}, {.found = true}});
