@@ -1,6 +1,7 @@
 #include "server/etcd/api/single_write.h"
 
 #include <algorithm>
+#include <map>
 #include <span>
 #include <utility>
 
@@ -145,72 +146,123 @@ bool AreCompatible(const kv::CommandView& command, kv::Branch a, kv::Branch b) {
   return true;
 }
 
-// Whether `outer` is taken whenever `inner` is.
-bool Encloses(const kv::CommandView& command, kv::Branch outer, kv::Branch inner) {
-  while (inner.code() > outer.code()) inner = command.predicates[PredicateOf(inner)].branch;
-  return inner == outer;
-}
-
 bool Removes(const kv::WriteOp& removal, const kv::WriteOp& put) {
   if (put.kind != kv::WriteKind::kPut) return false;
   if (removal.kind == kv::WriteKind::kDelete) return put.key == removal.key;
   return put.key >= removal.key && (removal.end.empty() || put.key < removal.end);
 }
 
-// The keys of that deletion that are certainly put after it.
-std::set<std::string_view> KeysPutAfter(const kv::CommandView& command, std::size_t index) {
-  std::set<std::string_view> keys;
-  const kv::WriteOp& removal = command.ops[index];
-  if (removal.kind == kv::WriteKind::kPut) return keys;
-  for (const kv::WriteOp& put : std::span(command.ops).subspan(index + 1)) {
-    if (Removes(removal, put) && !put.keeps_value && !put.keeps_lease &&
-        Encloses(command, put.branch, removal.branch)) {
-      keys.insert(put.key);
+// Whether one evaluation can apply a deletion and a put of the same key for which `matters` holds.
+// etcd allows that with a deletion that has no end or is nested. `matters` gets their indexes.
+template <class Matters>
+bool DeletesWhatItPuts(const kv::CommandView& command, Matters matters) {
+  const std::vector<kv::WriteOp>& ops = command.ops;
+  for (std::size_t removal = 0; removal < ops.size(); ++removal) {
+    if (ops[removal].kind == kv::WriteKind::kPut) continue;
+    for (std::size_t put = 0; put < ops.size(); ++put) {
+      if (Removes(ops[removal], ops[put]) && matters(removal, put) &&
+          AreCompatible(command, ops[put].branch, ops[removal].branch)) {
+        return true;
+      }
     }
   }
-  return keys;
+  return false;
 }
 
-// Divides the deletions around those keys, which gives the net effect.
-void SpareLaterPuts(SingleWrite& write) {
-  constexpr std::size_t kAddedPartsMax = 1024;
+// Only the net effect is to be stored, and one entry does that unless this is true.
+bool PutsAfterDeleting(const SingleWrite& write) {
+  return DeletesWhatItPuts(write.command, std::less());
+}
+
+// Such a put fails, because its key is gone.
+bool KeepsWhatItDeleted(const SingleWrite& write) {
+  return DeletesWhatItPuts(write.command, [&](std::size_t removal, std::size_t put) {
+    const kv::WriteOp& op = write.command.ops[put];
+    return removal < put && (op.keeps_value || op.keeps_lease);
+  });
+}
+
+// A delegate sees only the net effect, and so would not notice that the lease is missing.
+bool DeletesLeasedPut(const SingleWrite& write) {
+  return write.guards != nullptr &&
+         DeletesWhatItPuts(write.command, [&](std::size_t removal, std::size_t put) {
+           return put < removal && write.guards->LeaseOf(put);
+         });
+}
+
+// Adds the deletion for the evaluations that take none of the branches `puts`. It copies their
+// predicates into its own branch, which works because all compare the state before the command.
+// `taken` has the original branches that its branch implies.
+void DeleteUnlessPut(kv::WriteOp removal, const std::vector<kv::Branch>& puts,
+                     std::set<std::size_t>& taken, kv::CommandView& command,
+                     std::vector<kv::WriteOp>& ops) {
+  if (puts.empty()) return ops.push_back(removal);
+  kv::Branch open;
+  for (kv::Branch at = puts.front(); !taken.contains(at.code());
+       at = command.predicates[PredicateOf(at)].branch) {
+    open = at;
+  }
+  const std::size_t copy = command.predicates.size();
+  if (open == kv::Branch() || copy > kv::kPredicatesMax) return;
+  command.predicates.push_back(command.predicates[PredicateOf(open)]);
+  command.predicates.back().branch = removal.branch;
+  for (const bool passed : {true, false}) {
+    const kv::Branch original(PredicateOf(open), passed);
+    std::vector<kv::Branch> possible = puts;
+    std::erase_if(possible, [&](kv::Branch put) { return !AreCompatible(command, put, original); });
+    removal.branch = kv::Branch(copy, passed);
+    taken.insert(original.code());
+    DeleteUnlessPut(removal, possible, taken, command, ops);
+    taken.erase(original.code());
+  }
+}
+
+// The keys of that operation that it deletes and that may be put after it, with those branches.
+std::map<std::string_view, std::vector<kv::Branch>> PutsAfter(const kv::CommandView& command,
+                                                              std::size_t index) {
+  std::map<std::string_view, std::vector<kv::Branch>> puts;
+  const kv::WriteOp& removal = command.ops[index];
+  if (removal.kind == kv::WriteKind::kPut) return puts;
+  for (const kv::WriteOp& put : std::span(command.ops).subspan(index + 1)) {
+    if (Removes(removal, put) && AreCompatible(command, put.branch, removal.branch)) {
+      puts[put.key].push_back(put.branch);
+    }
+  }
+  return puts;
+}
+
+// Divides the deletions around those keys, which gives the net effect. Returns false if the command
+// would grow too much.
+bool SpareLaterPuts(SingleWrite& write, std::size_t predicates_max) {
+  constexpr std::size_t kSparedKeysMax = 1024;
+  kv::CommandView& command = write.command;
   write.spared = std::make_shared<std::deque<std::string>>();
   std::vector<kv::WriteOp> ops;
   std::vector<LeaseId> leases;
-  for (std::size_t i = 0; i < write.command.ops.size(); ++i) {
-    if (write.spared->size() > kAddedPartsMax) return;
-    kv::WriteOp rest = write.command.ops[i];
-    const std::set<std::string_view> keys = KeysPutAfter(write.command, i);
-    if (rest.kind == kv::WriteKind::kDelete && !keys.empty()) continue;
-    for (const std::string_view key : keys) {
+  for (std::size_t i = 0; i < command.ops.size(); ++i) {
+    kv::WriteOp rest = command.ops[i];
+    const auto later = PutsAfter(command, i);
+    for (const auto& [key, puts] : later) {
       if (rest.key < key) ops.emplace_back(rest).end = key;
       rest.key = write.spared->emplace_back(std::string(key) + '\0');
+      std::set<std::size_t> taken{kv::Branch().code()};
+      for (kv::Branch at = rest.branch; taken.insert(at.code()).second;) {
+        at = command.predicates[PredicateOf(at)].branch;
+      }
+      DeleteUnlessPut({.kind = kv::WriteKind::kDelete, .key = key, .branch = rest.branch}, puts,
+                      taken, command, ops);
+      if (write.spared->size() > kSparedKeysMax || command.predicates.size() > predicates_max)
+        return false;
     }
-    if (rest.end.empty() || rest.key < rest.end) ops.push_back(rest);
+    if (later.empty() ||
+        (rest.kind == kv::WriteKind::kDeleteRange && (rest.end.empty() || rest.key < rest.end))) {
+      ops.push_back(rest);
+    }
     leases.resize(ops.size(), write.guards != nullptr ? write.guards->LeaseOf(i) : LeaseId());
   }
-  write.command.ops = std::move(ops);
+  command.ops = std::move(ops);
   if (write.guards != nullptr) write.guards->leases = std::move(leases);
-}
-
-// etcd allows it with a deletion that has no end or is nested. Only the net effect is to be stored.
-// One entry does that unless the deletion comes first. With `delegated`, a put counts only if it
-// can fail in a way that the net effect hides: it has a lease and is deleted later, or keeps the
-// value or the lease of a key that was deleted earlier.
-bool DeletesWhatItPuts(const kv::CommandView& command, const WriteGuards* guards = nullptr,
-                       bool delegated = false) {
-  for (const kv::WriteOp& removal : command.ops) {
-    if (removal.kind == kv::WriteKind::kPut) continue;
-    const auto is_removed = [&](const kv::WriteOp& put) {
-      const bool leased =
-          guards != nullptr && guards->LeaseOf(static_cast<std::size_t>(&put - command.ops.data()));
-      const bool fallible = &put < &removal ? leased : put.keeps_value || put.keeps_lease;
-      return Removes(removal, put) && (delegated ? fallible : &removal < &put) &&
-             AreCompatible(command, put.branch, removal.branch);
-    };
-    if (std::ranges::any_of(command.ops, is_removed)) return true;
-  }
-  return false;
+  return true;
 }
 
 std::optional<SingleWrite> WithBranches(const pb::TxnRequest& request, const Keyspace& keyspace,
@@ -258,9 +310,12 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
   }
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
   if (!write) return std::nullopt;
-  if (DeletesWhatItPuts(write->command)) {
-    SpareLaterPuts(*write);
-    if (DeletesWhatItPuts(write->command)) return std::nullopt;
+  if (PutsAfterDeleting(*write)) {
+    const bool many = image.cluster_version() >= kManyPredicatesVersion;
+    if (KeepsWhatItDeleted(*write) ||
+        !SpareLaterPuts(*write, many ? kv::kPredicatesMax : kv::kReportedPredicatesMax)) {
+      return std::nullopt;
+    }
   }
   if (AllowsBranches(image, write->command)) return write;
   // Keys of other shards can be read afterwards.
@@ -272,8 +327,8 @@ std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const
 std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image) {
   std::optional<SingleWrite> write = WithBranches(request, keyspace, image);
-  if (!write || !kv::ValidateCommand(write->command).ok() ||
-      DeletesWhatItPuts(write->command, write->guards.get(), /*delegated=*/true)) {
+  if (!write || !kv::ValidateCommand(write->command).ok() || KeepsWhatItDeleted(*write) ||
+      DeletesLeasedPut(*write)) {
     return std::nullopt;
   }
   write->guards = ForDelegation(write->guards.get());
@@ -294,9 +349,7 @@ std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Ke
     if (!fits || !SetCondition(compare, keyspace.revisions, *op)) return std::nullopt;
   }
   // Across shards it runs like a delegated one.
-  if (ops.empty() || DeletesWhatItPuts(write.command) ||
-      DeletesWhatItPuts(write.command, write.guards.get(), /*delegated=*/true))
-    return std::nullopt;
+  if (ops.empty() || PutsAfterDeleting(write) || DeletesLeasedPut(write)) return std::nullopt;
   return write;
 }
 

@@ -29,7 +29,7 @@ struct SingleWrite {
 
 // The whole request as a branching command, with a read for each key that KeyReadBy() names, or
 // with no reads at all. Returns nothing if a plain command will do, if its keys span shards, or if
-// it deletes a key that it also puts.
+// it keeps the value or the lease of a key that it has deleted.
 std::optional<SingleWrite> AsBranchingWrite(const pb::TxnRequest& request, const Keyspace& keyspace,
                                             const DirectoryImage& image);
 // The same for a delegate, which can evaluate it across shards, and stores only its net effect.

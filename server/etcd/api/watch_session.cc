@@ -24,6 +24,7 @@ using Changes = std::span<const std::shared_ptr<const kv::Change>>;
 constexpr std::int64_t kNoWatchId = -1;
 constexpr Duration kProgressNotifyInterval = std::chrono::seconds(5);
 constexpr Duration kProgressRetryPause = std::chrono::milliseconds(100);
+constexpr Duration kCheckpointPatience = std::chrono::milliseconds(20);
 constexpr Duration kSilentCheckpointInterval = std::chrono::minutes(1);
 // If a slow watch holds back the others for this long, the progress response moves to a later
 // revision. The time doubles with each move.
@@ -128,8 +129,10 @@ class WatchSession {
   // Sends the response, and frees its events.
   Task<Status> SendBatch(pb::WatchResponse* response, std::size_t bytes);
   Task<Status> SendProgress(std::int64_t id, Timestamp at);
-  void AimProgressAt(Timestamp at);
+  void RequestCheckpoints(Timestamp at);
   Task<Status> AdvanceProgress();
+  // Tells the watches how far they are, which needs no quorum.
+  Task<Status> ReportPositions();
 
   const Revisions& revisions() const { return context_->keyspace.revisions; }
   MonoTime Now() const { return context_->backend().client().Now(); }
@@ -149,6 +152,8 @@ class WatchSession {
   std::size_t unconsumed_bytes_ = 0;
   // A progress request has come since `progress_at_` was chosen.
   bool progress_requested_ = false;
+  // One has come since the last ReportPositions().
+  bool positions_requested_ = false;
   // The timestamp of the progress response that is due, or zero.
   Timestamp progress_at_;
   MonoTime progress_retry_at_;
@@ -173,7 +178,7 @@ Task<Status> WatchSession::Run() {
 
 Task<Status> WatchSession::Handle(std::unique_ptr<Message> message) {
   auto& request = static_cast<pb::WatchRequest&>(*message);
-  if (request.has_progress_request()) progress_requested_ = true;
+  if (request.has_progress_request()) progress_requested_ = positions_requested_ = true;
   if (request.has_create_request())
     CO_RETURN_IF_ERROR(co_await Create(request.mutable_create_request()));
   const auto serial = serials_.find(request.cancel_request().watch_id());
@@ -280,7 +285,10 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   // outage the start may as well be from an abandoned history, which the feed has to check.
   if (!in_outage) watch.sent = std::min(watch.sent, now);
   Subscribe(serial, watch, in_outage);
-  if (progress_at_) AimProgressAt(std::max(now, progress_at_));
+  if (progress_at_) {
+    progress_at_ = std::max(now, progress_at_);
+    RequestCheckpoints(progress_at_);
+  }
   co_return absl::OkStatus();
 }
 
@@ -457,25 +465,57 @@ Task<Status> WatchSession::SendProgress(std::int64_t id, Timestamp at) {
   co_return sent;
 }
 
-void WatchSession::AimProgressAt(Timestamp at) {
-  progress_at_ = at;
+void WatchSession::RequestCheckpoints(Timestamp at) {
   std::vector<std::uint64_t> serials;
   serials.reserve(watches_.size());
   for (const auto& [serial, watch] : watches_) serials.push_back(serial);
   stream_->RequestCheckpoint(std::move(serials), at);
 }
 
+Task<Status> WatchSession::ReportPositions() {
+  if (!std::exchange(positions_requested_, false)) co_return absl::OkStatus();
+  // The feeds have passed this timestamp, so they report at once where they are.
+  RequestCheckpoints(Timestamp(1));
+  const bool go_on = co_await SleepFor(kCheckpointPatience);
+  if (!go_on) co_return ErrorOf(Failure::kStopped);
+  CO_RETURN_IF_ERROR(co_await Deliver());
+  const Timestamp local = context_->backend().NewestLocal(context_->keyspace.id);
+  // A watch from the future has no position yet.
+  const auto position_of = [&](const ActiveWatch& watch) {
+    if (Planted(Plant::kOutageProgressAhead)) return local;
+    const std::int64_t first = watch.start - (watch.sent <= local ? 1 : 0);
+    return revisions().Of(watch.sent) >= first ? watch.sent : Timestamp();
+  };
+  const Timestamp common = watches_.empty() ? local : position_of(watches_.begin()->second);
+  const auto is_there = [&](const auto& one) { return position_of(one.second) == common; };
+  if (common && std::ranges::all_of(watches_, is_there)) {
+    Status sent = co_await SendProgress(kNoWatchId, common);
+    co_return sent;
+  }
+  for (const auto& one : watches_) {
+    if (const Timestamp at = position_of(one.second)) {
+      CO_RETURN_IF_ERROR(co_await SendProgress(one.second.request.watch_id(), at));
+    }
+  }
+  co_return absl::OkStatus();
+}
+
 Task<Status> WatchSession::AdvanceProgress() {
+  if (progress_at_ && !context_->backend().node().HasLeader()) {
+    CO_RETURN_IF_ERROR(co_await ReportPositions());
+  }
   if (!progress_at_) {
     if (Now() < progress_retry_at_) co_return absl::OkStatus();
     CO_ASSIGN_OR_RETURN(const Timestamp now, co_await PresentUnlessOutage(/*refresh=*/false));
     if (!now) {
+      CO_RETURN_IF_ERROR(co_await ReportPositions());
       progress_retry_at_ = Now() + kProgressRetryPause;
       WakeAfter(kProgressRetryPause);
       co_return absl::OkStatus();
     }
     progress_requested_ = false;
-    AimProgressAt(now);
+    progress_at_ = now;
+    RequestCheckpoints(now);
   }
   const auto has_arrived = [&](const auto& one) { return one.second.sent >= progress_at_; };
   const auto has_started = [&](const auto& one) {

@@ -170,14 +170,29 @@ TEST_F(LocalReads, AWatchOfTheFutureIsCreatedSoonAfterTheQuorumHasGone) {
   EXPECT_EQ(NextValue(*watch), "late");
 }
 
-TEST_F(LocalReads, AProgressRequestOutlastsAnOutage) {
+TEST_F(LocalReads, AProgressRequestIsAnsweredInAnOutageAndAfterIt) {
   const auto watch = Watch();
+  Put("b", "not watched");
+  const std::int64_t before = List().kvs(1).mod_revision();
+  world_.RunFor(std::chrono::seconds(2));
+  WithholdEntries();
+  Put("a", "missed");
+  Put("n", "later");
+  world_.RunFor(std::chrono::milliseconds(10));
   world_.CutOff(follower_);
+  const MonoTime begun = world_.loop().now();
   etcd::pb::WatchRequest request;
   request.mutable_progress_request();
   watch->Request(request);
+  const auto progress = Next<etcd::pb::WatchResponse>(*watch);
+  EXPECT_LT(world_.loop().now() - begun, std::chrono::seconds(2));
+  EXPECT_EQ(progress.watch_id(), -1);
+  EXPECT_GE(progress.header().revision(), before);
   world_.RunFor(std::chrono::seconds(30));
   world_.network().HealAll();
+  const auto missed = Next<etcd::pb::WatchResponse>(*watch);
+  ASSERT_EQ(missed.events_size(), 1);
+  EXPECT_GT(missed.events(0).kv().mod_revision(), progress.header().revision());
   EXPECT_EQ(Next<etcd::pb::WatchResponse>(*watch).watch_id(), -1);
 }
 
@@ -217,6 +232,39 @@ TEST_F(LocalReads, ATransactionThatPutsAndDeletesAKeyIsOneWrite) {
   EXPECT_EQ(response.responses(0).response_delete_range().deleted(), 3);
   ASSERT_EQ(List().count(), 2);
   EXPECT_EQ(List().kvs(1).version(), 2);
+}
+
+// if (A) delete all;  if (B) { if (C) put x } else { if (D) put x }
+TEST_F(LocalReads, ADeletionBeforeNestedPutsIsOneWriteWithTheNetEffect) {
+  for (unsigned holding = 0; holding < 16; ++holding) {
+    const auto holds = [&](int bit) { return (holding >> bit & 1) != 0; };
+    const auto nest = [&](etcd::pb::RequestOp* op, int bit) {
+      etcd::pb::Compare& exists = *op->mutable_request_txn()->add_compare();
+      exists.set_key(holds(bit) ? "x" : "missing");
+      exists.set_result(etcd::pb::Compare::GREATER);
+      return op->mutable_request_txn();
+    };
+    etcd::pb::TxnRequest txn;
+    auto& removal = *nest(txn.add_success(), 0)->add_success()->mutable_request_delete_range();
+    removal.set_key("w");
+    removal.set_range_end(std::string(1, '\0'));
+    etcd::pb::TxnRequest& outer = *nest(txn.add_success(), 1);
+    nest(outer.add_success(), 2)->add_success()->mutable_request_put()->set_key("x");
+    nest(outer.add_failure(), 3)->add_success()->mutable_request_put()->set_key("x");
+    ASSERT_TRUE(etcd::AsBranchingWrite(txn, {.id = keyspace_}, *world_.node(0).DirectoryView()));
+
+    for (const char* key : {"x", "y"}) Put(key, "old");
+    const std::int64_t version = List().kvs(1).version();
+    const auto response = Next<etcd::pb::TxnResponse>(
+        *sim::EtcdCall::Start(world_.cluster(), leader_, "kv/txn", &txn));
+    const int puts = holds(holds(1) ? 2 : 3) ? 1 : 0;
+    const etcd::pb::RangeResponse after = List();
+    ASSERT_EQ(after.count(), holds(0) ? 1 + puts : 3) << holding;
+    if (after.count() > 1) EXPECT_EQ(after.kvs(1).version(), version + puts) << holding;
+    if (!holds(0)) continue;
+    EXPECT_EQ(response.responses(0).response_txn().responses(0).response_delete_range().deleted(),
+              2);
+  }
 }
 
 TEST_F(LocalReads, AFullNodeRefusesListsFirstAndWatchesLast) {
