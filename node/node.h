@@ -225,6 +225,8 @@ class Node {
   virtual NodeState state() const = 0;
   // The free space is below NodeOptions::disk_reserve_bytes.
   virtual bool DiskIsFull() const { return false; }
+  // The owner may lower its capacity while memory is short.
+  virtual std::shared_ptr<rocksdb::Cache> block_cache() const { return nullptr; }
   // Zero until the node belongs to a cluster.
   virtual ClusterId cluster_id() const = 0;
   // At most a second old. Any thread.

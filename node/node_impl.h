@@ -71,6 +71,9 @@ class NodeImpl final : public Node, private ReplicaHost {
   }
   bool HasLeader() const override;
   bool DiskIsFull() const override { return hosting_->space_is_low(); }
+  std::shared_ptr<rocksdb::Cache> block_cache() const override {
+    return core_->storage()->resources()->block_cache;
+  }
   NodeState state() const override { return core_->lifecycle()->state(); }
   ClusterId cluster_id() const override { return core_->storage()->identity()->Get().cluster; }
   NodeHealth Health() const override { return verify_->WithFindings(core_->health()->Report()); }

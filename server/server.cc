@@ -24,11 +24,10 @@
 #include "server/console/console.h"
 #include "server/etcd/api/identity.h"
 #include "server/etcd/net/endpoint.h"
-#include "server/host/ballast.h"
 #include "server/host/descriptors.h"
-#include "server/host/free_memory.h"
 #include "server/host/host_files.h"
 #include "server/host/host_limits.h"
+#include "server/host/host_watch.h"
 #include "server/host/process_log.h"
 #include "server/metrics/metrics.h"
 #include "server/net/goaway.h"
@@ -100,8 +99,7 @@ struct Server::Parts {
   RealClock clock;
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
-  std::unique_ptr<Ballast> ballast;
-  std::unique_ptr<Strand> ballast_strand;
+  std::unique_ptr<HostWatch> host_watch;
   std::unique_ptr<ServerTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
@@ -133,7 +131,9 @@ struct Server::Parts {
   Status OpenEtcd(const HostLimits& host);
   Status StartHttp();
   void WatchHealth();
-  void CheckResources(std::uint64_t memory_bytes);
+  MemoryPressure Pressure() {
+    return std::bind_front(&MemoryMonitor::IsShort, &host_watch->memory);
+  }
   bool Ready() const { return node->Ready() && security->control().ready(); }
 };
 
@@ -212,6 +212,11 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
         "authentication is on, but this node accepts plaintext, so a client could impersonate a "
         "node: restart it with --tls-dir and without --tls-mode");
   }
+  all.host_watch.reset(
+      new HostWatch{.ballast = {config.data_dir, config.storage.disk_reserve, all.logger},
+                    .memory = {host.memory_bytes, all.node->block_cache(), &all.clock},
+                    .ballast_strand = all.executor->NewBlockingStrand("ballast"),
+                    .memory_strand = all.executor->NewBlockingStrand("memory")});
   all.MakeDiagnostics();
   RETURN_IF_ERROR(all.Listen(version, host));
   if (!config.etcd.listen.empty()) RETURN_IF_ERROR(all.OpenEtcd(host));
@@ -219,9 +224,8 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
   all.collector->Start();
-  all.ballast = std::make_unique<Ballast>(config.data_dir, config.storage.disk_reserve, all.logger);
-  all.ballast_strand = all.executor->NewBlockingStrand("ballast");
-  all.CheckResources(host.memory_bytes);
+  all.host_watch->CheckBallast();
+  all.host_watch->CheckMemory();
   all.WatchHealth();
   all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
   if (all.etcd) {
@@ -259,9 +263,7 @@ Status Server::Parts::Listen(const std::string& version, const HostLimits& host)
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
   options.memory = std::make_shared<ResponseMemory>(
-      std::make_shared<MemoryQueue>(host.memory_bytes / 16,
-                                    MemoryPressureFor(host.memory_bytes, &clock)),
-      executor.get(), &clock);
+      std::make_shared<MemoryQueue>(host.memory_bytes / 16, Pressure()), executor.get(), &clock);
   const CallGate gate = security->gate();
   kv = MakeKvService(options, &node->gateway(), &clock, &metrics, gate);
   transactions = std::make_unique<TransactionsService>(
@@ -387,15 +389,14 @@ Status Server::Parts::OpenEtcd(const HostLimits& host) {
       .passwords = &security->passwords(),
       .on_authenticated = std::bind_front(&Security::OnAuthenticated, security.get())};
   etcd = std::make_unique<etcd::Endpoint>(
-      etcd::Endpoint::Options{
-          .address = config.etcd.listen,
-          .requires_tls = requires_tls,
-          .frontend = {.keyspace = config.etcd.keyspace,
-                       .timeout = config.request_timeout,
-                       .calls_max = config.requests_max,
-                       .lanes = LanesFor(ThreadsFor(config, host)),
-                       .memory_bytes = host.memory_bytes,
-                       .memory_pressure = MemoryPressureFor(host.memory_bytes, &clock)}},
+      etcd::Endpoint::Options{.address = config.etcd.listen,
+                              .requires_tls = requires_tls,
+                              .frontend = {.keyspace = config.etcd.keyspace,
+                                           .timeout = config.request_timeout,
+                                           .calls_max = config.requests_max,
+                                           .lanes = LanesFor(ThreadsFor(config, host)),
+                                           .memory_bytes = host.memory_bytes,
+                                           .memory_pressure = Pressure()}},
       etcd::Endpoint::World{
           .frontend = frontend,
           .clock = &clock,
@@ -471,13 +472,6 @@ void Server::Parts::WatchHealth() {
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }
 
-void Server::Parts::CheckResources(std::uint64_t memory_bytes) {
-  ballast->Check();
-  const bool tight = ReleaseFreeMemory(memory_bytes);
-  ballast_strand->After(kHealthPeriod / (tight ? 10 : 1),
-                        [this, memory_bytes] { CheckResources(memory_bytes); });
-}
-
 Server::Phase Server::phase() const {
   switch (parts_->node->state()) {
     case NodeState::kForming:
@@ -544,7 +538,7 @@ void Server::Stop() {
   parts.security = nullptr;
   parts.transport = nullptr;
   parts.health = nullptr;
-  parts.ballast_strand = nullptr;
+  parts.host_watch = nullptr;
   parts.logger->info("stopped");
   parts.logger->flush();
 }

@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import importlib
+import itertools
 import os
 import queue
 import socket
@@ -33,7 +34,8 @@ class Memory(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         grpc_stubs.generate(cls.enterClassContext(tempfile.TemporaryDirectory()),
-                            "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto")
+                            "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto",
+                            "flotilla/v1/watch.proto")
 
     def setUp(self):
         self.cluster = etcd_rig.start_flotilla(self.addCleanup, self.NODES,
@@ -71,7 +73,7 @@ class Memory(unittest.TestCase):
     def native(self, method, request):
         """Starts a call on a connection of its own. Its responses are their sizes."""
         service, name = method.split("/")
-        module = importlib.import_module(f"flotilla.v1.{service.lower()}_pb2")
+        module = importlib.import_module(f"flotilla.v1.{service.lower().removesuffix('es')}_pb2")
         message = getattr(module, f"{name}Request")(**request).SerializeToString()
         return self.channel(self.node.address).stream_stream(
             f"/flotilla.v1.{method}", None, len)(iter([message]), timeout=120)
@@ -84,6 +86,7 @@ class Memory(unittest.TestCase):
             ("KV/Get", get), ("KV/Scan", {}), ("KV/Pipeline", {"requests": [{"get": get, **slow}]}),
             ("Transactions/Transact", {"requests": [{"transaction": 1, "begin": {}},
                                                     {"transaction": 1, "get": get, **slow}]}),
+            ("Transactions/Execute", {"success": [{"get": get}]}),
             ("Transactions/Transact",
              {"requests": [{"execute": {"success": [{"get": get}]}, **slow}]})]]
 
@@ -167,24 +170,35 @@ class OneNode(Memory):
         self.fill(1000)
         streams = [self.watch(0, prev_kv=True) for _ in range(50)]
         self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=30)
+        self.read_large_revision(streams)
+
+    def read_large_revision(self, streams):
         time.sleep(2)
         with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
             self.assertEqual(set(pool.map(lambda one: len(next(one).events), streams)), {1000})
 
-    def test_floods_of_all_kinds_of_reads_at_once(self):
-        self.check_floods(writes=1)
+    def test_stalled_watchers_that_catch_up_share_one_large_revision(self):
+        self.fill(1000)
+        deleted = self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=30).header.revision
+        self.read_large_revision([self.watch(deleted, prev_kv=True) for _ in range(50)])
 
-    def reproduce_floods_with_writes(self):
-        """It fails now and then, as docs/known-issues.md says, and runs only by name."""
-        self.check_floods(writes=300)
+    def test_stalled_native_watchers_share_one_large_timestamp(self):
+        self.fill(1000)
+        create = {"keyspace": "etcd", "prefix": b"k", "previous_values": True}
+        streams = [self.native("Watches/Watch", {"create": [create]}) for _ in range(50)]
+        self.assertTrue(all(map(next, streams)))
+        self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=30)
+        time.sleep(3)
+        for stream in streams:
+            self.assertTrue(any(size > 1000 * 16_000 for size in itertools.accumulate(stream)))
 
-    def check_floods(self, writes):
+    def test_floods_of_all_kinds_at_once(self):
         first = self.fill(6000)
         stalled = [self.watch(first) for _ in range(50)]
         lists = [self.channel().unary_unary("/etcdserverpb.KV/Range", None, len).future(
             pb.RangeRequest(**ALL).SerializeToString(), timeout=120) for _ in range(6)]
         request = pb.PutRequest(key=b"p", value=os.urandom(1 << 20))
-        puts = [self.kv.Put.future(request, timeout=120) for _ in range(writes)]
+        puts = [self.kv.Put.future(request, timeout=120) for _ in range(300)]
         self.finish_native_reads(self.start_native_reads(10))
         self.assertGreater(min(one.result() for one in lists), 6000 * 16_000)
         self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
@@ -200,6 +214,19 @@ class ThreeNodes(Memory):
         calls = []
         for self.node in 25 * self.cluster.nodes:
             calls.append(self.native("KV/BatchGet", {"keys": 6 * [b"large"]}))
+        self.finish_native_reads(calls)
+
+    def test_reads_of_transactions_wait_before_the_leader_reads_them(self):
+        list(self.native("KV/Put", {"key": b"large", "value": os.urandom(LARGE // 2)}))
+        calls = []
+        for self.node in 8 * self.cluster.nodes:
+            calls.append(self.native("Transactions/Execute",
+                                     {"success": 6 * [{"get": {"key": b"large"}}]}))
+            for lock in None, {"strength": "LOCK_STRENGTH_SHARE"}:
+                calls.append(self.native("Transactions/Transact", {"requests": [
+                    {"transaction": 1, "begin": {}},
+                    {"transaction": 1, "batch_get": {"keys": 6 * [b"large"], "lock": lock},
+                     "timeout_ms": 120_000}]}))
         self.finish_native_reads(calls)
 
 
