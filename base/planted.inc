@@ -416,6 +416,10 @@ FLOTILLA_PLANT(kLocalReadUnawaited, "local-read-unawaited",
                "a follower reads at a timestamp before it has applied the index that closes it")
 FLOTILLA_PLANT(kCommitsNotAnnounced, "commits-not-announced",
                "a follower that serves reads learns of a commit only with the next tick")
+FLOTILLA_PLANT(kDeletedRunHidesPast, "deleted-run-hides-past",
+               "a scan skips keys that were deleted only after its timestamp")
+FLOTILLA_PLANT(kDeletedRunOutlivesWrite, "deleted-run-outlives-write",
+               "a key that is put among deleted keys is skipped with them")
 FLOTILLA_PLANT(kFeedSharesOtherChange, "feed-shares-other-change",
                "a watcher gets another watcher's copy of a change, although the two differ")
 FLOTILLA_PLANT(kOutageProgressAhead, "outage-progress-ahead",

@@ -114,7 +114,8 @@ Status Applier::ApplyCommands(std::vector<raft::AppliedEntry>& entries, std::siz
     ShardRange range = engine_.strand_range();
     PointReader points(database, {caches_.rows, changes_}, engine_.resources().post_disk_read,
                        std::span(entries).subspan(committed, end - committed));
-    Evaluator evaluator(database, points, {caches_.rows, caches_.ranges, changes_, intents_},
+    Evaluator evaluator(database, points,
+                        {caches_.rows, caches_.ranges, changes_, intents_, caches_.deleted},
                         engine_.strand_range(), sessions_, locks_, {leases_, deletions_, index_},
                         listener_ != nullptr ? &followed_ : nullptr);
     evaluator.Reserve(bytes);

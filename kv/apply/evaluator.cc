@@ -45,10 +45,7 @@ Evaluator::Evaluator(const Database& database, PointReader& points, const Caches
                      const Indexes& indexes, FollowedRows* followed)
     : database_(database),
       points_(points),
-      cache_(caches.rows),
-      ranges_(caches.ranges),
-      changes_(caches.changes),
-      intents_(caches.intents),
+      caches_(caches),
       range_(range),
       followed_(followed),
       sessions_(sessions),
@@ -79,7 +76,7 @@ void Evaluator::AddRow(std::string_view encoded_key, Timestamp timestamp, std::s
   row.value = value;
   row.before = IndexWriter::PresenceOf(before.present && !before.tombstone, before.expires_at_ms);
   gathered_bytes_ += sizeof(Row) + encoded_key.size() + value.size();
-  changes_.Note(encoded_key, timestamp);
+  caches_.changes.Note(encoded_key, timestamp);
 }
 
 Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Batch>& changed) {
@@ -96,7 +93,7 @@ Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Ba
     const std::array<rocksdb::Slice, 2> row{ToSlice(first), ToSlice(second)};
     Check(batch_.Put(database_.versions(), {&key, 1}, {row.data(), 2}), "building a write batch");
   };
-  const bool ranges_want_it = ranges_.wants_writes();
+  const bool ranges_want_it = caches_.ranges.wants_writes();
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
     const Row& row = rows_to_write_[i];
     if (IsOverwritten(i)) {
@@ -106,7 +103,8 @@ Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Ba
     const std::string_view version_key = VersionKeyOf(row);
     const std::string_view header = HeaderOf(row);
     const std::string_view encoded = EncodedKeyOf(row);
-    cache_.BeginWrite(encoded, row.timestamp, header, row.value);
+    caches_.rows.BeginWrite(encoded, row.timestamp, header, row.value);
+    caches_.deleted.BeginWrite(encoded);
     if (followed_ != nullptr) followed_->Note(encoded, header, row.value);
     if (ranges_want_it) range_writes_.push_back({encoded, row.timestamp, header, row.value});
     ForEachRow(version_key, header, row.value, database_.IsLarge(row.value), put);
@@ -114,7 +112,7 @@ Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Ba
     failure_.Update(
         IndexWriter::Add(database_, version_key, header, row.value.size(), row.before, batch_));
   }
-  ranges_.BeginWrites(ranges_want_it ? &range_writes_ : nullptr);
+  caches_.ranges.BeginWrites(ranges_want_it ? &range_writes_ : nullptr);
   return failure_;
 }
 
@@ -166,7 +164,7 @@ std::optional<ChangeIndex::Previous> Evaluator::FindPrevious(std::size_t row) co
       (row == 0 || !IsOverwritten(row - 1))) {
     return ChangeIndex::Previous();
   }
-  cache_.Find(key, [&](Timestamp at, std::string_view stored) {
+  caches_.rows.Find(key, [&](Timestamp at, std::string_view stored) {
     if (DecodeVersion(stored, version)) take(at, version, version.value);
   });
   return previous;
@@ -331,7 +329,7 @@ void Evaluator::WriteLock(const std::string& row_key, std::string_view row) {
 
 void Evaluator::WriteIntent(std::string row_key, std::string row) {
   WriteLock(row_key, row);
-  intents_.Put(std::move(row_key), std::move(row));
+  caches_.intents.Put(std::move(row_key), std::move(row));
 }
 
 void Evaluator::RemoveLock(const std::string& row_key) {
@@ -339,7 +337,7 @@ void Evaluator::RemoveLock(const std::string& row_key) {
 }
 
 std::string_view Evaluator::TakeIntent(const std::string& row_key) {
-  if (std::optional<std::string> recent = intents_.Take(row_key)) {
+  if (std::optional<std::string> recent = caches_.intents.Take(row_key)) {
     return taken_.emplace_front(*std::move(recent));
   }
   std::string& row = taken_.emplace_front();
@@ -421,11 +419,11 @@ Evaluator::Newest Evaluator::ReadWritten(std::size_t number, bool want_value) {
 }
 
 bool Evaluator::IsUnchangedAfter(std::string_view encoded, Timestamp limit, Timestamp now) {
-  changes_.Begin(now);
+  caches_.changes.Begin(now);
   for (const std::uint64_t expiry_ms : {next_expiry_ms_, earliest_expiry_ms_}) {
     if (expiry_ms != 0 && expiry_ms <= MillisecondsOf(now)) return false;
   }
-  return changes_.IsUnchangedAfter(encoded, limit);
+  return caches_.changes.IsUnchangedAfter(encoded, limit);
 }
 
 Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
@@ -435,14 +433,15 @@ Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
     return ReadWritten(found->second, want_value);
   }
   Newest newest;
-  const bool cached = cache_.Find(encoded, [&](Timestamp timestamp, std::string_view stored) {
+  const bool cached = caches_.rows.Find(encoded, [&](Timestamp timestamp, std::string_view stored) {
     Take(timestamp, stored, newest, want_value);
   });
   if (cached) return newest;
-  const RowCache::Token token = cache_.Begin(encoded);
+  const RowCache::Token token = caches_.rows.Begin(encoded);
   if (VersionIterator* const rows = points_.SeekNewest(encoded, want_value)) {
     ReadAt(*rows, newest, want_value);
-    if (!rows->stored().empty()) cache_.Keep(encoded, token, newest.timestamp, rows->stored());
+    if (!rows->stored().empty())
+      caches_.rows.Keep(encoded, token, newest.timestamp, rows->stored());
   }
   Check(points_.status(), "reading the state machine");
   return newest;
@@ -489,6 +488,7 @@ bool Evaluator::AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool wa
     if (newest.Exists(now_ms) && visit(one->first, newest)) return true;
   }
   VersionIterator& rows = Rows();
+  DeletedRuns::Finder deleted(caches_.deleted, TimestampAt(std::chrono::milliseconds(now_ms + 1)));
   VisibleRows newest_rows(rows);
   rows.Seek(range.first());
   while (rows.Valid() && rows.key().compare(range.past_last()) < 0) {
@@ -499,17 +499,23 @@ bool Evaluator::AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool wa
       break;
     }
     if (const auto place = range.PlaceOf(encoded); place != UserRange::Place::kInside) {
+      deleted.EndRunAt(encoded);
       range.SkipForward(rows, encoded, place);
       continue;
     }
-    if (!written.contains(encoded)) {
-      Newest newest;
-      ReadAt(rows, newest, want_value);
+    Newest newest;
+    if (!written.contains(encoded)) ReadAt(rows, newest, want_value);
+    if (!newest.tombstone) {
+      deleted.EndRunAt(encoded);
       if (newest.Exists(now_ms) && visit(encoded, newest)) return true;
+    } else if (const auto end = deleted.OnTombstone(encoded, version_timestamp)) {
+      rows.Seek(*end);
+      continue;
     }
     newest_rows.Next();
   }
   Check(rows.status(), "reading a range");
+  if (failure_.ok()) deleted.EndRunAt(range.past_last());
   return false;
 }
 

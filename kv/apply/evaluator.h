@@ -27,6 +27,7 @@
 #include "kv/apply/sessions.h"
 #include "kv/cache/change_index.h"
 #include "kv/cache/change_table.h"
+#include "kv/cache/deleted_runs.h"
 #include "kv/cache/range_cache.h"
 #include "kv/cache/recent_intents.h"
 #include "kv/cache/row_cache.h"
@@ -50,6 +51,7 @@ class Evaluator {
     RangeCache& ranges;
     ChangeTable& changes;
     RecentIntents& intents;
+    DeletedRuns& deleted;
   };
   // What is kept in step with the versions.
   struct Indexes {
@@ -124,7 +126,7 @@ class Evaluator {
   // Of an intent that is about to be removed, one or the other. The row stays until Finish();
   // empty: there is none.
   std::string_view TakeIntent(const std::string& row_key);
-  void DropIntent(const std::string& row_key) { intents_.Take(row_key); }
+  void DropIntent(const std::string& row_key) { caches_.intents.Take(row_key); }
   void Damaged(std::string_view what) { Check(rocksdb::Status::Corruption(std::string(what)), ""); }
 
   // ---- for plain and branching commands (kv/apply/write_commands.h) ----------------------------
@@ -221,10 +223,7 @@ class Evaluator {
 
   const Database& database_;
   PointReader& points_;
-  RowCache& cache_;
-  RangeCache& ranges_;
-  ChangeTable& changes_;
-  RecentIntents& intents_;
+  const Caches caches_;
   const ShardRange& range_;
   FollowedRows* const followed_;
   Sessions& sessions_;

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "kv/cache/count_cache.h"
+#include "kv/cache/deleted_runs.h"
 #include "kv/cache/range_cache.h"
 #include "kv/cache/row_cache.h"
 
@@ -23,11 +24,13 @@ struct ReadCaches {
     rows.Forget();
     ranges.Forget();
     counts.Forget();
+    deleted.Forget();
   }
 
   RowCache rows;
   RangeCache ranges;
   CountCache counts;
+  DeletedRuns deleted;
 };
 
 }  // namespace flotilla::kv

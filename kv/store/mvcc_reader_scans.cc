@@ -100,6 +100,7 @@ struct Walk {
   Timestamp as_of;
   std::uint64_t now_ms;
   Filling& fill;
+  const DeletedRuns& deleted;
   // If not null, a forward scan that mostly steps over other versions stops, and sets this to the
   // key at which the page continues.
   std::string* wasteful_from = nullptr;
@@ -120,7 +121,7 @@ Status AddRow(const Walk& walk, std::string_view encoded, Timestamp timestamp, V
 Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
   VersionIterator& rows = walk.rows;
   VisibleRows visible(rows, walk.as_of);
-  for (visible.Seek(walk.start); rows.Valid() && rows.key().compare(walk.end) < 0; visible.Next()) {
+  for (visible.Seek(walk.start); rows.Valid() && rows.key().compare(walk.end) < 0;) {
     std::string_view encoded;
     Timestamp timestamp;
     VersionView version;
@@ -133,12 +134,17 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
       return absl::OkStatus();
     }
     if (!rows.Decode(version)) return Malformed();
-    if (!visible.tired() && !version.Exists(walk.now_ms)) continue;
+    if (!visible.tired() && !version.Exists(walk.now_ms)) {
+      const std::optional<std::string> end = walk.deleted.EndOfRun(encoded, walk.as_of);
+      end ? visible.Seek(*end) : visible.Next();
+      continue;
+    }
     if (visible.tired() || !builder.Fits(encoded, version)) {
       walk.fill.Keep(encoded);
       return EndPage(encoded, page);
     }
     RETURN_IF_ERROR(AddRow(walk, encoded, timestamp, version, builder));
+    visible.Next();
   }
   RETURN_IF_ERROR(FromRocks(rows.status(), "scanning"));
   walk.fill.Keep(walk.end);
@@ -278,7 +284,7 @@ StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   const auto scan = [&](VersionIterator& rows, const std::string& from,
                         std::string* wasteful_from) {
     RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
-    const Walk walk{rows, from, end, request.as_of, now_ms, fill, wasteful_from};
+    const Walk walk{rows, from, end, request.as_of, now_ms, fill, caches_.deleted, wasteful_from};
     const Status scanned = (request.reverse ? ScanReverse : ScanForward)(walk, builder, page);
     // The value of a head may have been collected.
     if (!scanned.ok()) RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));

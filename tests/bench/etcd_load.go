@@ -22,7 +22,7 @@ const resources = 100
 var (
 	endpoints = flag.String("endpoints", "", "HOST:PORT,...; requests go to all of them in turn")
 	mode      = flag.String("mode", "", "one of the modes that main lists")
-	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased or blind")
+	shape     = flag.String("shape", "", "the request of hot: swap, refresh, nested, leased, replace or blind")
 	second    = flag.String("second", "", "hot also puts a key after \"m\": same or own; disjoint and wide put 2 and 8 new keys, random 2 of 200")
 	first     = flag.Int("first", 0, "the first key that fill writes")
 	keys      = flag.Int("keys", 10000, "the number of keys")
@@ -121,6 +121,12 @@ func hotKey(client *clientv3.Client) map[string]float64 {
 	if *shape == "nested" {
 		exists := clientv3.Compare(clientv3.Version(name).WithPrefix(), ">", 0)
 		put = clientv3.OpTxn([]clientv3.Cmp{exists}, []clientv3.Op{put, get}, nil)
+	}
+	if *shape == "replace" {
+		put = clientv3.OpTxn(nil, []clientv3.Op{
+			clientv3.OpDelete(name, clientv3.WithFromKey(), clientv3.WithPrevKV()),
+			clientv3.OpTxn([]clientv3.Cmp{unchanged}, []clientv3.Op{put}, nil),
+			clientv3.OpGet(name, clientv3.WithPrefix())}, nil)
 	}
 	var took latencies
 	begun := time.Now()

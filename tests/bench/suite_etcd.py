@@ -71,7 +71,7 @@ def compare_hot(run, cases, clients, split_at=None):
 
 def etcd_hot(run):
     """Transactions of many clients on one key."""
-    compare_hot(run, {shape: {"shape": shape} for shape in HOT_SHAPES}, (2, 500))
+    compare_hot(run, {shape: {"shape": shape} for shape in (*HOT_SHAPES, "replace")}, (2, 500))
 
 
 def etcd_spanning(run):

@@ -2,6 +2,7 @@
 // return.
 #include <absl/cleanup/cleanup.h>
 #include <gtest/gtest.h>
+#include <rocksdb/perf_context.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -120,6 +121,44 @@ class IndexedMachine : public Machine {
 
   std::optional<Obstacle> obstacle_;
 };
+
+TEST(DeletedRuns, RangeDeletionsAndListsAgreeWithAModel) {
+  Random random(1);
+  IndexedMachine machine(16);
+  machine.Index();
+  IndexedMachine::Rows model;
+  std::vector<std::pair<Timestamp, IndexedMachine::Rows>> history;
+  for (int step = 0; step < 1000; ++step) {
+    const int first = static_cast<int>(random.Below(60));
+    const std::string start = Key(first), key = Key(static_cast<int>(random.Below(60)));
+    const std::string end = Key(first + 1 + static_cast<int>(random.Below(39)));
+    std::vector<WriteOp> ops{{.key = key, .value = "v"}};
+    model[key] = "v";
+    if (random.Chance(0.4)) {
+      ops.push_back({.kind = WriteKind::kDeleteRange, .key = start, .end = end});
+      model.erase(model.lower_bound(start), model.lower_bound(end));
+    }
+    history.emplace_back(machine.Apply(ops, kParent, 1 + random.Below(2)), model);
+    for (const auto& [at, rows] : {history.back(), history[random.Below(history.size())]}) {
+      ASSERT_EQ(machine.List(at), rows) << step;
+    }
+  }
+}
+
+TEST(DeletedRuns, TheTombstonesOfARangeAreWalkedOnce) {
+  IndexedMachine machine(16, 0, 8 << 20);
+  for (int i = 0; i < 500; ++i) machine.Apply({{.key = Key(i)}});
+  const WriteOp removal{.kind = WriteKind::kDeleteRange, .key = "!"};
+  machine.Apply({removal});
+  machine.Apply({removal});
+  const rocksdb::PerfLevel level = rocksdb::GetPerfLevel();
+  rocksdb::SetPerfLevel(rocksdb::kEnableCount);
+  rocksdb::get_perf_context()->Reset();
+  EXPECT_EQ(machine.List(machine.Apply({removal, {.key = Key(250)}}, kParent, 2)).size(), 1U);
+  EXPECT_GT(rocksdb::get_perf_context()->next_on_memtable_count, 0U);
+  EXPECT_LT(rocksdb::get_perf_context()->next_on_memtable_count, 20U);
+  rocksdb::SetPerfLevel(level);
+}
 
 // One of the two machines never builds an index.
 TEST(VersionIndex, ReadsAgreeWithThoseOfTheVersions) {
