@@ -37,16 +37,21 @@ class Meter final : public ResponseMeter,
       sink = route_.memory->LimitFirstAttempts(requests, std::move(sink));
     } else {
       requests.front().answer_bytes_max = granted_;
-      if (TakesLocks(requests.front())) route_.memory->ExpireSoon(room_);
+      if (TakesLocks(requests.front())) route_.memory->ExpireSoon(room_, granted_);
     }
     route_.gateway->Submit(std::move(requests), std::move(sink));
   }
 
   bool HasRoom(std::size_t bytes) override {
-    if (bytes <= granted_ || route_.memory->HasRoom(bytes)) return true;
+    if (bytes <= std::max(granted_, kSmallResponseBytes)) return true;
     // More reads may follow, and the request should not start again for each.
     wanted_ = std::min(std::max(bytes, 2 * granted_), kv::kBatchBytesMax);
-    return false;
+    Release();
+    room_ = route_.memory->TryReserve(wanted_);
+    if (room_ == nullptr) return false;
+    granted_ = std::exchange(wanted_, 0);
+    route_.memory->ExpireSoon(room_, granted_);
+    return true;
   }
 
   bool exceeded() const override { return wanted_ > 0; }
@@ -88,7 +93,7 @@ class Meter final : public ResponseMeter,
       return Error(Reason::kPermissionDenied, "the user has lost a right while the read waited");
     }
     room_ = std::move(room);
-    if (repeater_ == Repeater::kOwner) route_.memory->ExpireSoon(room_);
+    if (repeater_ == Repeater::kOwner) route_.memory->ExpireSoon(room_, granted_);
     return absl::OkStatus();
   }
 
@@ -108,16 +113,29 @@ class Meter final : public ResponseMeter,
   std::size_t wanted_ = 0;
 };
 
-class TransactionMeter final : public ReadMeter {
+class TransactionMeter final : public TxnMeter {
  public:
   explicit TransactionMeter(MeteredGateway route) : route_(std::move(route)) {}
+  TransactionMeter(const TransactionMeter&) = delete;
+  TransactionMeter& operator=(const TransactionMeter&) = delete;
+  ~TransactionMeter() override { HoldWrites(0); }
 
   void Submit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink) override {
     route_.Submit(std::move(requests), std::move(sink));
   }
 
+  // The total is bounded by the share and one transaction.
+  bool HoldWrites(std::size_t bytes) override {
+    if (bytes <= kSmallResponseBytes) bytes = 0;
+    if (bytes == held_) return true;
+    const std::size_t others = route_.memory->buffered_writes().fetch_add(bytes - held_) - held_;
+    held_ = bytes;
+    return bytes == 0 || others <= route_.memory->queue()->bytes_max();
+  }
+
  private:
   const MeteredGateway route_;
+  std::size_t held_ = 0;
 };
 
 }  // namespace
@@ -131,7 +149,7 @@ void MeteredGateway::Submit(std::vector<GatewayRequest> requests,
       ->Submit(std::move(requests), std::move(sink));
 }
 
-std::shared_ptr<ReadMeter> MeteredGateway::NewTransactionMeter() const {
+std::shared_ptr<TxnMeter> MeteredGateway::NewTransactionMeter() const {
   return memory == nullptr ? nullptr : std::make_shared<TransactionMeter>(*this);
 }
 

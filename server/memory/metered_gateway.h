@@ -6,7 +6,7 @@
 
 #include "server/auth/caller.h"
 #include "server/memory/response_memory.h"
-#include "shard/api/read_meter.h"
+#include "shard/api/txn_meter.h"
 
 namespace flotilla {
 
@@ -20,7 +20,7 @@ struct MeteredGateway {
   void Submit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink) const;
 
   // Both are null without a limit. The first submits each read like this gateway.
-  std::shared_ptr<ReadMeter> NewTransactionMeter() const;
+  std::shared_ptr<TxnMeter> NewTransactionMeter() const;
   std::shared_ptr<ResponseMeter> NewOneShotMeter() const;
 };
 

@@ -15,6 +15,8 @@ constexpr std::size_t kUnmeteredBytesMin = 4 << 10;
 constexpr std::size_t kFirstLimitMax = 64 << 20;
 constexpr std::size_t kReservedBytesMax = 128 << 20;
 constexpr std::size_t kLimitGrowth = 8;
+constexpr Duration kReadTimeMin = std::chrono::seconds(1);
+constexpr Duration kReadTimePerByte = std::chrono::nanoseconds(100);
 // Enough for any page of one shard.
 constexpr std::size_t kScanPageBytesMax =
     kv::kScanBytesMax + kv::kValueBytesMax + kv::kKeyBytesMax + 64 * std::size_t{kv::kScanRowsMax};
@@ -113,10 +115,11 @@ void ResponseMemory::Await(std::size_t bytes, MonoTime deadline,
   std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done))->Wake();
 }
 
-void ResponseMemory::ExpireSoon(const Reservation& reservation) const {
-  strand_->After(std::chrono::seconds(1), [this, weak = std::weak_ptr(reservation)] {
-    if (const Reservation claim = weak.lock()) claim->BeginSending(0, Now());
-  });
+void ResponseMemory::ExpireSoon(const Reservation& reservation, std::size_t bytes) const {
+  strand_->After(kReadTimeMin + static_cast<Duration::rep>(bytes) * kReadTimePerByte,
+                 [this, weak = std::weak_ptr(reservation)] {
+                   if (const Reservation claim = weak.lock()) claim->BeginSending(0, Now());
+                 });
 }
 
 }  // namespace flotilla

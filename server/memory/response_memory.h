@@ -40,12 +40,15 @@ class ResponseMemory {
   // Calls `done` once there is room, or with null after the deadline.
   void Await(std::size_t bytes, MonoTime deadline, UniqueFunction<void(Reservation)> done) const;
 
-  // Ends the reservation after a second. Its read may wait for a lock whose holder needs memory.
-  void ExpireSoon(const Reservation& reservation) const;
+  // Ends the reservation once its read should have ended. That may be waiting for a lock whose
+  // holder needs memory.
+  void ExpireSoon(const Reservation& reservation, std::size_t bytes) const;
 
   // What one stream may have reserved, so that a stalled one leaves room for the others.
   std::size_t stream_bytes_max() const { return queue_->bytes_max() / 16; }
   const std::shared_ptr<MemoryQueue>& queue() const { return queue_; }
+  // The uncommitted writes of large transactions, which have a share of the same size.
+  std::atomic<std::size_t>& buffered_writes() const { return buffered_writes_; }
   MonoTime Now() const { return clock_->Now(); }
 
  private:
@@ -59,6 +62,7 @@ class ResponseMemory {
   // Scans are counted apart, because one that exceeds its limit has read its whole page in vain.
   mutable std::atomic<std::size_t> open_scans_ = 0;
   mutable std::atomic<std::size_t> open_others_ = 0;
+  mutable std::atomic<std::size_t> buffered_writes_ = 0;
 };
 
 // The limit for the next attempt of a read whose response has exceeded its limit.

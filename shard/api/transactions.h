@@ -27,7 +27,7 @@
 
 namespace flotilla {
 
-class ReadMeter;      // shard/api/read_meter.h
+class TxnMeter;       // shard/api/txn_meter.h
 struct TxnFootprint;  // shard/api/footprint.h
 
 // When a transaction finds out about others.
@@ -62,8 +62,8 @@ struct TxnOptions {
   // keys are contended, it begins with all of them locked. It may then read the writes of others
   // that commit with it, as with `early_reads`.
   std::shared_ptr<TxnFootprint> footprint = nullptr;
-  // If set, the transaction's reads go through it, unless it begins with its footprint locked.
-  std::shared_ptr<ReadMeter> meter = nullptr;
+  // Optional. It is not used if the transaction begins with its footprint locked.
+  std::shared_ptr<TxnMeter> meter = nullptr;
 };
 
 struct TxnMutation {

@@ -24,8 +24,8 @@
 #include "base/random.h"
 #include "base/status.h"
 #include "shard/api/gateway.h"
-#include "shard/api/read_meter.h"
 #include "shard/api/transactions.h"
+#include "shard/api/txn_meter.h"
 #include "shard/txn/one_shot.h"
 
 namespace flotilla {

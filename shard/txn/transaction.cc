@@ -11,7 +11,7 @@
 #include "kv/mvcc/page_overlay.h"
 #include "kv/types/limits.h"
 #include "shard/api/one_answer.h"
-#include "shard/api/read_meter.h"
+#include "shard/api/txn_meter.h"
 #include "shard/txn/commit_guards.h"
 
 namespace flotilla {
@@ -262,9 +262,18 @@ Status TransactionImpl::NoteScan(const kv::ScanRequest& request, const kv::ScanP
 // ---- writes -----------------------------------------------------------------------------------
 
 Status TransactionImpl::Add(std::vector<TxnMutation> mutations) {
-  std::lock_guard lock(mutex_);
-  RETURN_IF_ERROR(CheckWritable());
-  return writes_.Add(std::move(mutations));
+  {
+    std::lock_guard lock(mutex_);
+    RETURN_IF_ERROR(CheckWritable());
+    RETURN_IF_ERROR(writes_.Add(std::move(mutations)));
+    if (options_.meter == nullptr || options_.meter->HoldWrites(writes_.bytes())) return {};
+  }
+  // It cannot wait, because the others may be waiting for its locks.
+  Status full = Error(Reason::kTxnAborted,
+                      "other large transactions hold the node's memory for uncommitted writes: "
+                      "retry the transaction");
+  Abort(full);
+  return full;
 }
 
 Status TransactionImpl::SetSavepoint(const std::string& name) {
@@ -308,6 +317,7 @@ void TransactionImpl::EndCommit(const Status& status, const AnswerOrigin& origin
   Locked locked;
   {
     std::lock_guard lock(mutex_);
+    if (options_.meter != nullptr) options_.meter->HoldWrites(0);
     NoteHome(origin);
     phase_ = TxnPhase::kEnded;
     why_ended_ = status;
@@ -411,6 +421,7 @@ void TransactionImpl::ConfirmAndRollBack(MonoTime deadline, UniqueFunction<void(
 }
 
 TransactionImpl::Locked TransactionImpl::End(Status why) {
+  if (options_.meter != nullptr) options_.meter->HoldWrites(0);
   phase_ = TxnPhase::kEnded;
   why_ended_ = std::move(why);
   writes_ = WriteBuffer();

@@ -176,8 +176,6 @@ class TransactSession : public std::enable_shared_from_this<TransactSession> {
   Gateway* const gateway_;
   const Clock* const clock_;
   const Execute execute_;
-  const std::shared_ptr<ReadMeter> meter_ =
-      MeteredGateway{gateway_, options_.memory.get(), options_.caller}.NewTransactionMeter();
   RequestMetrics* metrics_ = nullptr;
   PutOffReads<PutOffRead> put_off_;  // under way still, as their lanes see it
 

@@ -114,7 +114,9 @@ void TransactSession::Begin(const LanePtr& lane, const std::shared_ptr<Step>& st
           self->Finish(lane, *step, decoded.status());
           return;
         }
-        decoded->options.meter = self->meter_;
+        const MeteredGateway route{self->gateway_, self->options_.memory.get(),
+                                   self->options_.caller};
+        decoded->options.meter = route.NewTransactionMeter();
         self->transactions_->Begin(decoded->options, step->deadline,
                                    [self, lane, step, begin = *decoded](
                                        const StatusOr<std::shared_ptr<Transaction>>& begun) {

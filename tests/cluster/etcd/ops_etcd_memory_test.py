@@ -160,6 +160,38 @@ class OneNode(Memory):
         time.sleep(1)
         self.finish_native_reads(calls)
 
+    def test_contended_transactions_wait_for_room_and_take_effect_once(self):
+        self.fill(400)
+        hot = {"key": b"hot"}
+        request = {"keyspace": "etcd", "success": [
+            {"get": hot}, {"put": hot}, *({"get": {"key": b"k%d" % n}} for n in range(400))]}
+        self.finish_native_reads([self.native("Transactions/Execute", request) for _ in range(120)])
+        self.assertEqual(self.kv.Range(pb.RangeRequest(**hot), timeout=30).kvs[0].version, 120)
+
+    def test_uncommitted_writes_have_a_bound(self):
+        api = importlib.import_module("flotilla.v1.transactions_pb2")
+        requests = queue.Queue()
+        self.addCleanup(requests.put, None)
+        stream = self.channel(self.node.address).stream_stream(
+            "/flotilla.v1.Transactions/Transact", api.TransactRequest.SerializeToString,
+            api.TransactResponse.FromString)(iter(requests.get, None), timeout=120)
+
+        def error_of(number, **step):
+            requests.put(api.TransactRequest(requests=[{"transaction": number, **step}]))
+            return next(stream).responses[0].error.message
+
+        def write(number, size, count):
+            self.assertEqual(error_of(number, begin={}), "")
+            return max(error_of(number, put={"key": b"%d" % n, "value": bytes(size)})
+                       for n in range(count))
+
+        self.assertEqual(write(1, LARGE, 6), "")
+        self.assertIn("retry the transaction", write(2, LARGE, 1))
+        self.assertNotEqual(error_of(2, commit={}), "")
+        self.assertEqual(write(3, 1000, 1), "")
+        self.assertEqual(error_of(1, commit={}), "")
+        self.assertEqual(write(2, LARGE, 6), "")
+
     def test_native_responses_that_are_not_read_give_way(self):
         stalled = self.start_native_reads(1)
         time.sleep(1)

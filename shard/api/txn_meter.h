@@ -1,4 +1,4 @@
-// How a front end keeps the responses of transactions within its memory. Any thread.
+// How a front end keeps transactions within its memory. Any thread.
 #pragma once
 
 #include <cstddef>
@@ -9,17 +9,18 @@
 
 namespace flotilla {
 
-// Passes a read to the gateway, with a limit on the size of its response.
-class ReadMeter {
+class TxnMeter {
  public:
-  virtual ~ReadMeter() = default;
-  // `requests` has one element.
+  virtual ~TxnMeter() = default;
+  // Passes one read to the gateway, with a limit on the size of its response.
   virtual void Submit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink) = 0;
+  // The transaction now buffers this much, or must end if the result is false. One call at a time.
+  virtual bool HoldWrites(std::size_t /*bytes*/) { return true; }
 };
 
 // The meter of one response, whose request is repeated as a whole once there is room. A read that
 // exceeds its limit fails with OVERLOADED. One call or read at a time.
-class ResponseMeter : public ReadMeter {
+class ResponseMeter : public TxnMeter {
  public:
   virtual bool HasRoom(std::size_t bytes) = 0;
   // Whether a read or HasRoom() has failed since the last wait.
