@@ -2,10 +2,12 @@
 """Measures Kubernetes' requests beside etcd. docs/kubernetes-speed.md has the method."""
 
 import argparse
+import concurrent.futures
 import functools
 import json
 import os
 import signal
+import time
 
 from servers import WORK, harness
 
@@ -124,6 +126,40 @@ def strands(run, args):
                 f"{name}: {seconds / total:.1%}" for name, seconds in busiest), "15%")
 
 
+def cpu_after_fill(bench, **options):
+    """Runs a mix. Returns the CPU seconds by node and strand; the name of the process is empty."""
+    def sample():
+        return {(node, name): seconds for node in bench.nodes
+                for name, seconds in {**strand_seconds(node), "": node.cpu_seconds()}.items()}
+
+    system = SYSTEMS["Flotilla"](bench)
+    samples = {0: sample()}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        load = pool.submit(measure, system, "mix", **options)
+        while concurrent.futures.wait([load], 0.2).not_done:
+            samples[time.time()] = sample()
+    assert "failed_after_s" not in load.result(), load.result()
+    first = samples[max(at for at in samples if at <= load.result()["begun_at"])]
+    return {key: seconds - first.get(key, 0) for key, seconds in sample().items()}
+
+
+def costs(run, _):
+    """The CPU time of each kind of traffic in the mix, for the calculation in docs/scale.md."""
+    seconds = 20
+    for traffic, unit, units, size in (
+            ("heartbeats", "a heartbeat", 2000 * seconds, {"nodes": 20_000, "pods": 100}),
+            ("churn", "a replaced pod", 100 * seconds, {"nodes": 5000, "pods": 5000}),
+            ("lists", "a listed object of 10 KB", 4 * 31_000, {"nodes": 1000})):
+        for number_of_round in run.rounds:
+            with run.servers() as bench:
+                used = cpu_after_fill(bench, traffic=traffic, seconds=seconds, **size)
+            busiest = {"all nodes": sum(used.pop(key) for key in list(used) if not key[1])}
+            for key in sorted(used, key=used.get, reverse=True):
+                busiest.setdefault(key[1], used[key])
+            run.table.note(f"{unit}, round {number_of_round + 1}: CPU, µs", ", ".join(
+                f"{name}: {number(1e6 * busiest[name] / units)}" for name in list(busiest)[:12]))
+
+
 def kill_leader(system):
     """For Flotilla, that is the node with the timestamp oracle."""
     for endpoint, pid in zip(system.endpoints.split(","), system.pids):
@@ -150,7 +186,7 @@ def server(run, args):
 
 
 def main():
-    parts = {part.__name__: part for part in (rows, trips, mix, strands, server)}
+    parts = {part.__name__: part for part in (rows, trips, mix, strands, costs, server)}
     parser = argparse.ArgumentParser(
         prog="./dev bench kube", description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,

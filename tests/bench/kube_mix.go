@@ -23,7 +23,13 @@ const (
 	podStep    = 100 * time.Millisecond
 )
 
-var kubeNodes = flag.Int("nodes", 1000, "the number of Kubernetes nodes")
+var (
+	kubeNodes = flag.Int("nodes", 1000, "the number of Kubernetes nodes")
+	podsMax   = flag.Float64("pods", 1e6, "the most pods of the mix")
+	traffic   = flag.String("traffic", "", "the only traffic of the mix: heartbeats, churn or lists")
+)
+
+func sends(kind string) bool { return *traffic == "" || *traffic == kind }
 
 type object struct {
 	sync.Mutex
@@ -223,15 +229,20 @@ func kubeMix(client *clientv3.Client) map[string]float64 {
 	churn := math.Min(1000, math.Max(math.Min(n/50, 100), n/100))
 	servers := int(math.Min(10, 3+3*n/100000))
 	m := &mix{ended: make(chan error)}
-	pods := m.load("pods", "pod", int(math.Min(30*n, 1e6)), servers)
+	pods := m.load("pods", "pod", int(math.Min(30*n, *podsMax)), servers)
 	nodes := m.load("minions", "node", *kubeNodes, servers)
 	heartbeats := m.load("leases", "lease", *kubeNodes, servers)
 	events, leases := newResource("events", "event"), make([]leasePool, servers)
 	all := []*cached{pods, nodes, heartbeats}
 
 	m.begun = time.Now()
-	m.every(n/10, func(i int, due time.Time) { m.update(heartbeats, i, due) })
-	m.every(n/300, func(i int, due time.Time) { m.update(nodes, i, due) })
+	if sends("heartbeats") {
+		m.every(n/10, func(i int, due time.Time) { m.update(heartbeats, i, due) })
+		m.every(n/300, func(i int, due time.Time) { m.update(nodes, i, due) })
+	}
+	if !sends("churn") {
+		churn = 0
+	}
 	m.every(churn, func(i int, due time.Time) { m.replacePod(pods, i, due) })
 	m.every(5*churn, func(i int, due time.Time) {
 		m.check(leases[i%servers].create(client, events, i, due))
@@ -243,7 +254,9 @@ func kubeMix(client *clientv3.Client) map[string]float64 {
 		m.lists.addSince(due)
 	})
 	for _, c := range all {
-		m.scheduleLists(c)
+		if sends("lists") {
+			m.scheduleLists(c)
+		}
 	}
 	m.every(1 / *seconds, func(int, time.Time) { m.compact(client, all) })
 	go func() {
@@ -257,6 +270,9 @@ func kubeMix(client *clientv3.Client) map[string]float64 {
 	if err := <-m.ended; err != nil {
 		log.Print(err)
 		return map[string]float64{"failed_after_s": time.Since(m.begun).Seconds()}
+	}
+	if *traffic != "" {
+		return map[string]float64{"begun_at": float64(m.begun.UnixMilli()) / 1000}
 	}
 	return map[string]float64{"object_ms": m.objects.microseconds(99) / 1000,
 		"list_ms": m.lists.microseconds(99) / 1000, "lag_ms": m.lags.microseconds(99) / 1000}
