@@ -182,6 +182,7 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
   RangeBuilder builder(&snapshot->context(), request, response);
   const bool keys_only = request->keys_only() && request->sort_target() != pb::RangeRequest::VALUE;
   Snapshot::Cursor cursor = Span::Of(*request);
+  snapshot->PrepareShards(*cursor);
   while (cursor && !request->count_only() && builder.wanted() > 0) {
     std::vector<kv::ScanRow> rows;
     const bool is_large = snapshot->context().call->claim().has_value();

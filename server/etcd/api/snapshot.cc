@@ -5,6 +5,8 @@
 
 #include "base/planted.h"
 #include "node/feed/change_reads.h"
+#include "node/feed/watch_range.h"
+#include "shard/api/one_answer.h"
 
 namespace flotilla::etcd {
 
@@ -23,6 +25,25 @@ Snapshot Snapshot::SeenBy(Context* context, Timestamp commit) {
 void Snapshot::Delete(Span span) {
   std::erase_if(puts_, [&](const auto& put) { return span.Contains(put.first); });
   deletes_.push_back(std::move(span));
+}
+
+void Snapshot::PrepareShards(const Span& span) const {
+  constexpr std::size_t kPreparedShardsMax = 256;
+  if (span.is_key() || span.empty() || txn_ != nullptr || context_->stale_since) return;
+  const LocalClient& client = context_->backend().client();
+  const WatchRange range{context_->keyspace.id, span.start, span.end};
+  const std::shared_ptr<const DirectoryImage> image = client.image();
+  const std::vector<const ShardDescriptor*> shards = ShardsOf(range, *image);
+  for (std::size_t i = 1; i < std::min(shards.size(), kPreparedShardsMax); ++i) {
+    if (client.gateway()->CompleteUpTo(shards[i]->group) >= at_) continue;
+    const GetCall any{range.keyspace, kv::Consistency::kLinearizable,
+                      PartInShard(range, *shards[i]).start, at_};
+    client.gateway()->Submit({{.deadline = context_->backend().Deadline(),
+                               .call = any,
+                               .read_by = ReadBy::kNearest,
+                               .answer_bytes_max = 1}},
+                             std::make_shared<OneAnswer>([](const GatewayAnswer&) {}));
+  }
 }
 
 Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool keys_only,

@@ -41,6 +41,10 @@ class Snapshot {
   void Delete(Span span);
   bool has_writes() const { return !puts_.empty() || !deletes_.empty(); }
 
+  // Shards are read in turn, and each needs a round trip before it can serve at(). This starts
+  // those round trips together.
+  void PrepareShards(const Span& span) const;
+
   // The part of a span that has not been read yet, if any.
   using Cursor = std::optional<Span>;
   // The next rows, in key order, and possibly none. `rows` is a hint, and 0 means many. With

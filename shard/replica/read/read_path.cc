@@ -91,6 +91,7 @@ void ReadPath::TakeLocks(raft::Index last_proposed) {
 }
 
 void ReadPath::ServeSnapshotsUpTo(Timestamp applied) {
+  if (group_.applied() >= served_with_) applied = std::max(applied, served_at_);
   std::vector<Ticket> complete;
   std::erase_if(snapshot_, [&](Ticket& read) {
     if (AsOf(read.request()) > applied) return false;
@@ -317,6 +318,12 @@ void ReadPath::OnApplied(raft::Index index) {
 }
 
 void ReadPath::Serve(std::vector<Ticket> reads) {
+  for (const Ticket& read : reads) {
+    const GatewayRequest& request = read.request();
+    if (request.read_by != ReadBy::kNearest || AsOf(request) <= served_at_) continue;
+    served_at_ = AsOf(request);
+    served_with_ = group_.applied();
+  }
   std::erase_if(reads, [this](Ticket& read) {
     if (!ReadsMuch(read.request())) return false;
     PostLongRead(executor_, read.request(), clock_.Now(),

@@ -123,6 +123,9 @@ class ReadPath {
   // Confirmed reads, by the entry that they wait for, and since when the first of them has waited.
   std::multimap<raft::Index, std::vector<Ticket>> applying_;
   MonoTime applying_since_{};
+  // A read at this timestamp was served with that entry applied, so others need no confirmation.
+  Timestamp served_at_;
+  raft::Index served_with_;
 };
 
 }  // namespace flotilla

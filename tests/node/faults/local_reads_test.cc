@@ -92,6 +92,24 @@ TEST_F(LocalReads, NoValueComesFromTheLeader) {
   EXPECT_LT(*bytes, 100'000u);
 }
 
+TEST_F(LocalReads, AListAsksItsShardsTogether) {
+  Make({.name = "wide",
+        .split_keys = {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"},
+        .revision_origin = Timestamp()});
+  sim::SimCluster& cluster = world_.cluster();
+  cluster.frontend(follower_) =
+      std::make_shared<etcd::Frontend>(etcd::Frontend::Options{.keyspace = "wide"},
+                                       etcd::Frontend::World{.executor = cluster.process(follower_),
+                                                             .node = cluster.node(follower_)});
+  constexpr Duration kRoundTrip = std::chrono::milliseconds(40);
+  world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip / 2});
+  world_.RunFor(std::chrono::seconds(5));
+  List();
+  const MonoTime begun = world_.loop().now();
+  List();
+  EXPECT_LE((world_.loop().now() - begun) / kRoundTrip, 3);
+}
+
 TEST_F(LocalReads, AnEventWaitsForNoTick) {
   const auto watch = Watch();
   for (int i = 0; i < 30; ++i) {
