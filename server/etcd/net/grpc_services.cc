@@ -149,14 +149,21 @@ class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {
 // It registers its methods as generated code does.
 class UnaryService final : public grpc::Service {
  public:
-  explicit UnaryService(Frontend* frontend) {
+  UnaryService(Frontend* frontend, ArrivingRequests& arriving) {
     using Handler = grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>;
     int index = 0;
     for (const MethodInfo& method : AllMethods()) {
       if (method.streams()) continue;
-      AddMethod(new grpc::internal::RpcServiceMethod(
-          method.grpc_path.c_str(), grpc::internal::RpcMethod::NORMAL_RPC, nullptr));
-      MarkMethodRawCallback(index++, new Handler(std::bind_front(&Serve, frontend, &method)));
+      std::unique_ptr<grpc::internal::MethodHandler> handler =
+          std::make_unique<Handler>(std::bind_front(&Serve, frontend, &method));
+      auto type = grpc::internal::RpcMethod::NORMAL_RPC;
+      if (method.request == &pb::PutRequest::default_instance() ||
+          method.request == &pb::TxnRequest::default_instance()) {
+        type = grpc::internal::RpcMethod::CLIENT_STREAMING;
+        handler = arriving.Wrap(std::move(handler));
+      }
+      AddMethod(new grpc::internal::RpcServiceMethod(method.grpc_path.c_str(), type, nullptr));
+      MarkMethodRawCallback(index++, handler.release());
     }
   }
 
@@ -200,8 +207,9 @@ class GenericService final : public grpc::CallbackGenericService {
 
 }  // namespace
 
-GrpcServices::GrpcServices(Frontend* frontend, grpc::ServerBuilder& builder)
-    : unary_(std::make_unique<UnaryService>(frontend)),
+GrpcServices::GrpcServices(Frontend* frontend, ArrivingRequests& arriving,
+                           grpc::ServerBuilder& builder)
+    : unary_(std::make_unique<UnaryService>(frontend, arriving)),
       others_(std::make_unique<GenericService>(frontend)) {
   builder.RegisterService(unary_.get());
   builder.RegisterCallbackGenericService(others_.get());

@@ -7,12 +7,13 @@
 #include <memory>
 
 #include "server/etcd/api/frontend.h"
+#include "server/etcd/net/arriving_requests.h"
 
 namespace flotilla::etcd {
 
 class GrpcServices {
  public:
-  GrpcServices(Frontend* frontend, grpc::ServerBuilder& builder);
+  GrpcServices(Frontend* frontend, ArrivingRequests& arriving, grpc::ServerBuilder& builder);
 
  private:
   std::unique_ptr<grpc::Service> unary_;

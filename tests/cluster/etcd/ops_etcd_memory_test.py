@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """A node stays within --memory, and slow clients stop no others."""
 
+import collections
 import concurrent.futures
 import importlib
 import itertools
@@ -22,10 +23,19 @@ import harness
 MEMORY_MIB = 512
 LARGE = 6 << 20
 ALL = {"key": b"k", "range_end": b"l"}
+TOO_MANY = "etcdserver: too many requests"
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
 def frame(kind, flags, stream, body):
     return struct.pack(">IBI", len(body) << 8 | kind, flags, stream) + body
+
+
+def request_headers(stream, method):
+    headers = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.KV/{method}",
+               ":authority": "node", "content-type": "application/grpc", "te": "trailers"}
+    block = "".join(f"\0{len(k):c}{k}{len(v):c}{v}" for k, v in headers.items())
+    return frame(1, 4, stream, block.encode())
 
 
 class Memory(unittest.TestCase):
@@ -117,15 +127,12 @@ class OneNode(Memory):
         self.assertEqual(len(whole.result().kvs), keys)
 
     def test_a_grpc_response_that_is_not_read_gives_way(self):
-        headers = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb.KV/Range",
-                   ":authority": "node", "content-type": "application/grpc", "te": "trailers"}
-        block = "".join(f"\0{len(k):c}{k}{len(v):c}{v}" for k, v in headers.items()).encode()
         request = pb.RangeRequest(**ALL).SerializeToString()
         # With such windows, it is the socket that blocks.
         window = struct.pack(">I", 1 << 30)
         self.check_that_a_stalled_response_gives_way(
-            4500, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"\0\4" + window)
-            + frame(8, 0, 0, window) + frame(1, 4, 1, block)
+            4500, PREFACE + frame(4, 0, 0, b"\0\4" + window)
+            + frame(8, 0, 0, window) + request_headers(1, "Range")
             + frame(0, 1, 1, struct.pack(">BI", 0, len(request)) + request))
 
     def test_a_json_response_that_is_not_read_gives_way(self):
@@ -149,10 +156,43 @@ class OneNode(Memory):
         stubs = [pb.KVStub(self.channel()) for _ in range(20)]
         puts = [stub.Put.future(request, timeout=120) for stub in stubs * 4]
         self.assertEqual({put.code() for put in puts}, {grpc.StatusCode.OK})
+        watches = [self.watch(0, key=b"small", range_end=b"") for _ in range(5)]
         puts = [stub.Put.future(request, timeout=120) for stub in stubs * 40]
         self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
-        self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
-                         {grpc.StatusCode.OK})
+        outcomes = [put.details() or "ok" for put in puts]
+        self.assertEqual(set(outcomes) - {TOO_MANY}, {"ok"})
+        stored = self.kv.Range(pb.RangeRequest(key=b"k"), timeout=30).kvs[0]
+        self.assertEqual(stored.version, 80 + outcomes.count("ok"))
+        self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
+        for watch in watches:
+            self.assertTrue(any(one.events[-1].kv.version == 2 for one in watch))
+
+    def test_requests_that_never_arrive_whole_end_no_other_call(self):
+        watch = self.watch(0)
+        flood = self.enterContext(socket.create_connection(self.node.etcd.split(":"), 60))
+        flood.sendall(PREFACE + frame(4, 0, 0, b""))
+        received = self.enterContext(flood.makefile("rb"))
+        # Stream 0 stands for the connection. The settings, never acknowledged, do not apply.
+        windows = collections.defaultdict(lambda: 65_535)
+        refusals = 0
+        for stream in range(1, 1400, 2):
+            flood.sendall(request_headers(stream, "Put"))
+            chunk = struct.pack(">BI", 0, 1_500_000).ljust(16_384)
+            for _ in range(60):
+                while min(windows[0], windows[stream]) < len(chunk):
+                    head, _, number = struct.unpack(">IBI", received.read(9))
+                    body = received.read(head >> 8)
+                    refusals += b"too many requests" in body
+                    if head & 255 == 8:
+                        windows[number] += int.from_bytes(body)
+                    elif head & 255 == 3:
+                        windows[number] = 1 << 30
+                flood.sendall(frame(0, 0, stream, chunk))
+                windows[0] -= len(chunk)
+                windows[stream] -= len(chunk)
+        self.kv.Put(pb.PutRequest(key=b"k", value=bytes(1 << 20)), timeout=30)
+        self.assertTrue(next(watch).events)
+        self.assertGreater(refusals, 0)
 
     def test_native_reads_wait_for_memory(self):
         calls = self.start_native_reads(30)
@@ -233,8 +273,7 @@ class OneNode(Memory):
         puts = [self.kv.Put.future(request, timeout=120) for _ in range(300)]
         self.finish_native_reads(self.start_native_reads(10))
         self.assertGreater(min(one.result() for one in lists), 6000 * 16_000)
-        self.assertEqual({put.code() for put in puts} - {grpc.StatusCode.RESOURCE_EXHAUSTED},
-                         {grpc.StatusCode.OK})
+        self.assertEqual({put.details() or "ok" for put in puts} - {TOO_MANY}, {"ok"})
         self.assertTrue(next(stalled[0]).events)
 
 

@@ -1,0 +1,160 @@
+#include "server/etcd/net/arriving_requests.h"
+
+#include <grpc/support/alloc.h>
+#include <grpcpp/impl/codegen/server_callback_handlers.h>
+
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/etcd/api/errors.h"
+
+namespace flotilla::etcd {
+namespace {
+
+constexpr Duration kArrivalCheckPeriod = std::chrono::milliseconds(10);
+
+std::string ConnectionOf(grpc_call* call) {
+  const std::unique_ptr<char, void (*)(void*)> peer(grpc_call_get_peer(call), gpr_free);
+  return peer.get();
+}
+
+grpc::Status ArrivalRefusal() {
+  const Status error = ErrorOf(Failure::kTooManyRequests);
+  return {static_cast<grpc::StatusCode>(error.code()), std::string(MessageOf(error))};
+}
+
+grpc::ServerUnaryReactor* FinishRefused(grpc::CallbackServerContext* context,
+                                        const grpc::ByteBuffer* /*request*/,
+                                        grpc::ByteBuffer* /*response*/) {
+  grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
+  reactor->Finish(ArrivalRefusal());
+  return reactor;
+}
+
+}  // namespace
+
+// It deletes itself when the read has ended. Unlike a reactor's read, it needs no other thread.
+class ArrivingRequests::PendingRead : grpc_completion_queue_functor {
+ public:
+  PendingRead(ArrivingRequests* owner, MethodHandler* unary,
+              const MethodHandler::HandlerParameter& call)
+      : grpc_completion_queue_functor{},
+        owner_(owner),
+        unary_(unary),
+        call_(call),
+        position_(owner->Add(call.call->call())) {
+    functor_run = &OnRead;
+    inlineable = 1;
+  }
+
+  void Start() {
+    grpc_op read{};
+    read.op = GRPC_OP_RECV_MESSAGE;
+    read.data.recv_message.recv_message = &bytes_;
+    grpc_completion_queue_functor* const tag = this;
+    if (grpc_call_start_batch(call_.call->call(), &read, 1, tag, nullptr) != GRPC_CALL_OK) {
+      OnRead(tag, 0);
+    }
+  }
+
+ private:
+  static void OnRead(grpc_completion_queue_functor* tag, int ok) {
+    std::unique_ptr<PendingRead>(static_cast<PendingRead*>(tag))->RunHandler(ok != 0);
+  }
+  void RunHandler(bool ok) {
+    const bool admitted = owner_->Remove(position_);
+    MethodHandler& handler = admitted ? *unary_ : *owner_->refuser_;
+    grpc::Status status;
+    void* state = nullptr;
+    void* const request = handler.Deserialize(call_.call->call(), bytes_, &status, &state);
+    if (!ok) status = grpc::Status::CANCELLED;
+    if (!admitted) status = grpc::Status::OK;  // A refusal needs no request.
+    handler.RunHandler(
+        {call_.call, call_.server_context, request, status, state, call_.call_requester});
+  }
+
+  ArrivingRequests* const owner_;
+  MethodHandler* const unary_;
+  const MethodHandler::HandlerParameter call_;
+  const Position position_;
+  grpc_byte_buffer* bytes_ = nullptr;
+};
+
+class ArrivingRequests::Handler final : public MethodHandler {
+ public:
+  Handler(ArrivingRequests* owner, std::unique_ptr<MethodHandler> unary)
+      : owner_(owner), unary_(std::move(unary)) {}
+
+  void RunHandler(const HandlerParameter& call) override {
+    (new PendingRead(owner_, unary_.get(), call))->Start();
+  }
+
+ private:
+  ArrivingRequests* const owner_;
+  const std::unique_ptr<MethodHandler> unary_;
+};
+
+ArrivingRequests::ArrivingRequests(Executor& executor, std::size_t calls_max,
+                                   MemoryPressure pressure)
+    : calls_max_(calls_max),
+      pressure_(std::move(pressure)),
+      refuser_(new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(
+          FinishRefused)),
+      strand_(executor.NewStrand("etcd arrivals")) {}
+
+std::unique_ptr<ArrivingRequests::MethodHandler> ArrivingRequests::Wrap(
+    std::unique_ptr<MethodHandler> unary) {
+  return std::make_unique<Handler>(this, std::move(unary));
+}
+
+ArrivingRequests::Position ArrivingRequests::Add(grpc_call* call) {
+  const MutexLock lock(mutex_);
+  const auto position = entries_.insert(entries_.end(), {.call = call});
+  ScheduleCheck();
+  return position;
+}
+
+bool ArrivingRequests::Remove(Position position) {
+  const MutexLock lock(mutex_);
+  const bool refused = position->refused;
+  entries_.erase(position);
+  return !refused;
+}
+
+void ArrivingRequests::ScheduleCheck() {
+  if (entries_.size() <= calls_max_ || std::exchange(check_scheduled_, true)) return;
+  strand_->After(kArrivalCheckPeriod, [this] { RefuseExcess(); });
+}
+
+void ArrivingRequests::RefuseExcess() {
+  const bool is_short = pressure_();
+  std::vector<grpc_call*> refused;
+  {
+    const MutexLock lock(mutex_);
+    check_scheduled_ = false;
+    ScheduleCheck();
+    // A call's rank is the number of older ones on its connection.
+    std::map<std::string, std::size_t> counts;
+    std::multimap<std::size_t, Entry*> by_rank;
+    for (Entry& entry : entries_) {
+      if (!std::exchange(entry.slow, true) || entry.refused || !is_short) continue;
+      by_rank.emplace(counts[ConnectionOf(entry.call)]++, &entry);
+    }
+    for (std::size_t kept = 0; const auto& [rank, entry] : by_rank) {
+      if (kept++ < calls_max_) continue;
+      entry->refused = true;
+      grpc_call_ref(entry->call);
+      refused.push_back(entry->call);
+    }
+  }
+  for (grpc_call* const call : refused) {
+    const grpc::Status error = ArrivalRefusal();
+    grpc_call_cancel_with_status(call, static_cast<grpc_status_code>(error.error_code()),
+                                 error.error_message().c_str(), nullptr);
+    grpc_call_unref(call);
+  }
+}
+
+}  // namespace flotilla::etcd
