@@ -14,8 +14,9 @@ constexpr Duration kSendingTimePerByte = std::chrono::nanoseconds(100);
 
 }  // namespace
 
-MemoryQueue::Claim::Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder)
-    : memory_(std::move(memory)), serial_(memory_->Add(std::move(holder))) {}
+MemoryQueue::Claim::Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder,
+                          Priority priority)
+    : memory_(std::move(memory)), serial_(memory_->Add(std::move(holder), priority)) {}
 
 MemoryQueue::Claim::~Claim() {
   BeginSending(0, MonoTime());
@@ -74,11 +75,12 @@ bool MemoryQueue::IsExhausted() const {
   return !waiting_.empty() || sending_bytes_ > bytes_max;
 }
 
-std::uint64_t MemoryQueue::Add(std::weak_ptr<Holder> holder) {
+std::uint64_t MemoryQueue::Add(std::weak_ptr<Holder> holder, Priority priority) {
   const MutexLock lock(mutex_);
-  entries_[next_serial_].holder = std::move(holder);
-  growing_.insert(next_serial_);
-  return next_serial_++;
+  const std::uint64_t serial = static_cast<std::uint64_t>(priority) << 63 | next_serial_++;
+  entries_[serial].holder = std::move(holder);
+  growing_.insert(serial);
+  return serial;
 }
 
 void MemoryQueue::WakeFirst() {

@@ -41,10 +41,14 @@ class MemoryQueue {
     virtual void Evict() {}
   };
 
+  // Urgent claims count as older than all others.
+  enum class Priority : std::uint8_t { kUrgent, kNormal };
+
   // One call's part, which it returns when it is destroyed.
   class Claim {
    public:
-    Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder);
+    Claim(std::shared_ptr<MemoryQueue> memory, std::weak_ptr<Holder> holder,
+          Priority priority = Priority::kNormal);
     ~Claim();
     Claim(const Claim&) = delete;
     Claim& operator=(const Claim&) = delete;
@@ -77,7 +81,7 @@ class MemoryQueue {
   };
 
   std::size_t CurrentBytesMax() const { return bytes_max_ / (pressure_() ? 8 : 1); }
-  std::uint64_t Add(std::weak_ptr<Holder> holder);
+  std::uint64_t Add(std::weak_ptr<Holder> holder, Priority priority);
   // Call these two without the mutex, because a holder's last reference owns its claim.
   void WakeFirst();
   void EvictOverdue(MonoTime now);

@@ -64,7 +64,8 @@ class Meter final : public ResponseMeter,
     route_.memory->Await(
         granted_, deadline,
         [self = shared_from_this(), done = std::move(done)](
-            ResponseMemory::Reservation room) mutable { done(self->Accept(std::move(room))); });
+            ResponseMemory::Reservation room) mutable { done(self->Accept(std::move(room))); },
+        route_.may_hold_locks);
   }
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
@@ -115,7 +116,9 @@ class Meter final : public ResponseMeter,
 
 class TransactionMeter final : public TxnMeter {
  public:
-  explicit TransactionMeter(MeteredGateway route) : route_(std::move(route)) {}
+  explicit TransactionMeter(MeteredGateway route) : route_(std::move(route)) {
+    route_.may_hold_locks = true;
+  }
   TransactionMeter(const TransactionMeter&) = delete;
   TransactionMeter& operator=(const TransactionMeter&) = delete;
   ~TransactionMeter() override { HoldWrites(0); }
@@ -134,7 +137,7 @@ class TransactionMeter final : public TxnMeter {
   }
 
  private:
-  const MeteredGateway route_;
+  MeteredGateway route_;
   std::size_t held_ = 0;
 };
 

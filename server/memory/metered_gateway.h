@@ -16,6 +16,8 @@ struct MeteredGateway {
   const ResponseMemory* memory = nullptr;
   // A read is not repeated after the caller has lost a right. It may be null.
   std::shared_ptr<auth::Caller> caller = nullptr;
+  // The reads belong to an open transaction.
+  bool may_hold_locks = false;
 
   void Submit(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink) const;
 

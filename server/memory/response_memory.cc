@@ -43,8 +43,12 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
                                      public std::enable_shared_from_this<Waiter> {
  public:
   Waiter(const ResponseMemory* memory, std::size_t bytes, MonoTime deadline,
-         UniqueFunction<void(Reservation)> done)
-      : memory_(*memory), bytes_(bytes), deadline_(deadline), done_(std::move(done)) {}
+         UniqueFunction<void(Reservation)> done, bool may_hold_locks)
+      : memory_(*memory),
+        bytes_(bytes),
+        deadline_(deadline),
+        done_(std::move(done)),
+        urgent_after_(may_hold_locks ? memory->expiries_.load() : UINT64_MAX) {}
 
   void Wake() override {
     memory_.strand_->Post([self = shared_from_this()] { self->Try(); });
@@ -57,6 +61,11 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
       claim_ = std::make_shared<MemoryQueue::Claim>(memory_.queue_, weak_from_this());
     } else {
       memory_.strand_->Cancel(timer_);
+    }
+    if (memory_.expiries_ > urgent_after_) {
+      urgent_after_ = UINT64_MAX;
+      claim_ = std::make_shared<MemoryQueue::Claim>(memory_.queue_, weak_from_this(),
+                                                    MemoryQueue::Priority::kUrgent);
     }
     const MonoTime now = memory_.Now();
     if (now >= deadline_) claim_ = nullptr;
@@ -71,6 +80,8 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
   const std::size_t bytes_;
   const MonoTime deadline_;
   UniqueFunction<void(Reservation)> done_;
+  // It passes the queue once the number of expiries exceeds this.
+  std::uint64_t urgent_after_;
   Reservation claim_;
   TimerId timer_ = 0;
 };
@@ -111,14 +122,18 @@ ResponseMemory::Reservation ResponseMemory::TryReserve(std::size_t bytes) const 
 }
 
 void ResponseMemory::Await(std::size_t bytes, MonoTime deadline,
-                           UniqueFunction<void(Reservation)> done) const {
-  std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done))->Wake();
+                           UniqueFunction<void(Reservation)> done, bool may_hold_locks) const {
+  std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done), may_hold_locks)
+      ->Wake();
 }
 
 void ResponseMemory::ExpireSoon(const Reservation& reservation, std::size_t bytes) const {
   strand_->After(kReadTimeMin + static_cast<Duration::rep>(bytes) * kReadTimePerByte,
                  [this, weak = std::weak_ptr(reservation)] {
-                   if (const Reservation claim = weak.lock()) claim->BeginSending(0, Now());
+                   const Reservation claim = weak.lock();
+                   if (claim == nullptr) return;
+                   ++expiries_;
+                   claim->BeginSending(0, Now());
                  });
 }
 

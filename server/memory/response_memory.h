@@ -37,8 +37,10 @@ class ResponseMemory {
   }
   // Null unless there is room now.
   Reservation TryReserve(std::size_t bytes) const;
-  // Calls `done` once there is room, or with null after the deadline.
-  void Await(std::size_t bytes, MonoTime deadline, UniqueFunction<void(Reservation)> done) const;
+  // Calls `done` once there is room, or with null after the deadline. A read that may hold locks
+  // passes the queue once a reservation has expired, because the others may be waiting for it.
+  void Await(std::size_t bytes, MonoTime deadline, UniqueFunction<void(Reservation)> done,
+             bool may_hold_locks = false) const;
 
   // Ends the reservation once its read should have ended. That may be waiting for a lock whose
   // holder needs memory.
@@ -63,6 +65,7 @@ class ResponseMemory {
   mutable std::atomic<std::size_t> open_scans_ = 0;
   mutable std::atomic<std::size_t> open_others_ = 0;
   mutable std::atomic<std::size_t> buffered_writes_ = 0;
+  mutable std::atomic<std::uint64_t> expiries_ = 0;
 };
 
 // The limit for the next attempt of a read whose response has exceeded its limit.

@@ -208,7 +208,8 @@ class OneNode(Memory):
         self.finish_native_reads([self.native("Transactions/Execute", request) for _ in range(120)])
         self.assertEqual(self.kv.Range(pb.RangeRequest(**hot), timeout=30).kvs[0].version, 120)
 
-    def test_uncommitted_writes_have_a_bound(self):
+    def open_transactions(self):
+        """Returns a function that takes one step of a transaction, and returns its error."""
         api = importlib.import_module("flotilla.v1.transactions_pb2")
         requests = queue.Queue()
         self.addCleanup(requests.put, None)
@@ -219,6 +220,24 @@ class OneNode(Memory):
         def error_of(number, **step):
             requests.put(api.TransactRequest(requests=[{"transaction": number, **step}]))
             return next(stream).responses[0].error.message
+
+        return error_of
+
+    def test_a_lock_holder_reads_before_the_transactions_that_wait_for_it(self):
+        large, hot = {"key": b"large"}, {"key": b"hot"}
+        list(self.native("KV/Put", {**large, "value": os.urandom(LARGE)}))
+        error_of = self.open_transactions()
+        self.assertEqual(error_of(1, begin={}), "")
+        self.assertEqual(error_of(1, get={**hot, "lock": {"strength": "LOCK_STRENGTH_UPDATE"}}), "")
+        request = {"success": [{"put": {**hot, "value": bytes(160_000)}}, *(40 * [{"get": hot}])]}
+        waiters = [self.native("Transactions/Execute", request) for _ in range(60)]
+        time.sleep(1)
+        self.assertEqual(error_of(1, get=large, timeout_ms=12_000), "")
+        self.assertEqual(error_of(1, commit={}), "")
+        self.finish_native_reads(waiters)
+
+    def test_uncommitted_writes_have_a_bound(self):
+        error_of = self.open_transactions()
 
         def write(number, size, count):
             self.assertEqual(error_of(number, begin={}), "")
