@@ -52,12 +52,14 @@ void CompleteAll(std::vector<Request>& requests, const Result& result) {
 
 ReadPath::ReadPath(raft::Group& group, const Leadership& leadership,
                    ConcurrencyManager& concurrency, EarlyReadTracker& early_reads,
-                   ReadEvaluator& evaluator, Executor& executor, const Clock& clock)
+                   ReadEvaluator& evaluator, ClosedTimes& closed, Executor& executor,
+                   const Clock& clock)
     : group_(group),
       leadership_(leadership),
       concurrency_(concurrency),
       early_reads_(early_reads),
       evaluator_(evaluator),
+      closed_(closed),
       executor_(executor),
       clock_(clock) {}
 
@@ -91,7 +93,8 @@ void ReadPath::TakeLocks(raft::Index last_proposed) {
 }
 
 void ReadPath::ServeSnapshotsUpTo(Timestamp applied) {
-  if (group_.applied() >= served_with_) applied = std::max(applied, served_at_);
+  if (snapshot_.empty()) return;
+  applied = std::max(applied, closed_.At(group_.applied()).timestamp);
   std::vector<Ticket> complete;
   std::erase_if(snapshot_, [&](Ticket& read) {
     if (AsOf(read.request()) > applied) return false;
@@ -318,11 +321,13 @@ void ReadPath::OnApplied(raft::Index index) {
 }
 
 void ReadPath::Serve(std::vector<Ticket> reads) {
+  // Further pages at the same timestamp need no confirmation.
+  Timestamp served;
   for (const Ticket& read : reads) {
-    const GatewayRequest& request = read.request();
-    if (request.read_by != ReadBy::kNearest || AsOf(request) <= served_at_) continue;
-    served_at_ = AsOf(request);
-    served_with_ = group_.applied();
+    if (read.request().read_by == ReadBy::kNearest) served = std::max(served, AsOf(read.request()));
+  }
+  if (served && served > closed_.At(group_.applied()).timestamp) {
+    closed_.Note({.index = group_.applied(), .timestamp = served});
   }
   std::erase_if(reads, [this](Ticket& read) {
     if (!ReadsMuch(read.request())) return false;

@@ -26,6 +26,7 @@
 #include "shard/replica/state/early_read_tracker.h"
 #include "shard/replica/state/leadership.h"
 #include "shard/replica/state/replica_inbox.h"
+#include "shard/replica/time/closed_times.h"
 #include "shard/replica/time/timestamp_sequencer.h"
 
 namespace flotilla {
@@ -36,8 +37,8 @@ class ReadPath {
   using Close = ReplicaInbox::Close;
 
   ReadPath(raft::Group& group, const Leadership& leadership, ConcurrencyManager& concurrency,
-           EarlyReadTracker& early_reads, ReadEvaluator& evaluator, Executor& executor,
-           const Clock& clock);
+           EarlyReadTracker& early_reads, ReadEvaluator& evaluator, ClosedTimes& closed,
+           Executor& executor, const Clock& clock);
 
   void AddRead(Ticket read);
   void AddLockingRead(Ticket read) { locking_.push_back(std::move(read)); }
@@ -110,6 +111,7 @@ class ReadPath {
   ConcurrencyManager& concurrency_;
   EarlyReadTracker& early_reads_;
   ReadEvaluator& evaluator_;
+  ClosedTimes& closed_;
   Executor& executor_;
   const Clock& clock_;
 
@@ -123,9 +125,6 @@ class ReadPath {
   // Confirmed reads, by the entry that they wait for, and since when the first of them has waited.
   std::multimap<raft::Index, std::vector<Ticket>> applying_;
   MonoTime applying_since_{};
-  // A read at this timestamp was served with that entry applied, so others need no confirmation.
-  Timestamp served_at_;
-  raft::Index served_with_;
 };
 
 }  // namespace flotilla

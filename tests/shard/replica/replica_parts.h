@@ -156,8 +156,8 @@ class ReplicaPartsTest : public testing::Test,
   ReadEvaluator evaluator_{store_, leadership_, inbox_, concurrency_, async_};
   StaleReads stale_reads_{store_,   group_,  sequencer_.closed(), leadership_, inbox_,
                           process_, process_};
-  ReadPath read_path_{group_,     leadership_, concurrency_, early_reads_,
-                      evaluator_, process_,    process_};
+  ReadPath read_path_{group_,     leadership_,         concurrency_, early_reads_,
+                      evaluator_, sequencer_.closed(), process_,     process_};
   WriteResponder responder_{store_, leadership_, inbox_, concurrency_, async_, evaluator_};
   ProposalQueue queue_{kv::kParent,  group_, sequencer_, concurrency_,
                        early_reads_, async_, responder_};
