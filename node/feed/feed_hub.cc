@@ -456,12 +456,14 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   // A lost read stalls the watch until its timeout, so that grows only for reads that need it.
   const Duration timeout = std::clamp(2 * watcher->last_read, kChangesTimeout, kCatchUpTimeoutMax);
   const MonoTime began = client_->Now();
-  bool* const oversized = watcher->oversized ? nullptr : &watcher->oversized;
-  if (oversized == nullptr) request.page_bytes = std::max(request.page_bytes, kOversizedPageBytes);
-  watcher->oversized = false;
+  const bool runs_alone = watcher->oversized;
+  if (runs_alone) request.page_bytes = std::max(request.page_bytes, kOversizedPageBytes);
+  bool oversized = false;
+  bool* const stop_flag = runs_alone ? nullptr : &oversized;
   StatusOr<kv::ChangesPage> page =
-      co_await ReadChanges(client_, std::move(request), timeout, oversized);
-  if (watcher->oversized) co_return absl::OkStatus();
+      co_await ReadChanges(client_, std::move(request), timeout, stop_flag);
+  watcher->oversized = oversized;
+  if (oversized) co_return absl::OkStatus();
   watcher->last_read = client_->Now() - began;
   watcher->prefers_local =
       !page.ok() || (watcher->prefers_local && page->through < watcher->joined);

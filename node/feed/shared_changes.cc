@@ -59,6 +59,7 @@ std::vector<std::shared_ptr<const kv::Change>> SharedChanges::Share(
     const MutexLock lock(mutex_);
     std::erase_if(large_, [](const auto& entry) { return entry.second.expired(); });
     if (large_.count(timestamp) < kComparedPagesMax) large_.emplace(timestamp, page);
+    newest_large_ = large_.rbegin()->first;
   }
   return shared;
 }
@@ -66,6 +67,7 @@ std::vector<std::shared_ptr<const kv::Change>> SharedChanges::Share(
 std::vector<std::shared_ptr<const SharedChanges::Page>> SharedChanges::LargePagesAt(
     Timestamp timestamp) const {
   std::vector<std::shared_ptr<const Page>> pages;
+  if (timestamp > newest_large_.load()) return pages;
   const MutexLock lock(mutex_);
   for (auto [entry, end] = large_.equal_range(timestamp); entry != end; ++entry) {
     if (auto page = entry->second.lock()) pages.push_back(std::move(page));

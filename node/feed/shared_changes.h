@@ -30,6 +30,8 @@ class SharedChanges {
   std::vector<std::shared_ptr<const Page>> LargePagesAt(Timestamp timestamp) const;
 
   const Counter held_bytes_ = std::make_shared<std::atomic<std::size_t>>(0);
+  // Later pages, as most live ones are, need no lookup.
+  mutable std::atomic<Timestamp> newest_large_;
   mutable Mutex mutex_;
   // The large pages that have only one timestamp, and so are in key order.
   mutable std::multimap<Timestamp, std::weak_ptr<const Page>> large_ ABSL_GUARDED_BY(mutex_);

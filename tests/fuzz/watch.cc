@@ -18,7 +18,7 @@ std::string Message(const std::string& text) { return WriteText<v1::WatchRequest
 
 class CheckingWire final : public WatchSession::Wire {
  public:
-  void Send(std::vector<std::string> messages, std::size_t) override {
+  void Send(std::vector<std::string> messages) override {
     CHECK(!ended_);
     for (const std::string& message : messages) {
       v1::WatchResponse response;

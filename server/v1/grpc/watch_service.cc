@@ -51,16 +51,16 @@ class WatchReactor final : public WatchReactorBase,
 
   void OnWriteDone(bool ok) override {
     const std::shared_ptr<WatchSession> session = session_;
-    std::size_t credit = 0;
+    std::size_t portions = 0;
     {
       const MutexLock lock(mutex_);
       writing_ = false;
-      credit = std::exchange(written_credit_, 0);
+      portions = std::exchange(written_portions_, 0);
       written_.Clear();
       broken_ = broken_ || !ok;
       Pump();
     }
-    if (credit > 0) session->Consumed(credit);
+    if (portions > 0) session->Consumed(portions);
   }
 
   void OnCancel() override {
@@ -84,16 +84,16 @@ class WatchReactor final : public WatchReactorBase,
 
   struct Outgoing {
     std::string message;
-    std::size_t credit = 0;
+    bool ends_portion = false;
   };
 
-  void Send(std::vector<std::string> messages, std::size_t credit) override {
+  void Send(std::vector<std::string> messages) override {
     const MutexLock lock(mutex_);
     for (std::string& message : messages) {
       unwritten_bytes_ += message.size();
       outgoing_.push_back({.message = std::move(message)});
     }
-    outgoing_.back().credit = credit;
+    outgoing_.back().ends_portion = true;
     Pump();
   }
 
@@ -124,7 +124,7 @@ class WatchReactor final : public WatchReactorBase,
     std::size_t bytes = 0;
     do {
       bytes += outgoing_.front().message.size();
-      written_credit_ += outgoing_.front().credit;
+      written_portions_ += outgoing_.front().ends_portion ? 1 : 0;
       slices.push_back(SliceOwning(std::move(outgoing_.front().message)));
       outgoing_.pop_front();
     } while (!outgoing_.empty() &&
@@ -148,7 +148,7 @@ class WatchReactor final : public WatchReactorBase,
   std::size_t unwritten_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   // The write in flight, while `writing_` is set.
   grpc::ByteBuffer written_ ABSL_GUARDED_BY(mutex_);
-  std::size_t written_credit_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::size_t written_portions_ ABSL_GUARDED_BY(mutex_) = 0;
   Status end_ ABSL_GUARDED_BY(mutex_);
   bool wants_request_ ABSL_GUARDED_BY(mutex_) = false;
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;

@@ -189,7 +189,7 @@ void WatchSession::Flush(WatchResponses& out, WatchBacklog::Weight weight) {
   if (!removed_.empty()) stream_->Remove(std::exchange(removed_, {}));
   if (std::vector<std::string> messages = out.Take(); !messages.empty()) {
     backlog_.NoteSent(weight);
-    wire_->Send(std::move(messages), /*credit=*/1);
+    wire_->Send(std::move(messages));
   } else if (weight.credit > 0) {
     stream_->Consumed(weight.credit);
   }

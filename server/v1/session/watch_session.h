@@ -31,9 +31,9 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   class Wire {
    public:
     virtual ~Wire() = default;
-    // The messages are from WatchResponses::Take(). Pass `credit` to Consumed() once the messages
-    // are written.
-    virtual void Send(std::vector<std::string> messages, std::size_t credit) = 0;
+    // The messages are from WatchResponses::Take(). They are one portion; report it to Consumed()
+    // once it is written.
+    virtual void Send(std::vector<std::string> messages) = 0;
     // Ends the stream after the messages that were sent.
     virtual void End(const Status& error) = 0;
   };
@@ -53,7 +53,7 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
 
   // Pass the next request only after `done`, which runs on any thread.
   void OnRequest(v1::WatchRequest request, Closure done);
-  void Consumed(std::size_t credit);
+  void Consumed(std::size_t portions);
   // Ends the watches that the caller may no longer read.
   void ReviewRights();
   void Close();

@@ -228,10 +228,10 @@ class SimClientWorld::Stream final : public client::WatchStream {
  private:
   struct Wire final : WatchSession::Wire {
     explicit Wire(Link* to) : link(to) {}
-    void Send(std::vector<std::string> messages, std::size_t credit) override {
+    void Send(std::vector<std::string> messages) override {
       for (std::string& message : messages) link->Send(std::move(message));
-      link->OnNode([weak = session, credit] {
-        if (const auto open = weak.lock(); open && credit > 0) open->Consumed(credit);
+      link->OnNode([weak = session] {
+        if (const auto open = weak.lock()) open->Consumed(1);
       });
     }
     void End(const Status& error) override { link->Send(error); }
