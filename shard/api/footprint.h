@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "base/clock.h"
 #include "kv/types/request.h"
 #include "shard/api/write_guards.h"
 
@@ -71,6 +72,7 @@ struct TxnFootprint {
   // The request has been sent to a delegate, or this node is that delegate.
   enum class Delegation : std::uint8_t { kNone, kSent, kReceived };
   Delegation delegation = Delegation::kNone;
+  MonoTime delegated_at = {};
   // The combiner has found no conflict for the first attempt.
   bool uncontended = false;
   // Its combined commit has failed because one of the sessions has a result already.

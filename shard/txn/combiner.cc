@@ -26,6 +26,8 @@ constexpr int kSharedWaitDoublingsMax = 4;
 // A queue lingers, and a shared wait lasts, for the longer of this time and this many commits.
 constexpr Duration kContentionPeriod = std::chrono::milliseconds(500);
 constexpr int kContentionPeriodCommits = 20;
+constexpr int kLingerDelegations = 10;
+constexpr Duration kLingerMax = std::chrono::seconds(10);
 // Bounds the effect of one very slow commit on how long a round outlasts its first request.
 constexpr Duration kPlaceKeptMax = std::chrono::seconds(10);
 
@@ -118,6 +120,7 @@ bool Combiner::ShouldDelegate(const TxnOptions& options) {
     return false;
   }
   footprint.delegation = TxnFootprint::Delegation::kSent;
+  footprint.delegated_at = client().Now();
   const MutexLock lock(mutex_);
   NoteUnqueued(options.footprint);
   return true;
@@ -127,7 +130,11 @@ bool Combiner::EndDelegation(const TxnOptions& options, const Status& result) {
   world_.strand->Post([this, footprint = options.footprint] {
     const MutexLock lock(mutex_);
     Queue& queue = QueueFor(footprint->keys, /*stalled=*/false);
-    if (queue.expires != MonoTime::max()) Linger(queue);
+    if (queue.expires == MonoTime::max()) return;
+    // This node sees no commit times. Between distant nodes it would forget the contention within
+    // one request, and its optimistic attempts would then disturb the delegate's rounds.
+    const Duration elapsed = client().Now() - footprint->delegated_at;
+    Linger(queue, std::min(kLingerDelegations * elapsed, kLingerMax));
   });
   return ReasonOf(result) == Reason::kOverloaded || ReasonOf(result) == Reason::kNodeStopping;
 }
@@ -137,8 +144,8 @@ void Combiner::NoteUnqueued(const std::shared_ptr<TxnFootprint>& footprint) {
   unqueued_.emplace_back(footprint);
 }
 
-void Combiner::Linger(Queue& queue) {
-  queue.expires = client().Now() + ContentionPeriod();
+void Combiner::Linger(Queue& queue, Duration at_least) {
+  queue.expires = client().Now() + std::max(ContentionPeriod(), at_least);
   if (queues_.size() > kLingeringQueuesMax) {
     queues_.erase(std::ranges::min_element(queues_, {}, &Queue::expires));
   }

@@ -68,7 +68,7 @@ class Combiner {
   void NoteUnqueued(const std::shared_ptr<TxnFootprint>& footprint)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Keeps an idle queue for a while. It may remove any idle queue.
-  void Linger(Queue& queue) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void Linger(Queue& queue, Duration at_least = {}) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DropExpiredQueues() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns the oldest queue that conflicts with the keys, or a new one. It takes over the keys of
   // the others that do, because many small rounds would wait for each other's locks. A request

@@ -1,6 +1,8 @@
 // Reads and watches of the etcd API through a follower.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <string>
 
 #include "server/etcd/api/backend.h"
@@ -57,6 +59,13 @@ class LocalReads : public Shards {
     const auto response = Next<etcd::pb::WatchResponse>(watch);
     return response.events().empty() ? "(none)" : response.events(0).kv().value();
   }
+  void StartFrontend(int node, const etcd::Frontend::Options& options) {
+    sim::SimCluster& cluster = world_.cluster();
+    cluster.frontend(node) = std::make_shared<etcd::Frontend>(
+        options,
+        etcd::Frontend::World{
+            .executor = cluster.process(node), .node = cluster.node(node), .seed = node + 1u});
+  }
   // The follower still gets heartbeats.
   void WithholdEntries() {
     world_.network().DropIf(
@@ -96,11 +105,7 @@ TEST_F(LocalReads, AListAsksItsShardsTogether) {
   Make({.name = "wide",
         .split_keys = {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"},
         .revision_origin = Timestamp()});
-  sim::SimCluster& cluster = world_.cluster();
-  cluster.frontend(follower_) =
-      std::make_shared<etcd::Frontend>(etcd::Frontend::Options{.keyspace = "wide"},
-                                       etcd::Frontend::World{.executor = cluster.process(follower_),
-                                                             .node = cluster.node(follower_)});
+  StartFrontend(follower_, {.keyspace = "wide"});
   constexpr Duration kRoundTrip = std::chrono::milliseconds(40);
   world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip / 2});
   world_.RunFor(std::chrono::seconds(5));
@@ -108,6 +113,46 @@ TEST_F(LocalReads, AListAsksItsShardsTogether) {
   const MonoTime begun = world_.loop().now();
   List();
   EXPECT_LE((world_.loop().now() - begun) / kRoundTrip, 3);
+}
+
+TEST_F(LocalReads, DistantListsAndContendedCommitsAcrossShardsHaveNoLongTail) {
+  constexpr Duration kRoundTrip = std::chrono::milliseconds(150);
+  world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip * 11 / 20});
+  world_.RunFor(std::chrono::seconds(10));
+  for (int node = 0; node < 3; ++node) StartFrontend(node, {});
+  etcd::pb::RangeRequest all;
+  all.set_key("a");
+  all.set_range_end("zz");
+  struct Client {
+    std::shared_ptr<sim::EtcdCall> call;
+    MonoTime begun;
+  };
+  std::array<Client, 15> clients;  // The first three list.
+  Random random(1);
+  Duration longest{};
+  int slow = 0;
+  for (int step = 0; step < 6'000; ++step) {
+    world_.RunFor(std::chrono::milliseconds(10));
+    for (int i = 0; i < std::ssize(clients); ++i) {
+      auto& [call, begun] = clients[i];
+      if (call && i < 3) longest = std::max(longest, world_.loop().now() - begun);
+      if (call && !call->end()) continue;
+      ASSERT_TRUE(!call || call->end()->ok()) << *call->end();
+      const bool warm = step > 1'000;
+      if (call && warm && world_.loop().now() - begun >= 10 * kRoundTrip) ++slow;
+      etcd::pb::TxnRequest txn;
+      const std::string pair = std::to_string(random.Next() % 4);
+      for (const std::string& key : {"a" + pair, "z" + pair}) {
+        txn.add_success()->mutable_request_range()->set_key(key);
+        txn.add_success()->mutable_request_put()->set_key(key);
+      }
+      call = i < 3 ? sim::EtcdCall::Start(world_.cluster(), i, "kv/range", &all)
+                   : sim::EtcdCall::Start(world_.cluster(), i % 3, "kv/txn", &txn);
+      begun = world_.loop().now();
+    }
+  }
+  EXPECT_LT(slow, 25) << "of about 600 transactions";
+  EXPECT_LE(longest / kRoundTrip, 5);
 }
 
 TEST_F(LocalReads, AnEventWaitsForNoTick) {
@@ -287,10 +332,7 @@ TEST_F(LocalReads, ADeletionBeforeNestedPutsIsOneWriteWithTheNetEffect) {
 
 TEST_F(LocalReads, AFullNodeRefusesListsFirstAndWatchesLast) {
   sim::SimCluster& cluster = world_.cluster();
-  cluster.frontend(follower_) =
-      std::make_shared<etcd::Frontend>(etcd::Frontend::Options{.calls_max = 4},
-                                       etcd::Frontend::World{.executor = cluster.process(follower_),
-                                                             .node = cluster.node(follower_)});
+  StartFrontend(follower_, {.calls_max = 4});
   const auto admits = [&](const char* range_end) {
     etcd::pb::RangeRequest request;
     request.set_key("a");
