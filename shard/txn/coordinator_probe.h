@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
 
 #include "base/clock.h"
@@ -20,12 +21,19 @@ namespace flotilla {
 
 class CoordinatorProbe {
  public:
+  // The node's transactions below `before` seem abandoned.
+  struct Orphans {
+    NodeId coordinator;
+    kv::TxnId before{UINT64_MAX};
+    // For how long its response has been overdue. The maximum means that it is gone.
+    Duration overdue = Duration::max();
+  };
   // The pointers outlive the probe, and `calls` is stopped before it is destroyed.
   struct World {
     const Clock* clock = nullptr;
     raft::PeerCalls* calls = nullptr;
-    // The node no longer runs its transactions below `before`. It is called on any thread.
-    std::function<void(NodeId, kv::TxnId before)> on_orphans;
+    // It is called on any thread.
+    std::function<void(const Orphans&)> on_orphans;
   };
   CoordinatorProbe(Duration timeout, World world) : timeout_(timeout), world_(std::move(world)) {}
 
@@ -38,6 +46,8 @@ class CoordinatorProbe {
     MonoTime next;
     // Its oldest transaction that has blocked others since the last response.
     kv::TxnId oldest_blocker{UINT64_MAX};
+    // When the first of the consecutive unanswered probes timed out.
+    std::optional<MonoTime> overdue_since = {};
   };
   void OnResponse(NodeId node, const StatusOr<Bytes>& response) ABSL_LOCKS_EXCLUDED(mutex_);
 

@@ -179,6 +179,12 @@ void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun
   request.expires = now + std::chrono::milliseconds(within_ms);
 }
 
+Duration CoordinatorGrace(std::uint64_t now_ms, std::uint64_t valid_until_ms) {
+  // This covers the largest etcd request.
+  const std::uint64_t ordinary_ms = now_ms + kCommitMs + 3 * kCommitMsPerMiB;
+  return std::chrono::milliseconds(valid_until_ms - std::min(valid_until_ms, ordinary_ms)) / 4;
+}
+
 StatusOr<CommitPlan> PlanCommit(const CommitRequest& request, const DirectoryImage& image) {
   ASSIGN_OR_RETURN(const std::vector<Item> items, ItemsOf(request, image));
   Parting parting(request);

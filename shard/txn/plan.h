@@ -56,6 +56,11 @@ struct CommitRequest {
 // coordinator got the timestamp in `request.txn`.
 void SetCommitDeadline(CommitRequest& request, std::size_t bytes, MonoTime begun, MonoTime now);
 
+// A large commit keeps its own coordinator and the links too busy to respond to probes in time.
+// Returns how late a response may be, judging by the time that the commit has left. It is zero for
+// ordinary commits.
+Duration CoordinatorGrace(std::uint64_t now_ms, std::uint64_t valid_until_ms);
+
 // KEYSPACE_NOT_FOUND: it was dropped. BATCH_TOO_LARGE: too many parts.
 StatusOr<CommitPlan> PlanCommit(const CommitRequest& request, const DirectoryImage& image);
 

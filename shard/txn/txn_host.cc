@@ -9,6 +9,7 @@
 #include "base/coding.h"
 #include "base/timestamp.h"
 #include "shard/replica/replica.h"
+#include "shard/txn/plan.h"
 
 namespace flotilla {
 namespace {
@@ -96,19 +97,23 @@ void TxnHost::Hurry(const kv::LockHolder& holder) {
 void TxnHost::Probe(NodeId coordinator, kv::TxnId txn) {
   if (!coordinator) return;
   if (coordinator != world_.router->self()) return probe_.Probe(coordinator, txn);
-  if (const kv::TxnId first = registry_.first_txn(); txn < first) OnOrphans(coordinator, first);
+  if (const kv::TxnId first = registry_.first_txn(); txn < first) OnOrphans({coordinator, first});
 }
 
-void TxnHost::OnOrphans(NodeId coordinator, kv::TxnId before) {
-  world_.control->Post([=, this] { TakeOverFrom(coordinator, before); });
+void TxnHost::OnOrphans(const CoordinatorProbe::Orphans& orphans) {
+  world_.control->Post([=, this] { TakeOver(orphans); });
 }
 
-void TxnHost::TakeOverFrom(NodeId coordinator, kv::TxnId before) {
+void TxnHost::TakeOver(const CoordinatorProbe::Orphans& orphans) {
+  const auto& [coordinator, before, overdue] = orphans;
+  const std::uint64_t wall_ms = MillisecondsOf(world_.store_clock->WallNow());
   lock_watch_.ReleaseLocksOf(coordinator, before);
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
     if (!replica->leads()) continue;
     for (const kv::Obstacle& one : replica->store().locks().Holders(kTakenOverMax)) {
       if (one.holder.coordinator != coordinator || one.holder.txn >= before) continue;
+      const std::uint64_t now_ms = std::max(wall_ms, MillisecondsOf(one.holder.prepared));
+      if (overdue < CoordinatorGrace(now_ms, one.holder.valid_until_ms)) continue;
       registry_.settler().TakeOver(replica->id(), one);
     }
   }

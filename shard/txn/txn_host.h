@@ -69,9 +69,9 @@ class TxnHost {
   void Hurry(const kv::LockHolder& holder);
   void Probe(NodeId coordinator, kv::TxnId txn);
   // Ends the transactions of a silent coordinator in the groups that this node leads.
-  void TakeOverFrom(NodeId coordinator, kv::TxnId before);
+  void TakeOver(const CoordinatorProbe::Orphans& orphans);
   // The same, from any thread.
-  void OnOrphans(NodeId coordinator, kv::TxnId before);
+  void OnOrphans(const CoordinatorProbe::Orphans& orphans);
 
   const World world_;
   CoordinatorProbe probe_;

@@ -57,8 +57,6 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_etcd_stop_test cluster_ops_etcd_list_test
                      cluster_ops_etcd_memory_test
                      PROPERTIES LABELS "cluster;debian")
-# The floods of one can get the other's largest commit aborted: see docs/known-issues.md.
-set_tests_properties(cluster_ops_etcd_memory_test python_client_test PROPERTIES RESOURCE_LOCK floods)
 # These assert on elapsed time, with too little margin for other clusters beside them.
 set_tests_properties(cluster_test nodes_test faults_test cluster_ops_time_test
                      cluster_ops_cold_data_test cluster_ops_lease_test PROPERTIES RUN_SERIAL ON)

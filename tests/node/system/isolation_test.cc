@@ -341,5 +341,26 @@ TEST_F(TransactingByHand, AKeyThatExpiresBeforeTheCommitHasChangedAlsoWhenTheCoo
   }
 }
 
+TEST_F(TransactingByHand, TheCoordinatorOfALargeCommitMayBeSilentForLonger) {
+  MakeTwoShards();
+  const GroupId group = Ask(0, GetCall{.keyspace = keyspace_, .key = "a"}).origin.group;
+  const NodeId silent = world_.IdentityOf((world_.AwaitLeader(-1, group) + 1) % 3);
+  world_.network().DropIf([](const raft::PeerMessage& message) {
+    const auto* const call = std::get_if<raft::Call>(&message.payload);
+    return call != nullptr &&
+           call->method == static_cast<std::uint32_t>(raft::PeerMethod::kOpenTxns);
+  });
+  const auto seconds_until_aborted = [&](std::uint64_t within_ms) {
+    const std::vector<kv::TxnPart> parts{At(keyspace_, "a"), At(keyspace_, "z")};
+    EXPECT_TRUE(Prepare(Begin(0), parts, 0, within_ms, silent).status.ok());
+    const MonoTime begun = world_.loop().now();
+    EXPECT_EQ(Read("a"), "(none)");
+    return (world_.loop().now() - begun) / std::chrono::seconds(1);
+  };
+  EXPECT_EQ(seconds_until_aborted(5'500), 0);
+  world_.RunFor(std::chrono::seconds(5));
+  EXPECT_GE(seconds_until_aborted(17'000), 2);
+}
+
 }  // namespace
 }  // namespace flotilla

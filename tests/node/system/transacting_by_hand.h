@@ -31,10 +31,11 @@ class TransactingByHand : public Transacting {
   }
   // One part with one write; the first of them has the record.
   GatewayAnswer Prepare(const Txn& txn, const std::vector<kv::TxnPart>& parts, std::uint32_t part,
-                        std::uint64_t within_ms) {
+                        std::uint64_t within_ms, NodeId coordinator = {}) {
     kv::TxnPrepare prepare{.anchor = parts[0].first,
                            .part = part,
-                           .valid_until_ms = MillisecondsOf(txn->start()) + within_ms};
+                           .valid_until_ms = MillisecondsOf(txn->start()) + within_ms,
+                           .coordinator = coordinator};
     prepare.writes.push_back({.key = parts[part].first, .value = "1"});
     if (part == 0) prepare.parts = parts;
     return Take(0, txn->id(), parts[part].first, std::move(prepare));
