@@ -1,24 +1,21 @@
 #include "server/etcd/net/arriving_requests.h"
 
-#include <grpc/support/alloc.h>
 #include <grpcpp/impl/codegen/server_callback_handlers.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "server/etcd/api/errors.h"
+#include "server/etcd/api/requests.h"
+#include "server/net/grpc_calls.h"
 
 namespace flotilla::etcd {
 namespace {
 
 constexpr Duration kArrivalCheckPeriod = std::chrono::milliseconds(10);
-
-std::string ConnectionOf(grpc_call* call) {
-  const std::unique_ptr<char, void (*)(void*)> peer(grpc_call_get_peer(call), gpr_free);
-  return peer.get();
-}
 
 grpc::Status ArrivalRefusal() {
   const Status error = ErrorOf(Failure::kTooManyRequests);
@@ -44,7 +41,7 @@ class ArrivingRequests::PendingRead : grpc_completion_queue_functor {
         owner_(owner),
         unary_(unary),
         call_(call),
-        position_(owner->Add(call.call->call())) {
+        position_(owner->Add(call)) {
     functor_run = &OnRead;
     inlineable = 1;
   }
@@ -109,9 +106,15 @@ std::unique_ptr<ArrivingRequests::MethodHandler> ArrivingRequests::Wrap(
   return std::make_unique<Handler>(this, std::move(unary));
 }
 
-ArrivingRequests::Position ArrivingRequests::Add(grpc_call* call) {
+void ArrivingRequests::AddConnection(int descriptor) {
   const MutexLock lock(mutex_);
-  const auto position = entries_.insert(entries_.end(), {.call = call});
+  counters_.Add(descriptor);
+}
+
+ArrivingRequests::Position ArrivingRequests::Add(const MethodHandler::HandlerParameter& call) {
+  const MutexLock lock(mutex_);
+  const auto position =
+      entries_.insert(entries_.end(), {.call = call.call->call(), .context = call.server_context});
   ScheduleCheck();
   return position;
 }
@@ -124,8 +127,37 @@ bool ArrivingRequests::Remove(Position position) {
 }
 
 void ArrivingRequests::ScheduleCheck() {
-  if (entries_.size() <= calls_max_ || std::exchange(check_scheduled_, true)) return;
+  if (entries_.empty() || std::exchange(check_scheduled_, true)) return;
   strand_->After(kArrivalCheckPeriod, [this] { RefuseExcess(); });
+}
+
+std::vector<ArrivingRequests::Entry*> ArrivingRequests::FindExcess(bool is_short) {
+  std::map<std::string, std::vector<Entry*>> by_connection;
+  for (Entry& entry : entries_) {
+    if (!std::exchange(entry.slow, true) || entry.refused) continue;
+    by_connection[ClientAddressOf(*entry.context)].push_back(&entry);
+  }
+  std::vector<Entry*> excess;
+  // A call's rank is the number of older ones on its connection.
+  std::multimap<std::size_t, Entry*> by_rank;
+  for (const auto& [address, calls] : by_connection) {
+    const std::uint64_t received = counters_.BytesFrom(address);
+    for (std::size_t rank = 0; Entry* const entry : calls) {
+      if (entry->calls == 0) entry->received_before = received;
+      entry->calls = std::max(entry->calls, calls.size());
+      // Smaller calls pass it meanwhile.
+      const std::size_t others = is_short ? calls_max_ / 8 : calls_max_;
+      if (received > entry->received_before + (entry->calls + others) * kMessageBytesMax) {
+        excess.push_back(entry);
+      } else if (is_short) {
+        by_rank.emplace(rank++, entry);
+      }
+    }
+  }
+  for (std::size_t kept = 0; const auto& [rank, entry] : by_rank) {
+    if (kept++ >= calls_max_) excess.push_back(entry);
+  }
+  return excess;
 }
 
 void ArrivingRequests::RefuseExcess() {
@@ -135,15 +167,7 @@ void ArrivingRequests::RefuseExcess() {
     const MutexLock lock(mutex_);
     check_scheduled_ = false;
     ScheduleCheck();
-    // A call's rank is the number of older ones on its connection.
-    std::map<std::string, std::size_t> counts;
-    std::multimap<std::size_t, Entry*> by_rank;
-    for (Entry& entry : entries_) {
-      if (!std::exchange(entry.slow, true) || entry.refused || !is_short) continue;
-      by_rank.emplace(counts[ConnectionOf(entry.call)]++, &entry);
-    }
-    for (std::size_t kept = 0; const auto& [rank, entry] : by_rank) {
-      if (kept++ < calls_max_) continue;
+    for (Entry* const entry : FindExcess(is_short)) {
       entry->refused = true;
       grpc_call_ref(entry->call);
       refused.push_back(entry->call);

@@ -68,6 +68,7 @@ void Endpoint::HandOver(int descriptor, std::string_view greeting) {
   world_.on_connection(descriptor);
   const bool tls = BeginsWithTls(greeting);
   if (!IsGrpc(greeting)) return gateway_.Accept(descriptor, tls);
+  arriving_.AddConnection(descriptor);
   const Status accepted = tls && encrypted_ ? encrypted_->Accept(descriptor)
                           : plaintext_      ? plaintext_->Accept(descriptor)
                                             : refuser_->Accept(descriptor);

@@ -53,11 +53,17 @@ class Memory(unittest.TestCase):
         self.node = self.cluster.nodes[0]
         self.kv = pb.KVStub(self.channel())
 
-    def tearDown(self):
+    def is_sanitized(self):
         with open(f"/proc/{self.node.process.pid}/smaps") as maps:
             # A sanitizer maps terabytes, and multiplies the memory in use.
-            sanitized = any(int(x.split()[1]) > 1 << 30 for x in maps if x.startswith("Size:"))
-        for node in () if sanitized else self.cluster.nodes:
+            return any(int(x.split()[1]) > 1 << 30 for x in maps if x.startswith("Size:"))
+
+    def require_memory_monitor(self):
+        if self.is_sanitized():
+            self.skipTest("without jemalloc, a node does not notice that its memory is short")
+
+    def tearDown(self):
+        for node in () if self.is_sanitized() else self.cluster.nodes:
             self.assertLess(node.process_status("VmHWM") >> 10, MEMORY_MIB)
 
     def channel(self, address=None):
@@ -156,6 +162,7 @@ class OneNode(Memory):
         stubs = [pb.KVStub(self.channel()) for _ in range(20)]
         puts = [stub.Put.future(request, timeout=120) for stub in stubs * 4]
         self.assertEqual({put.code() for put in puts}, {grpc.StatusCode.OK})
+        self.require_memory_monitor()
         watches = [self.watch(0, key=b"small", range_end=b"") for _ in range(5)]
         puts = [stub.Put.future(request, timeout=120) for stub in stubs * 40]
         self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
@@ -168,6 +175,7 @@ class OneNode(Memory):
             self.assertTrue(any(one.events[-1].kv.version == 2 for one in watch))
 
     def test_requests_that_never_arrive_whole_end_no_other_call(self):
+        self.require_memory_monitor()
         watch = self.watch(0)
         flood = self.enterContext(socket.create_connection(self.node.etcd.split(":"), 60))
         flood.sendall(PREFACE + frame(4, 0, 0, b""))
@@ -193,6 +201,14 @@ class OneNode(Memory):
         self.kv.Put(pb.PutRequest(key=b"k", value=bytes(1 << 20)), timeout=30)
         self.assertTrue(next(watch).events)
         self.assertGreater(refusals, 0)
+
+    def test_a_request_that_is_far_too_large_ends_no_other_call(self):
+        self.require_memory_monitor()
+        watch = self.watch(0)
+        put = self.channel().unary_unary("/etcdserverpb.KV/Put").future(bytes(600 << 20), 60)
+        self.assertEqual(put.code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
+        self.kv.Put(pb.PutRequest(key=b"k"), timeout=30)
+        self.assertTrue(next(watch).events)
 
     def test_native_reads_wait_for_memory(self):
         calls = self.start_native_reads(30)
