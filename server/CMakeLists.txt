@@ -18,6 +18,7 @@ find_library(FLOTILLA_GNUTLS gnutls REQUIRED)
 add_subdirectory(console)
 add_subdirectory(health)
 
+find_package(ZLIB REQUIRED)
 flotilla_sources(sources FOLDERS * v1/* etcd/net EXCEPT ${api_sources} health/shortages.cc)
 flotilla_library(flotilla_kvd_lib PRECOMPILED node
   SOURCES ${sources}
@@ -25,7 +26,7 @@ flotilla_library(flotilla_kvd_lib PRECOMPILED node
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
     flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}
-    ${FLOTILLA_GNUTLS} flotilla_console_assets flotilla_etcd_api flotilla_health
+    ZLIB::ZLIB ${FLOTILLA_GNUTLS} flotilla_console_assets flotilla_etcd_api flotilla_health
     nlohmann_json::nlohmann_json)
 
 target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")

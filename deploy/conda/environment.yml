@@ -34,6 +34,7 @@ dependencies:
   - rocksdb >=11
   - spdlog >=1.15
   - tomlplusplus
+  - zlib
   - zstd
   # Tests
   - benchmark

@@ -12,7 +12,6 @@ namespace {
 
 constexpr int kHandshakeMs = 10'000;
 constexpr int kClientPingsMsMin = 500;
-constexpr int kReflectionThreadsMax = 4;
 
 }  // namespace
 
@@ -34,14 +33,15 @@ Status Endpoint::Open() {
   grpc::ServerBuilder builder;
   // The last resort: `arriving_` acts first.
   builder.SetResourceQuota(grpc::ResourceQuota()
-                               .SetMaxThreads(kReflectionThreadsMax)
+
                                .Resize(options_.frontend.memory_bytes / 4 * 3));
   builder.SetMaxReceiveMessageSize(kMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
                              kClientPingsMsMin);
   builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kHandshakeMs);
-  services_ = std::make_unique<GrpcServices>(&frontend_, arriving_, builder);
+  services_ =
+      std::make_unique<GrpcServices>(&frontend_, world_.frontend.executor, arriving_, builder);
   if (options_.requires_tls) {
     refuser_ = std::make_unique<PlaintextRefuser>(grpc::Status(
         grpc::StatusCode::FAILED_PRECONDITION, "flotilla: this address needs TLS: use https"));

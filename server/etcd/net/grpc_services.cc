@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "server/etcd/api/errors.h"
+#include "server/etcd/api/requests.h"
+#include "server/etcd/net/decompress.h"
 #include "server/net/grpc_calls.h"
 #include "server/net/pending_connections.h"
 
@@ -17,6 +19,9 @@ namespace flotilla::etcd {
 namespace {
 
 using Serialization = grpc::SerializationTraits<Message>;
+
+// A unary request that expands to more is decompressed on a separate thread.
+constexpr std::size_t kInlineExpansionBytesMax = 32 << 10;
 
 grpc::Status ToGrpcStatus(const Status& status) {
   return {static_cast<grpc::StatusCode>(status.code()), std::string(MessageOf(status))};
@@ -29,13 +34,12 @@ std::optional<std::string> MetadataValue(const grpc::CallbackServerContext& cont
   return std::string(found->second.data(), found->second.size());
 }
 
-// Frees the bytes. Null if they are malformed.
-std::unique_ptr<Message> ParseRequest(const MethodInfo& method, grpc::ByteBuffer& bytes) {
+// Frees the bytes, unless they cannot be decompressed.
+StatusOr<std::unique_ptr<Message>> ParseRequest(const MethodInfo& method, grpc::ByteBuffer& bytes,
+                                                std::size_t expanded_bytes_max) {
+  RETURN_IF_ERROR(DecompressRequest(bytes, expanded_bytes_max));
   std::unique_ptr<Message> request(method.request->New());
-  return Serialization::Deserialize(&bytes, request.get()).ok() ? std::move(request) : nullptr;
-}
-
-Status MalformedRequest() {
+  if (Serialization::Deserialize(&bytes, request.get()).ok()) return request;
   return ErrorOf(absl::StatusCode::kInternal, "flotilla: the request is not a valid message");
 }
 
@@ -126,8 +130,8 @@ class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {
   }
   void OnReadDone(bool ok) override {
     if (!ok) return OnRead(nullptr);
-    std::unique_ptr<Message> request = ParseRequest(*method_, request_);
-    request != nullptr ? OnRead(std::move(request)) : Abort(MalformedRequest());
+    auto request = ParseRequest(*method_, request_, kMessageBytesMax);
+    request.ok() ? OnRead(*std::move(request)) : Abort(request.status());
   }
   void OnWriteDone(bool ok) override {
     response_.Clear();
@@ -149,13 +153,13 @@ class StreamGrpcCall final : public GrpcCall<grpc::ServerGenericBidiReactor> {
 // It registers its methods as generated code does.
 class UnaryService final : public grpc::Service {
  public:
-  UnaryService(Frontend* frontend, ArrivingRequests& arriving) {
+  UnaryService(Frontend* frontend, Strand* inflater, ArrivingRequests& arriving) {
     using Handler = grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>;
     int index = 0;
     for (const MethodInfo& method : AllMethods()) {
       if (method.streams()) continue;
       std::unique_ptr<grpc::internal::MethodHandler> handler =
-          std::make_unique<Handler>(std::bind_front(&Serve, frontend, &method));
+          std::make_unique<Handler>(std::bind_front(&Serve, frontend, inflater, &method));
       auto type = grpc::internal::RpcMethod::NORMAL_RPC;
       if (method.request == &pb::PutRequest::default_instance() ||
           method.request == &pb::TxnRequest::default_instance()) {
@@ -168,16 +172,23 @@ class UnaryService final : public grpc::Service {
   }
 
  private:
-  static grpc::ServerUnaryReactor* Serve(Frontend* frontend, const MethodInfo* method,
+  static grpc::ServerUnaryReactor* Serve(Frontend* frontend, Strand* inflater,
+                                         const MethodInfo* method,
                                          grpc::CallbackServerContext* context,
                                          const grpc::ByteBuffer* bytes,
                                          grpc::ByteBuffer* response) {
     const auto call = std::make_shared<UnaryGrpcCall>(context, response);
     // gRPC would keep its buffer until the end of the call, but never reads it again.
-    if (auto request = ParseRequest(*method, const_cast<grpc::ByteBuffer&>(*bytes))) {
-      call->Begin(*frontend, method, std::move(request));
+    auto* const buffer = const_cast<grpc::ByteBuffer*>(bytes);
+    const auto begin = [=](StatusOr<std::unique_ptr<Message>> request) {
+      request.ok() ? call->Begin(*frontend, method, *std::move(request))
+                   : call->Refuse(request.status());
+    };
+    auto request = ParseRequest(*method, *buffer, kInlineExpansionBytesMax);
+    if (absl::IsResourceExhausted(request.status())) {
+      inflater->Post([=] { begin(ParseRequest(*method, *buffer, kMessageBytesMax)); });
     } else {
-      call->Refuse(MalformedRequest());
+      begin(std::move(request));
     }
     return call.get();
   }
@@ -185,10 +196,12 @@ class UnaryService final : public grpc::Service {
 
 class GenericService final : public grpc::CallbackGenericService {
  public:
-  explicit GenericService(Frontend* frontend) : frontend_(frontend) {}
+  GenericService(Frontend* frontend, StandardServices* standard)
+      : frontend_(frontend), standard_(standard) {}
 
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override {
+    if (auto* const relay = standard_->Serve(context->method())) return relay;
     const std::span<const MethodInfo> all = AllMethods();
     const auto found = std::ranges::find(all, context->method(), &MethodInfo::grpc_path);
     const MethodInfo* const method = found != all.end() && found->streams() ? &*found : nullptr;
@@ -203,14 +216,18 @@ class GenericService final : public grpc::CallbackGenericService {
 
  private:
   Frontend* const frontend_;
+  StandardServices* const standard_;
 };
 
 }  // namespace
 
-GrpcServices::GrpcServices(Frontend* frontend, ArrivingRequests& arriving,
+GrpcServices::GrpcServices(Frontend* frontend, Executor* executor, ArrivingRequests& arriving,
                            grpc::ServerBuilder& builder)
-    : unary_(std::make_unique<UnaryService>(frontend, arriving)),
-      others_(std::make_unique<GenericService>(frontend)) {
+    : inflater_(executor->NewThreadStrand("etcd inflate")),
+      unary_(std::make_unique<UnaryService>(frontend, inflater_.get(), arriving)),
+      standard_(builder, std::make_unique<UnaryService>(frontend, inflater_.get(), arriving)),
+      others_(std::make_unique<GenericService>(frontend, &standard_)) {
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
   builder.RegisterService(unary_.get());
   builder.RegisterCallbackGenericService(others_.get());
 }

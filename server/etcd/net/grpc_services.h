@@ -8,15 +8,19 @@
 
 #include "server/etcd/api/frontend.h"
 #include "server/etcd/net/arriving_requests.h"
+#include "server/etcd/net/standard_services.h"
 
 namespace flotilla::etcd {
 
 class GrpcServices {
  public:
-  GrpcServices(Frontend* frontend, ArrivingRequests& arriving, grpc::ServerBuilder& builder);
+  GrpcServices(Frontend* frontend, Executor* executor, ArrivingRequests& arriving,
+               grpc::ServerBuilder& builder);
 
  private:
+  std::unique_ptr<Strand> inflater_;
   std::unique_ptr<grpc::Service> unary_;
+  StandardServices standard_;
   // Streams, and the methods that are not served.
   std::unique_ptr<grpc::CallbackGenericService> others_;
 };

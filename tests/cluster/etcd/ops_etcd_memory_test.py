@@ -210,6 +210,29 @@ class OneNode(Memory):
         self.kv.Put(pb.PutRequest(key=b"k"), timeout=30)
         self.assertTrue(next(watch).events)
 
+    def test_compressed_requests_expand_within_a_bound(self):
+        for compression in grpc.Compression.Gzip, grpc.Compression.Deflate:
+            for value in bytes(1000), bytes(1 << 20):
+                self.kv.Put(pb.PutRequest(key=b"k", value=value), 30, compression=compression)
+                self.assertEqual(self.kv.Range(pb.RangeRequest(key=b"k"), 30).kvs[0].value, value)
+        channel = self.channel()
+
+        def call(method, *requests):
+            return channel.stream_stream(method)(iter(requests), 60, compression=compression)
+
+        for method, mib in ("KV/Put", 600), ("Watch/Watch", 3):
+            self.assertEqual(call(f"/etcdserverpb.{method}", bytes(mib << 20)).code(),
+                             grpc.StatusCode.RESOURCE_EXHAUSTED)
+        # gRPC compresses only what gets smaller, as this unknown field does.
+        padding = b"\x7a\x64" + bytes(100)
+        health = "/grpc.health.v1.Health/"
+        self.assertEqual(list(call(health + "Check", padding)), [b"\x08\x01"])
+        self.assertEqual(next(call(health + "Watch", padding)), b"\x08\x01")
+        self.assertEqual(next(call(health + "Watch", b"\x0a\x01x")), b"\x08\x03")
+        lists = call("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+                     *(2 * [b"\x3a\0" + padding]))
+        self.assertEqual([b"etcdserverpb." in one for one in lists], [True, True])
+
     def test_native_reads_wait_for_memory(self):
         calls = self.start_native_reads(30)
         self.assertLess(sum(self.native("KV/Get", {"key": b"small"})), 100)
