@@ -32,9 +32,7 @@ Status Endpoint::Open() {
   ASSIGN_OR_RETURN(listener_, Listener::Open(options_.address, "--etcd-listen", world_.logger));
   grpc::ServerBuilder builder;
   // The last resort: `arriving_` acts first.
-  builder.SetResourceQuota(grpc::ResourceQuota()
-
-                               .Resize(options_.frontend.memory_bytes / 4 * 3));
+  builder.SetResourceQuota(grpc::ResourceQuota().Resize(options_.frontend.memory_bytes / 4 * 3));
   builder.SetMaxReceiveMessageSize(kMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
