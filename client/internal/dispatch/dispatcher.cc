@@ -43,7 +43,7 @@ void RefuseCall(Call& call, Reason reason, const std::string& message) {
   RunCallback(call);
 }
 
-Status CallExpiryError(const Call& call, const Routes& routes) {
+Status CallExpiryError(const Call& call, const Routes& routes, bool wait_for_ready) {
   if (call.connection != nullptr && ReasonOf(call.last_error) != Reason::kNoQuorum) {
     return Error(Reason::kDeadlineExceeded,
                  fmt::format("{} did not respond before the deadline", call.connection->address));
@@ -55,6 +55,7 @@ Status CallExpiryError(const Call& call, const Routes& routes) {
                              MessageOf(call.last_error), call.attempts),
                  MetadataOf(call.last_error));
   }
+  if (!wait_for_ready && routes.AnyOnlySilent()) return routes.Unreachable();
   return Error(Reason::kDeadlineExceeded,
                fmt::format("the deadline passed before the request was sent ({})",
                            MessageOf(routes.Unreachable())));
@@ -285,7 +286,7 @@ void Dispatcher::ExpireCalls(MonoTime now) {
       if (call->is_write) call->perhaps = true;
       if (connection->last_heard <= call->sent) connection->calls_timed_out = true;
     }
-    FailCall(call, CallExpiryError(*call, routes_));
+    FailCall(call, CallExpiryError(*call, routes_, options_.wait_for_ready));
   }
   if (check_again) alarm_.RingBy(now + Deadlines::kBucket, now);
   const MonoTime next = calls_.NextDeadline();
@@ -304,9 +305,8 @@ void Dispatcher::ExpireConnections(MonoTime now) {
       pool_.Remove(*connection);
       continue;
     }
-    const bool was_up = connection->state == PooledConnection::State::kUp;
     FailConnection(*connection, error);
-    if (was_up) routes_.WasOnlySilent(connection->address);
+    routes_.WasOnlySilent(connection->address);
   }
   if (timeouts.needs_alternative) Redial(now, /*untried=*/true);
 }

@@ -63,8 +63,8 @@ class Routes {
 
   // A connection to it failed or fell silent: while others work it is not asked until Worked().
   void Failed(const std::string& address, const Status& error, MonoTime now);
-  // Marks the last failure as mere silence of a working connection, which a node that waits for a
-  // leader causes too. AnyOnlySilent() is true until that node has been tried again.
+  // Marks the last failure as mere silence, which a node that is busy or waits for a leader causes
+  // too. AnyOnlySilent() is true until that node has been tried again.
   void WasOnlySilent(const std::string& address);
   bool AnyOnlySilent() const { return std::ranges::any_of(places_, &Place::only_silent); }
   // It answers, but can do nothing now: others are preferred until it has rested.

@@ -489,7 +489,10 @@ void Transactor::CheckLanes(MonoTime now) {
   const TxnLane* ran_out = nullptr;
   for (const auto& [address, lane] : lanes_) {
     if (lane->state == TxnLane::State::kConnecting) {
-      const MonoTime due = lane->heard + options_.connection_timeout;
+      MonoTime due = lane->heard + options_.connection_timeout;
+      // Nothing would be tried after this node, so it gets most of the time of its calls.
+      if (!options_.wait_for_ready && !routes_.AnyBut(address, now))
+        due = std::max(due, lane->heard + options_.timeout * 3 / 4);
       if (due <= now) {
         silent.push_back(lane);
       } else {

@@ -113,6 +113,21 @@ class Status(Reporting):
         self.assertIn(status.returncode, (0, UNHEALTHY), status.stderr)
         self.assertTrue(json.loads(status.stdout)["nodes"][0]["reachable"])
 
+    def test_a_node_that_is_slow_to_connect_gets_the_whole_timeout(self):
+        self.form(1)
+        self.nodes[0].send(signal.SIGSTOP)
+        self.addCleanup(self.nodes[0].send, signal.SIGCONT)
+        late = self.kvctl("put", "k", "v", "--timeout", "1500ms", check=False)
+        self.assertRegex(late.stderr, "^error: no connection to")
+        for words in ["put", "k", "v"], ["txn"]:
+            self.nodes[0].send(signal.SIGSTOP)
+            resume = threading.Timer(2, self.nodes[0].send, [signal.SIGCONT])
+            resume.start()
+            self.addCleanup(resume.join)
+            harness.run(harness.program("kvctl"), "--endpoints", self.endpoints(), *words,
+                        "--timeout", "30s", input="put t v\ncommit\n")
+        self.assertEqual(self.rows(), {"k": "v", "t": "v"})
+
     def test_a_replica_that_does_not_advance_is_shown(self):
         self.form(3, env=lambda node: {"LD_PRELOAD": str(harness.library("disk_faults")),
                                        "DISK_HANGS": str(node.directory / "hangs")})
