@@ -7,6 +7,7 @@
 #include "base/planted.h"
 #include "base/stable_hash.h"
 #include "base/timestamp.h"
+#include "kv/format/index_rows.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/version_codec.h"
 #include "kv/mvcc/page_builder.h"
@@ -30,11 +31,10 @@ void AddToDigest(std::string_view key, std::string_view row, const DigestRequest
   if (request.list_rows) page.rows.push_back({.key = std::string(key), .digest = digest});
 }
 
-}  // namespace
-
-StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& range,
-                                    const DigestRequest& request) {
-  DigestPage page;
+// Calls `visit(key, timestamp, version)` for the versions of one page that count.
+template <class Visit>
+Status VisitVersions(VersionIterator& rows, const ShardRange& range, const DigestRequest& request,
+                     DigestPage& page, Visit visit) {
   VisibleRows keys(rows);
   for (rows.Seek(std::max(request.start, range.start)); IsBeforeEnd(rows, request);) {
     std::string_view key;
@@ -53,8 +53,7 @@ StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& ran
     const bool expiry = version.tombstone && version.expires_at_ms != 0;
     if (recent ? !expiry || Planted(Plant::kVerifyCountsExpiries)
                : version.Exists(MillisecondsOf(request.horizon))) {
-      RETURN_IF_ERROR(rows.ReadValue(version));
-      AddToDigest(rows.key().ToStringView(), rows.stored(), request, page);
+      RETURN_IF_ERROR(visit(key, timestamp, version));
     }
     page.bytes_read += rows.key().size() + rows.stored().size();
     if (recent) {
@@ -63,6 +62,57 @@ StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& ran
       keys.NextKey();
     }
   }
+  return absl::OkStatus();
+}
+
+std::uint64_t DigestOfHead(const VersionIterator& rows, const VersionView& version) {
+  return StableHash(VersionHeader(version.tombstone ? kTombstoneVersion : kPutVersion,
+                                  version.expires_at_ms, version.transaction, version.metadata),
+                    StableHash(rows.key().ToStringView(), version.value_bytes));
+}
+
+Status IndexMismatch() {
+  return Error(Reason::kDataDamaged, "the version index does not match the stored versions");
+}
+
+Status CheckChangeRow(rocksdb::Iterator& changes, std::string_view key, Timestamp at) {
+  const std::string row_key = IndexLogKey(IndexLog::kChanges, at, key);
+  changes.Seek(row_key);
+  return changes.Valid() && changes.key() == row_key ? Status() : IndexMismatch();
+}
+
+// `digest` is the sum of what the heads of the request's whole span should have.
+Status CheckHeads(VersionIterator& heads, const ShardRange& range, DigestRequest request,
+                  std::uint64_t digest) {
+  request.bytes_max = UINT64_MAX;
+  DigestPage unused;
+  const auto subtract = [&](std::string_view, Timestamp, const VersionView& version) {
+    digest -= DigestOfHead(heads, version);
+    return Status();
+  };
+  RETURN_IF_ERROR(VisitVersions(heads, range, request, unused, subtract));
+  return digest == 0 ? Status() : IndexMismatch();
+}
+
+}  // namespace
+
+StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const std::optional<IndexRows>& index,
+                                    const ShardRange& range, const DigestRequest& request) {
+  DigestPage page;
+  std::uint64_t heads = 0;
+  const auto add = [&](std::string_view key, Timestamp at, VersionView& version) -> Status {
+    if (index) heads += DigestOfHead(rows, version);
+    if (index && at > request.horizon) RETURN_IF_ERROR(CheckChangeRow(*index->changes, key, at));
+    RETURN_IF_ERROR(rows.ReadValue(version));
+    AddToDigest(rows.key().ToStringView(), rows.stored(), request, page);
+    return absl::OkStatus();
+  };
+  RETURN_IF_ERROR(VisitVersions(rows, range, request, page, add));
+  if (!index) return page;
+  DigestRequest span = request;
+  if (!page.resume.empty()) span.end = page.resume;
+  if (span.end.empty()) span.end = kKeysEnd;
+  RETURN_IF_ERROR(CheckHeads(*index->heads, range, std::move(span), heads));
   return page;
 }
 

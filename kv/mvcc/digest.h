@@ -9,6 +9,9 @@
 
 #include <rocksdb/iterator.h>
 
+#include <memory>
+#include <optional>
+
 #include "base/status.h"
 #include "kv/engine/version_iterator.h"
 #include "kv/types/captures.h"
@@ -16,10 +19,17 @@
 
 namespace flotilla::kv {
 
-// Ignores versions outside `range`, which splits and interrupted merges leave behind. The caller
-// checks the iterator's status.
-StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const ShardRange& range,
-                                    const DigestRequest& request);
+// Iterators on a complete version index, which were opened together with that on the versions.
+struct IndexRows {
+  std::unique_ptr<VersionIterator> heads;
+  std::unique_ptr<rocksdb::Iterator> changes;
+};
+
+// Ignores versions outside `range`, which splits and interrupted merges leave behind. DATA_DAMAGED
+// if the index has other heads than these versions, or lacks one of their change rows. The caller
+// checks the status of the iterators.
+StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const std::optional<IndexRows>& index,
+                                    const ShardRange& range, const DigestRequest& request);
 // Covers every row.
 DigestPage DigestLocks(rocksdb::Iterator& rows, const DigestRequest& request);
 

@@ -63,6 +63,9 @@ std::unique_ptr<CaptureTable::View> CaptureTable::TakeView(raft::Index index) co
   options.fill_cache = false;
   view->versions = database.IterateVersions(options);
   view->locks = database.Iterate(options, database.locks());
+  if (database.indexed_since()) {
+    view->index = {database.IterateHeads(options), database.Iterate(options, database.index())};
+  }
   return view;
 }
 
@@ -88,8 +91,12 @@ StatusOr<DigestPage> CaptureTable::Digest(CaptureId id, const DigestRequest& req
   rocksdb::Iterator& rows = locks ? *view->locks : *view->versions;
   if (Planted(Plant::kVerifyReadsLatest)) rows.Refresh().PermitUncheckedError();
   StatusOr<DigestPage> page =
-      locks ? DigestLocks(rows, request) : DigestVersions(*view->versions, view->range, request);
-  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(rows.status(), engine_.path())));
+      locks ? DigestLocks(rows, request)
+            : DigestVersions(*view->versions, view->index, view->range, request);
+  rocksdb::Status read = rows.status();
+  if (read.ok() && view->index) read = view->index->heads->status();
+  if (read.ok() && view->index) read = view->index->changes->status();
+  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, engine_.path())));
   if (!page.ok()) return Annotate(page.status(), engine_.path());
   return page;
 }

@@ -1,6 +1,6 @@
 // CaptureTable: the captures of one store (kv/types/captures.h).
 //
-// A capture is a pair of open iterators. A RocksDB snapshot would not do, because the compaction
+// A capture is a set of open iterators. A RocksDB snapshot would not do, because the compaction
 // filter and the deletion of files after a split both ignore snapshots.
 //
 // The iterators are used and destroyed only with the engine's mutex held, and Clear() precedes
@@ -18,6 +18,7 @@
 #include "kv/apply/applied_state.h"
 #include "kv/apply/applier.h"
 #include "kv/engine/engine.h"
+#include "kv/mvcc/digest.h"
 #include "kv/mvcc/safe_point.h"
 #include "kv/types/captures.h"
 
@@ -47,6 +48,7 @@ class CaptureTable final : public Captures {
     ShardRange range;
     std::unique_ptr<VersionIterator> versions;
     std::unique_ptr<rocksdb::Iterator> locks;
+    std::optional<IndexRows> index;
   };
 
   std::unique_ptr<View> TakeView(raft::Index index) const;

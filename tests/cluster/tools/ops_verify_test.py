@@ -144,6 +144,17 @@ class Manual(VerifyCase):
         self.wait_until_healthy()
         self.assertEqual(set(self.rows().values()), {"v"})
 
+    def test_an_index_that_contradicts_its_versions(self):
+        self.form(1)
+        self.kvctl("keyspace", "create", "objects", "--revisions")
+        self.fill("objects", 300)
+        keyspace = next(one for one in self.json("keyspace", "list")["keyspaces"]
+                        if one["name"] == "objects")
+        node = self.flush_and_stop(1, "3")
+        self.alter(node, "3", keyspace["id"], "key0100")
+        self.restart(node)
+        self.assertRegex(self.verify("--shard", "3", code=DIFFERS).stdout, "corrupt.*version index")
+
 
 class Automatic(VerifyCase):
     FLAGS = ("--verify-interval", "2s")

@@ -99,6 +99,20 @@ class IndexedMachine : public Machine {
     }
     return all;
   }
+  Status Verify(std::uint64_t page_bytes) {
+    const CaptureId id(1);
+    Captures& captures = store().captures();
+    captures.Expect(id);
+    const absl::Cleanup release = [&] { captures.Release(id); };
+    Control(kParent, Capture{id});
+    const CaptureSummary summary = captures.Summary(id).value().value_or(CaptureSummary());
+    DigestRequest request{.horizon = summary.safe_point, .bytes_max = page_bytes};
+    do {
+      ASSIGN_OR_RETURN(const DigestPage page, captures.Digest(id, request));
+      request.start = page.resume;
+    } while (!request.start.empty());
+    return absl::OkStatus();
+  }
   // The disk calls of a read on empty caches.
   template <class Read>
   std::uint64_t ColdCallsOf(Read read) {
@@ -186,6 +200,7 @@ TEST(VersionIndex, ReadsAgreeWithThoseOfTheVersions) {
         times.push_back(machine->Apply(ops, splits ? kChild : kParent));
         if (splits) machine->MergeBack();
         if (step == 200) times = {machine->Collect()};
+        if (step % 20 == 0) ASSERT_EQ(machine->Verify(100 * seed), Status()) << step;
       }
       if (step % 90 == 89) indexed.Restart();
       for (int slice = 0; step > 40 && slice < 8; ++slice) indexed.store().IndexSlice();
