@@ -25,11 +25,13 @@ void ClusterWatch::Begin(MonoTime now) {
   began_ = now;
   heard_.clear();
   led_.clear();
+  followed_.clear();
   watched_.clear();
 }
 
 void ClusterWatch::Note(NodeId node, NodeStats stats, MonoTime now) {
   if (!stats.same) {
+    followed_[node] = std::move(stats.follows);
     // It leads these, and no others any more.
     std::map<GroupId, Led> said;
     for (ShardStats& shard : stats.leads) {
@@ -48,8 +50,8 @@ void ClusterWatch::Note(NodeId node, NodeStats stats, MonoTime now) {
   heard_[node] = now;
 }
 
-bool ClusterWatch::Fresh(const Led& led, MonoTime now) const {
-  const auto heard = heard_.find(led.by);
+bool ClusterWatch::Fresh(NodeId node, MonoTime now) const {
+  const auto heard = heard_.find(node);
   return heard != heard_.end() && now - heard->second <= kSuspectAfter;
 }
 
@@ -86,7 +88,7 @@ ClusterView ClusterWatch::View(const DirectoryImage& image, const std::set<NodeI
     ShardView& shard = view.shards.emplace_back();
     shard.descriptor = descriptor;
     const auto led = led_.find(group);
-    if (led != led_.end() && Fresh(led->second, now)) {
+    if (led != led_.end() && Fresh(led->second.by, now)) {
       const ShardStats& stats = led->second.stats;
       shard.leader = led->second.by;
       shard.behind = stats.behind;
@@ -105,7 +107,12 @@ ClusterView ClusterWatch::View(const DirectoryImage& image, const std::set<NodeI
   return view;
 }
 
-std::vector<ShardSurvey> ClusterWatch::Survey(const DirectoryImage& image) const {
+std::vector<ShardSurvey> ClusterWatch::Survey(const DirectoryImage& image, MonoTime now) const {
+  std::map<GroupId, double> follower_reads;
+  for (const auto& [node, shards] : followed_) {
+    if (!Fresh(node, now)) continue;
+    for (const ShardStats& shard : shards) follower_reads[shard.group] += shard.reads_per_s;
+  }
   std::vector<ShardSurvey> survey;
   for (const auto& [group, descriptor] : image.shards()) {
     ShardSurvey& one = survey.emplace_back();
@@ -115,7 +122,7 @@ std::vector<ShardSurvey> ClusterWatch::Survey(const DirectoryImage& image) const
     one.leader = led->second.by;
     one.bytes = led->second.stats.bytes;
     one.keys = led->second.stats.keys;
-    one.reads_per_s = led->second.stats.reads_per_s;
+    one.reads_per_s = led->second.stats.reads_per_s + follower_reads[group];
     one.writes_per_s = led->second.stats.writes_per_s;
   }
   return survey;

@@ -35,7 +35,7 @@ class ClusterWatch {
   // `registered`: the cluster's nodes; others are on their way out, or have gone.
   ClusterView View(const DirectoryImage& image, const std::set<NodeId>& registered,
                    const gossip::GossipView& gossip, MonoTime now);
-  std::vector<ShardSurvey> Survey(const DirectoryImage& image) const;
+  std::vector<ShardSurvey> Survey(const DirectoryImage& image, MonoTime now) const;
 
  private:
   struct Watched {
@@ -52,13 +52,14 @@ class ClusterWatch {
 
   // `member`: null when gossip has not heard of it.
   NodeView ViewOf(const NodeRecord& record, const gossip::Member* member, MonoTime now) const;
-  // What its leader said of it still counts.
-  bool Fresh(const Led& led, MonoTime now) const;
+  // Whether the node's last report still counts.
+  bool Fresh(NodeId node, MonoTime now) const;
 
   MonoTime began_{};
   bool news_ = true;
   std::map<NodeId, MonoTime> heard_;
   std::map<GroupId, Led> led_;
+  std::map<NodeId, std::vector<ShardStats>> followed_;
   std::map<GroupId, Watched> watched_;
 };
 

@@ -68,12 +68,12 @@ void ControlPlane::HandlePeerCalls() {
                          world_.scope->strand().Post(std::move(note));
                        });
   // A node that has just ceased to lead responds too, because it knows more than its successor.
-  world_.calls->Handle(raft::PeerMethod::kSurvey,
-                       [this](NodeId, std::uint64_t, const Bytes&, Reply reply) {
-                         world_.scope->strand().Post([this, reply = std::move(reply)]() mutable {
-                           reply(Bytes(EncodeSurvey(cluster_.Survey(*world_.directory->image()))));
-                         });
-                       });
+  world_.calls->Handle(raft::PeerMethod::kSurvey, [this](NodeId, std::uint64_t, const Bytes&,
+                                                         Reply reply) {
+    world_.scope->strand().Post([this, reply = std::move(reply)]() mutable {
+      reply(Bytes(EncodeSurvey(cluster_.Survey(*world_.directory->image(), world_.clock->Now()))));
+    });
+  });
   world_.calls->Handle(
       raft::PeerMethod::kPlan, [this](NodeId, std::uint64_t, const Bytes& body, Reply reply) {
         std::uint64_t draining = 0;
@@ -138,7 +138,7 @@ bool ControlPlane::BalancerIsDue() {
 void ControlPlane::Survey(MonoTime deadline, Done done) {
   if (leads()) {
     DirectoryAnswer answer;
-    answer.shards = cluster_.Survey(*world_.directory->image());
+    answer.shards = cluster_.Survey(*world_.directory->image(), world_.clock->Now());
     done(std::move(answer));
     return;
   }

@@ -48,7 +48,8 @@ void LoadReporter::ReportShards() {
   const NodeId leader = world_.replicas->LeaderOf(kDirectoryGroup);
   if (!leader) return;
   stats.same = std::exchange(last_receiver_, leader) == leader &&
-               stats.leads == last_report_.leads && ++unchanged_reports_ < kFullReportEvery;
+               stats.leads == last_report_.leads && stats.follows == last_report_.follows &&
+               ++unchanged_reports_ < kFullReportEvery;
   world_.calls->Notify(leader, raft::PeerMethod::kNodeStats, 0, Bytes(EncodeNodeStats(stats)));
   if (stats.same) return;
   unchanged_reports_ = 0;

@@ -57,8 +57,14 @@ void LoadSampler::Sample(Duration elapsed) {
 NodeStats LoadSampler::LeaderStats() const {
   NodeStats stats;
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {
-    if (replica->id() == kDirectoryGroup || !replica->serving_leader()) continue;
+    if (replica->id() == kDirectoryGroup) continue;
     const auto sampled = shards_.find(replica->id());
+    if (!replica->serving_leader()) {
+      if (sampled == shards_.end() || sampled->second.reads_per_s == 0) continue;
+      stats.follows.emplace_back().group = replica->id();
+      stats.follows.back().reads_per_s = sampled->second.reads_per_s;
+      continue;
+    }
     ShardStats& shard = stats.leads.emplace_back();
     if (sampled != shards_.end()) shard = sampled->second;
     shard.group = replica->id();

@@ -46,7 +46,8 @@ class LoadSampler {
   int samples() const { return samples_; }
   // The totals of the last sample.
   const gossip::LoadReport& node_load() const { return node_load_; }
-  // The shards that this node leads now. One that is newer than the last sample has no figures.
+  // The shards that this node leads or reads from now. One that is newer than the last sample has
+  // no figures.
   NodeStats LeaderStats() const;
 
   // Looks up the sizes of the replicas' stores, then calls `done`, which may be null. Does neither

@@ -47,6 +47,7 @@ std::string EncodeNodeStats(const NodeStats& stats) {
     one.set_written_bytes_per_second(shard.write_load.bytes_per_s);
     one.set_apply_share(shard.write_load.apply_share);
   }
+  for (const ShardStats& shard : stats.follows) WriteShardLoad(shard, *out.add_followed());
   return out.SerializeAsString();
 }
 
@@ -62,6 +63,8 @@ StatusOr<NodeStats> DecodeNodeStats(std::string_view body) {
   internal::NodeStatsReport in;
   NodeStats stats;
   if (!ParseMessage(body, in) ||
+      !ReadRepeated(in.followed(), in.unchanged() ? 0 : kReportedShardsMax, stats.follows,
+                    ReadShardLoad<ShardStats>) ||
       !ReadRepeated(in.shards(), in.unchanged() ? 0 : kReportedShardsMax, stats.leads, read)) {
     return Error(Reason::kBadRequest, "a node sent a malformed report of its shards");
   }

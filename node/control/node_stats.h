@@ -32,6 +32,8 @@ struct NodeStats {
   // Nothing has changed since the last report, and nothing follows.
   bool same = false;
   std::vector<ShardStats> leads;
+  // Only the read rates, of the shards whose reads it serves as a follower.
+  std::vector<ShardStats> follows = {};
 };
 
 std::string EncodeNodeStats(const NodeStats& stats);

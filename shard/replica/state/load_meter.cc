@@ -22,17 +22,20 @@ constexpr double kNothing = 0.01;
 }  // namespace
 
 void LoadMeter::Count(const std::vector<Ticket>& tickets) {
+  std::uint64_t requests = 0;
   std::uint64_t writes = 0;
   std::uint64_t bytes = 0;
   for (const Ticket& ticket : tickets) {
+    // The follower that asks counts its reads.
+    if (std::holds_alternative<SnapshotIndexCall>(ticket.request().call)) continue;
+    ++requests;
     if (!ticket.is_write()) continue;
     ++writes;
     bytes += ticket.command().size();
   }
   new_bytes_ += bytes;
-  const std::uint64_t before =
-      writes_.fetch_add(writes) + reads_.fetch_add(tickets.size() - writes);
-  if (before / kEvery == (before + tickets.size()) / kEvery) return;
+  const std::uint64_t before = writes_.fetch_add(writes) + reads_.fetch_add(requests - writes);
+  if (before / kEvery == (before + requests) / kEvery) return;
   std::string key = LoadSampleKeyOf(tickets[before % tickets.size()].request());
   if (key.empty()) return;
   std::lock_guard lock(mutex_);

@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import os
 import signal
+import time
 import unittest
 
 import grpc
@@ -63,6 +64,23 @@ class Lists(unittest.TestCase):
             self.assertEqual(self.range(count_only=True).count, KEYS - deleted)
             self.kv().DeleteRange(pb.DeleteRangeRequest(key=key_of(KEYS - 1 - first)), timeout=30)
             start = page.kvs[-1].key + b"\0"
+
+    def test_the_list_of_shards_counts_the_reads_of_followers_once(self):
+        def shard():
+            return self.cluster.json("shard", "list", "--keyspace", "etcd")["shards"][0]
+
+        leader = harness.wait_for("a leader", lambda: int(shard().get("leader_id", 0)))
+        stubs = [self.kv() for _ in self.cluster.nodes]
+        follower = next(one for one in stubs if one.Range(
+            pb.RangeRequest(key=b"k"), timeout=30).header.member_id != leader)
+        reads, began = 0, time.monotonic()
+        while time.monotonic() < began + 10:
+            # Only the first of these asks the leader.
+            for revision in 0, self.filled:
+                follower.Range(pb.RangeRequest(key=key_of(0), revision=revision), timeout=30)
+                reads += 1
+            time.sleep(max(0, began + reads / 40 - time.monotonic()))
+        self.assertAlmostEqual(shard()["reads_per_second"], reads / 10, delta=12)
 
     def test_a_stream_has_the_response_of_a_range_in_chunks(self):
         self.assertEqual([one.value for one in self.range().kvs],
