@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/coding.h"
+
 namespace flotilla::raft {
 namespace {
 
@@ -14,6 +16,12 @@ Status Malformed(std::string_view what) {
 
 void SetBytes(std::string* field, std::string_view bytes) {
   field->assign(bytes.data(), bytes.size());
+}
+
+// Begins a length-delimited field of Protocol Buffers.
+void AppendFieldHeader(std::string& out, std::uint64_t number, std::size_t bytes) {
+  AppendVarint(out, number << 3 | 2);
+  AppendVarint(out, bytes);
 }
 
 struct BodyEncoder {
@@ -261,6 +269,23 @@ std::string EncodeMessages(const std::vector<PeerMessage>& messages) {
   internal::PeerBatch batch;
   for (const PeerMessage& message : messages) AddToBatch(message, batch);
   return batch.SerializeAsString();
+}
+
+std::vector<Bytes> EncodeInParts(const std::vector<PeerMessage>& messages) {
+  const Call* const only = messages.size() == 1 ? std::get_if<Call>(&messages[0].payload) : nullptr;
+  if (only == nullptr || only->body.size() <= kCopiedBytesMax) {
+    return {Bytes(EncodeMessages(messages))};
+  }
+  PeerMessage message = messages.front();
+  const Bytes body = std::exchange(std::get<Call>(message.payload).body, {});
+  internal::PeerBatch batch;
+  AddToBatch(message, batch);
+  std::string call = batch.calls(0).SerializeAsString();
+  AppendFieldHeader(call, internal::NodeCall::kBodyFieldNumber, body.size());
+  batch.clear_calls();
+  std::string head = batch.SerializeAsString();
+  AppendFieldHeader(head, internal::PeerBatch::kCallsFieldNumber, call.size() + body.size());
+  return {Bytes(head + call), body};
 }
 
 StatusOr<std::vector<PeerMessage>> DecodeMessages(std::string_view bytes, NodeId from, NodeId to) {

@@ -27,6 +27,8 @@ StatusOr<std::vector<PeerMessage>> DecodeBatch(std::shared_ptr<const internal::P
 
 // The same as bytes, for worlds without gRPC.
 std::string EncodeMessages(const std::vector<PeerMessage>& messages);
+// The same, in parts to be concatenated. The body of a single large call is not copied.
+std::vector<Bytes> EncodeInParts(const std::vector<PeerMessage>& messages);
 StatusOr<std::vector<PeerMessage>> DecodeMessages(std::string_view bytes, NodeId from, NodeId to);
 
 // About how many bytes it takes on the wire.

@@ -20,26 +20,40 @@ constexpr int kFailuresPerSlowCandidate = 24;
 constexpr auto kSeekPause = std::chrono::milliseconds(100);
 constexpr int kSeekStepsPerChannel = 5;
 constexpr int kSeekStepsMax = 150;
+constexpr char kExchangePath[] = "/flotilla.internal.Peer/Exchange";
+
+grpc::Slice SliceSharing(const Bytes& bytes) {
+  return {const_cast<char*>(bytes.view().data()), bytes.size(),
+          [](void* owner) { delete static_cast<Bytes*>(owner); }, new Bytes(bytes)};
+}
 
 }  // namespace
 
 // The gRPC side of one attempt. Keeps itself and its link alive until OnDone().
-class PeerLink::Stream : public grpc::ClientWriteReactor<internal::PeerBatch> {
+class PeerLink::Stream : public grpc::ClientWriteReactor<grpc::ByteBuffer> {
  public:
   explicit Stream(std::shared_ptr<PeerLink> link) : link_(std::move(link)) {}
 
   void Start(std::shared_ptr<Stream> self) {
     self_ = std::move(self);
-    link_->stub_->async()->Exchange(&context_, &reply_, this);
+    // This is what the generated stub does, which cannot send raw bytes.
+    grpc::internal::ClientCallbackWriterFactory<grpc::ByteBuffer>::Create(
+        link_->channel_.get(), {kExchangePath, grpc::internal::RpcMethod::CLIENT_STREAMING},
+        &context_, &reply_, this);
     // The hold lets writes start from outside of reactions; it is removed when the stream ends.
     AddHold();
-    *batch_.mutable_hello() = link_->hello_;
-    StartWrite(&batch_);
+    internal::PeerBatch batch;
+    *batch.mutable_hello() = link_->hello_;
+    Write({Bytes(batch.SerializeAsString())});
     StartCall();
   }
 
-  internal::PeerBatch& batch() { return batch_; }
-  void Write() { StartWrite(&batch_); }
+  void Write(const std::vector<Bytes>& parts) {
+    std::vector<grpc::Slice> slices(parts.size());
+    std::ranges::transform(parts, slices.begin(), SliceSharing);
+    grpc::ByteBuffer(slices.data(), slices.size()).Swap(&batch_);
+    StartWrite(&batch_);
+  }
   void Cancel() { context_.TryCancel(); }
   // Exactly once, and no write starts afterwards.
   void Release() { RemoveHold(); }
@@ -59,7 +73,10 @@ class PeerLink::Stream : public grpc::ClientWriteReactor<internal::PeerBatch> {
       link_->StartDirect(context_.peer(), *ticket);
     }
   }
-  void OnWriteDone(bool ok) override { link_->OnWritten(ok); }
+  void OnWriteDone(bool ok) override {
+    batch_.Clear();
+    link_->OnWritten(ok);
+  }
   void OnDone(const grpc::Status& status) override {
     // To its end, this object's and perhaps that of the link and its channel.
     const std::shared_ptr<Stream> self = std::move(self_);
@@ -70,7 +87,7 @@ class PeerLink::Stream : public grpc::ClientWriteReactor<internal::PeerBatch> {
   const std::shared_ptr<PeerLink> link_;
   std::shared_ptr<Stream> self_;
   grpc::ClientContext context_;
-  internal::PeerBatch batch_;
+  grpc::ByteBuffer batch_;
   internal::ExchangeReply reply_;
 };
 
@@ -80,7 +97,7 @@ PeerLink::PeerLink(const PeerLinkOptions& options, const World& world, internal:
       world_(world),
       hello_(std::move(hello)),
       peer_(hello_.to()),
-      stub_(internal::Peer::NewStub(std::move(channel))),
+      channel_(std::move(channel)),
       random_(world.seed),
       queue_({.bytes_max = options.queue_bytes_max,
               .call_bytes_max = options.queue_call_bytes_max,
@@ -112,7 +129,7 @@ void PeerLink::TryNewChannel() {
       candidate ? candidate->GetState(/*try_to_connect=*/true) : GRPC_CHANNEL_TRANSIENT_FAILURE;
   const bool failed = state == GRPC_CHANNEL_TRANSIENT_FAILURE;
   if (state == GRPC_CHANNEL_READY) {
-    stub_ = internal::Peer::NewStub(std::exchange(candidate, nullptr));
+    channel_ = std::exchange(candidate, nullptr);
     failures = 0;
   } else if (failures >= (failed ? kFailuresPerCandidate : kFailuresPerSlowCandidate)) {
     candidate = world_.new_channel();
@@ -170,7 +187,7 @@ class PeerLink::DeferredWrite {
  public:
   DeferredWrite(std::shared_ptr<Stream> stream, std::vector<PeerMessage> messages)
       : stream_(std::move(stream)), messages_(std::move(messages)) {}
-  ~DeferredWrite() { Write(*stream_, messages_); }
+  ~DeferredWrite() { stream_->Write(EncodeInParts(messages_)); }
 
  private:
   const std::shared_ptr<Stream> stream_;
@@ -223,18 +240,12 @@ void PeerLink::WriteGathered() {
   writing_ = true;
   lock.unlock();
   if (bytes <= options_.batch_bytes_max) {
-    Write(*stream, batch);
+    stream->Write(EncodeInParts(batch));
     return;
   }
   // Encoding megabytes would hold the sender up, who may be about to send heartbeats.
   auto write = std::make_unique<DeferredWrite>(stream, std::move(batch));
   world_.strand->Post([write = std::move(write)]() mutable { write = nullptr; });
-}
-
-void PeerLink::Write(Stream& stream, const std::vector<PeerMessage>& messages) {
-  stream.batch().Clear();
-  for (const PeerMessage& message : messages) AddToBatch(message, stream.batch());
-  stream.Write();
 }
 
 void PeerLink::OnAnswered(bool accepted, std::uint64_t process) {
@@ -315,7 +326,7 @@ void PeerLink::Pulse(const std::weak_ptr<Stream>& beating) {
       // A write that is under way will say the same.
       busy = std::exchange(link->writing_, true);
     }
-    if (!busy) Write(*stream, {});
+    if (!busy) stream->Write(EncodeInParts({}));
     link->Pulse(beating);
   });
 }
@@ -341,7 +352,7 @@ void PeerLink::OnWritten(bool ok) {
     if (cancel) stream->Cancel();
     stream->Release();
   } else if (!next.empty()) {
-    Write(*stream, next);
+    stream->Write(EncodeInParts(next));
   }
 }
 

@@ -119,14 +119,12 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   void OnEnded(const grpc::Status& status);
   // With the lock held: whether the code is news.
   bool News(grpc::StatusCode code);
-  // Without the lock: encoding takes its time.
-  static void Write(Stream& stream, const std::vector<PeerMessage>& messages);
 
   const PeerLinkOptions options_;
   const World world_;
   const internal::Hello hello_;
   const NodeId peer_;
-  std::unique_ptr<internal::Peer::Stub> stub_;  // used only by the Connect() that sets `stream_`
+  std::shared_ptr<grpc::Channel> channel_;  // used only by the Connect() that sets `stream_`
 
   mutable std::mutex mutex_;
   Random random_;

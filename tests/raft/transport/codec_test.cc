@@ -149,6 +149,19 @@ TEST(PeerCodec, EveryKindComesBackAsItWas) {
   }
 }
 
+TEST(PeerCodec, TheBodyOfALargeCallIsNotCopied) {
+  for (PeerMessage& message : EveryKind()) {
+    Call* const call = std::get_if<Call>(&message.payload);
+    if (call == nullptr) continue;
+    call->body = Bytes(std::string(100'000, 'b'));
+    const std::vector<Bytes> parts = EncodeInParts({message});
+    EXPECT_EQ(parts.back().owner(), call->body.owner());
+    std::string all;
+    for (const Bytes& part : parts) all += part.view();
+    EXPECT_EQ(Text(DecodeMessages(all, kFrom, kTo).value().at(0)), Text(message));
+  }
+}
+
 TEST(PeerCodec, EveryKindIsInTheTest) {
   std::set<std::size_t> kinds;
   for (const PeerMessage& message : EveryKind()) {
