@@ -31,6 +31,7 @@
 #include "shard/api/gateway.h"
 #include "shard/api/leases.h"
 #include "shard/api/member_info.h"
+#include "shard/api/memory_gate.h"
 #include "shard/api/node_lifecycle.h"
 #include "shard/api/recover_request.h"
 #include "shard/api/replica_lag.h"
@@ -67,6 +68,8 @@ struct World {
   // Automatic comparison of replicas. The simulator has smaller pages.
   VerifyOptions verify = {};
   FeedOptions feeds = {};
+  // Bounds the large responses to other nodes. May be null.
+  MemoryGate forwarded_reads = nullptr;
   // Further labels that only gossip carries, such as the addresses of front ends.
   Labels announced = {};
   // Opens the S3 locations of backups. Any thread.

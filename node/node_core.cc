@@ -85,7 +85,8 @@ void NodeCore::MakeRequestPath() {
           .first_forward = Planted(Plant::kNumberedAnew) ? 1 : first_forward,
           .admitted_requests_max = options_.admitted_requests_max,
           .admitted_bytes_max = options_.admitted_bytes_max,
-          .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); }},
+          .missing_quorum = [this](GroupId group) { return health_.MissingQuorum(group); },
+          .forwarded_reads = world_.forwarded_reads},
       world_.clock, control_.get(), calls_.get(), directory_.copy(), &replicas_,
       std::bind_front(&NodeCore::RefreshDirectory, this), &oracle_->client());
   peer_transport_.SetReconnectListener(

@@ -168,6 +168,8 @@ struct GatewayRequest {
   // Of a read: with more bytes than these the answer does not come, but the request comes back
   // (GatewayAnswer::again). Not below the limit of a batch: it comes whatever it has.
   std::size_t answer_bytes_max = kv::kBatchBytesMax;
+  // The read has exceeded a lower limit, so a node that serves it for another reserves memory.
+  bool expects_large = false;
 };
 
 // Who answered, and as of when.

@@ -58,6 +58,7 @@ void KeepWithin(const GatewayRequest& request, GatewayAnswer& answer) {
   }
   if (ReasonOf(answer.status) != Reason::kBatchTooLarge) return;
   answer.again = std::make_shared<GatewayRequest>(request);
+  answer.again->expects_large = true;
 }
 
 }  // namespace flotilla

@@ -13,17 +13,29 @@
 namespace flotilla {
 namespace {
 
-// Sends responses back to the node that forwarded message `id`.
+// Single values and pages of scans are below this, and wait only on the node that was called.
+constexpr std::size_t kUngatedBytesMax = 16 << 20;
+
+Bytes BytesHolding(std::string body, MemoryGrant grant) {
+  const auto both =
+      std::make_shared<std::pair<MemoryGrant, std::string>>(std::move(grant), std::move(body));
+  return {both, both->second};
+}
+
+// Sends responses back to the node that forwarded message `id`. With a grant, there is only one.
 class ForwardedResponseSink final : public AnswerSink {
  public:
-  ForwardedResponseSink(raft::PeerCalls* calls, NodeId to, std::uint64_t id)
-      : calls_(calls), to_(to), id_(id) {}
+  ForwardedResponseSink(raft::PeerCalls* calls, NodeId to, std::uint64_t id,
+                        MemoryGrant grant = nullptr)
+      : calls_(calls), to_(to), id_(id), grant_(std::move(grant)) {}
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     const auto weigh = [](const GatewayAnswer& answer) { return WeightOf(answer); };
     SendInChunks(std::move(answers), weigh, [this](const std::vector<GatewayAnswer>& chunk) {
-      calls_->Notify(to_, raft::PeerMethod::kForwardAnswers, id_,
-                     Bytes(EncodeForwardedAnswers(chunk)));
+      std::string body = EncodeForwardedAnswers(chunk);
+      calls_->Notify(
+          to_, raft::PeerMethod::kForwardAnswers, id_,
+          grant_ ? BytesHolding(std::move(body), std::move(grant_)) : Bytes(std::move(body)));
     });
   }
 
@@ -31,6 +43,7 @@ class ForwardedResponseSink final : public AnswerSink {
   raft::PeerCalls* const calls_;
   const NodeId to_;
   const std::uint64_t id_;
+  MemoryGrant grant_;
 };
 
 // The responses to a message that could not be decoded. There are none if it is not even in
@@ -63,10 +76,10 @@ bool HasInvalidCommand(const GatewayRequest& request) {
 }  // namespace
 
 void ReceiveForwardedRequests(raft::PeerCalls* calls, const Clock* clock,
-                              ForwardedRequestHandler handler) {
-  auto receive = [calls, clock, handler = std::move(handler)](NodeId from, std::uint64_t id,
-                                                              const Bytes& body,
-                                                              const raft::PeerCalls::Reply&) {
+                              ForwardedRequestHandler handler, MemoryGate gate) {
+  auto receive = [calls, clock, handler = std::move(handler), gate = std::move(gate)](
+                     NodeId from, std::uint64_t id, const Bytes& body,
+                     const raft::PeerCalls::Reply&) {
     auto sink = std::make_shared<ForwardedResponseSink>(calls, from, id);
     StatusOr<ForwardedRequests> forwarded = DecodeForwardedRequests(body, clock->Now());
     if (!forwarded.ok()) {
@@ -75,8 +88,19 @@ void ReceiveForwardedRequests(raft::PeerCalls* calls, const Clock* clock,
     }
     // No invalid command may enter the log, whichever node sent it.
     if (std::ranges::any_of(forwarded->requests, HasInvalidCommand)) return;
-    handler(forwarded->group, {.node = from, .term = forwarded->sender_term},
-            std::move(forwarded->requests), std::move(sink));
+    const GroupId group = forwarded->group;
+    const OracleAsker sender{.node = from, .term = forwarded->sender_term};
+    std::erase_if(forwarded->requests, [&](const GatewayRequest& read) {
+      if (!gate || !read.expects_large || read.answer_bytes_max <= kUngatedBytesMax) return false;
+      gate(read.answer_bytes_max, read.deadline, [=](MemoryGrant grant) {
+        if (grant == nullptr) return;  // The sender's deadline has passed too.
+        handler(group, sender, {read},
+                std::make_shared<ForwardedResponseSink>(calls, from, id, std::move(grant)));
+      });
+      return true;
+    });
+    if (!forwarded->requests.empty())
+      handler(group, sender, std::move(forwarded->requests), std::move(sink));
   };
   calls->Handle(raft::PeerMethod::kForwardRequests, std::move(receive));
 }

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "raft/peer_calls.h"
 #include "shard/api/gateway.h"
+#include "shard/api/memory_gate.h"
 #include "shard/oracle/asker.h"
 
 namespace flotilla {
@@ -20,7 +21,8 @@ using ForwardedRequestHandler =
 
 // Handles PeerMethod::kForwardRequests. Requests in another release's format are refused. A message
 // that is malformed or has an invalid command is dropped, and its sender's deadline ends it.
+// The largest reads wait at `gate`, if it is set, and keep their memory until it has been sent.
 void ReceiveForwardedRequests(raft::PeerCalls* calls, const Clock* clock,
-                              ForwardedRequestHandler handler);
+                              ForwardedRequestHandler handler, MemoryGate gate = nullptr);
 
 }  // namespace flotilla

@@ -90,7 +90,8 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                   .calls = calls,
                   .directory = directory,
                   .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}) {
-  ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this));
+  ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this),
+                           options.forwarded_reads);
   LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
 }
 
@@ -349,8 +350,7 @@ std::vector<Ticket> RequestRouter::ReadLocally(const std::shared_ptr<Replica>& r
     const GatewayRequest& request = ticket.request();
     const bool any = request.read_by == ReadBy::kAnyReplica || Eventual(request);
     const bool confirmed = !leads && !any && MayFollowerRead(request);
-    if (any) anywhere.push_back(std::move(ticket));
-    if (confirmed) by_follower.push_back(std::move(ticket));
+    if (any || confirmed) (any ? anywhere : by_follower).push_back(std::move(ticket));
     return any || confirmed;
   });
   if (!anywhere.empty()) {

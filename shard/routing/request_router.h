@@ -21,6 +21,7 @@
 #include "base/executor.h"
 #include "raft/peer_calls.h"
 #include "shard/api/gateway.h"
+#include "shard/api/memory_gate.h"
 #include "shard/directory/directory.h"
 #include "shard/replica/hosting/replica_registry.h"
 #include "shard/replica/replica.h"
@@ -54,6 +55,8 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
     // Names the unreachable voters of a group that has no quorum; otherwise returns an empty
     // string. Requests for such a group fail without waiting for no_leader_timeout. May be null.
     std::function<std::string(GroupId)> missing_quorum = nullptr;
+    // For the large reads of other nodes. May be null.
+    MemoryGate forwarded_reads = nullptr;
   };
 
   // Calls `done` once the copy of the directory has all that was committed before the call.

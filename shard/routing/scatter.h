@@ -46,6 +46,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
         staleness_max_(request.staleness_max),
         session_(request.session),
         answer_bytes_max_(request.answer_bytes_max),
+        expects_large_(request.expects_large),
         done_(std::move(done)) {}
 
   // All with the lock held. Parts `part` by the image; each of its parts is made known with Add().
@@ -66,6 +67,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
     request.staleness_max = staleness_max_;
     request.session = session_;
     request.answer_bytes_max = answer_bytes_max_;
+    request.expects_large = expects_large_;
   }
 
  private:
@@ -78,6 +80,7 @@ class Scatter : public AnswerSink, public std::enable_shared_from_this<Scatter> 
   const Duration staleness_max_;
   const std::optional<Timestamp> session_;
   const std::size_t answer_bytes_max_;
+  const bool expects_large_;
 
   std::mutex mutex_;
   Done done_;  // null once it has run

@@ -255,6 +255,7 @@ class RequestBatchWriter {
     out.set_id(id);
     out.set_timeout_ms(TimeoutMs(request.deadline - now));
     out.set_response_bytes_max(request.answer_bytes_max);
+    out.set_expects_large(request.expects_large);
     std::visit(CallWriter{out, frame_, request.read_by}, request.call);
     if (resent && out.has_delegation()) out.mutable_delegation()->set_resent(true);
   }
@@ -518,6 +519,7 @@ StatusOr<ForwardedRequests> DecodeForwardedRequests(const Bytes& body, MonoTime 
     request.deadline =
         now + std::chrono::milliseconds(std::min(in.timeout_ms(), kPeerTimeoutMsMax));
     request.answer_bytes_max = std::min<std::uint64_t>(in.response_bytes_max(), kv::kBatchBytesMax);
+    request.expects_large = in.expects_large();
     return CallReader{body, frame, request}.Read(in);
   };
   Reader reader(body.view());

@@ -135,7 +135,8 @@ class ForwardReceiverTest : public Fixture {
           EXPECT_EQ(group, kGroup);
           received_ += requests.size();
           sink_ = std::move(sink);
-        });
+        },
+        [this](std::size_t, MonoTime, auto done) { waiting_.push_back(std::move(done)); });
   }
 
   void Deliver(std::vector<GatewayCall> one_each) {
@@ -145,6 +146,7 @@ class ForwardReceiverTest : public Fixture {
   }
 
   std::size_t received_ = 0;
+  std::vector<UniqueFunction<void(MemoryGrant)>> waiting_;
   std::shared_ptr<AnswerSink> sink_;
 };
 
@@ -153,6 +155,22 @@ TEST_F(ForwardReceiverTest, DropsAMessageWithAnInvalidCommand) {
   EXPECT_EQ(received_, 0u);
   Deliver({GetCall{}, PutBy(ClientId())});
   EXPECT_EQ(received_, 2u);
+}
+
+TEST_F(ForwardReceiverTest, ALargeReadWaitsAloneAndKeepsItsMemoryUntilItIsSent) {
+  const GatewayRequest small{.id = 0, .deadline = loop.Now(), .call = GetCall{}};
+  const GatewayRequest large{
+      .id = 1, .deadline = loop.Now(), .call = GetCall{}, .expects_large = true};
+  Receive(raft::PeerMethod::kForwardRequests, 9,
+          EncodeForwardedRequests({kGroup, {small, large}}, loop.Now()));
+  EXPECT_EQ(received_, 1u);
+  const auto grant = std::make_shared<int>();
+  waiting_.at(0)(grant);
+  EXPECT_EQ(received_, 2u);
+  sink_->OnAnswers(std::vector<GatewayAnswer>(1));
+  EXPECT_EQ(grant.use_count(), 2);
+  transport.sent.clear();
+  EXPECT_EQ(grant.use_count(), 1);
 }
 
 TEST_F(ForwardReceiverTest, LargeResponsesTravelInSeparateMessages) {
