@@ -1,5 +1,7 @@
 #include "node/feed/change_reads.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 
@@ -10,13 +12,13 @@
 namespace flotilla {
 namespace {
 
-constexpr std::size_t kOneTimestampBytesMax = 256 << 20;
 constexpr std::size_t kOversizeBytes = 1 << 20;
 
 }  // namespace
 
 Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
-                                            Duration timeout, bool* oversized) {
+                                            std::size_t timestamp_bytes_max, Duration timeout,
+                                            bool* oversized) {
   kv::ChangesPage all{.end = request.end, .through = request.as_of};
   std::size_t bytes = 0;
   while (request.start < request.end) {
@@ -29,10 +31,11 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
     for (const kv::Change& change : page.changes) bytes += change.bytes();
     std::ranges::move(page.changes, std::back_inserter(all.changes));
     if (bytes / 2 > request.page_bytes) bytes = kv::FitChanges(all, request.page_bytes);
-    if (bytes > kOneTimestampBytesMax) {
+    if (bytes > timestamp_bytes_max) {
       co_return Error(Reason::kBatchTooLarge,
-                      "the changes at one timestamp exceed 256 MiB: watch a smaller range, or "
-                      "without previous values");
+                      fmt::format("the changes at one timestamp exceed {} MiB: watch a smaller "
+                                  "range, or without previous values",
+                                  timestamp_bytes_max >> 20));
     }
     if (oversized != nullptr && page.end < request.end &&
         bytes > 2 * request.page_bytes + kOversizeBytes) {

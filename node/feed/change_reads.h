@@ -1,7 +1,9 @@
 // Reads of past changes, for the tasks of watches.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
+#include <cstddef>
 
 #include "base/task.h"
 #include "shard/api/feeds.h"
@@ -11,11 +13,17 @@ namespace flotilla {
 
 inline constexpr Duration kChangesTimeout = std::chrono::seconds(5);
 
+// The changes at one timestamp cannot be divided, and last beside their encoding.
+inline std::size_t TimestampBytesMax(const FeedOptions& options) {
+  return std::clamp<std::size_t>(options.memory_bytes / 2 * 5, 160 << 20, 256 << 20);
+}
+
 // Reads the request's whole span, shard by shard, up to `as_of` or an earlier timestamp that keeps
-// the page near its size. BATCH_TOO_LARGE if one timestamp has more than 256 MiB of changes.
+// the page near its size. BATCH_TOO_LARGE if one timestamp has more than `timestamp_bytes_max`.
 // `timeout` applies to each shard. With `oversized`, the read instead stops at a timestamp that
 // exceeds the page by far, and sets that flag.
 Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
+                                            std::size_t timestamp_bytes_max,
                                             Duration timeout = kChangesTimeout,
                                             bool* oversized = nullptr);
 

@@ -110,7 +110,8 @@ FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClie
              .scope = &scope_,
              .shared = &memory_.changes,
              .listener = this,
-             .page_bytes = options.live_page_bytes}) {}
+             .page_bytes = options.live_page_bytes,
+             .timestamp_bytes_max = TimestampBytesMax(options)}) {}
 
 std::unique_ptr<WatchStream> FeedHub::Open(std::shared_ptr<WatchSink> sink) {
   return std::make_unique<Stream>(this,
@@ -399,7 +400,8 @@ Task<Status> FeedHub::CloseStart(std::shared_ptr<Watcher> watcher) {
   kv::ChangesRequest request = ChangesRequestFor(watcher->spec.range);
   request.after = watcher->position.Previous();
   request.as_of = watcher->position;
-  const StatusOr<kv::ChangesPage> page = co_await ReadChanges(client_, std::move(request));
+  const StatusOr<kv::ChangesPage> page =
+      co_await ReadChanges(client_, std::move(request), TimestampBytesMax(options_));
   if (page.ok() && watcher->outlet != nullptr) SendCreated(*watcher);
   co_return page.status();
 }
@@ -460,8 +462,8 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   if (runs_alone) request.page_bytes = std::max(request.page_bytes, kOversizedPageBytes);
   bool oversized = false;
   bool* const stop_flag = runs_alone ? nullptr : &oversized;
-  StatusOr<kv::ChangesPage> page =
-      co_await ReadChanges(client_, std::move(request), timeout, stop_flag);
+  StatusOr<kv::ChangesPage> page = co_await ReadChanges(
+      client_, std::move(request), TimestampBytesMax(options_), timeout, stop_flag);
   watcher->oversized = oversized;
   if (oversized) co_return absl::OkStatus();
   watcher->last_read = client_->Now() - began;

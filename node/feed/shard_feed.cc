@@ -143,7 +143,8 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
     const Timestamp as_of = wanted_;
     kv::ChangesRequest request = NextRequest();
     request.as_of = as_of;
-    StatusOr<kv::ChangesPage> page = co_await ReadChanges(world_.client, std::move(request));
+    StatusOr<kv::ChangesPage> page =
+        co_await ReadChanges(world_.client, std::move(request), world_.timestamp_bytes_max);
     if (retired_) break;
     if (generation != generation_) continue;
     if (EndsWatch(page.status()) && as_of > resolved_) {

@@ -38,6 +38,7 @@ class ShardFeed : public std::enable_shared_from_this<ShardFeed> {
     const SharedChanges* shared = nullptr;
     Listener* listener = nullptr;
     std::uint64_t page_bytes = 0;
+    std::size_t timestamp_bytes_max = 0;
   };
 
   // It must be owned by a shared pointer. It follows the changes after `start`.

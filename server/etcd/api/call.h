@@ -54,8 +54,9 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   virtual auth::Credentials credentials() const = 0;
   // How many times its size a response takes in memory while it is sent.
   virtual std::size_t copies_of_response() const { return 1; }
-  // Encodes a part of a unary response now, so that a large one does not occupy the strand at its
-  // end. The client gets the parts and the response merged. Returns false if the transport cannot.
+  // Encodes a part of the next response now, so that a large one is neither held twice nor encoded
+  // all at once. The client gets the parts and the response merged. Returns false if the transport
+  // cannot.
   virtual bool Prepend(const Message& /*part*/) { return false; }
   // The last call. `response` is that of a unary method that has succeeded, and otherwise null. A
   // read or a write may still be in flight.

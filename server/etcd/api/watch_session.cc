@@ -52,6 +52,17 @@ struct ActiveWatch {
     return revision >= start &&
            std::count(request.filters().begin(), request.filters().end(), filter) == 0;
   }
+  std::size_t BytesOf(const kv::Change& change) const {
+    return change.bytes() - (request.prev_kv() ? 0 : change.previous_value.size());
+  }
+  std::size_t BytesOfFirstRevision(Changes changes) const {
+    std::size_t bytes = 0;
+    for (const auto& change : changes) {
+      if (change->timestamp != changes.front()->timestamp) break;
+      bytes += BytesOf(*change);
+    }
+    return bytes;
+  }
 };
 
 void ToEvent(const kv::Change& change, bool with_previous, const Revisions& revisions,
@@ -73,6 +84,12 @@ void ToEvent(const kv::Change& change, bool with_previous, const Revisions& revi
               .version = change.previous_version,
               .metadata = change.previous_metadata},
              revisions, *event.mutable_prev_kv());
+}
+
+void EncodeEventsEarly(Call& call, pb::WatchResponse& response) {
+  pb::WatchResponse part;
+  part.mutable_events()->Swap(response.mutable_events());
+  if (!call.Prepend(part)) part.mutable_events()->Swap(response.mutable_events());
 }
 
 // The Go client recognizes a denial by this form.
@@ -123,9 +140,7 @@ class WatchSession {
   // Sends the updates, except what lies beyond `progress_at_`.
   Task<Status> Deliver();
   Task<Status> SendEvents(const ActiveWatch* watch, Changes changes);
-  bool IsShortOfMemory() const;
-  // A revision cannot be divided, so a large one waits like a list. It is the first of `changes`.
-  Task<Status> ReserveRevision(Changes changes);
+  bool IsShortOfMemory(std::size_t more_bytes = 0) const;
   // Sends the response, and frees its events.
   Task<Status> SendBatch(pb::WatchResponse* response, std::size_t bytes);
   Task<Status> SendProgress(std::int64_t id, Timestamp at);
@@ -405,21 +420,28 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
   pb::WatchResponse response;
   response.set_watch_id(watch->request.watch_id());
   std::size_t bytes = 0;
+  std::size_t encoded = 0;
   for (const std::shared_ptr<const kv::Change>& change : changes) {
     const std::int64_t revision = revisions().Of(change->timestamp);
     if (!watch->Reports(*change, revision)) continue;
-    const std::size_t size =
-        change->bytes() - (watch->request.prev_kv() ? 0 : change->previous_value.size());
+    const std::size_t size = watch->BytesOf(*change);
     const bool continues = revision == response.header().revision();
     if (continues ? watch->request.fragment() && bytes + size > kWriteBytesMax
                   : bytes >= (IsShortOfMemory() ? kEventBatchBytesMin : kEventBatchBytes)) {
       response.set_fragment(continues);
       CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));
       response.clear_fragment();
-      bytes = 0;
+      bytes = encoded = 0;
     }
-    if (!continues && !watch->request.fragment() && IsShortOfMemory()) {
-      CO_RETURN_IF_ERROR(co_await ReserveRevision(Changes(&change, &changes.back() + 1)));
+    if (!continues && !watch->request.fragment()) {
+      // A revision cannot be divided, so a large one waits like a list.
+      const std::size_t whole = watch->BytesOfFirstRevision(Changes(&change, &changes.back() + 1));
+      if (whole > kEventBatchBytes && IsShortOfMemory(whole))
+        CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(whole, /*is_only_page=*/true));
+    }
+    if (bytes >= encoded + kEventBatchBytes) {
+      EncodeEventsEarly(*context_->call, response);
+      encoded = bytes;
     }
     if (!continues) context_->FillHeader(change->timestamp, response);
     ToEvent(*change, watch->request.prev_kv(), revisions(), *response.add_events());
@@ -429,20 +451,9 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
   co_return absl::OkStatus();
 }
 
-bool WatchSession::IsShortOfMemory() const {
+bool WatchSession::IsShortOfMemory(std::size_t more_bytes) const {
   const SharedState& shared = *context_->shared;
-  return shared.unsent_event_bytes >= shared.memory_bytes / 32;
-}
-
-Task<Status> WatchSession::ReserveRevision(Changes changes) {
-  std::size_t bytes = 0;
-  for (const auto& change : changes) {
-    if (change->timestamp != changes.front()->timestamp) break;
-    bytes += change->bytes();
-  }
-  if (bytes > kEventBatchBytes)
-    CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bytes, /*is_only_page=*/true));
-  co_return absl::OkStatus();
+  return shared.unsent_event_bytes + more_bytes >= shared.memory_bytes / 32;
 }
 
 Task<Status> WatchSession::SendBatch(pb::WatchResponse* response, std::size_t bytes) {
