@@ -1,12 +1,12 @@
 #include "server/server.h"
 
 #include <fmt/format.h>
-#include <grpcpp/ext/proto_server_reflection_plugin.h>
 #include <grpcpp/grpcpp.h>
 #include <rocksdb/env.h>
 
 #include <algorithm>
 #include <future>
+#include <map>
 #include <utility>
 
 #include "archive/storage/encrypted_store.h"
@@ -29,6 +29,7 @@
 #include "server/host/host_limits.h"
 #include "server/host/host_watch.h"
 #include "server/host/process_log.h"
+#include "server/incoming/standard_services.h"
 #include "server/metrics/metrics.h"
 #include "server/net/goaway.h"
 #include "server/net/ports.h"
@@ -41,6 +42,7 @@
 #include "server/v1/grpc/health_reporter.h"
 #include "server/v1/grpc/kv_service.h"
 #include "server/v1/grpc/lease_service.h"
+#include "server/v1/grpc/request_limits.h"
 #include "server/v1/grpc/rpc.h"
 #include "server/v1/grpc/transactions_service.h"
 #include "server/v1/grpc/verify_service.h"
@@ -52,10 +54,6 @@ namespace {
 constexpr char kSlowDiskPage[] = "the disk is slow or does not respond\n";
 constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
 constexpr int kDescriptorsFew = 16'384;
-// Only server reflection is synchronous: each of its open streams holds one of these threads.
-constexpr int kGrpcSyncThreadsMax = 16;
-// The largest message must fit beside others.
-constexpr std::size_t kIncomingBytesMin = std::size_t{raft::kPeerMessageBytesMax} * 2;
 
 bool IsLoopback(std::string_view address) {
   return address.starts_with("127.") || address.starts_with("[::1]") ||
@@ -106,17 +104,12 @@ struct Server::Parts {
   std::unique_ptr<Security> security;
   RequestMetrics metrics;
   LastingCounts lasting;
-  std::unique_ptr<v1::KV::CallbackService> kv;
-  std::unique_ptr<TransactionsService> transactions;
-  std::unique_ptr<ClusterService> cluster;
-  std::unique_ptr<DirectoryService> directory;
-  std::unique_ptr<BackupService> backups;
-  std::unique_ptr<VerifyService> verify;
-  // Watches, leases and locks.
-  std::vector<std::unique_ptr<grpc::Service>> coordination;
-  std::unique_ptr<v1::Auth::CallbackService> auth;
+  std::unique_ptr<RequestReader> reader;
+  // The public services, by their full names. gRPC reaches them through `bounded`.
+  std::map<std::string, std::unique_ptr<grpc::Service>> services;
+  std::unique_ptr<BoundedService> bounded;
+  std::unique_ptr<StandardServices> standard;
   std::unique_ptr<diagnostics::Collector> collector;
-  std::unique_ptr<grpc::Service> diagnostics;
   std::unique_ptr<Ports> ports;
   // Null without --etcd-listen.
   std::unique_ptr<etcd::Endpoint> etcd;
@@ -125,6 +118,7 @@ struct Server::Parts {
   bool stopped = false;
 
   StatusOr<raft::PeerSecurity> LoadTls();
+  void MakeServices(const std::string& version, const HostLimits& host);
   Status Listen(const std::string& version, const HostLimits& host);
   void MakeDiagnostics();
   std::string RenderMetrics(const NodeInfo& info);
@@ -132,7 +126,11 @@ struct Server::Parts {
   Status StartHttp();
   void WatchHealth();
   MemoryPressure Pressure() {
-    return std::bind_front(&MemoryMonitor::IsShort, &host_watch->memory);
+    return [this] { return host_watch->memory.IsShort(); };
+  }
+  std::shared_ptr<ResponseMemory> NewResponseMemory(const HostLimits& host) {
+    return std::make_shared<ResponseMemory>(
+        std::make_shared<MemoryQueue>(host.memory_bytes / 16, Pressure()), executor.get(), &clock);
   }
   bool Ready() const { return node->Ready() && security->control().ready(); }
 };
@@ -191,6 +189,9 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   world.seed = SeedFromSystem();
   world.cores = threads;
   world.feeds = {.memory_bytes = host.memory_bytes / 8, .lanes = LanesFor(threads)};
+  // If they shared the memory of local reads, nodes that read from each other would wait for each
+  // other.
+  world.forwarded_reads = std::bind_front(&ResponseMemory::Admit, parts->NewResponseMemory(host));
   if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor, backup_key](const archive::S3Location& location) {
@@ -258,62 +259,63 @@ StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
   return peers;
 }
 
-Status Server::Parts::Listen(const std::string& version, const HostLimits& host) {
+void Server::Parts::MakeServices(const std::string& version, const HostLimits& host) {
   PipelineSession::Options options;
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
-  options.memory = std::make_shared<ResponseMemory>(
-      std::make_shared<MemoryQueue>(host.memory_bytes / 16, Pressure()), executor.get(), &clock);
+  options.memory = NewResponseMemory(host);
   const CallGate gate = security->gate();
-  kv = MakeKvService(options, &node->gateway(), &clock, &metrics, gate);
-  transactions = std::make_unique<TransactionsService>(
+  services[v1::KV::service_full_name()] =
+      MakeKvService(options, &node->gateway(), &clock, &metrics, reader.get(), gate);
+  services[v1::Transactions::service_full_name()] = std::make_unique<TransactionsService>(
       TransactSession::Options{.default_timeout = config.request_timeout,
                                .requests_max = config.requests_max,
                                .memory = options.memory},
-      node.get(), executor.get(), &clock, &metrics, SeedFromSystem(), gate);
-  cluster = std::make_unique<ClusterService>(
+      node.get(), executor.get(), &clock, &metrics, SeedFromSystem(), reader.get(), gate);
+  services[v1::Cluster::service_full_name()] = std::make_unique<ClusterService>(
       ClusterService::Options{.version = version,
                               .http_address = config.http_listen,
                               .default_timeout = config.request_timeout},
       node.get(), &clock, gate);
-  directory = std::make_unique<DirectoryService>(
+  services[v1::Directory::service_full_name()] = std::make_unique<DirectoryService>(
       DirectoryService::Options{.default_timeout = config.request_timeout}, node.get(),
       executor.get(), &clock, gate);
-  backups = std::make_unique<BackupService>(&node->backups(), executor.get(), gate);
-  verify = std::make_unique<VerifyService>(&node->verification(), gate);
+  services[v1::Backups::service_full_name()] =
+      std::make_unique<BackupService>(&node->backups(), executor.get(), reader.get(), gate);
+  services[v1::Verification::service_full_name()] =
+      std::make_unique<VerifyService>(&node->verification(), gate);
   const LeaseServiceWorld leases{
       .node = node.get(), .clock = &clock, .default_timeout = config.request_timeout, .gate = gate};
-  coordination.push_back(MakeWatchService({.feeds = &node->feeds(),
-                                           .gateway = &node->gateway(),
-                                           .clock = &clock,
-                                           .cluster_id = [this] { return node->cluster_id(); }},
-                                          gate));
-  coordination.push_back(MakeLeaseService(leases));
-  coordination.push_back(MakeLockService(leases));
-  auth = MakeAuthService({.default_timeout = config.request_timeout,
-                          .tls_required = tls && config.tls.mode == TlsMode::kRequire,
-                          .node_name = config.tls.node_name},
-                         node.get(), &security->control(), &security->passwords(), gate);
-  grpc::EnableDefaultHealthCheckService(true);
-  grpc::reflection::InitProtoReflectionServerBuilderPlugin();
+  services[v1::Watches::service_full_name()] =
+      MakeWatchService({.feeds = &node->feeds(),
+                        .gateway = &node->gateway(),
+                        .clock = &clock,
+                        .cluster_id = [this] { return node->cluster_id(); }},
+                       reader.get(), gate);
+  services[v1::Leases::service_full_name()] = MakeLeaseService(leases);
+  services[v1::Locks::service_full_name()] = MakeLockService(leases);
+  services[v1::Auth::service_full_name()] =
+      MakeAuthService({.default_timeout = config.request_timeout,
+                       .tls_required = tls && config.tls.mode == TlsMode::kRequire,
+                       .node_name = config.tls.node_name},
+                      node.get(), &security->control(), &security->passwords(), gate);
+}
+
+Status Server::Parts::Listen(const std::string& version, const HostLimits& host) {
   grpc::ServerBuilder builder;
-  const auto incoming_bytes = std::max<std::size_t>(host.memory_bytes / 4, kIncomingBytesMin);
-  builder.SetResourceQuota(
-      grpc::ResourceQuota().SetMaxThreads(kGrpcSyncThreadsMax).Resize(incoming_bytes));
-  builder.SetMaxReceiveMessageSize(raft::kPeerMessageBytesMax);
+  reader = MakeRequestReader(*executor, host.memory_bytes, Pressure(), builder);
   builder.SetMaxSendMessageSize(raft::kPeerMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 500);
-  builder.RegisterService(kv.get());
-  builder.RegisterService(transactions.get());
-  builder.RegisterService(cluster.get());
-  builder.RegisterService(directory.get());
-  builder.RegisterService(backups.get());
-  builder.RegisterService(verify.get());
-  for (const auto& service : coordination) builder.RegisterService(service.get());
-  builder.RegisterService(diagnostics.get());
-  builder.RegisterService(auth.get());
-  builder.RegisterService(transport->service());
+  MakeServices(version, host);
+  bounded = std::make_unique<BoundedService>(reader.get());
+  std::vector<std::string> names;
+  for (const auto& [name, service] : services) bounded->AddAll(names.emplace_back(name), *service);
+  std::vector<std::string> listed = names;
+  bounded->AddAll(listed.emplace_back(internal::Peer::service_full_name()), *transport->service());
+  standard = std::make_unique<StandardServices>(builder, listed);
+  builder.RegisterService(bounded.get());
+  builder.RegisterCallbackGenericService(standard.get());
   Status plaintext;
   if (tls && config.tls.mode == TlsMode::kRequire) {
     plaintext = Error(Reason::kUnreachable,
@@ -330,22 +332,18 @@ Status Server::Parts::Listen(const std::string& version, const HostLimits& host)
           .clock = &clock,
           .tls = tls.get(),
           .logger = logger,
-          .on_connection = std::bind_front(&Security::OnConnection, security.get()),
+          .on_connection =
+              [this](int descriptor) {
+                security->OnConnection(descriptor);
+                reader->arriving().AddConnection(descriptor);
+              },
           .accept_direct = std::move(accept_direct),
           .on_certificate = [this] { return etcd ? etcd->UsePublishedCertificate() : Status(); }});
   RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
     return Error(Reason::kInternal, "cannot start the gRPC server: see the log for the cause");
-  health_reporter = std::make_unique<HealthReporter>(
-      grpc->GetHealthCheckService(),
-      std::vector<std::string>{v1::KV::service_full_name(), v1::Transactions::service_full_name(),
-                               v1::Cluster::service_full_name(), v1::Directory::service_full_name(),
-                               v1::Backups::service_full_name(),
-                               v1::Verification::service_full_name(),
-                               v1::Watches::service_full_name(), v1::Leases::service_full_name(),
-                               v1::Locks::service_full_name(), v1::Auth::service_full_name(),
-                               v1::Diagnostics::service_full_name()});
+  health_reporter = std::make_unique<HealthReporter>(standard->health(), names);
   ports->AcceptGrpc();
   return absl::OkStatus();
 }
@@ -359,7 +357,7 @@ void Server::Parts::MakeDiagnostics() {
       .disk = {config.data_dir, config.storage.disk_reserve},
       .vacuum_hold = config.vacuum.hold,
       .certificate_expiry = [this] { return tls ? tls->expiry() : 0; }});
-  diagnostics =
+  services[v1::Diagnostics::service_full_name()] =
       MakeDiagnosticsService({.node = node.get(),
                               .collector = collector.get(),
                               .configuration = config.diagnostics.printed,
@@ -524,15 +522,9 @@ void Server::Stop() {
   parts.grpc = nullptr;
   parts.ports = nullptr;
   parts.etcd = nullptr;
-  parts.kv = nullptr;
-  parts.transactions = nullptr;
-  parts.cluster = nullptr;
-  parts.directory = nullptr;
-  parts.backups = nullptr;
-  parts.verify = nullptr;
-  parts.coordination.clear();
-  parts.auth = nullptr;
-  parts.diagnostics = nullptr;
+  parts.standard = nullptr;
+  parts.services.clear();
+  parts.reader = nullptr;
   parts.collector = nullptr;
   parts.node = nullptr;
   parts.security = nullptr;

@@ -72,6 +72,7 @@ class MemoryQueue {
   // Whether calls wait, or the budget is used up.
   bool IsExhausted() const;
   std::size_t bytes_max() const { return bytes_max_; }
+  std::size_t CurrentBytesMax() const { return bytes_max_ / (pressure_() ? 8 : 1); }
 
  private:
   struct Entry {
@@ -80,7 +81,6 @@ class MemoryQueue {
     MonoTime evict_at = MonoTime::max();
   };
 
-  std::size_t CurrentBytesMax() const { return bytes_max_ / (pressure_() ? 8 : 1); }
   std::uint64_t Add(std::weak_ptr<Holder> holder, Priority priority);
   // Call these two without the mutex, because a holder's last reference owns its claim.
   void WakeFirst();

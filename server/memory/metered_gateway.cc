@@ -37,6 +37,7 @@ class Meter final : public ResponseMeter,
       sink = route_.memory->LimitFirstAttempts(requests, std::move(sink));
     } else {
       requests.front().answer_bytes_max = granted_;
+      requests.front().expects_large = true;
       if (TakesLocks(requests.front())) route_.memory->ExpireSoon(room_, granted_);
     }
     route_.gateway->Submit(std::move(requests), std::move(sink));

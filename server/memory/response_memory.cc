@@ -86,6 +86,15 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
   TimerId timer_ = 0;
 };
 
+StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes) {
+  return memory == nullptr ? MemoryGrant() : memory->running_writes().Add(bytes);
+}
+
+std::size_t CommandBytesOf(const GatewayRequest& request) {
+  const Bytes* const command = WriteCommandOf(request);
+  return command == nullptr ? 0 : command->size();
+}
+
 std::size_t LargestResponseLimit(const GatewayRequest& read) {
   return std::holds_alternative<GetCall>(read.call) ? kv::kValueBytesMax + (1 << 10)
                                                     : kv::kBatchBytesMax;
@@ -125,6 +134,14 @@ void ResponseMemory::Await(std::size_t bytes, MonoTime deadline,
                            UniqueFunction<void(Reservation)> done, bool may_hold_locks) const {
   std::make_shared<Waiter>(this, ClaimFor(bytes), deadline, std::move(done), may_hold_locks)
       ->Wake();
+}
+
+void ResponseMemory::Admit(std::size_t bytes, MonoTime deadline,
+                           UniqueFunction<void(MemoryGrant)> done) const {
+  Await(bytes, deadline, [this, bytes, done = std::move(done)](Reservation room) mutable {
+    ExpireSoon(room, bytes);
+    done(std::move(room));
+  });
 }
 
 void ResponseMemory::ExpireSoon(const Reservation& reservation, std::size_t bytes) const {

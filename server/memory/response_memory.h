@@ -15,7 +15,9 @@
 
 #include "base/executor.h"
 #include "server/memory/memory_queue.h"
+#include "server/memory/running_writes.h"
 #include "shard/api/gateway.h"
+#include "shard/api/memory_gate.h"
 
 namespace flotilla {
 
@@ -46,11 +48,15 @@ class ResponseMemory {
   // holder needs memory.
   void ExpireSoon(const Reservation& reservation, std::size_t bytes) const;
 
+  // Await() and ExpireSoon() as a MemoryGate.
+  void Admit(std::size_t bytes, MonoTime deadline, UniqueFunction<void(MemoryGrant)> done) const;
+
   // What one stream may have reserved, so that a stalled one leaves room for the others.
   std::size_t stream_bytes_max() const { return queue_->bytes_max() / 16; }
   const std::shared_ptr<MemoryQueue>& queue() const { return queue_; }
   // The uncommitted writes of large transactions, which have a share of the same size.
   std::atomic<std::size_t>& buffered_writes() const { return buffered_writes_; }
+  const RunningWrites& running_writes() const { return running_writes_; }
   MonoTime Now() const { return clock_->Now(); }
 
  private:
@@ -61,12 +67,18 @@ class ResponseMemory {
   const std::shared_ptr<MemoryQueue> queue_;
   const std::unique_ptr<Strand> strand_;
   const Clock* const clock_;
+  const RunningWrites running_writes_{queue_};
   // Scans are counted apart, because one that exceeds its limit has read its whole page in vain.
   mutable std::atomic<std::size_t> open_scans_ = 0;
   mutable std::atomic<std::size_t> open_others_ = 0;
   mutable std::atomic<std::size_t> buffered_writes_ = 0;
   mutable std::atomic<std::uint64_t> expiries_ = 0;
 };
+
+// Counts a write among the running ones. `memory` is null if there is no limit.
+StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes);
+// Zero for a read.
+std::size_t CommandBytesOf(const GatewayRequest& request);
 
 // The limit for the next attempt of a read whose response has exceeded its limit.
 std::size_t NextResponseLimit(const GatewayRequest& read);

@@ -1,6 +1,7 @@
-// What every gRPC front end learns from the connection of a call.
+// Helpers for the calls of every gRPC front end.
 #pragma once
 
+#include <grpc/grpc.h>
 #include <grpc/grpc_security_constants.h>
 #include <grpcpp/server_context.h>
 
@@ -17,6 +18,12 @@ inline std::string ClientAddressOf(const grpc::ServerContextBase& context) {
   // It is a URI, such as ipv6:%5B::1%5D:7101.
   const std::string peer = context.peer();
   return absl::StrReplaceAll(peer.substr(peer.find(':') + 1), {{"%5B", "["}, {"%5D", "]"}});
+}
+
+// Ends the call for its client, and fails its reads. The server must still finish it.
+inline void CancelCall(grpc_call* call, const grpc::Status& error) {
+  grpc_call_cancel_with_status(call, static_cast<grpc_status_code>(error.error_code()),
+                               error.error_message().c_str(), nullptr);
 }
 
 struct GrpcClient {

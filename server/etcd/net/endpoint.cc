@@ -3,7 +3,6 @@
 #include <chrono>
 #include <utility>
 
-#include "server/etcd/api/requests.h"
 #include "server/etcd/net/greeting.h"
 #include "server/net/goaway.h"
 
@@ -24,22 +23,19 @@ Endpoint::Endpoint(Options options, World world)
                 .requires_tls = options_.requires_tls,
                 .healthy = world_.healthy,
                 .disk_is_full = [this] { return world_.frontend.node->DiskIsFull(); }}),
-      arriving_(*world_.frontend.executor, options_.frontend.memory_bytes / 8 / kMessageBytesMax,
-                options_.frontend.memory_pressure),
       sniffer_(*world_.frontend.executor, world_.clock, GreetingBytes) {}
 
 Status Endpoint::Open() {
   ASSIGN_OR_RETURN(listener_, Listener::Open(options_.address, "--etcd-listen", world_.logger));
   grpc::ServerBuilder builder;
-  // The last resort: `arriving_` acts first.
+  // The last resort: ArrivingRequests acts first.
   builder.SetResourceQuota(grpc::ResourceQuota().Resize(options_.frontend.memory_bytes / 4 * 3));
-  builder.SetMaxReceiveMessageSize(kMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
                              kClientPingsMsMin);
   builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kHandshakeMs);
-  services_ =
-      std::make_unique<GrpcServices>(&frontend_, world_.frontend.executor, arriving_, builder);
+  services_ = std::make_unique<GrpcServices>(&frontend_, *world_.frontend.executor,
+                                             options_.frontend, builder);
   if (options_.requires_tls) {
     refuser_ = std::make_unique<PlaintextRefuser>(grpc::Status(
         grpc::StatusCode::FAILED_PRECONDITION, "flotilla: this address needs TLS: use https"));
@@ -66,7 +62,7 @@ void Endpoint::HandOver(int descriptor, std::string_view greeting) {
   world_.on_connection(descriptor);
   const bool tls = BeginsWithTls(greeting);
   if (!IsGrpc(greeting)) return gateway_.Accept(descriptor, tls);
-  arriving_.AddConnection(descriptor);
+  services_->AddConnection(descriptor);
   const Status accepted = tls && encrypted_ ? encrypted_->Accept(descriptor)
                           : plaintext_      ? plaintext_->Accept(descriptor)
                                             : refuser_->Accept(descriptor);

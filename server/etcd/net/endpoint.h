@@ -57,7 +57,6 @@ class Endpoint {
   const World world_;
   Frontend frontend_;
   JsonGateway gateway_;
-  ArrivingRequests arriving_;
   std::unique_ptr<GrpcServices> services_;
   std::unique_ptr<ConnectionAcceptor> plaintext_;
   std::unique_ptr<ConnectionAcceptor> encrypted_;

@@ -5,21 +5,25 @@
 #include <grpcpp/grpcpp.h>
 
 #include <memory>
+#include <vector>
 
 #include "server/etcd/api/frontend.h"
-#include "server/etcd/net/arriving_requests.h"
-#include "server/etcd/net/standard_services.h"
+#include "server/incoming/standard_services.h"
 
 namespace flotilla::etcd {
 
 class GrpcServices {
  public:
-  GrpcServices(Frontend* frontend, Executor* executor, ArrivingRequests& arriving,
+  GrpcServices(Frontend* frontend, Executor& executor, const Frontend::Options& options,
                grpc::ServerBuilder& builder);
 
+  // Call it before gRPC gets the descriptor.
+  void AddConnection(int descriptor) { reader_.arriving().AddConnection(descriptor); }
+
  private:
-  std::unique_ptr<Strand> inflater_;
-  std::unique_ptr<grpc::Service> unary_;
+  RequestReader reader_;
+  std::vector<std::unique_ptr<RequestReader::MethodHandler>> handlers_;
+  BoundedService unary_{&reader_};
   StandardServices standard_;
   // Streams, and the methods that are not served.
   std::unique_ptr<grpc::CallbackGenericService> others_;

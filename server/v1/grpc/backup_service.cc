@@ -16,19 +16,22 @@ namespace {
 constexpr std::size_t kQueuedReportsMax = 1024;
 
 // One stream. gRPC's reference to it ends with OnDone(), and the operation's with its end.
-class BackupStream final
-    : public grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>,
-      public std::enable_shared_from_this<BackupStream> {
+class BackupStream final : public RequestStream<v1::BackupNodeMessage>,
+                           public std::enable_shared_from_this<BackupStream> {
  public:
-  BackupStream(Backups* backups, Strand* timers, CallAdmission admission)
-      : backups_(backups), timers_(timers), admission_(std::move(admission)) {}
+  BackupStream(StreamSource source, Backups* backups, Strand* timers, CallAdmission admission)
+      : RequestStream(source, ReadKind::kLargeMessages),
+        backups_(backups),
+        timers_(timers),
+        admission_(std::move(admission)) {}
 
   void Begin() {
     self_ = shared_from_this();
-    StartRead(&incoming_);
+    ReadRequest();
   }
 
-  void OnReadDone(bool ok) override {
+  void OnRequest(bool ok) override {
+    ok = ok && ParseRequest(incoming_);
     if (!ok && !started_) return End(Error(Reason::kBadRequest, "the stream has no request"));
     if (!ok) {
       // A client may close its side if the location is in S3.
@@ -40,7 +43,7 @@ class BackupStream final
     } else if (files_ && incoming_.has_file()) {
       files_->OnResponse(std::move(*incoming_.mutable_file()));
     }
-    StartRead(&incoming_);
+    ReadRequest();
   }
 
   void OnWriteDone(bool ok) override {
@@ -179,14 +182,13 @@ class BackupStream final
 
 }  // namespace
 
-grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* BackupService::Run(
-    grpc::CallbackServerContext* context) {
-  CallAdmission admission = gate_.AdmitStream<v1::BackupClientMessage>(*context);
+RawRequestReactor<v1::BackupNodeMessage>* BackupService::OpenStream(StreamSource source) {
+  CallAdmission admission = gate_.AdmitStream<v1::BackupClientMessage>(*source.context);
   if (!admission.status.ok()) {
-    using Reactor = grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>;
-    return new RefusedStream<Reactor>(admission.status);
+    return new RefusedStream<RawRequestReactor<v1::BackupNodeMessage>>(admission.status);
   }
-  const auto stream = std::make_shared<BackupStream>(backups_, timers_.get(), std::move(admission));
+  const auto stream =
+      std::make_shared<BackupStream>(source, backups_, timers_.get(), std::move(admission));
   stream->Begin();
   return stream.get();
 }

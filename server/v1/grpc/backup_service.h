@@ -9,18 +9,21 @@
 #include "base/executor.h"
 #include "flotilla/v1/backup.grpc.pb.h"
 #include "node/backup/backups.h"
+#include "server/incoming/request_stream.h"
 #include "server/v1/grpc/call_gate.h"
 
 namespace flotilla {
 
-class BackupService final : public v1::Backups::CallbackService {
+class BackupService final : public ServiceWithStream<v1::Backups, v1::BackupNodeMessage> {
  public:
-  // Both outlive the service.
-  BackupService(Backups* backups, Executor* executor, CallGate gate = {})
-      : backups_(backups), timers_(executor->NewStrand("backup streams")), gate_(std::move(gate)) {}
+  // The pointers outlive the service.
+  BackupService(Backups* backups, Executor* executor, RequestReader* reader, CallGate gate = {})
+      : ServiceWithStream("Run", reader),
+        backups_(backups),
+        timers_(executor->NewStrand("backup streams")),
+        gate_(std::move(gate)) {}
 
-  grpc::ServerBidiReactor<v1::BackupClientMessage, v1::BackupNodeMessage>* Run(
-      grpc::CallbackServerContext* context) override;
+  RawRequestReactor<v1::BackupNodeMessage>* OpenStream(StreamSource source) override;
 
  private:
   Backups* const backups_;

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/turn.h"
+#include "server/incoming/request_stream.h"
 #include "server/metrics/request_metrics.h"
 #include "server/v1/grpc/call_gate.h"
 #include "server/v1/grpc/unsent_bytes.h"
@@ -23,24 +24,23 @@ namespace flotilla {
 
 // Of a PipelineSession, or a TransactSession.
 template <class Session>
-class BatchReactor final
-    : public grpc::ServerBidiReactor<typename Session::Incoming, typename Session::Outgoing> {
+class BatchReactor final : public RequestStream<typename Session::Outgoing> {
  public:
   using Incoming = typename Session::Incoming;
   using Outgoing = typename Session::Outgoing;
 
   // `make` gets the session's way to send, and gives the session. Lives until gRPC is done with it.
   template <class Make>
-  static grpc::ServerBidiReactor<Incoming, Outgoing>* Start(RequestMetrics* metrics,
-                                                            CallAdmission admission,
-                                                            UnsentBytes unsent, Make make) {
+  static RawRequestReactor<Outgoing>* Start(StreamSource source, RequestMetrics* metrics,
+                                            CallAdmission admission, UnsentBytes unsent,
+                                            Make make) {
     if (!admission.status.ok()) {
-      return new RefusedStream<grpc::ServerBidiReactor<Incoming, Outgoing>>(admission.status);
+      return new RefusedStream<RawRequestReactor<Outgoing>>(admission.status);
     }
-    auto* const reactor = new BatchReactor(metrics, admission.caller, std::move(unsent));
+    auto* const reactor = new BatchReactor(source, metrics, admission.caller, std::move(unsent));
     reactor->session_ = make([reactor](Outgoing response) { reactor->Send(std::move(response)); });
     reactor->session_->CountIn(metrics);
-    reactor->StartRead(&reactor->request_);
+    reactor->ReadRequest();
     if (admission.caller != nullptr) {
       admission.caller->Monitor(std::move(admission.slot),
                                 [reactor](const auth::Permit& now) { reactor->OnLoss(now); });
@@ -48,7 +48,7 @@ class BatchReactor final
     return reactor;
   }
 
-  void OnReadDone(bool ok) override;
+  void OnRequest(bool ok) override;
   void OnWriteDone(bool ok) override;
   // The stream has broken: nobody waits for the answers that are owed.
   void OnCancel() override;
@@ -60,8 +60,12 @@ class BatchReactor final
   // With more than this unwritten, no further requests are read, and none are asked again.
   static constexpr std::size_t kUnwrittenBytesMax = 16 << 20;
 
-  BatchReactor(RequestMetrics* metrics, std::shared_ptr<auth::Caller> caller, UnsentBytes unsent)
-      : metrics_(metrics), caller_(std::move(caller)), unsent_(std::move(unsent)) {}
+  BatchReactor(StreamSource source, RequestMetrics* metrics, std::shared_ptr<auth::Caller> caller,
+               UnsentBytes unsent)
+      : RequestStream<Outgoing>(source, ReadKind::kLargeMessages),
+        metrics_(metrics),
+        caller_(std::move(caller)),
+        unsent_(std::move(unsent)) {}
 
   // A caller that has lost only rights keeps the stream. One without credentials loses it.
   void OnLoss(const auth::Permit& now);
@@ -100,7 +104,9 @@ class BatchReactor final
 };
 
 template <class Session>
-void BatchReactor<Session>::OnReadDone(bool ok) {
+void BatchReactor<Session>::OnRequest(bool ok) {
+  const bool is_large = this->request_bytes() > kSmallResponseBytes;
+  ok = ok && this->ParseRequest(request_);
   {
     std::lock_guard lock(mutex_);
     if (!ok) {
@@ -113,10 +119,11 @@ void BatchReactor<Session>::OnReadDone(bool ok) {
   const GatheringTurn gathering;
   metrics_->CountPipelined(static_cast<std::uint64_t>(request_.requests_size()));
   session_->OnRequests(request_);
-  request_.Clear();
+  // Clear() keeps the memory for the next message.
+  is_large ? Incoming().Swap(&request_) : request_.Clear();
   std::lock_guard lock(mutex_);
   read_waits_ = behind_;
-  if (!read_waits_ && !finished_) this->StartRead(&request_);
+  if (!read_waits_ && !finished_) this->ReadRequest();
 }
 
 template <class Session>
@@ -203,7 +210,7 @@ void BatchReactor<Session>::OnWriteDone(bool ok) {
   outgoing_.pop_front();
   if (read_waits_ && !behind_) {
     read_waits_ = false;
-    this->StartRead(&request_);
+    this->ReadRequest();
   }
   const std::shared_ptr<Session> session = was_behind ? session_ : nullptr;
   WriteNext();

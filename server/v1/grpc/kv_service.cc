@@ -32,11 +32,13 @@ struct UnaryEnd {
 template <class Response>
 class UnarySink final : public AnswerSink {
  public:
-  UnarySink(UnaryEnd end, Response* response) : end_(std::move(end)), response_(response) {}
+  UnarySink(UnaryEnd end, Response* response, MemoryGrant grant)
+      : end_(std::move(end)), response_(response), grant_(std::move(grant)) {}
 
   void OnAnswers(std::vector<GatewayAnswer> answers) override {
     GatewayAnswer& answer = answers.front();
     if (answer.status.ok()) answer.status = CheckAnswer(answer);
+    grant_ = nullptr;
     end_.reactor->Count(WeightOf(answer));
     if (answer.status.ok()) EncodeAnswer(answer, *response_);
     end_(answer.status);
@@ -45,6 +47,7 @@ class UnarySink final : public AnswerSink {
  private:
   const UnaryEnd end_;
   Response* const response_;
+  MemoryGrant grant_;
 };
 
 // Finishes a call of Aggregate, page by page: each goes to whoever holds what comes next.
@@ -108,11 +111,12 @@ class Aggregation final : public AnswerSink, public std::enable_shared_from_this
   std::optional<MonoTime> all_until_;
 };
 
-class KvService final : public v1::KV::CallbackService {
+class KvService final : public ServiceWithStream<v1::KV, v1::PipelineResponse> {
  public:
   KvService(const PipelineSession::Options& options, Gateway* gateway, const Clock* clock,
-            RequestMetrics* metrics, CallGate gate)
-      : options_(options),
+            RequestMetrics* metrics, RequestReader* reader, CallGate gate)
+      : ServiceWithStream("Pipeline", reader),
+        options_(options),
         gateway_(gateway),
         clock_(clock),
         metrics_(metrics),
@@ -187,13 +191,12 @@ class KvService final : public v1::KV::CallbackService {
                               RequestTimer(metrics_, Method::kScan, clock_));
   }
 
-  grpc::ServerBidiReactor<v1::PipelineRequest, v1::PipelineResponse>* Pipeline(
-      grpc::CallbackServerContext* context) override {
-    CallAdmission admission = gate_.AdmitStream<v1::PipelineRequest>(*context);
+  RawRequestReactor<v1::PipelineResponse>* OpenStream(StreamSource source) override {
+    CallAdmission admission = gate_.AdmitStream<v1::PipelineRequest>(*source.context);
     PipelineSession::Options options = options_;
     options.caller = admission.caller;
     return BatchReactor<PipelineSession>::Start(
-        metrics_, std::move(admission), UnsentBytes(options_.memory.get(), context),
+        source, metrics_, std::move(admission), UnsentBytes(options_.memory.get(), source.context),
         [&](PipelineSession::Send send) {
           return std::make_shared<PipelineSession>(options, gateway_, clock_, std::move(send));
         });
@@ -209,9 +212,11 @@ class KvService final : public v1::KV::CallbackService {
                                   const Request* request, Response* response) {
     return Serve(method, context, request,
                  [this, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
+                   auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(calls.front()));
+                   if (!grant.ok()) return end(grant.status());
                    RouteFor(end.caller)
-                       .Submit(std::move(calls),
-                               std::make_shared<UnarySink<Response>>(end, response));
+                       .Submit(std::move(calls), std::make_shared<UnarySink<Response>>(
+                                                     end, response, *std::move(grant)));
                  });
   }
 
@@ -231,10 +236,13 @@ class KvService final : public v1::KV::CallbackService {
     const MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
     auto calls = std::make_shared<std::vector<GatewayRequest>>(1);
     calls->front().deadline = deadline;
-    const auto decode = [this, request, calls] {
+    const auto decode = [this, request, calls]() -> Status {
       KeyspaceNames names(gateway_);
       // The message is this call's own and nobody reads it again: its strings are moved out.
-      return DecodeRequest(*const_cast<Request*>(request), names, calls->front());
+      Request& own = *const_cast<Request*>(request);
+      RETURN_IF_ERROR(DecodeRequest(own, names, calls->front()));
+      Request().Swap(&own);  // gRPC would keep its values until the end of the call.
+      return absl::OkStatus();
     };
     DecodeOrRefresh(*gateway_, deadline, decode, [calls, end, submit](const Status& status) {
       status.ok() ? submit(std::move(*calls), end) : end(status);
@@ -253,8 +261,9 @@ class KvService final : public v1::KV::CallbackService {
 
 std::unique_ptr<v1::KV::CallbackService> MakeKvService(const PipelineSession::Options& options,
                                                        Gateway* gateway, const Clock* clock,
-                                                       RequestMetrics* metrics, CallGate gate) {
-  return std::make_unique<KvService>(options, gateway, clock, metrics, std::move(gate));
+                                                       RequestMetrics* metrics,
+                                                       RequestReader* reader, CallGate gate) {
+  return std::make_unique<KvService>(options, gateway, clock, metrics, reader, std::move(gate));
 }
 
 }  // namespace flotilla

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "flotilla/v1/kv.grpc.pb.h"
+#include "server/incoming/request_reader.h"
 #include "server/metrics/metrics.h"
 #include "server/v1/grpc/call_gate.h"
 #include "server/v1/session/pipeline_session.h"
@@ -17,6 +18,7 @@ namespace flotilla {
 // All pointers outlive the service.
 std::unique_ptr<v1::KV::CallbackService> MakeKvService(const PipelineSession::Options& options,
                                                        Gateway* gateway, const Clock* clock,
-                                                       RequestMetrics* metrics, CallGate gate = {});
+                                                       RequestMetrics* metrics,
+                                                       RequestReader* reader, CallGate gate = {});
 
 }  // namespace flotilla

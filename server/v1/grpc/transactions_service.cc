@@ -15,12 +15,26 @@ namespace {
 
 constexpr std::size_t kLocksMax = 1'000;
 
+std::size_t BytesOfPlan(const OneShotTxn& plan) {
+  std::size_t bytes = 0;
+  plan.ForEachKey([&](kv::KeyspaceId, const std::string& key) { bytes += key.size(); });
+  for (const OneShotTxn::Comparison& one : plan.compare) bytes += one.value.size();
+  for (const auto* const list : {&plan.success, &plan.failure}) {
+    for (const OneShotTxn::Operation& one : *list) {
+      if (const auto* const write = std::get_if<TxnMutation>(&one)) bytes += write->value.size();
+    }
+  }
+  return bytes;
+}
+
 }  // namespace
 
 TransactionsService::TransactionsService(const TransactSession::Options& options, Node* node,
                                          Executor* executor, const Clock* clock,
-                                         RequestMetrics* metrics, std::uint64_t seed, CallGate gate)
-    : options_(options),
+                                         RequestMetrics* metrics, std::uint64_t seed,
+                                         RequestReader* reader, CallGate gate)
+    : ServiceWithStream("Transact", reader),
+      options_(options),
       node_(node),
       clock_(clock),
       metrics_(metrics),
@@ -33,13 +47,12 @@ Random TransactionsService::NextRandom() {
   return random_.Fork();
 }
 
-grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* TransactionsService::Transact(
-    grpc::CallbackServerContext* context) {
-  CallAdmission admission = gate_.AdmitStream<v1::TransactRequest>(*context);
+RawRequestReactor<v1::TransactResponse>* TransactionsService::OpenStream(StreamSource source) {
+  CallAdmission admission = gate_.AdmitStream<v1::TransactRequest>(*source.context);
   TransactSession::Options options = options_;
   options.caller = admission.caller;
   return BatchReactor<TransactSession>::Start(
-      metrics_, std::move(admission), UnsentBytes(options_.memory.get(), context),
+      source, metrics_, std::move(admission), UnsentBytes(options_.memory.get(), source.context),
       [&](TransactSession::Send send) {
         const auto execute = std::bind_front(&TransactionsService::Run, this, options.caller);
         return std::make_shared<TransactSession>(options, &node_->transactions(), &node_->gateway(),
@@ -50,6 +63,16 @@ grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transactions
 void TransactionsService::Run(std::shared_ptr<auth::Caller> caller, OneShotTxn plan,
                               MonoTime deadline, OneShotRunner::HasRoom has_room,
                               OneShotRunner::Callback done) {
+  // The plan lasts beside its command.
+  StatusOr<MemoryGrant> grant = AdmitWrite(options_.memory.get(), 2 * BytesOfPlan(plan));
+  if (!grant.ok()) return done(grant.status());
+  if (*grant != nullptr) {
+    done = [held = *std::move(grant),
+            done = std::move(done)](StatusOr<OneShotResult> result) mutable {
+      held = nullptr;
+      done(std::move(result));
+    };
+  }
   const MeteredGateway route{&node_->gateway(), options_.memory.get(), std::move(caller)};
   OneShotRunner::Start({.transactions = &node_->transactions(),
                         .gateway = &node_->gateway(),

@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "flotilla/v1/transactions.grpc.pb.h"
 #include "node/node.h"
+#include "server/incoming/request_stream.h"
 #include "server/metrics/metrics.h"
 #include "server/v1/grpc/call_gate.h"
 #include "server/v1/session/transact_session.h"
@@ -18,15 +19,14 @@
 
 namespace flotilla {
 
-class TransactionsService final : public v1::Transactions::CallbackService {
+class TransactionsService final : public ServiceWithStream<v1::Transactions, v1::TransactResponse> {
  public:
   // All outlive the service. `seed`: of back-offs.
   TransactionsService(const TransactSession::Options& options, Node* node, Executor* executor,
                       const Clock* clock, RequestMetrics* metrics, std::uint64_t seed,
-                      CallGate gate = {});
+                      RequestReader* reader, CallGate gate = {});
 
-  grpc::ServerBidiReactor<v1::TransactRequest, v1::TransactResponse>* Transact(
-      grpc::CallbackServerContext* context) override;
+  RawRequestReactor<v1::TransactResponse>* OpenStream(StreamSource source) override;
   grpc::ServerUnaryReactor* Execute(grpc::CallbackServerContext* context,
                                     const v1::ExecuteRequest* request,
                                     v1::ExecuteResponse* response) override;

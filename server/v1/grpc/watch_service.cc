@@ -7,13 +7,14 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "server/incoming/request_stream.h"
 #include "server/v1/grpc/rpc.h"
 
 namespace flotilla {
 namespace {
 
 // The session serializes its responses itself.
-using WatchReactorBase = grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>;
+using WatchReactorBase = RawRequestReactor<grpc::ByteBuffer>;
 
 grpc::Slice SliceOwning(std::string bytes) {
   auto* const owned = new std::string(std::move(bytes));
@@ -22,24 +23,26 @@ grpc::Slice SliceOwning(std::string bytes) {
 }
 
 // One stream. Updates that arrive during a write go out together in the next.
-class WatchReactor final : public WatchReactorBase,
+class WatchReactor final : public RequestStream<grpc::ByteBuffer>,
                            public std::enable_shared_from_this<WatchReactor>,
                            private WatchSession::Wire {
  public:
+  using RequestStream::RequestStream;
+
   void Begin(WatchSession::World world, CallAdmission admission) {
     self_ = shared_from_this();
     admission_ = std::move(admission);
     session_ = std::make_shared<WatchSession>(std::move(world), static_cast<Wire*>(this));
-    StartRead(&request_);
+    ReadRequest();
     if (admission_.caller == nullptr) return;
     admission_.caller->Monitor(std::move(admission_.slot),
                                [this](const auth::Permit&) { session_->ReviewRights(); });
   }
 
-  void OnReadDone(bool ok) override {
+  void OnRequest(bool ok) override {
     if (!ok) return;
     v1::WatchRequest request;
-    if (!grpc::SerializationTraits<v1::WatchRequest>::Deserialize(&request_, &request).ok()) {
+    if (!ParseRequest(request)) {
       return End(Error(Reason::kBadRequest, "the message is not a WatchRequest"));
     }
     session_->OnRequest(std::move(request), [self = shared_from_this()] {
@@ -108,7 +111,7 @@ class WatchReactor final : public WatchReactorBase,
     if (finished_) return;
     if (wants_request_ && unwritten_bytes_ <= kUnwrittenBytesMax && !broken_ && end_.ok()) {
       wants_request_ = false;
-      StartRead(&request_);
+      ReadRequest();
     }
     if (writing_) return;
     if (!broken_ && !outgoing_.empty()) {
@@ -140,8 +143,6 @@ class WatchReactor final : public WatchReactorBase,
   std::shared_ptr<WatchReactor> self_;
   CallAdmission admission_;
   std::shared_ptr<WatchSession> session_;
-  // It belongs to the read in flight.
-  grpc::ByteBuffer request_;
 
   Mutex mutex_;
   std::deque<Outgoing> outgoing_ ABSL_GUARDED_BY(mutex_);
@@ -156,17 +157,17 @@ class WatchReactor final : public WatchReactorBase,
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
-class WatchService final : public v1::Watches::WithRawCallbackMethod_Watch<v1::Watches::Service> {
+class WatchService final : public ServiceWithStream<v1::Watches, grpc::ByteBuffer> {
  public:
-  WatchService(WatchSession::World world, CallGate gate)
-      : world_(std::move(world)), gate_(std::move(gate)) {}
+  WatchService(WatchSession::World world, RequestReader* reader, CallGate gate)
+      : ServiceWithStream("Watch", reader), world_(std::move(world)), gate_(std::move(gate)) {}
 
-  WatchReactorBase* Watch(grpc::CallbackServerContext* context) override {
-    CallAdmission admission = gate_.AdmitStream<v1::WatchRequest>(*context);
+  WatchReactorBase* OpenStream(StreamSource source) override {
+    CallAdmission admission = gate_.AdmitStream<v1::WatchRequest>(*source.context);
     if (!admission.status.ok()) return new RefusedStream<WatchReactorBase>(admission.status);
     WatchSession::World world = world_;
     world.caller = admission.caller;
-    const auto reactor = std::make_shared<WatchReactor>();
+    const auto reactor = std::make_shared<WatchReactor>(source, ReadKind::kSmallMessages);
     reactor->Begin(std::move(world), std::move(admission));
     return reactor.get();
   }
@@ -178,8 +179,9 @@ class WatchService final : public v1::Watches::WithRawCallbackMethod_Watch<v1::W
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> MakeWatchService(WatchSession::World world, CallGate gate) {
-  return std::make_unique<WatchService>(std::move(world), std::move(gate));
+std::unique_ptr<grpc::Service> MakeWatchService(WatchSession::World world, RequestReader* reader,
+                                                CallGate gate) {
+  return std::make_unique<WatchService>(std::move(world), reader, std::move(gate));
 }
 
 }  // namespace flotilla

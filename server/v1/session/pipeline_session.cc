@@ -155,7 +155,10 @@ void PipelineSession::TakeIn(v1::Request& request, Open open, MonoTime deadline,
     intake.unknown.push_back({std::move(request), std::move(open), deadline, status});
   } else if (!status.ok()) {
     Refuse(open, status, intake);
+  } else if (auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(call)); !grant.ok()) {
+    Refuse(open, grant.status(), intake);
   } else {
+    open.reservation = *std::move(grant);
     call.deadline = deadline;
     intake.calls.push_back(std::move(call));
     intake.opened.push_back(std::move(open));

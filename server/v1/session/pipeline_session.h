@@ -74,8 +74,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     v1::Request::RequestCase kind = v1::Request::REQUEST_NOT_SET;
     MonoTime arrived;
     ScanToken scan = {};
-    std::size_t room = 0;  // of a read that was put off
-    ResponseMemory::Reservation reservation = nullptr;
+    std::size_t room = 0;               // of a read that was put off
+    MemoryGrant reservation = nullptr;  // of a large read or write
   };
 
   // A request whose keyspace this node does not know, until it has looked again.

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """A node stays within --memory, and slow clients stop no others."""
 
-import collections
 import concurrent.futures
 import importlib
 import itertools
@@ -9,106 +8,14 @@ import os
 import queue
 import socket
 import struct
-import tempfile
 import time
 import unittest
 
 import grpc
 from etcd3 import etcdrpc as pb
 
-import etcd_rig
-import grpc_stubs
 import harness
-
-MEMORY_MIB = 512
-LARGE = 6 << 20
-ALL = {"key": b"k", "range_end": b"l"}
-TOO_MANY = "etcdserver: too many requests"
-PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-
-
-def frame(kind, flags, stream, body):
-    return struct.pack(">IBI", len(body) << 8 | kind, flags, stream) + body
-
-
-def request_headers(stream, method):
-    headers = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.KV/{method}",
-               ":authority": "node", "content-type": "application/grpc", "te": "trailers"}
-    block = "".join(f"\0{len(k):c}{k}{len(v):c}{v}" for k, v in headers.items())
-    return frame(1, 4, stream, block.encode())
-
-
-class Memory(unittest.TestCase):
-    NODES = 1
-
-    @classmethod
-    def setUpClass(cls):
-        grpc_stubs.generate(cls.enterClassContext(tempfile.TemporaryDirectory()),
-                            "flotilla/v1/kv.proto", "flotilla/v1/transactions.proto",
-                            "flotilla/v1/watch.proto")
-
-    def setUp(self):
-        self.cluster = etcd_rig.start_flotilla(self.addCleanup, self.NODES,
-                                               flags=[f"--memory={MEMORY_MIB}MiB"])
-        self.node = self.cluster.nodes[0]
-        self.kv = pb.KVStub(self.channel())
-
-    def is_sanitized(self):
-        with open(f"/proc/{self.node.process.pid}/smaps") as maps:
-            # A sanitizer maps terabytes, and multiplies the memory in use.
-            return any(int(x.split()[1]) > 1 << 30 for x in maps if x.startswith("Size:"))
-
-    def require_memory_monitor(self):
-        if self.is_sanitized():
-            self.skipTest("without jemalloc, a node does not notice that its memory is short")
-
-    def tearDown(self):
-        for node in () if self.is_sanitized() else self.cluster.nodes:
-            self.assertLess(node.process_status("VmHWM") >> 10, MEMORY_MIB)
-
-    def channel(self, address=None):
-        return self.enterContext(grpc.insecure_channel(address or self.node.etcd, [
-            ("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
-            ("grpc.use_local_subchannel_pool", 1), ("grpc.http2.bdp_probe", 0)]))
-
-    def fill(self, keys):
-        """Returns the first revision."""
-        return [self.kv.Txn(pb.TxnRequest(success=[
-            {"request_put": {"key": b"k%d" % n, "value": os.urandom(16_000)}}
-            for n in range(first, first + 10)]), timeout=30).header.revision
-            for first in range(0, keys, 10)][0]
-
-    def watch(self, revision, **more):
-        requests = queue.Queue()
-        requests.put(pb.WatchRequest(create_request={**ALL, "start_revision": revision, **more}))
-        self.addCleanup(requests.put, None)
-        stream = pb.WatchStub(self.channel()).Watch(iter(requests.get, None), timeout=120)
-        next(stream)
-        return stream
-
-    def native(self, method, request):
-        """Starts a call on a connection of its own. Its responses are their sizes."""
-        service, name = method.split("/")
-        module = importlib.import_module(f"flotilla.v1.{service.lower().removesuffix('es')}_pb2")
-        message = getattr(module, f"{name}Request")(**request).SerializeToString()
-        return self.channel(self.node.address).stream_stream(
-            f"/flotilla.v1.{method}", None, len)(iter([message]), timeout=120)
-
-    def start_native_reads(self, rounds):
-        """Each call returns one value."""
-        get, slow = {"key": b"large"}, {"timeout_ms": 120_000}
-        list(self.native("KV/Put", {**get, "value": os.urandom(LARGE)}))
-        return [self.native(*call) for call in rounds * [
-            ("KV/Get", get), ("KV/Scan", {}), ("KV/Pipeline", {"requests": [{"get": get, **slow}]}),
-            ("Transactions/Transact", {"requests": [{"transaction": 1, "begin": {}},
-                                                    {"transaction": 1, "get": get, **slow}]}),
-            ("Transactions/Execute", {"success": [{"get": get}]}),
-            ("Transactions/Transact",
-             {"requests": [{"execute": {"success": [{"get": get}]}, **slow}]})]]
-
-    def finish_native_reads(self, calls):
-        with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
-            self.assertGreater(min(pool.map(sum, calls)), LARGE)
+from memory_rig import ALL, LARGE, PREFACE, TOO_MANY, Memory, frame, request_headers
 
 
 class OneNode(Memory):
@@ -156,82 +63,6 @@ class OneNode(Memory):
             while len(keys) < 2000:
                 keys += [event.kv.key for event in next(stream).events]
             self.assertEqual(keys, 2 * [b"k%d" % n for n in range(1000)])
-
-    def test_a_flood_of_large_requests_waits_up_to_a_bound(self):
-        request = pb.PutRequest(key=b"k", value=os.urandom(1 << 20))
-        stubs = [pb.KVStub(self.channel()) for _ in range(20)]
-        puts = [stub.Put.future(request, timeout=120) for stub in stubs * 4]
-        self.assertEqual({put.code() for put in puts}, {grpc.StatusCode.OK})
-        self.require_memory_monitor()
-        watches = [self.watch(0, key=b"small", range_end=b"") for _ in range(5)]
-        puts = [stub.Put.future(request, timeout=120) for stub in stubs * 40]
-        self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
-        outcomes = [put.details() or "ok" for put in puts]
-        self.assertEqual(set(outcomes) - {TOO_MANY}, {"ok"})
-        stored = self.kv.Range(pb.RangeRequest(key=b"k"), timeout=30).kvs[0]
-        self.assertEqual(stored.version, 80 + outcomes.count("ok"))
-        self.kv.Put(pb.PutRequest(key=b"small"), timeout=30)
-        for watch in watches:
-            self.assertTrue(any(one.events[-1].kv.version == 2 for one in watch))
-
-    def test_requests_that_never_arrive_whole_end_no_other_call(self):
-        self.require_memory_monitor()
-        watch = self.watch(0)
-        flood = self.enterContext(socket.create_connection(self.node.etcd.split(":"), 60))
-        flood.sendall(PREFACE + frame(4, 0, 0, b""))
-        received = self.enterContext(flood.makefile("rb"))
-        # Stream 0 stands for the connection. The settings, never acknowledged, do not apply.
-        windows = collections.defaultdict(lambda: 65_535)
-        refusals = 0
-        for stream in range(1, 1400, 2):
-            flood.sendall(request_headers(stream, "Put"))
-            chunk = struct.pack(">BI", 0, 1_500_000).ljust(16_384)
-            for _ in range(60):
-                while min(windows[0], windows[stream]) < len(chunk):
-                    head, _, number = struct.unpack(">IBI", received.read(9))
-                    body = received.read(head >> 8)
-                    refusals += b"too many requests" in body
-                    if head & 255 == 8:
-                        windows[number] += int.from_bytes(body)
-                    elif head & 255 == 3:
-                        windows[number] = 1 << 30
-                flood.sendall(frame(0, 0, stream, chunk))
-                windows[0] -= len(chunk)
-                windows[stream] -= len(chunk)
-        self.kv.Put(pb.PutRequest(key=b"k", value=bytes(1 << 20)), timeout=30)
-        self.assertTrue(next(watch).events)
-        self.assertGreater(refusals, 0)
-
-    def test_a_request_that_is_far_too_large_ends_no_other_call(self):
-        self.require_memory_monitor()
-        watch = self.watch(0)
-        put = self.channel().unary_unary("/etcdserverpb.KV/Put").future(bytes(600 << 20), 60)
-        self.assertEqual(put.code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
-        self.kv.Put(pb.PutRequest(key=b"k"), timeout=30)
-        self.assertTrue(next(watch).events)
-
-    def test_compressed_requests_expand_within_a_bound(self):
-        for compression in grpc.Compression.Gzip, grpc.Compression.Deflate:
-            for value in bytes(1000), bytes(1 << 20):
-                self.kv.Put(pb.PutRequest(key=b"k", value=value), 30, compression=compression)
-                self.assertEqual(self.kv.Range(pb.RangeRequest(key=b"k"), 30).kvs[0].value, value)
-        channel = self.channel()
-
-        def call(method, *requests):
-            return channel.stream_stream(method)(iter(requests), 60, compression=compression)
-
-        for method, mib in ("KV/Put", 600), ("Watch/Watch", 3):
-            self.assertEqual(call(f"/etcdserverpb.{method}", bytes(mib << 20)).code(),
-                             grpc.StatusCode.RESOURCE_EXHAUSTED)
-        # gRPC compresses only what gets smaller, as this unknown field does.
-        padding = b"\x7a\x64" + bytes(100)
-        health = "/grpc.health.v1.Health/"
-        self.assertEqual(list(call(health + "Check", padding)), [b"\x08\x01"])
-        self.assertEqual(next(call(health + "Watch", padding)), b"\x08\x01")
-        self.assertEqual(next(call(health + "Watch", b"\x0a\x01x")), b"\x08\x03")
-        lists = call("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
-                     *(2 * [b"\x3a\0" + padding]))
-        self.assertEqual([b"etcdserverpb." in one for one in lists], [True, True])
 
     def test_native_reads_wait_for_memory(self):
         calls = self.start_native_reads(30)
@@ -302,6 +133,25 @@ class OneNode(Memory):
         self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=30)
         self.read_large_revision(streams)
 
+    def test_a_watched_deletion_of_a_quarter_of_the_memory(self):
+        self.fill(9400)
+        streams = [self.watch(0, prev_kv=True) for _ in range(3)]
+        self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=60)
+
+        def keys_of(stream):
+            return [event.prev_kv.key for event in next(stream).events]
+
+        with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
+            for keys in pool.map(keys_of, streams):
+                self.assertTrue(keys == sorted(b"k%d" % n for n in range(9400)))
+
+    def test_a_watch_ends_at_a_revision_that_would_not_fit(self):
+        self.fill(14_000)
+        with_values, without = self.watch(0, prev_kv=True), self.watch(0)
+        self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=60)
+        self.assertTrue(next(with_values).canceled)
+        self.assertEqual(len(next(without).events), 14_000)
+
     def read_large_revision(self, streams):
         time.sleep(2)
         with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
@@ -356,6 +206,17 @@ class ThreeNodes(Memory):
                     {"transaction": 1, "begin": {}},
                     {"transaction": 1, "batch_get": {"keys": 6 * [b"large"], "lock": lock},
                      "timeout_ms": 120_000}]}))
+        self.finish_native_reads(calls)
+
+
+class FiveNodes(Memory):
+    NODES = 5
+
+    def test_the_largest_reads_through_all_nodes(self):
+        list(self.native("KV/Put", {"key": b"large", "value": os.urandom(LARGE)}))
+        calls = []
+        for self.node in 4 * self.cluster.nodes:
+            calls.append(self.native("KV/BatchGet", {"keys": 9 * [b"large"]}))
         self.finish_native_reads(calls)
 
 

@@ -9,6 +9,7 @@
 #include <set>
 #include <thread>
 
+#include "base/real_executor.h"
 #include "google/rpc/error_details.pb.h"
 #include "google/rpc/status.pb.h"
 #include "kv/types/limits.h"
@@ -24,8 +25,8 @@ using ::testing::SizeIs;
 
 // The service on a port of its own, and a stub for it.
 struct Served {
-  explicit Served(Gateway* gateway) : service(MakeKvService({}, gateway, &clock, &metrics)) {
-    grpc::ServerBuilder builder;
+  explicit Served(Gateway* gateway)
+      : service(MakeKvService({}, gateway, &clock, &metrics, &reader)) {
     int port = 0;
     builder.AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port);
     builder.SetMaxSendMessageSize(96 << 20);
@@ -36,10 +37,16 @@ struct Served {
     stub = v1::KV::NewStub(grpc::CreateCustomChannel(
         "127.0.0.1:" + std::to_string(port), grpc::InsecureChannelCredentials(), arguments));
   }
-  ~Served() { server->Shutdown(); }
+  ~Served() {
+    server->Shutdown();
+    executor.Stop();
+  }
 
   RealClock clock;
   RequestMetrics metrics;
+  RealExecutor executor{1};
+  grpc::ServerBuilder builder;
+  RequestReader reader{executor, {64 << 20, 4 << 20, [] { return false; }, {}}, {}, builder};
   std::unique_ptr<v1::KV::CallbackService> service;
   std::unique_ptr<grpc::Server> server;
   std::unique_ptr<v1::KV::Stub> stub;

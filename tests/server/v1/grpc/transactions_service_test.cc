@@ -43,7 +43,7 @@ class TransactionListings : public ::testing::Test {
   RealClock clock_;
   FakeNode node_;
   RequestMetrics metrics_;
-  TransactionsService service_{{}, &node_, &executor_, &clock_, &metrics_, 1};
+  TransactionsService service_{{}, &node_, &executor_, &clock_, &metrics_, 1, /*reader=*/nullptr};
   LoopbackServer server_{&service_};
   std::unique_ptr<v1::Transactions::Stub> stub_ = v1::Transactions::NewStub(server_.channel());
 };
