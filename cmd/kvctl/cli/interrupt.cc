@@ -43,4 +43,10 @@ bool Interrupt::WaitFor(Duration duration) {
   return poll(&interrupted, 1, static_cast<int>(millis)) != 0;
 }
 
+bool Interrupt::AwaitInput(int descriptor) {
+  pollfd both[] = {{.fd = wake[0], .events = POLLIN, .revents = 0},
+                   {.fd = descriptor, .events = POLLIN, .revents = 0}};
+  return poll(both, 2, -1) > 0 && both[0].revents == 0;
+}
+
 }  // namespace flotilla::kvctl

@@ -22,6 +22,9 @@ class Interrupt {
 
   // Returns after `duration`, or at once with true when the user interrupts or has done so.
   bool WaitFor(Duration duration);
+  // Waits until a read would not block. Returns false if the user interrupts or has done so, which
+  // needs an Interrupt to exist.
+  static bool AwaitInput(int descriptor);
 
  private:
   struct sigaction old_int_;

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/text_input.h"
+#include "cmd/kvctl/cli/interrupt.h"
 #include "cmd/kvctl/output/text.h"
 
 namespace flotilla::kvctl {
@@ -96,6 +97,7 @@ Status TextSource::Refill() {
                                Position(line_number_), encoding_ == Encoding::kUtf16 ? 16 : 32));
     }
     if (ended_) break;
+    if (!Interrupt::AwaitInput(descriptor_)) return Error(Reason::kCancelled, "interrupted");
     const std::size_t kept = raw_.size();
     raw_.resize(kept + kSourceBlockBytes);
     const ssize_t count = read(descriptor_, raw_.data() + kept, kSourceBlockBytes);

@@ -23,7 +23,7 @@ class TextSource {
   TextSource(int descriptor, std::string name, bool windows_1252);
 
   // Advances to the next line. Returns false at the end of the input. Errors name their position;
-  // the reason is CANCELLED if a signal handler interrupted the read.
+  // the reason is CANCELLED if the user has interrupted the command.
   StatusOr<bool> Next();
   // Before the first line: returns the start of the text, at least `size` bytes if it has them.
   StatusOr<std::string_view> Peek(std::size_t size);

@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -8,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/random.h"
+#include "cmd/kvctl/cli/interrupt.h"
 #include "cmd/kvctl/transfer/flat_json_row.h"
 #include "cmd/kvctl/transfer/record_reader.h"
 #include "cmd/kvctl/transfer/record_writer.h"
@@ -220,6 +222,16 @@ TEST(KvctlTransfer, NamesTheLineOfAMistake) {
   for (const auto& [file, expected] : cases) {
     EXPECT_EQ(ParseFileText(file).error.substr(0, expected.size()), expected);
   }
+}
+
+TEST(TextSource, AnInterruptJustBeforeAReadIsNotLost) {
+  int ends[2];
+  ASSERT_EQ(pipe2(ends, O_NONBLOCK), 0);
+  const Interrupt interrupt(Interrupt::BlockedCalls::kFail);
+  ASSERT_EQ(raise(SIGINT), 0);
+  TextSource source(ends[0], "f", /*windows_1252=*/false);
+  EXPECT_EQ(ReasonOf(source.Next().status()), Reason::kCancelled);
+  for (const int end : ends) close(end);
 }
 
 }  // namespace
