@@ -71,7 +71,9 @@ TimestampOracle::Move TimestampOracle::NextMove(Timestamp row,
 void TimestampOracle::Moved(const Move& move) {
   CHECK(move.from < move.to);
   // Somebody else owns what lies between.
-  if (move.from != end_) next_ = std::max({next_, move.from, move.first});
+  if (move.from != end_) next_ = std::max(next_, move.from);
+  // The move has recorded a gap, even if a handover has arrived since.
+  next_ = std::max(next_, move.first);
   end_ = std::max(end_, move.to);
 }
 

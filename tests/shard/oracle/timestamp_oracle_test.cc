@@ -142,6 +142,16 @@ TEST(TimestampOracle, WhatOthersOwnIsSkippedWhenTheRowIsMovedAgain) {
   EXPECT_GE(*one.Allocate(1, kNow), theirs);
 }
 
+TEST(TimestampOracle, AHandoverDuringAMoveDoesNotReopenItsGap) {
+  TimestampOracle oracle;
+  const Timestamp row = TimestampAt(kNow);
+  TimestampOracle::Move move = oracle.NextMove(row, kNow + std::chrono::seconds(5));
+  move.first = TimestampAt(kNow + std::chrono::seconds(5));
+  ASSERT_TRUE(oracle.TakeOver({.next = row.Previous(), .end = row}, row));
+  oracle.Moved(move);
+  EXPECT_GE(oracle.Allocate(1, kNow), move.first);
+}
+
 TEST(TimestampOracle, ANewTermDoesNotGoOnWithWhatIsLeftOfAnOldOne) {
   TimestampOracle oracle;
   TimestampOracle meanwhile;
