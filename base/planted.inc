@@ -432,3 +432,11 @@ FLOTILLA_PLANT(kRetraceSeesExpired, "retrace-sees-expired",
                "a transaction's response compares keys that have expired at its commit")
 FLOTILLA_PLANT(kTombstoneHeadLeftBehind, "tombstone-head-left-behind",
                "an old version's head is written later than that of the tombstone that hides it")
+FLOTILLA_PLANT(kSendBudgetLeaks, "send-budget-leaks",
+               "a watch stream that has ended keeps its part of the budget for unsent events")
+FLOTILLA_PLANT(kSendBudgetIgnored, "send-budget-ignored",
+               "watch streams get large events although the budget for unsent ones is used up")
+FLOTILLA_PLANT(kGapCheckpointUnmarked, "gap-checkpoint-unmarked",
+               "a checkpoint at an expiry during an outage looks like one of an abandoned history")
+FLOTILLA_PLANT(kDeletionNotCounted, "deletion-not-counted",
+               "the version index has no count row for a deletion")

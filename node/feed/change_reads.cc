@@ -14,11 +14,9 @@ namespace {
 
 constexpr std::size_t kOversizeBytes = 1 << 20;
 
-}  // namespace
-
-Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
-                                            std::size_t timestamp_bytes_max, Duration timeout,
-                                            bool* oversized) {
+Task<StatusOr<kv::ChangesPage>> ReadEachShard(const LocalClient* client, kv::ChangesRequest request,
+                                              std::size_t timestamp_bytes_max, Duration timeout,
+                                              bool* oversized) {
   kv::ChangesPage all{.end = request.end, .through = request.as_of};
   std::size_t bytes = 0;
   while (request.start < request.end) {
@@ -47,6 +45,33 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
   }
   kv::FitChanges(all, request.page_bytes);
   co_return all;
+}
+
+}  // namespace
+
+Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
+                                            std::size_t timestamp_bytes_max, Duration timeout,
+                                            bool* oversized) {
+  StatusOr<kv::ChangesPage> page =
+      co_await ReadEachShard(client, request, timestamp_bytes_max, timeout, oversized);
+  if (!page.ok()) co_return page;
+  const Timestamp marked = GapCheckpointFor(page->through);
+  if (marked <= page->through || marked > request.as_of ||
+      !MayBeAbandoned(*client->image(), page->through) || Planted(Plant::kGapCheckpointUnmarked)) {
+    co_return page;
+  }
+  request.after = page->through;
+  request.as_of = marked;
+  StatusOr<kv::ChangesPage> rest =
+      co_await ReadEachShard(client, std::move(request), timestamp_bytes_max, timeout, nullptr);
+  if (!rest.ok()) co_return rest;
+  std::ranges::move(rest->changes, std::back_inserter(page->changes));
+  page->through = rest->through;
+  co_return page;
+}
+
+bool MayBeAbandoned(const DirectoryImage& image, Timestamp position) {
+  return position != GapCheckpointFor(position) && image.recovery().HasSkipped(position);
 }
 
 Timestamp LocallyCompleteUpTo(const LocalClient& client, const WatchRange& range) {

@@ -27,6 +27,10 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
                                             Duration timeout = kChangesTimeout,
                                             bool* oversized = nullptr);
 
+// Whether a client that resumes there may have seen a history that a rollback has abandoned.
+// ReadChanges() extends a page that would end there to GapCheckpointFor().
+bool MayBeAbandoned(const DirectoryImage& image, Timestamp position);
+
 // Whether repeating a read of changes or of a snapshot would fail again.
 bool EndsWatch(const Status& error);
 

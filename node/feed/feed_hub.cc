@@ -30,7 +30,10 @@ constexpr std::uint64_t kBulkAfterMs = 5'000;
 constexpr int kWatcherReadsMax = 16;
 constexpr std::size_t kOversizedPageBytes = 512 << 10;
 
-// Each stream can go on at this pace, however much memory the stalled ones hold.
+constexpr Duration kBudgetPollPeriod = std::chrono::milliseconds(2);
+// Live events up to this size on one stream never wait for the SendBudget.
+constexpr std::size_t kUrgentEventBytesMax = 16 << 10;
+// Windows and pages do not shrink below this.
 constexpr std::size_t kStreamBytesMin = 32 << 10;
 // A snapshot's page is limited by its rows.
 constexpr std::size_t kExpectedRowBytes = 4 << 10;
@@ -65,6 +68,7 @@ class FeedHub::Stream final : public WatchStream {
   ~Stream() override {
     hub_->strand_->Post([hub = hub_, outlet = outlet_] {
       while (!outlet->watchers().empty()) hub->Remove(*outlet->watchers().begin()->second);
+      outlet->Close();
     });
   }
   void Add(std::vector<WatchSpec> watches) override {
@@ -114,8 +118,8 @@ FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClie
              .timestamp_bytes_max = TimestampBytesMax(options)}) {}
 
 std::unique_ptr<WatchStream> FeedHub::Open(std::shared_ptr<WatchSink> sink) {
-  return std::make_unique<Stream>(this,
-                                  std::make_shared<Outlet>(std::move(sink), options_.window_bytes));
+  return std::make_unique<Stream>(
+      this, std::make_shared<Outlet>(std::move(sink), options_.window_bytes, &memory_.unsent));
 }
 
 FeedStats FeedHub::stats() const {
@@ -176,6 +180,9 @@ void FeedHub::Fail(Watcher& watcher, Status error) {
 void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
   update.id = watcher.spec.id;
   events_ += update.changes.size();
+  for (const auto& change : update.changes) {
+    if (image_->recovery().HasSkipped(change->timestamp)) update.last_in_gap = change->timestamp;
+  }
   // Ticks decide when a checkpoint is due, and the next one should not miss it by a moment.
   watcher.next_checkpoint = client_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;
   watcher.outlet->set_window_bytes(std::min(options_.window_bytes, ShareOfMemory()));
@@ -190,7 +197,8 @@ void FeedHub::SendCreated(Watcher& watcher) {
 
 std::size_t FeedHub::ShareOfMemory() const {
   const std::size_t limit = options_.memory_bytes / 2;
-  const std::size_t free = limit - std::min(limit, memory_.changes.held_bytes());
+  const std::size_t used = std::max(memory_.changes.held_bytes(), memory_.unsent.charged_bytes());
+  const std::size_t free = limit - std::min(limit, used);
   return std::max(kStreamBytesMin, free / (options_.lanes + 1) / kWatcherReadsMax);
 }
 
@@ -203,7 +211,7 @@ void FeedHub::OnConsumed(Outlet& outlet, std::size_t bytes) {
   }
 }
 
-void FeedHub::Advance(Watcher& watcher) {
+void FeedHub::Advance(Watcher& watcher, bool has_turn) {
   if (watcher.outlet == nullptr || watcher.busy) return;
   if (!watcher.created && !watcher.feeds.empty()) {
     if (!LiveFeeds::HasClosedPosition(watcher)) return;
@@ -211,6 +219,10 @@ void FeedHub::Advance(Watcher& watcher) {
   }
   if (watcher.created && watcher.outlet->blocked()) {
     watcher.outlet->stalled().emplace(watcher.serial, &watcher);
+  } else if (MustAwaitBudget(watcher, has_turn)) {
+    watcher.busy = true;
+    awaiting_budget_.push_back(watcher.shared_from_this());
+    if (awaiting_budget_.size() == 1) scope_.Spawn(RunBudgetQueue());
   } else if (MustCloseStart(watcher) || IsBehindItsFeeds(watcher)) {
     QueueRead(watcher);
   } else if (watcher.feeds.empty()) {
@@ -219,6 +231,25 @@ void FeedHub::Advance(Watcher& watcher) {
     if (!std::exchange(starts_running_, true)) scope_.Spawn(RunStarts());
   } else {
     SendLive(watcher);
+  }
+}
+
+bool FeedHub::MustAwaitBudget(const Watcher& watcher, bool has_turn) const {
+  if (has_turn || (awaiting_budget_.empty() && !memory_.unsent.exhausted())) return false;
+  return IsBehindItsFeeds(watcher) ||
+         (!watcher.queue.empty() && !Planted(Plant::kSendBudgetIgnored) &&
+          watcher.queue_bytes + watcher.outlet->unconsumed_bytes() > kUrgentEventBytesMax);
+}
+
+Task<> FeedHub::RunBudgetQueue() {
+  while (!awaiting_budget_.empty()) {
+    memory_.unsent.DisconnectStalled(client_->Now());
+    const bool go_on = co_await SleepFor(kBudgetPollPeriod);
+    if (!go_on) break;
+    for (; !awaiting_budget_.empty() && !memory_.unsent.exhausted(); awaiting_budget_.pop_front()) {
+      awaiting_budget_.front()->busy = false;
+      Advance(*awaiting_budget_.front(), /*has_turn=*/true);
+    }
   }
 }
 
@@ -270,10 +301,11 @@ Task<> FeedHub::RunStarts() {
     StatusOr<Timestamp> now = co_await client_->FreshTimestamp(deadline);
     FollowDirectory();
     // Before a watch is refused, this node's copy of the directory must be current. It must also be
-    // recent enough to know of a gap at the position.
-    const auto is_refused = [this](const auto& watcher) {
+    // recent enough to know of the gaps from the position on.
+    const auto is_refused = [&](const auto& watcher) {
       return !CheckWatchable(*watcher).ok() ||
-             (!watcher->created && watcher->position >= image_->window().end);
+             (!watcher->created && watcher->position &&
+              std::max(watcher->position, *now) >= image_->window().end);
     };
     if (now.ok() && std::ranges::any_of(watchers, is_refused)) {
       const Status refreshed = co_await client_->RefreshDirectory(deadline);
@@ -348,7 +380,7 @@ Status FeedHub::CheckWatchable(const Watcher& watcher) const {
                  "the keyspace is being restored: start again with a snapshot when that has ended");
   }
   RETURN_IF_ERROR(CheckNotBeforeRestore(*keyspace, watcher.position));
-  if (!watcher.created && image_->recovery().HasSkipped(watcher.position)) {
+  if (!watcher.created && MayBeAbandoned(*image_, watcher.position)) {
     return Error(Reason::kTimestampTooOld,
                  "the cluster was down at the watch's position, which may be from a history that a "
                  "rollback has abandoned: start again with a snapshot");
@@ -379,7 +411,8 @@ Task<> FeedHub::RunReads(ReadQueue* queue) {
     Status read;
     if (watcher->outlet != nullptr && MustCloseStart(*watcher)) {
       read = co_await CloseStart(watcher);
-    } else if (watcher->outlet != nullptr && !watcher->outlet->blocked()) {
+    } else if (watcher->outlet != nullptr && !watcher->outlet->blocked() &&
+               !memory_.unsent.exhausted()) {
       Task<Status> page =
           watcher->spec.snapshot_from ? ReadSnapshotPage(watcher) : ReadMissedChanges(watcher);
       read = co_await std::move(page);

@@ -30,7 +30,10 @@ class FeedHub final : private ShardFeed::Listener {
  public:
   // What the hubs of a node count together.
   struct Memory {
+    explicit Memory(const FeedOptions& options) : unsent(options.memory_bytes) {}
+
     SharedChanges changes;
+    SendBudget unsent;
     // An estimate for all watchers, without their queues.
     std::atomic<std::size_t> watcher_bytes = 0;
   };
@@ -67,8 +70,11 @@ class FeedHub final : private ShardFeed::Listener {
   std::size_t ShareOfMemory() const;
   void OnConsumed(Outlet& outlet, std::size_t bytes);
 
-  // Takes the watcher's next step.
-  void Advance(Watcher& watcher);
+  // Takes the watcher's next step. With `has_turn`, it passes those in `awaiting_budget_`.
+  void Advance(Watcher& watcher, bool has_turn = false);
+  bool MustAwaitBudget(const Watcher& watcher, bool has_turn) const;
+  // It runs while `awaiting_budget_` has watchers.
+  Task<> RunBudgetQueue();
   void SendLive(Watcher& watcher);
   void LeaveIfTooFarBehind(Watcher& watcher);
 
@@ -105,8 +111,9 @@ class FeedHub final : private ShardFeed::Listener {
   std::shared_ptr<const DirectoryImage> image_;
   std::map<std::uint64_t, std::shared_ptr<Watcher>> watchers_;
   std::uint64_t next_serial_ = 1;
-  // These three may hold watchers that have ended.
+  // These four may hold watchers that have ended.
   Watchers starting_;
+  std::deque<std::shared_ptr<Watcher>> awaiting_budget_;
   ReadQueue reads_;
   // These run one at a time.
   ReadQueue oversized_reads_;

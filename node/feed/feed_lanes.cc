@@ -14,6 +14,7 @@ class MergedSink {
  public:
   explicit MergedSink(std::shared_ptr<WatchSink> sink) : sink_(std::move(sink)) {}
 
+  WatchSink& sink() const { return *sink_; }
   void OnUpdates(std::size_t hub, std::vector<WatchUpdate> updates, std::size_t bytes) {
     const MutexLock delivering(delivery_mutex_);
     {
@@ -52,6 +53,8 @@ class HubSink final : public WatchSink {
   void OnUpdates(std::vector<WatchUpdate> updates, std::size_t bytes) override {
     merged_->OnUpdates(hub_, std::move(updates), bytes);
   }
+  std::uint64_t WriteInFlight() override { return merged_->sink().WriteInFlight(); }
+  void Disconnect() override { merged_->sink().Disconnect(); }
 
  private:
   const std::size_t hub_;
@@ -102,7 +105,7 @@ class FeedLanes::Stream final : public WatchStream {
 };
 
 FeedLanes::FeedLanes(const FeedOptions& options, Executor* executor, const LocalClient* client)
-    : client_(client) {
+    : client_(client), memory_(options) {
   for (std::size_t i = 0; i < options.lanes; ++i)
     hubs_.emplace_back(options, executor, client, &memory_);
 }

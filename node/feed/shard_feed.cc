@@ -120,8 +120,10 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
     Duration pause = world_.client->Now() < deadline ? kFeedRetryPause : Duration(0);
     if (answer.status.ok()) {
       auto& page = std::get<kv::ChangesPage>(answer.result);
-      const Timestamp unread = std::max(page.through, page.blocked_until);
-      if (page.end == end) {
+      Timestamp unread = std::max(page.through, page.blocked_until);
+      if (page.through > resolved_ && MayBeAbandoned(*world_.client->image(), page.through)) {
+        unread = std::max(unread, GapCheckpointFor(page.through));
+      } else if (page.end == end) {
         const std::size_t changes = page.changes.size();
         pause = PauseAfterPage(changes, Accept(std::move(page)));
       }

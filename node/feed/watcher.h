@@ -24,7 +24,7 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   Outlet* outlet = nullptr;
   // Whether it has been sent kCreated.
   bool created = false;
-  // It waits for a timestamp or for a read of its own, and nothing else may advance it.
+  // It waits for a timestamp, a read of its own or the SendBudget, and nothing else may advance it.
   bool busy = false;
   // Set only while a feed distributes a page.
   bool touched = false;

@@ -8,6 +8,7 @@
 // Any thread.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -21,8 +22,10 @@
 
 namespace flotilla {
 
-// A response up to this size waits for no memory.
+// A response up to this size waits for no memory, unless very many of them are unsent.
 inline constexpr std::size_t kSmallResponseBytes = 128 << 10;
+// One up to this size never waits. It takes less memory than its call.
+inline constexpr std::size_t kTinyResponseBytes = 8 << 10;
 
 // Whether the process as a whole is near its budget. All shares shrink while it is.
 using MemoryPressure = std::function<bool()>;
@@ -64,9 +67,29 @@ class MemoryQueue {
     const std::uint64_t serial_;
   };
 
+  // Counts a small response, which has no claim, for as long as it exists.
+  class Bypass {
+   public:
+    Bypass(std::shared_ptr<MemoryQueue> memory, std::size_t bytes)
+        : memory_(std::move(memory)), bytes_(bytes) {
+      memory_->bypassed_bytes_ += bytes_;
+    }
+    ~Bypass() { memory_->bypassed_bytes_ -= bytes_; }
+    Bypass(const Bypass&) = delete;
+    Bypass& operator=(const Bypass&) = delete;
+
+   private:
+    const std::shared_ptr<MemoryQueue> memory_;
+    const std::size_t bytes_;
+  };
+
   MemoryQueue(std::size_t bytes_max, MemoryPressure pressure)
       : bytes_max_(bytes_max), pressure_(std::move(pressure)) {}
 
+  // The largest response that needs no claim now. These have a second budget of the same size.
+  std::size_t BypassBytesMax() const {
+    return bypassed_bytes_ < bytes_max_ ? kSmallResponseBytes : kTinyResponseBytes;
+  }
   // Whether so many calls wait that further ones should be refused.
   bool IsQueueFull() const;
   // Whether calls wait, or the budget is used up.
@@ -88,6 +111,7 @@ class MemoryQueue {
 
   const std::size_t bytes_max_;
   const MemoryPressure pressure_;
+  std::atomic<std::size_t> bypassed_bytes_ = 0;
   mutable Mutex mutex_;
   std::uint64_t next_serial_ ABSL_GUARDED_BY(mutex_) = 0;
   std::size_t bytes_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -8,11 +8,14 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <chrono>
 #include <cstdlib>
 #include <filesystem>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "base/clock.h"
 
 namespace flotilla {
 namespace {
@@ -60,6 +63,27 @@ std::string SocketAddressOf(int descriptor, decltype(&getpeername) get_name) {
   return fmt::format("[{}]:{}", host, port);
 }
 
+// The descriptors of the process by the address of their other end. It is cached, because
+// thousands of clients may be disconnected together.
+class RecentDescriptors {
+ public:
+  std::vector<int> To(const std::string& address) {
+    const MutexLock lock(mutex_);
+    if (clock_.Now() >= valid_until_) {
+      by_address_.clear();
+      for (const int one : OpenDescriptors()) by_address_[PeerAddressOf(one)].push_back(one);
+      valid_until_ = clock_.Now() + std::chrono::milliseconds(500);
+    }
+    return by_address_[address];
+  }
+
+ private:
+  RealClock clock_;
+  Mutex mutex_;
+  std::map<std::string, std::vector<int>> by_address_ ABSL_GUARDED_BY(mutex_);
+  MonoTime valid_until_ ABSL_GUARDED_BY(mutex_);
+};
+
 }  // namespace
 
 std::string PeerAddressOf(int descriptor) { return SocketAddressOf(descriptor, getpeername); }
@@ -74,7 +98,8 @@ bool HasConnectionsTo(std::string_view address) {
 void ShutDownConnectionWith(const std::string& address) {
   if (address.empty()) return;
   const auto matches = [&](int descriptor) { return PeerAddressOf(descriptor) == address; };
-  for (const int descriptor : OpenDescriptors()) {
+  static auto* const recent = new RecentDescriptors();
+  for (const int descriptor : recent->To(address)) {
     // Closing a copy of a file's descriptor would release the locks on that file.
     if (matches(descriptor)) ShutDownIf(descriptor, matches);
   }

@@ -19,8 +19,8 @@ namespace flotilla {
 
 // HOST:PORT of the other end, as gRPC writes it; empty if the socket is not connected.
 std::string PeerAddressOf(int descriptor);
-// Ends the connection whose other end has that address, even if a write to it is blocked. It looks
-// at all descriptors of the process.
+// Ends the connection whose other end has that address, even if a write to it is blocked. It may
+// miss a connection that is younger than a second.
 void ShutDownConnectionWith(const std::string& address);
 // Whether this process has a connection whose own end has the port of that HOST:PORT.
 bool HasConnectionsTo(std::string_view address);

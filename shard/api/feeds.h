@@ -33,6 +33,7 @@ struct FeedOptions {
   std::uint32_t snapshot_page_rows = 1000;
   // For all changes that the node holds. Windows and pages shrink as half of it fills. Beyond that,
   // slow watchers leave the live feeds, and beyond all of it every watcher with a queue does.
+  // The copies that streams encode have a budget of the same size.
   std::size_t memory_bytes = 256 << 20;
   // The number of strands that serve watches.
   std::size_t lanes = 1;
@@ -70,6 +71,14 @@ struct WatchSpec {
   bool in_outage = false;
 };
 
+// Keys expire while the cluster is down, so a watch can have a checkpoint in a TimestampGap. It
+// gets a reserved counter, which distinguishes it from the positions of an abandoned history. The
+// largest counter would not do: every history has it before the start of a millisecond.
+inline Timestamp GapCheckpointFor(Timestamp position) {
+  constexpr std::uint64_t kLargestCounter = (std::uint64_t{1} << kTimestampCounterBits) - 1;
+  return Timestamp(position.value() | kLargestCounter).Previous();
+}
+
 struct WatchUpdate {
   enum class Kind : std::uint8_t {
     // The first update, unless the watch fails. `checkpoint` is the start timestamp. If the watch
@@ -93,6 +102,8 @@ struct WatchUpdate {
   Timestamp checkpoint = {};
   std::optional<std::string> snapshot_from = {};
   Status error = {};
+  // The timestamp of the last change that lies in a gap, or zero.
+  Timestamp last_in_gap = {};
 };
 
 class WatchSink {
@@ -101,6 +112,12 @@ class WatchSink {
   // It is called for one stream at a time, in order, and must not block. Pass `bytes` to
   // WatchStream::Consumed() once the updates have left the node.
   virtual void OnUpdates(std::vector<WatchUpdate> updates, std::size_t bytes) = 0;
+
+  // For sinks that write to a client, which may not read. Any thread may call these two.
+  // A number that identifies the write in flight, or zero.
+  virtual std::uint64_t WriteInFlight() { return 0; }
+  // Closes the client's connection.
+  virtual void Disconnect() {}
 };
 
 // Watches that share a sink and its flow control. Destroying it ends them; the sink may still be

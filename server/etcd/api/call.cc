@@ -15,6 +15,7 @@ void Call::OnRead(std::unique_ptr<Message> request) {
 }
 
 void Call::OnWritten() {
+  write_in_flight_.store(0, std::memory_order_relaxed);
   const MutexLock lock(mutex_);
   written_ = true;
   ResumeIfReady();
@@ -63,6 +64,7 @@ Status Call::aborted() const {
 Task<Status> Call::Wait() { return Await(&woken_); }
 
 Task<Status> Call::Send(const Message* response) {
+  write_in_flight_.store(++writes_, std::memory_order_relaxed);
   BeginWrite(*response);
   return Await(&written_);
 }

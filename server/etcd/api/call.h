@@ -6,6 +6,8 @@
 
 #include <google/protobuf/message.h>
 
+#include <atomic>
+#include <cstdint>
 #include <memory>
 #include <optional>
 
@@ -31,6 +33,8 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   void OnRead(std::unique_ptr<Message> request);
   // Completes BeginWrite().
   void OnWritten();
+  // See WatchSink.
+  std::uint64_t WriteInFlight() const { return write_in_flight_.load(); }
   // Ends the current Wait(), or else the next one.
   void Wake() final;
   // Asks the task to end with this error. Only the first one counts.
@@ -50,6 +54,7 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
 
   // The memory of a large response. A unary call keeps it until it is destroyed.
   std::optional<MemoryQueue::Claim>& claim() { return claim_; }
+  std::optional<MemoryQueue::Bypass>& bypass() { return bypass_; }
 
   virtual auth::Credentials credentials() const = 0;
   // How many times its size a response takes in memory while it is sent.
@@ -73,7 +78,10 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   void ResumeIfReady() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   bool reading_ = false;
+  std::uint64_t writes_ = 0;
+  std::atomic<std::uint64_t> write_in_flight_ = 0;
   std::optional<MemoryQueue::Claim> claim_;
+  std::optional<MemoryQueue::Bypass> bypass_;
   // It guards the fields below.
   mutable Mutex mutex_;
   std::unique_ptr<Message> request_;

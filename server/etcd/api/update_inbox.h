@@ -24,6 +24,8 @@ class UpdateInbox final : public WatchSink {
     }
     call_->Wake();
   }
+  std::uint64_t WriteInFlight() override { return call_->WriteInFlight(); }
+  void Disconnect() override { call_->Evict(); }
   // Appends the updates, and returns their bytes for WatchStream::Consumed().
   std::size_t MoveTo(std::vector<WatchUpdate>& updates) {
     const MutexLock lock(mutex_);

@@ -8,6 +8,8 @@
 
 #include "base/mutex.h"
 #include "server/incoming/request_stream.h"
+#include "server/net/grpc_calls.h"
+#include "server/net/pending_connections.h"
 #include "server/v1/grpc/rpc.h"
 
 namespace flotilla {
@@ -27,7 +29,9 @@ class WatchReactor final : public RequestStream<grpc::ByteBuffer>,
                            public std::enable_shared_from_this<WatchReactor>,
                            private WatchSession::Wire {
  public:
-  using RequestStream::RequestStream;
+  explicit WatchReactor(StreamSource source)
+      : RequestStream(source, ReadKind::kSmallMessages),
+        address_(ClientAddressOf(*source.context)) {}
 
   void Begin(WatchSession::World world, CallAdmission admission) {
     self_ = shared_from_this();
@@ -106,6 +110,12 @@ class WatchReactor final : public RequestStream<grpc::ByteBuffer>,
     Pump();
   }
 
+  std::uint64_t WriteInFlight() override {
+    const MutexLock lock(mutex_);
+    return writing_ ? writes_ : 0;
+  }
+  void Disconnect() override { ShutDownConnectionWith(address_); }
+
   // Starts the read, the write or the end that is due.
   void Pump() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (finished_) return;
@@ -136,9 +146,11 @@ class WatchReactor final : public RequestStream<grpc::ByteBuffer>,
     grpc::ByteBuffer message(slices.data(), slices.size());
     written_.Swap(&message);
     writing_ = true;
+    ++writes_;
     StartWrite(&written_);
   }
 
+  const std::string address_;
   // These three are set before gRPC gets the reactor.
   std::shared_ptr<WatchReactor> self_;
   CallAdmission admission_;
@@ -150,6 +162,7 @@ class WatchReactor final : public RequestStream<grpc::ByteBuffer>,
   // The write in flight, while `writing_` is set.
   grpc::ByteBuffer written_ ABSL_GUARDED_BY(mutex_);
   std::size_t written_portions_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::uint64_t writes_ ABSL_GUARDED_BY(mutex_) = 0;
   Status end_ ABSL_GUARDED_BY(mutex_);
   bool wants_request_ ABSL_GUARDED_BY(mutex_) = false;
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
@@ -167,7 +180,7 @@ class WatchService final : public ServiceWithStream<v1::Watches, grpc::ByteBuffe
     if (!admission.status.ok()) return new RefusedStream<WatchReactorBase>(admission.status);
     WatchSession::World world = world_;
     world.caller = admission.caller;
-    const auto reactor = std::make_shared<WatchReactor>(source, ReadKind::kSmallMessages);
+    const auto reactor = std::make_shared<WatchReactor>(source);
     reactor->Begin(std::move(world), std::move(admission));
     return reactor.get();
   }

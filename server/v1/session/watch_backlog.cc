@@ -45,8 +45,13 @@ WatchUpdate PieceOf(const WatchUpdate& update, std::size_t first, std::size_t en
     piece.snapshot_from = update.snapshot_from;
   } else if (update.kind == WatchUpdate::Kind::kSnapshot) {
     piece.snapshot_from = update.changes[end]->key;
+  } else if (IsWithinTimestamp(update, end)) {
+    piece.checkpoint = {};
   } else {
-    piece.checkpoint = IsWithinTimestamp(update, end) ? Timestamp() : changes.back()->timestamp;
+    piece.checkpoint = changes.back()->timestamp;
+    const Timestamp marked = GapCheckpointFor(piece.checkpoint);
+    if (piece.checkpoint <= update.last_in_gap && marked < update.changes[end]->timestamp)
+      piece.checkpoint = std::max(piece.checkpoint, marked);
   }
   return piece;
 }

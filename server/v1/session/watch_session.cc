@@ -211,6 +211,16 @@ void WatchSession::Consumed(std::size_t credit) {
   if (done != nullptr) done();
 }
 
+std::uint64_t WatchSession::WriteInFlight() {
+  const MutexLock lock(mutex_);
+  return wire_ == nullptr ? 0 : wire_->WriteInFlight();
+}
+
+void WatchSession::Disconnect() {
+  const MutexLock lock(mutex_);
+  if (wire_ != nullptr) wire_->Disconnect();
+}
+
 void WatchSession::Close() {
   const MutexLock lock(mutex_);
   wire_ = nullptr;

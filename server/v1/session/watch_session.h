@@ -36,6 +36,9 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
     virtual void Send(std::vector<std::string> messages) = 0;
     // Ends the stream after the messages that were sent.
     virtual void End(const Status& error) = 0;
+    // See WatchSink.
+    virtual std::uint64_t WriteInFlight() { return 0; }
+    virtual void Disconnect() {}
   };
   // The pointers outlive the session's use.
   struct World {
@@ -59,6 +62,8 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
   void Close();
 
   void OnUpdates(std::vector<WatchUpdate> updates, std::size_t bytes) override;
+  std::uint64_t WriteInFlight() override;
+  void Disconnect() override;
 
  private:
   struct Watch {

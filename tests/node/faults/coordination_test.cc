@@ -32,7 +32,11 @@ struct RecordingSink final : WatchSink {
       for (const auto& change : update.changes) keys.push_back(change->key);
     }
   }
+  std::uint64_t WriteInFlight() override { return stalled ? 1 : 0; }
+  void Disconnect() override { disconnected = true; }
 
+  bool stalled = false;
+  bool disconnected = false;
   bool created = false;
   Timestamp checkpoint;
   Status error;
@@ -131,6 +135,72 @@ TEST_F(Coordination, ASlowWatcherTakesBoundedMemoryAndMissesNothing) {
     slow_stream->Consumed(std::exchange(slow->unconsumed, 0));
     return slow->keys == written;
   }));
+}
+
+TEST_F(Coordination, StalledStreamsShareABudgetAndGiveWay) {
+  std::vector<std::pair<std::shared_ptr<RecordingSink>, std::unique_ptr<WatchStream>>> stalled(600);
+  for (auto& [sink, stream] : stalled) {
+    sink = std::make_shared<RecordingSink>();
+    sink->stalled = true;
+    stream = Watch(sink, {});
+  }
+  const auto large = std::make_shared<RecordingSink>();
+  const auto small = std::make_shared<RecordingSink>();
+  const auto large_stream = Watch(large, {});
+  const auto small_stream = Watch(small, {.range = {.start = "s"}});
+  world_.RunFor(seconds(5));
+  ASSERT_TRUE(world_.Put(1, "large", std::string(1 << 20, 'v')).status.ok());
+  ASSERT_TRUE(world_.Put(1, "small", "v").status.ok());
+  EXPECT_TRUE(world_.Await([&] { return !small->keys.empty(); }, std::chrono::milliseconds(100)));
+  EXPECT_FALSE(stalled.front().first->disconnected);
+  std::size_t unsent_max = 0;
+  const auto has_both = [&] {
+    std::erase_if(stalled, [](const auto& one) { return one.first->disconnected; });
+    large_stream->Consumed(std::exchange(large->unconsumed, 0));
+    std::size_t unsent = 0;
+    for (const auto& [sink, stream] : stalled) unsent += sink->unconsumed;
+    unsent_max = std::max(unsent_max, unsent);
+    return large->keys.size() == 2;
+  };
+  for (int i = 0; i < 50 && !has_both(); ++i) world_.RunFor(std::chrono::milliseconds(100));
+  EXPECT_THAT(large->keys, testing::ElementsAre("large", "small"));
+  EXPECT_LT(unsent_max, FeedOptions().memory_bytes + (2 << 20));
+  EXPECT_FALSE(large->disconnected || small->disconnected);
+}
+
+TEST_F(Coordination, AWatchResumesAmongTheExpiriesOfAnOutage) {
+  const std::string value(3 << 20, 'v');
+  const std::vector<std::string> keys{"a", "b", "c", "d", "e"};
+  Timestamp position;
+  for (const std::string& key : keys) {
+    kv::CommandView command{.keyspace = kv::kDefaultKeyspace};
+    command.ops.push_back({.key = key, .value = value, .ttl_ms = 30'000});
+    const GatewayAnswer answer = Ask(0, WriteCall{Bytes(kv::EncodeCommand(command))});
+    ASSERT_TRUE(answer.status.ok());
+    position = std::get<kv::WriteResult>(answer.result).timestamp;
+    world_.RunFor(seconds(1));
+  }
+  for (int node = 0; node < 3; ++node) world_.cluster().Crash(node);
+  world_.RunFor(minutes(1));
+  for (int node = 0; node < 3; ++node) ASSERT_TRUE(world_.cluster().Start(node));
+  ASSERT_TRUE(world_.Await([&] { return world_.AllReady(); }));
+
+  const auto read_from = [&](Timestamp after) {
+    auto sink = std::make_shared<RecordingSink>();
+    const auto stream = Watch(sink, {.after = after, .previous_values = true});
+    world_.RunFor(seconds(1));
+    return sink;
+  };
+  const Timestamp in_gap = read_from(position)->checkpoint;
+  EXPECT_EQ(ReasonOf(read_from(in_gap.Previous())->error), Reason::kTimestampTooOld);
+  std::vector<std::string> expired;
+  for (std::size_t i = 0; i < keys.size() && expired != keys; ++i) {
+    const auto sink = read_from(position);
+    ASSERT_EQ(sink->error, Status());
+    expired.insert(expired.end(), sink->keys.begin(), sink->keys.end());
+    position = sink->checkpoint;
+  }
+  EXPECT_EQ(expired, keys);
 }
 
 TEST_F(Coordination, TheLagNamesTheShardThatIsDownAndOtherWatchesGoOn) {

@@ -101,5 +101,22 @@ TEST(WatchResponses, APieceOfASnapshotNamesTheNextKey) {
   EXPECT_EQ(backlog.Take().updates.at(0).snapshot_from, std::nullopt);
 }
 
+TEST(WatchBacklog, APieceThatEndsInAGapHasAMarkedCheckpoint) {
+  const auto at = [](std::uint64_t ms) { return Timestamp(ms << kTimestampCounterBits); };
+  WatchUpdate update{.checkpoint = at(9), .last_in_gap = at(2) + 1};
+  for (const Timestamp one : {at(1), at(2), at(2) + 1, at(3), at(4)}) {
+    update.changes.push_back(std::make_shared<kv::Change>(
+        kv::Change{.timestamp = one, .key = "k", .value = std::string(100'000, 'v')}));
+  }
+  WatchBacklog backlog;
+  backlog.Add({update}, 1);
+  std::vector<Timestamp> checkpoints;
+  for (int i = 0; i < 5; ++i) {
+    for (const WatchUpdate& piece : backlog.Take().updates) checkpoints.push_back(piece.checkpoint);
+  }
+  EXPECT_EQ(checkpoints,
+            (std::vector{GapCheckpointFor(at(1)), at(2), GapCheckpointFor(at(2)), at(3), at(9)}));
+}
+
 }  // namespace
 }  // namespace flotilla

@@ -1,0 +1,68 @@
+#include "node/feed/send_budget.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/planted.h"
+
+namespace flotilla {
+namespace {
+
+// The front ends encode more than this in portions, or count it as a large response.
+constexpr std::size_t kEncodedAtOnceBytesMax = 2 << 20;
+constexpr std::size_t kEncodedPortionBytes = 256 << 10;
+constexpr Duration kStallReviewPeriod = std::chrono::milliseconds(100);
+// One write may take this long, and as long again as the unsent bytes take at 10 MB/s.
+constexpr Duration kWriteTimeMin = std::chrono::seconds(1);
+constexpr Duration kWriteTimePerByte = std::chrono::nanoseconds(100);
+
+}  // namespace
+
+SendBudget::Account SendBudget::Open(WatchSink* sink) {
+  const MutexLock lock(mutex_);
+  const auto account = entries_.emplace(entries_.end());
+  account->sink = sink;
+  return account;
+}
+
+void SendBudget::Close(Account account) {
+  if (!Planted(Plant::kSendBudgetLeaks)) SetUnsent(account, 0, 0);
+  const MutexLock lock(mutex_);
+  entries_.erase(account);
+}
+
+std::size_t SendBudget::LargestPieceOf(const WatchUpdate& update) {
+  const auto& changes = update.changes;
+  std::size_t largest = 0;
+  for (std::size_t i = 0, timestamp_bytes = 0; i < changes.size(); ++i) {
+    largest = std::max(largest, changes[i]->bytes());
+    timestamp_bytes += changes[i]->bytes();
+    if (i + 1 < changes.size() && changes[i + 1]->timestamp == changes[i]->timestamp) continue;
+    if (timestamp_bytes <= kEncodedAtOnceBytesMax) largest = std::max(largest, timestamp_bytes);
+    timestamp_bytes = 0;
+  }
+  return largest;
+}
+
+void SendBudget::SetUnsent(Account account, std::size_t bytes, std::size_t largest_bytes) {
+  account->unsent_bytes.store(bytes, std::memory_order_relaxed);
+  if (bytes > kEncodedAtOnceBytesMax) bytes = std::max(kEncodedPortionBytes, largest_bytes);
+  charged_bytes_ += bytes - std::exchange(account->charged_bytes, bytes);
+}
+
+void SendBudget::DisconnectStalled(MonoTime now) {
+  const MutexLock lock(mutex_);
+  if (now < next_review_) return;
+  next_review_ = now + kStallReviewPeriod;
+  for (Entry& entry : entries_) {
+    const auto bytes = static_cast<Duration::rep>(entry.unsent_bytes.load());
+    const std::uint64_t write = bytes == 0 ? 0 : entry.sink->WriteInFlight();
+    if (std::exchange(entry.write, write) != write) entry.write_seen = now;
+    if (write == 0 || now - entry.write_seen < kWriteTimeMin + bytes * kWriteTimePerByte) continue;
+    entry.write_seen = now;
+    entry.sink->Disconnect();
+  }
+}
+
+}  // namespace flotilla
