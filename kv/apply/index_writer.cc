@@ -106,7 +106,8 @@ Status IndexWriter::Add(const Database& database, std::string_view version_key,
   const Presence after = PresenceOf(!version.tombstone, version.expires_at_ms);
   CountChange change = CountChange::kUnknown;
   if (before != Presence::kExpiring && after != Presence::kExpiring) {
-    if (before == after) return absl::OkStatus();
+    if (before == after || (version.tombstone && Planted(Plant::kDeletionNotCounted)))
+      return absl::OkStatus();
     change = version.tombstone ? CountChange::kDeleted : CountChange::kCreated;
   }
   return FromRocks(batch.Put(database.index(), IndexLogKey(IndexLog::kCounts, at, key),

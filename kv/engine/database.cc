@@ -414,7 +414,14 @@ void Database::DropFilesOutside(const ShardRange& range) {
       .PermitUncheckedError();
 }
 
-double Database::TableShare(const ShardRange& range) const {
+std::uint64_t Database::IndexBytes(const ShardRange& range) const {
+  if (!indexed_since()) return 0;
+  std::uint64_t bytes = 0;
+  db_->GetIntProperty(index(), rocksdb::DB::Properties::kLiveSstFilesSize, &bytes);
+  return static_cast<std::uint64_t>(TableShare(index(), range) * static_cast<double>(bytes));
+}
+
+double Database::TableShare(rocksdb::ColumnFamilyHandle* family, const ShardRange& range) const {
   if (range.unbounded()) return 1;
   const rocksdb::Slice all(kKeysEnd.data(), kKeysEnd.size());
   const rocksdb::Range ranges[] = {
@@ -422,7 +429,7 @@ double Database::TableShare(const ShardRange& range) const {
   std::uint64_t bytes[2] = {0, 0};
   // Of files alone: of memtables RocksDB would count deleted ranges, and those by chance.
   const rocksdb::SizeApproximationOptions options;
-  const bool known = db_->GetApproximateSizes(options, versions_, ranges, 2, bytes).ok();
+  const bool known = db_->GetApproximateSizes(options, family, ranges, 2, bytes).ok();
   if (!known || bytes[1] == 0) return 1;
   return std::min(1.0, static_cast<double>(bytes[0]) / static_cast<double>(bytes[1]));
 }

@@ -131,7 +131,9 @@ class Database {
   // the blobs of the deleted tables are garbage.
   void DropFilesOutside(const ShardRange& range);
   // RocksDB's estimate of how much of the tables lies within the range, from 0 to 1.
-  double TableShare(const ShardRange& range) const;
+  double TableShare(const ShardRange& range) const { return TableShare(versions_, range); }
+  // The range's part of the tables of the version index, estimated from that of the heads.
+  std::uint64_t IndexBytes(const ShardRange& range) const;
   // The files of `versions`. SHARD_BUSY if compactions replace them faster than they can be listed.
   StatusOr<VersionFiles> Files() const;
   // Makes RocksDB delete blob files if VersionFiles::blobs_orphaned(). Calls `flush`, which must
@@ -156,6 +158,8 @@ class Database {
   void PrepareForLoad(bool reads, bool compress);
 
  private:
+  double TableShare(rocksdb::ColumnFamilyHandle* family, const ShardRange& range) const;
+
   static constexpr Timestamp kNotIndexed{UINT64_MAX};
 
   Database() = default;

@@ -81,6 +81,31 @@ Status CheckChangeRow(rocksdb::Iterator& changes, std::string_view key, Timestam
   return changes.Valid() && changes.key() == row_key ? Status() : IndexMismatch();
 }
 
+Status CheckCountRow(const IndexRows& index, std::string_view key, Timestamp at,
+                     const VersionView& version) {
+  const std::string row_key = IndexLogKey(IndexLog::kCounts, at, key);
+  rocksdb::Iterator& log = *index.logs;
+  log.Seek(row_key);
+  std::optional<CountChange> logged;
+  if (log.Valid() && log.key() == row_key && !log.value().empty())
+    logged = static_cast<CountChange>(log.value()[0]);
+  if (logged == CountChange::kUnknown) return absl::OkStatus();
+
+  std::string older_key(key);
+  AppendVersionSuffix(older_key, at.Previous());
+  index.heads->Seek(older_key);
+  std::string_view found;
+  Timestamp unused;
+  VersionView older;
+  const bool existed =
+      index.heads->Valid() && SplitVersionKey(index.heads->key().ToStringView(), found, unused) &&
+      found == key && index.heads->Decode(older) && older.Exists(MillisecondsOf(at));
+  std::optional<CountChange> expected;
+  if (existed == version.tombstone)
+    expected = existed ? CountChange::kDeleted : CountChange::kCreated;
+  return logged == expected ? Status() : IndexMismatch();
+}
+
 // `digest` is the sum of what the heads of the request's whole span should have.
 Status CheckHeads(VersionIterator& heads, const ShardRange& range, DigestRequest request,
                   std::uint64_t digest) {
@@ -102,7 +127,9 @@ StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const std::optional<I
   std::uint64_t heads = 0;
   const auto add = [&](std::string_view key, Timestamp at, VersionView& version) -> Status {
     if (index) heads += DigestOfHead(rows, version);
-    if (index && at > request.horizon) RETURN_IF_ERROR(CheckChangeRow(*index->changes, key, at));
+    if (index && at > request.horizon) RETURN_IF_ERROR(CheckChangeRow(*index->logs, key, at));
+    if (index && at > std::max(request.horizon, index->since))
+      RETURN_IF_ERROR(CheckCountRow(*index, key, at, version));
     RETURN_IF_ERROR(rows.ReadValue(version));
     AddToDigest(rows.key().ToStringView(), rows.stored(), request, page);
     return absl::OkStatus();

@@ -22,12 +22,14 @@ namespace flotilla::kv {
 // Iterators on a complete version index, which were opened together with that on the versions.
 struct IndexRows {
   std::unique_ptr<VersionIterator> heads;
-  std::unique_ptr<rocksdb::Iterator> changes;
+  std::unique_ptr<rocksdb::Iterator> logs;
+  // Only later versions have count rows.
+  Timestamp since;
 };
 
 // Ignores versions outside `range`, which splits and interrupted merges leave behind. DATA_DAMAGED
-// if the index has other heads than these versions, or lacks one of their change rows. The caller
-// checks the status of the iterators.
+// if the index has other heads than these versions, lacks one of their change rows, or miscounts
+// one of them. The caller checks the status of the iterators.
 StatusOr<DigestPage> DigestVersions(VersionIterator& rows, const std::optional<IndexRows>& index,
                                     const ShardRange& range, const DigestRequest& request);
 // Covers every row.

@@ -63,8 +63,9 @@ std::unique_ptr<CaptureTable::View> CaptureTable::TakeView(raft::Index index) co
   options.fill_cache = false;
   view->versions = database.IterateVersions(options);
   view->locks = database.Iterate(options, database.locks());
-  if (database.indexed_since()) {
-    view->index = {database.IterateHeads(options), database.Iterate(options, database.index())};
+  if (const std::optional<Timestamp> since = database.indexed_since()) {
+    view->index = {database.IterateHeads(options), database.Iterate(options, database.index()),
+                   *since};
   }
   return view;
 }
@@ -95,7 +96,7 @@ StatusOr<DigestPage> CaptureTable::Digest(CaptureId id, const DigestRequest& req
             : DigestVersions(*view->versions, view->index, view->range, request);
   rocksdb::Status read = rows.status();
   if (read.ok() && view->index) read = view->index->heads->status();
-  if (read.ok() && view->index) read = view->index->changes->status();
+  if (read.ok() && view->index) read = view->index->logs->status();
   RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, engine_.path())));
   if (!page.ok()) return Annotate(page.status(), engine_.path());
   return page;

@@ -69,7 +69,7 @@ void SizeTracker::Measure(const Database& database, const ShardRange& range) {
   for (const VersionTable& table : files->tables) rows -= std::min(rows, table.part_rows);
   sizes.keys_estimate =
       static_cast<std::uint64_t>(std::llround(share.rows * static_cast<double>(rows)));
-  sizes.disk_bytes = share.bytes;
+  sizes.disk_bytes = share.bytes + database.IndexBytes(range);
   // RocksDB's figure is not deterministic: see MemtableBytes() in kv/engine/database.cc.
   sizes.memtable_bytes = engine_.inline_background_work()
                              ? engine_.unflushed_bytes()

@@ -233,6 +233,27 @@ TEST(VersionIndex, AKeyThatWasDeletedInAnotherGroupDoesNotComeBack) {
   EXPECT_EQ(machine.Count(now), 2u);
 }
 
+TEST(VersionIndex, VerifyFollowsCreationsAndDeletions) {
+  IndexedMachine machine(16);
+  machine.Apply({Put("a", "before the index")});
+  machine.Index();
+  machine.Apply({Put("a", "1"), Put("b", "1"), Delete("c")});
+  machine.Apply({Delete("a"), Delete("b"), Put("b", "2")});
+  machine.Apply({Put("a", "2")});
+  EXPECT_EQ(machine.Verify(1), Status());
+}
+
+TEST(VersionIndex, ItCountsInTheSizeOfItsShard) {
+  IndexedMachine indexed(16), plain(16);
+  indexed.Index();
+  for (IndexedMachine* machine : {&indexed, &plain}) {
+    for (int i = 0; i < 1000; ++i) machine->Apply({Put(std::to_string(i), "")});
+    machine->Collect();
+    machine->Restart();
+  }
+  EXPECT_GT(indexed.store().Sizes().disk_bytes, plain.store().Sizes().disk_bytes + 4 * 1000);
+}
+
 TEST(VersionIndex, RestoredKeysAreIndexed) {
   IndexedMachine machine(2);
   machine.Index();
