@@ -44,7 +44,7 @@ class Meter final : public ResponseMeter,
   }
 
   bool HasRoom(std::size_t bytes) override {
-    if (bytes <= std::max(granted_, kSmallResponseBytes)) return true;
+    if (bytes <= std::max(granted_, route_.memory->queue()->BypassBytesMax())) return true;
     // More reads may follow, and the request should not start again for each.
     wanted_ = std::min(std::max(bytes, 2 * granted_), kv::kBatchBytesMax);
     Release();

@@ -86,8 +86,10 @@ class ResponseMemory::Waiter final : public MemoryQueue::Holder,
   TimerId timer_ = 0;
 };
 
-StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes) {
-  return memory == nullptr ? MemoryGrant() : memory->running_writes().Add(bytes);
+StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes,
+                                 absl::FunctionRef<std::string()> address) {
+  if (memory == nullptr || bytes <= kSmallResponseBytes) return MemoryGrant();
+  return memory->running_writes().Add(bytes, address(), memory->Now());
 }
 
 std::size_t CommandBytesOf(const GatewayRequest& request) {
@@ -113,10 +115,13 @@ std::shared_ptr<AnswerSink> ResponseMemory::LimitFirstAttempts(
   // The n-th open read gets 1/n of this.
   const std::size_t first =
       queue_->IsExhausted() ? 0 : std::min(queue_->bytes_max() / 8, kFirstLimitMax);
-  const std::size_t least = std::max(kSmallResponseBytes / requests.size(), kUnmeteredBytesMin);
+  const std::size_t least =
+      std::max(queue_->BypassBytesMax() / requests.size(), kUnmeteredBytesMin);
   for (std::size_t place = open.fetch_add(requests.size()); GatewayRequest & one : requests) {
     if (WriteCommandOf(one) != nullptr) continue;
-    one.answer_bytes_max = std::min(one.answer_bytes_max, std::max(first / ++place, least));
+    const std::size_t crowded = std::max(queue_->bytes_max() / ++place, kTinyResponseBytes);
+    one.answer_bytes_max =
+        std::min({one.answer_bytes_max, std::max(first / place, least), crowded});
   }
   return std::make_shared<OpenCountSink>(&open, std::move(sink));
 }

@@ -7,9 +7,12 @@
 // Any thread. Destroy it after the executor has stopped.
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <atomic>
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -35,7 +38,7 @@ class ResponseMemory {
                                                  std::shared_ptr<AnswerSink> sink) const;
   // Whether a response that has been read may go to its transport now.
   bool HasRoom(std::size_t bytes) const {
-    return bytes <= kSmallResponseBytes || !queue_->IsExhausted();
+    return bytes <= queue_->BypassBytesMax() || !queue_->IsExhausted();
   }
   // Null unless there is room now.
   Reservation TryReserve(std::size_t bytes) const;
@@ -75,8 +78,10 @@ class ResponseMemory {
   mutable std::atomic<std::uint64_t> expiries_ = 0;
 };
 
-// Counts a write among the running ones. `memory` is null if there is no limit.
-StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes);
+// Counts a write among the running ones. `memory` is null if there is no limit. The grant of a
+// small write is null, and only a large one needs the address of its connection.
+StatusOr<MemoryGrant> AdmitWrite(const ResponseMemory* memory, std::size_t bytes,
+                                 absl::FunctionRef<std::string()> address);
 // Zero for a read.
 std::size_t CommandBytesOf(const GatewayRequest& request);
 

@@ -25,11 +25,13 @@ Task<Status> LocalClient::RefreshDirectory(MonoTime deadline) const {
   co_return refreshed;
 }
 
-Task<GatewayAnswer> LocalClient::Call(GatewayCall call, MonoTime deadline, ReadBy read_by) const {
+Task<GatewayAnswer> LocalClient::Call(GatewayCall call, MonoTime deadline, ReadBy read_by,
+                                      std::size_t bytes_max) const {
   GatewayAnswer answer = co_await AwaitCallback<GatewayAnswer>([&](Completion<GatewayAnswer> done) {
     std::vector<GatewayRequest> requests(1);
     requests[0].deadline = deadline;
     requests[0].read_by = read_by;
+    requests[0].answer_bytes_max = bytes_max;
     requests[0].call = std::move(call);
     world_.gateway->Submit(std::move(requests), std::make_shared<OneAnswer>(std::move(done)));
   });

@@ -56,8 +56,9 @@ class LocalClient {
   // Waits until image() has everything that was committed before the call.
   Task<Status> RefreshDirectory(MonoTime deadline) const;
 
-  Task<GatewayAnswer> Call(GatewayCall call, MonoTime deadline,
-                           ReadBy read_by = ReadBy::kLeader) const;
+  // A read whose response exceeds `bytes_max` fails with BATCH_TOO_LARGE.
+  Task<GatewayAnswer> Call(GatewayCall call, MonoTime deadline, ReadBy read_by = ReadBy::kLeader,
+                           std::size_t bytes_max = kv::kBatchBytesMax) const;
   // Submits the calls together. The responses are in their order.
   Task<std::vector<GatewayAnswer>> CallAll(std::vector<GatewayCall> calls, MonoTime deadline) const;
 

@@ -56,6 +56,7 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_etcd_import_test cluster_ops_etcdctl_test
                      cluster_ops_etcd_stop_test cluster_ops_etcd_list_test
                      cluster_ops_etcd_memory_test cluster_ops_request_floods_test
+                     cluster_ops_many_calls_test
                      PROPERTIES LABELS "cluster;debian")
 # These assert on elapsed time, with too little margin for other clusters beside them.
 set_tests_properties(cluster_test nodes_test faults_test cluster_ops_time_test

@@ -42,8 +42,14 @@ Task<StatusOr<Timestamp>> Context::BeginReading(bool may_be_stale) {
 }
 
 StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
-  if (response_bytes + bytes <= kSmallResponseBytes) return true;
+  const std::size_t total = response_bytes + bytes;
+  if (total <= kTinyResponseBytes) return true;
   const std::size_t copies = call->copies_of_response();
+  call->bypass().reset();
+  if (!call->claim() && total <= shared->pages->BypassBytesMax()) {
+    call->bypass().emplace(shared->pages, total * copies);
+    return true;
+  }
   if (const std::size_t limit = std::min(kResponseBytesMax, shared->memory_bytes / 2 / copies);
       response_bytes > limit) {
     return ErrorOf(
@@ -57,7 +63,7 @@ StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
     if (queue->IsQueueFull()) return ErrorOf(Failure::kTooManyRequests);
     claim.emplace(queue, call);
   }
-  return claim->TryGrow((response_bytes + bytes) * copies, backend().client().Now());
+  return claim->TryGrow(total * copies, backend().client().Now());
 }
 
 Task<Status> Context::AwaitRoom(std::size_t bytes, bool is_only_page) const {

@@ -63,6 +63,7 @@ struct Context {
   void ReleaseResponses() {
     response_bytes = 0;
     call->claim().reset();
+    call->bypass().reset();
   }
   // For a call that lasts: takes the caller's present rights.
   Status RenewPermit() {

@@ -9,6 +9,9 @@ namespace {
 
 using mvccpb::KeyValue;
 
+// A response of unknown size with at most this many keys is expected to have one page.
+constexpr std::int64_t kOnePageRowsMax = 1000;
+
 std::size_t MemoryOf(const KeyValue& one) {
   return 2 * sizeof(KeyValue) + one.key().size() + one.value().size();
 }
@@ -19,20 +22,24 @@ Task<Status> NextWithinMemory(const Snapshot* snapshot, Snapshot::Cursor* cursor
                               std::int64_t wanted, bool is_large, std::vector<kv::ScanRow>* page) {
   const Context& context = snapshot->context();
   std::size_t bytes = kv::kScanBytesMax;
+  bool is_only_page = (*cursor)->is_key() || wanted <= kOnePageRowsMax;
   if (!is_large) {
     const Snapshot::Cursor start = *cursor;
-    CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot->Next(cursor, keys_only, wanted));
-    bytes = 0;
-    for (const kv::ScanRow& row : rows) bytes += sizeof(row) + row.key.size() + row.value.size();
-    CO_ASSIGN_OR_RETURN(const bool reserved,
-                        context.TryReserve(bytes, !*cursor || std::ssize(rows) >= wanted));
-    if (reserved) {
-      *page = std::move(rows);
-      co_return absl::OkStatus();
+    auto rows = co_await snapshot->TryNext(cursor, keys_only, wanted);
+    if (ReasonOf(rows.status()) != Reason::kBatchTooLarge) {
+      CO_RETURN_IF_ERROR(rows.status());
+      bytes = 0;
+      for (const kv::ScanRow& row : *rows) bytes += sizeof(row) + row.key.size() + row.value.size();
+      is_only_page = !*cursor || std::ssize(*rows) >= wanted;
+      CO_ASSIGN_OR_RETURN(const bool reserved, context.TryReserve(bytes, is_only_page));
+      if (reserved) {
+        *page = *std::move(rows);
+        co_return absl::OkStatus();
+      }
     }
     *cursor = start;
   }
-  CO_RETURN_IF_ERROR(co_await context.AwaitRoom(bytes));
+  CO_RETURN_IF_ERROR(co_await context.AwaitRoom(bytes, is_only_page));
   CO_ASSIGN_OR_RETURN(*page, co_await snapshot->Next(cursor, keys_only, wanted));
   co_return absl::OkStatus();
 }

@@ -97,6 +97,9 @@ struct SharedState {
   // The events that watches have given to their transports, and that have not left yet.
   std::atomic<std::size_t> unsent_event_bytes = 0;
   std::atomic<std::size_t> open_calls = 0;
+  // The reads in flight that have no reservation, of single keys and of ranges.
+  std::atomic<std::size_t> unreserved_gets = 0;
+  std::atomic<std::size_t> unreserved_scans = 0;
   KnownTime known_time = {};
   RemainingCounts remaining_counts = {};
   ReadListeners read_listeners = {};

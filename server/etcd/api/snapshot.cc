@@ -9,6 +9,27 @@
 #include "shard/api/one_answer.h"
 
 namespace flotilla::etcd {
+namespace {
+
+// Counts a read that has no reservation. Its limit falls with the number of such reads.
+class UnreservedRead {
+ public:
+  UnreservedRead(SharedState& shared, const Span& span)
+      : open_(span.is_key() ? shared.unreserved_gets : shared.unreserved_scans),
+        bytes_max_(std::clamp(shared.memory_bytes / 16 / ++open_, kTinyResponseBytes,
+                              kv::kBatchBytesMax)) {}
+  ~UnreservedRead() { --open_; }
+  UnreservedRead(const UnreservedRead&) = delete;
+  UnreservedRead& operator=(const UnreservedRead&) = delete;
+
+  std::size_t bytes_max() const { return bytes_max_; }
+
+ private:
+  std::atomic<std::size_t>& open_;
+  const std::size_t bytes_max_;
+};
+
+}  // namespace
 
 Snapshot Snapshot::OfPast(Context* context, Timestamp at) {
   Snapshot snapshot(context, at);
@@ -48,18 +69,38 @@ void Snapshot::PrepareShards(const Span& span) const {
 
 Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool keys_only,
                                                         std::int64_t rows) const {
+  auto next = co_await TryNext(cursor, keys_only, rows);
+  if (ReasonOf(next.status()) != Reason::kBatchTooLarge || context_->call->claim()) co_return next;
+  CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(kv::kScanBytesMax, /*is_only_page=*/true));
+  next = co_await TryNext(cursor, keys_only, rows);
+  context_->call->claim().reset();
+  co_return next;
+}
+
+Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::TryNext(Cursor* cursor, bool keys_only,
+                                                           std::int64_t rows) const {
   Span span = *std::exchange(*cursor, std::nullopt);
   if (span.empty()) co_return std::vector<kv::ScanRow>();
+  std::optional<UnreservedRead> unreserved;
+  if (!context_->call->claim()) unreserved.emplace(*context_->shared, span);
+  const std::size_t bytes_max = unreserved ? unreserved->bytes_max() : kv::kBatchBytesMax;
   const std::int64_t limit = rows > 0 && rows < kv::kScanRowsMax ? rows : kv::kScanRowsMax;
-  Task<StatusOr<kv::ScanPage>> read =
-      span.is_key() ? ReadKey(&span)
-                    : ReadPage(&span, {.keyspace = context_->keyspace.id,
-                                       .start = span.start,
-                                       .end = span.end,
-                                       .as_of = at_,
-                                       .limit = static_cast<std::uint32_t>(limit),
-                                       .keys_only = keys_only});
-  CO_ASSIGN_OR_RETURN(kv::ScanPage page, co_await std::move(read));
+  Task<StatusOr<kv::ScanPage>> read = span.is_key()
+                                          ? ReadKey(&span, bytes_max)
+                                          : ReadPage(&span,
+                                                     {.keyspace = context_->keyspace.id,
+                                                      .start = span.start,
+                                                      .end = span.end,
+                                                      .as_of = at_,
+                                                      .limit = static_cast<std::uint32_t>(limit),
+                                                      .keys_only = keys_only},
+                                                     bytes_max);
+  StatusOr<kv::ScanPage> result = co_await std::move(read);
+  if (!result.ok()) {
+    *cursor = std::move(span);
+    co_return result.status();
+  }
+  kv::ScanPage& page = *result;
   if (page.more) {
     *cursor = Span{page.resume_key, std::exchange(span.end, page.resume_key)};
     CO_RETURN_IF_ERROR(context_->call->aborted());
@@ -71,7 +112,7 @@ Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool key
   co_return std::move(page.rows);
 }
 
-Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make) const {
+Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make, std::size_t bytes_max) const {
   const LocalClient& client = context_->backend().client();
   const MonoTime deadline = context_->backend().Deadline();
   const bool may_be_stale = context_->serializable && !exact_;
@@ -81,7 +122,7 @@ Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make) const {
     const bool impatient = may_be_stale && span->is_key();
     const MonoTime limit = impatient ? client.Now() + kQuorumPatience : deadline;
     GatewayCall call = make(kv::Consistency::kLinearizable, at_);
-    answer = co_await client.Call(std::move(call), limit, ReadBy::kNearest);
+    answer = co_await client.Call(std::move(call), limit, ReadBy::kNearest, bytes_max);
     if (!may_be_stale || !absl::IsUnavailable(ToEtcdError(answer.status))) co_return answer;
   }
   Timestamp complete = context_->stale_since.value_or(at_);
@@ -91,11 +132,11 @@ Task<GatewayAnswer> Snapshot::Read(const Span* span, MakeCall make) const {
   }
   context_->stale_since = complete;
   GatewayCall call = make(kv::Consistency::kEventual, Timestamp());
-  answer = co_await client.Call(std::move(call), deadline);
+  answer = co_await client.Call(std::move(call), deadline, ReadBy::kLeader, bytes_max);
   co_return answer;
 }
 
-Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(const Span* span) const {
+Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(const Span* span, std::size_t bytes_max) const {
   const std::string& key = span->start;
   const Backend& backend = context_->backend();
   kv::GetResult found;
@@ -112,7 +153,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(const Span* span) const {
     const auto make = [&](kv::Consistency consistency, Timestamp at) -> GatewayCall {
       return GetCall{context_->keyspace.id, consistency, key, at};
     };
-    GatewayAnswer answer = co_await Read(span, make);
+    GatewayAnswer answer = co_await Read(span, make, bytes_max);
     CO_RETURN_IF_ERROR(answer.status);
     found = std::get<kv::GetResult>(std::move(answer.result));
   }
@@ -127,7 +168,8 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadKey(const Span* span) const {
   co_return page;
 }
 
-Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(const Span* span, kv::ScanRequest request) const {
+Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(const Span* span, kv::ScanRequest request,
+                                                std::size_t bytes_max) const {
   const Backend& backend = context_->backend();
   if (txn_ != nullptr) {
     using Page = StatusOr<kv::ScanPage>;
@@ -140,7 +182,7 @@ Task<StatusOr<kv::ScanPage>> Snapshot::ReadPage(const Span* span, kv::ScanReques
     request.as_of = at;
     return ScanCall{consistency, request};
   };
-  GatewayAnswer answer = co_await Read(span, make);
+  GatewayAnswer answer = co_await Read(span, make, bytes_max);
   CO_RETURN_IF_ERROR(answer.status);
   co_return std::get<kv::ScanPage>(std::move(answer.result));
 }

@@ -48,9 +48,12 @@ class Snapshot {
   // The part of a span that has not been read yet, if any.
   using Cursor = std::optional<Span>;
   // The next rows, in key order, and possibly none. `rows` is a hint, and 0 means many. With
-  // `keys_only`, values may be missing.
+  // `keys_only`, values may be missing. It may wait for the node's memory.
   Task<StatusOr<std::vector<kv::ScanRow>>> Next(Cursor* cursor, bool keys_only,
                                                 std::int64_t rows = 0) const;
+  // The same, but fails with BATCH_TOO_LARGE instead of waiting, and then keeps the cursor.
+  Task<StatusOr<std::vector<kv::ScanRow>>> TryNext(Cursor* cursor, bool keys_only,
+                                                   std::int64_t rows) const;
   Task<StatusOr<std::int64_t>> Count(Span span) const;
 
  private:
@@ -61,9 +64,11 @@ class Snapshot {
 
   // Makes the call for a part of `span`, with the consistency and the timestamp that it is given.
   using MakeCall = absl::FunctionRef<GatewayCall(kv::Consistency, Timestamp)>;
-  Task<GatewayAnswer> Read(const Span* span, MakeCall make) const;
-  Task<StatusOr<kv::ScanPage>> ReadKey(const Span* span) const;
-  Task<StatusOr<kv::ScanPage>> ReadPage(const Span* span, kv::ScanRequest request) const;
+  Task<GatewayAnswer> Read(const Span* span, MakeCall make,
+                           std::size_t bytes_max = kv::kBatchBytesMax) const;
+  Task<StatusOr<kv::ScanPage>> ReadKey(const Span* span, std::size_t bytes_max) const;
+  Task<StatusOr<kv::ScanPage>> ReadPage(const Span* span, kv::ScanRequest request,
+                                        std::size_t bytes_max) const;
   void Overlay(const Span& span, std::vector<kv::ScanRow>& rows) const;
 
   Context* const context_;

@@ -195,6 +195,7 @@ class KvService final : public ServiceWithStream<v1::KV, v1::PipelineResponse> {
     CallAdmission admission = gate_.AdmitStream<v1::PipelineRequest>(*source.context);
     PipelineSession::Options options = options_;
     options.caller = admission.caller;
+    options.address = source.context->peer();
     return BatchReactor<PipelineSession>::Start(
         source, metrics_, std::move(admission), UnsentBytes(options_.memory.get(), source.context),
         [&](PipelineSession::Send send) {
@@ -211,8 +212,9 @@ class KvService final : public ServiceWithStream<v1::KV, v1::PipelineResponse> {
   grpc::ServerUnaryReactor* Unary(Method method, grpc::CallbackServerContext* context,
                                   const Request* request, Response* response) {
     return Serve(method, context, request,
-                 [this, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
-                   auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(calls.front()));
+                 [this, context, response](std::vector<GatewayRequest> calls, const UnaryEnd& end) {
+                   auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(calls.front()),
+                                           [context] { return context->peer(); });
                    if (!grant.ok()) return end(grant.status());
                    RouteFor(end.caller)
                        .Submit(std::move(calls), std::make_shared<UnarySink<Response>>(

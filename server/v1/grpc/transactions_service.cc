@@ -54,17 +54,20 @@ RawRequestReactor<v1::TransactResponse>* TransactionsService::OpenStream(StreamS
   return BatchReactor<TransactSession>::Start(
       source, metrics_, std::move(admission), UnsentBytes(options_.memory.get(), source.context),
       [&](TransactSession::Send send) {
-        const auto execute = std::bind_front(&TransactionsService::Run, this, options.caller);
+        const auto execute =
+            std::bind_front(&TransactionsService::Run, this, options.caller,
+                            [address = source.context->peer()] { return address; });
         return std::make_shared<TransactSession>(options, &node_->transactions(), &node_->gateway(),
                                                  clock_, execute, std::move(send));
       });
 }
 
-void TransactionsService::Run(std::shared_ptr<auth::Caller> caller, OneShotTxn plan,
+void TransactionsService::Run(std::shared_ptr<auth::Caller> caller,
+                              absl::FunctionRef<std::string()> address, OneShotTxn plan,
                               MonoTime deadline, OneShotRunner::HasRoom has_room,
                               OneShotRunner::Callback done) {
   // The plan lasts beside its command.
-  StatusOr<MemoryGrant> grant = AdmitWrite(options_.memory.get(), 2 * BytesOfPlan(plan));
+  StatusOr<MemoryGrant> grant = AdmitWrite(options_.memory.get(), 2 * BytesOfPlan(plan), address);
   if (!grant.ok()) return done(grant.status());
   if (*grant != nullptr) {
     done = [held = *std::move(grant),
@@ -115,11 +118,13 @@ grpc::ServerUnaryReactor* TransactionsService::Execute(grpc::CallbackServerConte
     reactor->Count(response->ByteSizeLong());
     reactor->Finish(ToGrpc(permit.Redact(result.status())));
   };
-  DecodeOrRefresh(node_->gateway(), deadline, decode,
-                  [this, plan, deadline, caller = admission.caller, answer](const Status& status) {
-                    if (!status.ok()) return answer(status);
-                    Run(caller, std::move(*plan), deadline, /*has_room=*/nullptr, answer);
-                  });
+  DecodeOrRefresh(
+      node_->gateway(), deadline, decode,
+      [this, context, plan, deadline, caller = admission.caller, answer](const Status& status) {
+        if (!status.ok()) return answer(status);
+        const auto address = [context] { return context->peer(); };
+        Run(caller, address, std::move(*plan), deadline, /*has_room=*/nullptr, answer);
+      });
   return reactor;
 }
 

@@ -46,8 +46,9 @@ class TransactionsService final : public ServiceWithStream<v1::Transactions, v1:
  private:
   Random NextRandom();
   // Of Execute, and of the streams' requests that are the same.
-  void Run(std::shared_ptr<auth::Caller> caller, OneShotTxn plan, MonoTime deadline,
-           OneShotRunner::HasRoom has_room, OneShotRunner::Callback done);
+  void Run(std::shared_ptr<auth::Caller> caller, absl::FunctionRef<std::string()> address,
+           OneShotTxn plan, MonoTime deadline, OneShotRunner::HasRoom has_room,
+           OneShotRunner::Callback done);
 
   const TransactSession::Options options_;
   Node* const node_;

@@ -23,7 +23,12 @@ class UnsentBytes {
       : memory_(memory), context_(context) {}
 
   void Set(std::size_t bytes) {
-    if (memory_ == nullptr || bytes <= kSmallResponseBytes) return claim_.reset();
+    bypass_.reset();
+    if (memory_ == nullptr || bytes <= kTinyResponseBytes) return claim_.reset();
+    if (bytes <= memory_->queue()->BypassBytesMax()) {
+      bypass_ = std::make_unique<MemoryQueue::Bypass>(memory_->queue(), 2 * bytes);
+      return claim_.reset();
+    }
     if (connection_ == nullptr) {
       connection_ = std::make_shared<Connection>();
       connection_->address = ClientAddressOf(*context_);
@@ -51,6 +56,7 @@ class UnsentBytes {
   const grpc::CallbackServerContext* context_;
   std::shared_ptr<Connection> connection_;
   std::unique_ptr<MemoryQueue::Claim> claim_;
+  std::unique_ptr<MemoryQueue::Bypass> bypass_;
 };
 
 // The reactor of a unary call whose response may be large. It deletes itself.

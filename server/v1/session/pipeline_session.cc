@@ -155,7 +155,9 @@ void PipelineSession::TakeIn(v1::Request& request, Open open, MonoTime deadline,
     intake.unknown.push_back({std::move(request), std::move(open), deadline, status});
   } else if (!status.ok()) {
     Refuse(open, status, intake);
-  } else if (auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(call)); !grant.ok()) {
+  } else if (auto grant = AdmitWrite(options_.memory.get(), CommandBytesOf(call),
+                                     [this] { return options_.address; });
+             !grant.ok()) {
     Refuse(open, grant.status(), intake);
   } else {
     open.reservation = *std::move(grant);

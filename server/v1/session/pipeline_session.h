@@ -40,6 +40,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     std::shared_ptr<auth::Caller> caller = nullptr;
     // Null if responses have no limit beyond that of their stream.
     std::shared_ptr<ResponseMemory> memory = nullptr;
+    // Identifies the stream's connection.
+    std::string address = {};
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::PipelineResponse)>;

@@ -26,7 +26,7 @@ def frame(kind, flags, stream, body):
 
 
 def request_headers(stream, method):
-    headers = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.KV/{method}",
+    headers = {":method": "POST", ":scheme": "http", ":path": f"/{method}",
                ":authority": "node", "content-type": "application/grpc", "te": "trailers"}
     block = "".join(f"\0{len(k):c}{k}{len(v):c}{v}" for k, v in headers.items())
     return frame(1, 4, stream, block.encode())

@@ -45,7 +45,7 @@ class OneNode(Memory):
         window = struct.pack(">I", 1 << 30)
         self.check_that_a_stalled_response_gives_way(
             4500, PREFACE + frame(4, 0, 0, b"\0\4" + window)
-            + frame(8, 0, 0, window) + request_headers(1, "Range")
+            + frame(8, 0, 0, window) + request_headers(1, "etcdserverpb.KV/Range")
             + frame(0, 1, 1, struct.pack(">BI", 0, len(request)) + request))
 
     def test_a_json_response_that_is_not_read_gives_way(self):

@@ -44,7 +44,7 @@ class Etcd(Memory):
         windows = collections.defaultdict(lambda: 65_535)
         refusals = 0
         for stream in range(1, 1400, 2):
-            flood.sendall(request_headers(stream, "Put"))
+            flood.sendall(request_headers(stream, "etcdserverpb.KV/Put"))
             chunk = struct.pack(">BI", 0, 1_500_000).ljust(16_384)
             for _ in range(60):
                 while min(windows[0], windows[stream]) < len(chunk):
@@ -142,6 +142,21 @@ class Native(Memory):
         self.assertEqual(set(codes) - {grpc.StatusCode.RESOURCE_EXHAUSTED}, {grpc.StatusCode.OK})
         stored = self.kv.Range(pb.RangeRequest(key=b"k"), timeout=30).kvs[0]
         self.assertEqual(stored.version, 1 + codes.count(grpc.StatusCode.OK))
+
+    def test_a_sequential_writer_passes_a_lasting_flood(self):
+        self.require_memory_monitor()
+        put = {"key": b"k", "value": os.urandom(1 << 20)}
+        request = self.pipelined(put=put)
+        floods = [self.call("KV/Pipeline", 10_000 * [request]) for _ in range(2)]
+        self.assertTrue(any(b"too many large writes" in one for one in floods[0]))
+        requests, responses = self.open_pipeline()
+        refusals = 0
+        for _ in range(20):
+            requests.put(request)
+            refusals += b"too many large writes" in next(responses)
+        for flood in floods:
+            flood.cancel()
+        self.assertLessEqual(refusals, 2)
 
     def test_a_flood_on_streams(self):
         put = {"key": b"k", "value": os.urandom(LARGE)}
