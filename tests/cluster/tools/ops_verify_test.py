@@ -9,6 +9,7 @@ import re
 import shlex
 import signal
 import subprocess
+import time
 import unittest
 
 import harness
@@ -150,9 +151,14 @@ class Manual(VerifyCase):
         self.fill("objects", 300)
         keyspace = next(one for one in self.json("keyspace", "list")["keyspaces"]
                         if one["name"] == "objects")
-        node = self.flush_and_stop(1, "3")
-        self.alter(node, "3", keyspace["id"], "key0100")
-        self.restart(node)
+        # The index is built in the background, and copies an alteration that precedes it.
+        for number in range(100, 110):
+            node = self.flush_and_stop(1, "3")
+            self.alter(node, "3", keyspace["id"], f"key{number:04}")
+            self.restart(node)
+            if self.kvctl("verify", "--shard", "3", check=False).returncode == DIFFERS:
+                break
+            time.sleep(1)
         self.assertRegex(self.verify("--shard", "3", code=DIFFERS).stdout, "corrupt.*version index")
 
 
