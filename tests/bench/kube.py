@@ -39,35 +39,51 @@ def disk_mib(directory):
     return int(harness.run("sh", "-c", 'du -sm "$0" || true', directory).split()[0])
 
 
+def compare_rows(run, bench, systems, first, keys, case):
+    """Adds the pods from `first` up to `keys`, and measures each kind of request."""
+    for system in systems:
+        measure(system, "fill", first=first, keys=keys)
+    bench.settle()
+    for _ in run.rounds:
+        ours, etcd = (measure(one, "rows", keys=keys, seconds=run.seconds) for one in systems)
+        for field, name, aim in ROWS:
+            run.table.add(f"{case}: {name}", ours[field], "etcd", etcd[field], aim)
+
+
 def rows(run, args):
     """Each kind of request alone, with --objects pods and with ten times as many."""
     with run.servers() as bench:
         systems = [start(bench) for start in SYSTEMS.values()]
         for first, keys in (0, args.objects), (args.objects, 10 * args.objects):
-            for system in systems:
-                measure(system, "fill", first=first, keys=keys)
-            bench.settle()
-            for _ in run.rounds:
-                ours, etcd = (measure(one, "rows", keys=keys, seconds=run.seconds)
-                              for one in systems)
-                for field, name, aim in ROWS:
-                    run.table.add(f"{keys:,} pods: {name}", ours[field], "etcd", etcd[field], aim)
+            compare_rows(run, bench, systems, first, keys, f"{keys:,} pods")
         run.table.add("disk of a node, MiB", disk_mib(bench.nodes[0].data), "etcd",
                       disk_mib(WORK / "e1"), "0.25")
+
+
+def start_apart(bench, round_trip_ms):
+    """Starts both systems with proxies between their nodes."""
+    def proxy_to(address):
+        return bench.enterContext(DelayingProxy(address, round_trip_ms / 2000)).address
+
+    def prepare(node):
+        etcd_rig.listen_for_etcd(node)
+        node.flags += ["--advertise", proxy_to(node.address)]
+
+    members = bench.start_etcd(lambda one: setattr(one, "advertised_peer", proxy_to(one.peer)))
+    return start_flotilla(bench, RESOURCES, prepare), System(*members[1::2])
+
+
+def delayed(run, args):
+    """The rows with --objects pods, and a round trip of --delay between the nodes."""
+    with run.servers() as bench:
+        compare_rows(run, bench, start_apart(bench, args.delay), 0, args.objects,
+                     f"{args.objects:,} pods, {args.delay} ms apart")
 
 
 def trips(run, _):
     """The round trips of lone requests, from their latency with 20 ms between the nodes."""
     with run.servers() as bench:
-        def delayed(address):
-            return bench.enterContext(DelayingProxy(address, ROUND_TRIP_MS / 2000)).address
-
-        def prepare(node):
-            etcd_rig.listen_for_etcd(node)
-            node.flags += ["--advertise", delayed(node.address)]
-
-        members = bench.start_etcd(lambda one: setattr(one, "advertised_peer", delayed(one.peer)))
-        systems = start_flotilla(bench, RESOURCES, prepare), System(*members[1::2])
+        systems = start_apart(bench, ROUND_TRIP_MS)
         for _ in run.rounds:
             ours, etcd = (measure(one, "lone") for one in systems)
             for name, aim in ("get", "0.5"), ("update", "1"), ("leased creation", "1"):
@@ -186,7 +202,7 @@ def server(run, args):
 
 
 def main():
-    parts = {part.__name__: part for part in (rows, trips, mix, strands, costs, server)}
+    parts = {part.__name__: part for part in (rows, delayed, trips, mix, strands, costs, server)}
     parser = argparse.ArgumentParser(
         prog="./dev bench kube", description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
@@ -196,6 +212,7 @@ def main():
             ("nodes", 1000, "the first size of the mix"), ("steps", 5, "how many sizes it tries"),
             ("period", 300, "the seconds of one mix, in which each periodic task runs once"),
             ("objects", 20_000, "the smaller number of pods in the rows, at least 1,000"),
+            ("delay", 2, "the milliseconds that the part delayed adds to a round trip"),
             ("minutes", 30, "of the part server"),
             ("rounds", 3, "of the rows"), ("seconds", 3, "of one row")):
         parser.add_argument(f"--{name}", type=positive(int), default=default, metavar="N",

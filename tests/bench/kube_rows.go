@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"log"
 	"math"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"go.etcd.io/etcd/clientv3"
 )
+
+var row = flag.String("row", "", "the only figure of the rows, for a profile; as in updates_per_s")
 
 func fillPods(client *clientv3.Client) map[string]float64 {
 	newResource("pods", "small-pod").fill(client, *first, *keys)
@@ -77,19 +80,34 @@ func kubeRows(client *clientv3.Client) map[string]float64 {
 	}
 	var leases leasePool
 	firstEvent := int(time.Now().UnixMicro() % (1 << 40))
-	results := map[string]float64{
-		"count_ms": medianMilliseconds(7, read(clientv3.WithCountOnly())),
-		"page_ms":  medianMilliseconds(7, read(clientv3.WithLimit(500))),
-		"keys_ms":  medianMilliseconds(1, read(clientv3.WithKeysOnly())),
-		"list_ms":  medianMilliseconds(1, func() { must(pods.list(client, 0)) }),
-		"creations_per_s": watchedRate(client, events, func(worker, round int) {
+	results := map[string]float64{}
+	measure := func(name string, figure func() float64) {
+		// The row of the keys reads the revisions that updates need.
+		if *row == "" || *row == name || name == "keys_ms" {
+			results[name] = figure()
+		}
+	}
+	measure("count_ms", func() float64 { return medianMilliseconds(7, read(clientv3.WithCountOnly())) })
+	measure("page_ms", func() float64 { return medianMilliseconds(7, read(clientv3.WithLimit(500))) })
+	measure("keys_ms", func() float64 { return medianMilliseconds(1, read(clientv3.WithKeysOnly())) })
+	measure("list_ms", func() float64 { return medianMilliseconds(1, func() { must(pods.list(client, 0)) }) })
+	measure("creations_per_s", func() float64 {
+		return watchedRate(client, events, func(worker, round int) {
 			must(leases.create(client, events, firstEvent+round**workers+worker, time.Now()))
-		}),
-		"updates_per_s": watchedRate(client, pods, func(worker, round int) {
+		})
+	})
+	measure("updates_per_s", func() float64 {
+		return watchedRate(client, pods, func(worker, round int) {
 			each := *keys / *workers
 			update(worker*each + int(scramble(firstEvent+round)%uint64(each)))
-		}),
-	}
+		})
+	})
+	measure("update_p99_ms", func() float64 { return p99DuringLists(pods, update) })
+	return results
+}
+
+// The lists go on until the program ends.
+func p99DuringLists(pods *resource, update func(n int)) float64 {
 	go func(lister *clientv3.Client) {
 		for {
 			must(pods.list(lister, 0))
@@ -101,8 +119,7 @@ func kubeRows(client *clientv3.Client) map[string]float64 {
 		update(n % *keys)
 		took.addSince(start)
 	}
-	results["update_p99_ms"] = took.microseconds(99) / 1000
-	return results
+	return took.microseconds(99) / 1000
 }
 
 // The latencies of lone requests, through the node for which each is largest.
