@@ -526,7 +526,13 @@ void Database::PrepareForLoad(bool reads, bool compress) {
   std::unordered_map<std::string, std::string> options{
       {"memtable_prefix_bloom_size_ratio", "0.01"},
       {"block_based_table_factory", "{prepopulate_block_cache=" + keep + ";}"}};
-  if (compress) options["compression_per_level"] = "kLZ4Compression";
+  if (compress) {
+    options["compression_per_level"] = "kLZ4Compression";
+    // Levels are sized in compressed bytes, so the usual number of flushes would be merged into a
+    // level many times their size. Level 0 is still compacted once it is as large as usual.
+    options["level0_file_num_compaction_trigger"] = "16";
+    options["level0_slowdown_writes_trigger"] = "28";
+  }
   db_->SetOptions(versions_, options).PermitUncheckedError();
 }
 
