@@ -38,7 +38,9 @@ Applier::Applier(const StoreOptions& options, Engine& engine, ReadCaches& caches
       sessions_({.results_max = options.session_results_max,
                  .sessions_max = options.sessions_max,
                  .idle_ms_max = options.session_idle_ms_max}),
-      change_index_(options.change_index_bytes, [this] { return applied_.last_timestamp(); }) {}
+      change_index_(
+          options.change_index_bytes, [this] { return applied_.last_timestamp(); },
+          options.changed_value_bytes) {}
 
 Status Applier::Start() {
   RETURN_IF_ERROR(Reload());

@@ -69,7 +69,7 @@ void ChangeIndex::Add(Batch batch) {
 }
 
 void ChangeIndex::Trim(Timestamp now) {
-  TrimValues(now, bytes_max_ / 2);
+  TrimValues(now, value_bytes_max_);
   while (!written_.empty() || !expired_.empty()) {
     const bool write_is_older =
         expired_.empty() ||

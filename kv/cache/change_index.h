@@ -8,6 +8,7 @@
 // Any thread.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstddef>
 #include <deque>
@@ -64,10 +65,13 @@ class ChangeIndex {
     Timestamp through;
   };
 
-  // Values take up to half of `bytes_max` in addition. `time` returns the largest timestamp of any
-  // batch for which active() has been called.
-  ChangeIndex(std::size_t bytes_max, std::function<Timestamp()> time)
-      : bytes_max_(bytes_max), time_(std::move(time)) {}
+  // Values take up to `value_bytes_max` in addition, or half of `bytes_max` if that is more. `time`
+  // returns the largest timestamp of any batch for which active() has been called.
+  ChangeIndex(std::size_t bytes_max, std::function<Timestamp()> time,
+              std::size_t value_bytes_max = 0)
+      : bytes_max_(bytes_max),
+        value_bytes_max_(std::max(value_bytes_max, bytes_max / 2)),
+        time_(std::move(time)) {}
 
   // Whether Add() wants the next batch.
   bool active() const { return active_.load(); }
@@ -90,6 +94,7 @@ class ChangeIndex {
   void TrimValues(Timestamp now, std::size_t bytes_max) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const std::size_t bytes_max_;
+  const std::size_t value_bytes_max_;
   const std::function<Timestamp()> time_;
   std::atomic<bool> active_{false};
   std::atomic<bool> wants_previous_{false};

@@ -122,6 +122,8 @@ struct StoreOptions {
   std::size_t large_value_bytes = 64 << 10;
   // The most memory of the index of recent changes, which exists only while there are watches.
   std::size_t change_index_bytes = 8 << 20;
+  // The same for the latest values in that index. They get at least half as much.
+  std::size_t changed_value_bytes = 0;
   // The version index is built, and its counts are cached, in chunks of this size. At least 1.
   std::size_t index_chunk_rows = 1024;
   // Results kept per client beyond what it has acknowledged; sessions kept per group; replicated

@@ -20,6 +20,8 @@ constexpr std::uint64_t kMebibyte = 1 << 20;
 constexpr std::uint64_t kDefaultMemtableBytes = 32 * kMebibyte;
 constexpr std::uint64_t kDefaultWalCacheBytes = 64 * kMebibyte;
 constexpr std::uint64_t kBlockCacheBytesWanted = 256 * kMebibyte;
+// With less, the watches of a busy shard read their events from its tables.
+constexpr std::uint64_t kChangedValueBytesMax = 32 * kMebibyte;
 // A queue must admit the largest batch, with its envelope.
 constexpr std::uint64_t kRequestQueueBytesMin = 96 * kMebibyte;
 
@@ -166,6 +168,7 @@ void FitToMemory(std::uint64_t memory_bytes, NodeOptions& options) {
   };
   fit(options.store.memtable_bytes, kDefaultMemtableBytes, memory_bytes / 32);
   fit(options.log.cache_bytes, kDefaultWalCacheBytes, memory_bytes / 32);
+  options.store.changed_value_bytes = std::min(memory_bytes / 128, kChangedValueBytesMax);
   const std::uint64_t queue_bytes = std::max(memory_bytes / 8, kRequestQueueBytesMin);
   options.admitted_bytes_max = std::min(options.admitted_bytes_max, queue_bytes);
   options.log.pending_bytes_max = std::min(options.log.pending_bytes_max, queue_bytes);

@@ -28,7 +28,7 @@ struct FeedOptions {
   // A watcher with more changes queued leaves the live feeds, and catches up on its own.
   std::size_t queue_bytes = 8 << 20;
   // The pages of a shard's feed, of a watcher that catches up, and of a snapshot.
-  std::uint64_t live_page_bytes = 2 << 20;
+  std::uint64_t live_page_bytes = 4 << 20;
   std::uint64_t catch_up_page_bytes = 8 << 20;
   std::uint32_t snapshot_page_rows = 1000;
   // For all changes that the node holds. Windows and pages shrink as half of it fills. Beyond that,

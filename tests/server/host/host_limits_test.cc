@@ -96,11 +96,13 @@ TEST(FitToMemory, ShrinksDefaultsOnASmallHostOnly) {
   EXPECT_EQ(small.block_cache_bytes, 64 * kHostMiB);
   EXPECT_EQ(small.store.memtable_bytes, 8 * kHostMiB);
   EXPECT_EQ(small.log.cache_bytes, 8 * kHostMiB);
+  EXPECT_EQ(small.store.changed_value_bytes, 2 * kHostMiB);
   EXPECT_EQ(small.admitted_bytes_max, 96 * kHostMiB);
 
   NodeOptions large = DefaultSizes();
   FitToMemory(16384 * kHostMiB, large);
   EXPECT_EQ(large.block_cache_bytes, 2048 * kHostMiB);
+  EXPECT_EQ(large.store.changed_value_bytes, 32 * kHostMiB);
   EXPECT_EQ(large.admitted_bytes_max, DefaultSizes().admitted_bytes_max);
 }
 
