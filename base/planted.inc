@@ -440,3 +440,5 @@ FLOTILLA_PLANT(kGapCheckpointUnmarked, "gap-checkpoint-unmarked",
                "a checkpoint at an expiry during an outage looks like one of an abandoned history")
 FLOTILLA_PLANT(kDeletionNotCounted, "deletion-not-counted",
                "the version index has no count row for a deletion")
+FLOTILLA_PLANT(kListTakesNewerRow, "list-takes-newer-row",
+               "a list at a timestamp returns a cached row that was written later")

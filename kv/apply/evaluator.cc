@@ -94,6 +94,7 @@ Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Ba
     Check(batch_.Put(database_.versions(), {&key, 1}, {row.data(), 2}), "building a write batch");
   };
   const bool ranges_want_it = caches_.ranges.wants_writes();
+  std::string_view last_key;
   for (std::size_t i = 0; i < rows_to_write_.size(); ++i) {
     const Row& row = rows_to_write_[i];
     if (IsOverwritten(i)) {
@@ -103,7 +104,8 @@ Status Evaluator::Finish(const ChangeIndex& index, std::optional<ChangeIndex::Ba
     const std::string_view version_key = VersionKeyOf(row);
     const std::string_view header = HeaderOf(row);
     const std::string_view encoded = EncodedKeyOf(row);
-    caches_.rows.BeginWrite(encoded, row.timestamp, header, row.value);
+    const bool is_newest = std::exchange(last_key, encoded) != encoded;
+    caches_.rows.BeginWrite(encoded, row.timestamp, header, row.value, row.cached && is_newest);
     caches_.deleted.BeginWrite(encoded);
     if (followed_ != nullptr) followed_->Note(encoded, header, row.value);
     if (ranges_want_it) range_writes_.push_back({encoded, row.timestamp, header, row.value});
@@ -305,6 +307,9 @@ void Evaluator::AddPut(std::string_view encoded, Timestamp timestamp, std::uint6
       leases_.Move(database_, encoded, before.indexed_lease(), txn ? 0 : lease, batch_));
   AddRow(encoded, timestamp, VersionHeader(kPutVersion, expires_at_ms, txn.value(), metadata),
          value, before);
+  // With revisions, every replica reads this row for the key's next write. Most leased keys have
+  // none, and a transaction's version need not be the newest.
+  rows_to_write_.back().cached = revisions && lease == 0 && !txn;
   if (expires_at_ms != 0) {
     const std::uint64_t look_ms = LookAt(expires_at_ms, MillisecondsOf(timestamp));
     std::string row;
@@ -432,6 +437,7 @@ Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
       found != written.end() && !Planted(Plant::kBatchBlind)) {
     return ReadWritten(found->second, want_value);
   }
+  if (!want_value && last_lookup_ && last_lookup_->first == encoded) return last_lookup_->second;
   Newest newest;
   const bool cached = caches_.rows.Find(encoded, [&](Timestamp timestamp, std::string_view stored) {
     Take(timestamp, stored, newest, want_value);
@@ -444,6 +450,7 @@ Evaluator::Newest Evaluator::Read(std::string_view encoded, bool want_value) {
       caches_.rows.Keep(encoded, token, newest.timestamp, rows->stored());
   }
   Check(points_.status(), "reading the state machine");
+  if (!want_value) last_lookup_.emplace(encoded, newest);
   return newest;
 }
 

@@ -177,6 +177,8 @@ class Evaluator {
     std::string_view value;  // in the entry's payload, or in taken_
     // Only if the group has a version index.
     IndexWriter::Presence before = {};
+    // Whether the row cache should get it even if it lacks the key.
+    bool cached = false;
   };
   // By encoded key, the number of its last row.
   using RowsByKey = absl::btree_map<std::string, std::size_t, std::less<>>;
@@ -245,6 +247,9 @@ class Evaluator {
   std::vector<ChangeIndex::Entry> expired_;  // keys that have left the expiry index
   Status failure_;
   std::string key_;  // reused
+  // The last key that was looked up in the database, and its version without the value. A command
+  // reads its key several times, and the row cache has neither missing keys nor large values.
+  std::optional<std::pair<std::string, Newest>> last_lookup_;
   CommandView command_;
   TxnCommand txn_command_;
   std::forward_list<std::string> taken_;  // rows of intents, and values that puts have kept

@@ -11,6 +11,8 @@ namespace {
 
 // No write is under way, and then never this one.
 constexpr RowCache::Token kNoToken = UINT64_MAX;
+// A key's second version has a longer header than its first, and should fit into the same entry.
+constexpr std::size_t kSpareRowBytes = 16;
 
 }  // namespace
 
@@ -56,42 +58,51 @@ void RowCache::Keep(std::string_view encoded_key, Token token, Timestamp timesta
   if (token == kNoToken || value.size() > kCachedRowBytesMax) return;
   Slot& slot = (*slots_)[SlotOf(encoded_key)];
   auto row = std::make_unique<Row>(Row{.timestamp = timestamp, .value = std::string(value)});
-  const std::size_t charge = sizeof(Row) + value.size() + 2 * encoded_key.size() + 64;
   const std::lock_guard lock(slot.mutex);
-  if (slot.begun.load() != token) return;
+  if (slot.begun.load() == token) Insert(slot, encoded_key, std::move(row));
+}
+
+void RowCache::Insert(Slot& slot, std::string_view encoded_key, std::unique_ptr<Row> row) {
+  const std::size_t charge = sizeof(Row) + row->value.capacity() + 2 * encoded_key.size() + 64;
   slot.used = true;
   // Should the cache be full of what is in use, it deletes the row at once.
   InsertIntoCache<Delete>(*cache_, NameOf(encoded_key), row.release(), charge);
 }
 
 void RowCache::BeginWrite(std::string_view encoded_key, Timestamp timestamp,
-                          std::string_view header, std::string_view value) {
+                          std::string_view header, std::string_view value, bool add) {
   if (cache_ == nullptr) return;
   Write& write = writing_.emplace_back(SlotOf(encoded_key));
   Slot& slot = (*slots_)[write.slot];
+  const std::size_t bytes = header.size() + value.size();
   const std::lock_guard lock(slot.mutex);
   slot.begun.fetch_add(1);
-  if (!slot.used || Planted(Plant::kRowOutlivesWrite)) return;
+  if (Planted(Plant::kRowOutlivesWrite)) return;
   const rocksdb::Slice name = NameOf(encoded_key);
-  rocksdb::Cache::Handle* const handle = cache_->Lookup(name);
-  if (handle == nullptr) return;
-  Row& row = *static_cast<Row*>(cache_->Value(handle));
-  // Of several versions the newest comes first, and is the one that stays.
-  const bool comes_first = std::exchange(row.timestamp, Timestamp()) != Timestamp();
-  // It is there with the size that the cache has counted.
-  const bool fits = header.size() + value.size() <= row.value.capacity();
-  if (!comes_first || !fits) {
+  if (rocksdb::Cache::Handle* const handle = slot.used ? cache_->Lookup(name) : nullptr) {
+    Row& row = *static_cast<Row*>(cache_->Value(handle));
+    // The row is already hidden if a newer version is being written, or after a failed write.
+    const bool is_newest = std::exchange(row.timestamp, Timestamp()) != Timestamp();
+    // The cache has counted the row's capacity.
+    if (is_newest && bytes <= row.value.capacity()) {
+      row.value.assign(header).append(value);
+      write.handle = handle;
+      write.timestamp = timestamp;
+      return;
+    }
     cache_->Release(handle);
-    if (comes_first) cache_->Erase(name);
-    return;
+    if (is_newest) cache_->Erase(name);
+    add = add || is_newest;
   }
-  row.value.assign(header).append(value);
-  write.handle = handle;
-  write.timestamp = timestamp;
+  if (!add || bytes > kCachedRowBytesMax) return;
+  write.added = std::make_unique<Row>(Row{.timestamp = timestamp, .value = {}});
+  write.added->value.reserve(bytes + kSpareRowBytes);
+  write.added->value.append(header).append(value);
+  write.encoded_key = encoded_key;
 }
 
 void RowCache::EndWrite(bool visible) {
-  for (const Write& write : writing_) {
+  for (Write& write : writing_) {
     Slot& slot = (*slots_)[write.slot];
     if (write.handle != nullptr) {
       {
@@ -99,6 +110,9 @@ void RowCache::EndWrite(bool visible) {
         if (visible) static_cast<Row*>(cache_->Value(write.handle))->timestamp = write.timestamp;
       }
       cache_->Release(write.handle);
+    } else if (write.added != nullptr && visible) {
+      const std::lock_guard lock(slot.mutex);
+      Insert(slot, write.encoded_key, std::move(write.added));
     }
     slot.ended.fetch_add(1);
   }

@@ -1,4 +1,4 @@
-// RowCache: the newest rows of keys that are read, ready to be answered.
+// RowCache: the newest rows of keys that were read, or that are likely to be read after a write.
 //
 // Purpose: a point read of a key with many versions, or one that lies in several files, costs
 // microseconds of seeking; a row that was read before is one lookup. It lives in RocksDB's block
@@ -56,9 +56,11 @@ class RowCache {
   Token Begin(std::string_view encoded_key) const;
   void Keep(std::string_view encoded_key, Token token, Timestamp timestamp, std::string_view value);
 
-  // The key gets a new row, whose stored value has two parts; before that is visible.
+  // Call it before a new row becomes visible, and for a key's newest row first. The stored value
+  // has two parts. The row replaces the key's cached one. With `add`, which only a key's newest row
+  // may have, it is cached even if there was none.
   void BeginWrite(std::string_view encoded_key, Timestamp timestamp, std::string_view header,
-                  std::string_view value);
+                  std::string_view value, bool add = false);
   // All that has begun is visible now, or did not happen.
   void EndWrite(bool visible);
   // All rows become invalid: the database was replaced. Nobody reads or writes meanwhile.
@@ -75,6 +77,9 @@ class RowCache {
     std::size_t slot;
     rocksdb::Cache::Handle* handle = nullptr;
     Timestamp timestamp;
+    // Set instead of `handle` if the row needs a new entry, which it gets once it is visible.
+    std::unique_ptr<Row> added;
+    std::string encoded_key;
   };
   struct Slot {
     std::mutex mutex;
@@ -84,6 +89,8 @@ class RowCache {
   };
   static constexpr std::size_t kSlots = 1024;
 
+  // The caller holds the slot's mutex.
+  void Insert(Slot& slot, std::string_view encoded_key, std::unique_ptr<Row> row);
   rocksdb::Slice NameOf(std::string_view encoded_key) const;
   static std::size_t SlotOf(std::string_view encoded_key);
   static void Delete(void* row);

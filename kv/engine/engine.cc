@@ -104,7 +104,9 @@ Status Engine::PrepareToWrite() {
   must_resume_ = false;
   if (MustPrepareForLoad()) {
     prepared_leading_ = leading_;
-    strand_database().PrepareForLoad(leading_, HasRevisions(KeyspaceOf(strand_range().start)));
+    // With revisions, the row cache gets what is written.
+    const bool revisions = HasRevisions(KeyspaceOf(strand_range().start));
+    strand_database().PrepareForLoad(leading_ && !revisions, revisions);
   }
   // This imitates RocksDB, which stops a writer that its flushes cannot keep up with.
   const bool stalled = inline_background_work() && unflushed_.load() > 4 * options_.memtable_bytes;

@@ -92,6 +92,13 @@ class Filling {
   std::optional<RangeCache::Fill> fill_;
 };
 
+// Where a scan takes its values from, if it has a choice.
+enum class Source : std::uint8_t {
+  kAny,
+  kRowCache,  // as long as the cache has most of them
+  kVersions,  // as long as the scan does not mostly step over other versions
+};
+
 // What a scan goes over.
 struct Walk {
   VersionIterator& rows;
@@ -101,14 +108,31 @@ struct Walk {
   std::uint64_t now_ms;
   Filling& fill;
   const DeletedRuns& deleted;
-  // If not null, a forward scan that mostly steps over other versions stops, and sets this to the
-  // key at which the page continues.
-  std::string* wasteful_from = nullptr;
+  const RowCache& cache;
+  Source source = Source::kAny;
+  // If another source would be cheaper, a forward scan stops, and sets this to the key at which the
+  // page continues.
+  std::string& wasteful_from;
 };
 
 // A lookup of one value costs about as much as stepping over this many bytes.
 constexpr std::size_t kLookupBytes = 4 << 10;
 constexpr std::size_t kSkippedBytesMin = 128 << 10;
+// A scan of the versions is cheaper than looking up more than one value in this many.
+constexpr std::size_t kCachedRowsPerLookup = 8;
+
+// Adds the version whose head the iterator is at, if the row cache has it. Returns whether it did.
+StatusOr<bool> AddCachedRow(const Walk& walk, std::string_view encoded, Timestamp timestamp,
+                            PageBuilder& builder) {
+  std::optional<Status> added;
+  walk.cache.Find(encoded, [&](Timestamp newest, std::string_view stored) {
+    if (newest != timestamp && !Planted(Plant::kListTakesNewerRow)) return;
+    VersionView version;
+    added = DecodeVersion(stored, version) ? builder.Add(encoded, timestamp, version) : Malformed();
+  });
+  if (added) RETURN_IF_ERROR(*added);
+  return added.has_value();
+}
 
 // Adds the version that the iterator is at.
 Status AddRow(const Walk& walk, std::string_view encoded, Timestamp timestamp, VersionView& version,
@@ -121,6 +145,7 @@ Status AddRow(const Walk& walk, std::string_view encoded, Timestamp timestamp, V
 Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
   VersionIterator& rows = walk.rows;
   VisibleRows visible(rows, walk.as_of);
+  std::size_t lookups = 0;
   for (visible.Seek(walk.start); rows.Valid() && rows.key().compare(walk.end) < 0;) {
     std::string_view encoded;
     Timestamp timestamp;
@@ -128,9 +153,9 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
     if (!SplitVersionKey({rows.key().data(), rows.key().size()}, encoded, timestamp)) {
       return Malformed();
     }
-    if (walk.wasteful_from != nullptr && !visible.tired() &&
+    if (walk.source == Source::kVersions && !visible.tired() &&
         visible.skipped_bytes() > kSkippedBytesMin + kLookupBytes * page.rows.size()) {
-      *walk.wasteful_from = encoded;
+      walk.wasteful_from = encoded;
       return absl::OkStatus();
     }
     if (!rows.Decode(version)) return Malformed();
@@ -143,7 +168,16 @@ Status ScanForward(const Walk& walk, PageBuilder& builder, ScanPage& page) {
       walk.fill.Keep(encoded);
       return EndPage(encoded, page);
     }
-    RETURN_IF_ERROR(AddRow(walk, encoded, timestamp, version, builder));
+    bool cached = false;
+    if (walk.as_of && !builder.keys_only() && rows.stored().empty()) {
+      ASSIGN_OR_RETURN(cached, AddCachedRow(walk, encoded, timestamp, builder));
+      if (!cached && walk.source == Source::kRowCache &&
+          ++lookups * kCachedRowsPerLookup > page.rows.size()) {
+        walk.wasteful_from = encoded;
+        return absl::OkStatus();
+      }
+    }
+    if (!cached) RETURN_IF_ERROR(AddRow(walk, encoded, timestamp, version, builder));
     visible.Next();
   }
   RETURN_IF_ERROR(FromRocks(rows.status(), "scanning"));
@@ -281,27 +315,32 @@ StatusOr<ScanPage> MvccReader::ScanRange(const ScanRequest& request) {
   options.iterate_upper_bound = &upper;
   ScanPage page;
   PageBuilder builder(request, page);
-  const auto scan = [&](VersionIterator& rows, const std::string& from,
-                        std::string* wasteful_from) {
+  // It is empty once the page is complete.
+  std::string rest = start;
+  const auto scan = [&](VersionIterator& rows, Source source) {
     RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
-    const Walk walk{rows, from, end, request.as_of, now_ms, fill, caches_.deleted, wasteful_from};
+    const std::string from = std::exchange(rest, {});
+    const Walk walk{rows,         from,   end, request.as_of, now_ms, fill, caches_.deleted,
+                    caches_.rows, source, rest};
     const Status scanned = (request.reverse ? ScanReverse : ScanForward)(walk, builder, page);
     // The value of a head may have been collected.
     if (!scanned.ok()) RETURN_IF_ERROR(safe_point_.CheckReadable(request.as_of));
     return engine_.LocateCorruption(scanned);
   };
   const bool indexed = request.as_of && engine_.database().indexed_since();
-  std::string heads_from = indexed && request.keys_only ? start : "";
-  if (heads_from.empty()) {
+  if (indexed && (request.keys_only || !request.reverse)) {
+    RETURN_IF_ERROR(scan(*IterateHeads(options), Source::kRowCache));
+  }
+  if (!rest.empty()) {
     rocksdb::ReadOptions sequential = options;
     // A large list would push the blocks of small requests out of the cache.
     if (indexed && LimitOf(request) > kScanRowsDefault) {
       sequential.fill_cache = false;
       sequential.readahead_size = 64 << 10;
     }
-    RETURN_IF_ERROR(scan(*IterateVersions(sequential), start, indexed ? &heads_from : nullptr));
+    RETURN_IF_ERROR(scan(*IterateVersions(sequential), indexed ? Source::kVersions : Source::kAny));
   }
-  if (!heads_from.empty()) RETURN_IF_ERROR(scan(*IterateHeads(options), heads_from, nullptr));
+  if (!rest.empty()) RETURN_IF_ERROR(scan(*IterateHeads(options), Source::kAny));
   go_on_elsewhere(page);
   return page;
 }

@@ -87,13 +87,32 @@ TEST_F(RowCacheTest, AWriteThatFailsLeavesTheKeyToTheNextReader) {
   EXPECT_EQ(Cached("key"), "7:old");
 }
 
-TEST_F(RowCacheTest, ARowThatHasGrownIsLeftToTheNextReader) {
-  Keep("key", 7, std::string(100, 'x'));
-  Write("key", 8, std::string(1000, 'y'));
-  EXPECT_EQ(Cached("key"), std::nullopt) << "the cache has counted the smaller one";
-  Keep("key", 8, std::string(1000, 'y'));
-  Write("key", 9, "small");
-  EXPECT_EQ(Cached("key"), "9:small");
+TEST_F(RowCacheTest, ARowThatHasGrownGetsAnEntryOfItsNewSize) {
+  const std::shared_ptr<rocksdb::Cache> memory = rocksdb::NewLRUCache(1 << 20);
+  RowCache cache(memory);
+  cache.Keep("key", cache.Begin("key"), Timestamp(7), std::string(100, 'x'));
+  cache.BeginWrite("key", Timestamp(9), "", std::string(1000, 'y'));
+  cache.BeginWrite("key", Timestamp(8), "", "older");
+  cache.EndWrite(true);
+  EXPECT_TRUE(cache.Find("key", [](Timestamp timestamp, std::string_view value) {
+    EXPECT_EQ(timestamp, Timestamp(9));
+    EXPECT_EQ(value, std::string(1000, 'y'));
+  }));
+  EXPECT_GT(memory->GetUsage(), 1000U);
+}
+
+TEST_F(RowCacheTest, AnAddedRowAppearsOnlyIfItsWriteSucceeds) {
+  const RowCache::Token before = cache_.Begin("key");
+  cache_.BeginWrite("key", Timestamp(8), "", "failed", /*add=*/true);
+  cache_.EndWrite(false);
+  EXPECT_EQ(Cached("key"), std::nullopt);
+  cache_.BeginWrite("key", Timestamp(9), "ne", "w", /*add=*/true);
+  EXPECT_EQ(Cached("key"), std::nullopt);
+  cache_.EndWrite(true);
+  cache_.Keep("key", before, Timestamp(7), "old");
+  EXPECT_EQ(Cached("key"), "9:new");
+  Write("key", 10, "newer");
+  EXPECT_EQ(Cached("key"), "10:newer");
 }
 
 TEST_F(RowCacheTest, HugeRowsStayInTheBlocks) {

@@ -136,6 +136,17 @@ class IndexedMachine : public Machine {
   std::optional<Obstacle> obstacle_;
 };
 
+// RocksDB's counters of what `work` does on this thread.
+template <class Work>
+rocksdb::PerfContext CountsOf(Work work) {
+  const rocksdb::PerfLevel level = rocksdb::GetPerfLevel();
+  rocksdb::SetPerfLevel(rocksdb::kEnableCount);
+  rocksdb::get_perf_context()->Reset();
+  work();
+  rocksdb::SetPerfLevel(level);
+  return *rocksdb::get_perf_context();
+}
+
 TEST(DeletedRuns, RangeDeletionsAndListsAgreeWithAModel) {
   Random random(1);
   IndexedMachine machine(16);
@@ -165,13 +176,39 @@ TEST(DeletedRuns, TheTombstonesOfARangeAreWalkedOnce) {
   const WriteOp removal{.kind = WriteKind::kDeleteRange, .key = "!"};
   machine.Apply({removal});
   machine.Apply({removal});
-  const rocksdb::PerfLevel level = rocksdb::GetPerfLevel();
-  rocksdb::SetPerfLevel(rocksdb::kEnableCount);
-  rocksdb::get_perf_context()->Reset();
-  EXPECT_EQ(machine.List(machine.Apply({removal, {.key = Key(250)}}, kParent, 2)).size(), 1U);
-  EXPECT_GT(rocksdb::get_perf_context()->next_on_memtable_count, 0U);
-  EXPECT_LT(rocksdb::get_perf_context()->next_on_memtable_count, 20U);
-  rocksdb::SetPerfLevel(level);
+  const rocksdb::PerfContext counts = CountsOf([&] {
+    EXPECT_EQ(machine.List(machine.Apply({removal, {.key = Key(250)}}, kParent, 2)).size(), 1U);
+  });
+  EXPECT_GT(counts.next_on_memtable_count, 0U);
+  EXPECT_LT(counts.next_on_memtable_count, 20U);
+}
+
+TEST(WrittenRows, ACreationLooksItsKeyUpOnceAndAnUpdateNotAtAll) {
+  IndexedMachine machine(16, 0, 8 << 20);
+  machine.Index();
+  machine.Apply({Put("first", "v")});
+  const auto seeks_of_put = [&](ConditionKind condition, const std::string& value) {
+    const auto put = [&] { machine.Apply({{.key = "k", .value = value, .condition = condition}}); };
+    return CountsOf(put).seek_on_memtable_count;
+  };
+  EXPECT_EQ(seeks_of_put(ConditionKind::kAbsent, "v"), 1U);
+  EXPECT_EQ(seeks_of_put(ConditionKind::kExists, std::string(1000, 'v')), 0U);
+  EXPECT_EQ(seeks_of_put(ConditionKind::kExists, "v"), 0U);
+}
+
+TEST(WrittenRows, AListTakesFromTheCacheOnlyThoseOfItsTimestamp) {
+  constexpr int kKeys = 100;
+  IndexedMachine machine(16, 0, 8 << 20);
+  machine.Index();
+  IndexedMachine::Rows rows;
+  Timestamp at;
+  for (int i = 0; i < kKeys; ++i) at = machine.Apply({Put(Key(i), rows[Key(i)] = Key(i) + "v")});
+  const auto list = [&] { EXPECT_EQ(machine.List(at), rows); };
+  machine.Apply({Put(Key(50), "later")});
+  EXPECT_EQ(CountsOf(list).get_from_memtable_count, 1U);
+  // Without the rows in the cache, a scan of the versions is cheaper than lookups.
+  for (int i = 20; i < kKeys; ++i) machine.Apply({Put(Key(i), "later")});
+  EXPECT_LT(CountsOf(list).get_from_memtable_count, 5U);
 }
 
 // One of the two machines never builds an index.
