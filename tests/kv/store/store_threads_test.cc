@@ -232,6 +232,8 @@ TEST(Store, NothingIsAppliedAtOnceWhileWritersAreHeldUp) {
   for (int waits = 0; waits < 10'000; ++waits) {
     if (opened.store->AppliesAtOnce({PutAt(index, value)[0].entry})) return;
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
+    // After a write that has sealed a memtable, the next one checks for room.
+    if (waits % 100 == 0) opened.Apply(PutAt(index++, ""));
   }
   ADD_FAILURE() << "for ever";
 }
