@@ -29,7 +29,7 @@ class FuzzedCall final : public etcd::Call {
 
   const std::optional<Status>& end() const { return end_; }
   auth::Credentials credentials() const override { return {}; }
-  void End(const Status& status, const etcd::Message* response) override {
+  void End(const Status& status, etcd::Message* response) override {
     CHECK(!end_.has_value()) << "a call has ended twice";
     CHECK(status.ok() || response == nullptr);
     CHECK(status.code() != absl::StatusCode::kInternal) << status.ToString();

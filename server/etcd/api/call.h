@@ -63,9 +63,9 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   // all at once. The client gets the parts and the response merged. Returns false if the transport
   // cannot.
   virtual bool Prepend(const Message& /*part*/) { return false; }
-  // The last call. `response` is that of a unary method that has succeeded, and otherwise null. A
-  // read or a write may still be in flight.
-  virtual void End(const Status& status, const Message* response) = 0;
+  // The last call. `response` is that of a unary method that has succeeded, and otherwise null. The
+  // transport may empty it. A read or a write may still be in flight.
+  virtual void End(const Status& status, Message* response) = 0;
 
  protected:
   // For streams. At most one of each is in flight. The response is valid only during the call.

@@ -436,8 +436,10 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
     if (!continues && !watch->request.fragment()) {
       // A revision cannot be divided, so a large one waits like a list.
       const std::size_t whole = watch->BytesOfFirstRevision(Changes(&change, &changes.back() + 1));
+      // It passes the lists, unless the memory might not hold both it and the largest response.
+      const bool passes_lists = whole <= context_->shared->memory_bytes / 16;
       if (whole > kEventBatchBytes && IsShortOfMemory(whole))
-        CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(whole, /*is_only_page=*/true));
+        CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(whole, /*is_only_page=*/passes_lists));
     }
     if (bytes >= encoded + kEventBatchBytes) {
       EncodeEventsEarly(*context_->call, response);

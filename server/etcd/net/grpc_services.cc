@@ -12,6 +12,7 @@
 
 #include "server/etcd/api/errors.h"
 #include "server/etcd/api/requests.h"
+#include "server/etcd/net/consuming_encoder.h"
 #include "server/incoming/request_stream.h"
 #include "server/net/grpc_calls.h"
 #include "server/net/pending_connections.h"
@@ -78,12 +79,10 @@ class GrpcCall : public Call, public Reactor {
   }
 
  protected:
-  // Takes the parts. Without a response it drops them.
-  void Encode(const Message* response, grpc::ByteBuffer& bytes) {
-    if (response != nullptr) {
-      Prepend(*response);
-      grpc::ByteBuffer(parts_.data(), parts_.size()).Swap(&bytes);
-    }
+  // The encoded beginning of the next response.
+  std::vector<grpc::Slice>& parts() { return parts_; }
+  void MovePartsTo(grpc::ByteBuffer& bytes) {
+    grpc::ByteBuffer(parts_.data(), parts_.size()).Swap(&bytes);
     parts_.clear();
   }
 
@@ -101,8 +100,12 @@ class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
   UnaryGrpcCall(const grpc::CallbackServerContext* context, grpc::ByteBuffer* response)
       : GrpcCall(context), response_(response) {}
 
-  void End(const Status& status, const Message* response) override {
-    Encode(response, *response_);
+  void End(const Status& status, Message* response) override {
+    if (response != nullptr) {
+      EncodeConsuming(*response, parts());
+      MovePartsTo(*response_);
+    }
+    parts().clear();
     Finish(ToGrpcStatus(status));
   }
   // OnCancel() and OnDone() do not block, so gRPC need not hand them to another thread.
@@ -117,9 +120,7 @@ class StreamGrpcCall final : public GrpcCall<RequestStream<grpc::ByteBuffer>> {
   StreamGrpcCall(StreamSource source, const MethodInfo* method)
       : GrpcCall(source.context, source, ReadKind::kSmallMessages), method_(method) {}
 
-  void End(const Status& status, const Message* /*response*/) override {
-    Finish(ToGrpcStatus(status));
-  }
+  void End(const Status& status, Message* /*response*/) override { Finish(ToGrpcStatus(status)); }
   void OnRequest(bool ok) override {
     if (!ok) return OnRead(nullptr);
     std::unique_ptr<Message> request(method_->request->New());
@@ -133,7 +134,8 @@ class StreamGrpcCall final : public GrpcCall<RequestStream<grpc::ByteBuffer>> {
  private:
   void BeginRead() override { ReadRequest(); }
   void BeginWrite(const Message& response) override {
-    Encode(&response, response_);
+    Prepend(response);
+    MovePartsTo(response_);
     StartWrite(&response_);
   }
 

@@ -44,7 +44,7 @@ class HttpCall final : public Call {
   void Evict() override { ShutDownConnectionWith(peer_); }
   // The conversion holds the message, its encoding, and copies of the text with base64.
   std::size_t copies_of_response() const override { return 6; }
-  void End(const Status& status, const Message* response) override {
+  void End(const Status& status, Message* response) override {
     if (response != nullptr) BeginWrite(*response);
     const std::scoped_lock lock(responses_mutex_);
     end_ = status;

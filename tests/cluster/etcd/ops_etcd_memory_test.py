@@ -136,7 +136,7 @@ class OneNode(Memory):
     def test_a_watched_deletion_of_a_quarter_of_the_memory(self):
         self.fill(9400)
         streams = [self.watch(0, prev_kv=True) for _ in range(3)]
-        self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=60)
+        deletion = self.kv.DeleteRange.future(pb.DeleteRangeRequest(**ALL, prev_kv=True), 120)
 
         def keys_of(stream):
             return [event.prev_kv.key for event in next(stream).events]
@@ -144,6 +144,13 @@ class OneNode(Memory):
         with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
             for keys in pool.map(keys_of, streams):
                 self.assertTrue(keys == sorted(b"k%d" % n for n in range(9400)))
+        self.assertEqual(len(deletion.result().prev_kvs), 9400)
+
+    def test_a_large_transaction_response_is_not_held_twice(self):
+        self.fill(15_000)
+        txn = pb.TxnRequest(success=[{"request_range": ALL}]).SerializeToString()
+        call = self.channel().unary_unary("/etcdserverpb.KV/Txn", None, len)
+        self.assertGreater(call(txn, timeout=60), 15_000 * 16_000)
 
     def test_a_watch_ends_at_a_revision_that_would_not_fit(self):
         self.fill(14_000)

@@ -67,7 +67,7 @@ class EtcdCall final : public etcd::Call {
   }
 
   auth::Credentials credentials() const override { return {}; }
-  void End(const Status& status, const etcd::Message* response) override {
+  void End(const Status& status, etcd::Message* response) override {
     if (end_) return;
     end_ = status;
     response != nullptr ? BeginWrite(*response) : Notify();
