@@ -50,12 +50,13 @@ StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
     call->bypass().emplace(shared->pages, total * copies);
     return true;
   }
-  if (const std::size_t limit = std::min(kResponseBytesMax, shared->memory_bytes / 2 / copies);
+  // It leaves room for the caches and for the changes of the largest revision.
+  if (const std::size_t limit = std::min(kResponseBytesMax, shared->memory_bytes / 8 * 3 / copies);
       response_bytes > limit) {
     return ErrorOf(
         absl::StatusCode::kResourceExhausted,
         fmt::format("flotilla: the response would exceed {}: read the range with a limit",
-                    limit == kResponseBytesMax ? "1 GiB" : "half of the node's --memory"));
+                    limit == kResponseBytesMax ? "1 GiB" : "3/8 of the node's --memory"));
   }
   auto& claim = call->claim();
   if (!claim) {

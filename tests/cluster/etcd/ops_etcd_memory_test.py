@@ -147,13 +147,15 @@ class OneNode(Memory):
         self.assertEqual(len(deletion.result().prev_kvs), 9400)
 
     def test_a_large_transaction_response_is_not_held_twice(self):
-        self.fill(15_000)
+        self.fill(12_300)
         txn = pb.TxnRequest(success=[{"request_range": ALL}]).SerializeToString()
         call = self.channel().unary_unary("/etcdserverpb.KV/Txn", None, len)
-        self.assertGreater(call(txn, timeout=60), 15_000 * 16_000)
+        self.assertGreater(call(txn, timeout=60), 12_300 * 16_000)
 
-    def test_a_watch_ends_at_a_revision_that_would_not_fit(self):
+    def test_a_list_and_a_watch_end_if_they_would_not_fit(self):
         self.fill(14_000)
+        self.assertIn("3/8 of the node's --memory",
+                      self.kv.Range.future(pb.RangeRequest(**ALL), timeout=60).details())
         with_values, without = self.watch(0, prev_kv=True), self.watch(0)
         self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=60)
         self.assertTrue(next(with_values).canceled)
