@@ -10,6 +10,8 @@
 #include <grpc/grpc.h>
 #include <grpcpp/support/server_callback.h>
 
+#include <memory>
+
 // From <sanitizer/tsan_interface.h>, which clang-tidy's package lacks.
 // NOLINTBEGIN(bugprone-reserved-identifier)
 extern "C" void __tsan_acquire(void* address);
@@ -68,6 +70,24 @@ grpc_event grpc_completion_queue_next(grpc_completion_queue* cq, gpr_timespec de
   const grpc_event event = original(cq, deadline, reserved);
   if (event.type == GRPC_OP_COMPLETE) __tsan_acquire(event.tag);
   return event;
+}
+
+// Any of gRPC's threads may drop the slice's last reference.
+grpc_slice grpc_slice_new_with_user_data(void* p, size_t len, void (*destroy)(void*),
+                                         void* user_data) {
+  struct Owner {
+    void (*destroy)(void*);
+    void* user_data;
+  };
+  static auto* const original = Original<decltype(grpc_slice_new_with_user_data)>();
+  const auto destroy_owner = [](void* raw) {
+    __tsan_acquire(raw);
+    const std::unique_ptr<Owner> owner(static_cast<Owner*>(raw));
+    owner->destroy(owner->user_data);
+  };
+  auto* const owner = new Owner{destroy, user_data};
+  __tsan_release(owner);
+  return original(p, len, destroy_owner, owner);
 }
 
 // The library may have dropped the last reference, and our reactions the others.
