@@ -58,6 +58,8 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_etcd_memory_test cluster_ops_request_floods_test
                      cluster_ops_many_calls_test
                      PROPERTIES LABELS "cluster;debian")
+# It fills a node with hundreds of megabytes many times.
+set_tests_properties(cluster_ops_etcd_memory_test PROPERTIES TIMEOUT 1200)
 # These assert on elapsed time, with too little margin for other clusters beside them.
 set_tests_properties(cluster_test nodes_test faults_test cluster_ops_time_test
                      cluster_ops_cold_data_test cluster_ops_lease_test PROPERTIES RUN_SERIAL ON)
