@@ -10,6 +10,7 @@
 #include "base/backoff.h"
 #include "base/planted.h"
 #include "flotilla/internal/member_calls.pb.h"
+#include "shard/directory/job_edits.h"
 #include "shard/wire/codec_parts.h"
 
 namespace flotilla {
@@ -241,10 +242,10 @@ Task<> ReplicationWatch::Tell(NodeId node, ReplicationNews news,
 Task<std::vector<UnsettledNode>> ReplicationWatch::Settle(ReplicationConcern about,
                                                           Timestamp version, MonoTime deadline) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
-  // All that there are: one that the others have removed while it was cut off may lead on.
+  // All members: a node that was removed from a group while it was cut off may still lead it.
   std::set<NodeId> nodes;
   for (const auto& [node, record] : image->nodes()) {
-    if (record.role != NodeRole::kDecommissioned) nodes.insert(node);
+    if (!HasLeft(*image, record)) nodes.insert(node);
   }
   if (nodes.empty() || world_.scope->stopping()) co_return std::vector<UnsettledNode>();
   const ReplicationNews news{.about = about,

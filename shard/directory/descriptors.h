@@ -115,7 +115,7 @@ struct ShardDescriptor {
 enum class NodeRole : std::uint8_t {
   kActive = 1,
   kDraining = 2,        // gives its replicas and leaderships away, and may come back
-  kDecommissioned = 3,  // empty, and never to come back
+  kDecommissioned = 3,  // is being removed for good, or has been: see HasLeft()
 };
 
 struct NodeRecord {

@@ -315,6 +315,10 @@ bool RemovesNode(const DirectoryImage& image, const JobRecord& job) {
   return node != nullptr && node->role == NodeRole::kDecommissioned;
 }
 
+bool HasLeft(const DirectoryImage& image, const NodeRecord& node) {
+  return node.role == NodeRole::kDecommissioned && DrainOf(image, node.node) == nullptr;
+}
+
 std::size_t ShardsOn(const DirectoryImage& image, NodeId node) {
   return static_cast<std::size_t>(
       std::count_if(image.shards().begin(), image.shards().end(),

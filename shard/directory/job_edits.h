@@ -52,6 +52,8 @@ DirectoryEdit NoteRemoved(const DirectoryImage& image, NodeId node);
 DirectoryEdit NoteAllRemoved(const DirectoryImage& image, const Members& members);
 // Of the job of a node that was decommissioned: it is removed from the cluster, too.
 bool RemovesNode(const DirectoryImage& image, const JobRecord& job);
+// Whether the node's removal has ended. Until then it serves clients, and may lead groups.
+bool HasLeft(const DirectoryImage& image, const NodeRecord& node);
 // Shards with a replica on the node.
 std::size_t ShardsOn(const DirectoryImage& image, NodeId node);
 

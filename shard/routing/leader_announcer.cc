@@ -5,6 +5,7 @@
 
 #include "base/coding.h"
 #include "shard/api/cluster_version.h"
+#include "shard/directory/job_edits.h"
 
 namespace flotilla {
 namespace {
@@ -49,7 +50,7 @@ void LeaderAnnouncer::Flush() {
       const ShardDescriptor* const shard = image->Find(group);
       if (shard != nullptr && !shard->Has(node)) AppendVarint(body, group.value());
     }
-    if (body.empty() || record.role == NodeRole::kDecommissioned) continue;
+    if (body.empty() || HasLeft(*image, record)) continue;
     world_.calls->Notify(node, raft::PeerMethod::kLeads, 0, Bytes(std::move(body)));
   }
 }

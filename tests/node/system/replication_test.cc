@@ -111,6 +111,67 @@ TEST_F(Replicating, ANodeWhoseConnectionBreaksBrieflyIsNotReportedAsUnsettled) {
   world_.network().DropIf(nullptr);
 }
 
+// The balancer is off, so the node keeps its replica and its decommissioning does not end.
+TEST_F(Replicating, ALeaderThatIsBeingDecommissionedIsToldOrReported) {
+  const int directory = world_.AwaitLeader(-1, kDirectoryGroup);
+  int leaving = 0;
+  while (leaving == directory || !Shard().Has(IdOf(leaving))) ++leaving;
+  const NodeId id = IdOf(leaving);
+  Lead(leaving);
+  EXPECT_THAT(Alter(directory, kToAsync), IsEmpty());
+  const DirectoryAnswer begun =
+      Change(directory, SetNodeRoleCall{.node = id, .role = NodeRole::kDecommissioned});
+  ASSERT_TRUE(begun.status.ok()) << begun.status;
+  ASSERT_TRUE(IsAsync(leaving));
+
+  world_.CutOff(leaving);
+  const std::vector<UnsettledNode> unsettled = Alter(directory, kToSync);
+  ASSERT_EQ(unsettled.size(), 1u);
+  EXPECT_EQ(unsettled[0].node, id);
+}
+
+TEST(ReplicatingWithABalancer, ANodeThatHasLeftIsNotReportedAsUnsettled) {
+  Cluster cluster(4);
+  const int directory = cluster.world.AwaitLeader(-1, kDirectoryGroup);
+  const int gone = (directory + 1) % 4;
+  const int asked = (directory + 2) % 4;
+  const NodeId id = cluster.world.IdentityOf(gone);
+  cluster.world.cluster().Kill(gone);
+  const DirectoryAnswer begun =
+      cluster.Change(asked, SetNodeRoleCall{.node = id, .role = NodeRole::kDecommissioned});
+  ASSERT_TRUE(begun.status.ok()) << begun.status;
+  ASSERT_TRUE(cluster.Ended(asked, begun.job, JobState::kDone));
+  const DirectoryAnswer altered =
+      cluster.Change(asked, AlterKeyspaceCall{.name = "default", .replication = kToAsync});
+  EXPECT_TRUE(altered.status.ok()) << altered.status;
+  EXPECT_THAT(altered.unsettled, IsEmpty());
+}
+
+// It still serves clients, and forwards their requests.
+TEST_F(Replicating, ANodeThatIsBeingDecommissionedHearsOfNewLeaders) {
+  Make({.name = "everywhere", .replicas = 5});
+  int leaving = 0;
+  while (Shard().Has(IdOf(leaving))) ++leaving;
+  const NodeId id = IdOf(leaving);
+  const DirectoryAnswer begun =
+      Change(0, SetNodeRoleCall{.node = id, .role = NodeRole::kDecommissioned});
+  ASSERT_TRUE(begun.status.ok()) << begun.status;
+  world_.RunFor(seconds(1));
+  int next = 0;
+  while (next == Leader() || !Shard().Has(IdOf(next))) ++next;
+
+  bool announced = false;
+  world_.network().DropIf([&](const raft::PeerMessage& message) {
+    const auto* const call = std::get_if<raft::Call>(&message.payload);
+    announced |= call != nullptr && message.to == id &&
+                 call->method == static_cast<std::uint32_t>(raft::PeerMethod::kLeads);
+    return false;
+  });
+  Lead(next);
+  world_.network().DropIf(nullptr);
+  EXPECT_TRUE(announced);
+}
+
 TEST_F(Replicating, ASuccessorGoesByItToo) {
   Alter(0, kToAsync);
   const int before = Leader();
