@@ -50,12 +50,16 @@ void WriteConsuming(Message& message, CodedOutputStream& out) {
 
 }  // namespace
 
+grpc::Slice EncodeWithCachedSizes(const Message& message, std::size_t bytes) {
+  grpc_slice whole = grpc_slice_malloc(bytes);
+  message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(whole));
+  return {whole, grpc::Slice::STEAL_REF};
+}
+
 void EncodeConsuming(Message& message, std::vector<grpc::Slice>& slices) {
   const auto bytes = static_cast<int>(message.ByteSizeLong());
   if (bytes <= kSliceBytes) {
-    grpc_slice whole = grpc_slice_malloc(static_cast<std::size_t>(bytes));
-    message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(whole));
-    slices.emplace_back(whole, grpc::Slice::STEAL_REF);
+    slices.push_back(EncodeWithCachedSizes(message, static_cast<std::size_t>(bytes)));
     return;
   }
   grpc::ByteBuffer buffer;

@@ -72,9 +72,7 @@ class GrpcCall : public Call, public Reactor {
   }
   // Protocol Buffers merges concatenated messages.
   bool Prepend(const Message& part) override {
-    grpc_slice bytes = grpc_slice_malloc(part.ByteSizeLong());
-    part.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(bytes));
-    parts_.emplace_back(bytes, grpc::Slice::STEAL_REF);
+    parts_.push_back(EncodeWithCachedSizes(part, part.ByteSizeLong()));
     return true;
   }
 
