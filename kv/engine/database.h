@@ -153,8 +153,8 @@ class Database {
   bool MayWait() const { return monitor_->MayWait(); }
   // Much is written from here on: further memtables get a bloom filter, which costs memory.
   // `reads`: and read as well, so that the blocks of a flush go into the block cache; the page
-  // cache does not have them. With `compress`, the upper levels are compressed too. Waits for the
-  // disk. Best effort.
+  // cache does not have them. With `compress`, the upper levels are compressed too, and level 0
+  // may hold more files. Waits for the disk. Best effort.
   void PrepareForLoad(bool reads, bool compress);
 
  private:
