@@ -55,6 +55,10 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
   StatusOr<kv::ChangesPage> page =
       co_await ReadEachShard(client, request, timestamp_bytes_max, timeout, oversized);
   if (!page.ok()) co_return page;
+  if (MayHaveUnknownGap(*client->image(), request.start, *page)) {
+    const Status refreshed = co_await client->RefreshDirectory(client->Now() + kChangesTimeout);
+    if (!refreshed.ok()) co_return refreshed;
+  }
   const Timestamp marked = GapCheckpointFor(page->through);
   if (marked <= page->through || marked > request.as_of ||
       !MayBeAbandoned(*client->image(), page->through) || Planted(Plant::kGapCheckpointUnmarked)) {
@@ -72,6 +76,18 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
 
 bool MayBeAbandoned(const DirectoryImage& image, Timestamp position) {
   return position != GapCheckpointFor(position) && image.recovery().HasSkipped(position);
+}
+
+// A gap begins at the end of a window, and is recorded together with the next one.
+bool MayHaveUnknownGap(const DirectoryImage& image, std::string_view start,
+                       const kv::ChangesPage& page) {
+  const Timestamp known = image.window().end;
+  if (page.through < known) return false;
+  const ShardDescriptor* const shard = image.Locate(start);
+  if (shard == nullptr || image.ReplicationOf(shard->group).asynchronous()) return false;
+  return std::ranges::any_of(page.changes, [&](const kv::Change& change) {
+    return change.kind == kv::ChangeKind::kExpired && change.timestamp >= known;
+  });
 }
 
 Timestamp LocallyCompleteUpTo(const LocalClient& client, const WatchRange& range) {

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <string_view>
 
 #include "base/task.h"
 #include "shard/api/feeds.h"
@@ -30,6 +31,12 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
 // Whether a client that resumes there may have seen a history that a rollback has abandoned.
 // ReadChanges() extends a page that would end there to GapCheckpointFor().
 bool MayBeAbandoned(const DirectoryImage& image, Timestamp position);
+
+// Whether the page, which begins at the encoded key `start`, has an expiry in a gap that `image`
+// may lack. The caller then refreshes the directory before it reports the page. It is false for an
+// asynchronous shard, whose watches must continue without the directory.
+bool MayHaveUnknownGap(const DirectoryImage& image, std::string_view start,
+                       const kv::ChangesPage& page);
 
 // Whether repeating a read of changes or of a snapshot would fail again.
 bool EndsWatch(const Status& error);

@@ -180,8 +180,10 @@ void FeedHub::Fail(Watcher& watcher, Status error) {
 void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
   update.id = watcher.spec.id;
   events_ += update.changes.size();
+  // The read may have refreshed the directory since `image_` was taken.
+  const auto image = update.checkpoint < image_->window().end ? image_ : client_->image();
   for (const auto& change : update.changes) {
-    if (image_->recovery().HasSkipped(change->timestamp)) update.last_in_gap = change->timestamp;
+    if (image->recovery().HasSkipped(change->timestamp)) update.last_in_gap = change->timestamp;
   }
   // Ticks decide when a checkpoint is due, and the next one should not miss it by a moment.
   watcher.next_checkpoint = client_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;

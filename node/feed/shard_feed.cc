@@ -110,8 +110,11 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
     GatewayCall call = ChangesCall{std::move(request)};
     GatewayAnswer answer =
         co_await world_.client->Call(std::move(call), deadline, ReadBy::kNearest);
-    if (const auto* page = std::get_if<kv::ChangesPage>(&answer.result);
-        page != nullptr && page->changes.size() * watchers_.size() > kInlineEventsMax) {
+    const auto* const read = std::get_if<kv::ChangesPage>(&answer.result);
+    if (read != nullptr && MayHaveUnknownGap(*world_.client->image(), start_, *read)) {
+      answer.status = co_await world_.client->RefreshDirectory(deadline);
+    }
+    if (read != nullptr && read->changes.size() * watchers_.size() > kInlineEventsMax) {
       const bool go_on = co_await SleepFor(Duration(0));
       if (!go_on) break;
     }

@@ -113,6 +113,21 @@ class Coordination : public Shards {
     EXPECT_TRUE(world_.Await([&] { return sink->created; }));
     return stream;
   }
+
+  // They expire a second apart, after 30 s, and each fills a page. Returns the last one's version.
+  Timestamp PutLargeExpiring(const std::vector<std::string>& keys) {
+    const std::string value(3 << 20, 'v');
+    Timestamp last;
+    for (const std::string& key : keys) {
+      kv::CommandView command{.keyspace = kv::kDefaultKeyspace};
+      command.ops.push_back({.key = key, .value = value, .ttl_ms = 30'000});
+      const GatewayAnswer answer = Ask(0, WriteCall{Bytes(kv::EncodeCommand(command))});
+      EXPECT_TRUE(answer.status.ok()) << answer.status;
+      if (answer.status.ok()) last = std::get<kv::WriteResult>(answer.result).timestamp;
+      world_.RunFor(seconds(1));
+    }
+    return last;
+  }
 };
 
 TEST_F(Coordination, ASlowWatcherTakesBoundedMemoryAndMissesNothing) {
@@ -169,17 +184,8 @@ TEST_F(Coordination, StalledStreamsShareABudgetAndGiveWay) {
 }
 
 TEST_F(Coordination, AWatchResumesAmongTheExpiriesOfAnOutage) {
-  const std::string value(3 << 20, 'v');
   const std::vector<std::string> keys{"a", "b", "c", "d", "e"};
-  Timestamp position;
-  for (const std::string& key : keys) {
-    kv::CommandView command{.keyspace = kv::kDefaultKeyspace};
-    command.ops.push_back({.key = key, .value = value, .ttl_ms = 30'000});
-    const GatewayAnswer answer = Ask(0, WriteCall{Bytes(kv::EncodeCommand(command))});
-    ASSERT_TRUE(answer.status.ok());
-    position = std::get<kv::WriteResult>(answer.result).timestamp;
-    world_.RunFor(seconds(1));
-  }
+  Timestamp position = PutLargeExpiring(keys);
   for (int node = 0; node < 3; ++node) world_.cluster().Crash(node);
   world_.RunFor(minutes(1));
   for (int node = 0; node < 3; ++node) ASSERT_TRUE(world_.cluster().Start(node));
@@ -201,6 +207,34 @@ TEST_F(Coordination, AWatchResumesAmongTheExpiriesOfAnOutage) {
     position = sink->checkpoint;
   }
   EXPECT_EQ(expired, keys);
+}
+
+TEST_F(Coordination, AWatchResumesAmongExpiriesThatItsNodeSawBeforeItKnewOfTheOutage) {
+  PutLargeExpiring({"a", "b", "c", "d", "e"});
+  const auto sink = std::make_shared<RecordingSink>();
+  const auto stream = Watch(sink, {.previous_values = true});
+  const NodeId behind = world_.IdentityOf(0);
+  world_.network().DropIf([&](const raft::PeerMessage& message) {
+    const auto* const one = std::get_if<raft::GroupMessage>(&message.payload);
+    return one != nullptr && one->group == kDirectoryGroup && message.to == behind &&
+           !std::holds_alternative<raft::Heartbeat>(one->message.body);
+  });
+  for (const int node : {1, 2}) world_.cluster().Crash(node);
+  world_.RunFor(minutes(1));
+  for (const int node : {1, 2}) ASSERT_TRUE(world_.cluster().Start(node));
+  world_.RunFor(seconds(5));
+  ASSERT_TRUE(world_.Put(1, "after", "1").status.ok());
+  world_.RunFor(seconds(5));
+  world_.network().DropIf(nullptr);
+  ASSERT_TRUE(world_.Await([&] { return !sink->keys.empty(); }));
+  world_.RunFor(seconds(2));
+  ASSERT_TRUE(world_.node(0).DirectoryView()->recovery().HasSkipped(sink->checkpoint));
+
+  const auto resumed = std::make_shared<RecordingSink>();
+  const auto resumed_stream = Watch(resumed, {.after = sink->checkpoint});
+  world_.RunFor(seconds(1));
+  EXPECT_EQ(resumed->error, Status());
+  EXPECT_EQ(sink->keys.size() + resumed->keys.size(), 6u);
 }
 
 TEST_F(Coordination, TheLagNamesTheShardThatIsDownAndOtherWatchesGoOn) {
