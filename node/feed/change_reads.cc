@@ -3,10 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 
 #include "base/planted.h"
-#include "kv/mvcc/change_collector.h"
+#include "node/feed/page_assembler.h"
 #include "node/feed/watch_range.h"
 
 namespace flotilla {
@@ -14,48 +15,58 @@ namespace {
 
 constexpr std::size_t kOversizeBytes = 1 << 20;
 
-Task<StatusOr<kv::ChangesPage>> ReadEachShard(const LocalClient* client, kv::ChangesRequest request,
-                                              std::size_t timestamp_bytes_max, Duration timeout,
-                                              bool* oversized) {
-  kv::ChangesPage all{.end = request.end, .through = request.as_of};
-  std::size_t bytes = 0;
+Task<StatusOr<SharedPage>> ReadEachShard(const LocalClient* client, const SharedChanges* shared,
+                                         kv::ChangesRequest request,
+                                         std::size_t timestamp_bytes_max, Duration timeout,
+                                         bool* oversized) {
+  PageAssembler all(shared, request.as_of, request.page_bytes);
   while (request.start < request.end) {
     GatewayCall call = ChangesCall{request};
     GatewayAnswer answer =
         co_await client->Call(std::move(call), client->Now() + timeout, ReadBy::kNearest);
     if (!answer.status.ok()) co_return answer.status;
     auto& page = std::get<kv::ChangesPage>(answer.result);
-    all.through = std::min(all.through, page.through);
-    for (const kv::Change& change : page.changes) bytes += change.bytes();
-    std::ranges::move(page.changes, std::back_inserter(all.changes));
-    if (bytes / 2 > request.page_bytes) bytes = kv::FitChanges(all, request.page_bytes);
-    if (bytes > timestamp_bytes_max) {
+    request.start = Planted(Plant::kFeedEndsAtShard) ? request.end : page.end;
+    all.Add(std::move(page));
+    if (all.bytes() > timestamp_bytes_max) {
       co_return Error(Reason::kBatchTooLarge,
                       fmt::format("the changes at one timestamp exceed {} MiB: watch a smaller "
                                   "range, or without previous values",
                                   timestamp_bytes_max >> 20));
     }
-    if (oversized != nullptr && page.end < request.end &&
-        bytes > 2 * request.page_bytes + kOversizeBytes) {
+    if (oversized != nullptr && request.start < request.end &&
+        all.bytes() > 2 * request.page_bytes + kOversizeBytes) {
       *oversized = true;
-      co_return kv::ChangesPage();
+      co_return SharedPage();
     }
-    request.as_of = all.through;
-    request.start = Planted(Plant::kFeedEndsAtShard) ? request.end : std::move(page.end);
+    request.as_of = all.through();
   }
-  kv::FitChanges(all, request.page_bytes);
-  co_return all;
+  co_return std::move(all).Finish();
+}
+
+// A gap begins at the end of a window, and is recorded together with the next one.
+template <class Changes>
+bool HasExpiryBeyondWindow(const DirectoryImage& image, std::string_view start, Timestamp through,
+                           const Changes& changes) {
+  const Timestamp known = image.window().end;
+  if (through < known) return false;
+  const ShardDescriptor* const shard = image.Locate(start);
+  if (shard == nullptr || image.ReplicationOf(shard->group).asynchronous()) return false;
+  return std::ranges::any_of(changes, [&](const auto& change) {
+    return std::invoke(&kv::Change::kind, change) == kv::ChangeKind::kExpired &&
+           std::invoke(&kv::Change::timestamp, change) >= known;
+  });
 }
 
 }  // namespace
 
-Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
-                                            std::size_t timestamp_bytes_max, Duration timeout,
-                                            bool* oversized) {
-  StatusOr<kv::ChangesPage> page =
-      co_await ReadEachShard(client, request, timestamp_bytes_max, timeout, oversized);
+Task<StatusOr<SharedPage>> ReadChanges(const LocalClient* client, const SharedChanges* shared,
+                                       kv::ChangesRequest request, std::size_t timestamp_bytes_max,
+                                       Duration timeout, bool* oversized) {
+  StatusOr<SharedPage> page =
+      co_await ReadEachShard(client, shared, request, timestamp_bytes_max, timeout, oversized);
   if (!page.ok()) co_return page;
-  if (MayHaveUnknownGap(*client->image(), request.start, *page)) {
+  if (HasExpiryBeyondWindow(*client->image(), request.start, page->through, page->changes)) {
     const Status refreshed = co_await client->RefreshDirectory(client->Now() + kChangesTimeout);
     if (!refreshed.ok()) co_return refreshed;
   }
@@ -66,8 +77,8 @@ Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::Chang
   }
   request.after = page->through;
   request.as_of = marked;
-  StatusOr<kv::ChangesPage> rest =
-      co_await ReadEachShard(client, std::move(request), timestamp_bytes_max, timeout, nullptr);
+  StatusOr<SharedPage> rest = co_await ReadEachShard(client, shared, std::move(request),
+                                                     timestamp_bytes_max, timeout, nullptr);
   if (!rest.ok()) co_return rest;
   std::ranges::move(rest->changes, std::back_inserter(page->changes));
   page->through = rest->through;
@@ -78,16 +89,9 @@ bool MayBeAbandoned(const DirectoryImage& image, Timestamp position) {
   return position != GapCheckpointFor(position) && image.recovery().HasSkipped(position);
 }
 
-// A gap begins at the end of a window, and is recorded together with the next one.
 bool MayHaveUnknownGap(const DirectoryImage& image, std::string_view start,
                        const kv::ChangesPage& page) {
-  const Timestamp known = image.window().end;
-  if (page.through < known) return false;
-  const ShardDescriptor* const shard = image.Locate(start);
-  if (shard == nullptr || image.ReplicationOf(shard->group).asynchronous()) return false;
-  return std::ranges::any_of(page.changes, [&](const kv::Change& change) {
-    return change.kind == kv::ChangeKind::kExpired && change.timestamp >= known;
-  });
+  return HasExpiryBeyondWindow(image, start, page.through, page.changes);
 }
 
 Timestamp LocallyCompleteUpTo(const LocalClient& client, const WatchRange& range) {

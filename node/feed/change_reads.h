@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/task.h"
+#include "node/feed/shared_changes.h"
 #include "shard/api/feeds.h"
 #include "shard/local/local_client.h"
 
@@ -23,10 +24,10 @@ inline std::size_t TimestampBytesMax(const FeedOptions& options) {
 // the page near its size. BATCH_TOO_LARGE if one timestamp has more than `timestamp_bytes_max`.
 // `timeout` applies to each shard. With `oversized`, the read instead stops at a timestamp that
 // exceeds the page by far, and sets that flag.
-Task<StatusOr<kv::ChangesPage>> ReadChanges(const LocalClient* client, kv::ChangesRequest request,
-                                            std::size_t timestamp_bytes_max,
-                                            Duration timeout = kChangesTimeout,
-                                            bool* oversized = nullptr);
+Task<StatusOr<SharedPage>> ReadChanges(const LocalClient* client, const SharedChanges* shared,
+                                       kv::ChangesRequest request, std::size_t timestamp_bytes_max,
+                                       Duration timeout = kChangesTimeout,
+                                       bool* oversized = nullptr);
 
 // Whether a client that resumes there may have seen a history that a rollback has abandoned.
 // ReadChanges() extends a page that would end there to GapCheckpointFor().

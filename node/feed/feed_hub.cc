@@ -180,10 +180,13 @@ void FeedHub::Fail(Watcher& watcher, Status error) {
 void FeedHub::Send(Watcher& watcher, WatchUpdate update) {
   update.id = watcher.spec.id;
   events_ += update.changes.size();
-  // The read may have refreshed the directory since `image_` was taken.
-  const auto image = update.checkpoint < image_->window().end ? image_ : client_->image();
-  for (const auto& change : update.changes) {
-    if (image->recovery().HasSkipped(change->timestamp)) update.last_in_gap = change->timestamp;
+  if (!update.changes.empty()) {
+    // The read may have refreshed the directory since `image_` was taken.
+    const auto newer = update.checkpoint < image_->window().end ? nullptr : client_->image();
+    const auto& recovery = (newer != nullptr ? newer : image_)->recovery();
+    for (const auto& change : update.changes) {
+      if (recovery.HasSkipped(change->timestamp)) update.last_in_gap = change->timestamp;
+    }
   }
   // Ticks decide when a checkpoint is due, and the next one should not miss it by a moment.
   watcher.next_checkpoint = client_->Now() + watcher.spec.checkpoint_interval - kFeedTick / 2;
@@ -435,8 +438,8 @@ Task<Status> FeedHub::CloseStart(std::shared_ptr<Watcher> watcher) {
   kv::ChangesRequest request = ChangesRequestFor(watcher->spec.range);
   request.after = watcher->position.Previous();
   request.as_of = watcher->position;
-  const StatusOr<kv::ChangesPage> page =
-      co_await ReadChanges(client_, std::move(request), TimestampBytesMax(options_));
+  const StatusOr<SharedPage> page = co_await ReadChanges(
+      client_, &memory_.changes, std::move(request), TimestampBytesMax(options_));
   if (page.ok() && watcher->outlet != nullptr) SendCreated(*watcher);
   co_return page.status();
 }
@@ -497,8 +500,8 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   if (runs_alone) request.page_bytes = std::max(request.page_bytes, kOversizedPageBytes);
   bool oversized = false;
   bool* const stop_flag = runs_alone ? nullptr : &oversized;
-  StatusOr<kv::ChangesPage> page = co_await ReadChanges(
-      client_, std::move(request), TimestampBytesMax(options_), timeout, stop_flag);
+  StatusOr<SharedPage> page = co_await ReadChanges(client_, &memory_.changes, std::move(request),
+                                                   TimestampBytesMax(options_), timeout, stop_flag);
   watcher->oversized = oversized;
   if (oversized) co_return absl::OkStatus();
   watcher->last_read = client_->Now() - began;
@@ -506,8 +509,7 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
       !page.ok() || (watcher->prefers_local && page->through < watcher->joined);
   if (!page.ok() || watcher->outlet == nullptr) co_return page.status();
   watcher->position = page->through;
-  Send(*watcher,
-       {.changes = memory_.changes.Share(std::move(page->changes)), .checkpoint = page->through});
+  Send(*watcher, {.changes = std::move(page->changes), .checkpoint = page->through});
   co_return absl::OkStatus();
 }
 

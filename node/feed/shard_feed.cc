@@ -128,7 +128,9 @@ Task<> ShardFeed::Tail([[maybe_unused]] std::shared_ptr<ShardFeed> self, std::ui
         unread = std::max(unread, GapCheckpointFor(page.through));
       } else if (page.end == end) {
         const std::size_t changes = page.changes.size();
-        pause = PauseAfterPage(changes, Accept(std::move(page)));
+        const std::size_t watchers = Accept(
+            {.changes = world_.shared->Share(std::move(page.changes)), .through = page.through});
+        pause = PauseAfterPage(changes, watchers);
       }
       if (unread > resolved_ && !retired_ && generation == generation_) {
         tail_blocked_ = true;
@@ -148,8 +150,8 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
     const Timestamp as_of = wanted_;
     kv::ChangesRequest request = NextRequest();
     request.as_of = as_of;
-    StatusOr<kv::ChangesPage> page =
-        co_await ReadChanges(world_.client, std::move(request), world_.timestamp_bytes_max);
+    StatusOr<SharedPage> page = co_await ReadChanges(
+        world_.client, world_.shared, std::move(request), world_.timestamp_bytes_max);
     if (retired_) break;
     if (generation != generation_) continue;
     if (EndsWatch(page.status()) && as_of > resolved_) {
@@ -167,9 +169,9 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
   closing_ = false;
 }
 
-std::size_t ShardFeed::Accept(kv::ChangesPage page) {
+std::size_t ShardFeed::Accept(SharedPage page) {
   if (page.through <= resolved_) return 0;
-  std::erase_if(page.changes, [this](const kv::Change& one) { return one.timestamp <= resolved_; });
+  std::erase_if(page.changes, [this](const auto& one) { return one->timestamp <= resolved_; });
   resolved_ = page.through;
   confirmed_ = true;
   if (due_ && due_->timestamp <= resolved_) {
@@ -182,7 +184,7 @@ std::size_t ShardFeed::Accept(kv::ChangesPage page) {
   };
   for (const auto& [serial, watcher] : std::exchange(waiting_, {})) touch(*watcher);
   const std::size_t expected = std::min<std::size_t>(page.changes.size(), 32);
-  for (const auto& change : world_.shared->Share(std::move(page.changes))) {
+  for (const auto& change : std::exchange(page.changes, {})) {
     const std::size_t bytes = change->bytes();
     watchers_.ForEachWatcherOf(change->key, [&](Watcher& watcher) {
       if (change->timestamp <= watcher.joined) return;

@@ -87,7 +87,7 @@ class ShardFeed : public std::enable_shared_from_this<ShardFeed> {
   Task<> Tail(std::shared_ptr<ShardFeed> self, std::uint64_t generation);
   Task<> Close(std::shared_ptr<ShardFeed> self);
   // The page must begin at or before resolved(). Returns how many watchers it concerns.
-  std::size_t Accept(kv::ChangesPage page);
+  std::size_t Accept(SharedPage page);
 
   const World world_;
   const GroupId group_;

@@ -9,7 +9,7 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kLargePageBytes = 128 << 10;
-constexpr std::size_t kComparedPagesMax = 16;
+constexpr std::size_t kOverlapSamples = 64;
 
 }  // namespace
 
@@ -30,6 +30,15 @@ struct SharedChanges::Page {
     return *found == change || Planted(Plant::kFeedSharesOtherChange) ? &*found : nullptr;
   }
 
+  // It may miss a small overlap. Key bounds would not do, because the parts of a hash keyspace
+  // interleave.
+  bool Overlaps(const std::vector<kv::Change>& others) const {
+    for (std::size_t i = 0; i <= kOverlapSamples; ++i) {
+      if (Find(others[(others.size() - 1) * i / kOverlapSamples]) != nullptr) return true;
+    }
+    return false;
+  }
+
   const std::vector<kv::Change> changes;
   const Counter counter;
   std::size_t bytes = 0;
@@ -41,7 +50,9 @@ std::vector<std::shared_ptr<const kv::Change>> SharedChanges::Share(
   if (changes.empty()) return shared;
   const Timestamp timestamp = changes.front().timestamp;
   const bool undivided = timestamp == changes.back().timestamp;
-  if (const auto others = LargePagesAt(timestamp); !others.empty()) {
+  auto others = LargePagesAt(timestamp);
+  std::erase_if(others, [&](const auto& other) { return !other->Overlaps(changes); });
+  if (!others.empty()) {
     std::vector<kv::Change> missing;
     for (std::size_t i = 0; i < changes.size(); ++i) {
       for (auto other = others.begin(); other != others.end() && shared[i] == nullptr; ++other) {
@@ -58,7 +69,7 @@ std::vector<std::shared_ptr<const kv::Change>> SharedChanges::Share(
   if (undivided && page->bytes >= kLargePageBytes) {
     const MutexLock lock(mutex_);
     std::erase_if(large_, [](const auto& entry) { return entry.second.expired(); });
-    if (large_.count(timestamp) < kComparedPagesMax) large_.emplace(timestamp, page);
+    large_.emplace(timestamp, page);
     newest_large_ = large_.rbegin()->first;
   }
   return shared;

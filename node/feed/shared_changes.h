@@ -1,7 +1,7 @@
 // SharedChanges: makes the changes of a page shareable, and counts the pages that are still held.
 //
-// A page cannot end within a timestamp, so it may be far larger than requested. Watchers that read
-// such a timestamp on their own get the same copy of it.
+// A page cannot end within a timestamp, so it may be far larger than requested. All readers of such
+// a timestamp get the same copy of each part, even if they divide it differently.
 //
 // Any thread.
 #pragma once
@@ -17,9 +17,15 @@
 
 namespace flotilla {
 
+// All changes of a span up to `through`, in the order of kv::Change::Precedes().
+struct SharedPage {
+  std::vector<std::shared_ptr<const kv::Change>> changes = {};
+  Timestamp through = {};
+};
+
 class SharedChanges {
  public:
-  // Each result keeps a whole page in memory.
+  // Each result keeps all of `changes` in memory.
   std::vector<std::shared_ptr<const kv::Change>> Share(std::vector<kv::Change> changes) const;
   std::size_t held_bytes() const { return held_bytes_->load(); }
 

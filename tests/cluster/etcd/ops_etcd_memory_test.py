@@ -136,15 +136,20 @@ class OneNode(Memory):
     def test_a_watched_deletion_of_a_quarter_of_the_memory(self):
         self.fill(9400)
         streams = [self.watch(0, prev_kv=True) for _ in range(3)]
-        deletion = self.kv.DeleteRange.future(pb.DeleteRangeRequest(**ALL, prev_kv=True), 120)
+        deletion = self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL, prev_kv=True), 120)
+        expected = sorted(b"k%d" % n for n in range(9400))
+        self.assertTrue([one.key for one in deletion.prev_kvs] == expected)
+        self.assertEqual(deletion.deleted, 9400)
+        # This one reads the revision again, while the node holds it and a response of it.
+        streams.append(self.watch(deletion.header.revision, prev_kv=True))
+        time.sleep(2)
 
         def keys_of(stream):
             return [event.prev_kv.key for event in next(stream).events]
 
         with concurrent.futures.ThreadPoolExecutor(len(streams)) as pool:
             for keys in pool.map(keys_of, streams):
-                self.assertTrue(keys == sorted(b"k%d" % n for n in range(9400)))
-        self.assertEqual(len(deletion.result().prev_kvs), 9400)
+                self.assertTrue(keys == expected)
 
     def test_a_large_transaction_response_is_not_held_twice(self):
         self.fill(12_300)
