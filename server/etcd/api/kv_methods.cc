@@ -22,6 +22,15 @@ Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
   co_return absl::OkStatus();
 }
 
+Task<Status> ServeTxn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response,
+                      Delivery deleted) {
+  CO_RETURN_IF_ERROR(Validate(*request));
+  CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
+  TxnRunner runner(context, request, response, deleted);
+  Status status = co_await runner.Run();
+  co_return status;
+}
+
 }  // namespace
 
 Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeResponse* response) {
@@ -41,11 +50,7 @@ Task<Status> RangeStream(Context* context) {
 }
 
 Task<Status> Txn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response) {
-  CO_RETURN_IF_ERROR(Validate(*request));
-  CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
-  TxnRunner runner(context, request, response);
-  Status status = co_await runner.Run();
-  co_return status;
+  return ServeTxn(context, request, response, Delivery::kWhole);
 }
 
 Task<Status> Put(Context* context, pb::PutRequest* request, pb::PutResponse* response) {
@@ -69,7 +74,7 @@ Task<Status> DeleteRange(Context* context, pb::DeleteRangeRequest* request,
   pb::TxnRequest txn;
   txn.add_success()->mutable_request_delete_range()->Swap(request);
   pb::TxnResponse result;
-  CO_RETURN_IF_ERROR(co_await Txn(context, &txn, &result));
+  CO_RETURN_IF_ERROR(co_await ServeTxn(context, &txn, &result, Delivery::kDeletedParts));
   response->Swap(result.mutable_responses(0)->mutable_response_delete_range());
   response->mutable_header()->Swap(result.mutable_header());
   co_return absl::OkStatus();

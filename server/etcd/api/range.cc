@@ -135,17 +135,20 @@ class RangeBuilder {
     last_delivered_ = last_key();
     pb::RangeStreamResponse chunk;
     pb::RangeResponse& part = *chunk.mutable_range_response();
-    part.mutable_kvs()->Swap(response_.mutable_kvs());
+    pb::DeleteRangeResponse deleted;
+    const bool is_deletion = delivery == Delivery::kDeletedParts;
+    auto& kvs = is_deletion ? *deleted.mutable_prev_kvs() : *part.mutable_kvs();
+    kvs.Swap(response_.mutable_kvs());
     if (delivery == Delivery::kStream) {
       context_.BeginSending();
       CO_RETURN_IF_ERROR(co_await context_.call->Send(&chunk));
       context_.ReleaseResponses();
       CO_RETURN_IF_ERROR(context_.RenewPermit());
       CO_RETURN_IF_ERROR(context_.Check(auth::Permission::kRead, Span::Of(request_)));
-    } else if (!context_.call->Prepend(part)) {
-      part.mutable_kvs()->Swap(response_.mutable_kvs());
+    } else if (is_deletion ? !context_.call->Prepend(deleted) : !context_.call->Prepend(part)) {
+      kvs.Swap(response_.mutable_kvs());
     }
-    delivered_ += part.kvs_size();
+    delivered_ += kvs.size();
     co_return absl::OkStatus();
   }
 

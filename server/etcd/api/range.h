@@ -12,6 +12,8 @@ enum class Delivery : std::uint8_t {
   kStream,
   // Through Call::Prepend().
   kParts,
+  // The same, as the previous values of a DeleteRangeResponse.
+  kDeletedParts,
 };
 
 // It leaves the header to the caller, and ignores the request's revision.

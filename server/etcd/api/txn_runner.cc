@@ -429,7 +429,7 @@ Task<Status> TxnRunner::Respond(Outcome outcome) {
   co_return absl::OkStatus();
 }
 
-Task<Status> TxnRunner::RespondToDeletion(Snapshot* snapshot, const Step* step) {
+Task<Status> TxnRunner::RespondToDeletion(Snapshot* snapshot, const Step* step) const {
   const pb::DeleteRangeRequest& request = step->request->request_delete_range();
   pb::RangeResponse found;
   if (!step->deleted || (request.prev_kv() && *step->deleted > 0)) {
@@ -437,7 +437,7 @@ Task<Status> TxnRunner::RespondToDeletion(Snapshot* snapshot, const Step* step) 
     range.set_key(request.key());
     range.set_range_end(request.range_end());
     range.set_count_only(!request.prev_kv());
-    CO_RETURN_IF_ERROR(co_await ReadRange(snapshot, &range, &found));
+    CO_RETURN_IF_ERROR(co_await ReadRange(snapshot, &range, &found, deleted_));
   }
   pb::DeleteRangeResponse& response = *step->response->mutable_response_delete_range();
   response.set_deleted(step->deleted.value_or(found.count()));

@@ -20,6 +20,7 @@
 #include <string>
 #include <vector>
 
+#include "server/etcd/api/range.h"
 #include "server/etcd/api/single_write.h"
 #include "server/etcd/api/snapshot.h"
 #include "shard/api/footprint.h"
@@ -28,8 +29,11 @@ namespace flotilla::etcd {
 
 class TxnRunner {
  public:
-  TxnRunner(Context* context, const pb::TxnRequest* request, pb::TxnResponse* response)
-      : context_(context), request_(request), response_(response) {}
+  // `deleted` is how the previous values of a deletion leave. It must be kWhole unless that is the
+  // only operation.
+  TxnRunner(Context* context, const pb::TxnRequest* request, pb::TxnResponse* response,
+            Delivery deleted)
+      : context_(context), request_(request), response_(response), deleted_(deleted) {}
 
   Task<Status> Run();
 
@@ -82,11 +86,12 @@ class TxnRunner {
   Task<Status> CheckLeases(std::size_t steps);
   Task<StatusOr<std::vector<TxnMutation>>> Mutations(const Snapshot* base);
   Task<Status> Respond(Outcome outcome);
-  static Task<Status> RespondToDeletion(Snapshot* snapshot, const Step* step);
+  Task<Status> RespondToDeletion(Snapshot* snapshot, const Step* step) const;
 
   Context* const context_;
   const pb::TxnRequest* const request_;
   pb::TxnResponse* const response_;
+  const Delivery deleted_;
   std::vector<Step> steps_;
   // For all its transactions.
   TxnOptions options_;

@@ -20,7 +20,8 @@ using google::protobuf::Message;
 using google::protobuf::io::CodedOutputStream;
 
 // A message up to this size is encoded as a whole, and a larger one into slices of this size.
-constexpr int kSliceBytes = 256 << 10;
+// With gRPC's header a slice fits a size class of the allocator, which would add a quarter to more.
+constexpr int kSliceBytes = (256 << 10) - 64;
 constexpr std::uint32_t kLengthDelimited = 2;
 
 // It needs the message's cached sizes.
@@ -48,30 +49,37 @@ void WriteConsuming(Message& message, CodedOutputStream& out) {
   message.SerializePartialToCodedStream(&out);
 }
 
-}  // namespace
-
-grpc::Slice EncodeWithCachedSizes(const Message& message, std::size_t bytes) {
-  grpc_slice whole = grpc_slice_malloc(bytes);
-  message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(whole));
-  return {whole, grpc::Slice::STEAL_REF};
-}
-
-void EncodeConsuming(Message& message, std::vector<grpc::Slice>& slices) {
+// `write` gets a stream, and is called only for a large message.
+template <class Write>
+void AppendEncoding(const Message& message, std::vector<grpc::Slice>& slices, Write write) {
   const auto bytes = static_cast<int>(message.ByteSizeLong());
   if (bytes <= kSliceBytes) {
-    slices.push_back(EncodeWithCachedSizes(message, static_cast<std::size_t>(bytes)));
+    grpc_slice whole = grpc_slice_malloc(static_cast<std::size_t>(bytes));
+    message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(whole));
+    slices.emplace_back(whole, grpc::Slice::STEAL_REF);
     return;
   }
   grpc::ByteBuffer buffer;
   {
     grpc::ProtoBufferWriter writer(&buffer, kSliceBytes, bytes);
     CodedOutputStream out(&writer);
-    WriteConsuming(message, out);
+    write(out);
   }
   std::vector<grpc::Slice> written;
   const grpc::Status dumped = buffer.Dump(&written);
   CHECK(dumped.ok());
   std::ranges::move(written, std::back_inserter(slices));
+}
+
+}  // namespace
+
+void EncodeToSlices(const Message& message, std::vector<grpc::Slice>& slices) {
+  AppendEncoding(message, slices,
+                 [&](CodedOutputStream& out) { message.SerializeWithCachedSizes(&out); });
+}
+
+void EncodeConsuming(Message& message, std::vector<grpc::Slice>& slices) {
+  AppendEncoding(message, slices, [&](CodedOutputStream& out) { WriteConsuming(message, out); });
 }
 
 }  // namespace flotilla::etcd

@@ -72,7 +72,7 @@ class GrpcCall : public Call, public Reactor {
   }
   // Protocol Buffers merges concatenated messages.
   bool Prepend(const Message& part) override {
-    parts_.push_back(EncodeWithCachedSizes(part, part.ByteSizeLong()));
+    EncodeToSlices(part, parts_);
     return true;
   }
 
