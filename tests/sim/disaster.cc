@@ -133,7 +133,7 @@ class Disaster {
   }
   template <class Condition>
   bool Await(std::string_view what, Condition condition) {
-    const MonoTime end = loop_.now() + kDisasterPatience;
+    const MonoTime end = cluster_.StartsEndAt() + kDisasterPatience;
     if (RunUntil(end, condition) && loop_.now() >= end) {
       Fail(fmt::format("no progress: waited for {}: {}{}{}", what, obstacle_,
                        administrator().Describe(), DescribeReplicas(loop_, cluster_)));

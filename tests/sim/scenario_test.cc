@@ -117,6 +117,21 @@ TEST_F(Scenario, ALeaderWhoseSyncHangsLosesItsLeadership) {
   EXPECT_TRUE(Put("key", 100).ok());
 }
 
+TEST_F(Scenario, AStartOnASlowDiskOutlastsTheFault) {
+  ASSERT_TRUE(Put("key", 100).ok());
+  cluster_.Crash(2);
+  cluster_.SetSyncTime(2, std::chrono::milliseconds(150));
+  loop_.At(loop_.now(), kNoProcess, 0, [this] { cluster_.Start(2); });
+  loop_.RunFor(std::chrono::milliseconds(1));
+  cluster_.SetSyncTime(2, SimCluster::kSyncTime);
+  const MonoTime end = cluster_.StartsEndAt();
+  EXPECT_GT(end, loop_.now() + std::chrono::seconds(1));
+  EXPECT_TRUE(Await([this] { return cluster_.node(2)->Ready(); }));
+  EXPECT_GE(loop_.now(), end);
+  EXPECT_LT(loop_.now(), end + std::chrono::seconds(2));
+  EXPECT_EQ(cluster_.StartsEndAt(), loop_.now());
+}
+
 // It had an identity, no log yet, and knew nobody.
 TEST_F(Scenario, ANewMemberThatLosesPowerAtAnyTimeWhileItJoinsBecomesAVoter) {
   for (int i = 0; i < 30; ++i) ASSERT_TRUE(Put("key" + std::to_string(i), 2'000).ok());

@@ -302,7 +302,7 @@ class Simulation {
 
   template <class Condition>
   bool Await(const std::string& what, Condition condition, Duration within = kProgressWithin) {
-    const MonoTime end = loop_.now() + within;
+    const MonoTime end = cluster_.StartsEndAt() + within;
     while (failure_.empty() && !condition()) {
       if (loop_.now() >= end) {
         failure_ = fmt::format(

@@ -134,6 +134,7 @@ bool SimCluster::Start(int node) {
     return false;
   }
   member.node = *std::move(opened);
+  member.opened_at = loop_->now() + loop_->charged();
   if (member.binary < kProtobufVersion) member.transport->RejectProtobufMethods();
   if (options_.before_gateway) {
     member.before_gateway = options_.before_gateway(&member.node->gateway());
@@ -278,6 +279,14 @@ void SimCluster::SetSyncTime(int node, Duration time) {
   Member& member = members_[Slot(node)];
   *member.sync_time = time;
   if (member.process) member.process->OnSyncTime();
+}
+
+MonoTime SimCluster::StartsEndAt() const {
+  MonoTime end = loop_->now();
+  for (const Member& member : members_) {
+    if (member.node) end = std::max(end, member.opened_at);
+  }
+  return end;
 }
 
 void SimCluster::SetDrift(int node, std::int64_t parts_per_million) {

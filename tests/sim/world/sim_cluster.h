@@ -104,6 +104,9 @@ class SimCluster {
   // What a sync of its disk takes.
   static constexpr Duration kSyncTime = std::chrono::microseconds(800);
   void SetSyncTime(int node, Duration time);
+  // When the running nodes will have opened their data, or now. A start is charged all its syncs
+  // at once, so for it a slow disk lasts until then, even if SetSyncTime() has ended that.
+  MonoTime StartsEndAt() const;
   // Microseconds per second that its clocks run fast.
   void SetDrift(int node, std::int64_t parts_per_million);
   void SetWallOffset(int node, std::chrono::microseconds offset);
@@ -156,6 +159,7 @@ class SimCluster {
     std::shared_ptr<void> frontend;
     std::vector<std::weak_ptr<Closure>> end_hooks;
     std::uint64_t life = 0;
+    MonoTime opened_at = {};
     ClusterVersion binary = kNewestClusterVersion;
     bool in_use = false;
     bool replaced = false;  // it lost the disk it founded with
