@@ -59,13 +59,23 @@ void OracleServer::OnConfirmed(StatusOr<raft::Term> term, Waiting waiting) {
   }
   std::optional<Timestamp> first;
   waiting.since = Time();
-  if (waiting_.empty()) first = oracle_.Allocate(waiting.count, waiting.since);
+  if (waiting_.empty()) first = AllocateFor(waiting, waiting.since);
   if (!first) waiting_.push_back(std::move(waiting));
+  // The timer's strand may be busy.
+  if (!first && pause_ == Pause::kRunning) return Serve(std::move(lock), absl::OkStatus());
   Extend(std::move(lock));
   if (first) waiting.done(*first);
 }
 
 void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
+  if (pause_ == Pause::kNeedsTimer) {
+    pause_ = Pause::kRunning;
+    lock.unlock();
+    world_.after(kWaitMin, [this, alive = std::weak_ptr<bool>(alive_)] {
+      if (!alive.expired()) OnPauseEnded();
+    });
+    lock.lock();
+  }
   if (moving_ || waits_ || asking_) return;
   const raft::Term term = term_;
   const MonoTime now = world_.clock->Now();
@@ -82,7 +92,7 @@ void OracleServer::Extend(std::unique_lock<std::mutex> lock) {
   const Timestamp row = world_.row();
   time_.FollowRaisedRow(row, now);
   const std::chrono::microseconds time = time_.Advance(wall, now);
-  if (waiting_.empty() && !oracle_.WantsMore(time)) return;
+  if ((waiting_.empty() || pause_ != Pause::kNone) && !oracle_.WantsMore(time)) return;
   TimestampOracle::Move move = oracle_.NextMove(row, time);
   if (!oracle_.Continues(row))
     move.first = TimestampAt(waiting_.empty() ? time : std::min(time, waiting_.front().since));
@@ -109,6 +119,12 @@ void OracleServer::OnWaited(raft::Term term) {
   std::unique_lock lock(mutex_);
   if (term != term_ || !std::exchange(waits_, false)) return;
   if (!waiting_.empty()) Extend(std::move(lock));
+}
+
+void OracleServer::OnPauseEnded() {
+  std::unique_lock lock(mutex_);
+  pause_ = Pause::kNone;
+  Serve(std::move(lock), absl::OkStatus());
 }
 
 std::optional<TimestampOracle::Rest> OracleServer::GiveUpBefore(raft::Term term) {
@@ -144,9 +160,18 @@ void OracleServer::OnRow() {
 
 // On a slow disk a window may be over before it is durable. A request that waited for it then gets
 // the time of its arrival, or it would never be answered.
-std::optional<Timestamp> OracleServer::AllocateFor(const Waiting& waiting) {
-  const std::optional<Timestamp> first = oracle_.Allocate(waiting.count, Time());
-  return first ? first : oracle_.Allocate(waiting.count, waiting.since);
+std::optional<Timestamp> OracleServer::AllocateFor(const Waiting& waiting,
+                                                   std::chrono::microseconds time) {
+  const std::uint64_t ms = MillisecondsOf(TimestampAt(time));
+  if (std::exchange(counted_ms_, ms) != ms) issued_in_ms_ = 0;
+  if (issued_in_ms_ > 0 && issued_in_ms_ + waiting.count > kWriteTimestampsMax) {
+    if (pause_ == Pause::kNone) pause_ = Pause::kNeedsTimer;
+    return std::nullopt;
+  }
+  std::optional<Timestamp> first = oracle_.Allocate(waiting.count, time);
+  if (!first) first = oracle_.Allocate(waiting.count, waiting.since);
+  if (first) issued_in_ms_ += waiting.count;
+  return first;
 }
 
 void OracleServer::OnClocks(raft::Term term, std::optional<std::chrono::microseconds> reached) {
@@ -183,7 +208,7 @@ void OracleServer::Serve(std::unique_lock<std::mutex> lock, const Status& status
     Waiting& waiting = waiting_.front();
     if (!status.ok()) {
       answers.emplace_back(std::move(waiting.done), status);
-    } else if (const auto first = AllocateFor(waiting)) {
+    } else if (const auto first = AllocateFor(waiting, Time())) {
       answers.emplace_back(std::move(waiting.done), *first);
     } else {
       break;

@@ -103,9 +103,11 @@ class OracleServer {
   void Serve(std::unique_lock<std::mutex> lock, const Status& status);
   void OnClocks(raft::Term term, std::optional<std::chrono::microseconds> reached);
   void OnWaited(raft::Term term);
+  void OnPauseEnded();
   // With the lock held.
   bool TakeHandover();
-  std::optional<Timestamp> AllocateFor(const Waiting& waiting);
+  // Nothing if the window is too short, or if it has begun a pause. `time` is Time().
+  std::optional<Timestamp> AllocateFor(const Waiting& waiting, std::chrono::microseconds time);
   std::chrono::microseconds Time() {
     return time_.Advance(world_.clock->WallNow(), world_.clock->Now());
   }
@@ -113,16 +115,22 @@ class OracleServer {
   const World world_;
   std::mutex mutex_;
   TimestampOracle oracle_;
-  raft::Term term_;  // in which it has what it has
+  raft::Term term_;      // in which it has what it has
   bool moving_ = false;  // the row
   MonoTime moving_since_{};
-  bool waits_ = false;  // until it may move the row
+  bool waits_ = false;        // until it may move the row
   raft::Term handover_term_;  // the last for which it was given one
   std::optional<TimestampOracle::Rest> handover_;
   OracleTime time_;
   bool asking_ = false;  // for the voters' clocks
   MonoTime ask_next_{};
   std::deque<Waiting> waiting_;  // for the window
+  // A millisecond has room for kWriteTimestampsMax. Further requests wait for the next one, or else
+  // a burst would move the time ahead.
+  enum class Pause : std::uint8_t { kNone, kNeedsTimer, kRunning };
+  Pause pause_ = Pause::kNone;
+  std::uint64_t counted_ms_ = 0;
+  std::uint64_t issued_in_ms_ = 0;
   // Timers may outlive this object; they ask here first.
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };

@@ -73,6 +73,24 @@ TEST_F(OracleServerTest, NobodyWaitsWhileTheWindowIsExtendedAhead) {
   EXPECT_EQ(directory.moves.size(), 1u);
 }
 
+TEST_F(OracleServerTest, ABacklogDoesNotMoveTheTimeAhead) {
+  Take();
+  const Timestamp window = row.end;
+  directory.at_once = false;
+  int answered = 0;
+  for (int i = 0; i < 20; ++i) {
+    server.Take(6'000, {}, [&](const StatusOr<Timestamp>& first) {
+      ++answered;
+      EXPECT_LE(MillisecondsOf(*first), MillisecondsOf(TimestampAt(directory.clock.wall)) + 1);
+    });
+  }
+  directory.ConfirmAll();
+  EXPECT_EQ(answered, 20);
+  EXPECT_EQ(directory.waited, std::chrono::milliseconds(9));
+  EXPECT_TRUE(directory.moves.empty());
+  EXPECT_EQ(row.end, window);
+}
+
 TEST_F(OracleServerTest, AMoveThatFailsTurnsAwayWhoWaits) {
   directory.at_once = false;
   server.Take(1, {}, taken.Sink());
