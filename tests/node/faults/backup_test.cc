@@ -179,6 +179,20 @@ TEST(Backup, AnInterruptedOneDoesNotWaitForASilentUploader) {
   EXPECT_EQ(world.Job(run->progress.job).error, kInterruptedBackup);
 }
 
+// The first upload of a shard goes to one of its voters, whether or not that still exists.
+TEST(Backup, DoesNotWaitForANodeThatHasLostItsDisk) {
+  for (int wiped = 0; wiped < 3; ++wiped) {
+    BackupWorld world;
+    world.Fill(5);
+    world.cluster().LoseDisk(wiped);
+    ASSERT_TRUE(world.cluster().Start(wiped));
+    world.RunFor(seconds(5));
+    const auto run = world.StartBackup({}, (wiped + 1) % 3);
+    ASSERT_TRUE(world.Await([&] { return run->end.has_value(); }, seconds(2))) << wiped;
+    EXPECT_EQ(*run->end, absl::OkStatus());
+  }
+}
+
 TEST(Backup, AFullDestinationHarmsNoEarlierBackup) {
   BackupWorld world(1);
   const Rows first = world.Fill(5);

@@ -85,6 +85,7 @@ void SimTransport::Start(ClusterId cluster, NodeId self, raft::TransportHandler*
   cluster_ = cluster;
   self_ = self;
   handler_ = handler;
+  network_->started_.insert(self);
   if (!self_ || network_->keep_alive_ == Duration(0) || keeping_alive_) return;
   keeping_alive_ = true;
   KeepAlive();
@@ -98,7 +99,7 @@ void SimTransport::KeepAlive() {
   }
   for (const auto& [node, address] : peers_) {
     unanswered_.insert(node);
-    SimTransport* const target = network_->FindTransport(address);
+    SimTransport* const target = FindPeer(node, address);
     if (target != nullptr) Ping(node, *target);
   }
   network_->loop().At(process_->VirtualNow() + network_->keep_alive_, process_->id(), kKeepAlive,
@@ -128,6 +129,13 @@ void SimTransport::SetPeers(const std::vector<raft::PeerAddress>& peers) {
   for (const raft::PeerAddress& peer : peers) peers_[peer.node] = peer.address;
 }
 
+SimTransport* SimTransport::FindPeer(NodeId node, const std::string& address) const {
+  SimTransport* const found = network_->FindTransport(address);
+  const bool replaced = found != nullptr && found->handler_ != nullptr && found->self_ != node &&
+                        network_->started_.contains(node);
+  return replaced ? nullptr : found;
+}
+
 void SimTransport::Observe(const raft::PeerMessage& message) const {
   const MessageObserver& observer = observer_ ? observer_ : network_->observer_;
   if (!observer) return;
@@ -150,7 +158,7 @@ void SimTransport::Send(std::vector<raft::PeerMessage> messages) {
   for (const auto& [to, batch] : per_node) {
     const auto peer = peers_.find(to);
     if (peer == peers_.end()) continue;
-    SimTransport* const target = network_->FindTransport(peer->second);
+    SimTransport* const target = FindPeer(to, peer->second);
     if (target == nullptr) {
       const bool asks = std::any_of(batch.begin(), batch.end(), [](const auto& message) {
         return std::holds_alternative<raft::Call>(message.payload);

@@ -58,6 +58,9 @@ class SimTransport final : public raft::Transport {
   friend class SimNetwork;
 
   void Deliver(ClusterId cluster, NodeId from, NodeId to, const std::string& bytes);
+  // Null if nothing listens at `address`, or a process that has replaced `node` and would refuse
+  // its streams. While `node` starts, forms or joins, its messages are merely lost.
+  SimTransport* FindPeer(NodeId node, const std::string& address) const;
   void Observe(const raft::PeerMessage& message) const;
   bool Rejects(std::uint32_t method) const;
   void NoteUnreachable(NodeId node);
@@ -126,6 +129,7 @@ class SimNetwork {
   MessageObserver observer_;
   std::function<bool(const raft::PeerMessage&)> drops_;
   std::set<std::uint32_t> methods_sent_;
+  std::set<NodeId> started_;
   std::uint64_t next_life_ = 1;
   std::map<std::string, SimTransport*> transports_;  // of running processes
 };
