@@ -134,7 +134,7 @@ bool SimCluster::Start(int node) {
     return false;
   }
   member.node = *std::move(opened);
-  member.opened_at = loop_->now() + loop_->charged();
+  member.opened_at = member.process->VirtualNow();
   if (member.binary < kProtobufVersion) member.transport->RejectProtobufMethods();
   if (options_.before_gateway) {
     member.before_gateway = options_.before_gateway(&member.node->gateway());
