@@ -20,7 +20,7 @@ using google::protobuf::Message;
 using google::protobuf::io::CodedOutputStream;
 
 // A message up to this size is encoded as a whole, and a larger one into slices of this size.
-// With gRPC's header a slice fits a size class of the allocator, which would add a quarter to more.
+// It leaves room for gRPC's header, because the allocator rounds more than 256 KiB up to 320 KiB.
 constexpr int kSliceBytes = (256 << 10) - 64;
 constexpr std::uint32_t kLengthDelimited = 2;
 
