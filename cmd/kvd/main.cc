@@ -1,16 +1,19 @@
-// kvd: one node of a Flotilla cluster.
+// kvd: one node of a Flotilla cluster. As `kvd etcd` or `etcd`, it takes etcd's command line.
 
 #include <absl/synchronization/mutex.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -18,6 +21,8 @@
 #include "base/real_executor.h"
 #include "server/announcer.h"
 #include "server/config/config.h"
+#include "server/config/etcd_command.h"
+#include "server/etcd/api/identity.h"
 #include "server/server.h"
 
 extern char** environ;
@@ -32,16 +37,26 @@ constexpr Duration kFlushTimeMax = std::chrono::seconds(20);
 // Covers the final message of ExitWithError().
 constexpr Duration kExitTimeMax = std::chrono::seconds(5);
 
-std::map<std::string, std::string> FlotillaVariables() {
+std::map<std::string, std::string> VariablesWithPrefix(std::string_view prefix) {
   std::map<std::string, std::string> variables;
   for (char** one = environ; *one != nullptr; ++one) {
     const std::string text(*one);
     const std::size_t equals = text.find('=');
-    if (text.starts_with("FLOTILLA_") && equals != std::string::npos) {
+    if (text.starts_with(prefix) && equals != std::string::npos) {
       variables[text.substr(0, equals)] = text.substr(equals + 1);
     }
   }
   return variables;
+}
+
+ConfigResult LoadCommandLine(int argc, char** argv) {
+  std::map<std::string, std::string> variables = VariablesWithPrefix("FLOTILLA_");
+  const bool named_etcd = argc > 0 && std::filesystem::path(argv[0]).filename() == "etcd";
+  const bool subcommand = !named_etcd && argc > 1 && std::string_view(argv[1]) == "etcd";
+  const std::vector<std::string> arguments(argv + std::min(argc, subcommand ? 2 : 1), argv + argc);
+  if (!named_etcd && !subcommand) return LoadConfig(arguments, variables, kVersion);
+  variables.merge(VariablesWithPrefix("ETCD_"));
+  return LoadEtcdConfig(arguments, variables, kVersion, etcd::kServerVersion);
 }
 
 [[noreturn]] void ExitWithError(const Status& status) {
@@ -103,9 +118,7 @@ int Run(const Config& config) {
 
 int main(int argc, char** argv) {
   using flotilla::ConfigResult;
-  const ConfigResult loaded =
-      flotilla::LoadConfig(std::vector<std::string>(argv + 1, argv + argc),
-                           flotilla::FlotillaVariables(), flotilla::kVersion);
+  const ConfigResult loaded = flotilla::LoadCommandLine(argc, argv);
   for (const std::string& mistake : loaded.mistakes) {
     std::fprintf(stderr, "error: %s\n", mistake.c_str());
   }
