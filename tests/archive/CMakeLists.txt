@@ -1,1 +1,2 @@
+add_subdirectory(etcd)
 add_subdirectory(storage)
