@@ -33,6 +33,7 @@
 #include "shard/api/member_info.h"
 #include "shard/api/memory_gate.h"
 #include "shard/api/node_lifecycle.h"
+#include "shard/api/peer_traffic.h"
 #include "shard/api/recover_request.h"
 #include "shard/api/replica_lag.h"
 #include "shard/api/transactions.h"
@@ -191,6 +192,7 @@ struct NodeInfo {
   VerifyStats verify;
   FeedStats feeds;
   LeaseStats leases;
+  std::map<NodeId, PeerTraffic> peers;
 };
 
 class Node {

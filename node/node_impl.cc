@@ -210,6 +210,7 @@ NodeInfo NodeImpl::InfoWithoutGroups() {
   info.verify = verify_->stats();
   info.feeds = coordination_->feeds().stats();
   info.leases = coordination_->leases().stats();
+  info.peers = core_->peer_transport()->Traffic();
   info.keyspaces =
       ProtectionOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   info.backups =

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "node/make_part.h"
+#include "shard/directory/roster.h"
 
 namespace flotilla {
 namespace {
@@ -131,6 +132,12 @@ void NodeMembership::MakeDiscovery() {
             .upgrader = upgrader_.get(),
             .discovery = discovery_.get(),
             .admin = core_->admin(),
+            .expects_learner =
+                [this](const std::string& address) {
+                  const auto image = core_->directory()->image();
+                  const internal::RosterEntry* const entry = FindAnnouncement(*image, address);
+                  return entry != nullptr && entry->learner();
+                },
             .recovery = callbacks_.on_recovery_call});
   MakePart(prober_, core_->options().election_timeout,
            {.clock = core_->world().clock,

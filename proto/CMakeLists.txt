@@ -99,7 +99,9 @@ if(FLOTILLA_PROGRAMS)
 
   # Only the messages: the front end finds the methods by their descriptors.
   flotilla_generate(etcd_sources
-    MESSAGES etcd/election.proto etcd/lock.proto etcd/mvcc.proto etcd/server.proto)
+    MESSAGES
+      etcd/auth.proto etcd/election.proto etcd/lease.proto etcd/lock.proto etcd/mvcc.proto
+      etcd/server.proto)
   flotilla_join_generated(etcd_sources etcd_messages "[.]pb[.]cc$")
   flotilla_generated_library(flotilla_etcd_proto SOURCES ${etcd_sources} DEPS flotilla_grpc)
   target_include_directories(flotilla_etcd_proto SYSTEM INTERFACE ${CMAKE_CURRENT_BINARY_DIR})

@@ -21,10 +21,11 @@ KeyRange KeyRange::OfPrefix(std::string_view prefix) {
   return {std::string(prefix), std::move(end)};
 }
 
-KeySet::KeySet(std::vector<std::string_view> prefixes) {
-  std::ranges::sort(prefixes);
-  for (const std::string_view prefix : prefixes) {
-    KeyRange range = KeyRange::OfPrefix(prefix);
+KeySet::KeySet(const std::vector<std::string_view>& prefixes, std::vector<KeyRange> ranges) {
+  for (const std::string_view prefix : prefixes) ranges.push_back(KeyRange::OfPrefix(prefix));
+  std::ranges::sort(ranges, {}, &KeyRange::start);
+  for (KeyRange& range : ranges) {
+    if (!KeyBeforeEnd(range.start, range.end)) continue;
     if (ranges_.empty() || (!ranges_.back().end.empty() && ranges_.back().end < range.start)) {
       ranges_.push_back(std::move(range));
     } else if (!EndsNoLater(range.end, ranges_.back().end)) {

@@ -1,4 +1,5 @@
-// KeySet: the user keys that have one of a set of prefixes. Plain data.
+// KeySet: the user keys that have one of a set of prefixes, or lie in one of a set of ranges. Plain
+// data.
 //
 // In every range, the end is exclusive, and an empty end is the end of the keyspace.
 #pragma once
@@ -21,7 +22,7 @@ struct KeyRange {
 class KeySet {
  public:
   KeySet() = default;
-  explicit KeySet(std::vector<std::string_view> prefixes);
+  explicit KeySet(const std::vector<std::string_view>& prefixes, std::vector<KeyRange> ranges = {});
 
   bool Contains(std::string_view key) const { return RangeOf(key) != nullptr; }
   // Whether it contains `start` and every later key before `end`.

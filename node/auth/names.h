@@ -1,4 +1,4 @@
-// The rule for the names of users and roles. They are also safe as file names and in logs.
+// The rule for the names of users and roles. They are safe in logs and in gRPC's metadata.
 #pragma once
 
 #include <fmt/format.h>
@@ -12,23 +12,27 @@
 
 namespace flotilla::auth {
 
-inline constexpr std::size_t kAccountNameBytesMax = 64;
+inline constexpr std::size_t kAccountNameBytesMax = 256;
+
+inline bool IsNameOf(std::string_view name, std::size_t bytes_max, std::string_view punctuation) {
+  const auto allowed = [&](char letter) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(letter)) ||
+           punctuation.find(letter) != std::string_view::npos;
+  };
+  return !name.empty() && name.size() <= bytes_max && name.find_first_of("-. ") != 0 &&
+         name.back() != ' ' && std::ranges::all_of(name, allowed);
+}
+
+// The rule before cluster version 19.
+inline bool IsPlainName(std::string_view name) { return IsNameOf(name, 64, "_-.@"); }
 
 // BAD_REQUEST unless it can be the name of a `kind`, which is "user" or "role".
 inline Status CheckName(std::string_view kind, std::string_view name) {
-  const auto allowed = [](unsigned char letter) {
-    return absl::ascii_isalnum(letter) || letter == '_' || letter == '-' || letter == '.' ||
-           letter == '@';
-  };
-  if (!name.empty() && name.size() <= kAccountNameBytesMax && name[0] != '-' && name[0] != '.' &&
-      std::ranges::all_of(name, allowed)) {
-    return absl::OkStatus();
-  }
-  return Error(
-      Reason::kBadRequest,
-      fmt::format("a {} name must have 1 to {} of a-z, A-Z, 0-9, `_`, `-`, `.` and `@`, and must "
-                  "not start with `-` or `.`",
-                  kind, kAccountNameBytesMax));
+  if (IsNameOf(name, kAccountNameBytesMax, "_-.@:/+=,* ")) return absl::OkStatus();
+  return Error(Reason::kBadRequest,
+               fmt::format("a {} name must have 1 to {} of a-z, A-Z, 0-9, `_-.@:/+=,*` and inner "
+                           "spaces, and must not start with `-` or `.`",
+                           kind, kAccountNameBytesMax));
 }
 
 }  // namespace flotilla::auth

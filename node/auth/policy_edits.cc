@@ -11,6 +11,7 @@ namespace {
 
 using google::protobuf::RepeatedPtrField;
 using internal::StoredGrant;
+using internal::StoredRangeGrant;
 using internal::StoredRole;
 using internal::StoredUser;
 
@@ -49,21 +50,14 @@ bool EraseByName(RepeatedPtrField<Entry>& entries, std::string_view name) {
   return true;
 }
 
-auto PlaceOf(StoredRole& role, const StoredGrant& grant) {
-  RepeatedPtrField<StoredGrant>& grants = *role.mutable_grants();
-  return std::find_if(grants.begin(), grants.end(), [&](const StoredGrant& one) {
-    return one.permission() == grant.permission() && one.keyspace() == grant.keyspace() &&
-           one.prefix() == grant.prefix();
-  });
-}
-
 bool IsBuiltInRole(std::string_view name) {
   return std::ranges::count(kBuiltInRoles, name, &BuiltInRole::name) > 0;
 }
 
 Status RefuseEdit(std::string_view message) { return Error(Reason::kBadRequest, message); }
 
-Status CheckGrant(const StoredGrant& grant) {
+template <class Grant>
+Status CheckPermissionAndKeyspace(const Grant& grant) {
   if (grant.permission() < StoredGrant::PERMISSION_READ ||
       grant.permission() > StoredGrant::PERMISSION_ADMIN) {
     return RefuseEdit("unknown permission: use READ, WRITE or ADMIN");
@@ -76,9 +70,77 @@ Status CheckGrant(const StoredGrant& grant) {
     return RefuseEdit(
         "the keyspace of a grant must be `*`, or have 1 to 128 of a-z, 0-9, `_`, `-` and `.`");
   }
+  return absl::OkStatus();
+}
+
+Status CheckGrant(const StoredGrant& grant) {
+  RETURN_IF_ERROR(CheckPermissionAndKeyspace(grant));
   if (grant.prefix().size() <= kGrantPrefixBytesMax) return absl::OkStatus();
   return RefuseEdit(fmt::format("the prefix has {} bytes; at most {} are allowed",
                                 grant.prefix().size(), kGrantPrefixBytesMax));
+}
+
+Status CheckGrant(const StoredRangeGrant& grant) {
+  RETURN_IF_ERROR(CheckPermissionAndKeyspace(grant));
+  if (!grant.end().empty() && grant.end() <= grant.start()) {
+    return RefuseEdit("the range of a grant must end after its start");
+  }
+  // The end of a single key's range is one byte longer.
+  if (grant.start().size() <= kGrantPrefixBytesMax &&
+      grant.end().size() <= kGrantPrefixBytesMax + 1) {
+    return absl::OkStatus();
+  }
+  return RefuseEdit(
+      fmt::format("the keys of a grant may have at most {} bytes", kGrantPrefixBytesMax));
+}
+
+template <class Grant>
+auto FindGrant(RepeatedPtrField<Grant>& grants, const Grant& grant) {
+  return std::find_if(grants.begin(), grants.end(),
+                      [wanted = grant.SerializeAsString()](const Grant& one) {
+                        return one.SerializeAsString() == wanted;
+                      });
+}
+
+template <class Grant>
+Status AddGrantTo(const StoredRole& role, RepeatedPtrField<Grant>& grants, const Grant& grant) {
+  RETURN_IF_ERROR(CheckGrant(grant));
+  if (FindGrant(grants, grant) != grants.end()) return absl::OkStatus();
+  if (role.grants_size() + role.ranges_size() >= kGrantsOfRoleMax) {
+    return RefuseEdit(fmt::format("a role can have at most {} grants", kGrantsOfRoleMax));
+  }
+  *grants.Add() = grant;
+  return absl::OkStatus();
+}
+
+template <class Grant>
+Status RemoveGrantFrom(const StoredRole& role, RepeatedPtrField<Grant>& grants, const Grant& grant,
+                       std::string_view keys) {
+  const auto found = FindGrant(grants, grant);
+  if (found == grants.end()) {
+    return RefuseEdit(fmt::format(
+        "role {0} has no grant with exactly that permission, keyspace and {1}: see `kvctl role "
+        "list {0}`",
+        role.name(), keys));
+  }
+  grants.erase(found);
+  return absl::OkStatus();
+}
+
+Status CheckVersion(const DirectoryImage& image, ClusterVersion needed, std::string_view what) {
+  if (image.cluster_version() >= needed) return absl::OkStatus();
+  return Error(Reason::kVersionMismatch,
+               fmt::format("{} need cluster version {}, and the cluster is at {}: upgrade all "
+                           "nodes, then run `kvctl upgrade finalize`",
+                           what, needed.value(), image.cluster_version().value()));
+}
+
+bool NeedsRosterVersion(const Policy& policy) {
+  return std::ranges::any_of(policy.users(),
+                             [](const auto& user) { return !IsPlainName(user.name()); }) ||
+         std::ranges::any_of(policy.roles(), [](const StoredRole& role) {
+           return !IsPlainName(role.name()) || !role.ranges().empty();
+         });
 }
 
 }  // namespace
@@ -97,17 +159,16 @@ Status NoSuchRole(std::string_view name) {
 
 StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
                                    const std::string& new_token_key) {
-  if (image.cluster_version() < kAccessVersion) {
-    return Error(Reason::kVersionMismatch,
-                 fmt::format("users and roles need cluster version {}, and the cluster is at {}: "
-                             "upgrade all nodes, then run `kvctl upgrade finalize`",
-                             kAccessVersion.value(), image.cluster_version().value()));
-  }
+  RETURN_IF_ERROR(CheckVersion(image, kAccessVersion, "users and roles"));
   const Policy& before = image.access() ? *image.access() : Policy::default_instance();
   auto policy = std::make_shared<Policy>(before);
   RETURN_IF_ERROR(change(*policy));
   DirectoryEdit edit;
   if (policy->SerializeAsString() == before.SerializeAsString()) return edit;
+  if (NeedsRosterVersion(*policy)) {
+    RETURN_IF_ERROR(CheckVersion(image, kRosterVersion, "such names, and grants on ranges,"));
+  }
+  if (image.cluster_version() >= kRosterVersion) policy->set_revision(before.revision() + 1);
   if (policy->token_key().empty()) policy->set_token_key(new_token_key);
   if (policy->ByteSizeLong() > std::max(kPolicyBytesMax, before.ByteSizeLong())) {
     return RefuseEdit("users and roles may take 1 MiB in all: delete some first");
@@ -187,25 +248,19 @@ Status DeleteRole(Policy& policy, const std::string& name) {
 }
 
 Status AddGrant(StoredRole& role, const StoredGrant& grant) {
-  RETURN_IF_ERROR(CheckGrant(grant));
-  if (PlaceOf(role, grant) != role.mutable_grants()->end()) return absl::OkStatus();
-  if (role.grants_size() >= kGrantsOfRoleMax) {
-    return RefuseEdit(fmt::format("a role can have at most {} grants", kGrantsOfRoleMax));
-  }
-  *role.add_grants() = grant;
-  return absl::OkStatus();
+  return AddGrantTo(role, *role.mutable_grants(), grant);
 }
 
 Status RemoveGrant(StoredRole& role, const StoredGrant& grant) {
-  const auto found = PlaceOf(role, grant);
-  if (found == role.mutable_grants()->end()) {
-    return RefuseEdit(fmt::format(
-        "role {0} has no grant with exactly that permission, keyspace and prefix: see `kvctl role "
-        "list {0}`",
-        role.name()));
-  }
-  role.mutable_grants()->erase(found);
-  return absl::OkStatus();
+  return RemoveGrantFrom(role, *role.mutable_grants(), grant, "prefix");
+}
+
+Status AddGrant(StoredRole& role, const StoredRangeGrant& grant) {
+  return AddGrantTo(role, *role.mutable_ranges(), grant);
+}
+
+Status RemoveGrant(StoredRole& role, const StoredRangeGrant& grant) {
+  return RemoveGrantFrom(role, *role.mutable_ranges(), grant, "range");
 }
 
 StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup) {
@@ -216,6 +271,7 @@ StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup)
     RETURN_IF_ERROR(CreateRole(policy, saved.name()));
     ASSIGN_OR_RETURN(StoredRole* const role, EditRole(policy, saved.name()));
     for (const StoredGrant& grant : saved.grants()) RETURN_IF_ERROR(AddGrant(*role, grant));
+    for (const StoredRangeGrant& grant : saved.ranges()) RETURN_IF_ERROR(AddGrant(*role, grant));
   }
   for (const StoredUser& saved : backup.users()) {
     if (FindUser(policy, saved.name()) != nullptr) continue;

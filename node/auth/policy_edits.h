@@ -20,7 +20,7 @@ namespace flotilla::auth {
 inline constexpr std::size_t kPolicyBytesMax = 1 << 20;
 
 // The edit that applies `change` to the image's policy. A policy without a token key gets
-// `new_token_key`. VERSION_MISMATCH before cluster version 6.
+// `new_token_key`. VERSION_MISMATCH before cluster version 6, and before 19 for what that adds.
 using PolicyChange = std::function<Status(Policy&)>;
 StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
                                    const std::string& new_token_key);
@@ -37,6 +37,8 @@ StatusOr<internal::StoredRole*> EditRole(Policy& policy, const std::string& name
 Status DeleteRole(Policy& policy, const std::string& name);
 Status AddGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
 Status RemoveGrant(internal::StoredRole& role, const internal::StoredGrant& grant);
+Status AddGrant(internal::StoredRole& role, const internal::StoredRangeGrant& grant);
+Status RemoveGrant(internal::StoredRole& role, const internal::StoredRangeGrant& grant);
 
 // Adds the users and roles of a backup that `policy` lacks, except `root`. Returns them as
 // "role NAME" and "user NAME".

@@ -39,12 +39,12 @@ const internal::StoredRole* FindRole(const Policy& policy, std::string_view name
 
 Rights::Rights(const Policy& policy, const internal::StoredUser& user) {
   using Grant = internal::StoredGrant;
-  std::map<std::string_view, std::array<std::vector<std::string_view>, 3>> prefixes;
-  const auto add = [&](std::string_view keyspace, int permission, std::string_view prefix) {
-    auto& [read, write, administer] = prefixes[keyspace];
-    if (permission != Grant::PERMISSION_WRITE) read.push_back(prefix);
-    if (permission != Grant::PERMISSION_READ) write.push_back(prefix);
-    if (permission == Grant::PERMISSION_ADMIN) administer.push_back(prefix);
+  std::map<std::string_view, std::array<std::vector<KeyRange>, 3>> ranges;
+  const auto add = [&](std::string_view keyspace, int permission, const KeyRange& range) {
+    auto& [read, write, administer] = ranges[keyspace];
+    if (permission != Grant::PERMISSION_WRITE) read.push_back(range);
+    if (permission != Grant::PERMISSION_READ) write.push_back(range);
+    if (permission == Grant::PERMISSION_ADMIN) administer.push_back(range);
   };
   for (const std::string& name : user.roles()) {
     admin_ = admin_ || name == kAdminRole.name;
@@ -53,16 +53,19 @@ Rights::Rights(const Policy& policy, const internal::StoredUser& user) {
     const internal::StoredRole* const role = FindRole(policy, name);
     if (role == nullptr) continue;
     for (const Grant& grant : role->grants()) {
-      add(grant.keyspace(), grant.permission(), grant.prefix());
+      add(grant.keyspace(), grant.permission(), KeyRange::OfPrefix(grant.prefix()));
+    }
+    for (const internal::StoredRangeGrant& grant : role->ranges()) {
+      add(grant.keyspace(), grant.permission(), {grant.start(), grant.end()});
     }
   }
-  if (backup_) add(kAllKeyspaces, admin_ ? Grant::PERMISSION_ADMIN : Grant::PERMISSION_READ, "");
-  const auto everywhere = prefixes[kAllKeyspaces];
-  for (auto& [keyspace, lists] : prefixes) {
+  if (backup_) add(kAllKeyspaces, admin_ ? Grant::PERMISSION_ADMIN : Grant::PERMISSION_READ, {});
+  const auto everywhere = ranges[kAllKeyspaces];
+  for (auto& [keyspace, lists] : ranges) {
     KeySets& sets = keyspaces_[std::string(keyspace)];
     for (std::size_t i = 0; i < sets.size(); ++i) {
       lists[i].insert(lists[i].end(), everywhere[i].begin(), everywhere[i].end());
-      sets[i] = KeySet(lists[i]);
+      sets[i] = KeySet({}, lists[i]);
     }
   }
 }

@@ -121,7 +121,7 @@ void JoinService::OnJoin(const Bytes& body, Reply reply) {
   AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, call->member);
   request.uuid = call->uuid;
   request.address = std::move(call->address);
-  request.promote = call->promote;
+  request.promote = call->promote && !world_.expects_learner(request.address);
   world_.admin->Execute(
       std::move(request), world_.clock->Now() + kAdmissionTimeout,
       [this, reply = std::move(reply)](AdminResult result) mutable {

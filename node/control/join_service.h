@@ -46,6 +46,10 @@ class JoinService {
     Upgrader* upgrader = nullptr;
     PeerDiscovery* discovery = nullptr;
     Admin* admin = nullptr;
+    // Whether an operator has announced a learner at this address.
+    std::function<bool(const std::string&)> expects_learner = [](const std::string&) {
+      return false;
+    };
     // Handles PeerMethod::kRecovery.
     std::function<void(const Bytes&, UniqueFunction<void(StatusOr<Bytes>)>)> recovery = nullptr;
   };

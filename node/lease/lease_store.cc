@@ -292,6 +292,15 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
   const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
   if (!rows.ok()) co_return rows.status();
   const bool live = LeaseOf(id, rows->front().found, rows->front().value, caller).has_value();
+  if (live && caller.may_delete) {
+    CO_ASSIGN_OR_RETURN(const LeaseInfo lease, co_await Inspect(id, /*with_keys=*/true, caller));
+    const std::shared_ptr<const DirectoryImage> image = world_.client->image();
+    for (const LeasedKey& one : lease.keys) {
+      const KeyspaceDescriptor* const keyspace = image->Find(one.keyspace);
+      // A keyspace that is unknown here needs the right on all.
+      CO_RETURN_IF_ERROR(caller.may_delete(keyspace == nullptr ? "*" : keyspace->name, one.key));
+    }
+  }
   if (live) {
     const Status marked =
         co_await MarkEnding(id, LeaseRow::kState, rows->front().version, caller.deadline);

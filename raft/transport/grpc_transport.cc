@@ -159,6 +159,7 @@ std::shared_ptr<grpc::Channel> GrpcTransport::ChannelTo(const std::string& addre
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, ms(watch));
   arguments.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, 2000);
   arguments.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
+  if (!security_.server_name.empty()) arguments.SetSslTargetNameOverride(security_.server_name);
   return grpc::CreateCustomChannel(
       address,
       security_.credentials ? security_.credentials(address) : grpc::InsecureChannelCredentials(),

@@ -33,12 +33,14 @@
 
 namespace flotilla::raft {
 
-// Both are optional, and any thread calls them.
+// All are optional, and any thread calls the functions.
 struct PeerSecurity {
   // For a new channel to the address. Without it, channels are plaintext.
   std::function<std::shared_ptr<grpc::ChannelCredentials>(const std::string& address)> credentials;
   // Decides on every incoming call, before anything of it is acted on.
   std::function<grpc::Status(const grpc::CallbackServerContext&)> admit;
+  // The server name in the TLS handshakes of its channels, in place of the host.
+  std::string server_name = {};
 };
 
 class GrpcTransport final : public Transport {

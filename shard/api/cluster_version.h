@@ -55,10 +55,14 @@ inline constexpr ClusterVersion kManyPredicatesVersion{16};
 inline constexpr ClusterVersion kIndexVersion{17};
 // A follower can ask for the index from which it may read at a timestamp.
 inline constexpr ClusterVersion kSnapshotIndexVersion{18};
-inline constexpr ClusterVersion kNewestClusterVersion = kSnapshotIndexVersion;
+// The directory's roster, grants on ranges of keys, and more characters in the names of users.
+inline constexpr ClusterVersion kRosterVersion{19};
+inline constexpr ClusterVersion kNewestClusterVersion = kRosterVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kRosterVersion) return "0.19.0";
+  if (version >= kSnapshotIndexVersion) return "0.18.0";
   if (version >= kIndexVersion) return "0.17.0";
   if (version >= kUntimedEntriesVersion) return "0.16.0";
   if (version >= kDelegationVersion) return "0.15.0";

@@ -59,6 +59,8 @@ struct LeaseCaller {
   // If present, the leases of other owners do not exist for this call. A lease
   // without an owner exists for all.
   std::optional<std::string> owner = {};
+  // If set, Revoke() first passes it each attached key, and fails with its error.
+  std::function<Status(std::string_view keyspace, std::string_view key)> may_delete = nullptr;
 };
 
 struct LeaseStats {

@@ -43,6 +43,21 @@ StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
   return edit;
 }
 
+// Revisions count the time since their origin, so an earlier origin raises them.
+StatusOr<Timestamp> OriginForRevisionsAbove(std::int64_t revision, Timestamp now) {
+  // Leaves a year of revisions below 2^53.
+  constexpr std::int64_t kStartMax = (std::int64_t{1} << 53) - (std::int64_t{1} << 49);
+  if (revision < kFirstRevision) return now;
+  const std::uint64_t back_ms =
+      static_cast<std::uint64_t>(revision - kFirstRevision) / kRevisionsPerMs + 1;
+  if (revision > kStartMax || back_ms >= MillisecondsOf(now)) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("revisions cannot begin above {}: too few would be left below 2^53", revision));
+  }
+  return Timestamp(now.value() - (back_ms << kTimestampCounterBits));
+}
+
 class Editing {
  public:
   Editing(const DirectoryImage& image, Timestamp now, DirectoryAnswer& answer,
@@ -51,7 +66,9 @@ class Editing {
 
   StatusOr<DirectoryEdit> operator()(const CreateKeyspaceCall& call) {
     KeyspaceSpec spec = call.spec;
-    if (spec.revision_origin == Timestamp()) spec.revision_origin = now_;
+    if (spec.revision_origin == Timestamp()) {
+      ASSIGN_OR_RETURN(spec.revision_origin, OriginForRevisionsAbove(call.revision_min, now_));
+    }
     StatusOr<DirectoryEdit> edit = CreateKeyspace(image_, spec, PlaceNewShards(image_, dead_));
     if (!edit.ok()) return edit;
     for (DirectoryRow& row : edit->put) {

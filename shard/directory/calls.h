@@ -21,6 +21,8 @@ namespace flotilla {
 // leaders, or at the deadline.
 struct CreateKeyspaceCall {
   KeyspaceSpec spec;
+  // If the keyspace has revisions from the present on, they begin above this one.
+  std::int64_t revision_min = 0;
 };
 
 // What is given changes of a policy.
@@ -117,8 +119,8 @@ struct PlanCall {
 // What the leaders of shards have told of them lately.
 struct SurveyCall {};
 
-// Changes users and roles (node/auth/policy_edits.h); `edit` may run several times. The response
-// waits for the other nodes.
+// Changes users and roles (node/auth/policy_edits.h), or the roster; `edit` may run several times.
+// The response waits for the other nodes.
 struct ChangeAccessCall {
   std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit;
 };

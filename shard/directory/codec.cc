@@ -22,6 +22,7 @@ constexpr std::string_view kWindowKey = "timestamp";
 constexpr std::string_view kVersionKey = "version";
 constexpr std::string_view kRecoveryKey = "recovery";
 constexpr std::string_view kAccessKey = "access";
+constexpr std::string_view kRosterKey = "roster";
 
 std::string IdKey(std::string_view prefix, std::uint64_t id) {
   std::string key(prefix);
@@ -51,6 +52,7 @@ struct RowEncoder {
   }
   std::string operator()(const RecoveryRecord& row) const { return EncodeProtoRow(row); }
   std::string operator()(const AccessRecord& row) const { return EncodeProtoRow(row); }
+  std::string operator()(const RosterRecord& row) const { return EncodeProtoRow(row); }
 };
 
 }  // namespace
@@ -71,6 +73,7 @@ std::string RowKey(const DirectoryRow& row) {
     std::string operator()(const ActiveVersion&) const { return std::string(kVersionKey); }
     std::string operator()(const RecoveryRecord&) const { return std::string(kRecoveryKey); }
     std::string operator()(const AccessRecord&) const { return std::string(kAccessKey); }
+    std::string operator()(const RosterRecord&) const { return std::string(kRosterKey); }
   };
   return std::visit(Namer(), row);
 }
@@ -85,6 +88,7 @@ StatusOr<RowId> ParseRowKey(std::string_view key) {
   if (key == kVersionKey) return RowId{.kind = RowKind::kVersion, .number = 0};
   if (key == kRecoveryKey) return RowId{.kind = RowKind::kRecovery, .number = 0};
   if (key == kAccessKey) return RowId{.kind = RowKind::kAccess, .number = 0};
+  if (key == kRosterKey) return RowId{.kind = RowKind::kRoster, .number = 0};
   const auto numbered = [&](std::string_view prefix, RowKind kind) -> std::optional<RowId> {
     if (!key.starts_with(prefix)) return std::nullopt;
     Reader reader(key.substr(prefix.size()));

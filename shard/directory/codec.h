@@ -5,6 +5,7 @@
 //   version        ActiveVersion; absent at cluster version 1
 //   recovery       RecoveryRecord; absent until the first recovery, from cluster version 5 on
 //   access         AccessRecord; absent until the first user or role, from cluster version 6 on
+//   roster         RosterRecord; absent until its first entry, from cluster version 19 on
 //
 // Ids are big-endian, so rows sort by id. The first byte of a value names its format:
 //
@@ -61,8 +62,9 @@ struct ActiveVersion {
   bool operator==(const ActiveVersion&) const = default;
 };
 
-using DirectoryRow = std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord,
-                                  Counters, TimestampWindow, ActiveVersion, RecoveryRecord, AccessRecord>;
+using DirectoryRow =
+    std::variant<KeyspaceDescriptor, ShardDescriptor, NodeRecord, JobRecord, Counters,
+                 TimestampWindow, ActiveVersion, RecoveryRecord, AccessRecord, RosterRecord>;
 
 enum class RowKind : std::uint8_t {
   kKeyspace,
@@ -73,7 +75,8 @@ enum class RowKind : std::uint8_t {
   kWindow,
   kVersion,
   kRecovery,
-  kAccess
+  kAccess,
+  kRoster
 };
 
 struct RowId {

@@ -25,7 +25,8 @@ namespace flotilla {
 
 namespace internal {
 class AccessPolicy;
-}
+class Roster;
+}  // namespace internal
 
 // 0: none.
 using JobId = Strong<struct JobIdTag>;
@@ -258,6 +259,17 @@ struct AccessRecord {
 
   // Compares the contents.
   bool operator==(const AccessRecord& other) const;
+};
+
+// ---- the roster -----------------------------------------------------------------------------
+
+// See proto/flotilla/internal/roster.proto. Images share it until it changes.
+struct RosterRecord {
+  // Never null.
+  std::shared_ptr<const internal::Roster> roster;
+
+  // Compares the contents.
+  bool operator==(const RosterRecord& other) const;
 };
 
 }  // namespace flotilla

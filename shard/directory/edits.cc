@@ -12,6 +12,7 @@
 #include "kv/format/key_codec.h"
 #include "shard/api/leases.h"
 #include "shard/directory/locate.h"
+#include "shard/directory/roster.h"
 #include "shard/directory/slots.h"
 
 namespace flotilla {
@@ -346,6 +347,7 @@ StatusOr<DirectoryEdit> RecordNode(const DirectoryImage& image, const NodeRecord
   // What people have decided about a node is not the node's to say.
   if (known != nullptr) now.role = known->role;
   if (known != nullptr && *known == now) return edit;
+  if (known == nullptr) edit = ClaimAnnouncement(image, now);
   edit.put.emplace_back(std::move(now));
   return edit;
 }

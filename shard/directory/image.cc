@@ -139,6 +139,7 @@ void DirectoryImage::Erase(const RowId& id) {
     case RowKind::kVersion:
     case RowKind::kRecovery:
     case RowKind::kAccess:
+    case RowKind::kRoster:
       return;  // these stay
   }
 }

@@ -61,6 +61,8 @@ class DirectoryImage {
   const RecoveryRecord& recovery() const { return recovery_; }
   // Null until the first change of users or roles.
   const std::shared_ptr<const internal::AccessPolicy>& access() const { return access_; }
+  // Null until its first change. See roster.h.
+  const std::shared_ptr<const internal::Roster>& roster() const { return roster_; }
 
   // True if both images refer to the very same shard descriptors. It takes constant time, and may
   // be false although the descriptors are equal.
@@ -90,6 +92,7 @@ class DirectoryImage {
   void Put(ActiveVersion row) { active_ = row; }
   void Put(RecoveryRecord row) { recovery_ = std::move(row); }
   void Put(AccessRecord row) { access_ = std::move(row.policy); }
+  void Put(RosterRecord row) { roster_ = std::move(row.roster); }
   void Erase(const RowId& id);
   void EraseName(const KeyspaceDescriptor& keyspace);
 
@@ -105,6 +108,7 @@ class DirectoryImage {
   ActiveVersion active_;
   RecoveryRecord recovery_;
   std::shared_ptr<const internal::AccessPolicy> access_;
+  std::shared_ptr<const internal::Roster> roster_;
 };
 
 }  // namespace flotilla

@@ -208,6 +208,7 @@ std::optional<DirectoryRow> DecodeLegacyRow(RowKind kind, std::string_view value
       return ReadLegacyRow<ActiveVersion>(value);
     case RowKind::kRecovery:
     case RowKind::kAccess:
+    case RowKind::kRoster:
       break;
   }
   return std::nullopt;

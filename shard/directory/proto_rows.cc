@@ -74,6 +74,8 @@ class ProtoRowReader {
         return Read(in.recovery());
       case internal::StoredRow::kAccess:
         return Read(in.access());
+      case internal::StoredRow::kRoster:
+        return Read(in.roster());
       case internal::StoredRow::ROW_NOT_SET:
         break;
     }
@@ -87,8 +89,15 @@ class ProtoRowReader {
       for (const internal::StoredGrant& grant : role.grants()) {
         ReadEnum(grant.permission(), internal::StoredGrant::PERMISSION_ADMIN);
       }
+      for (const internal::StoredRangeGrant& grant : role.ranges()) {
+        ReadEnum(grant.permission(), internal::StoredGrant::PERMISSION_ADMIN);
+      }
     }
     return {std::make_shared<const internal::AccessPolicy>(in)};
+  }
+
+  static RosterRecord Read(const internal::Roster& in) {
+    return {std::make_shared<const internal::Roster>(in)};
   }
 
   KeyspaceDescriptor Read(const internal::KeyspaceRow& in) {
@@ -352,6 +361,16 @@ std::string EncodeProtoRow(const AccessRecord& access) {
 
 bool AccessRecord::operator==(const AccessRecord& other) const {
   return policy->SerializeAsString() == other.policy->SerializeAsString();
+}
+
+std::string EncodeProtoRow(const RosterRecord& roster) {
+  internal::StoredRow row;
+  *row.mutable_roster() = *roster.roster;
+  return SerializeStoredRow(row);
+}
+
+bool RosterRecord::operator==(const RosterRecord& other) const {
+  return roster->SerializeAsString() == other.roster->SerializeAsString();
 }
 
 std::optional<DirectoryRow> DecodeProtoRow(std::string_view value) {

@@ -24,6 +24,7 @@ std::string EncodeProtoRow(const JobRecord& job);
 std::string EncodeProtoRow(const Counters& counters);
 std::string EncodeProtoRow(const RecoveryRecord& recovery);
 std::string EncodeProtoRow(const AccessRecord& access);
+std::string EncodeProtoRow(const RosterRecord& roster);
 
 // Returns nothing if `value` is malformed, or has a row kind, a field or an enum value that this
 // binary does not know.

@@ -138,6 +138,7 @@ void PeerTransport::Send(std::vector<raft::PeerMessage> messages) {
     std::size_t direct = 0;
     for (raft::PeerMessage& message : messages) {
       message.sender = stamp;
+      traffic_[message.to].sent_bytes += raft::WireBytes(message);
       if (const NodeId relay = links_.RelayOf(message.to)) {
         AddToRuns(relay, std::move(message), runs);
       } else if (raft::PeerMessage& slot = messages[direct++]; &slot != &message) {
@@ -213,6 +214,8 @@ void PeerTransport::Receive(std::vector<raft::PeerMessage> messages, bool relaye
     if (stopped_ || fenced_.contains(from)) return;
     verdict = gate_.Check(from, stamp, relayed, now);
     if (verdict == IncarnationGate::Verdict::kDrop) return;
+    std::uint64_t& received = traffic_[from].received_bytes;
+    for (const raft::PeerMessage& message : messages) received += raft::WireBytes(message);
     unknown =
         !relayed && stamp.incarnation && gate_.Accepted(from).incarnation != stamp.incarnation;
     if (verdict == IncarnationGate::Verdict::kPass && !relayed) {
@@ -242,7 +245,9 @@ void PeerTransport::OnProbe(NodeId from, const raft::Call& call) {
   for (const std::uint64_t node : probe.linked_nodes()) linked.emplace(node);
   const MutexLock lock(mutex_);
   links_.NoteProbe(from, probe.hears_recipient(), std::move(linked));
-  round_trips_[from].NoteProbe({probe.sent_us(), probe.echo_us()}, clock_->Now());
+  RoundTripMeter& meter = round_trips_[from];
+  meter.NoteProbe({probe.sent_us(), probe.echo_us()}, clock_->Now());
+  if (meter.value() > Duration(0)) traffic_[from].AddRoundTrip(meter.value());
   links_.NoteSlowDisk(from, probe.slow_disk());
   reported_stalled_.erase(from);
   for (const std::uint64_t group : probe.stalled_groups()) reported_stalled_[from].emplace(group);
@@ -285,10 +290,20 @@ void PeerTransport::OnUnreachable(NodeId node) {
     const MutexLock lock(mutex_);
     relayed = static_cast<bool>(links_.RelayOf(node));
     changes = links_.NoteLost(node);
+    ++traffic_[node].failures;
   }
   // The transport keeps dialing a relayed node. Those failures lose no message.
   if (!relayed) handler_->OnUnreachable(node);
   Announce(changes);
+}
+
+std::map<NodeId, PeerTraffic> PeerTransport::Traffic() const {
+  const MutexLock lock(mutex_);
+  std::map<NodeId, PeerTraffic> current;
+  for (const auto& [node, traffic] : traffic_) {
+    if (addresses_.contains(node)) current[node] = traffic;
+  }
+  return current;
 }
 
 void PeerTransport::OnReachable(NodeId node) {

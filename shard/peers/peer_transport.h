@@ -21,6 +21,7 @@
 #include "base/mutex.h"
 #include "raft/transport/call_translator.h"
 #include "raft/transport/transport.h"
+#include "shard/api/peer_traffic.h"
 #include "shard/peers/incarnation_gate.h"
 #include "shard/peers/link_table.h"
 #include "shard/peers/round_trip_meter.h"
@@ -80,6 +81,8 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   std::vector<LinkStatus> Links() const;
   // The round-trip time of the direct link. Zero until it is measured.
   Duration RoundTrip(NodeId node) const;
+  // It leaves out the nodes that are no longer peers.
+  std::map<NodeId, PeerTraffic> Traffic() const;
   // For each leader that is heard, the replicas of this node that it calls stalled.
   StalledReplicas ReportedStalled() const;
   // What the probes tell the peers about this node's disk.
@@ -123,6 +126,7 @@ class PeerTransport final : public raft::Transport, private raft::TransportHandl
   std::set<NodeId> fenced_ ABSL_GUARDED_BY(mutex_);
   LinkTable links_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, RoundTripMeter> round_trips_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, PeerTraffic> traffic_ ABSL_GUARDED_BY(mutex_);
   IncarnationGate gate_ ABSL_GUARDED_BY(mutex_);
   StalledReplicas reported_stalled_ ABSL_GUARDED_BY(mutex_);
 };

@@ -43,6 +43,11 @@ void CheckRights(const Policy& policy, const internal::StoredUser& user) {
                          (grant.keyspace() == "shop" || grant.keyspace() == "*") &&
                          key.starts_with(grant.prefix());
                 });
+      granted = granted || std::ranges::any_of(role->ranges(), [&](const auto& grant) {
+                  return grant.permission() != auth::kReadGrant &&
+                         (grant.keyspace() == "shop" || grant.keyspace() == "*") &&
+                         key >= grant.start() && (grant.end().empty() || key < grant.end());
+                });
     }
     CHECK(rights.Keys("shop", Permission::kWrite).Contains(key) == granted);
   }

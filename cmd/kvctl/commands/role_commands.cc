@@ -19,6 +19,8 @@ struct RoleFlags {
   std::string permission;
   std::string keyspace;
   std::optional<std::string> prefix;
+  std::optional<std::string> from;
+  std::optional<std::string> to;
 };
 
 template <class Request>
@@ -28,24 +30,43 @@ Request NamingRole(const RoleFlags& flags) {
   return request;
 }
 
+std::string ShowGrantedRange(Session& session, const v1::RangeGrant& grant) {
+  return fmt::format("[{}, {})", session.Show(grant.start()), session.Show(grant.end()));
+}
+
 Status SetGrant(Session& session, const RoleFlags& flags, bool granted) {
   // An unset shell variable must not widen a grant to the whole keyspace.
   if (flags.prefix == "") {
     return Error(Reason::kBadRequest, "--prefix is empty: leave it out for the whole keyspace");
   }
   auto request = NamingRole<v1::AlterRoleRequest>(flags);
-  v1::Grant& grant = *(granted ? request.add_grant() : request.add_revoke());
-  grant.set_permission(flags.permission == "read"    ? v1::PERMISSION_READ
-                       : flags.permission == "write" ? v1::PERMISSION_WRITE
-                                                     : v1::PERMISSION_ADMIN);
-  grant.set_keyspace(Escape(flags.keyspace));
-  ASSIGN_OR_RETURN(*grant.mutable_prefix(), session.Argument(flags.prefix.value_or("")));
+  if (flags.from == "" || flags.to == "") {
+    return Error(Reason::kBadRequest, "--from or --to is empty: leave it out for no bound");
+  }
+  const auto describe = [&](auto& grant) {
+    grant.set_permission(flags.permission == "read"    ? v1::PERMISSION_READ
+                         : flags.permission == "write" ? v1::PERMISSION_WRITE
+                                                       : v1::PERMISSION_ADMIN);
+    grant.set_keyspace(Escape(flags.keyspace));
+  };
+  ASSIGN_OR_RETURN(const std::string prefix, session.Argument(flags.prefix.value_or("")));
+  std::string keys = flags.prefix ? ", prefix " + session.Show(prefix) : "";
+  if (flags.from || flags.to) {
+    v1::RangeGrant& grant = *(granted ? request.add_grant_ranges() : request.add_revoke_ranges());
+    describe(grant);
+    ASSIGN_OR_RETURN(*grant.mutable_start(), session.Argument(flags.from.value_or("")));
+    ASSIGN_OR_RETURN(*grant.mutable_end(), session.Argument(flags.to.value_or("")));
+    keys = ", keys " + ShowGrantedRange(session, grant);
+  } else {
+    v1::Grant& grant = *(granted ? request.add_grant() : request.add_revoke());
+    describe(grant);
+    grant.set_prefix(prefix);
+  }
   RETURN_IF_ERROR(ChangeAccess(
       session, &v1::Auth::Stub::AlterRole, request,
       fmt::format("role {} {} {} on keyspace {}{}", flags.name, granted ? "has" : "no longer has",
-                  flags.permission, grant.keyspace(),
-                  flags.prefix ? ", prefix " + session.Show(grant.prefix()) : "")));
-  if (granted && grant.prefix().ends_with('*')) {
+                  flags.permission, Escape(flags.keyspace), keys)));
+  if (granted && prefix.ends_with('*')) {
     session.Warn("`*` is no wildcard in a prefix: it matches only keys that have a `*` there");
   }
   if (!granted || flags.keyspace == "*") return absl::OkStatus();
@@ -72,7 +93,7 @@ Status ListRoles(Session& session, const RoleFlags& flags) {
   };
   JsonArray roles;
   for (const v1::RoleInfo& role : listing.roles()) {
-    if (role.grants().empty()) {
+    if (role.grants().empty() && role.range_grants().empty()) {
       add_row({role.name(), role.built_in() ? role.description() : "none", "", ""});
     }
     JsonArray grants;
@@ -83,8 +104,17 @@ Status ListRoles(Session& session, const RoleFlags& flags) {
       json.Text("permission", permission).Text("keyspace", grant.keyspace());
       grants.Add(json.Bytes("prefix", grant.prefix()).str());
     }
+    JsonArray ranges;
+    for (const v1::RangeGrant& grant : role.range_grants()) {
+      const std::string permission = Lower(v1::Permission_Name(grant.permission()), "PERMISSION_");
+      add_row({role.name(), permission, grant.keyspace(), ShowGrantedRange(session, grant)});
+      JsonObject json;
+      json.Text("permission", permission).Text("keyspace", grant.keyspace());
+      ranges.Add(json.Bytes("start", grant.start()).Bytes("end", grant.end()).str());
+    }
     JsonObject json;
     json.Text("name", role.name()).Bool("built_in", role.built_in());
+    if (!role.range_grants().empty()) json.Raw("range_grants", ranges.str());
     roles.Add(json.Raw("grants", grants.str()).str());
   }
   if (format == Format::kJson) session.PrintLine(JsonObject().Raw("roles", roles.str()).str());
@@ -99,8 +129,15 @@ void AddGrantArguments(CLI::App& command, RoleFlags& flags) {
       ->required()
       ->check(CLI::IsMember({"read", "write", "admin"}));
   command.add_option("KEYSPACE", flags.keyspace, "A keyspace, or '*' for all.")->required();
-  AddOptionalText(command, "--prefix", flags.prefix, "Only the keys that start with this.")
-      ->option_text("KEY");
+  CLI::Option* const prefix =
+      AddOptionalText(command, "--prefix", flags.prefix, "Only the keys that start with this.")
+          ->option_text("KEY");
+  AddOptionalText(command, "--from", flags.from, "Only the keys from this one on.")
+      ->option_text("KEY")
+      ->excludes(prefix);
+  AddOptionalText(command, "--to", flags.to, "Only the keys before this one.")
+      ->option_text("KEY")
+      ->excludes(prefix);
 }
 
 }  // namespace
@@ -127,8 +164,9 @@ void AddRoleCommands(CLI::App& app, Session& session) {
   });
   add("list", "List the grants of all roles, or of one.", "kvctl role list")
       ->callback([=, &session] { run(ListRoles(session, *flags)); });
-  CLI::App* command = add("grant", "Give a role a permission on a keyspace or a key prefix.",
-                          "kvctl role grant shop read default --prefix orders/");
+  CLI::App* command =
+      add("grant", "Give a role a permission on a keyspace, a prefix or a range of keys.",
+          "kvctl role grant shop read default --prefix orders/");
   AddGrantArguments(*command, *flags);
   command->callback([=, &session] { run(SetGrant(session, *flags, true)); });
   command = add("revoke", "Remove a grant, named as it was given.",

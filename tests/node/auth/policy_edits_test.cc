@@ -12,13 +12,14 @@ using ::testing::ElementsAre;
 
 TEST(PolicyEdits, CheckNames) {
   for (const std::string& name :
-       {std::string("a"), std::string("Ann_2.b-c@example.org"), std::string(64, 'n')}) {
+       {std::string("a"), std::string("Ann_2.b-c@example.org"), std::string(256, 'n'),
+ std::string("system:etcd-client"), std::string("spiffe://db/a b")}) {
     EXPECT_TRUE(CheckName("user", name).ok()) << name;
   }
-  for (const char* name : {"", "-a", ".a", "a b", "a:b", "a/b", "a\n", "\x1b[2J", "\xc3\xa4"}) {
+  for (const char* name : {"", "-a", ".a", " a", "a ", "a;b", "a`b", "a\n", "\x1b[2J", "\xc3\xa4"}) {
     EXPECT_EQ(ReasonOf(CheckName("user", name)), Reason::kBadRequest) << name;
   }
-  EXPECT_EQ(ReasonOf(CheckName("user", std::string(65, 'n'))), Reason::kBadRequest);
+  EXPECT_EQ(ReasonOf(CheckName("user", std::string(257, 'n'))), Reason::kBadRequest);
   EXPECT_THAT(std::string(MessageOf(NoSuchUser("\x1b[2J"))),
               ::testing::Not(::testing::HasSubstr("\x1b")));
 }
