@@ -37,6 +37,34 @@ std::string DateOf(const ASN1_TIME* time) {
   return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", CalendarTimeOf(time));
 }
 
+std::int64_t ExpiryOf(const X509* certificate) {
+  std::tm end = CalendarTimeOf(X509_get0_notAfter(certificate));
+  return timegm(&end);
+}
+
+// The hash is that of the name's canonical form, which does not depend on its string types.
+std::string RevocationIdOf(const X509_NAME* issuer, const ASN1_INTEGER* serial) {
+  const unsigned char* const bytes = ASN1_STRING_get0_data(serial);
+  return fmt::format("{:x} ", X509_NAME_hash_ex(issuer, nullptr, nullptr, nullptr)) +
+         std::string(bytes, bytes + ASN1_STRING_length(serial));
+}
+
+// The operator has chosen the file, so neither its signatures nor its dates are checked.
+StatusOr<std::set<std::string>> ReadRevocations(const std::string& path) {
+  ASSIGN_OR_RETURN(const std::string text, ReadPemFile(path));
+  const std::vector<openssl::RevocationList> lists = openssl::ParseRevocationLists(text);
+  if (lists.empty()) return BadTlsFile(path, "is not a revocation list in PEM or DER format");
+  std::set<std::string> ids;
+  for (const openssl::RevocationList& list : lists) {
+    const STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(list.get());
+    for (int i = 0; i < sk_X509_REVOKED_num(entries); ++i) {
+      ids.insert(RevocationIdOf(X509_CRL_get_issuer(list.get()),
+                                X509_REVOKED_get0_serialNumber(sk_X509_REVOKED_value(entries, i))));
+    }
+  }
+  return ids;
+}
+
 std::string HostOfAddress(std::string_view address) {
   const std::string_view host = address.substr(0, address.rfind(':'));
   return std::string(host.starts_with('[') ? host.substr(1, host.find_first_of("%]") - 1) : host);
@@ -98,14 +126,19 @@ StatusOr<std::string> ReadPemFile(const std::string& path) {
 }
 
 StatusOr<TlsMaterial> LoadTlsMaterial(const TlsFiles& files) {
-  if (files.ca.empty() || files.cert.empty() != files.key.empty()) {
+  if ((files.ca.empty() && !files.without_authority) || files.cert.empty() != files.key.empty()) {
     return Error(
         Reason::kBadRequest,
         "TLS needs the file of the certificate authority, and a certificate needs its key");
   }
   TlsMaterial material;
-  ASSIGN_OR_RETURN(const auto authorities, ReadCertificateFile(files.ca));
-  material.authorities = JoinedPem(authorities);
+  if (!files.ca.empty()) {
+    ASSIGN_OR_RETURN(const auto authorities, ReadCertificateFile(files.ca));
+    material.authorities = JoinedPem(authorities);
+  }
+  if (!files.crl.empty()) {
+    ASSIGN_OR_RETURN(material.revoked, ReadRevocations(files.crl));
+  }
   if (files.cert.empty()) return material;
   ASSIGN_OR_RETURN(const auto chain, ReadCertificateFile(files.cert));
   ASSIGN_OR_RETURN(const std::string key_pem, ReadPemFile(files.key));
@@ -122,11 +155,12 @@ StatusOr<TlsMaterial> LoadTlsMaterial(const TlsFiles& files) {
   material.chain = JoinedPem(chain);
   material.key = openssl::ToPem(*key);
   material.common_name = openssl::CommonNameOf(*own);
+  material.expiry = ExpiryOf(own);
   return material;
 }
 
-StatusOr<std::int64_t> VerifyCertificate(std::string_view authorities, std::string_view chain,
-                                         TlsRole role, std::string_view address) {
+StatusOr<CertificatePath> VerifyCertificate(const TlsMaterial& trust, std::string_view chain,
+                                            TlsRole role, std::string_view address) {
   const bool server = role == TlsRole::kServer;
   const auto refusal = [&](std::string_view cause) {
     ERR_clear_error();
@@ -136,7 +170,7 @@ StatusOr<std::int64_t> VerifyCertificate(std::string_view authorities, std::stri
   const std::vector<openssl::Certificate> sent = openssl::ParseCertificates(chain);
   if (sent.empty()) return refusal("is missing or malformed");
   const openssl::Handle<X509_STORE, X509_STORE_free> store(X509_STORE_new());
-  for (const auto& one : openssl::ParseCertificates(authorities)) {
+  for (const auto& one : openssl::ParseCertificates(trust.authorities)) {
     X509_STORE_add_cert(store.get(), one.get());
   }
   const openssl::Handle<STACK_OF(X509), FreeCertificateStack> untrusted(sk_X509_new_null());
@@ -162,12 +196,18 @@ StatusOr<std::int64_t> VerifyCertificate(std::string_view authorities, std::stri
   if (X509_verify_cert(context.get()) != 1) return refusal(CauseOfRefusal(context.get(), host));
   ERR_clear_error();
   const STACK_OF(X509)* const path = X509_STORE_CTX_get0_chain(context.get());
-  std::int64_t expiry = std::numeric_limits<std::int64_t>::max();
+  CertificatePath found;
+  found.expiry = std::numeric_limits<std::int64_t>::max();
   for (int i = 0; i < sk_X509_num(path); ++i) {
-    std::tm end = CalendarTimeOf(X509_get0_notAfter(sk_X509_value(path, i)));
-    expiry = std::min<std::int64_t>(expiry, timegm(&end));
+    const X509* const one = sk_X509_value(path, i);
+    found.expiry = std::min(found.expiry, ExpiryOf(one));
+    found.ids.push_back(RevocationIdOf(X509_get_issuer_name(one), X509_get0_serialNumber(one)));
+    if (trust.revoked.contains(found.ids.back())) {
+      return refusal(i == 0 ? "is revoked" : "has an authority that is revoked");
+    }
+    if (i > 0 && i + 1 < sk_X509_num(path)) found.intermediates.push_back(openssl::ToPem(*one));
   }
-  return expiry;
+  return found;
 }
 
 }  // namespace flotilla

@@ -3,8 +3,10 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/status.h"
 #include "base/tls.h"
@@ -20,6 +22,10 @@ struct TlsMaterial {
   std::string chain;
   std::string key;
   std::string common_name;
+  // When the own certificate expires, in Unix seconds.
+  std::int64_t expiry = 0;
+  // See CertificatePath::ids.
+  std::set<std::string> revoked;
 
   bool operator==(const TlsMaterial&) const = default;
 };
@@ -31,10 +37,20 @@ StatusOr<TlsMaterial> LoadTlsMaterial(const TlsFiles& files);
 
 enum class TlsRole : std::uint8_t { kClient, kServer };
 
-// Verifies the first certificate of `chain`. A server's must also name the host of `address`.
-// Returns when the first certificate on the path to the authority expires, in Unix seconds. The
-// error names the cause, and has no ": ", at which gRPC's callers cut its messages.
-StatusOr<std::int64_t> VerifyCertificate(std::string_view authorities, std::string_view chain,
-                                         TlsRole role, std::string_view address = {});
+// The certificates from a verified one up to its authority.
+struct CertificatePath {
+  // When the first of them expires, in Unix seconds.
+  std::int64_t expiry = 0;
+  // The issuer and the serial number of each, which is how revocation lists name them.
+  std::vector<std::string> ids;
+  // Those between the two ends, as PEM.
+  std::vector<std::string> intermediates;
+};
+
+// Verifies the first certificate of `chain` against the authorities and revocations of `trust`. A
+// server's must also name the host of `address`. The error names the cause, and has no ": ", at
+// which gRPC's callers cut its messages.
+StatusOr<CertificatePath> VerifyCertificate(const TlsMaterial& trust, std::string_view chain,
+                                            TlsRole role, std::string_view address = {});
 
 }  // namespace flotilla

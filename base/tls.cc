@@ -64,8 +64,7 @@ std::shared_ptr<grpc::ChannelCredentials> Tls::CredentialsFor(const std::string&
   options.set_certificate_verifier(
       TlsVerifier::Of([self = shared_from_this(), address](const std::string& chain) {
         self->Reload().IgnoreError();
-        return VerifyCertificate(self->material()->authorities, chain, TlsRole::kServer, address)
-            .status();
+        return VerifyCertificate(*self->material(), chain, TlsRole::kServer, address).status();
       }));
   return api::TlsCredentials(options);
 }

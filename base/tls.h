@@ -26,6 +26,10 @@ struct TlsFiles {
   // The own certificate, followed by any intermediate ones, and its key. Optional for a client.
   std::string cert = {};
   std::string key = {};
+  // Certificate revocation lists, as PEM or DER. Optional.
+  std::string crl = {};
+  // For a server that asks for no client certificates: `ca` may be empty.
+  bool without_authority = false;
 
   // The files that `kvctl cert create` has made for `name`, such as "root".
   static TlsFiles InDirectory(const std::string& directory, const std::string& name);

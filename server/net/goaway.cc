@@ -3,6 +3,7 @@
 #include <grpcpp/alarm.h>
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
@@ -36,14 +37,14 @@ bool SendGoaways(grpc::Server& server) {
 
 }  // namespace
 
-Duration DisconnectClients(grpc::Server& server, std::string_view address, Executor& executor,
-                           Closure end_streams) {
+Duration DisconnectClients(grpc::Server& server, const std::vector<std::string>& addresses,
+                           Executor& executor, Closure end_streams) {
   const bool sent = SendGoaways(server);
   end_streams();
   if (!sent) return kDisconnectTime;
   constexpr Duration kPause = kDisconnectTime / kDisconnectPolls;
   const std::unique_ptr<Strand> timers = executor.NewStrand("goaway");
-  for (int i = 0; i < kDisconnectPolls && HasConnectionsTo(address); ++i) {
+  for (int i = 0; i < kDisconnectPolls && std::ranges::any_of(addresses, HasConnectionsTo); ++i) {
     const auto elapsed = std::make_shared<std::promise<void>>();
     timers->After(kPause, [elapsed] { elapsed->set_value(); });
     elapsed->get_future().wait();

@@ -3,19 +3,20 @@
 
 #include <grpcpp/server.h>
 
-#include <string_view>
+#include <string>
+#include <vector>
 
 #include "base/executor.h"
 
 namespace flotilla {
 
 // Shutdown() ends the calls that cross its GOAWAY frame with CANCELLED, which clients do not retry.
-// This sends the frame earlier, runs `end_streams`, and blocks until the connections to `address`
+// This sends the frame earlier, runs `end_streams`, and blocks until the connections to `addresses`
 // have closed, for a second at most. It returns the time that Shutdown() should then allow.
 //
 // The executor must be running, and the listener stopped.
 Duration DisconnectClients(
-    grpc::Server& server, std::string_view address, Executor& executor,
+    grpc::Server& server, const std::vector<std::string>& addresses, Executor& executor,
     Closure end_streams = [] {});
 
 // Shutdown(), which cancels the calls that remain after `patience`.

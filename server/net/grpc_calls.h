@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_replace.h"
+#include "server/net/remote_client.h"
 
 namespace flotilla {
 
@@ -26,24 +27,24 @@ inline void CancelCall(grpc_call* call, const grpc::Status& error) {
                                error.error_message().c_str(), nullptr);
 }
 
-struct GrpcClient {
-  std::string address;
-  bool tls = false;
-  // Of its certificate, which the handshake has verified.
-  std::string common_name = {};
-};
+// The first value of a property of the connection, or nothing.
+inline std::string PropertyOf(const grpc::AuthContext& peer, const char* name) {
+  const std::vector<grpc::string_ref> values = peer.FindPropertyValues(name);
+  return values.empty() ? "" : std::string(values[0].data(), values[0].size());
+}
 
-inline GrpcClient GrpcClientOf(const grpc::ServerContextBase& context) {
+inline RemoteClient GrpcClientOf(const grpc::ServerContextBase& context) {
+  RemoteClient client{.address = ClientAddressOf(context)};
   const std::shared_ptr<const grpc::AuthContext> peer = context.auth_context();
-  if (peer == nullptr) return {.address = ClientAddressOf(context)};
-  const auto only = [&](const char* property) {
-    const std::vector<grpc::string_ref> values = peer->FindPropertyValues(property);
-    return values.size() == 1 ? std::string(values[0].data(), values[0].size()) : "";
-  };
-  const std::string security = only(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
-  return {.address = ClientAddressOf(context),
-          .tls = security == "tls" || security == "ssl",
-          .common_name = only(GRPC_X509_CN_PROPERTY_NAME)};
+  if (peer == nullptr) return client;
+  const std::string security = PropertyOf(*peer, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+  client.tls = security == "tls" || security == "ssl";
+  for (const char* const name : {GRPC_X509_CN_PROPERTY_NAME, GRPC_PEER_URI_PROPERTY_NAME,
+                                 GRPC_PEER_DNS_PROPERTY_NAME, GRPC_PEER_EMAIL_PROPERTY_NAME}) {
+    if (!client.tls || !client.certificate_name.empty()) break;
+    client.certificate_name = PropertyOf(*peer, name);
+  }
+  return client;
 }
 
 }  // namespace flotilla

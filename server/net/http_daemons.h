@@ -1,16 +1,16 @@
-// HttpDaemons: the libmicrohttpd daemons behind one address, for plaintext and for TLS. Each
-// connection has a thread, so a handler may block. Any thread.
+// HttpDaemons: the libmicrohttpd daemons behind one address. They see only plaintext; TlsRelay
+// terminates TLS for them. Each connection has a thread, so a handler may block. Any thread.
 #pragma once
 
 #include <microhttpd.h>
 
-#include <deque>
+#include <map>
 #include <memory>
 #include <string_view>
 #include <vector>
 
 #include "base/mutex.h"
-#include "server/net/http_server.h"
+#include "server/net/remote_client.h"
 
 namespace flotilla {
 
@@ -19,41 +19,38 @@ class HttpDaemons {
   struct Options {
     MHD_AccessHandlerCallback serve = nullptr;
     MHD_RequestCompletedCallback completed = nullptr;
+    // The first argument of both.
+    void* argument = nullptr;
     unsigned connections_max = 0;
     unsigned idle_seconds = 0;
   };
   explicit HttpDaemons(const Options& options) : options_(options) {}
+  ~HttpDaemons() { Stop(); }
+  HttpDaemons(const HttpDaemons&) = delete;
+  HttpDaemons& operator=(const HttpDaemons&) = delete;
 
-  // `argument` is the first one of `serve`. Takes over the listening socket; with -1, connections
-  // come from Accept(). Returns false if threads or descriptors are short.
-  bool StartPlaintext(void* argument, int socket = -1);
-  // For later TLS connections.
-  Status UseCertificate(void* argument, std::shared_ptr<const TlsMaterial> material);
+  // Takes over the listening socket; with -1, connections come from Accept(). Returns false if
+  // threads or descriptors are short.
+  bool Start(int socket = -1);
   // Takes over the descriptor.
-  void Accept(int descriptor, bool tls);
+  void Accept(int descriptor, const RemoteClient& client);
+  RemoteClient ClientOf(MHD_Connection* connection) const;
   // Waits for the requests in progress, and serves no more.
   void Stop();
 
  private:
   using Daemon = std::unique_ptr<MHD_Daemon, void (*)(MHD_Daemon*)>;
-  // A daemon cannot change its certificate, so each certificate gets one.
-  struct TlsDaemon {
-    std::shared_ptr<const TlsMaterial> material;
-    Daemon daemon;
-  };
-
-  template <class... More>
-  Daemon Start(unsigned flags, void* argument, More... more) const;
 
   const Options options_;
-  Mutex mutex_;
+  mutable Mutex mutex_;
   // Empty after Stop().
   std::vector<Daemon> daemons_ ABSL_GUARDED_BY(mutex_);
-  // The newest is last. The others finish their requests.
-  std::deque<TlsDaemon> tls_daemons_ ABSL_GUARDED_BY(mutex_);
+  // By descriptor. An entry stays until Accept() gets the same number again.
+  std::map<int, RemoteClient> clients_ ABSL_GUARDED_BY(mutex_);
 };
 
 int DescriptorOf(MHD_Connection* connection);
-HttpServer::Request RequestOf(MHD_Connection* connection, std::string_view path);
+// Empty if the request has no such header.
+std::string_view HeaderOf(MHD_Connection* connection, const char* name);
 
 }  // namespace flotilla

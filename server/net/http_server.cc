@@ -29,17 +29,22 @@ constexpr HttpRoute kHttpRoutes[] = {{"/healthz", &HttpServer::Pages::healthz, t
                                      {"/metrics", &HttpServer::Pages::metrics},
                                      {"/debug/strands", &HttpServer::Pages::strands}};
 
-HttpServer::Request WholeRequestOf(MHD_Connection* connection, std::string_view method,
-                                   std::string_view path) {
-  const auto header = [&](const char* name) {
-    const char* const value = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
-    return std::string_view(value == nullptr ? "" : value);
-  };
-  HttpServer::Request request = RequestOf(connection, path);
-  request.method = method;
-  request.host = header(MHD_HTTP_HEADER_HOST);
-  request.accepts_gzip =
-      header(MHD_HTTP_HEADER_ACCEPT_ENCODING).find("gzip") != std::string_view::npos;
+struct HttpSite {
+  HttpServer::Pages pages;
+  bool serves_plaintext = true;
+  HttpDaemons* daemons = nullptr;
+};
+
+HttpServer::Request RequestOf(const HttpSite& site, MHD_Connection* connection,
+                              std::string_view method, std::string_view path) {
+  HttpServer::Request request{
+      .path = path,
+      .client = site.daemons->ClientOf(connection),
+      .authorization = std::string(HeaderOf(connection, MHD_HTTP_HEADER_AUTHORIZATION)),
+      .method = method,
+      .host = HeaderOf(connection, MHD_HTTP_HEADER_HOST),
+      .accepts_gzip = HeaderOf(connection, MHD_HTTP_HEADER_ACCEPT_ENCODING).find("gzip") !=
+                      std::string_view::npos};
   const auto add = [](void* out, MHD_ValueKind, const char* name, const char* value) {
     static_cast<HttpServer::Request*>(out)->arguments[name] = value == nullptr ? "" : value;
     return MHD_YES;
@@ -48,23 +53,26 @@ HttpServer::Request WholeRequestOf(MHD_Connection* connection, std::string_view 
   return request;
 }
 
-HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connection,
-                         std::string_view method, std::string_view path) {
-  const auto* const route = std::ranges::find(kHttpRoutes, path, &HttpRoute::path);
+HttpServer::Page PageFor(const HttpSite& site, HttpServer::Request request) {
+  if (!site.serves_plaintext && !request.client.tls) {
+    return {.code = 400, .body = "this port needs TLS: use https\n"};
+  }
+  const HttpServer::Pages& pages = site.pages;
+  const auto* const route = std::ranges::find(kHttpRoutes, request.path, &HttpRoute::path);
   if (route == std::end(kHttpRoutes)) {
     if (pages.other) {
-      if (auto page = pages.other(WholeRequestOf(connection, method, path)))
-        return *std::move(page);
+      if (auto page = pages.other(request)) return *std::move(page);
     }
     std::string body = "not found; the pages are";
     for (const HttpRoute& one : kHttpRoutes) body += fmt::format(" {}", one.path);
     return {.code = 404, .body = body + "\n"};
   }
-  if (method != "GET" && method != "HEAD") {
+  if (request.method != "GET" && request.method != "HEAD") {
     return {.code = 405, .body = "method not allowed; use GET or HEAD\n"};
   }
   if (!route->is_public && pages.admit) {
-    const Status admitted = pages.admit(RequestOf(connection, route->path));
+    request.path = route->path;
+    const Status admitted = pages.admit(request);
     if (!admitted.ok()) {
       HttpServer::Page refusal{.code = HttpServer::CodeOf(admitted),
                                .body = fmt::format("{}\n", MessageOf(admitted))};
@@ -78,13 +86,13 @@ HttpServer::Page PageFor(const HttpServer::Pages& pages, MHD_Connection* connect
 }
 
 // Responds as soon as the headers have arrived, and closes the connection.
-MHD_Result Serve(void* pages, MHD_Connection* connection, const char* path, const char* method,
+MHD_Result Serve(void* argument, MHD_Connection* connection, const char* path, const char* method,
                  const char* /*version*/, const char* /*body*/, std::size_t* /*body_bytes*/,
                  void** /*state*/) {
   // The time that a page takes does not count as idle.
   MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
-  HttpServer::Page page =
-      PageFor(*static_cast<const HttpServer::Pages*>(pages), connection, method, path);
+  const HttpSite& site = *static_cast<const HttpSite*>(argument);
+  HttpServer::Page page = PageFor(site, RequestOf(site, connection, method, path));
   MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, kHttpIdleSeconds);
   MHD_Response* const response =
       MHD_create_response_from_buffer(page.body.size(), page.body.data(), MHD_RESPMEM_MUST_COPY);
@@ -107,11 +115,14 @@ Status CannotServeHttp(const std::string& address, std::string_view why) {
 }  // namespace
 
 struct HttpServer::Impl {
-  Pages pages;
-  Pages refusals;
+  Impl(Pages pages, bool plaintext) : site{std::move(pages), plaintext, &daemons} {}
+
+  HttpSite site;
   int port = 0;
-  HttpDaemons daemons{
-      {.serve = Serve, .connections_max = kHttpConnectionsMax, .idle_seconds = kHttpIdleSeconds}};
+  HttpDaemons daemons{{.serve = Serve,
+                       .argument = &site,
+                       .connections_max = kHttpConnectionsMax,
+                       .idle_seconds = kHttpIdleSeconds}};
 };
 
 int HttpServer::CodeOf(const Status& error) {
@@ -128,11 +139,10 @@ HttpServer::HttpServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& address, Pages pages) {
   const StatusOr<std::vector<int>> sockets = OpenListeningSockets(address);
   if (!sockets.ok()) return CannotServeHttp(address, MessageOf(sockets.status()));
-  auto impl = std::make_unique<Impl>();
-  impl->pages = std::move(pages);
+  auto impl = std::make_unique<Impl>(std::move(pages), /*plaintext=*/true);
   impl->port = PortOfSocket(sockets->front());
   for (const int socket : *sockets) {
-    if (!impl->daemons.StartPlaintext(&impl->pages, socket)) {
+    if (!impl->daemons.Start(socket)) {
       return CannotServeHttp(address, "no thread or file descriptor is available");
     }
   }
@@ -140,22 +150,16 @@ StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(const std::string& addre
 }
 
 StatusOr<std::unique_ptr<HttpServer>> HttpServer::StartWithoutPort(Pages pages, bool plaintext) {
-  auto impl = std::make_unique<Impl>();
-  impl->pages = std::move(pages);
-  const auto refuse = [] { return Page{.code = 400, .body = "this port needs TLS: use https\n"}; };
-  impl->refusals = {refuse, refuse, refuse};
-  impl->refusals.other = [refuse](const Request&) { return refuse(); };
-  if (!impl->daemons.StartPlaintext(plaintext ? &impl->pages : &impl->refusals)) {
+  auto impl = std::make_unique<Impl>(std::move(pages), plaintext);
+  if (!impl->daemons.Start()) {
     return Error(Reason::kInternal, "cannot start the HTTP server");
   }
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
 }
 
-Status HttpServer::UseCertificate(std::shared_ptr<const TlsMaterial> material) {
-  return impl_->daemons.UseCertificate(&impl_->pages, std::move(material));
+void HttpServer::Accept(int descriptor, const RemoteClient& client) {
+  impl_->daemons.Accept(descriptor, client);
 }
-
-void HttpServer::Accept(int descriptor, bool tls) { impl_->daemons.Accept(descriptor, tls); }
 
 void HttpServer::Stop() { impl_->daemons.Stop(); }
 

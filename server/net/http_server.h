@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/certificates.h"
 #include "base/status.h"
+#include "server/net/remote_client.h"
 
 namespace flotilla {
 
@@ -26,12 +26,8 @@ class HttpServer {
   struct Request {
     // For Pages::admit, it is one of the server's own literals.
     std::string_view path;
-    std::string address = {};
-    bool tls = false;
-    // The client's certificates as PEM. They are not verified yet.
-    std::string chain = {};
+    RemoteClient client = {};
     std::string authorization = {};
-    // The rest is set only for Pages::other.
     std::string_view method = {};
     std::string_view host = {};
     bool accepts_gzip = false;
@@ -59,10 +55,8 @@ class HttpServer {
   static StatusOr<std::unique_ptr<HttpServer>> StartWithoutPort(Pages pages, bool plaintext);
   ~HttpServer();
 
-  // For later TLS connections. Any thread may call this and the next two.
-  Status UseCertificate(std::shared_ptr<const TlsMaterial> material);
-  // Takes over the descriptor.
-  void Accept(int descriptor, bool tls);
+  // Takes over the descriptor. Any thread may call this and the next.
+  void Accept(int descriptor, const RemoteClient& client);
   // Waits for the requests in progress, and serves no more.
   void Stop();
 

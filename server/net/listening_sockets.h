@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/status.h"
@@ -15,6 +16,11 @@ namespace flotilla {
 // Returns BAD_REQUEST, with the system's reason as its message, if no address can be used or if
 // another process listens on one of them.
 StatusOr<std::vector<int>> OpenListeningSockets(const std::string& address);
+
+inline bool IsLoopback(std::string_view address) {
+  return address.starts_with("127.") || address.starts_with("[::1]") ||
+         address.starts_with("localhost:");
+}
 
 // The port that `socket` is bound to; 0 on an error.
 int PortOfSocket(int socket);

@@ -11,6 +11,7 @@
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
+#include <functional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -63,6 +64,11 @@ std::string SocketAddressOf(int descriptor, decltype(&getpeername) get_name) {
   return fmt::format("[{}]:{}", host, port);
 }
 
+bool IsConnectionTo(std::string_view address, int descriptor) {
+  return SocketAddressOf(descriptor, getsockname).ends_with(address.substr(address.rfind(':'))) &&
+         !PeerAddressOf(descriptor).empty();
+}
+
 // The descriptors of the process by the address of their other end. It is cached, because
 // thousands of clients may be disconnected together.
 class RecentDescriptors {
@@ -89,10 +95,14 @@ class RecentDescriptors {
 std::string PeerAddressOf(int descriptor) { return SocketAddressOf(descriptor, getpeername); }
 
 bool HasConnectionsTo(std::string_view address) {
-  const std::string_view port = address.substr(address.rfind(':'));
-  return std::ranges::any_of(OpenDescriptors(), [port](int one) {
-    return SocketAddressOf(one, getsockname).ends_with(port) && !PeerAddressOf(one).empty();
-  });
+  return std::ranges::any_of(OpenDescriptors(), std::bind_front(IsConnectionTo, address));
+}
+
+void ShutDownConnectionsTo(std::string_view address) {
+  const auto matches = std::bind_front(IsConnectionTo, address);
+  for (const int descriptor : OpenDescriptors()) {
+    if (matches(descriptor)) ShutDownIf(descriptor, matches);
+  }
 }
 
 void ShutDownConnectionWith(const std::string& address) {

@@ -24,6 +24,8 @@ std::string PeerAddressOf(int descriptor);
 void ShutDownConnectionWith(const std::string& address);
 // Whether this process has a connection whose own end has the port of that HOST:PORT.
 bool HasConnectionsTo(std::string_view address);
+// Ends all such connections.
+void ShutDownConnectionsTo(std::string_view address);
 
 class PendingConnections {
  public:

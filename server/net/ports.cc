@@ -1,19 +1,27 @@
 #include "server/net/ports.h"
 
+#include <unistd.h>
+
 #include <utility>
+
+#include "server/net/greeting.h"
 
 namespace flotilla {
 namespace {
 
-constexpr Duration kCertificatePollPeriod = std::chrono::seconds(1);
 constexpr int kTlsHandshakeTimeoutMs = 10'000;
+
+std::size_t WholeHelloOrOneByte(std::string_view first) {
+  return BeginsWithTls(first) ? GreetingBytes(first) : 1;
+}
 
 }  // namespace
 
 Ports::Ports(Options options, World world)
     : options_(std::move(options)), world_(std::move(world)) {
-  if (world_.tls != nullptr || world_.accept_direct) {
-    sniffer_ = std::make_unique<ProtocolSniffer>(*world_.executor, world_.clock);
+  if (world_.grpc_tls != nullptr || world_.http_tls != nullptr || world_.accept_direct) {
+    sniffer_ =
+        std::make_unique<ProtocolSniffer>(*world_.executor, world_.clock, WholeHelloOrOneByte);
   }
   if (RequiresTls()) refuser_ = std::make_unique<PlaintextRefuser>(options_.plaintext_refusal);
 }
@@ -24,9 +32,13 @@ Status Ports::OpenGrpc(grpc::ServerBuilder& builder) {
   if (!RequiresTls()) {
     plaintext_ = std::make_unique<ConnectionAcceptor>(builder, grpc::InsecureServerCredentials());
   }
-  if (world_.tls != nullptr) {
+  if (world_.grpc_tls != nullptr) {
     builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kTlsHandshakeTimeoutMs);
-    encrypted_ = std::make_unique<ConnectionAcceptor>(builder, world_.tls->Credentials());
+    encrypted_ = std::make_unique<ConnectionAcceptor>(builder, world_.grpc_tls->Credentials());
+  }
+  if (world_.peer_tls != nullptr) {
+    encrypted_peers_ =
+        std::make_unique<ConnectionAcceptor>(builder, world_.peer_tls->Credentials());
   }
   ASSIGN_OR_RETURN(grpc_listener_, Listener::Open(options_.grpc_address, "--listen", world_.logger,
                                                   Listener::Use::kNative));
@@ -43,45 +55,44 @@ void Ports::AcceptGrpc() {
 void Ports::HandOverGrpc(int descriptor, std::string_view greeting) {
   const bool tls = BeginsWithTls(greeting);
   if (!tls && world_.accept_direct && world_.accept_direct(descriptor)) return;
+  if (tls && encrypted_ && !world_.grpc_tls->AcceptsVersionOf(greeting)) {
+    close(descriptor);
+    return;
+  }
   world_.on_connection(descriptor);
-  const Status accepted = tls && encrypted_ ? encrypted_->Accept(descriptor)
-                          : plaintext_      ? plaintext_->Accept(descriptor)
-                                            : refuser_->Accept(descriptor);
+  const bool is_peer = tls && encrypted_peers_ && ServerNameOf(greeting) == kPeerServerName;
+  const Status accepted = is_peer             ? encrypted_peers_->Accept(descriptor)
+                          : tls && encrypted_ ? encrypted_->Accept(descriptor)
+                          : plaintext_        ? plaintext_->Accept(descriptor)
+                                              : refuser_->Accept(descriptor);
   if (!accepted.ok()) world_.logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
 }
 
 Status Ports::ServeHttp(HttpServer::Pages pages) {
   const std::string& address = options_.http_address;
-  if (world_.tls == nullptr) {
+  if (address.empty()) return absl::OkStatus();
+  if (world_.http_tls == nullptr) {
     ASSIGN_OR_RETURN(http_, HttpServer::Start(address, std::move(pages)));
     return absl::OkStatus();
   }
-  ASSIGN_OR_RETURN(http_, HttpServer::StartWithoutPort(std::move(pages), !RequiresTls()));
-  RETURN_IF_ERROR(http_->UseCertificate(world_.tls->published()));
+  ASSIGN_OR_RETURN(http_,
+                   HttpServer::StartWithoutPort(std::move(pages), options_.serves_plaintext_http));
+  relay_ = std::make_unique<TlsRelay>(world_.http_tls, *world_.executor, world_.clock);
   ASSIGN_OR_RETURN(http_listener_,
                    Listener::Open(address, "--http-listen", world_.logger, Listener::Use::kHttp));
   http_listener_->Start(*world_.executor, [this](int descriptor) {
     sniffer_->Add(descriptor, [this](int same, std::string_view greeting) {
-      http_->Accept(same, BeginsWithTls(greeting));
+      if (!BeginsWithTls(greeting)) return http_->Accept(same, {PeerAddressOf(same)});
+      relay_->Add(same, {.http1 = std::bind_front(&HttpServer::Accept, http_.get())});
     });
   });
-  reloading_ = world_.executor->NewThreadStrand("certificates");
-  reloading_->Post([this] { WatchCertificates(); });
   return absl::OkStatus();
-}
-
-void Ports::WatchCertificates() {
-  if (world_.tls->Reload()) {
-    Status used = http_->UseCertificate(world_.tls->published());
-    used.Update(world_.on_certificate());
-    if (!used.ok()) world_.logger->error("{}; HTTPS keeps the previous one", MessageOf(used));
-  }
-  reloading_->After(kCertificatePollPeriod, [this] { WatchCertificates(); });
 }
 
 void Ports::Stop() {
   if (http_listener_) http_listener_->Stop();
   if (http_) http_->Stop();
+  if (relay_) relay_->Stop();
   if (grpc_listener_) grpc_listener_->Stop();
   if (sniffer_) sniffer_->Stop();
 }

@@ -1,5 +1,5 @@
 // Ports: takes the connections to a node's gRPC and HTTP ports, and passes each to the server for
-// its protocol. With TLS, it also keeps the certificates of both ports current.
+// its protocol and its certificates.
 //
 // One thread calls its public methods, in the order in which they are declared.
 #pragma once
@@ -17,32 +17,38 @@
 #include "server/net/listener.h"
 #include "server/net/plaintext_refuser.h"
 #include "server/net/protocol_sniffer.h"
-#include "server/net/server_tls.h"
+#include "server/net/tls_relay.h"
 
 namespace flotilla {
+
+// A node that has certificates of its own for its peers sends this as the server name of its
+// handshakes with them.
+inline constexpr char kPeerServerName[] = "peer.flotilla.invalid";
 
 class Ports {
  public:
   struct Options {
     std::string grpc_address;
+    // Empty if there is no HTTP port.
     std::string http_address;
     // Unless it is OK, plaintext is refused, and gRPC calls end with it. That needs TLS.
     grpc::Status plaintext_refusal;
+    bool serves_plaintext_http = true;
   };
   // The pointers outlive this object.
   struct World {
     Executor* executor = nullptr;
     const Clock* clock = nullptr;
-    // Null without TLS.
-    ServerTls* tls = nullptr;
+    // For the clients of each port, and for the peers that send kPeerServerName. Each may be null.
+    ServerTls* grpc_tls = nullptr;
+    ServerTls* http_tls = nullptr;
+    ServerTls* peer_tls = nullptr;
     std::shared_ptr<spdlog::logger> logger;
     // Sees each gRPC connection before the server takes over its descriptor. Any thread.
     std::function<void(int descriptor)> on_connection = [](int) {};
     // If set, it sees each connection to the gRPC port that does not begin with TLS, and returns
     // whether it has taken over the descriptor.
     std::function<bool(int descriptor)> accept_direct = nullptr;
-    // Runs after each change of ServerTls::published(), on the strand that may read it.
-    std::function<Status()> on_certificate = [] { return Status(); };
   };
   Ports(Options options, World world);
   // Stop the executor first.
@@ -58,18 +64,18 @@ class Ports {
  private:
   bool RequiresTls() const { return !options_.plaintext_refusal.ok(); }
   void HandOverGrpc(int descriptor, std::string_view greeting);
-  void WatchCertificates();
 
   const Options options_;
   const World world_;
   std::unique_ptr<ConnectionAcceptor> plaintext_;
   std::unique_ptr<ConnectionAcceptor> encrypted_;
+  std::unique_ptr<ConnectionAcceptor> encrypted_peers_;
   std::unique_ptr<PlaintextRefuser> refuser_;
   std::unique_ptr<HttpServer> http_;
+  std::unique_ptr<TlsRelay> relay_;
   std::unique_ptr<ProtocolSniffer> sniffer_;
   std::unique_ptr<Listener> grpc_listener_;
   std::unique_ptr<Listener> http_listener_;
-  std::unique_ptr<Strand> reloading_;
 };
 
 }  // namespace flotilla

@@ -15,9 +15,6 @@
 
 namespace flotilla {
 
-// No HTTP request starts with the record type of a TLS handshake.
-inline bool BeginsWithTls(std::string_view greeting) { return greeting.starts_with('\x16'); }
-
 class ProtocolSniffer {
  public:
   // Takes over the descriptor. It runs on the sniffer's thread.

@@ -3,23 +3,59 @@
 #include <fcntl.h>
 #include <fmt/chrono.h>
 #include <fmt/format.h>
-#include <grpc/grpc_security_constants.h>
+#include <openssl/err.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
+#include <span>
 #include <utility>
 
 #include "base/openssl_handles.h"
 #include "base/tls_verifier.h"
+#include "server/net/greeting.h"
+#include "server/net/tls_session.h"
 
 namespace flotilla {
 namespace {
 
 constexpr unsigned kGrpcIdentityPollSeconds = 1;
-// Strangers can cause refusals, and must not be able to flood the log.
-constexpr Duration kRefusalLogPause = std::chrono::seconds(1);
+
+StatusOr<std::shared_ptr<SSL_CTX>> NewServerContext(const TlsMaterial& material,
+                                                    const TlsProtocol& protocol) {
+  const std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_server_method()), SSL_CTX_free);
+  SSL_CTX* const context = owner.get();
+  const std::vector<openssl::Certificate> chain = openssl::ParseCertificates(material.chain);
+  const char* const ciphers = protocol.ciphers.empty() ? "DEFAULT" : protocol.ciphers.c_str();
+  bool usable = context != nullptr && SSL_CTX_use_certificate(context, chain.front().get()) == 1 &&
+                SSL_CTX_use_PrivateKey(context, openssl::ParseKey(material.key).get()) == 1 &&
+                SSL_CTX_set_cipher_list(context, ciphers) == 1;
+  for (const openssl::Certificate& one : std::span(chain).subspan(1)) {
+    usable = usable && SSL_CTX_add1_chain_cert(context, one.get()) == 1;
+  }
+  // A browser chooses its certificate by these.
+  for (const openssl::Certificate& one : openssl::ParseCertificates(material.authorities)) {
+    usable = usable && SSL_CTX_add_client_CA(context, one.get()) == 1;
+  }
+  if (!usable) {
+    const char* const reason = ERR_reason_error_string(ERR_peek_last_error());
+    ERR_clear_error();
+    return Error(Reason::kBadRequest, fmt::format("OpenSSL cannot use the TLS certificate: {}",
+                                                  reason == nullptr ? "no reason" : reason));
+  }
+  SSL_CTX_set_min_proto_version(context, protocol.only_tls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
+  // A resumed session would skip the verification of the client.
+  SSL_CTX_set_options(context,
+                      SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+                                SSL_MODE_RELEASE_BUFFERS);
+  if (!material.authorities.empty()) SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
+  TlsSession::SetCallbacks(*context);
+  return owner;
+}
 
 }  // namespace
 
@@ -27,8 +63,8 @@ ServerTls::ServerTls(Options options, std::shared_ptr<Tls> tls, const Clock* clo
                      std::shared_ptr<spdlog::logger> logger)
     : options_(std::move(options)),
       tls_(std::move(tls)),
-      clock_(clock),
-      logger_(std::move(logger)) {}
+      logger_(std::move(logger)),
+      clients_(options_.clients, tls_, clock, logger_) {}
 
 ServerTls::~ServerTls() {
   if (identity_file_ >= 0) close(identity_file_);
@@ -44,9 +80,11 @@ StatusOr<std::unique_ptr<ServerTls>> ServerTls::Start(Options options, std::shar
 }
 
 Status ServerTls::Publish(const std::shared_ptr<const TlsMaterial>& material) {
-  ASSIGN_OR_RETURN(const std::int64_t expiry,
-                   VerifyCertificate(material->authorities, material->chain, TlsRole::kServer,
-                                     options_.advertised_address));
+  const StatusOr<CertificatePath> path =
+      VerifyCertificate(*material, material->chain, TlsRole::kServer, options_.advertised_address);
+  const std::int64_t expiry = path.ok() ? path->expiry : material->expiry;
+  ASSIGN_OR_RETURN(std::shared_ptr<SSL_CTX> context,
+                   NewServerContext(*material, options_.protocol));
   const std::string identity = material->key + material->chain;
   const int file = memfd_create("tls-identity", MFD_CLOEXEC);
   const bool stored =
@@ -64,6 +102,10 @@ Status ServerTls::Publish(const std::shared_ptr<const TlsMaterial>& material) {
   }
   published_ = material;
   expiry_ = expiry;
+  {
+    const MutexLock lock(mutex_);
+    context_ = std::move(context);
+  }
   logger_->info("loaded the TLS certificates, which are valid until {:%Y-%m-%dT%H:%M:%SZ}",
                 fmt::gmtime(static_cast<std::time_t>(expiry)));
   return absl::OkStatus();
@@ -77,23 +119,17 @@ bool ServerTls::Reload() {
   if (std::exchange(last_error_, status) != status && !status.ok()) {
     logger_->warn("{}; the TLS certificates that were loaded last stay in use", MessageOf(status));
   }
-  return changed && material == published_;
+  return changed && clients_.RevokesAccepted(*material);
 }
 
-Status ServerTls::CheckClient(const std::string& chain) {
-  if (chain.empty()) return absl::OkStatus();
-  Status verified =
-      VerifyCertificate(tls_->material()->authorities, chain, TlsRole::kClient).status();
-  if (const MonoTime now = clock_->Now(); !verified.ok() && now >= next_refusal_logged_.load()) {
-    next_refusal_logged_ = now + kRefusalLogPause;
-    logger_->warn("refused a connection: {}", MessageOf(verified));
-  }
-  return verified;
+bool ServerTls::AcceptsVersionOf(std::string_view greeting) const {
+  // OpenSSL chooses the highest version that the client offers.
+  return !options_.protocol.only_tls13 || OffersTls13(greeting);
 }
 
-std::string ServerTls::CommonNameOfClient(const std::string& chain) {
-  if (chain.empty() || !CheckClient(chain).ok()) return "";
-  return openssl::CommonNameOf(*openssl::ParseCertificates(chain).front());
+std::shared_ptr<SSL_CTX> ServerTls::context() const {
+  const MutexLock lock(mutex_);
+  return context_;
 }
 
 std::shared_ptr<grpc::ServerCredentials> ServerTls::Credentials() {
@@ -102,22 +138,14 @@ std::shared_ptr<grpc::ServerCredentials> ServerTls::Credentials() {
   api::TlsServerCredentialsOptions options(
       std::make_shared<api::FileWatcherCertificateProvider>(path, path, kGrpcIdentityPollSeconds));
   options.watch_identity_key_cert_pairs();
-  options.set_cert_request_type(GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_BUT_DONT_VERIFY);
-  options.set_certificate_verifier(TlsVerifier::Of(std::bind_front(&ServerTls::CheckClient, this)));
+  options.set_cert_request_type(
+      tls_->material()->authorities.empty() ? GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE
+      : clients_.requires_certificate()
+          ? GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_BUT_DONT_VERIFY
+          : GRPC_SSL_REQUEST_CLIENT_CERTIFICATE_BUT_DONT_VERIFY);
+  options.set_certificate_verifier(TlsVerifier::Of(
+      [this](const std::string& chain) { return clients_.Verify(chain).status(); }));
   return api::TlsServerCredentials(options);
-}
-
-grpc::Status ServerTls::AdmitPeer(const grpc::CallbackServerContext& context) const {
-  const std::shared_ptr<const grpc::AuthContext> caller = context.auth_context();
-  const auto has = [&](const char* property, const std::string& value) {
-    const std::vector<grpc::string_ref> values = caller->FindPropertyValues(property);
-    return values.size() == 1 && values.front() == grpc::string_ref(value);
-  };
-  if (caller && (has(GRPC_X509_CN_PROPERTY_NAME, options_.node_name) ||
-                 has(GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME, "insecure"))) {
-    return grpc::Status::OK;
-  }
-  return {grpc::StatusCode::PERMISSION_DENIED, "the peer service needs a node's TLS certificate"};
 }
 
 }  // namespace flotilla

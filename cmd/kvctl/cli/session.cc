@@ -281,7 +281,7 @@ int Session::Fail(const Status& status) {
                            MessageOf(status).find("TLS") == std::string_view::npos;
   const auto tls = unexplained ? OpenTls().value_or(nullptr) : nullptr;
   if (const auto own = tls ? tls->material() : nullptr; own && !own->chain.empty()) {
-    const Status valid = VerifyCertificate(own->authorities, own->chain, TlsRole::kClient).status();
+    const Status valid = VerifyCertificate(*own, own->chain, TlsRole::kClient).status();
     if (!valid.ok()) return Fail(status, MessageOf(valid));
   }
   if (ReasonOf(status) == Reason::kUnauthenticated && !flags.user.empty()) {

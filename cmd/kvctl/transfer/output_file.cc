@@ -55,7 +55,7 @@ Status OutputFile::OpenTemporary(const std::string& path) {
   target_ = target.string();
   for (int attempt = 0;; ++attempt) {
     target.replace_filename(fmt::format(".kvctl-export-{}-{}.tmp", getpid(), attempt));
-    descriptor_ = open(target.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+    descriptor_ = open(target.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (descriptor_ >= 0) break;
     if (errno != EEXIST) return WriteError();
   }

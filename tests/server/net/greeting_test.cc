@@ -1,4 +1,4 @@
-#include "server/etcd/net/greeting.h"
+#include "server/net/greeting.h"
 
 #include <gtest/gtest.h>
 #include <openssl/ssl.h>
@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-namespace flotilla::etcd {
+namespace flotilla {
 namespace {
 
 std::string ClientHelloOffering(std::string_view protocols) {
@@ -41,4 +41,4 @@ TEST(Greeting, WaitsForTheWholeHelloAndSurvivesADamagedOne) {
 }
 
 }  // namespace
-}  // namespace flotilla::etcd
+}  // namespace flotilla

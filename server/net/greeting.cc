@@ -1,12 +1,14 @@
-#include "server/etcd/net/greeting.h"
+#include "server/net/greeting.h"
 
-namespace flotilla::etcd {
+namespace flotilla {
 namespace {
 
 constexpr std::string_view kHttp2Greeting = "PRI ";
-constexpr char kHandshakeRecord = 0x16;
 constexpr std::size_t kRecordHeaderBytes = 5;
-constexpr std::string_view kAlpnExtension("\0\x10", 2);
+constexpr std::size_t kServerNameExtension = 0;
+constexpr std::size_t kAlpnExtension = 16;
+constexpr std::size_t kVersionsExtension = 43;
+constexpr std::size_t kTls13Version = 0x0304;
 
 // These take as much as there is.
 
@@ -28,15 +30,17 @@ std::string_view TakeVector(std::string_view& bytes, std::size_t width) {
   return TakeBytes(bytes, length);
 }
 
-// The list of protocol names in a ClientHello (RFC 8446, section 4.1.2, and RFC 7301).
-std::string_view OfferedProtocols(std::string_view hello) {
+// The list in an extension of a ClientHello (RFC 8446, section 4.1.2), whose length takes
+// `length_bytes`.
+std::string_view ExtensionList(std::string_view hello, std::size_t wanted,
+                               std::size_t length_bytes) {
   TakeBytes(hello, kRecordHeaderBytes + 4 + 2 + 32);  // The message's header, version and random.
   for (const std::size_t width : {1, 2, 1})
     TakeVector(hello, width);  // Session, ciphers, compression.
   for (std::string_view extensions = TakeVector(hello, 2); !extensions.empty();) {
-    const std::string_view type = TakeBytes(extensions, 2);
+    const std::size_t type = TakeLength(extensions, 2);
     std::string_view data = TakeVector(extensions, 2);
-    if (type == kAlpnExtension) return TakeVector(data, 2);
+    if (type == wanted) return TakeVector(data, length_bytes);
   }
   return {};
 }
@@ -44,16 +48,16 @@ std::string_view OfferedProtocols(std::string_view hello) {
 }  // namespace
 
 std::size_t GreetingBytes(std::string_view first) {
-  if (first.front() != kHandshakeRecord) return kHttp2Greeting.size();
+  if (!BeginsWithTls(first)) return kHttp2Greeting.size();
   if (first.size() < kRecordHeaderBytes) return kRecordHeaderBytes;
   first.remove_prefix(kRecordHeaderBytes - 2);
   return kRecordHeaderBytes + TakeLength(first, 2);
 }
 
 bool IsGrpc(std::string_view greeting) {
-  if (!greeting.starts_with(kHandshakeRecord)) return greeting.starts_with(kHttp2Greeting);
+  if (!BeginsWithTls(greeting)) return greeting.starts_with(kHttp2Greeting);
   bool offers_http2 = false;
-  for (std::string_view names = OfferedProtocols(greeting); !names.empty();) {
+  for (std::string_view names = ExtensionList(greeting, kAlpnExtension, 2); !names.empty();) {
     const std::string_view name = TakeVector(names, 1);
     if (name == "http/1.1") return false;
     offers_http2 = offers_http2 || name == "h2";
@@ -61,4 +65,17 @@ bool IsGrpc(std::string_view greeting) {
   return offers_http2;
 }
 
-}  // namespace flotilla::etcd
+std::string_view ServerNameOf(std::string_view greeting) {
+  std::string_view names = ExtensionList(greeting, kServerNameExtension, 2);
+  TakeBytes(names, 1);  // The type of the name.
+  return TakeVector(names, 2);
+}
+
+bool OffersTls13(std::string_view greeting) {
+  for (auto versions = ExtensionList(greeting, kVersionsExtension, 1); !versions.empty();) {
+    if (TakeLength(versions, 2) == kTls13Version) return true;
+  }
+  return false;
+}
+
+}  // namespace flotilla
