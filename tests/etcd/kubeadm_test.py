@@ -11,6 +11,7 @@ With --etcd it runs the `etcd` on PATH, which must be release 3.5.
 """
 
 import json
+import os
 import pathlib
 import shutil
 import signal
@@ -71,7 +72,9 @@ class Host:
         return harness.run(*self.inside(*command), env=self.env, timeout=180, **options)
 
     def start(self, *command):
-        return store.Background(self.add_cleanup, self.root, self.inside(*command), self.env)
+        program = store.Background(self.add_cleanup, self.root, self.inside(*command), self.env)
+        program.name = f"{command[0]} on {self.name}"
+        return program
 
     def configure(self, **kinds):
         (self.root / "kubeadm.yaml").write_text(yaml.safe_dump_all(
@@ -130,7 +133,10 @@ class Kubeadm(unittest.TestCase):
         print()
         self.started = time.monotonic()
         directory = pathlib.Path(tempfile.mkdtemp(prefix="flotilla-kubeadm-"))
-        self.addCleanup(shutil.rmtree, directory)
+        if os.environ.get("KEEP_CLUSTERS"):
+            print(f"kept: {directory}")
+        else:
+            self.addCleanup(shutil.rmtree, directory)
         (directory / "bin").mkdir()
         if not store.ON_ETCD:
             (directory / "bin/etcd").symlink_to(harness.program("kvd"))
