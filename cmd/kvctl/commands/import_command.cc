@@ -246,9 +246,20 @@ void AddEtcdImportOptions(CLI::App& command, EtcdImportFlags& flags) {
       AddOptionalText(command, "--from-etcd", flags.endpoints,
                       "Copy the etcd at these endpoints, which may start with http:// or https://.")
           ->option_text("HOST:PORT,...");
+  CLI::Option* const snapshot =
+      AddOptionalText(
+          command, "--from-etcd-snapshot", flags.snapshot,
+          "Copy this file of `etcdctl snapshot save`, from etcd 3.4 to 3.6 or Flotilla.")
+          ->option_text("PATH")
+          ->excludes(from);
+  command
+      .add_flag("--skip-hash-check", flags.skip_hash_check,
+                "Do not check the snapshot's SHA-256. The file member/snap/db of etcd has none.")
+      ->needs(snapshot);
   for (const char* const name :
        {"FILE", "--format", "--encoding", "--no-header", "--ttl-unit", "--fence"}) {
     from->excludes(command.get_option(name));
+    snapshot->excludes(command.get_option(name));
   }
   command
       .add_flag("--follow", flags.follow,
@@ -256,10 +267,8 @@ void AddEtcdImportOptions(CLI::App& command, EtcdImportFlags& flags) {
                 "verify and exit.")
       ->needs(from)
       ->excludes(command.get_option("--dry-run"));
-  command
-      .add_flag("--replace", flags.replace,
-                "Accept a keyspace that has keys, and delete those that etcd does not have.")
-      ->needs(from);
+  command.add_flag("--replace", flags.replace,
+                   "Accept a keyspace that has keys, and delete those that etcd does not have.");
   const auto add = [&](const char* usage, std::string& value, const char* description) {
     // An unset shell variable must not silently turn TLS off.
     return AddOption(command, usage, value, description)
@@ -288,7 +297,9 @@ void AddImportCommand(CLI::App& app, Session& session) {
       "mistake. Rows replace existing keys, the last row of a key wins, and rows that have expired "
       "are skipped. An import is not atomic: after an error, kvctl says how many rows it wrote."
       "\n\n`kvctl import --from-etcd etcd1:2379 --follow` copies the keys and leases of a running "
-      "etcd, which it never changes. They go to the keyspace `etcd` unless --keyspace is given. "
+      "etcd, which it never changes. `kvctl import --from-etcd-snapshot etcd.db` copies those of a "
+      "snapshot, after checking all of it. They go to the keyspace `etcd` unless --keyspace is "
+      "given. "
       "The keyspace is created if it is missing, and compacted at the end.",
       {{"Check a file, then import it.",
         "printf 'key,value\\nuser/1,Ada\\n' > users.csv\nkvctl import users.csv --dry-run\n"
@@ -315,8 +326,11 @@ void AddImportCommand(CLI::App& app, Session& session) {
   AddEtcdImportOptions(*command, flags->etcd);
   command->footer(kImportFields);
   command->callback([flags, &session] {
-    if (flags->etcd.endpoints) {
+    if (flags->etcd.endpoints || flags->etcd.snapshot) {
       ImportFromEtcd(session, flags->etcd, flags->dry_run);
+    } else if (flags->etcd.replace) {
+      session.Fail(
+          Error(Reason::kBadRequest, "--replace needs --from-etcd or --from-etcd-snapshot"), "");
     } else {
       Importer(session, *flags).Run();
     }

@@ -6,13 +6,13 @@
 #include <map>
 #include <memory>
 
-#include "base/revisions.h"
 #include "cmd/kvctl/cli/hints.h"
 #include "cmd/kvctl/cli/password_source.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/table.h"
+#include "cmd/kvctl/transfer/etcd_keyspace.h"
 #include "cmd/kvctl/transfer/etcd_migration.h"
-#include "cmd/kvctl/transfer/etcd_scan.h"
+#include "cmd/kvctl/transfer/etcd_snapshot_file.h"
 #include "cmd/kvctl/transfer/transfer_support.h"
 #include "shard/api/leases.h"
 
@@ -28,6 +28,7 @@ constexpr std::uint64_t kLeaseKeysRefused = 20'000;
 
 std::string EtcdImportHint(const Status& error) {
   const Reason reason = ReasonOf(error);
+  if (reason == Reason::kBackupDamaged) return "copy the file again, or use another snapshot";
   if (!IsEtcdError(error)) return reason == Reason::kConditionFailed ? "" : HintFor(error);
   switch (reason) {
     case Reason::kUnauthenticated:
@@ -66,17 +67,20 @@ class EtcdImport {
 
   Status Import() {
     RETURN_IF_ERROR(CheckFlags());
-    RETURN_IF_ERROR(OpenSource());
+    RETURN_IF_ERROR(flags_.snapshot ? OpenSnapshot(*flags_.snapshot) : OpenEtcd());
     ASSIGN_OR_RETURN(result_.source_revision, source_->Revision());
     ASSIGN_OR_RETURN(admin_, session_.Admin());
     ASSIGN_OR_RETURN(options_, session_.ClientOptions());
     options_.keyspace = keyspace_;
     options_.timeout = std::max(options_.timeout, kEtcdImportTimeoutMin);
     options_.wait_for_ready = true;
-    ASSIGN_OR_RETURN(destination_, client::Client::Create(options_));
-    RETURN_IF_ERROR(CheckDestination());
-    RETURN_IF_ERROR(dry_run_ ? Survey() : Migrate());
-    Report();
+    RETURN_IF_ERROR(CheckCluster());
+    EtcdKeyspace keyspace(session_, *admin_, options_, *source_, source_origin_, flags_.replace);
+    RETURN_IF_ERROR(keyspace.Check());
+    // A file is cheap to read twice, so it is checked before the first change.
+    if (dry_run_ || flags_.snapshot) RETURN_IF_ERROR(Survey(keyspace));
+    if (!dry_run_ && violations_ == 0) RETURN_IF_ERROR(Migrate(keyspace));
+    if (dry_run_ || violations_ == 0) Report();
     if (violations_ == 0) return absl::OkStatus();
     return Error(Reason::kLimitExceeded,
                  fmt::format("Flotilla cannot store {} of etcd's keys and leases", violations_));
@@ -87,14 +91,42 @@ class EtcdImport {
     if (global.keyspace_given && global.keyspace.empty()) {
       return Error(Reason::kBadRequest, "--keyspace is empty; is a shell variable not set?");
     }
-    if (global.at != 0) return Error(Reason::kBadRequest, "--at cannot be used with --from-etcd");
+    if (global.at != 0) {
+      return Error(Reason::kBadRequest, fmt::format("--at cannot be used with --from-etcd{}",
+                                                    flags_.snapshot ? "-snapshot" : ""));
+    }
     if (flags_.user.find(':') == std::string::npos) return absl::OkStatus();
     return Error(Reason::kBadRequest,
                  "--etcd-user takes only a name, because other users can read the command line: "
                  "pass the password in --etcd-password-file or KVCTL_ETCD_PASSWORD");
   }
 
-  Status OpenSource() {
+  Status OpenSnapshot(const std::string& path) {
+    if (path.empty()) {
+      return Error(Reason::kBadRequest,
+                   "--from-etcd-snapshot is empty; is a shell variable not set?");
+    }
+    const auto check =
+        flags_.skip_hash_check ? archive::HashCheck::kSkip : archive::HashCheck::kRequire;
+    ASSIGN_OR_RETURN(auto file, EtcdSnapshotFile::Open(path, check));
+    const archive::EtcdSnapshot& content = file->content();
+    if (content.users + content.roles > 0) {
+      session_.Warn(fmt::format(
+          "the snapshot's users ({}) and roles ({}) are not copied: create them again, and enable "
+          "authentication",
+          content.users, content.roles));
+    }
+    if (content.orphaned_keys > 0) {
+      session_.Warn(fmt::format(
+          "the snapshot lacks the lease of {} of its keys, which are copied without a lease",
+          content.orphaned_keys));
+    }
+    source_origin_ = content.revision_origin;
+    source_ = std::move(file);
+    return absl::OkStatus();
+  }
+
+  Status OpenEtcd() {
     EtcdSource::Options options;
     options.endpoints = flags_.endpoints.value_or("");
     options.tls = flags_.tls;
@@ -106,72 +138,39 @@ class EtcdImport {
                                     .variable = "KVCTL_ETCD_PASSWORD"};
       ASSIGN_OR_RETURN(options.password, password.Read("etcd password of " + Escape(flags_.user)));
     }
-    ASSIGN_OR_RETURN(source_, EtcdSource::Open(options));
+    ASSIGN_OR_RETURN(auto etcd, EtcdSource::Open(options));
+    etcd_ = etcd.get();
+    source_ = std::move(etcd);
     return absl::OkStatus();
   }
 
-  Status CheckDestination() {
+  Status CheckCluster() {
     ASSIGN_OR_RETURN(const auto status, admin_->Cluster(&v1::Cluster::Stub::Status, {}));
-    if (status.node().cluster_id() == source_->cluster_id()) {
-      return Error(Reason::kBadRequest, "--from-etcd names the destination cluster itself");
-    }
-    v1::ListKeyspacesRequest request;
-    request.set_name(keyspace_);
-    const auto found = admin_->Directory(&Directory::ListKeyspaces, request);
-    exists_ = ReasonOf(found.status()) != Reason::kKeyspaceNotFound;
-    if (exists_) {
-      RETURN_IF_ERROR(found.status());
-      RETURN_IF_ERROR(CheckKeyspace(found->keyspaces(0)));
-    }
-    if (result_.source_revision < revision_) return absl::OkStatus();
-    return Error(Reason::kConditionFailed,
-                 fmt::format("etcd's revision {} is not below revision {} of keyspace {}, so its "
-                             "clients would see revisions go back",
-                             result_.source_revision, revision_, keyspace_));
+    if (etcd_ == nullptr || status.node().cluster_id() != etcd_->cluster_id())
+      return absl::OkStatus();
+    return Error(Reason::kBadRequest, "--from-etcd names the destination cluster itself");
   }
 
-  Status CheckKeyspace(const v1::Keyspace& keyspace) {
-    if (keyspace.revision_origin() == 0) {
-      return Error(Reason::kBadRequest,
-                   fmt::format("keyspace {} has no revisions: import into a new keyspace, or one "
-                               "from `kvctl keyspace create --revisions`",
-                               keyspace_));
-    }
-    ASSIGN_OR_RETURN(const Timestamp now, FetchClusterTimestamp(session_));
-    revision_ = Revisions(Timestamp(keyspace.revision_origin())).Of(now);
-    client::Scanner scanner = destination_->Scan({.keys_only = true, .limit = 1});
-    if (flags_.replace || !scanner.Next()) return scanner.status();
-    return Error(Reason::kConditionFailed,
-                 fmt::format("keyspace {} is not empty: add --replace to overwrite it and to "
-                             "delete the keys that etcd does not have",
-                             keyspace_));
-  }
-
-  Status Migrate() {
-    if (!exists_) {
-      v1::CreateKeyspaceRequest create;
-      create.set_name(keyspace_);
-      create.set_revisions(true);
-      ASSIGN_OR_RETURN(const auto created, admin_->Directory(&Directory::CreateKeyspace, create));
-      if (created.keyspace().revision_origin() == 0) {
-        return Error(Reason::kVersionMismatch,
-                     fmt::format("this cluster's release has no revisions: drop the new keyspace "
-                                 "{}, and upgrade the cluster",
-                                 keyspace_));
-      }
-    }
+  Status Migrate(EtcdKeyspace& keyspace) {
+    writing_ = keyspace.is_too_low();
+    RETURN_IF_ERROR(keyspace.Prepare());
+    ASSIGN_OR_RETURN(const auto destination, client::Client::Create(options_));
     ASSIGN_OR_RETURN(const auto native_leases, client::Leases::Create(options_));
     EtcdLeases leases(*source_, *native_leases, options_, flags_.replace);
     writing_ = true;
-    ASSIGN_OR_RETURN(result_,
-                     MigrateEtcd(session_, *source_, *destination_, leases, flags_.follow));
+    ASSIGN_OR_RETURN(result_, MigrateEtcd(session_, *source_, *destination, leases,
+                                          flags_.follow ? etcd_ : nullptr));
     // A client that resumes from one of etcd's revisions must list again.
     v1::AlterKeyspaceRequest compact;
     compact.set_name(keyspace_);
     compact.set_compact(true);
     ASSIGN_OR_RETURN(const auto compacted, admin_->Directory(&Directory::AlterKeyspace, compact));
     revision_ = compacted.keyspace().compacted_revision();
-    return absl::OkStatus();
+    if (revision_ > result_.source_revision) return absl::OkStatus();
+    return Error(Reason::kConditionFailed,
+                 fmt::format("etcd's revision {} has overtaken revision {} of keyspace {}, so its "
+                             "clients would see revisions go back",
+                             result_.source_revision, revision_, keyspace_));
   }
 
   void NoteViolation(TransferProgress& progress, std::string_view text) {
@@ -180,13 +179,22 @@ class EtcdImport {
   }
 
   // The dry run. Each page is read at the present revision, so a compaction cannot interrupt it.
-  Status Survey() {
+  Status Survey(const EtcdKeyspace& keyspace) {
+    revision_ = keyspace.revision();
+    if (dry_run_ && keyspace.is_too_low()) {
+      session_.Warn(
+          fmt::format("keyspace {} would be dropped and created again, to continue above the "
+                      "source's revisions",
+                      keyspace_));
+    }
+    const bool compare = dry_run_ && keyspace.exists();
+    ASSIGN_OR_RETURN(const auto destination, client::Client::Create(options_));
     TransferProgress progress(session_);
     std::map<std::int64_t, std::uint64_t> keys_by_lease;
-    client::Scanner present = destination_->Scan({.keys_only = true});
-    bool has_row = exists_ && present.Next();
+    client::Scanner present = destination->Scan({.keys_only = true});
+    bool has_row = compare && present.Next();
     std::uint64_t extra_keys = 0;
-    RETURN_IF_ERROR(ScanEtcd(*source_, /*revision=*/0, [&](const mvccpb::KeyValue& pair) {
+    RETURN_IF_ERROR(source_->Scan(/*revision=*/0, [&](const mvccpb::KeyValue& pair) {
       for (; has_row && present.row().key <= pair.key(); has_row = present.Next()) {
         if (present.row().key != pair.key()) ++extra_keys;
       }
@@ -201,7 +209,7 @@ class EtcdImport {
     }));
     for (; has_row; has_row = present.Next()) ++extra_keys;
     progress.Clear();
-    if (exists_) RETURN_IF_ERROR(present.status());
+    if (compare) RETURN_IF_ERROR(present.status());
     if (extra_keys > 0) {
       session_.Warn(fmt::format(
           "--replace would delete {} of the keys in keyspace {}, which etcd does not have",
@@ -218,7 +226,8 @@ class EtcdImport {
       RETURN_IF_ERROR(progress.CheckInterrupt());
       ASSIGN_OR_RETURN(const auto ttl, source_->GrantedTtl(id));
       if (ttl > std::chrono::floor<std::chrono::seconds>(kLeaseTtlMax)) {
-        session_.Warn(fmt::format("the TTL of lease {:x} would be lowered to 365 days", id));
+        session_.Warn(fmt::format("the TTL of lease {:x} {} lowered to 365 days", id,
+                                  dry_run_ ? "would be" : "is"));
       }
       const std::uint64_t keys = keys_by_lease[id];
       if (keys <= kLeaseKeysAssured) continue;
@@ -268,16 +277,17 @@ class EtcdImport {
   const EtcdImportFlags& flags_;
   const bool dry_run_;
   const std::string keyspace_;
-  std::unique_ptr<EtcdSource> source_;
+  std::unique_ptr<EtcdData> source_;
+  // The source, unless that is a snapshot.
+  EtcdSource* etcd_ = nullptr;
+  Timestamp source_origin_;
   client::Admin* admin_ = nullptr;
   client::ClientOptions options_;
-  std::unique_ptr<client::Client> destination_;
-  // Whether the keyspace existed before, and its last known revision.
-  bool exists_ = false;
-  std::int64_t revision_ = kFirstRevision;
+  // The last known revision of the keyspace.
+  std::int64_t revision_ = 0;
   bool writing_ = false;
   EtcdImportResult result_;
-  // The keys and leases that a dry run has found beyond Flotilla's limits.
+  // The keys and leases that Survey() has found beyond Flotilla's limits.
   std::uint64_t violations_ = 0;
 };
 

@@ -1,4 +1,5 @@
-// `kvctl import --from-etcd` (docs/etcd-migration.md): its checks, its dry run and its report.
+// `kvctl import --from-etcd` and `--from-etcd-snapshot` (docs/etcd-migration.md): their checks, dry
+// run and report.
 #pragma once
 
 #include <optional>
@@ -10,8 +11,10 @@
 namespace flotilla::kvctl {
 
 struct EtcdImportFlags {
-  // Absent if a file is imported.
+  // At most one of these two is present.
   std::optional<std::string> endpoints;
+  std::optional<std::string> snapshot;
+  bool skip_hash_check = false;
   TlsFiles tls;
   std::string user;
   std::string password_file;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/internal/transport/grpc_world.h"
 #include "cmd/kvctl/transfer/in_parallel.h"
 #include "flotilla/v1/lease.pb.h"
 #include "shard/api/leases.h"
@@ -19,7 +20,7 @@ constexpr int kCopyRenewalsPerCall = 1'000;
 
 }  // namespace
 
-EtcdLeases::EtcdLeases(EtcdSource& source, client::Leases& destination,
+EtcdLeases::EtcdLeases(EtcdData& source, client::Leases& destination,
                        const client::ClientOptions& options, bool replace)
     : source_(source),
       destination_(destination),

@@ -15,8 +15,9 @@
 
 #include "base/mutex.h"
 #include "base/thread_pool.h"
+#include "client/internal/transport/endpoint_rotation.h"
 #include "client/leases.h"
-#include "cmd/kvctl/transfer/etcd_source.h"
+#include "cmd/kvctl/transfer/etcd_data.h"
 
 namespace flotilla::kvctl {
 
@@ -26,7 +27,7 @@ class EtcdLeases {
 
   // `source` and `destination` must outlive it. `options` are those of `destination`. With
   // `replace`, a different lease that has the id of one of etcd's may be revoked.
-  EtcdLeases(EtcdSource& source, client::Leases& destination, const client::ClientOptions& options,
+  EtcdLeases(EtcdData& source, client::Leases& destination, const client::ClientOptions& options,
              bool replace);
   ~EtcdLeases();
 
@@ -59,7 +60,7 @@ class EtcdLeases {
   bool HasCopy(std::int64_t id) const;
   Status RenewDue(MonoTime due_by);
 
-  EtcdSource& source_;
+  EtcdData& source_;
   client::Leases& destination_;
   // For the requests that client::Leases does not offer.
   client::EndpointRotation endpoints_;

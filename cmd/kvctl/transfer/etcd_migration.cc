@@ -24,11 +24,16 @@ constexpr Duration kCatchUpStall = std::chrono::seconds(2);
 
 class EtcdMigration {
  public:
-  EtcdMigration(Session& session, EtcdSource& source, client::Client& destination,
-                EtcdLeases& leases)
-      : session_(session), source_(source), leases_(leases), mirror_(source, destination, leases) {}
+  EtcdMigration(Session& session, EtcdData& source, client::Client& destination, EtcdLeases& leases,
+                EtcdSource* followed)
+      : session_(session),
+        source_(source),
+        followed_(followed),
+        leases_(leases),
+        mirror_(source, destination, leases) {}
 
-  StatusOr<EtcdImportResult> Run(bool follow) {
+  StatusOr<EtcdImportResult> Run() {
+    const bool follow = followed_ != nullptr;
     // The second signal ends the process, even if it is not of the same kind as the first.
     const std::stop_callback abort_next(signals_.token(), [] {
       std::signal(SIGINT, SIG_DFL);
@@ -131,7 +136,7 @@ class EtcdMigration {
   StatusOr<bool> ApplyNextEvents(Duration wait) {
     if (!watch_) {
       RETURN_IF_ERROR(SourceRevision().status());
-      ASSIGN_OR_RETURN(watch_, EtcdWatch::Open(source_, result_.source_revision));
+      ASSIGN_OR_RETURN(watch_, EtcdWatch::Open(*followed_, result_.source_revision));
     }
     ASSIGN_OR_RETURN(std::vector<mvccpb::Event> events, watch_->Next(wait));
     if (events.empty()) return false;
@@ -214,7 +219,8 @@ class EtcdMigration {
   }
 
   Session& session_;
-  EtcdSource& source_;
+  EtcdData& source_;
+  EtcdSource* const followed_;
   EtcdLeases& leases_;
   EtcdMirror mirror_;
   StopOnInterrupt signals_;
@@ -234,10 +240,10 @@ class EtcdMigration {
 
 }  // namespace
 
-StatusOr<EtcdImportResult> MigrateEtcd(Session& session, EtcdSource& source,
+StatusOr<EtcdImportResult> MigrateEtcd(Session& session, EtcdData& source,
                                        client::Client& destination, EtcdLeases& leases,
-                                       bool follow) {
-  auto result = EtcdMigration(session, source, destination, leases).Run(follow);
+                                       EtcdSource* followed) {
+  auto result = EtcdMigration(session, source, destination, leases, followed).Run();
   session.Progress("");
   return result;
 }

@@ -5,6 +5,7 @@
 
 #include "cmd/kvctl/cli/session.h"
 #include "cmd/kvctl/transfer/etcd_mirror.h"
+#include "cmd/kvctl/transfer/etcd_source.h"
 
 namespace flotilla::kvctl {
 
@@ -19,10 +20,11 @@ struct EtcdImportResult {
   bool source_changed = false;
 };
 
-// Copies etcd. With `follow`, it then applies etcd's changes until SIGINT or SIGTERM, catches up
-// and verifies. A signal before the first copy is complete gives CANCELLED. Main thread.
-StatusOr<EtcdImportResult> MigrateEtcd(Session& session, EtcdSource& source,
+// Copies the source. If `followed` is not null, it must be the source. Its changes are then applied
+// until SIGINT or SIGTERM, after which the import catches up and verifies. A signal before the
+// first copy is complete gives CANCELLED. Main thread.
+StatusOr<EtcdImportResult> MigrateEtcd(Session& session, EtcdData& source,
                                        client::Client& destination, EtcdLeases& leases,
-                                       bool follow);
+                                       EtcdSource* followed);
 
 }  // namespace flotilla::kvctl

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "cmd/kvctl/output/text.h"
-#include "cmd/kvctl/transfer/etcd_scan.h"
 #include "cmd/kvctl/transfer/in_parallel.h"
 #include "kv/types/limits.h"
 #include "shard/api/leases.h"
@@ -123,7 +122,7 @@ StatusOr<EtcdCounts> EtcdMirror::Merge(std::int64_t revision, const Progress& pr
     leased.push_back({pair.key(), pair.create_revision(), bytes, exists, equal});
     return absl::OkStatus();
   };
-  RETURN_IF_ERROR(ScanEtcd(source_, revision, merge_pair));
+  RETURN_IF_ERROR(source_.Scan(revision, merge_pair));
   RETURN_IF_ERROR(delete_rows_before(nullptr));
   RETURN_IF_ERROR(batcher.Flush());
   return counts;
@@ -133,15 +132,12 @@ Status EtcdMirror::CopyLeased(std::int64_t revision, std::span<const Leased> key
   std::vector<EtcdChange> puts(keys.size());
   EtcdLeases::Ids ids(keys.size());
   RETURN_IF_ERROR(InParallel(keys.size(), [&](std::size_t i) -> Status {
-    etcdserverpb::RangeRequest request;
-    request.set_key(keys[i].key);
-    request.set_revision(revision);
-    ASSIGN_OR_RETURN(etcdserverpb::RangeResponse found, source_.Range(request));
-    if (found.kvs().empty()) {
+    ASSIGN_OR_RETURN(auto found, source_.Get(keys[i].key, revision));
+    if (!found) {
       return Error(Reason::kTimestampTooOld, fmt::format("etcd no longer has {} at revision {}",
                                                          Escape(keys[i].key), revision));
     }
-    puts[i] = TakeAsPut(*found.mutable_kvs(0), keys[i].create_revision > ordered_through_);
+    puts[i] = TakeAsPut(*found, keys[i].create_revision > ordered_through_);
     ids[i] = puts[i].lease;
     return absl::OkStatus();
   }));

@@ -33,7 +33,7 @@ class EtcdMirror {
   using Progress = std::function<Status(std::uint64_t)>;
 
   // The arguments must outlive the mirror.
-  EtcdMirror(EtcdSource& source, client::Client& destination, EtcdLeases& leases)
+  EtcdMirror(EtcdData& source, client::Client& destination, EtcdLeases& leases)
       : source_(source), destination_(destination), leases_(leases) {}
 
   // Compares all keys with those of `revision`, and writes what differs. A call after an error
@@ -60,7 +60,7 @@ class EtcdMirror {
   Status CopyLeased(std::int64_t revision, std::span<const Leased> keys);
   EtcdBatcher NewBatcher();
 
-  EtcdSource& source_;
+  EtcdData& source_;
   client::Client& destination_;
   EtcdLeases& leases_;
   // The leased keys that etcd created up to this revision were created here in the same order.

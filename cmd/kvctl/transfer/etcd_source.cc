@@ -10,6 +10,7 @@
 #include "base/address.h"
 #include "base/check.h"
 #include "base/text_input.h"
+#include "cmd/kvctl/transfer/etcd_scan.h"
 
 namespace flotilla::kvctl {
 namespace {
@@ -176,6 +177,20 @@ StatusOr<std::int64_t> EtcdSource::Revision() {
 
 StatusOr<etcdserverpb::RangeResponse> EtcdSource::Range(const etcdserverpb::RangeRequest& request) {
   return Call<etcdserverpb::RangeResponse>("KV/Range", request);
+}
+
+Status EtcdSource::Scan(std::int64_t revision, const Visitor& visit) {
+  return ScanEtcd(*this, revision, visit);
+}
+
+StatusOr<std::optional<mvccpb::KeyValue>> EtcdSource::Get(const std::string& key,
+                                                          std::int64_t revision) {
+  etcdserverpb::RangeRequest request;
+  request.set_key(key);
+  request.set_revision(revision);
+  ASSIGN_OR_RETURN(etcdserverpb::RangeResponse found, Range(request));
+  if (found.kvs().empty()) return std::nullopt;
+  return std::move(*found.mutable_kvs(0));
 }
 
 StatusOr<std::vector<std::int64_t>> EtcdSource::LeaseIds() {

@@ -18,6 +18,7 @@
 #include "base/mutex.h"
 #include "client/internal/transport/endpoint_rotation.h"
 #include "client/internal/transport/grpc_world.h"
+#include "cmd/kvctl/transfer/etcd_data.h"
 #include "etcd/server.pb.h"
 
 namespace flotilla::kvctl {
@@ -32,7 +33,7 @@ struct EtcdEndpoint {
   std::shared_ptr<grpc::Channel> channel;
 };
 
-class EtcdSource {
+class EtcdSource final : public EtcdData {
  public:
   struct Options {
     // Separated by commas. Each may start with http:// or https://.
@@ -49,13 +50,16 @@ class EtcdSource {
 
   // 0 before the first response.
   std::uint64_t cluster_id() const { return cluster_id_; }
-  // The present revision, by a linearizable read.
-  StatusOr<std::int64_t> Revision();
   StatusOr<etcdserverpb::RangeResponse> Range(const etcdserverpb::RangeRequest& request);
-  // The leases that one member knows, in ascending order.
-  StatusOr<std::vector<std::int64_t>> LeaseIds();
-  // 0 if the lease has ended.
-  StatusOr<std::chrono::seconds> GrantedTtl(std::int64_t lease);
+
+  // A linearizable read.
+  StatusOr<std::int64_t> Revision() override;
+  Status Scan(std::int64_t revision, const Visitor& visit) override;
+  StatusOr<std::optional<mvccpb::KeyValue>> Get(const std::string& key,
+                                                std::int64_t revision) override;
+  // The leases that one member knows.
+  StatusOr<std::vector<std::int64_t>> LeaseIds() override;
+  StatusOr<std::chrono::seconds> GrantedTtl(std::int64_t lease) override;
 
  private:
   friend class EtcdWatch;

@@ -233,6 +233,11 @@ StatusOr<CreateKeyspaceCall> Decode(const v1::CreateKeyspaceRequest& request,
     if (!request.has_retention())
       spec.retention = std::max(spec.retention, kRevisionsRetentionDefault);
   }
+  call.revision_min = request.min_revision();
+  if (call.revision_min < 0 || (call.revision_min > 0 && !spec.revision_origin)) {
+    return Error(Reason::kBadRequest,
+                 "min_revision must not be negative, and needs a keyspace with revisions");
+  }
   return call;
 }
 
