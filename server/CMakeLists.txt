@@ -9,11 +9,12 @@ find_package(nlohmann_json 3.9 REQUIRED)
 target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)
 
 file(GLOB etcd_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} etcd/api/*.cc)
-flotilla_library(flotilla_etcd_api PRECOMPILED node SOURCES ${etcd_sources} DEPS flotilla_kvd_api flotilla_etcd_proto)
+flotilla_library(flotilla_etcd_api PRECOMPILED node SOURCES ${etcd_sources}
+  DEPS flotilla_kvd_api flotilla_etcd_proto flotilla_etcd_snapshot)
 
 find_library(FLOTILLA_MICROHTTPD microhttpd REQUIRED)
-# libmicrohttpd hands out client certificates only through the TLS library that it uses.
-find_library(FLOTILLA_GNUTLS gnutls REQUIRED)
+find_library(FLOTILLA_NGHTTP2 nghttp2 REQUIRED)
+find_library(FLOTILLA_YAML yaml-cpp REQUIRED)
 
 add_subdirectory(console)
 add_subdirectory(health)
@@ -26,7 +27,8 @@ flotilla_library(flotilla_kvd_lib PRECOMPILED node
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
     flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}
-    ZLIB::ZLIB ${FLOTILLA_GNUTLS} flotilla_console_assets flotilla_etcd_api flotilla_health
+    ZLIB::ZLIB OpenSSL::SSL ${FLOTILLA_NGHTTP2} ${FLOTILLA_YAML}
+    flotilla_console_assets flotilla_etcd_api flotilla_health
     nlohmann_json::nlohmann_json)
 
 target_compile_definitions(flotilla_kvd_lib PUBLIC FLOTILLA_VERSION="${PROJECT_VERSION}")

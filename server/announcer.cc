@@ -31,8 +31,9 @@ std::string DevBanner(const Config& config) {
   }
   const char* const scheme = config.tls.enabled() ? "https" : "http";
   std::string more;
-  if (!config.etcd.listen.empty()) more += fmt::format("  etcd     {}\n", config.etcd.listen);
-  if (config.diagnostics.console && !console::Assets().empty())
+  for (const EtcdAddress& one : config.etcd.listen)
+    more += fmt::format("  etcd     {}\n", one.address);
+  if (config.diagnostics.console && !config.http_listen.empty() && !console::Assets().empty())
     more += fmt::format("  Console  {}://{}/\n", scheme, config.http_listen);
   return fmt::format(
       "Flotilla is ready: a one-node cluster for development.\n"

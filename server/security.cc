@@ -30,14 +30,14 @@ class AuditFormatter final : public spdlog::formatter {
 
 // The lines go straight to the queue, so --log-level does not hide them.
 auth::AuditLog::Write AuditWriter(const std::shared_ptr<LogQueue>& file,
-                                  const Security::World& world) {
+                                  const Security::World& world, bool etcd_rules) {
   if (file != nullptr) {
     file->set_formatter(std::make_unique<AuditFormatter>());
     return [file](const std::string& line, bool important) {
       file->log({"", important ? spdlog::level::critical : spdlog::level::info, line});
     };
   }
-  if (world.tls == nullptr) return [](const std::string&, bool) {};
+  if (!world.tls->enabled() && !etcd_rules) return [](const std::string&, bool) {};
   return [log = world.log](const std::string& line, bool) {
     log->log({"", spdlog::level::info, "audit " + line});
   };
@@ -47,14 +47,19 @@ auth::AuditLog::Write AuditWriter(const std::shared_ptr<LogQueue>& file,
 
 Security::Security(const Config& config, World world)
     : world_(std::move(world)),
+      admits_without_certificate_(config.tls.enabled() && !config.tls.requires_certificate),
+      plaintext_only_for_peers_(config.tls.peers == PeerTls::kOff),
       audit_path_(config.access.audit_log),
       audit_file_(audit_path_.empty() ? nullptr : std::make_shared<LogQueue>()),
-      audit_(world_.clock, AuditWriter(audit_file_, world_)),
-      control_({.tls = world_.tls != nullptr && config.tls.mode == TlsMode::kRequire,
+      audit_(world_.clock, AuditWriter(audit_file_, world_, config.access.etcd_rules)),
+      control_({.tls = config.tls.required(),
                 .staleness_max = config.access.staleness,
                 .limits = {.requests_per_second = config.access.requests_per_second,
                            .streams = config.access.streams,
-                           .transactions = config.access.transactions}},
+                           .transactions = config.access.transactions},
+                .etcd_rules = config.access.etcd_rules,
+                .certificates_name_users = config.tls.certificates_name_users,
+                .token_lifetime = config.access.token_lifetime},
                {.executor = world_.executor,
                 .clock = world_.clock,
                 .audit = &audit_,
@@ -68,7 +73,8 @@ Status Security::OpenAuditLog() {
 }
 
 CallGate Security::gate() {
-  return {&control_, std::bind_front(&PendingConnections::OnAuthenticated, &pending_)};
+  return {&control_, std::bind_front(&PendingConnections::OnAuthenticated, &pending_),
+          plaintext_only_for_peers_};
 }
 
 void Security::OnConnection(int descriptor) {
@@ -87,10 +93,8 @@ grpc::Status Security::AdmitPeer(const grpc::CallbackServerContext& context) {
   return admitted;
 }
 
-auth::Credentials Security::CredentialsOf(const HttpServer::Request& request) const {
-  auth::Credentials credentials{.address = request.address, .tls = request.tls};
-  if (request.tls) credentials.common_name = world_.tls->CommonNameOfClient(request.chain);
-  return credentials;
+auth::Credentials Security::CredentialsOf(const HttpServer::Request& request) {
+  return {request.client.address, request.client.tls, request.client.certificate_name};
 }
 
 Status Security::AdmitHttp(const HttpServer::Request& request) {

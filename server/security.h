@@ -13,7 +13,7 @@
 #include "server/config/config.h"
 #include "server/net/http_server.h"
 #include "server/net/pending_connections.h"
-#include "server/net/server_tls.h"
+#include "server/node_tls.h"
 #include "server/v1/grpc/call_gate.h"
 
 namespace flotilla {
@@ -25,8 +25,7 @@ class Security {
     Executor* executor = nullptr;
     const Clock* clock = nullptr;
     Node* node = nullptr;
-    // Null without TLS.
-    ServerTls* tls = nullptr;
+    const NodeTls* tls = nullptr;
     // The output of the node's log.
     std::shared_ptr<LogQueue> log;
   };
@@ -39,15 +38,19 @@ class Security {
   auth::Passwords& passwords() { return passwords_; }
   CallGate gate();
 
-  // Any thread may call these five.
+  // Any thread may call the rest.
+  // Whether clients use TLS, but need neither a certificate nor a user.
+  bool AdmitsAnonymousTls() { return admits_without_certificate_ && !control_.policy()->enabled(); }
   void OnAuthenticated(const std::string& address) { pending_.OnAuthenticated(address); }
   void OnConnection(int descriptor);
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
-  auth::Credentials CredentialsOf(const HttpServer::Request& request) const;
+  static auth::Credentials CredentialsOf(const HttpServer::Request& request);
   Status AdmitHttp(const HttpServer::Request& request);
 
  private:
   const World world_;
+  const bool admits_without_certificate_;
+  const bool plaintext_only_for_peers_;
   const std::string audit_path_;
   // Null without --audit-log.
   const std::shared_ptr<LogQueue> audit_file_;

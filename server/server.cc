@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <grpcpp/grpcpp.h>
 #include <rocksdb/env.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <future>
@@ -18,12 +19,11 @@
 #include "flotilla/v1/diagnostics.grpc.pb.h"
 #include "node/node.h"
 #include "raft/transport/grpc_transport.h"
-#include "server/config/node_certificates.h"
 #include "server/config/node_options.h"
 #include "server/config/start_checks.h"
 #include "server/console/console.h"
-#include "server/etcd/api/identity.h"
 #include "server/etcd/net/endpoint.h"
+#include "server/etcd_options.h"
 #include "server/host/descriptors.h"
 #include "server/host/host_files.h"
 #include "server/host/host_limits.h"
@@ -32,6 +32,7 @@
 #include "server/incoming/standard_services.h"
 #include "server/metrics/metrics.h"
 #include "server/net/goaway.h"
+#include "server/net/listening_sockets.h"
 #include "server/net/ports.h"
 #include "server/security.h"
 #include "server/v1/grpc/auth_service.h"
@@ -54,20 +55,6 @@ namespace {
 constexpr char kSlowDiskPage[] = "the disk is slow or does not respond\n";
 constexpr auto kHealthPeriod = std::chrono::milliseconds(250);
 constexpr int kDescriptorsFew = 16'384;
-
-bool IsLoopback(std::string_view address) {
-  return address.starts_with("127.") || address.starts_with("[::1]") ||
-         address.starts_with("localhost:");
-}
-
-std::string EtcdClientUrl(const Config& config) {
-  std::string address = config.etcd.advertise.empty() ? config.etcd.listen : config.etcd.advertise;
-  if (IsWildcardAddress(address)) {
-    address.replace(0, address.rfind(':'), config.advertise, 0, config.advertise.rfind(':'));
-  }
-  return (config.tls.enabled() && config.tls.mode != TlsMode::kAllow ? "https://" : "http://") +
-         address;
-}
 
 void LogLimits(spdlog::logger& logger, const HostLimits& host, std::uint32_t threads,
                const NodeOptions& options) {
@@ -98,7 +85,7 @@ struct Server::Parts {
   std::unique_ptr<RealExecutor> executor;
   std::unique_ptr<Strand> health;
   std::unique_ptr<HostWatch> host_watch;
-  std::unique_ptr<ServerTls> tls;
+  std::unique_ptr<NodeTls> tls;
   std::unique_ptr<raft::GrpcTransport> transport;
   std::unique_ptr<Node> node;
   std::unique_ptr<Security> security;
@@ -146,6 +133,8 @@ std::optional<std::string> Server::MemoryWarning(const Config& config) {
 
 StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std::string& version,
                                                 UniqueFunction<void(Status)> on_fatal) {
+  config.tls.protocol.ExportToGrpc();
+  umask(umask(S_IRWXG | S_IRWXO) | UmaskFor(config.data_dir));
   auto parts = std::make_unique<Parts>();
   parts->config = config;
   parts->logger = MakeLogger("kvd", config.log.format, spdlog::level::from_str(config.log.level),
@@ -192,7 +181,8 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   // If they shared the memory of local reads, nodes that read from each other would wait for each
   // other.
   world.forwarded_reads = std::bind_front(&ResponseMemory::Admit, parts->NewResponseMemory(host));
-  if (!config.etcd.listen.empty()) world.announced[etcd::kClientUrlLabel] = EtcdClientUrl(config);
+  if (!config.etcd.listen.empty())
+    world.announced[etcd::kClientUrlLabel] = EtcdClientUrls(config).front();
   world.verify = {.interval = config.verify.interval, .bytes_per_second = config.verify.rate};
   world.open_store = [executor = world.executor, backup_key](const archive::S3Location& location) {
     return storage::OpenKeyedS3Store(location, backup_key, executor);
@@ -208,10 +198,15 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
                                                                     .log = all.log_queue});
   RETURN_IF_ERROR(all.security->OpenAuditLog());
   if (all.security->control().policy()->enabled() &&
-      (!all.tls || config.tls.mode != TlsMode::kRequire)) {
+      !all.security->control().CheckMayEnable().ok()) {
     all.logger->error(
         "authentication is on, but this node accepts plaintext, so a client could impersonate a "
         "node: restart it with --tls-dir and without --tls-mode");
+  }
+  if (all.security->AdmitsAnonymousTls()) {
+    all.logger->warn(
+        "TLS is on, but clients need neither a certificate nor a user, so any client has full "
+        "access: add --tls-client-auth require, or turn authentication on");
   }
   all.host_watch.reset(
       new HostWatch{.ballast = {config.data_dir, config.storage.disk_reserve, all.logger},
@@ -224,38 +219,34 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   RETURN_IF_ERROR(all.StartHttp());
   all.node->Start(std::move(on_fatal));
   all.security->control().Start();
+  all.tls->Start(*all.executor);
   all.collector->Start();
   all.host_watch->CheckBallast();
   all.host_watch->CheckMemory();
   all.WatchHealth();
-  all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen, config.http_listen);
+  all.logger->info("listening on {} (gRPC) and {} (HTTP)", config.listen,
+                   config.http_listen.empty() ? "no address" : config.http_listen);
   if (all.etcd) {
     all.etcd->Start();
-    all.logger->info("serving the etcd API on {}, as {}", config.etcd.listen,
-                     EtcdClientUrl(config));
+    all.logger->info("serving the etcd API on {}, as {}", config.etcd.listen.front().address,
+                     EtcdClientUrls(config).front());
   }
   return server;
 }
 
 StatusOr<raft::PeerSecurity> Server::Parts::LoadTls() {
-  ASSIGN_OR_RETURN(const std::shared_ptr<Tls> certificates, OpenNodeCertificates(config));
-  if (!IsLoopback(config.listen) && !config.dev &&
-      (!certificates || config.tls.mode != TlsMode::kRequire)) {
+  ASSIGN_OR_RETURN(tls, NodeTls::Open(config, &clock, logger));
+  if (!IsLoopback(config.listen) && !config.dev && !config.tls.required()) {
     logger->warn(
         "{} accepts plaintext from other machines, which can read the traffic and act as nodes; "
         "see --tls-dir and --tls-mode",
         config.listen);
   }
-  raft::PeerSecurity peers;
-  if (!certificates) return peers;
-  ASSIGN_OR_RETURN(tls, ServerTls::Start({config.tls.node_name, config.advertise}, certificates,
-                                         &clock, logger));
+  raft::PeerSecurity peers = tls->ToPeers();
+  if (!tls->enabled()) return peers;
   peers.admit = [this](const grpc::CallbackServerContext& context) {
     return security->AdmitPeer(context);
   };
-  if (config.tls.mode != TlsMode::kAllow) {
-    peers.credentials = std::bind_front(&Tls::CredentialsFor, certificates);
-  }
   return peers;
 }
 
@@ -296,8 +287,8 @@ void Server::Parts::MakeServices(const std::string& version, const HostLimits& h
   services[v1::Locks::service_full_name()] = MakeLockService(leases);
   services[v1::Auth::service_full_name()] =
       MakeAuthService({.default_timeout = config.request_timeout,
-                       .tls_required = tls && config.tls.mode == TlsMode::kRequire,
-                       .node_name = config.tls.node_name},
+                       .tls_required = config.tls.required(),
+                       .node_names = config.tls.node_name},
                       node.get(), &security->control(), &security->passwords(), gate);
 }
 
@@ -317,7 +308,7 @@ Status Server::Parts::Listen(const std::string& version, const HostLimits& host)
   builder.RegisterService(bounded.get());
   builder.RegisterCallbackGenericService(standard.get());
   Status plaintext;
-  if (tls && config.tls.mode == TlsMode::kRequire) {
+  if (config.tls.required()) {
     plaintext = Error(Reason::kUnreachable,
                       config.advertise + " needs TLS, and the connection is plaintext");
   }
@@ -326,19 +317,20 @@ Status Server::Parts::Listen(const std::string& version, const HostLimits& host)
     accept_direct = std::bind_front(&raft::GrpcTransport::AcceptDirect, transport.get());
   }
   ports = std::make_unique<Ports>(
-      Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext)},
-      Ports::World{
-          .executor = executor.get(),
-          .clock = &clock,
-          .tls = tls.get(),
-          .logger = logger,
-          .on_connection =
-              [this](int descriptor) {
-                security->OnConnection(descriptor);
-                reader->arriving().AddConnection(descriptor);
-              },
-          .accept_direct = std::move(accept_direct),
-          .on_certificate = [this] { return etcd ? etcd->UsePublishedCertificate() : Status(); }});
+      Ports::Options{config.listen, config.http_listen, ToGrpc(plaintext),
+                     /*serves_plaintext_http=*/config.tls.mode != TlsMode::kRequire},
+      Ports::World{.executor = executor.get(),
+                   .clock = &clock,
+                   .grpc_tls = tls->for_grpc_port(),
+                   .http_tls = tls->for_clients(),
+                   .peer_tls = tls->for_named_peers(),
+                   .logger = logger,
+                   .on_connection =
+                       [this](int descriptor) {
+                         security->OnConnection(descriptor);
+                         reader->arriving().AddConnection(descriptor);
+                       },
+                   .accept_direct = std::move(accept_direct)});
   RETURN_IF_ERROR(ports->OpenGrpc(builder));
   grpc = builder.BuildAndStart();
   if (!grpc)
@@ -356,7 +348,8 @@ void Server::Parts::MakeDiagnostics() {
       .requests = &metrics,
       .disk = {config.data_dir, config.storage.disk_reserve},
       .vacuum_hold = config.vacuum.hold,
-      .certificate_expiry = [this] { return tls ? tls->expiry() : 0; }});
+      .certificate_expiry = [this] { return tls->expiry(); },
+      .admits_anonymous_tls = [this] { return security->AdmitsAnonymousTls(); }});
   services[v1::Diagnostics::service_full_name()] =
       MakeDiagnosticsService({.node = node.get(),
                               .collector = collector.get(),
@@ -367,17 +360,14 @@ void Server::Parts::MakeDiagnostics() {
 
 std::string Server::Parts::RenderMetrics(const NodeInfo& info) {
   return MetricsPage::Render(metrics, info, {config.data_dir, config.storage.disk_reserve},
-                             &lasting, log_queue->dropped(), tls ? tls->expiry() : 0);
+                             &lasting, log_queue->dropped(), tls->expiry());
 }
 
 Status Server::Parts::OpenEtcd(const HostLimits& host) {
-  const bool requires_tls = tls && config.tls.mode == TlsMode::kRequire;
-  if (!requires_tls && !IsLoopback(config.etcd.listen)) {
-    logger->warn(
-        "{} serves the etcd API to other machines in plaintext and without authentication; see "
-        "--tls-dir",
-        config.etcd.listen);
-  }
+  etcd::Endpoint::Options options = ToEtcdOptions(config, *logger);
+  options.frontend.lanes = LanesFor(ThreadsFor(config, host));
+  options.frontend.memory_bytes = host.memory_bytes;
+  options.frontend.memory_pressure = Pressure();
   const etcd::Frontend::World frontend{
       .executor = executor.get(),
       .node = node.get(),
@@ -387,21 +377,15 @@ Status Server::Parts::OpenEtcd(const HostLimits& host) {
       .passwords = &security->passwords(),
       .on_authenticated = std::bind_front(&Security::OnAuthenticated, security.get())};
   etcd = std::make_unique<etcd::Endpoint>(
-      etcd::Endpoint::Options{.address = config.etcd.listen,
-                              .requires_tls = requires_tls,
-                              .frontend = {.keyspace = config.etcd.keyspace,
-                                           .timeout = config.request_timeout,
-                                           .calls_max = config.requests_max,
-                                           .lanes = LanesFor(ThreadsFor(config, host)),
-                                           .memory_bytes = host.memory_bytes,
-                                           .memory_pressure = Pressure()}},
+      std::move(options),
       etcd::Endpoint::World{
           .frontend = frontend,
           .clock = &clock,
-          .tls = tls.get(),
+          .tls = tls->for_clients(),
           .logger = logger,
           .on_connection = std::bind_front(&Security::OnConnection, security.get()),
-          .healthy = [this] { return Ready() && node->Health().replicas_work; }});
+          .healthy = [this] { return Ready() && node->Health().replicas_work; },
+          .disk = {config.data_dir, config.storage.disk_reserve}});
   return etcd->Open();
 }
 
@@ -429,17 +413,7 @@ Status Server::Parts::StartHttp() {
     return page;
   };
   pages.metrics = [this] {
-    auto promise = std::make_shared<std::promise<NodeInfo>>();
-    std::future<NodeInfo> info = promise->get_future();
-    node->Info([promise](NodeInfo got) { promise->set_value(std::move(got)); });
-    if (info.wait_for(std::chrono::seconds(2)) != std::future_status::ready) {
-      return HttpServer::Page{.code = 503,
-                              .body =
-                                  "the node did not report its metrics within 2 s: it is "
-                                  "overloaded, or its disk is slow\n"};
-    }
-    return HttpServer::Page{.type = "text/plain; version=0.0.4; charset=utf-8",
-                            .body = RenderMetrics(info.get())};
+    return MetricsPage::Serve(*node, std::bind_front(&Parts::RenderMetrics, this));
   };
   pages.strands = [this] {
     HttpServer::Page page;
@@ -449,16 +423,15 @@ Status Server::Parts::StartHttp() {
     return page;
   };
   if (config.diagnostics.console) {
-    const console::Console console(
-        {.values = config.diagnostics.console_values,
-         .loopback = IsLoopback(config.http_listen),
-         .timeout = config.request_timeout},
-        {.clock = &clock,
-         .node = node.get(),
-         .collector = collector.get(),
-         .access = &security->control(),
-         .passwords = &security->passwords(),
-         .credentials_of = std::bind_front(&Security::CredentialsOf, security.get())});
+    const console::Console console({.values = config.diagnostics.console_values,
+                                    .loopback = IsLoopback(config.http_listen),
+                                    .timeout = config.request_timeout},
+                                   {.clock = &clock,
+                                    .node = node.get(),
+                                    .collector = collector.get(),
+                                    .access = &security->control(),
+                                    .passwords = &security->passwords(),
+                                    .credentials_of = Security::CredentialsOf});
     pages.other = std::bind_front(&console::Console::Serve, console);
   }
   return ports->ServeHttp(std::move(pages));
@@ -514,7 +487,7 @@ void Server::Stop() {
     if (parts.etcd) parts.etcd->Stop();
     parts.ports->Stop();
     ShutDownWithin(*parts.grpc,
-                   DisconnectClients(*parts.grpc, parts.config.listen, *parts.executor));
+                   DisconnectClients(*parts.grpc, {parts.config.listen}, *parts.executor));
   }
   if (parts.ports) parts.ports->Stop();
   parts.transport->Stop();
@@ -529,6 +502,7 @@ void Server::Stop() {
   parts.node = nullptr;
   parts.security = nullptr;
   parts.transport = nullptr;
+  parts.tls = nullptr;
   parts.health = nullptr;
   parts.host_watch = nullptr;
   parts.logger->info("stopped");

@@ -23,6 +23,7 @@ Status NotAuthenticated(std::string_view message) {
 // A new node replays the directory's log, and a restarted one may have lost its end. Both can thus
 // see authentication off although it is on. A copy in which it is on is safe, as it goes stale.
 bool CanTrustAtStart(const AccessControl::Options& options, const DirectoryImage& copy) {
+  if (options.etcd_rules) return false;
   if (!options.tls) return true;
   if (copy.shards().empty()) return false;
   return (copy.access() != nullptr && copy.access()->enabled()) ||
@@ -81,16 +82,36 @@ std::shared_ptr<const Policy> AccessControl::policy() {
   return policy_;
 }
 
+Status AccessControl::CheckMayEnable() const {
+  if (options_.tls || options_.etcd_rules) return absl::OkStatus();
+  return Error(Reason::kBadRequest,
+               "this node accepts plaintext, so a client could impersonate a node: restart all "
+               "nodes with --tls-mode require first, or accept that with --auth-rules etcd");
+}
+
+Caller::Identity AccessControl::IdentityOfToken(const std::string& token, bool extend) {
+  const std::shared_ptr<const Policy> current = policy();
+  std::chrono::microseconds now = world_.clock->WallNow();
+  if (extend) {
+    const MutexLock lock(mutex_);
+    if (extensions_.Covers(token, world_.clock->Now())) now = std::chrono::microseconds::min();
+  }
+  const auto user = VerifyToken(*current, token, now);
+  if (!user.ok()) return {.refusal = user.status()};
+  if (extend) {
+    const MutexLock lock(mutex_);
+    extensions_.Extend(token, world_.clock->Now(), options_.token_lifetime);
+  }
+  return {.user = (*user)->name(), .salt = (*user)->password().salt()};
+}
+
 std::shared_ptr<Caller> AccessControl::Identify(Credentials credentials, std::string_view action) {
   Caller::Identity identity;
-  if (!credentials.tls) {
+  if (!AcceptsCredentials(credentials.tls)) {
     identity.refusal = NotAuthenticated("this needs credentials, which are accepted only over TLS");
   } else if (credentials.token) {
-    const std::shared_ptr<const Policy> current = policy();
-    const auto user = VerifyToken(*current, *credentials.token, world_.clock->WallNow());
-    identity.refusal = user.status();
-    if (user.ok()) identity = {.user = (*user)->name(), .salt = (*user)->password().salt()};
-  } else if (!credentials.common_name.empty()) {
+    identity = IdentityOfToken(*credentials.token, credentials.extends_token);
+  } else if (!credentials.common_name.empty() && options_.certificates_name_users) {
     identity.user = std::move(credentials.common_name);
   } else {
     identity.refusal = NotAuthenticated("this needs a client certificate, or a user and password");

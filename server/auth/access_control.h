@@ -16,6 +16,7 @@
 #include "server/auth/audit_log.h"
 #include "server/auth/caller.h"
 #include "server/auth/keyed_buckets.h"
+#include "server/auth/token_extensions.h"
 #include "shard/directory/image.h"
 
 namespace flotilla::auth {
@@ -29,6 +30,12 @@ class AccessControl {
     Duration staleness_max = std::chrono::seconds(1);
     // For users other than `root` that have none of their own.
     Limits limits = {};
+    // As in etcd, credentials are accepted without TLS, and a node serves nobody after its start
+    // until it has reached the directory's leader.
+    bool etcd_rules = false;
+    bool certificates_name_users = true;
+    // See Credentials::extends_token.
+    Duration token_lifetime = std::chrono::hours(1);
   };
   // The pointers outlive this object. The functions are those of Node.
   struct World {
@@ -39,6 +46,11 @@ class AccessControl {
     std::function<void(MonoTime, UniqueFunction<void(Status)>)> refresh;
   };
   AccessControl(const Options& options, World world);
+
+  const Options& options() const { return options_; }
+  bool AcceptsCredentials(bool tls) const { return tls || options_.etcd_rules; }
+  // BAD_REQUEST unless authentication may be turned on through this node.
+  Status CheckMayEnable() const;
 
   // Begins to confirm the policy. Call it once the node has started.
   void Start();
@@ -67,6 +79,7 @@ class AccessControl {
   const Clock& clock() const { return *world_.clock; }
 
  private:
+  Caller::Identity IdentityOfToken(const std::string& token, bool extend);
   void Follow() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool Stale() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::shared_ptr<const Account> AccountOf(const std::string& name)
@@ -88,6 +101,7 @@ class AccessControl {
   std::map<std::string, std::shared_ptr<const Account>> accounts_ ABSL_GUARDED_BY(mutex_);
   std::map<std::string, std::shared_ptr<Usage>> usage_ ABSL_GUARDED_BY(mutex_);
   KeyedBuckets anonymous_ ABSL_GUARDED_BY(mutex_){{.per_second = 50, .burst = 500}};
+  TokenExtensions extensions_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::weak_ptr<Caller>> streams_ ABSL_GUARDED_BY(mutex_);
   // How many of `streams_`, from its front, were reviewed under this policy.
   std::size_t reviewed_ ABSL_GUARDED_BY(mutex_) = 0;

@@ -26,6 +26,7 @@ void RemoveSecrets(AuditJson& root) {
   if (!root.is_object()) return;
   root.erase("password");
   root.erase("current_password");
+  root.erase("hashedPassword");
   const auto location = root.find("location");
   if (location == root.end()) return;
   // A user may have put credentials into the query or before the host.

@@ -25,9 +25,11 @@ struct Credentials {
   // HOST:PORT of the client.
   std::string address = {};
   bool tls = false;
-  // The common name of the client certificate, which the handshake has verified.
+  // The name in the client certificate, which the handshake has verified.
   std::string common_name = {};
   std::optional<std::string> token = {};
+  // Each use of the token makes it valid for another lifetime on this node.
+  bool extends_token = false;
 };
 
 // What the current policy says about a caller.

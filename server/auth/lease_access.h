@@ -16,7 +16,14 @@ inline std::string LeaseOwnerOf(const Permit& permit) {
 
 inline LeaseCaller LeaseCallerOf(const Permit& permit, MonoTime deadline) {
   LeaseCaller caller{.deadline = deadline};
-  if (!permit.rights().admin()) caller.owner = LeaseOwnerOf(permit);
+  if (permit.rights().admin()) return caller;
+  caller.owner = LeaseOwnerOf(permit);
+  caller.may_delete = [permit](std::string_view keyspace, std::string_view key) {
+    if (permit.rights().Keys(keyspace, Permission::kWrite).Contains(key)) return absl::OkStatus();
+    // The message must not name a key that the caller cannot read.
+    return permit.Deny("revoke this lease, which needs write permission on all its keys", keyspace,
+                       key, "write");
+  };
   return caller;
 }
 

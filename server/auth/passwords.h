@@ -7,6 +7,7 @@
 #include <atomic>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -33,7 +34,8 @@ class Passwords {
   // Gives a token, UNAUTHENTICATED or LIMIT_EXCEEDED, and records the outcome in the audit log.
   using LoggedIn = UniqueFunction<void(StatusOr<std::string>)>;
   void Login(Attempt attempt, LoggedIn done);
-  // Hashes a new password for a caller at `address`. BAD_REQUEST, LIMIT_EXCEEDED.
+  // Hashes a new password for a caller at `address`. BAD_REQUEST, LIMIT_EXCEEDED. The caller
+  // checks that it is long enough.
   void Hash(std::string password, const std::string& address,
             UniqueFunction<void(StatusOr<internal::PasswordHash>)> done);
   // Queued and later work fails quickly with NODE_STOPPING.
@@ -45,12 +47,17 @@ class Passwords {
   // Holds a place in the queue, or returns LIMIT_EXCEEDED.
   StatusOr<Slot> Enqueue(const std::string& address);
   Status CheckThrottle(const Attempt& attempt);
+  bool Matches(const internal::StoredUser& user, const std::string& password);
   StatusOr<std::string> Verify(const Attempt& attempt);
   void Finish(const Attempt& attempt, StatusOr<std::string> token, LoggedIn done);
 
   AccessControl* const control_;
   const Duration token_lifetime_;
   std::atomic<bool> stopping_{false};
+  // Keyed digests of the passwords that were right, so that many clients of one user need only one
+  // slow hash. Only the strand uses them, behind the throttle.
+  const std::string digest_key_;
+  std::set<std::string> verified_;
 
   Mutex mutex_;
   KeyedBuckets host_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 2, .burst = 50}};

@@ -76,19 +76,24 @@ bool PasswordMatches(const internal::PasswordHash& stored, std::string_view pass
   return hash && SecretsEqual(*hash, stored.hash());
 }
 
+std::string Sign(std::string_view key, std::string message) {
+  std::string signature(kSecretBytes, 0);
+  CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()), OctetsOf(message),
+             message.size(), OctetsOf(signature), nullptr) != nullptr);
+  return signature;
+}
+
 std::string IssueToken(const Policy& policy, const internal::StoredUser& user,
                        std::chrono::microseconds expiry) {
   const std::string claim = fmt::format("{}:{}:", user.name(), expiry.count());
-  std::string message = claim + user.password().salt();
-  std::string signature(kSecretBytes, 0);
-  CHECK(HMAC(EVP_sha256(), policy.token_key().data(), static_cast<int>(policy.token_key().size()),
-             OctetsOf(message), message.size(), OctetsOf(signature), nullptr) != nullptr);
-  return claim + absl::WebSafeBase64Escape(signature);
+  return claim +
+         absl::WebSafeBase64Escape(Sign(policy.token_key(), claim + user.password().salt()));
 }
 
 StatusOr<const internal::StoredUser*> VerifyToken(const Policy& policy, std::string_view token,
                                                   std::chrono::microseconds now) {
-  const std::size_t colon = token.find(':');
+  // The user's name may have colons too.
+  const std::size_t colon = token.substr(0, token.rfind(':')).rfind(':');
   const internal::StoredUser* const user = FindUser(policy, token.substr(0, colon));
   std::int64_t expiry = 0;
   if (colon != std::string_view::npos) {

@@ -20,6 +20,9 @@ StatusOr<internal::PasswordHash> HashPassword(std::string_view password);
 // It takes as long if `stored` is empty, so that the time does not tell which users exist.
 bool PasswordMatches(const internal::PasswordHash& stored, std::string_view password);
 
+// HMAC-SHA-256.
+std::string Sign(std::string_view key, std::string message);
+
 // The token is "USER:EXPIRY:SIGNATURE". Times are wall clock readings.
 std::string IssueToken(const Policy& policy, const internal::StoredUser& user,
                        std::chrono::microseconds expiry);

@@ -195,6 +195,7 @@ class Loader {
     // Without the file's values, complaints about missing ones would hide the real cause.
     if (file_unread_) return config;
     Check(config);
+    CheckEtcd(config);
     CheckTls(config);
     CheckAccess(config);
     if (dev_) {
@@ -286,17 +287,56 @@ class Loader {
             "must differ from --log-file");
   }
 
+  void CheckEtcd(const Config& config) {
+    const EtcdConfig& etcd = config.etcd;
+    std::set<std::string> used{config.listen, config.http_listen};
+    for (const auto& [name, addresses] : {std::pair("etcd-listen", &etcd.listen),
+                                          std::pair("etcd-metrics-listen", &etcd.metrics_listen)}) {
+      for (const EtcdAddress& one : *addresses) {
+        Require(used.insert(one.address).second, {name},
+                fmt::format("`{}` is already used by --listen or --http-listen, or is given twice: "
+                            "choose another port",
+                            one.address));
+        Require(one.scheme != "https" || config.tls.enabled(), {name},
+                "https needs certificates: set --tls-dir to their directory");
+      }
+    }
+    for (const char* const name : {"etcd-advertise", "etcd-metrics-listen"}) {
+      Require(TrimSpace(values_[name].text).empty() || !etcd.listen.empty(), {name, "etcd-listen"},
+              "has no effect without --etcd-listen");
+    }
+    Require(std::ranges::none_of(etcd.advertise, IsWildcardAddress, &EtcdAddress::address),
+            {"etcd-advertise"},
+            "means all interfaces: give the address at which clients reach this node");
+    Require(etcd.request_max >= (1 << 10) && etcd.request_max <= (32 << 20), {"etcd-request-max"},
+            "must be between 1KiB and 32MiB");
+    Require(etcd.txn_operations_max <= 100'000, {"etcd-txn-ops-max"}, "must be at most 100000");
+    Require(etcd.progress_interval >= std::chrono::milliseconds(100), {"etcd-progress-interval"},
+            "must be at least 100ms");
+  }
+
   void CheckTls(const Config& config) {
     Require(!config.tls.node_name.empty(), {"tls-node-name"}, "must not be empty");
     // Any of these options implies TLS, so the node must not fall back to plaintext.
-    for (const char* const name : {"tls-dir", "tls-ca", "tls-cert", "tls-key", "tls-mode"}) {
-      const Value& value = values_[name];
-      const bool flag = value.source.starts_with("--");
-      const bool asks =
-          flag || value.text != (std::string_view(name) == "tls-mode" ? "require" : "");
-      Require(config.tls.enabled() || !asks, {name},
+    const TlsConfig& tls = config.tls;
+    const bool enabled = tls.enabled() || (tls.has_peer_files() && tls.peers == PeerTls::kOnly);
+    for (const ConfigOption& option : options_) {
+      const Value& value = values_[option.name];
+      // These only restrict what TLS admits.
+      const bool restricts = option.name == "tls-node-name" || option.name == "tls-client-users" ||
+                             option.name == "tls-min-version" || option.name == "tls-ciphers";
+      if (!option.name.starts_with("tls-") || restricts) continue;
+      const bool asks = value.text != option.fallback ||
+                        (value.source == "--" + option.name && option.name != "tls-client-auth");
+      Require(enabled || !asks, {option.name.c_str()},
               "no certificates are given: set --tls-dir to their directory");
     }
+    Require(tls.mode == TlsMode::kRequire ||
+                (!tls.requires_certificate && tls.peers == PeerTls::kShared),
+            {"tls-mode", "tls-client-auth", "tls-peers"},
+            "admits plaintext, so it conflicts with --tls-client-auth require and --tls-peers");
+    Require(tls.peers != PeerTls::kOff || !tls.has_peer_files(), {"tls-peers"},
+            "off conflicts with certificates for peers: remove one of the two");
     // The check needs a valid address.
     if (!mistakes_.empty()) return;
     const Status opened = OpenNodeCertificates(config).status();
@@ -308,18 +348,14 @@ class Loader {
     using std::chrono::milliseconds;
     Require(!config.data_dir.empty(), {"data-dir"}, "is empty: give the path of a directory");
     Require(
+        !HoldsEtcdData(config.data_dir), {"data-dir"},
+        fmt::format("`{}` holds the data of etcd, which Flotilla does not open, and nothing was "
+                    "changed: move it away, start the node with an empty directory, and run "
+                    "`kvctl import --from-etcd-snapshot` on a snapshot or on its member/snap/db",
+                    config.data_dir));
+    Require(
         config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
         fmt::format("`{}` is already used by --listen: choose another port", config.http_listen));
-    const EtcdConfig& etcd = config.etcd;
-    Require(
-        etcd.listen.empty() || (etcd.listen != config.listen && etcd.listen != config.http_listen),
-        {"etcd-listen"},
-        fmt::format("`{}` is already used by --listen or --http-listen: choose another port",
-                    etcd.listen));
-    Require(etcd.advertise.empty() || !etcd.listen.empty(), {"etcd-advertise", "etcd-listen"},
-            "has no effect without --etcd-listen");
-    Require(!IsWildcardAddress(etcd.advertise), {"etcd-advertise"},
-            "means all interfaces: give the address at which clients reach this node");
     const char* const dialled =
         TrimSpace(values_["advertise"].text).empty() ? "listen" : "advertise";
     Require(!IsWildcardAddress(config.advertise), {dialled},
@@ -429,7 +465,7 @@ void ReportUnknown(const std::vector<std::string>& arguments, Loader& loader) {
 
 ConfigResult LoadConfig(const std::vector<std::string>& arguments,
                         const std::map<std::string, std::string>& environment,
-                        const std::string& version) {
+                        const std::string& version, const OptionPresets& presets) {
   ConfigResult result;
   Loader loader;
   CLI::App app;
@@ -481,8 +517,10 @@ ConfigResult LoadConfig(const std::vector<std::string>& arguments,
   }
   ReportUnknown(app.remaining(), loader);
   if (dev) loader.UseDevDefaults();
+  for (const OptionValue& one : presets.defaults) loader.Set(one.name, one.text, one.source);
   if (!file.empty()) loader.ReadFile(file);
   loader.ReadEnvironment(environment);
+  for (const OptionValue& one : presets.given) loader.Set(one.name, one.text, one.source);
   if (arguments.empty() && file.empty() && loader.Unconfigured()) {
     result.mistakes.emplace_back(kGettingStarted);
     return result;

@@ -13,6 +13,8 @@
 #include "base/clock.h"
 #include "base/logger.h"
 #include "base/status.h"
+#include "base/tls.h"
+#include "server/net/tls_protocol.h"
 
 namespace flotilla {
 
@@ -58,15 +60,42 @@ enum class TlsMode : std::uint8_t {
   kRequire,  // It uses only TLS.
 };
 
+// How nodes connect to each other, and so whom --listen admits.
+enum class PeerTls : std::uint8_t {
+  kShared,  // With TLS. Clients use the same port, with their own authorities.
+  kOnly,    // With TLS. The port admits only the certificates of nodes.
+  kOff,     // In plaintext, which serves only nodes. Clients use TLS.
+};
+
 struct TlsConfig {
   std::string dir;
   std::string ca;
   std::string cert;
   std::string key;
+  std::string crl;
+  // These two are as for CertificateNames.
   std::string node_name;
+  std::string client_names;
   TlsMode mode = TlsMode::kRequire;
+  bool requires_certificate = false;
+  bool certificates_name_users = true;
+  TlsProtocol protocol;
+  // An empty one is the same as for clients.
+  std::string peer_ca;
+  std::string peer_cert;
+  std::string peer_key;
+  std::string peer_crl;
+  PeerTls peers = PeerTls::kShared;
 
+  // Whether there are certificates for clients.
   bool enabled() const { return !(dir.empty() && ca.empty() && cert.empty() && key.empty()); }
+  bool has_peer_files() const {
+    return !(peer_ca.empty() && peer_cert.empty() && peer_key.empty() && peer_crl.empty());
+  }
+  // Whether --listen refuses plaintext, so that nobody can pose as a node.
+  bool required() const {
+    return (enabled() || has_peer_files()) && mode == TlsMode::kRequire && peers != PeerTls::kOff;
+  }
 };
 
 struct AccessConfig {
@@ -78,6 +107,8 @@ struct AccessConfig {
   std::uint32_t streams = 0;
   std::uint32_t transactions = 0;
   std::uint32_t unauthenticated_connections = 0;
+  // --auth-rules etcd.
+  bool etcd_rules = false;
 };
 
 struct DiagnosticsConfig {
@@ -89,11 +120,27 @@ struct DiagnosticsConfig {
   std::vector<std::string> warnings;
 };
 
+struct EtcdAddress {
+  std::string address;
+  // "http" or "https". Without one, the address follows the node's TLS options.
+  std::string scheme = {};
+};
+
 struct EtcdConfig {
   // Empty if the node does not serve the etcd API.
-  std::string listen;
-  std::string advertise;
+  std::vector<EtcdAddress> listen;
+  std::vector<EtcdAddress> advertise;
+  std::vector<EtcdAddress> metrics_listen;
   std::string keyspace;
+  std::string name;
+  std::string version;
+  bool json = true;
+  std::string cors;
+  std::string hosts;
+  std::uint64_t request_max = 0;
+  std::uint32_t txn_operations_max = 0;
+  Duration retention{};
+  Duration progress_interval{};
 };
 
 struct LoggingConfig {
@@ -108,8 +155,8 @@ struct Config {
   std::string data_dir;
   // All addresses are normalized by base/address.h: "host:port" or "[v6]:port".
   std::string listen;
-  std::string http_listen;
-  std::string advertise;  // derived from `listen` when not given
+  std::string http_listen;  // empty: off
+  std::string advertise;    // derived from `listen` when not given
   std::vector<std::string> join;
   std::uint32_t bootstrap_expect = 0;
   bool promote_joined = true;
@@ -148,10 +195,25 @@ struct ConfigResult {
   std::string text;
 };
 
+struct OptionValue {
+  std::string name;
+  std::string text;
+  // For messages.
+  std::string source;
+};
+
+// Values from another command line than kvd's own.
+struct OptionPresets {
+  // The file and the variables override these.
+  std::vector<OptionValue> defaults = {};
+  // Only flags override these.
+  std::vector<OptionValue> given = {};
+};
+
 // `environment`: the FLOTILLA_* variables, by name. Without --join, this reads the data directory
 // to see whether the node is already a member.
 ConfigResult LoadConfig(const std::vector<std::string>& arguments,
                         const std::map<std::string, std::string>& environment,
-                        const std::string& version);
+                        const std::string& version, const OptionPresets& presets = {});
 
 }  // namespace flotilla

@@ -11,84 +11,21 @@
 
 #include "base/address.h"
 #include "base/text_input.h"
-#include "base/units.h"
-#include "shard/directory/edits.h"
+#include "server/config/assigners.h"
+#include "server/config/option_topics.h"
 
 namespace flotilla {
 namespace {
 
-using Assign = std::function<Status(Config&, const std::string&)>;
-
-std::string Keyword(const std::string& text) { return ToLowerAscii(TrimSpace(text)); }
-
-template <class Field>
-Field& FieldOf(Config& config, Field Config::* field) {
-  return config.*field;
-}
-
-template <class Section, class Field>
-Field& FieldOf(Config& config, Section Config::* section, Field Section::* field) {
-  return (config.*section).*field;
-}
-
-template <class... Members>
-Assign Text(Members... path) {
-  return [path...](Config& config, const std::string& text) {
-    FieldOf(config, path...) = text;
-    return absl::OkStatus();
-  };
-}
-
-template <class... Members>
-Assign Size(Members... path) {
-  return [path...](Config& config, const std::string& text) -> Status {
-    ASSIGN_OR_RETURN(FieldOf(config, path...), ParseSize(text));
-    return absl::OkStatus();
-  };
-}
-
-template <class... Members>
-Assign SizeOrAuto(Members... path) {
-  return [path...](Config& config, const std::string& text) -> Status {
-    FieldOf(config, path...) = std::nullopt;
-    return text == "auto" ? absl::OkStatus() : Size(path...)(config, text);
-  };
-}
-
-template <class... Members>
-Assign Time(Members... path) {
-  return [path...](Config& config, const std::string& text) -> Status {
-    ASSIGN_OR_RETURN(FieldOf(config, path...), ParseDuration(text));
-    return absl::OkStatus();
-  };
-}
-
-template <class... Members>
-Assign Number(Members... path) {
-  return [path...](Config& config, const std::string& text) -> Status {
-    ASSIGN_OR_RETURN(const std::uint64_t number, ParseUnsigned(text));
-    if (number > UINT32_MAX) {
-      return Error(
-          Reason::kBadRequest,
-          fmt::format("`{}` is too large: write a whole number up to {}", text, UINT32_MAX));
-    }
-    FieldOf(config, path...) = static_cast<std::uint32_t>(number);
-    return absl::OkStatus();
-  };
-}
-
-template <class... Members>
-Assign Switch(Members... path) {
-  return [path...](Config& config, const std::string& text) -> Status {
-    const std::string word = Keyword(text);
-    const bool on = word == "true" || word == "yes" || word == "on" || word == "1";
-    if (!on && word != "false" && word != "no" && word != "off" && word != "0") {
-      return Error(Reason::kBadRequest, fmt::format("`{}` is neither true nor false", text));
-    }
-    FieldOf(config, path...) = on;
-    return absl::OkStatus();
-  };
-}
+using assigners::Assign;
+using assigners::Choice;
+using assigners::Keyword;
+using assigners::Number;
+using assigners::Size;
+using assigners::SizeOrAuto;
+using assigners::Switch;
+using assigners::Text;
+using assigners::Time;
 
 Assign ListenAddress(std::string Config::* field) {
   return [field](Config& config, const std::string& text) -> Status {
@@ -185,21 +122,14 @@ Status CheckLogPath(const std::string& text) {
 template <class... Members>
 Assign LogPath(Members... path) {
   return [path...](Config& config, const std::string& text) {
-    FieldOf(config, path...) = text;
+    assigners::FieldOf(config, path...) = text;
     return CheckLogPath(text);
   };
 }
 
-Status AssignTlsMode(Config& config, const std::string& text) {
-  for (const auto& [word, mode] :
-       {std::pair("allow", TlsMode::kAllow), std::pair("prefer", TlsMode::kPrefer),
-        std::pair("require", TlsMode::kRequire)}) {
-    if (Keyword(text) != word) continue;
-    config.tls.mode = mode;
-    return absl::OkStatus();
-  }
-  return Error(Reason::kBadRequest,
-               fmt::format("`{}` is not a TLS mode: use allow, prefer or require", text));
+Status AssignHttpListen(Config& config, const std::string& text) {
+  config.http_listen.clear();
+  return Keyword(text) == "off" ? Status() : ListenAddress(&Config::http_listen)(config, text);
 }
 
 std::vector<ConfigOption> NodeTopic() {
@@ -212,48 +142,12 @@ std::vector<ConfigOption> NodeTopic() {
        "Address to listen on for gRPC, from clients and from other nodes.",
        ListenAddress(&Config::listen)},
       {"http-listen", "HOST:PORT", "127.0.0.1:7201",
-       "Address to serve the web console, /healthz, /readyz and /metrics on.",
-       ListenAddress(&Config::http_listen)},
+       "Address to serve the web console, /healthz, /readyz and /metrics on, or off.",
+       AssignHttpListen},
       {"advertise", "HOST:PORT", "",
        "Address at which clients and other nodes reach this node. Defaults to --listen, so set it "
        "if that covers all interfaces.",
        AssignAdvertise},
-  };
-}
-
-// etcd's own flags take URLs, so the message says what differs.
-Assign EtcdAddress(std::string EtcdConfig::* field, decltype(&ParseAddress) parse) {
-  return [field, parse](Config& config, const std::string& text) -> Status {
-    if (TrimSpace(text).empty()) return absl::OkStatus();
-    if (text.find("://") != std::string::npos) {
-      return Error(Reason::kBadRequest,
-                   fmt::format("`{}` is a URL: write HOST:PORT; --tls-dir turns on https", text));
-    }
-    ASSIGN_OR_RETURN(config.etcd.*field, parse(text));
-    return absl::OkStatus();
-  };
-}
-
-Status AssignEtcdKeyspace(Config& config, const std::string& text) {
-  config.etcd.keyspace = TrimSpace(text);
-  if (config.etcd.keyspace != "default") return CheckKeyspaceName(config.etcd.keyspace);
-  return Error(Reason::kBadRequest, "the keyspace `default` has no revisions: name another");
-}
-
-std::vector<ConfigOption> EtcdTopic() {
-  return {
-      {"etcd-listen", "HOST:PORT", "",
-       "Also serve etcd's v3 API on this address, as gRPC and as JSON, with the node's TLS "
-       "settings and the cluster's users.",
-       EtcdAddress(&EtcdConfig::listen, ParseListenAddress)},
-      {"etcd-advertise", "HOST:PORT", "",
-       "This node's address in etcd's member list. Defaults to --etcd-listen or, if that covers "
-       "all interfaces, to its port on the host of --advertise.",
-       EtcdAddress(&EtcdConfig::advertise, ParseAddress)},
-      {"etcd-keyspace", "NAME", "etcd",
-       "The keyspace that the etcd API serves. It is created on first use. Give all nodes the same "
-       "name.",
-       AssignEtcdKeyspace},
   };
 }
 
@@ -269,30 +163,6 @@ std::vector<ConfigOption> ConsoleTopic() {
   };
 }
 
-std::vector<ConfigOption> TlsTopic() {
-  return {
-      {"tls-dir", "PATH", "",
-       "Use TLS with ca.crt, node.crt and node.key of this directory, as `kvctl cert create` makes "
-       "them. The files are read again when they change.",
-       Text(&Config::tls, &TlsConfig::dir)},
-      {"tls-ca", "PATH", "", "The certificate authorities to trust, in place of ca.crt.",
-       Text(&Config::tls, &TlsConfig::ca)},
-      {"tls-cert", "PATH", "",
-       "The node's certificate and any intermediate ones, in place of node.crt.",
-       Text(&Config::tls, &TlsConfig::cert)},
-      {"tls-key", "PATH", "", "The key of that certificate, in place of node.key.",
-       Text(&Config::tls, &TlsConfig::key)},
-      {"tls-node-name", "NAME", "node",
-       "The common name of the nodes' certificates. Any holder of such a certificate can act as a "
-       "node.",
-       Text(&Config::tls, &TlsConfig::node_name)},
-      {"tls-mode", "MODE", "require",
-       "With certificates, require uses only TLS. To move a running cluster to TLS, allow and then "
-       "prefer accept plaintext too; allow still connects to other nodes in plaintext.",
-       AssignTlsMode},
-  };
-}
-
 std::vector<ConfigOption> AccessTopic() {
   return {
       {"audit-log", "PATH", "",
@@ -304,8 +174,14 @@ std::vector<ConfigOption> AccessTopic() {
        "the start.",
        Text(&Config::access, &AccessConfig::backup_key_file)},
       {"token-lifetime", "DURATION", "1h",
-       "How long the token of a login is valid. From 1s to 30 days.",
+       "How long the token of a login is valid; in the etcd API, after its last use. From 1s to "
+       "30 days.",
        Time(&Config::access, &AccessConfig::token_lifetime)},
+      {"auth-rules", "RULES", "strict",
+       "strict, or etcd for etcd's weaker rules: authentication works without TLS, and while it is "
+       "off, any client of the etcd API may manage users. Set it alike on all nodes.",
+       Choice<bool>({{"strict", false}, {"etcd", true}}, "a set of rules: use strict or etcd",
+                    &Config::access, &AccessConfig::etcd_rules)},
       {"auth-staleness", "DURATION", "1s",
        "With authentication on, refuse reads and writes if the users and roles on this node may be "
        "older than this. At least 500ms, or 0 for no bound.",

@@ -1,17 +1,20 @@
-// What a node demands of its own certificate files, at its start and at every reload.
+// Opens the certificates that the options name, and checks that other nodes would accept them.
 #pragma once
 
 #include <memory>
 
-#include "base/status.h"
 #include "base/tls.h"
 #include "server/config/config.h"
 
 namespace flotilla {
 
-// Null if the configuration names no TLS file. BAD_REQUEST unless other nodes with the same
-// authorities would accept the certificate, both as a server's at the advertised address and as a
-// node's client certificate.
-StatusOr<std::shared_ptr<Tls>> OpenNodeCertificates(const Config& config);
+// Each is null if that side uses no TLS. They are the same object if they have the same files.
+struct NodeCertificates {
+  std::shared_ptr<Tls> clients;
+  std::shared_ptr<Tls> peers;
+};
+
+// BAD_REQUEST says which file is wrong, and why. The checks also hold for each reload.
+StatusOr<NodeCertificates> OpenNodeCertificates(const Config& config);
 
 }  // namespace flotilla

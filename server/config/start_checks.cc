@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <rocksdb/file_system.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cstdint>
@@ -57,6 +58,19 @@ bool HoldsMember(const std::string& directory) {
   return reason == Reason::kDataDamaged || reason == Reason::kVersionMismatch;
 }
 
+bool HoldsEtcdData(const std::string& directory) {
+  return !directory.empty() && (access((directory + "/member").c_str(), F_OK) == 0 ||
+                                access((directory + "/snap/db").c_str(), F_OK) == 0);
+}
+
+mode_t UmaskFor(const std::string& directory) {
+  constexpr mode_t kOthers = S_IRWXG | S_IRWXO;
+  struct stat identity{};
+  if (stat((directory + "/IDENTITY").c_str(), &identity) != 0) return kOthers;
+  return ((identity.st_mode & S_IRGRP) == 0 ? S_IRWXG : 0) |
+         ((identity.st_mode & S_IROTH) == 0 ? S_IRWXO : 0);
+}
+
 Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
   if (ReadStoredCluster(files, config.data_dir) == StoredCluster::kOther) {
     return Error(Reason::kBadRequest,
@@ -68,9 +82,10 @@ Status CheckDevStart(rocksdb::FileSystem& files, const Config& config) {
   // The node binds its ports after it has created the data directory. Trying them first avoids
   // leaving a new directory behind in the user's working directory.
   RETURN_IF_ERROR(CheckPortIsFree(config.listen));
-  if (!config.etcd.listen.empty())
-    RETURN_IF_ERROR(CheckPortIsFree(config.etcd.listen, "--etcd-listen"));
-  return CheckPortIsFree(config.http_listen);
+  for (const EtcdAddress& one : config.etcd.listen) {
+    RETURN_IF_ERROR(CheckPortIsFree(one.address, "--etcd-listen"));
+  }
+  return config.http_listen.empty() ? Status() : CheckPortIsFree(config.http_listen);
 }
 
 std::optional<std::string> IgnoredBootstrapWarning(rocksdb::FileSystem& files,

@@ -4,6 +4,8 @@
 // They ignore files that cannot be read, because Node::Open() reports those with the remedy.
 #pragma once
 
+#include <sys/types.h>
+
 #include <optional>
 #include <string>
 
@@ -19,6 +21,13 @@ namespace flotilla {
 // Returns whether the data directory belongs to a member of a cluster, which needs neither --join
 // nor --bootstrap-expect. A corrupt or newer IDENTITY file counts, so that Node::Open() reports it.
 bool HoldsMember(const std::string& directory);
+
+// Whether it is a data directory of etcd, or the folder `member` of one.
+bool HoldsEtcdData(const std::string& directory);
+
+// The umask for the node's files. Those of a new data directory are private. In an existing one,
+// they are no more open than its IDENTITY file.
+mode_t UmaskFor(const std::string& directory);
 
 // For `kvd --dev`. Returns BAD_REQUEST if the data directory belongs to a cluster that has had
 // other nodes, which would learn the loopback address of this one, or if a port is not available.

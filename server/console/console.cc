@@ -80,7 +80,7 @@ std::optional<HttpServer::Page> Console::Serve(const HttpServer::Request& reques
 
 StatusOr<std::string> Console::Call(std::string_view action,
                                     const HttpServer::Request& request) const {
-  if (options_.loopback && !request.tls && !IsLiteralHost(request.host)) {
+  if (options_.loopback && !request.client.tls && !IsLiteralHost(request.host)) {
     return Error(Reason::kPermissionDenied,
                  "this console listens on loopback: open it as localhost or by its IP address, and "
                  "make a proxy send that as the Host header");
@@ -90,7 +90,7 @@ StatusOr<std::string> Console::Call(std::string_view action,
   if (logs_in) {
     const std::optional<auth::Authorization> given =
         auth::ParseAuthorization(request.authorization);
-    if (!request.tls || !given || given->token)
+    if (!request.client.tls || !given || given->token)
       return Error(Reason::kBadRequest, "a login needs TLS, a user and a password");
   }
   if (logs_in || world_.access->enforced())

@@ -129,6 +129,21 @@ void CheckCertificates(Examination& exam) {
                .command = "kvctl cert create --help"});
 }
 
+void CheckAnonymousTls(Examination& exam) {
+  std::vector<std::string> evidence;
+  for (const v1::MemberSnapshot& member : exam.snapshot().members()) {
+    if (!member.report().admits_anonymous_tls()) continue;
+    evidence.push_back(exam.NameOf(member.node().node_id()) +
+                       " admits clients without a certificate");
+  }
+  exam.Report({.rule = "anonymous_access",
+               .summary = "TLS is on, but any client has full access",
+               .evidence = std::move(evidence),
+               .advice = "Restart the nodes with --tls-client-auth require, or create users and "
+                         "turn authentication on.",
+               .command = "kvctl auth enable --help"});
+}
+
 }  // namespace
 
 void CheckHosts(Examination& exam) {
@@ -138,6 +153,7 @@ void CheckHosts(Examination& exam) {
   }
   CheckClocks(exam);
   CheckCertificates(exam);
+  CheckAnonymousTls(exam);
 }
 
 }  // namespace flotilla::diagnostics

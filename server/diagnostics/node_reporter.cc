@@ -80,6 +80,7 @@ internal::InspectionResponse NodeReporter::Report(
   report.set_disk_free_bytes(disk_free_bytes_);
   report.set_disk_reserve_bytes(world_.disk.reserve_bytes);
   report.set_certificate_expiry_seconds(world_.certificate_expiry());
+  report.set_admits_anonymous_tls(world_.admits_anonymous_tls());
   report.set_lost_writes(info.lost_writes.writes);
   report.set_vacuum_hold_seconds(InSeconds(world_.vacuum_hold));
   for (const Problem& problem : info.health.problems)

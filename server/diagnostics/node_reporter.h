@@ -27,6 +27,7 @@ class NodeReporter {
     Duration vacuum_hold = {};
     // In seconds since the Unix epoch, or 0.
     std::function<std::int64_t()> certificate_expiry;
+    std::function<bool()> admits_anonymous_tls = [] { return false; };
   };
   NodeReporter(World world, Strand* strand)
       : world_(std::move(world)),

@@ -1,7 +1,5 @@
 #include "server/metrics/metrics.h"
 
-#include <prometheus/metric_family.h>
-#include <prometheus/text_serializer.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -9,55 +7,18 @@
 #include <array>
 #include <filesystem>
 #include <fstream>
-#include <limits>
+#include <future>
+#include <span>
 #include <sstream>
 #include <system_error>
 #include <utility>
 #include <vector>
 
 #include "base/timestamp.h"
+#include "server/metrics/families.h"
 
 namespace flotilla {
 namespace {
-
-using prometheus::ClientMetric;
-using prometheus::MetricFamily;
-using prometheus::MetricType;
-using MetricLabels = std::vector<ClientMetric::Label>;
-
-class Families {
- public:
-  void Gauge(const std::string& name, const std::string& help, double value,
-             MetricLabels labels = {}) {
-    Add(name, help, MetricType::Gauge, std::move(labels)).gauge.value = value;
-  }
-  void Counter(const std::string& name, const std::string& help, double value,
-               MetricLabels labels = {}) {
-    Add(name, help, MetricType::Counter, std::move(labels)).counter.value = value;
-  }
-  ClientMetric& Histogram(const std::string& name, const std::string& help, MetricLabels labels) {
-    return Add(name, help, MetricType::Histogram, std::move(labels));
-  }
-  std::string Text() const { return prometheus::TextSerializer().Serialize(families_); }
-
- private:
-  ClientMetric& Add(const std::string& name, const std::string& help, MetricType type,
-                    MetricLabels labels) {
-    MetricFamily* family = nullptr;
-    for (MetricFamily& one : families_) {
-      if (one.name == name) family = &one;
-    }
-    if (family == nullptr) {
-      families_.push_back({name, help, type, {}});
-      family = &families_.back();
-    }
-    ClientMetric& metric = family->metric.emplace_back();
-    metric.label = std::move(labels);
-    return metric;
-  }
-
-  std::vector<MetricFamily> families_;
-};
 
 void AddBackups(Families& out, const NodeInfo& node) {
   BackupLag latest;
@@ -232,21 +193,6 @@ void AddGroup(Families& out, const GroupInfo& group) {
   }
 }
 
-void AddSyncLatency(Families& out, const raft::LogStats& log) {
-  ClientMetric::Histogram& histogram =
-      out.Histogram("flotilla_log_sync_duration_seconds",
-                    "Latency of the syncs of the write-ahead log", {})
-          .histogram;
-  for (std::size_t bucket = 0; bucket < log.sync_latency_counts.size(); ++bucket) {
-    histogram.sample_count += log.sync_latency_counts[bucket];
-    histogram.bucket.push_back(
-        {histogram.sample_count, bucket < raft::kSyncLatencyBounds.size()
-                                     ? InSeconds(raft::kSyncLatencyBounds[bucket])
-                                     : std::numeric_limits<double>::infinity()});
-  }
-  histogram.sample_sum = InSeconds(log.sync_time_total);
-}
-
 void AddVersions(Families& out, const NodeInfo& node) {
   out.Gauge("flotilla_build_info", "Always 1; the label names the release of the binary", 1,
             {{"version", node.binary_version}});
@@ -379,6 +325,40 @@ void AddDisk(Families& out, const DataDisk& disk) {
 
 }  // namespace
 
+void AddSyncLatency(Families& out, const std::string& name, const raft::LogStats& log) {
+  std::vector<double> bounds;
+  bounds.reserve(raft::kSyncLatencyBounds.size());
+  for (const Duration bound : raft::kSyncLatencyBounds) bounds.push_back(InSeconds(bound));
+  out.Histogram(name, "Latency of the syncs of the write-ahead log", bounds,
+                log.sync_latency_counts, InSeconds(log.sync_time_total));
+}
+
+void AddProcess(Families& out) {
+  const MetricsPage::Process process = MetricsPage::ReadProcess();
+  out.Counter("process_cpu_seconds_total", "CPU time of this process", process.cpu_seconds);
+  out.Gauge("process_resident_memory_bytes", "Resident memory of this process",
+            static_cast<double>(process.resident_bytes));
+  // Once: what the system makes of it moves a little with the clock.
+  static const double start_seconds = StartSeconds();
+  out.Gauge("process_start_time_seconds",
+            "Start time of the process, in seconds since the Unix epoch", start_seconds);
+  AddDescriptors(out);
+}
+
+HttpServer::Page MetricsPage::Serve(Node& node,
+                                    const std::function<std::string(const NodeInfo&)>& render) {
+  auto promise = std::make_shared<std::promise<NodeInfo>>();
+  std::future<NodeInfo> info = promise->get_future();
+  node.Info([promise](NodeInfo got) { promise->set_value(std::move(got)); });
+  if (info.wait_for(std::chrono::seconds(2)) != std::future_status::ready) {
+    return {.code = 503,
+            .body =
+                "the node did not report its metrics within 2 s: it is overloaded, or its disk is "
+                "slow\n"};
+  }
+  return {.type = "text/plain; version=0.0.4; charset=utf-8", .body = render(info.get())};
+}
+
 MetricsPage::Process MetricsPage::ReadProcess() {
   Process process;
   rusage usage{};
@@ -412,20 +392,10 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
                   "Requests by method and result, including those on streams",
                   static_cast<double>(count), std::move(labels));
     }
-    ClientMetric::Histogram& histogram =
-        out.Histogram("flotilla_request_duration_seconds",
-                      "Time from the arrival of a request to its response", method)
-            .histogram;
-    std::uint64_t cumulative = 0;
-    for (std::size_t bucket = 0; bucket <= RequestMetrics::kBounds.size(); ++bucket) {
-      cumulative += one.buckets[bucket].load();
-      const double bound = bucket < RequestMetrics::kBounds.size()
-                               ? RequestMetrics::kBounds[bucket]
-                               : std::numeric_limits<double>::infinity();
-      histogram.bucket.push_back({cumulative, bound});
-    }
-    histogram.sample_count = cumulative;
-    histogram.sample_sum = static_cast<double>(one.nanoseconds.load()) / 1e9;
+    const std::vector<std::uint64_t> counts(one.buckets.begin(), one.buckets.end());
+    out.Histogram("flotilla_request_duration_seconds",
+                  "Time from the arrival of a request to its response", RequestMetrics::kBounds,
+                  counts, static_cast<double>(one.nanoseconds.load()) / 1e9, method);
   }
   for (const Reason reason : kAllReasons) {
     out.Counter("flotilla_errors_total", "Failed requests by error reason",
@@ -456,7 +426,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
       "Asynchronous writes lost in a failover and saved on this node (see `kvctl lost-writes`)",
       static_cast<double>(node.lost_writes.writes));
   AddBackups(out, node);
-  AddSyncLatency(out, node.log);
+  AddSyncLatency(out, "flotilla_log_sync_duration_seconds", node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines dropped because the output blocked or failed",
               static_cast<double>(dropped_log_lines));
@@ -478,15 +448,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
             [](const GroupInfo* a, const GroupInfo* b) { return a->group < b->group; });
   shown.resize(std::min(shown.size(), kGroupsShown));
   for (const GroupInfo* group : shown) AddGroup(out, *group);
-  const Process process = ReadProcess();
-  out.Counter("process_cpu_seconds_total", "CPU time of this process", process.cpu_seconds);
-  out.Gauge("process_resident_memory_bytes", "Resident memory of this process",
-            static_cast<double>(process.resident_bytes));
-  // Once: what the system makes of it moves a little with the clock.
-  static const double start_seconds = StartSeconds();
-  out.Gauge("process_start_time_seconds",
-            "Start time of the process, in seconds since the Unix epoch", start_seconds);
-  AddDescriptors(out);
+  AddProcess(out);
   return out.Text();
 }
 

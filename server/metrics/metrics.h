@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 
 #include "base/clock.h"
@@ -12,6 +13,7 @@
 #include "node/node.h"
 #include "server/metrics/lasting_counts.h"
 #include "server/metrics/request_metrics.h"
+#include "server/net/http_server.h"
 
 namespace flotilla {
 
@@ -45,6 +47,10 @@ class MetricsPage {
     std::uint64_t resident_bytes = 0;
   };
   static Process ReadProcess();
+
+  // Blocks until the node has described itself, for 2 s at most.
+  static HttpServer::Page Serve(Node& node,
+                                const std::function<std::string(const NodeInfo&)>& render);
 
   // Nothing is said of a disk without a directory. `lasting`: of the pages before; null: this is
   // the first.

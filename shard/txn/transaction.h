@@ -182,7 +182,7 @@ class TransactionImpl final : public Transaction,
   bool found_proposed_ = false;        // some of it may come to nothing
   std::size_t keys_committing_ = 0;    // and those that the commit looks at
   std::size_t keys_checked_ = 0;
-  WriteBuffer writes_;
+  WriteBuffer writes_{options_.unlimited_writes};
   ReadSet reads_;
 };
 

@@ -8,6 +8,7 @@
 #include "base/planted.h"
 #include "node/feed/watch_range.h"
 #include "server/etcd/api/errors.h"
+#include "shard/directory/roster.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -72,9 +73,8 @@ Task<StatusOr<Keyspace>> Backend::OpenKeyspace(MonoTime deadline) {
 }
 
 Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
-  KeyspaceSpec spec{.name = keyspace_name_,
-                    .retention = kRevisionsRetentionDefault,
-                    .revision_origin = Timestamp()};
+  KeyspaceSpec spec{
+      .name = keyspace_name_, .retention = settings_->retention, .revision_origin = Timestamp()};
   if (const auto image = client().image();
       const KeyspaceDescriptor* const model = image->FindDefault()) {
     spec.replicas = std::max(spec.replicas, model->replicas);
@@ -174,9 +174,31 @@ Task<GatewayAnswer> Backend::Write(kv::CommandView command,
   co_return answer;
 }
 
+Task<Status> Backend::EditDirectory(
+    std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit) {
+  // An edit that refuses, or changes nothing, is not checked against the log.
+  CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(Deadline()));
+  const DirectoryAnswer answer = co_await AwaitCallback<DirectoryAnswer>([&](auto done) {
+    node_->ChangeDirectory(ChangeAccessCall{std::move(edit)}, Deadline(), std::move(done));
+  });
+  co_return answer.status;
+}
+
+void Backend::FollowRoster() {
+  const std::shared_ptr<const DirectoryImage> image = client().image();
+  if (image->roster() == roster_) return;
+  roster_ = image->roster();
+  const internal::RosterEntry* const own = FindRosterEntry(*image, node_->gateway().self());
+  alias_ = own == nullptr ? 0 : own->alias();
+  raised_alarms_ = 0;
+  for (const internal::RosterAlarm& alarm : RosterOf(*image).alarms()) {
+    if (alarm.kind() <= pb::AlarmType_MAX) raised_alarms_ |= 1U << alarm.kind();
+  }
+}
+
 void Backend::FillHeader(std::int64_t revision, pb::ResponseHeader& header) const {
   header.set_cluster_id(node_->cluster_id().value());
-  header.set_member_id(node_->gateway().self().value());
+  header.set_member_id(alias_ != 0 ? alias_ : node_->gateway().self().value());
   header.set_revision(revision);
   header.set_raft_term(kReportedTerm);
 }

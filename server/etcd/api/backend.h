@@ -11,11 +11,13 @@
 #include <utility>
 
 #include "base/mutex.h"
+#include "base/random.h"
 #include "base/revisions.h"
 #include "base/task.h"
 #include "etcd/server.pb.h"
 #include "kv/format/command.h"
 #include "node/node.h"
+#include "server/etcd/api/settings.h"
 #include "shard/local/local_client.h"
 #include "shard/local/session_writer.h"
 
@@ -51,16 +53,20 @@ struct KnownTime {
 class Backend {
  public:
   // The pointers outlive all tasks. `timeout` bounds each step of a call.
-  Backend(std::string keyspace_name, Duration timeout, Node* node, KnownTime* known, Strand* strand,
-          std::uint64_t seed)
+  Backend(std::string keyspace_name, Duration timeout, const Settings* settings, Node* node,
+          KnownTime* known, Strand* strand, std::uint64_t seed)
       : keyspace_name_(std::move(keyspace_name)),
         timeout_(timeout),
+        settings_(settings),
         node_(node),
         known_(known),
         strand_(strand),
-        writer_(seed) {}
+        writer_(seed),
+        random_(seed) {}
 
   Strand& strand() const { return *strand_; }
+  const Settings& settings() const { return *settings_; }
+  Random& random() { return random_; }
   Node& node() const { return *node_; }
   const LocalClient& client() const { return node_->local_client(); }
   const std::string& keyspace_name() const { return keyspace_name_; }
@@ -89,6 +95,13 @@ class Backend {
   // The write is repeated through changes of the leader, and takes effect at most once.
   Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards);
 
+  // The response waits for the other nodes. `edit` may run several times, on another strand.
+  Task<Status> EditDirectory(std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit);
+
+  // Brings the next two up to date with this node's copy of the directory.
+  void FollowRoster();
+  // Whether a client has raised the alarm.
+  bool IsRaised(pb::AlarmType alarm) const { return (raised_alarms_ >> alarm & 1U) != 0; }
   void FillHeader(std::int64_t revision, pb::ResponseHeader& header) const;
 
  private:
@@ -99,10 +112,16 @@ class Backend {
 
   const std::string keyspace_name_;
   const Duration timeout_;
+  const Settings* const settings_;
   Node* const node_;
   KnownTime* const known_;
   Strand* const strand_;
   SessionWriter writer_;
+  Random random_;
+  // The last two follow from the first.
+  std::shared_ptr<const internal::Roster> roster_;
+  std::uint64_t alias_ = 0;
+  unsigned raised_alarms_ = 0;
 };
 
 }  // namespace flotilla::etcd

@@ -1,128 +1,230 @@
-#include <fmt/format.h>
-
+#include <algorithm>
 #include <string>
 #include <utility>
+#include <vector>
 
-#include "server/etcd/api/identity.h"
+#include "absl/strings/ascii.h"
+#include "base/address.h"
+#include "server/etcd/api/members.h"
 #include "server/etcd/api/methods.h"
+#include "shard/placement/cluster_view.h"
 
 namespace flotilla::etcd {
 namespace {
 
-// Status and alarms must also come from a node that has lost its cluster.
-constexpr Duration kStatusTimeout = std::chrono::seconds(1);
+using Urls = google::protobuf::RepeatedPtrField<std::string>;
 
-Task<Timestamp> PresentIfQuick(const Backend* backend) {
-  const StatusOr<Timestamp> now =
-      co_await backend->client().FreshTimestamp(backend->client().Now() + kStatusTimeout);
-  co_return now.value_or(backend->known());
+constexpr int kPeerUrlsMax = 16;
+constexpr std::size_t kPeerUrlBytesMax = 512;
+// An alias never equals the id of a node.
+constexpr std::uint64_t kAliasMin = std::uint64_t{1} << 60;
+// The replicas of a member move before it leaves.
+constexpr Duration kRemovalTimeMax = std::chrono::minutes(1);
+
+// As in etcd, each has a scheme, a port and no path.
+StatusOr<std::vector<std::string>> AddressesOf(const Urls& urls) {
+  std::vector<std::string> addresses;
+  for (const std::string& url : urls) {
+    const StatusOr<std::string> address = ParseAddress(url);
+    if (!address.ok() || url.size() > kPeerUrlBytesMax || std::ranges::count(url, '/') != 2 ||
+        !std::ranges::all_of(url, absl::ascii_isgraph) ||
+        !(url.starts_with("http://") || url.starts_with("https://"))) {
+      return ErrorOf(Failure::kBadMemberUrls);
+    }
+    addresses.push_back(*address);
+  }
+  if (urls.empty() || urls.size() > kPeerUrlsMax) return ErrorOf(Failure::kBadMemberUrls);
+  return addresses;
 }
 
-bool AuthIsOn(const Context& context) {
-  return context.shared->access != nullptr && context.shared->access->enforced();
+Status CheckUnused(const Node& node, const DirectoryImage& image, const Urls& urls,
+                   std::uint64_t own_id) {
+  ASSIGN_OR_RETURN(const std::vector<std::string> wanted, AddressesOf(urls));
+  for (const pb::Member& member : MembersOf(node, image)) {
+    const auto used = AddressesOf(member.peerurls()).value_or(std::vector<std::string>());
+    if (member.id() != own_id && std::ranges::find_first_of(used, wanted) != used.end()) {
+      return ErrorOf(Failure::kPeerUrlExists);
+    }
+  }
+  return absl::OkStatus();
+}
+
+auto FindUnstarted(internal::Roster& roster, std::uint64_t id) {
+  auto& entries = *roster.mutable_entries();
+  return std::find_if(entries.begin(), entries.end(), [id](const internal::RosterEntry& entry) {
+    return entry.node_id() == 0 && entry.alias() == id;
+  });
+}
+
+bool IsUnstarted(const DirectoryImage& image, std::uint64_t id, bool only_learners = false) {
+  return std::ranges::any_of(RosterOf(image).entries(), [&](const internal::RosterEntry& entry) {
+    return entry.node_id() == 0 && entry.alias() == id && (entry.learner() || !only_learners);
+  });
+}
+
+using MemberChange = std::function<Status(const DirectoryImage&, internal::Roster&)>;
+
+Task<Status> ChangeRoster(Backend* backend, MemberChange change) {
+  return backend->EditDirectory([change = std::move(change)](const DirectoryImage& image) {
+    return EditRoster(image, std::bind_front(change, std::cref(image)));
+  });
+}
+
+template <class Response>
+void ListMembersIn(const Backend& backend, Response& response) {
+  backend.FillHeader(0, *response.mutable_header());
+  for (pb::Member& member : MembersOf(backend.node(), *backend.client().image())) {
+    *response.add_members() = std::move(member);
+  }
+}
+
+// Checks the caller, runs the change, and responds with the members.
+template <class Response>
+Task<Status> ChangeMembers(Context* context, const Message* request, Response* response,
+                           Task<Status> change) {
+  CO_RETURN_IF_ERROR(context->CheckAdministrator("change members, which needs the role root"));
+  const Backend& backend = context->backend();
+  CO_RETURN_IF_ERROR(co_await backend.client().RefreshDirectory(backend.Deadline()));
+  Status changed = co_await std::move(change);
+  context->AuditChange(*request, changed);
+  ListMembersIn(backend, *response);
+  co_return changed;
+}
+
+Task<Status> Announce(Backend* backend, const pb::MemberAddRequest* request, pb::Member* member) {
+  CO_ASSIGN_OR_RETURN(const std::vector<std::string> addresses, AddressesOf(request->peerurls()));
+  member->set_id(backend->random().Between(kAliasMin, INT64_MAX));
+  *member->mutable_peerurls() = request->peerurls();
+  member->set_islearner(request->islearner());
+  const auto add = [&](const DirectoryImage& image, internal::Roster& roster) -> Status {
+    if (IsUnstarted(image, member->id())) return absl::OkStatus();
+    RETURN_IF_ERROR(CheckUnused(backend->node(), image, request->peerurls(), member->id()));
+    internal::RosterEntry& entry = *roster.add_entries();
+    entry.set_alias(member->id());
+    entry.set_address(addresses.front());
+    entry.set_learner(request->islearner());
+    *entry.mutable_peer_urls() = request->peerurls();
+    return absl::OkStatus();
+  };
+  Status added = co_await ChangeRoster(backend, add);
+  co_return added;
+}
+
+Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
+  if (IsUnstarted(*backend->client().image(), id)) {
+    const auto forget = [id](const DirectoryImage&, internal::Roster& roster) {
+      const auto entry = FindUnstarted(roster, id);
+      if (entry != roster.mutable_entries()->end()) roster.mutable_entries()->erase(entry);
+      return absl::OkStatus();
+    };
+    CO_RETURN_IF_ERROR(co_await ChangeRoster(backend, forget));
+    // It may have started meanwhile.
+    if (!NodeOfMember(*backend->client().image(), id)) co_return absl::OkStatus();
+  }
+  const NodeId node = NodeOfMember(*backend->client().image(), id);
+  if (!node) co_return ErrorOf(Failure::kMemberNotFound);
+  const Status removed = co_await AwaitCallback<Status>([&](auto done) {
+    backend->node().RemoveReplica(GroupId(), node, backend->client().Now() + kRemovalTimeMax,
+                                  std::move(done));
+  });
+  co_return ReasonOf(removed) == Reason::kMembershipRefused ? ErrorOf(Failure::kTooFewMembers)
+                                                            : removed;
+}
+
+// A running node keeps its address until it is restarted at the new one.
+Task<Status> UpdateMember(Backend* backend, const pb::MemberUpdateRequest* request) {
+  CO_ASSIGN_OR_RETURN(const std::vector<std::string> addresses, AddressesOf(request->peerurls()));
+  const auto update = [&](const DirectoryImage& image, internal::Roster& roster) -> Status {
+    const NodeId node = NodeOfMember(image, request->id());
+    if (!node && !IsUnstarted(image, request->id())) return ErrorOf(Failure::kMemberNotFound);
+    RETURN_IF_ERROR(CheckUnused(backend->node(), image, request->peerurls(), request->id()));
+    internal::RosterEntry& entry =
+        node ? EntryOf(roster, image, node) : *FindUnstarted(roster, request->id());
+    *entry.mutable_peer_urls() = request->peerurls();
+    if (!node) entry.set_address(addresses.front());
+    return absl::OkStatus();
+  };
+  Status updated = co_await ChangeRoster(backend, update);
+  co_return updated;
+}
+
+// The node gets a vote in the directory if that has room for one, and may then hold replicas.
+Task<Status> PromoteMember(Backend* backend, std::uint64_t id) {
+  const std::shared_ptr<const DirectoryImage> image = backend->client().image();
+  const NodeId node = NodeOfMember(*image, id);
+  if (IsUnstarted(*image, id, /*only_learners=*/true)) co_return ErrorOf(Failure::kLearnerNotReady);
+  if (!node && !IsUnstarted(*image, id)) co_return ErrorOf(Failure::kMemberNotFound);
+  if (!IsLearner(*image, node)) co_return ErrorOf(Failure::kNotLearner);
+  const auto list = [&](auto done) {
+    backend->node().ListMembers(backend->Deadline(), std::move(done));
+  };
+  CO_ASSIGN_OR_RETURN(const auto members, co_await AwaitResult<std::vector<MemberInfo>>(list));
+  const std::shared_ptr<const gossip::GossipView> gossip = backend->node().GossipView();
+  const gossip::Member* const heard = gossip->Find(node);
+  const bool is_up = heard != nullptr && heard->standing.state == gossip::MemberState::kAlive;
+  if (!is_up) co_return ErrorOf(Failure::kLearnerNotReady);
+  if (std::cmp_less(std::ranges::count(members, true, &MemberInfo::voter), kDirectoryVotersMax)) {
+    const Status promoted = co_await AwaitCallback<Status>([&](auto done) {
+      backend->node().PromoteReplica(GroupId(), node, backend->Deadline(), std::move(done));
+    });
+    if (ReasonOf(promoted) == Reason::kMembershipRefused)
+      co_return ErrorOf(Failure::kLearnerNotReady);
+    CO_RETURN_IF_ERROR(promoted);
+  }
+  const auto activate = [node](const DirectoryImage& current) -> StatusOr<DirectoryEdit> {
+    ASSIGN_OR_RETURN(DirectoryEdit edit, EditRoster(current, [&](internal::Roster& roster) {
+                       EntryOf(roster, current, node).set_learner(false);
+                       return absl::OkStatus();
+                     }));
+    ASSIGN_OR_RETURN(DirectoryEdit role, SetNodeRole(current, node, NodeRole::kActive));
+    edit.Add(std::move(role));
+    return edit;
+  };
+  Status activated = co_await backend->EditDirectory(activate);
+  co_return activated;
 }
 
 }  // namespace
 
-// The members are the nodes that serve this API.
-Task<Status> MemberList(Context* context, pb::MemberListRequest* /*request*/,
+Task<Status> MemberList(Context* context, pb::MemberListRequest* request,
                         pb::MemberListResponse* response) {
   const Backend& backend = context->backend();
-  const std::shared_ptr<const gossip::GossipView> gossip = backend.node().GossipView();
-  const std::shared_ptr<const DirectoryImage> image = backend.client().image();
-  backend.FillHeader(0, *response->mutable_header());
-  for (const auto& [id, node] : image->nodes()) {
-    const gossip::Member* const heard = gossip->Find(id);
-    if (heard == nullptr || heard->profile == nullptr) continue;
-    const auto url = heard->profile->labels.find(kClientUrlLabel);
-    if (url == heard->profile->labels.end()) continue;
-    pb::Member& member = *response->add_members();
-    member.set_id(id.value());
-    member.set_name(fmt::format("node-{}", id.value()));
-    member.add_clienturls(url->second);
-    member.add_peerurls(fmt::format("{}://{}", url->second.substr(0, url->second.find(':')),
-                                    heard->profile->address));
+  // Tools ask in this way also while they repair a cluster, so an outage is no error.
+  if (request->linearizable() && backend.node().HasLeader()) {
+    const Status refreshed =
+        co_await backend.client().RefreshDirectory(backend.client().Now() + kQuorumPatience);
+    refreshed.IgnoreError();
   }
+  ListMembersIn(backend, *response);
   co_return response->members().empty() ? ErrorOf(Failure::kNoLeader) : Status();
 }
 
-Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response) {
-  if (request->action() == pb::AlarmRequest::ACTIVATE) {
-    co_return Error(Reason::kUnimplemented,
-                    "alarms come and go with their causes: see `kvctl status`");
-  }
-  const Timestamp now = co_await PresentIfQuick(&context->backend());
-  context->FillHeader(now, *response);
-  if (request->action() != pb::AlarmRequest::GET) co_return absl::OkStatus();
-  if (request->alarm() != pb::CORRUPT && context->backend().node().DiskIsFull()) {
-    pb::AlarmMember& alarm = *response->add_alarms();
-    alarm.set_memberid(response->header().member_id());
-    alarm.set_alarm(pb::NOSPACE);
-  }
-  if (request->alarm() == pb::NOSPACE) co_return absl::OkStatus();
-  const NodeHealth health = context->backend().node().Health();
-  for (const Problem& problem : health.problems) {
-    if (problem.kind != ProblemKind::kReplicaDiffers) continue;
-    pb::AlarmMember& alarm = *response->add_alarms();
-    alarm.set_memberid(problem.node.value());
-    alarm.set_alarm(pb::CORRUPT);
-  }
+Task<Status> MemberAdd(Context* context, pb::MemberAddRequest* request,
+                       pb::MemberAddResponse* response) {
+  return ChangeMembers(context, request, response,
+                       Announce(&context->backend(), request, response->mutable_member()));
+}
+
+Task<Status> MemberRemove(Context* context, pb::MemberRemoveRequest* request,
+                          pb::MemberRemoveResponse* response) {
+  CO_RETURN_IF_ERROR(co_await ChangeMembers(context, request, response,
+                                            RemoveMember(&context->backend(), request->id())));
+  // A node that has removed itself gets no more changes of the directory.
+  auto& members = *response->mutable_members();
+  const auto removed = [&](const pb::Member& one) { return one.id() == request->id(); };
+  members.erase(std::remove_if(members.begin(), members.end(), removed), members.end());
   co_return absl::OkStatus();
 }
 
-// The leader and the indexes are the directory's. The size is that of this node's replicas.
-Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
-                          pb::StatusResponse* response) {
-  Backend& backend = context->backend();
-  const NodeInfo info =
-      co_await AwaitCallback<NodeInfo>([&](auto done) { backend.node().Info(std::move(done)); });
-  const Timestamp now = co_await PresentIfQuick(&backend);
-  context->FillHeader(now, *response);
-  response->set_version(kServerVersion);
-  response->set_raftterm(response->header().raft_term());
-  const std::shared_ptr<const DirectoryImage> image = backend.client().image();
-  std::uint64_t bytes = 0;
-  for (const GroupInfo& group : info.groups) {
-    const ShardDescriptor* const shard = image->Find(group.group);
-    if (shard != nullptr && shard->keyspace == context->keyspace.id) {
-      bytes += group.sizes.disk_bytes + group.sizes.memtable_bytes;
-    }
-    if (group.group != kDirectoryGroup) continue;
-    response->set_leader(group.core.leader.value());
-    response->set_raftindex(group.core.commit.value());
-    response->set_raftappliedindex(group.applied.value());
-  }
-  // etcdctl divides by the size.
-  response->set_dbsize(std::max<std::int64_t>(static_cast<std::int64_t>(bytes), 1));
-  response->set_dbsizeinuse(response->dbsize());
-  if (response->leader() == 0)
-    response->add_errors(std::string(MessageOf(ErrorOf(Failure::kNoLeader))));
-  co_return absl::OkStatus();
+Task<Status> MemberUpdate(Context* context, pb::MemberUpdateRequest* request,
+                          pb::MemberUpdateResponse* response) {
+  return ChangeMembers(context, request, response, UpdateMember(&context->backend(), request));
 }
 
-Task<Status> Authenticate(Context* context, pb::AuthenticateRequest* request,
-                          pb::AuthenticateResponse* response) {
-  if (!AuthIsOn(*context)) co_return ErrorOf(Failure::kAuthNotEnabled);
-  const auth::Credentials credentials = context->call->credentials();
-  if (!credentials.tls)
-    co_return Error(Reason::kBadRequest, "passwords are accepted only over TLS");
-  const StatusOr<std::string> token = co_await AwaitResult<std::string>([&](auto done) {
-    context->shared->passwords->Login({request->name(), request->password(), credentials.address,
-                                       "etcdserverpb.Auth.Authenticate"},
-                                      std::move(done));
-  });
-  if (absl::IsUnauthenticated(token.status())) co_return ErrorOf(Failure::kLoginFailed);
-  CO_RETURN_IF_ERROR(token.status());
-  context->FillHeader(context->backend().known(), *response);
-  response->set_token(*token);
-  co_return absl::OkStatus();
-}
-
-Task<Status> AuthStatus(Context* context, pb::AuthStatusRequest* /*request*/,
-                        pb::AuthStatusResponse* response) {
-  context->FillHeader(context->backend().known(), *response);
-  response->set_enabled(AuthIsOn(*context));
-  co_return absl::OkStatus();
+Task<Status> MemberPromote(Context* context, pb::MemberPromoteRequest* request,
+                           pb::MemberPromoteResponse* response) {
+  return ChangeMembers(context, request, response,
+                       PromoteMember(&context->backend(), request->id()));
 }
 
 }  // namespace flotilla::etcd

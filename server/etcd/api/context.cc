@@ -8,6 +8,8 @@ namespace flotilla::etcd {
 namespace {
 
 constexpr std::size_t kResponseBytesMax = 1 << 30;
+constexpr Duration kPermitPauseMin = std::chrono::milliseconds(20);
+constexpr Duration kPermitPauseMax = std::chrono::milliseconds(320);
 
 Task<Status> AwaitMemory(const Context* context, std::function<StatusOr<bool>()> reserve) {
   const std::shared_ptr<Call>& call = context->call;
@@ -77,6 +79,36 @@ Task<Status> Context::AwaitTurn(MemoryQueue::Claim* claim) const {
     if (now >= deadline) return ErrorOf(Failure::kTooManyRequests);
     return claim->TryGrow(request_bytes, now);
   });
+}
+
+Task<Status> Context::Pause(Duration time) const {
+  const bool go_on = co_await SleepFor(time);
+  co_return go_on ? call->aborted() : ErrorOf(Failure::kStopped);
+}
+
+Task<Status> Context::AwaitPermit() {
+  for (Duration pause = kPermitPauseMin; !TryRenewPermit();
+       pause = std::min(2 * pause, kPermitPauseMax)) {
+    if (permit.standing().account == nullptr) {
+      const Status refusal = permit.CheckCurrent();
+      if (!method->resumes) co_return refusal;
+      // The client then logs in again, and learns from that whether it is locked out.
+      co_return ErrorOf(absl::StatusCode::kUnavailable,
+                        "flotilla: this stream needs new credentials");
+    }
+    CO_RETURN_IF_ERROR(co_await Pause(pause));
+  }
+  co_return absl::OkStatus();
+}
+
+void Context::AuditChange(const Message& request, const Status& outcome) const {
+  if (caller == nullptr) return;
+  caller->control().audit().Record({.kind = auth::AuditEvent::Kind::kChange,
+                                    .user = caller->identity().user,
+                                    .address = caller->address(),
+                                    .action = caller->action(),
+                                    .outcome = WithReason(outcome),
+                                    .request = &request});
 }
 
 void Context::Close() const {

@@ -18,6 +18,7 @@ namespace flotilla::etcd {
 struct Context {
   SharedState* shared = nullptr;
   Backend* lane_backend = nullptr;
+  const MethodInfo* method = nullptr;
   std::shared_ptr<Call> call = nullptr;
   std::shared_ptr<auth::Caller> caller = nullptr;
   auth::Permit permit = {};
@@ -65,11 +66,23 @@ struct Context {
     call->claim().reset();
     call->bypass().reset();
   }
-  // For a call that lasts: takes the caller's present rights.
-  Status RenewPermit() {
+  // For a call that lasts: takes the caller's present rights. If that fails, AwaitPermit() must
+  // follow.
+  bool TryRenewPermit() {
     permit = auth::PermitOf(caller);
-    return permit.CheckCurrent();
+    const auth::Standing& standing = permit.standing();
+    return !standing.enforced || (standing.account != nullptr && !standing.stale);
   }
+  // The same, but it waits for as long as the node cannot confirm the rights.
+  Task<Status> AwaitPermit();
+  // Fails if the call is aborted or the node stops.
+  Task<Status> Pause(Duration time) const;
+  // `what` continues "user U may not".
+  Status CheckAdministrator(std::string_view what) const {
+    return permit.rights().admin() ? Status() : permit.Deny(what);
+  }
+  // Writes a line to the audit log.
+  void AuditChange(const Message& request, const Status& outcome) const;
   // Learns of all earlier compactions.
   Task<Status> RefreshKeyspace(MonoTime deadline = MonoTime::max()) {
     CO_ASSIGN_OR_RETURN(const Keyspace now, co_await backend().OpenKeyspace(deadline));

@@ -46,31 +46,28 @@ constexpr FailureText kFailureTexts[] = {
     {Failure::kStopped, Code::kUnavailable, "server stopped"},
     {Failure::kTimedOut, Code::kUnavailable, "request timed out"},
     {Failure::kCorrupt, Code::kDataLoss, "corrupt cluster"},
+    {Failure::kRootUserMissing, Code::kFailedPrecondition, "root user does not exist"},
+    {Failure::kUserExists, Code::kFailedPrecondition, "user name already exists"},
+    {Failure::kUserNotFound, Code::kFailedPrecondition, "user name not found"},
+    {Failure::kRoleExists, Code::kFailedPrecondition, "role name already exists"},
+    {Failure::kRoleNotFound, Code::kFailedPrecondition, "role name not found"},
+    {Failure::kEmptyRole, Code::kInvalidArgument, "role name is empty"},
+    {Failure::kRoleNotGranted, Code::kFailedPrecondition, "role is not granted to the user"},
+    {Failure::kPermissionNotGranted, Code::kFailedPrecondition,
+     "permission is not granted to the role"},
+    {Failure::kNoPermissionGiven, Code::kInvalidArgument, "permission not given"},
+    {Failure::kInvalidAuthChange, Code::kInvalidArgument, "invalid auth management"},
+    {Failure::kPeerUrlExists, Code::kFailedPrecondition, "Peer URLs already exists"},
+    {Failure::kBadMemberUrls, Code::kInvalidArgument, "given member URLs are invalid"},
+    {Failure::kMemberNotFound, Code::kNotFound, "member not found"},
+    {Failure::kNotLearner, Code::kFailedPrecondition, "can only promote a learner member"},
+    {Failure::kLearnerNotReady, Code::kFailedPrecondition,
+     "can only promote a learner member which is in sync with leader"},
+    {Failure::kTooFewMembers, Code::kFailedPrecondition,
+     "re-configuration failed due to not enough started members"},
+    {Failure::kNotLeader, Code::kFailedPrecondition, "not leader"},
+    {Failure::kBadTransferee, Code::kFailedPrecondition, "bad leader transferee"},
 };
-
-struct Replacement {
-  std::string_view grpc_prefix;
-  std::string_view http_prefix;
-  std::string_view command;
-};
-constexpr Replacement kReplacements[] = {
-    {"/etcdserverpb.Auth/User", "/v3/auth/user/", "user"},
-    {"/etcdserverpb.Auth/Role", "/v3/auth/role/", "role"},
-    {"/etcdserverpb.Auth/", "/v3/auth/", "auth"},
-    {"/etcdserverpb.Cluster/", "/v3/cluster/member/", "node"},
-    {"/etcdserverpb.Maintenance/Snapshot", "/v3/maintenance/snapshot", "backup create"},
-    {"/etcdserverpb.Maintenance/Hash", "/v3/maintenance/hash", "verify"},
-    {"/etcdserverpb.Maintenance/Defragment", "/v3/maintenance/defragment", "vacuum run"},
-    {"/etcdserverpb.Maintenance/MoveLeader", "/v3/maintenance/transfer-", "leader transfer"},
-    {"/etcdserverpb.Maintenance/Downgrade", "/v3/maintenance/downgrade", "upgrade status"},
-};
-
-const Replacement* FindReplacement(std::string_view path) {
-  const auto* const found = std::ranges::find_if(kReplacements, [&](const Replacement& one) {
-    return path.starts_with(one.grpc_prefix) || path.starts_with(one.http_prefix);
-  });
-  return found == std::end(kReplacements) ? nullptr : found;
-}
 
 std::optional<Failure> FailureOf(Reason reason) {
   switch (reason) {
@@ -78,6 +75,14 @@ std::optional<Failure> FailureOf(Reason reason) {
       return Failure::kCompacted;
     case Reason::kLeaseNotFound:
       return Failure::kLeaseNotFound;
+    case Reason::kUserExists:
+      return Failure::kUserExists;
+    case Reason::kUserNotFound:
+      return Failure::kUserNotFound;
+    case Reason::kRoleExists:
+      return Failure::kRoleExists;
+    case Reason::kRoleNotFound:
+      return Failure::kRoleNotFound;
     case Reason::kDiskFull:
       return Failure::kNoSpace;
     case Reason::kOverloaded:
@@ -133,13 +138,15 @@ Status ToEtcdError(const Status& status) {
   return ErrorOf(status.code(), fmt::format("flotilla: {}", MessageOf(status)));
 }
 
-bool HasReplacement(std::string_view path) { return FindReplacement(path) != nullptr; }
+bool MayPass(const Status& etcd_error) {
+  return absl::IsUnavailable(etcd_error) || etcd_error == ErrorOf(Failure::kTooManyRequests) ||
+         etcd_error == ErrorOf(Failure::kNoSpace) || etcd_error == ErrorOf(Failure::kCorrupt);
+}
 
 Status UnimplementedError(std::string_view path) {
-  if (const Replacement* const replacement = FindReplacement(path)) {
+  if (path.ends_with("Maintenance/Downgrade")) {
     return ErrorOf(Code::kUnimplemented,
-                   fmt::format("flotilla: the etcd API does not offer this call: use `kvctl {}`",
-                               replacement->command));
+                   "flotilla: the etcd API does not offer this call: use `kvctl upgrade status`");
   }
   return ErrorOf(Code::kUnimplemented,
                  path.starts_with("/flotilla.")

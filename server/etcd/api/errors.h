@@ -35,6 +35,24 @@ enum class Failure : std::uint8_t {
   kStopped,
   kTimedOut,
   kCorrupt,
+  kRootUserMissing,
+  kUserExists,
+  kUserNotFound,
+  kRoleExists,
+  kRoleNotFound,
+  kEmptyRole,
+  kRoleNotGranted,
+  kPermissionNotGranted,
+  kNoPermissionGiven,
+  kInvalidAuthChange,
+  kPeerUrlExists,
+  kBadMemberUrls,
+  kMemberNotFound,
+  kNotLearner,
+  kLearnerNotReady,
+  kTooFewMembers,
+  kNotLeader,
+  kBadTransferee,
 };
 
 Status ErrorOf(Failure failure);
@@ -46,9 +64,9 @@ bool IsEtcdError(const Status& status);
 Status WithReason(const Status& status);
 // What a client is told. An error that etcd does not have keeps its text, after `flotilla: `.
 Status ToEtcdError(const Status& status);
-// The error of a method that is not served, such as "/etcdserverpb.Auth/UserAdd" or
-// "/v3/auth/user/add". It names the command that does the job, if there is one.
+// Whether the cause of such an error can end by itself, or be absent on another node.
+bool MayPass(const Status& etcd_error);
+// The error of a gRPC method that is not served.
 Status UnimplementedError(std::string_view path);
-bool HasReplacement(std::string_view path);
 
 }  // namespace flotilla::etcd

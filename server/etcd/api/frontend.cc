@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/random.h"
+#include "server/etcd/api/admission.h"
 #include "server/etcd/api/lane.h"
 
 namespace flotilla::etcd {
@@ -20,6 +21,11 @@ constexpr std::int64_t kSmallRangeKeysMax = 16;
 CallClass ClassOf(const Invocation& invocation) {
   const Message* const type = invocation.method->request;
   if (type == &pb::WatchRequest::default_instance()) return CallClass::kWatch;
+  if (type == &pb::SnapshotRequest::default_instance() ||
+      type == &pb::HashKVRequest::default_instance() ||
+      type == &pb::HashRequest::default_instance()) {
+    return CallClass::kList;
+  }
   if (type != &pb::RangeRequest::default_instance()) return CallClass::kSmall;
   const auto* const range = static_cast<const pb::RangeRequest*>(invocation.request.get());
   const bool small =
@@ -39,11 +45,16 @@ std::size_t OpenCallsMaxFor(const MethodInfo& method, CallClass kind, std::size_
 Frontend::Frontend(Options options, World world)
     : options_(std::move(options)),
       world_(std::move(world)),
-      shared_(new SharedState{.access = world_.access,
+      shared_(new SharedState{.settings = options_.settings,
+                              .access = world_.access,
                               .passwords = world_.passwords,
+                              .on_authenticated = world_.on_authenticated,
                               .metrics = world_.metrics,
                               .memory_bytes = options_.memory_bytes,
                               .pressure = options_.memory_pressure}) {
+  if (!options_.settings.scratch_directory.empty()) {
+    shared_->file_strand = world_.executor->NewBlockingStrand("etcd snapshots");
+  }
   Random seeds(world_.seed);
   for (const std::string_view name : kLaneNames) {
     for (std::size_t i = 0; i < options_.lanes; ++i) {
@@ -55,7 +66,8 @@ Frontend::Frontend(Options options, World world)
 Frontend::~Frontend() = default;
 
 void Frontend::Start(Invocation invocation) {
-  Context context{.shared = shared_.get(), .call = invocation.call};
+  ++shared_->stats.Of(*invocation.method).started;
+  Context context{.shared = shared_.get(), .method = invocation.method, .call = invocation.call};
   const CallClass kind = ClassOf(invocation);
   if (!invocation.method->lasts())
     context.request_bytes = kCallBytes + invocation.request->ByteSizeLong();
@@ -66,38 +78,20 @@ void Frontend::Start(Invocation invocation) {
   const bool full =
       shared_->open_calls++ >= OpenCallsMaxFor(*invocation.method, kind, options_.calls_max) ||
       (context.request_bytes > 0 && bytes > options_.memory_bytes / 16 * sixteenths);
-  Status admitted = full ? ErrorOf(Failure::kTooManyRequests) : Admit(*invocation.method, context);
+  Status admitted = full ? ErrorOf(Failure::kTooManyRequests) : Admit(context, options_.keyspace);
+  invocation.deferred = !full && IsPremature(context, admitted);
+  if (invocation.deferred) admitted = absl::OkStatus();
   const auto row = static_cast<std::size_t>(kind);
   const std::uint64_t turn = started_[row]++ / (kind == CallClass::kSmall ? kSmallCallsPerLane : 1);
   lanes_[row * options_.lanes + turn % options_.lanes]->Start(
       std::move(invocation), std::move(context), std::move(admitted));
 }
 
-Status Frontend::Admit(const MethodInfo& method, Context& context) const {
-  // A call that lasts needs an identity in case authentication is turned on.
-  if (world_.access == nullptr || method.kind == MethodInfo::Kind::kPublic ||
-      (!method.lasts() && !world_.access->enforced())) {
-    return absl::OkStatus();
-  }
-  const auth::Credentials credentials = context.call->credentials();
-  context.caller = world_.access->Identify(credentials, method.name);
-  context.permit = context.caller->permit();
-  if (context.permit.standing().account) world_.on_authenticated(credentials.address);
-  const Status counted = context.permit.CountRequest();
-  if (absl::IsUnauthenticated(counted) && !credentials.token) {
-    return ErrorOf(credentials.common_name.empty() ? Failure::kEmptyUser
-                                                   : Failure::kPermissionDenied);
-  }
-  RETURN_IF_ERROR(counted);
-  if (method.kind == MethodInfo::Kind::kStatus) return absl::OkStatus();
-  RETURN_IF_ERROR(context.permit.CheckCurrent());
-  RETURN_IF_ERROR(context.permit.CheckSees(options_.keyspace));
-  if (!method.lasts()) return absl::OkStatus();
-  ASSIGN_OR_RETURN(auth::Slot slot, context.permit.OpenStream());
-  context.caller->Monitor(std::move(slot),
-                          [call = context.call](const auth::Permit&) { call->Wake(); });
-  return absl::OkStatus();
-}
+void Frontend::PublishMember() { lanes_.front()->PublishMember(); }
+
+void Frontend::Ping(Closure done) { lanes_.front()->Post(std::move(done)); }
+
+CallStats& Frontend::stats() { return shared_->stats; }
 
 void Frontend::Drain() {
   for (const std::unique_ptr<Lane>& lane : lanes_) lane->Drain();

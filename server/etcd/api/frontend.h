@@ -17,9 +17,11 @@
 #include "node/node.h"
 #include "server/auth/passwords.h"
 #include "server/etcd/api/method_table.h"
+#include "server/etcd/api/settings.h"
 
 namespace flotilla::etcd {
 
+class CallStats;
 class Lane;
 struct SharedState;
 
@@ -30,6 +32,8 @@ struct Invocation {
   std::unique_ptr<Message> request = nullptr;
   // The call ends, and does not wait, if the node has lost its cluster.
   bool require_leader = false;
+  // The front end sets this if the call has yet to be admitted.
+  bool deferred = false;
 };
 
 class Frontend {
@@ -44,6 +48,7 @@ class Frontend {
     // The memory of the whole node. docs/hosts.md has the shares.
     std::size_t memory_bytes = std::size_t{8} << 30;
     MemoryPressure memory_pressure = [] { return false; };
+    Settings settings = {};
   };
   // The pointers outlive this object's use. Those after `seed` are optional.
   struct World {
@@ -59,6 +64,13 @@ class Frontend {
   Frontend(Options options, World world);
   ~Frontend();
 
+  // Keeps the node's entry in the member list current. Call it once the node has started.
+  void PublishMember();
+  // Runs `done` on one of the strands that serve calls.
+  void Ping(Closure done);
+  CallStats& stats();
+  const Options& options() const { return options_; }
+
   // Leads to exactly one Call::End().
   void Start(Invocation invocation);
   // Ends the streams and the waits for locks, and refuses new ones.
@@ -67,9 +79,6 @@ class Frontend {
   void Stop(Closure done);
 
  private:
-  // Identifies the caller, and counts the call against its limits.
-  Status Admit(const MethodInfo& method, Context& context) const;
-
   const Options options_;
   const World world_;
   const std::unique_ptr<SharedState> shared_;

@@ -24,8 +24,10 @@ Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
 
 Task<Status> ServeTxn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response,
                       Delivery deleted) {
-  CO_RETURN_IF_ERROR(Validate(*request));
+  CO_RETURN_IF_ERROR(Validate(*request, context->shared->settings.limits));
   CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
+  if (context->backend().IsRaised(pb::NOSPACE) && MayPut(*request))
+    co_return ErrorOf(Failure::kNoSpace);
   TxnRunner runner(context, request, response, deleted);
   Status status = co_await runner.Run();
   co_return status;
@@ -40,7 +42,7 @@ Task<Status> Range(Context* context, pb::RangeRequest* request, pb::RangeRespons
 Task<Status> RangeStream(Context* context) {
   CO_ASSIGN_OR_RETURN(const auto message, co_await context->call->AwaitRequest());
   const auto* const request = static_cast<const pb::RangeRequest*>(message.get());
-  CO_RETURN_IF_ERROR(context->RenewPermit());
+  CO_RETURN_IF_ERROR(co_await context->AwaitPermit());
   pb::RangeStreamResponse last;
   CO_RETURN_IF_ERROR(
       co_await ServeRange(context, request, last.mutable_range_response(), Delivery::kStream));
@@ -95,14 +97,7 @@ Task<Status> Compact(Context* context, pb::CompactionRequest* request,
         AlterKeyspaceCall{.name = backend.keyspace_name(), .compact_to = revision},
         backend.Deadline(), std::move(done));
   });
-  if (const auth::Caller* const caller = context->caller.get()) {
-    caller->control().audit().Record({.kind = auth::AuditEvent::Kind::kChange,
-                                      .user = caller->identity().user,
-                                      .address = caller->address(),
-                                      .action = caller->action(),
-                                      .outcome = answer.status,
-                                      .request = request});
-  }
+  context->AuditChange(*request, answer.status);
   context->FillHeader(now, *response);
   co_return answer.status;
 }

@@ -3,6 +3,8 @@
 #include <utility>
 
 #include "base/gathering_strand.h"
+#include "server/etcd/api/admission.h"
+#include "server/etcd/api/members.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -11,11 +13,20 @@ constexpr Duration kLeaderPollPeriod = std::chrono::milliseconds(500);
 // An ordinary election ends no stream.
 constexpr int kPollsWithoutLeaderMax = 6;
 
-// The Go client gives up a stream that ends with "no leader", and reopens it after other errors.
+// The Go client reopens a stream only after `Unavailable`, unless that is "no leader". It logs in
+// for each stream, and a failed login ends the stream in the same way.
 Status ErrorForClient(const Invocation& invocation, const Status& status) {
   Status error = ToEtcdError(status);
-  const bool goes_on = invocation.method->streams() && !invocation.require_leader;
-  return goes_on && error == ErrorOf(Failure::kNoLeader) ? ErrorOf(Failure::kTimedOut) : error;
+  if (error.ok()) return error;
+  const MethodInfo& method = *invocation.method;
+  if (error == ErrorOf(Failure::kNoLeader)) {
+    const bool goes_on = (method.streams() || method.resumes) && !invocation.require_leader;
+    return goes_on ? ErrorOf(Failure::kTimedOut) : error;
+  }
+  if (!method.resumes || absl::IsUnavailable(error) || !MayPass(error)) return error;
+  // The client would recognize etcd's text, and restore its code.
+  return ErrorOf(absl::StatusCode::kUnavailable,
+                 "flotilla: try again: " + std::string(MessageOf(error)));
 }
 
 }  // namespace
@@ -24,8 +35,8 @@ Lane::Lane(std::string_view name, const Frontend::Options& options, const Fronte
            SharedState* shared, std::uint64_t seed)
     : shared_(shared),
       strand_(std::make_unique<GatheringStrand>(world.executor->NewStrand(name))),
-      backend_(options.keyspace, options.timeout, world.node, &shared->known_time, strand_.get(),
-               seed),
+      backend_(options.keyspace, options.timeout, &shared->settings, world.node,
+               &shared->known_time, strand_.get(), seed),
       scope_(strand_.get()) {}
 
 void Lane::Start(Invocation invocation, Context context, Status admitted) {
@@ -35,7 +46,20 @@ void Lane::Start(Invocation invocation, Context context, Status admitted) {
     if (scope_.stopping()) admitted = ErrorOf(Failure::kStopped);
     if (admitted.ok()) return scope_.Spawn(Serve(std::move(invocation), std::move(context)));
     context.Close();
-    invocation.call->End(ErrorForClient(invocation, admitted), nullptr);
+    End(invocation, admitted, nullptr, Duration(0));
+  });
+}
+
+void Lane::End(const Invocation& invocation, const Status& status, Message* response,
+               Duration took) {
+  const Status error = ErrorForClient(invocation, status);
+  shared_->stats.Of(*invocation.method).CountEnd(error, took);
+  invocation.call->End(error, error.ok() ? response : nullptr);
+}
+
+void Lane::PublishMember() {
+  strand_->Post([this] {
+    if (!scope_.stopping()) scope_.Spawn(KeepMemberPublished(&backend_));
   });
 }
 
@@ -48,13 +72,13 @@ Task<> Lane::Serve(Invocation invocation, Context context) {
   const Status status = co_await Run(&invocation, &context, response.get());
   if (method.lasts()) lasting_.erase(serial);
   context.Close();
+  const Duration took = backend_.client().Now() - begun;
   if (shared_->metrics != nullptr && method.metric) {
-    shared_->metrics->Count(method.metric, WithReason(status), backend_.client().Now() - begun);
+    shared_->metrics->Count(method.metric, WithReason(status), took);
   }
   context.BeginSending();
-  invocation.call->End(
-      ErrorForClient(invocation, IsEtcdError(status) ? status : context.permit.Redact(status)),
-      status.ok() ? response.get() : nullptr);
+  End(invocation, IsEtcdError(status) ? status : context.permit.Redact(status), response.get(),
+      took);
 }
 
 Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* response) {
@@ -64,6 +88,9 @@ Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* respon
     if (!backend_.node().HasLeader()) co_return ErrorOf(Failure::kNoLeader);
     if (method.lasts() && !std::exchange(monitoring_, true)) scope_.Spawn(MonitorLeader());
   }
+  if (invocation->deferred) CO_RETURN_IF_ERROR(co_await AwaitAdmission(context));
+  backend_.FollowRoster();
+  if (method.uses_data && backend_.IsRaised(pb::CORRUPT)) co_return ErrorOf(Failure::kCorrupt);
   context->keyspace = backend_.FindKeyspace().value_or(Keyspace());
   if (!context->keyspace.id && method.kind >= MethodInfo::Kind::kUnary) {
     CO_ASSIGN_OR_RETURN(context->keyspace, co_await backend_.OpenKeyspace());

@@ -21,11 +21,14 @@ class Lane {
 
   // Ends the call at once unless it is `admitted`. Either way it closes the context.
   void Start(Invocation invocation, Context context, Status admitted);
+  void Post(Closure closure) { strand_->Post(std::move(closure)); }
   // See Frontend.
+  void PublishMember();
   void Drain();
   void Stop(Closure done);
 
  private:
+  void End(const Invocation& invocation, const Status& status, Message* response, Duration took);
   Task<> Serve(Invocation invocation, Context context);
   Task<Status> Run(Invocation* invocation, Context* context, Message* response);
   // Runs while any call requires a leader.

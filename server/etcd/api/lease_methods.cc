@@ -77,6 +77,7 @@ Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
   CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
   if (request->ttl() > kEtcdTtlSecondsMax) co_return ErrorOf(Failure::kLeaseTtlTooLarge);
   Backend& backend = context->backend();
+  if (backend.IsRaised(pb::NOSPACE)) co_return ErrorOf(Failure::kNoSpace);
   const seconds ttl(
       std::clamp<std::int64_t>(request->ttl(), kEtcdTtlSecondsMin, kLeaseTtlMax / seconds(1)));
   const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
@@ -123,7 +124,7 @@ Task<Status> LeaseKeepAlive(Context* context) {
       queued.push_back(LeaseOf(static_cast<pb::LeaseKeepAliveRequest&>(*request).id()));
     }
     if (batch == nullptr && !queued.empty()) {
-      CO_RETURN_IF_ERROR(context->RenewPermit());
+      CO_RETURN_IF_ERROR(co_await context->AwaitPermit());
       CO_RETURN_IF_ERROR(context->permit.CountRequest());
       CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
       batch = StartRenewals(*context, std::exchange(queued, {}));

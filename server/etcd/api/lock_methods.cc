@@ -74,7 +74,7 @@ Task<StatusOr<Timestamp>> AwaitChange(Context* context, Span span, Timestamp aft
   stream->Add({{.range = {context->keyspace.id, span.start, span.end}, .after = after}});
   for (;;) {
     CO_RETURN_IF_ERROR(co_await context->call->Wait());
-    CO_RETURN_IF_ERROR(context->RenewPermit());
+    CO_RETURN_IF_ERROR(co_await context->AwaitPermit());
     CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, span));
     std::vector<WatchUpdate> updates;
     stream->Consumed(inbox->MoveTo(updates));
@@ -103,7 +103,7 @@ Task<StatusOr<Timestamp>> AwaitTurn(Context* context, const LeaderKey* contender
       });
   while (!turn->done) {
     Status allowed = co_await context->call->Wait();
-    if (allowed.ok()) allowed = context->RenewPermit();
+    if (allowed.ok()) allowed = co_await context->AwaitPermit();
     if (allowed.ok()) allowed = context->Check(auth::Permission::kRead, QueueOf(contender->name()));
     if (allowed.ok()) continue;
     interrupt();

@@ -16,9 +16,11 @@ struct Context;
 
 struct MethodInfo {
   enum class Kind : std::uint8_t {
-    // These two do not need the keyspace. The first needs no credentials either.
+    // These three do not need the keyspace. The first needs no credentials either, and the last
+    // checks the caller's role itself.
     kPublic,
     kStatus,
+    kManagement,
     kUnary,
     // A unary call that may wait for ever.
     kWaiting,
@@ -37,6 +39,10 @@ struct MethodInfo {
   Task<Status> (*serve)(Context*, Message* request, Message* response) = nullptr;
   // The method whose request metrics it counts for.
   std::optional<Method> metric = {};
+  // Clients repeat it after `Unavailable`, and give up for good after most other errors.
+  bool resumes = false;
+  // It is refused while the alarm CORRUPT is raised.
+  bool uses_data = false;
 
   bool streams() const { return kind == Kind::kStream; }
   bool lasts() const { return kind >= Kind::kWaiting; }

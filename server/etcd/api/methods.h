@@ -50,12 +50,63 @@ Task<Status> Resign(Context* context, v3electionpb::ResignRequest* request,
 // cluster_methods.cc
 Task<Status> MemberList(Context* context, pb::MemberListRequest* request,
                         pb::MemberListResponse* response);
-Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response);
+Task<Status> MemberAdd(Context* context, pb::MemberAddRequest* request,
+                       pb::MemberAddResponse* response);
+Task<Status> MemberRemove(Context* context, pb::MemberRemoveRequest* request,
+                          pb::MemberRemoveResponse* response);
+Task<Status> MemberUpdate(Context* context, pb::MemberUpdateRequest* request,
+                          pb::MemberUpdateResponse* response);
+Task<Status> MemberPromote(Context* context, pb::MemberPromoteRequest* request,
+                           pb::MemberPromoteResponse* response);
+
+// maintenance_methods.cc
 Task<Status> MemberStatus(Context* context, pb::StatusRequest* request,
                           pb::StatusResponse* response);
+Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response);
+Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
+                        pb::DefragmentResponse* response);
+Task<Status> Hash(Context* context, pb::HashRequest* request, pb::HashResponse* response);
+Task<Status> HashKV(Context* context, pb::HashKVRequest* request, pb::HashKVResponse* response);
+Task<Status> MoveLeader(Context* context, pb::MoveLeaderRequest* request,
+                        pb::MoveLeaderResponse* response);
+
+// snapshot_method.cc
+Task<Status> SaveSnapshot(Context* context);
+
+// auth_methods.cc
 Task<Status> Authenticate(Context* context, pb::AuthenticateRequest* request,
                           pb::AuthenticateResponse* response);
 Task<Status> AuthStatus(Context* context, pb::AuthStatusRequest* request,
                         pb::AuthStatusResponse* response);
+Task<Status> AuthEnable(Context* context, pb::AuthEnableRequest* request,
+                        pb::AuthEnableResponse* response);
+Task<Status> AuthDisable(Context* context, pb::AuthDisableRequest* request,
+                         pb::AuthDisableResponse* response);
+Task<Status> UserAdd(Context* context, pb::AuthUserAddRequest* request,
+                     pb::AuthUserAddResponse* response);
+Task<Status> UserGet(Context* context, pb::AuthUserGetRequest* request,
+                     pb::AuthUserGetResponse* response);
+Task<Status> UserList(Context* context, pb::AuthUserListRequest* request,
+                      pb::AuthUserListResponse* response);
+Task<Status> UserDelete(Context* context, pb::AuthUserDeleteRequest* request,
+                        pb::AuthUserDeleteResponse* response);
+Task<Status> UserChangePassword(Context* context, pb::AuthUserChangePasswordRequest* request,
+                                pb::AuthUserChangePasswordResponse* response);
+Task<Status> UserGrantRole(Context* context, pb::AuthUserGrantRoleRequest* request,
+                           pb::AuthUserGrantRoleResponse* response);
+Task<Status> UserRevokeRole(Context* context, pb::AuthUserRevokeRoleRequest* request,
+                            pb::AuthUserRevokeRoleResponse* response);
+Task<Status> RoleAdd(Context* context, pb::AuthRoleAddRequest* request,
+                     pb::AuthRoleAddResponse* response);
+Task<Status> RoleGet(Context* context, pb::AuthRoleGetRequest* request,
+                     pb::AuthRoleGetResponse* response);
+Task<Status> RoleList(Context* context, pb::AuthRoleListRequest* request,
+                      pb::AuthRoleListResponse* response);
+Task<Status> RoleDelete(Context* context, pb::AuthRoleDeleteRequest* request,
+                        pb::AuthRoleDeleteResponse* response);
+Task<Status> RoleGrantPermission(Context* context, pb::AuthRoleGrantPermissionRequest* request,
+                                 pb::AuthRoleGrantPermissionResponse* response);
+Task<Status> RoleRevokePermission(Context* context, pb::AuthRoleRevokePermissionRequest* request,
+                                  pb::AuthRoleRevokePermissionResponse* response);
 
 }  // namespace flotilla::etcd

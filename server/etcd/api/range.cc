@@ -143,7 +143,7 @@ class RangeBuilder {
       context_.BeginSending();
       CO_RETURN_IF_ERROR(co_await context_.call->Send(&chunk));
       context_.ReleaseResponses();
-      CO_RETURN_IF_ERROR(context_.RenewPermit());
+      CO_RETURN_IF_ERROR(co_await context_.AwaitPermit());
       CO_RETURN_IF_ERROR(context_.Check(auth::Permission::kRead, Span::Of(request_)));
     } else if (is_deletion ? !context_.call->Prepend(deleted) : !context_.call->Prepend(part)) {
       kvs.Swap(response_.mutable_kvs());

@@ -16,8 +16,6 @@ namespace {
 
 using Operations = google::protobuf::RepeatedPtrField<pb::RequestOp>;
 
-constexpr int kTxnOperationsMax = 128;
-
 Status CheckKeys(std::string_view key, std::string_view range_end = {}) {
   return key.empty() ? ErrorOf(Failure::kEmptyKey) : CheckKeySizes(key, range_end);
 }
@@ -146,13 +144,13 @@ Status Validate(const pb::RangeRequest& request) {
   return known ? Status() : ErrorOf(Failure::kInvalidSort);
 }
 
-Status Validate(const pb::TxnRequest& request) {
-  RETURN_IF_ERROR(CheckShape(request, kTxnOperationsMax));
+Status Validate(const pb::TxnRequest& request, const RequestLimits& limits) {
+  RETURN_IF_ERROR(CheckShape(request, limits.txn_operations));
   for (const Operations* branch : {&request.success(), &request.failure()}) {
     if (branch->empty() || (branch->size() == 1 && !branch->Get(0).has_request_txn())) continue;
     RETURN_IF_ERROR(FootprintOf(*branch).status());
   }
-  const bool fits = request.ByteSizeLong() <= kWriteBytesMax || !MayWrite(request);
+  const bool fits = request.ByteSizeLong() <= limits.write_bytes || !MayWrite(request);
   return fits ? Status() : ErrorOf(Failure::kRequestTooLarge);
 }
 
@@ -176,6 +174,14 @@ bool MayWrite(const pb::TxnRequest& request) {
   };
   return std::ranges::any_of(request.success(), writes) ||
          std::ranges::any_of(request.failure(), writes);
+}
+
+bool MayPut(const pb::TxnRequest& request) {
+  const auto puts = [](const pb::RequestOp& op) {
+    return op.has_request_txn() ? MayPut(op.request_txn()) : op.has_request_put();
+  };
+  return std::ranges::any_of(request.success(), puts) ||
+         std::ranges::any_of(request.failure(), puts);
 }
 
 void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out) {

@@ -10,14 +10,11 @@
 #include "etcd/server.pb.h"
 #include "kv/types/request.h"
 #include "server/auth/caller.h"
+#include "server/etcd/api/settings.h"
 
 namespace flotilla::etcd {
 
 namespace pb = etcdserverpb;
-
-// etcd's defaults. A message may be somewhat larger than a write.
-inline constexpr std::size_t kWriteBytesMax = 1536 << 10;
-inline constexpr std::size_t kMessageBytesMax = 2 << 20;
 
 struct Span {
   std::string start;
@@ -43,10 +40,11 @@ struct Span {
 // Like etcd, these examine both branches of a transaction, and report the first error in its order.
 Status CheckKeySizes(std::string_view key, std::string_view range_end = {});
 Status Validate(const pb::RangeRequest& request);
-Status Validate(const pb::TxnRequest& request);
+Status Validate(const pb::TxnRequest& request, const RequestLimits& limits);
 Status Authorize(const pb::TxnRequest& request, const auth::Permit& permit,
                  std::string_view keyspace);
 bool MayWrite(const pb::TxnRequest& request);
+bool MayPut(const pb::TxnRequest& request);
 
 // Moves the row's key and value.
 void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out);

@@ -17,6 +17,8 @@
 #include "base/mutex.h"
 #include "server/auth/passwords.h"
 #include "server/etcd/api/backend.h"
+#include "server/etcd/api/call_stats.h"
+#include "server/etcd/api/settings.h"
 #include "server/memory/memory_queue.h"
 #include "server/metrics/request_metrics.h"
 
@@ -77,9 +79,12 @@ class ReadListeners {
 };
 
 struct SharedState {
+  Settings settings;
   // Both are null without access control.
   auth::AccessControl* access = nullptr;
   auth::Passwords* passwords = nullptr;
+  // See Frontend::World.
+  std::function<void(const std::string&)> on_authenticated;
   // Optional.
   RequestMetrics* metrics = nullptr;
   // See Frontend::Options.
@@ -100,6 +105,13 @@ struct SharedState {
   // The reads in flight that have no reservation, of single keys and of ranges.
   std::atomic<std::size_t> unreserved_gets = 0;
   std::atomic<std::size_t> unreserved_scans = 0;
+  // The calls that wait to be admitted or to log in, and whose callers are not known yet.
+  std::atomic<std::size_t> waiting_strangers = 0;
+  // Null without a scratch directory.
+  std::unique_ptr<Strand> file_strand = nullptr;
+  // Those in progress.
+  std::atomic<int> snapshots = 0;
+  CallStats stats = {};
   KnownTime known_time = {};
   RemainingCounts remaining_counts = {};
   ReadListeners read_listeners = {};

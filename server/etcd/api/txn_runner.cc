@@ -1,5 +1,7 @@
 #include "server/etcd/api/txn_runner.h"
 
+#include <spdlog/fmt/fmt.h>
+
 #include <algorithm>
 #include <map>
 #include <span>
@@ -15,6 +17,19 @@ namespace {
 
 constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
 constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
+// From this many deleted keys on, a transaction is given memory and time in proportion to them.
+constexpr std::size_t kBulkKeysMin = 20'000;
+constexpr std::size_t kDeletedKeysMax = 2'000'000;
+// What the coordinator holds for each key.
+constexpr std::size_t kBulkBytesPerKey = 300;
+constexpr std::size_t kBulkCopies = 3;
+constexpr Duration kBulkTimePerKey = std::chrono::microseconds(100);
+
+Status TooManyDeletions(std::size_t limit) {
+  return Error(Reason::kBatchTooLarge,
+               fmt::format("one request may delete at most {} keys{}: delete the range in parts",
+                           limit, limit < kDeletedKeysMax ? " with this node's --memory" : ""));
+}
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
 Task<StatusOr<bool>> CheckComparison(const Snapshot* snapshot, const pb::Compare* compare) {
@@ -102,13 +117,13 @@ std::int64_t TxnRunner::Step::lease() const {
 
 Task<Status> TxnRunner::Run() {
   Backend& backend = context_->backend();
-  const MonoTime deadline = backend.Deadline();
+  deadline_ = backend.Deadline();
   CO_ASSIGN_OR_RETURN(std::optional<Outcome> outcome, co_await TrySingleWrite());
   // Set after the first conflict.
   std::optional<Backoff> backoff;
   while (!outcome) {
     CO_RETURN_IF_ERROR(context_->call->aborted());
-    const StatusOr<Outcome> attempt = co_await Attempt(deadline);
+    const StatusOr<Outcome> attempt = co_await Attempt(deadline_);
     if (attempt.ok()) {
       outcome = *attempt;
       break;
@@ -116,7 +131,7 @@ Task<Status> TxnRunner::Run() {
     if (InfoOf(ReasonOf(attempt.status())).retry != Retry::kRestartTxn) co_return attempt.status();
     if (!backoff) backoff = backend.client().NewBackoff(kConflictPauseMin, kConflictPauseMax);
     const bool go_on = co_await SleepFor(backoff->Next());
-    if (!go_on || backend.client().Now() >= deadline) co_return attempt.status();
+    if (!go_on || backend.client().Now() >= deadline_) co_return attempt.status();
   }
   const Status responded = co_await Respond(*outcome);
   // Any other error would tell the client that nothing was written.
@@ -162,8 +177,7 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
     co_return std::nullopt;
   }
   // In a branching command, a failed condition is a missing key whose value or lease is to be kept.
-  if (ReasonOf(answer.status) == Reason::kConditionFailed ||
-      (!write->predicates.empty() && IsTooLargeForOneEntry(answer.status))) {
+  if (ReasonOf(answer.status) == Reason::kConditionFailed || IsTooLargeForOneEntry(answer.status)) {
     co_return std::nullopt;
   }
   CO_RETURN_IF_ERROR(answer.status);
@@ -222,6 +236,7 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   response_->Clear();
   context_->ReleaseResponses();
   steps_.clear();
+  if (bulk_bytes_ > 0) CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bulk_bytes_));
   std::shared_ptr<Transaction> txn;
   Timestamp start;
   if (MayWrite(*request_)) {
@@ -377,15 +392,52 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
       for (kv::ScanRow& row : rows) {
         mutations.push_back({.keyspace = keyspace, .deletes = true, .key = std::move(row.key)});
       }
-      if (mutations.size() > kv::kBatchOpsMax) {
-        co_return Error(Reason::kBatchTooLarge,
-                        "one request may change at most 100,000 keys: delete the range in parts");
+      if (!options_.unlimited_writes && mutations.size() >= kBulkKeysMin) {
+        Status restart = co_await PlanBulkDeletion(base->at(), &mutations);
+        co_return restart;
       }
+      if (mutations.size() > kDeletedKeysMax) co_return TooManyDeletions(kDeletedKeysMax);
     }
     step.deleted = std::ssize(mutations) - before;
     snapshot.Delete(span);
   }
   co_return mutations;
+}
+
+Task<Status> TxnRunner::PlanBulkDeletion(Timestamp at, const std::vector<TxnMutation>* sample) {
+  std::size_t key_bytes = 0;
+  for (const TxnMutation& one : *sample) key_bytes += one.key.size();
+  const std::size_t bytes_per_key = kBulkBytesPerKey + kBulkCopies * key_bytes / sample->size();
+  const std::size_t limit =
+      std::min(kDeletedKeysMax,
+               std::max(kv::kBatchOpsMax, context_->shared->memory_bytes / 8 * 3 / bytes_per_key));
+  Snapshot snapshot(context_, at);
+  std::size_t keys = 0;
+  std::vector<Span> spans;
+  for (const Step& step : steps_) {
+    if (step.request->has_request_delete_range())
+      spans.push_back(Span::Of(step.request->request_delete_range()));
+  }
+  std::ranges::sort(spans, {}, &Span::start);
+  // Keys that several deletions cover count once.
+  std::string counted;
+  for (Span& span : spans) {
+    if (span.is_key()) continue;
+    span.start = std::max(span.start, counted);
+    if (span.empty()) continue;
+    CO_ASSIGN_OR_RETURN(const std::int64_t count, co_await snapshot.Count(span));
+    keys += static_cast<std::size_t>(count);
+    if (span.end.empty()) break;
+    counted = span.end;
+  }
+  if (keys > limit) co_return TooManyDeletions(limit);
+  bulk_bytes_ = keys * bytes_per_key;
+  const Duration more_time = static_cast<std::int64_t>(keys) * kBulkTimePerKey;
+  deadline_ = context_->backend().Deadline() + more_time;
+  options_.timeout += more_time;
+  options_.unlimited_writes = true;
+  options_.footprint->mode = TxnFootprint::Mode::kAlone;
+  co_return Error(Reason::kTxnConflict, "the deletion begins again, with its ranges locked");
 }
 
 Task<Status> TxnRunner::Respond(Outcome outcome) {

@@ -85,6 +85,9 @@ class TxnRunner {
   // of later puts and of all ranges.
   Task<Status> CheckLeases(std::size_t steps);
   Task<StatusOr<std::vector<TxnMutation>>> Mutations(const Snapshot* base);
+  // Refuses deletions of too many keys. Otherwise it prepares the next attempt for them, and
+  // returns the error that ends this one.
+  Task<Status> PlanBulkDeletion(Timestamp at, const std::vector<TxnMutation>* sample);
   Task<Status> Respond(Outcome outcome);
   Task<Status> RespondToDeletion(Snapshot* snapshot, const Step* step) const;
 
@@ -95,6 +98,9 @@ class TxnRunner {
   std::vector<Step> steps_;
   // For all its transactions.
   TxnOptions options_;
+  MonoTime deadline_;
+  // The memory that each attempt reserves.
+  std::size_t bulk_bytes_ = 0;
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.

@@ -22,7 +22,7 @@ namespace {
 using Changes = std::span<const std::shared_ptr<const kv::Change>>;
 
 constexpr std::int64_t kNoWatchId = -1;
-constexpr Duration kProgressNotifyInterval = std::chrono::seconds(5);
+constexpr Duration kRateLimitPause = std::chrono::milliseconds(50);
 constexpr Duration kProgressRetryPause = std::chrono::milliseconds(100);
 constexpr Duration kCheckpointPatience = std::chrono::milliseconds(20);
 constexpr Duration kSilentCheckpointInterval = std::chrono::minutes(1);
@@ -179,7 +179,7 @@ class WatchSession {
 Task<Status> WatchSession::Run() {
   for (;;) {
     const std::uint64_t losses = context_->permit.standing().losses;
-    CO_RETURN_IF_ERROR(context_->RenewPermit());
+    if (!context_->TryRenewPermit()) CO_RETURN_IF_ERROR(co_await context_->AwaitPermit());
     if (context_->permit.standing().losses != losses)
       CO_RETURN_IF_ERROR(co_await CancelForbidden());
     if (std::unique_ptr<Message> request = context_->call->TakeRequest()) {
@@ -205,7 +205,6 @@ Task<Status> WatchSession::Handle(std::unique_ptr<Message> message) {
 
 Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const {
   constexpr auto kCode = absl::StatusCode::kInvalidArgument;
-  RETURN_IF_ERROR(context_->permit.CountRequest());
   RETURN_IF_ERROR(CheckKeySizes(request.key(), request.range_end()));
   if (Span::Of(request).empty()) return ErrorOf(kCode, "mvcc: watcher range is empty");
   RETURN_IF_ERROR(context_->Check(auth::Permission::kRead, Span::Of(request)));
@@ -256,6 +255,10 @@ Task<Status> WatchSession::Resubscribe(std::uint64_t serial) {
 }
 
 Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
+  // A client never retries a watch that was refused.
+  while (ReasonOf(context_->permit.CountRequest()) == Reason::kLimitExceeded) {
+    CO_RETURN_IF_ERROR(co_await context_->Pause(kRateLimitPause));
+  }
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
   const Keyspace local = context_->backend().FindKeyspace().value_or(Keyspace());
@@ -310,14 +313,14 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
 void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_outage) {
   const Span span = Span::Of(watch.request);
   const bool notified = watch.request.progress_notify();
-  stream_->Add(
-      {{.id = serial,
-        .range = {context_->keyspace.id, span.start, span.end},
-        .after = watch.sent,
-        .previous_values = watch.request.prev_kv(),
-        .checkpoint_interval = notified ? kProgressNotifyInterval : kSilentCheckpointInterval,
-        .outlasts_outages = true,
-        .in_outage = in_outage}});
+  stream_->Add({{.id = serial,
+                 .range = {context_->keyspace.id, span.start, span.end},
+                 .after = watch.sent,
+                 .previous_values = watch.request.prev_kv(),
+                 .checkpoint_interval = notified ? context_->shared->settings.progress_interval
+                                                 : kSilentCheckpointInterval,
+                 .outlasts_outages = true,
+                 .in_outage = in_outage}});
   if (!notified || span.is_key()) return;
   watch.listener =
       context_->shared->read_listeners.Add(span.start, [this, serial, &watch](Timestamp read) {
@@ -348,8 +351,7 @@ Task<Status> WatchSession::Cancel(std::uint64_t serial, Status error, std::int64
 Task<Status> WatchSession::Fail(std::uint64_t serial, Status error) {
   const Reason reason = ReasonOf(error);
   // The end of the stream makes clients resume their watches, perhaps on another node.
-  if (reason == Reason::kKeyspaceNotFound || absl::IsUnavailable(ToEtcdError(error)))
-    co_return error;
+  if (reason == Reason::kKeyspaceNotFound || MayPass(ToEtcdError(error))) co_return error;
   if (reason == Reason::kBadRequest) {
     Status subscribed = co_await Resubscribe(serial);
     co_return subscribed;
@@ -426,7 +428,8 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
     if (!watch->Reports(*change, revision)) continue;
     const std::size_t size = watch->BytesOf(*change);
     const bool continues = revision == response.header().revision();
-    if (continues ? watch->request.fragment() && bytes + size > kWriteBytesMax
+    if (continues ? watch->request.fragment() &&
+                        bytes + size > context_->shared->settings.limits.write_bytes
                   : bytes >= (IsShortOfMemory() ? kEventBatchBytesMin : kEventBatchBytes)) {
       response.set_fragment(continues);
       CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));

@@ -1,4 +1,4 @@
-// Endpoint: the address of --etcd-listen, with the front end and its two transports behind it.
+// Endpoint: the addresses of the etcd API, with the front end and its two transports behind them.
 //
 // One thread calls Open(), Start(), Drain() and Stop(), in that order. Destroy it after the
 // executor has stopped, and before the node.
@@ -10,6 +10,7 @@
 #include <future>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "server/etcd/net/grpc_services.h"
 #include "server/etcd/net/json_gateway.h"
@@ -21,9 +22,15 @@ namespace flotilla::etcd {
 
 class Endpoint {
  public:
-  struct Options {
+  enum class Tls : std::uint8_t { kNever, kOptional, kRequired };
+  struct Address {
     std::string address;
-    bool requires_tls = false;
+    Tls tls = Tls::kNever;
+    bool probes_only = false;
+  };
+  struct Options {
+    std::vector<Address> addresses;
+    JsonGateway::Options gateway;
     Frontend::Options frontend;
   };
   // The pointers outlive this object.
@@ -36,27 +43,33 @@ class Endpoint {
     // Sees each new connection. Both run on any thread.
     std::function<void(int descriptor)> on_connection;
     std::function<bool()> healthy;
+    DataDisk disk;
   };
   Endpoint(Options options, World world);
 
-  // Binds the address.
+  // Binds the addresses.
   Status Open();
   // Call it once the node has started.
   void Start();
-  // Call it on the strand that reloads the certificates.
-  Status UsePublishedCertificate() { return gateway_.UseCertificate(world_.tls->published()); }
   // Sends the clients to other nodes, and gives their calls a moment to finish. Then stop the node.
   void Drain();
   // Waits for the remaining calls.
   void Stop();
 
  private:
-  void HandOver(int descriptor, std::string_view greeting);
+  void HandOver(const Address* address, int descriptor, std::string_view greeting);
+  void AcceptGrpc(ConnectionAcceptor* acceptor, int descriptor);
 
   const Options options_;
   const World world_;
   Frontend frontend_;
+  ProbePages probes_;
+  // For the API, for the addresses that serve only probes, and for plaintext where TLS is required.
   JsonGateway gateway_;
+  JsonGateway probe_gateway_;
+  JsonGateway refusing_gateway_;
+  // Null without TLS.
+  std::unique_ptr<TlsRelay> relay_;
   std::unique_ptr<GrpcServices> services_;
   std::unique_ptr<ConnectionAcceptor> plaintext_;
   std::unique_ptr<ConnectionAcceptor> encrypted_;
@@ -64,7 +77,8 @@ class Endpoint {
   std::unique_ptr<grpc::Server> server_;
   std::future<void> shutdown_;
   ProtocolSniffer sniffer_;
-  std::unique_ptr<Listener> listener_;
+  // One for each address.
+  std::vector<std::unique_ptr<Listener>> listeners_;
 };
 
 }  // namespace flotilla::etcd

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/etcd/api/call_stats.h"
 #include "server/etcd/api/errors.h"
 #include "server/etcd/api/requests.h"
 #include "server/etcd/net/consuming_encoder.h"
@@ -39,12 +40,12 @@ Status InvalidMessage() {
 template <class Reactor>
 class GrpcCall : public Call, public Reactor {
  public:
-  explicit GrpcCall(const grpc::CallbackServerContext* context, auto... reactor_arguments)
-      : Reactor(reactor_arguments...), context_(context) {}
+  GrpcCall(GrpcWorld world, const grpc::CallbackServerContext* context, auto... reactor_arguments)
+      : Reactor(reactor_arguments...), world_(world), context_(context) {}
 
-  void Begin(Frontend& frontend, const MethodInfo* method, std::unique_ptr<Message> request) {
+  void Begin(const MethodInfo* method, std::unique_ptr<Message> request) {
     self_ = shared_from_this();
-    frontend.Start(
+    world_.frontend->Start(
         {method, self_, std::move(request), MetadataValue(*context_, "hasleader") == "true"});
   }
   void Refuse(const Status& error) {
@@ -53,10 +54,12 @@ class GrpcCall : public Call, public Reactor {
   }
 
   auth::Credentials credentials() const override {
-    GrpcClient client = GrpcClientOf(*context_);
+    RemoteClient client = GrpcClientOf(*context_);
+    if (!client.tls && world_.relay != nullptr)
+      client = world_.relay->Find(client.address).value_or(client);
     std::optional<std::string> token = MetadataValue(*context_, "token");
     if (!token) token = MetadataValue(*context_, "authorization");
-    return {std::move(client.address), client.tls, std::move(client.common_name),
+    return {std::move(client.address), client.tls, std::move(client.certificate_name),
             TokenOf(token.value_or(""))};
   }
   void OnCancel() override { Abort(CanceledError()); }
@@ -68,7 +71,7 @@ class GrpcCall : public Call, public Reactor {
   // Canceling the call would not free a response that is in a blocked write.
   void Evict() override {
     const MutexLock lock(context_mutex_);
-    if (!done_) ShutDownConnectionWith(GrpcClientOf(*context_).address);
+    if (!done_) ShutDownConnectionWith(ClientAddressOf(*context_));
   }
   // Protocol Buffers merges concatenated messages.
   bool Prepend(const Message& part) override {
@@ -82,9 +85,12 @@ class GrpcCall : public Call, public Reactor {
   void MovePartsTo(grpc::ByteBuffer& bytes) {
     grpc::ByteBuffer(parts_.data(), parts_.size()).Swap(&bytes);
     parts_.clear();
+    stats().sent_bytes += bytes.Length();
   }
+  CallStats& stats() const { return world_.frontend->stats(); }
 
  private:
+  const GrpcWorld world_;
   // It is valid until `done_`.
   const grpc::CallbackServerContext* const context_;
   Mutex context_mutex_;
@@ -95,8 +101,9 @@ class GrpcCall : public Call, public Reactor {
 
 class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
  public:
-  UnaryGrpcCall(const grpc::CallbackServerContext* context, grpc::ByteBuffer* response)
-      : GrpcCall(context), response_(response) {}
+  UnaryGrpcCall(GrpcWorld world, const grpc::CallbackServerContext* context,
+                grpc::ByteBuffer* response)
+      : GrpcCall(world, context), response_(response) {}
 
   void End(const Status& status, Message* response) override {
     if (response != nullptr) {
@@ -115,14 +122,16 @@ class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
 
 class StreamGrpcCall final : public GrpcCall<RequestStream<grpc::ByteBuffer>> {
  public:
-  StreamGrpcCall(StreamSource source, const MethodInfo* method)
-      : GrpcCall(source.context, source, ReadKind::kSmallMessages), method_(method) {}
+  StreamGrpcCall(GrpcWorld world, StreamSource source, const MethodInfo* method)
+      : GrpcCall(world, source.context, source, ReadKind::kSmallMessages), method_(method) {}
 
   void End(const Status& status, Message* /*response*/) override { Finish(ToGrpcStatus(status)); }
   void OnRequest(bool ok) override {
     if (!ok) return OnRead(nullptr);
     std::unique_ptr<Message> request(method_->request->New());
-    ParseRequest(*request) ? OnRead(std::move(request)) : Abort(InvalidMessage());
+    if (!ParseRequest(*request)) return Abort(InvalidMessage());
+    stats().received_bytes += request->ByteSizeLong();
+    OnRead(std::move(request));
   }
   void OnWriteDone(bool ok) override {
     response_.Clear();
@@ -141,15 +150,16 @@ class StreamGrpcCall final : public GrpcCall<RequestStream<grpc::ByteBuffer>> {
   grpc::ByteBuffer response_;
 };
 
-grpc::ServerUnaryReactor* ServeUnary(Frontend* frontend, const MethodInfo* method,
+grpc::ServerUnaryReactor* ServeUnary(GrpcWorld world, const MethodInfo* method,
                                      grpc::CallbackServerContext* context,
                                      const grpc::ByteBuffer* bytes, grpc::ByteBuffer* response) {
-  const auto call = std::make_shared<UnaryGrpcCall>(context, response);
+  const auto call = std::make_shared<UnaryGrpcCall>(world, context, response);
+  world.frontend->stats().received_bytes += bytes->Length();
   std::unique_ptr<Message> request(method->request->New());
   // This frees the buffer, which gRPC would keep until the end of the call.
   auto* const buffer = const_cast<grpc::ByteBuffer*>(bytes);
   if (grpc::SerializationTraits<Message>::Deserialize(buffer, request.get()).ok()) {
-    call->Begin(*frontend, method, std::move(request));
+    call->Begin(method, std::move(request));
   } else {
     call->Refuse(InvalidMessage());
   }
@@ -166,8 +176,8 @@ std::vector<std::string> ServiceNames() {
 
 class GenericService final : public grpc::CallbackGenericService {
  public:
-  GenericService(Frontend* frontend, RequestReader* reader, StandardServices* standard)
-      : frontend_(frontend), reader_(reader), standard_(standard) {}
+  GenericService(GrpcWorld world, RequestReader* reader, StandardServices* standard)
+      : world_(world), reader_(reader), standard_(standard) {}
 
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override {
@@ -175,9 +185,10 @@ class GenericService final : public grpc::CallbackGenericService {
     const std::span<const MethodInfo> all = AllMethods();
     const auto found = std::ranges::find(all, context->method(), &MethodInfo::grpc_path);
     const MethodInfo* const method = found != all.end() && found->streams() ? &*found : nullptr;
-    const auto call = std::make_shared<StreamGrpcCall>(StreamSource{reader_, context}, method);
+    const auto call =
+        std::make_shared<StreamGrpcCall>(world_, StreamSource{reader_, context}, method);
     if (method != nullptr) {
-      call->Begin(*frontend_, method, nullptr);
+      call->Begin(method, nullptr);
     } else {
       call->Refuse(UnimplementedError(context->method()));
     }
@@ -185,27 +196,27 @@ class GenericService final : public grpc::CallbackGenericService {
   }
 
  private:
-  Frontend* const frontend_;
+  const GrpcWorld world_;
   RequestReader* const reader_;
   StandardServices* const standard_;
 };
 
 }  // namespace
 
-GrpcServices::GrpcServices(Frontend* frontend, Executor& executor, const Frontend::Options& options,
+GrpcServices::GrpcServices(GrpcWorld world, Executor& executor, const Frontend::Options& options,
                            grpc::ServerBuilder& builder)
     : reader_(executor,
               {.bytes_max = options.memory_bytes / 8,
-               .message_bytes_max = kMessageBytesMax,
+               .message_bytes_max = options.settings.limits.message_bytes(),
                .pressure = options.memory_pressure,
                .refusal = ToGrpcStatus(ErrorOf(Failure::kTooManyRequests))},
               /*elements=*/{}, builder),
       standard_(builder, ServiceNames()),
-      others_(std::make_unique<GenericService>(frontend, &reader_, &standard_)) {
+      others_(std::make_unique<GenericService>(world, &reader_, &standard_)) {
   using Handler = grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>;
   for (const MethodInfo& method : AllMethods()) {
     if (method.streams()) continue;
-    handlers_.push_back(std::make_unique<Handler>(std::bind_front(&ServeUnary, frontend, &method)));
+    handlers_.push_back(std::make_unique<Handler>(std::bind_front(&ServeUnary, world, &method)));
     unary_.Add(method.grpc_path, {handlers_.back().get(), method.request->GetDescriptor()});
   }
   builder.RegisterService(&unary_);

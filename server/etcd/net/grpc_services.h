@@ -9,12 +9,20 @@
 
 #include "server/etcd/api/frontend.h"
 #include "server/incoming/standard_services.h"
+#include "server/net/tls_relay.h"
 
 namespace flotilla::etcd {
 
+// The pointers outlive the gRPC server.
+struct GrpcWorld {
+  Frontend* frontend = nullptr;
+  // Null without TLS.
+  const TlsRelay* relay = nullptr;
+};
+
 class GrpcServices {
  public:
-  GrpcServices(Frontend* frontend, Executor& executor, const Frontend::Options& options,
+  GrpcServices(GrpcWorld world, Executor& executor, const Frontend::Options& options,
                grpc::ServerBuilder& builder);
 
   // Call it before gRPC gets the descriptor.

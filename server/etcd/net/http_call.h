@@ -41,7 +41,7 @@ class HttpCall final : public Call {
   }
 
   auth::Credentials credentials() const override { return credentials_; }
-  void Evict() override { ShutDownConnectionWith(peer_); }
+  void Evict() override { ShutDownConnectionWith(credentials_.address); }
   // The conversion holds the message, its encoding, and copies of the text with base64.
   std::size_t copies_of_response() const override { return 6; }
   void End(const Status& status, Message* response) override {
@@ -66,7 +66,6 @@ class HttpCall final : public Call {
   }
 
   const int descriptor_;
-  const std::string peer_ = PeerAddressOf(descriptor_);
   const auth::Credentials credentials_;
   std::deque<std::unique_ptr<Message>> requests_;
   // It guards the fields below.

@@ -2,11 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <string>
 
-#include "server/etcd/api/identity.h"
-#include "server/etcd/api/requests.h"
+#include "absl/strings/match.h"
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
 
@@ -15,17 +15,32 @@ namespace {
 
 constexpr unsigned kGatewayConnectionsMax = 1024;
 constexpr unsigned kGatewayIdleSeconds = 120;
-// It leaves room for base64.
-constexpr std::size_t kBodyBytesMax = 2 * kMessageBytesMax;
-// A longer body is discarded up to this length, because most clients read no response until they
-// have sent everything.
+// A body that is too long is discarded for this much more, because most clients read no response
+// until they have sent everything.
 constexpr std::size_t kDiscardedBytesMax = 32 << 20;
 constexpr std::size_t kStreamBlockBytes = 32 << 10;
 
-Status MessageTooLarge() {
-  return ErrorOf(
-      absl::StatusCode::kResourceExhausted,
-      fmt::format("flotilla: the request is too large; the limit is {} bytes", kMessageBytesMax));
+constexpr char kPlainTextType[] = "text/plain; charset=utf-8";
+
+bool IsListed(const std::vector<std::string>& list, std::string_view text) {
+  return std::ranges::any_of(list, [&](const std::string& one) {
+    return one == "*" || absl::EqualsIgnoreCase(one, std::string(text));
+  });
+}
+
+std::string_view WithoutPort(std::string_view host) {
+  return host.starts_with('[') ? host.substr(1, host.find(']') - 1)
+                               : host.substr(0, host.find(':'));
+}
+
+ProbePages::Query QueryOf(MHD_Connection* connection) {
+  ProbePages::Query query;
+  const auto add = [](void* out, MHD_ValueKind, const char* name, const char* value) {
+    static_cast<ProbePages::Query*>(out)->emplace_back(name, value == nullptr ? "" : value);
+    return MHD_YES;
+  };
+  MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add, &query);
+  return query;
 }
 
 // The path below /v3/, or nothing. etcd has older names for the prefix and for the lease methods.
@@ -38,11 +53,21 @@ std::string_view MethodPathOf(std::string_view path) {
   return {};
 }
 
+}  // namespace
+
 // One request and its response, on the thread of their connection.
-class Exchange {
+class JsonGateway::Exchange {
  public:
-  Exchange(const JsonGateway::World* world, MHD_Connection* connection)
-      : world_(world), connection_(connection) {}
+  static MHD_Result Serve(void* gateway, MHD_Connection* connection, const char* path,
+                          const char* verb, const char* version, const char* body,
+                          std::size_t* body_bytes, void** state);
+  static void End(void* /*gateway*/, MHD_Connection* /*connection*/, void** state,
+                  MHD_RequestTerminationCode /*why*/) {
+    delete static_cast<Exchange*>(std::exchange(*state, nullptr));
+  }
+
+  Exchange(const JsonGateway* gateway, MHD_Connection* connection)
+      : gateway_(*gateway), connection_(connection) {}
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
   ~Exchange() {
@@ -51,23 +76,30 @@ class Exchange {
 
   MHD_Result OnHeaders() {
     const bool fits = std::strtoull(Header(MHD_HTTP_HEADER_CONTENT_LENGTH).c_str(), nullptr, 10) <=
-                      kDiscardedBytesMax;
+                      gateway_.body_bytes_max() + kDiscardedBytesMax;
     return fits ? MHD_YES : RespondWith(MessageTooLarge());
   }
   // No response is possible in the middle of a body, so a chunked one that is too long is cut off.
   MHD_Result OnBody(std::string_view part) {
     body_bytes_ += part.size();
-    if (body_bytes_ <= kBodyBytesMax) body_.append(part);
-    return body_bytes_ <= kDiscardedBytesMax ? MHD_YES : MHD_NO;
+    if (body_bytes_ <= gateway_.body_bytes_max()) body_.append(part);
+    return body_bytes_ <= gateway_.body_bytes_max() + kDiscardedBytesMax ? MHD_YES : MHD_NO;
   }
   MHD_Result OnComplete(std::string_view verb, std::string_view path);
 
  private:
-  std::string Header(const char* name) const {
-    const char* const value = MHD_lookup_connection_value(connection_, MHD_HEADER_KIND, name);
-    return value == nullptr ? "" : value;
+  std::string Header(const char* name) const { return std::string(HeaderOf(connection_, name)); }
+  Status MessageTooLarge() const {
+    return ErrorOf(absl::StatusCode::kResourceExhausted,
+                   fmt::format("flotilla: the request is too large; the limit is {} bytes",
+                               gateway_.message_bytes_max()));
   }
-  MHD_Result Invoke(const MethodInfo& method, const HttpServer::Request& client);
+  // Empty unless the request comes from a web page that is allowed.
+  std::string AllowedOrigin() const {
+    std::string origin = Header(MHD_HTTP_HEADER_ORIGIN);
+    return IsListed(gateway_.options_.origins, origin) ? origin : "";
+  }
+  MHD_Result Invoke(const MethodInfo& method, const RemoteClient& client);
   ssize_t ReadStream(char* buffer, std::size_t room);
 
   MHD_Result RespondWith(const Status& error) {
@@ -82,6 +114,13 @@ class Exchange {
     if (response == nullptr) return MHD_NO;
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
     MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    if (const std::string origin = AllowedOrigin(); !origin.empty()) {
+      MHD_add_response_header(response, MHD_HTTP_HEADER_ACCESS_CONTROL_ALLOW_ORIGIN,
+                              origin.c_str());
+      MHD_add_response_header(response, "Access-Control-Allow-Methods", "POST, GET, OPTIONS");
+      MHD_add_response_header(response, "Access-Control-Allow-Headers",
+                              "accept, content-type, authorization");
+    }
     const MHD_Result queued = MHD_queue_response(connection_, code, response);
     MHD_destroy_response(response);
     return queued;
@@ -94,7 +133,7 @@ class Exchange {
     return response;
   }
 
-  const JsonGateway::World* const world_;
+  const JsonGateway& gateway_;
   MHD_Connection* const connection_;
   std::string body_;
   std::size_t body_bytes_ = 0;
@@ -104,48 +143,41 @@ class Exchange {
   std::size_t line_sent_ = 0;
 };
 
-MHD_Result Exchange::OnComplete(std::string_view verb, std::string_view path) {
-  constexpr char kText[] = "text/plain; charset=utf-8";
-  const HttpServer::Request client = RequestOf(connection_, {});
-  if (world_->requires_tls && !client.tls) {
-    return Respond(MHD_HTTP_BAD_REQUEST, "this port needs TLS: use https\n", kText);
+MHD_Result JsonGateway::Exchange::OnComplete(std::string_view verb, std::string_view path) {
+  const auto refuse = [this](unsigned code, const char* text) {
+    return Respond(code, text, kPlainTextType);
+  };
+  const Options& options = gateway_.options_;
+  const RemoteClient client = gateway_.daemons_.ClientOf(connection_);
+  if (options.refuses) return refuse(MHD_HTTP_BAD_REQUEST, "this port needs TLS: use https\n");
+  if (!client.tls && !options.hosts.empty() &&
+      !IsListed(options.hosts, WithoutPort(Header(MHD_HTTP_HEADER_HOST)))) {
+    return refuse(MHD_HTTP_MISDIRECTED_REQUEST, "this host name is not in --etcd-hosts\n");
   }
-  if (path == "/version") {
-    return Respond(MHD_HTTP_OK, fmt::format(R"({{"etcdserver":"{}","etcdcluster":"{}"}})",
-                                            kServerVersion, kClusterVersion));
+  // This port has no pages of its own, so every origin is foreign, even one that has its name. A
+  // browser would send its client certificate for such a page.
+  if (!Header(MHD_HTTP_HEADER_ORIGIN).empty()) {
+    if (AllowedOrigin().empty())
+      return refuse(MHD_HTTP_FORBIDDEN, "this web page is not in --etcd-cors\n");
+    if (verb == MHD_HTTP_METHOD_OPTIONS) return Respond(MHD_HTTP_OK, "", kPlainTextType);
   }
-  if (path == "/livez") return Respond(MHD_HTTP_OK, "ok\n", kText);
-  // A full node stays ready, because it serves the deletions that make room.
-  if (path == "/health" && world_->disk_is_full()) {
-    return Respond(MHD_HTTP_SERVICE_UNAVAILABLE, R"({"health":"false","reason":"ALARM NOSPACE"})");
+  if (auto page = gateway_.probes_->Serve(path, QueryOf(connection_))) {
+    return Respond(static_cast<unsigned>(page->code), std::move(page->body), page->type.c_str());
   }
-  if (path == "/health" || path == "/readyz") {
-    const char* const local =
-        MHD_lookup_connection_value(connection_, MHD_GET_ARGUMENT_KIND, "serializable");
-    const bool serializable =
-        path == "/health" && local != nullptr && std::string_view(local) == "true";
-    const bool healthy = serializable || world_->healthy();
-    const unsigned code = healthy ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    if (path == "/readyz") return Respond(code, healthy ? "ok\n" : "not ready\n", kText);
-    return Respond(code, fmt::format(R"({{"health":"{}"}})", healthy));
-  }
-  if (const MethodInfo* const method = FindMethod(MethodPathOf(path))) {
-    if (verb == MHD_HTTP_METHOD_POST) return Invoke(*method, client);
-    return Respond(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n", kText);
-  }
-  if (HasReplacement(path)) return RespondWith(UnimplementedError(path));
-  return Respond(
-      MHD_HTTP_NOT_FOUND,
-      path == "/metrics" ? "the metrics are at the node's --http-listen address\n" : "Not Found\n",
-      kText);
+  const MethodInfo* const method = options.serves_api ? FindMethod(MethodPathOf(path)) : nullptr;
+  if (method == nullptr) return refuse(MHD_HTTP_NOT_FOUND, "Not Found\n");
+  if (verb != MHD_HTTP_METHOD_POST)
+    return refuse(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+  return Invoke(*method, client);
 }
 
-MHD_Result Exchange::Invoke(const MethodInfo& method, const HttpServer::Request& client) {
-  if (body_bytes_ > kBodyBytesMax) return RespondWith(MessageTooLarge());
+MHD_Result JsonGateway::Exchange::Invoke(const MethodInfo& method, const RemoteClient& client) {
+  if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
   auto requests = ParseJsonRequests(*method.request, std::exchange(body_, {}));
   if (!requests.ok()) return RespondWith(requests.status());
   for (const std::unique_ptr<Message>& request : *requests) {
-    if (request->ByteSizeLong() > kMessageBytesMax) return RespondWith(MessageTooLarge());
+    if (request->ByteSizeLong() > gateway_.message_bytes_max())
+      return RespondWith(MessageTooLarge());
   }
   Invocation invocation{.method = &method,
                         .require_leader = Header("Grpc-Metadata-Hasleader") == "true"};
@@ -156,12 +188,11 @@ MHD_Result Exchange::Invoke(const MethodInfo& method, const HttpServer::Request&
     invocation.request.reset(requests->empty() ? method.request->New()
                                                : requests->front().release());
   }
-  auth::Credentials credentials{
-      .address = client.address, .tls = client.tls, .token = TokenOf(client.authorization)};
-  if (client.tls) credentials.common_name = world_->tls->CommonNameOfClient(client.chain);
+  auth::Credentials credentials{client.address, client.tls, client.certificate_name,
+                                TokenOf(Header(MHD_HTTP_HEADER_AUTHORIZATION))};
   invocation.call = call_ = std::make_shared<HttpCall>(
       DescriptorOf(connection_), std::move(credentials), *std::move(requests));
-  world_->frontend->Start(std::move(invocation));
+  gateway_.frontend_->Start(std::move(invocation));
 
   const StatusOr<std::unique_ptr<Message>> first = AwaitResponse();
   if (!method.streams())
@@ -177,7 +208,7 @@ MHD_Result Exchange::Invoke(const MethodInfo& method, const HttpServer::Request&
       "application/json");
 }
 
-ssize_t Exchange::ReadStream(char* buffer, std::size_t room) {
+ssize_t JsonGateway::Exchange::ReadStream(char* buffer, std::size_t room) {
   if (line_sent_ == line_.size()) {
     if (call_ == nullptr) return MHD_CONTENT_READER_END_OF_STREAM;
     const StatusOr<std::unique_ptr<Message>> next = AwaitResponse();
@@ -191,29 +222,25 @@ ssize_t Exchange::ReadStream(char* buffer, std::size_t room) {
   return static_cast<ssize_t>(copied);
 }
 
-MHD_Result ServeExchange(void* world, MHD_Connection* connection, const char* path,
-                         const char* verb, const char* /*version*/, const char* body,
-                         std::size_t* body_bytes, void** state) {
+MHD_Result JsonGateway::Exchange::Serve(void* gateway, MHD_Connection* connection, const char* path,
+                                        const char* verb, const char* /*version*/, const char* body,
+                                        std::size_t* body_bytes, void** state) {
   auto* exchange = static_cast<Exchange*>(*state);
   if (exchange == nullptr) {
-    *state = exchange = new Exchange(static_cast<const JsonGateway::World*>(world), connection);
+    *state = exchange = new Exchange(static_cast<const JsonGateway*>(gateway), connection);
     return exchange->OnHeaders();
   }
   if (*body_bytes > 0) return exchange->OnBody({body, std::exchange(*body_bytes, 0)});
   return exchange->OnComplete(verb, path);
 }
 
-void EndExchange(void* /*unused*/, MHD_Connection* /*connection*/, void** state,
-                 MHD_RequestTerminationCode /*why*/) {
-  delete static_cast<Exchange*>(std::exchange(*state, nullptr));
-}
-
-}  // namespace
-
-JsonGateway::JsonGateway(World world)
-    : world_(std::move(world)),
-      daemons_({.serve = ServeExchange,
-                .completed = EndExchange,
+JsonGateway::JsonGateway(Options options, Frontend* frontend, ProbePages* probes)
+    : options_(std::move(options)),
+      frontend_(frontend),
+      probes_(probes),
+      daemons_({.serve = Exchange::Serve,
+                .completed = Exchange::End,
+                .argument = this,
                 .connections_max = kGatewayConnectionsMax,
                 .idle_seconds = kGatewayIdleSeconds}) {}
 

@@ -1,42 +1,51 @@
-// JsonGateway: serves etcd's methods as JSON over HTTP/1.1, and its version and health pages.
+// JsonGateway: serves etcd's methods as JSON over HTTP/1.1, and its probe pages.
 //
-// It has threads of its own, so open watches cannot starve the node's probes. Any thread.
+// It has threads of its own, so open watches cannot starve the probes of another gateway. Any
+// thread.
 #pragma once
 
-#include <functional>
-#include <memory>
-#include <string_view>
-#include <utility>
+#include <cstddef>
+#include <string>
+#include <vector>
 
 #include "server/etcd/api/frontend.h"
+#include "server/etcd/net/probe_pages.h"
 #include "server/net/http_daemons.h"
-#include "server/net/server_tls.h"
 
 namespace flotilla::etcd {
 
 class JsonGateway {
  public:
-  // The pointers outlive this object.
-  struct World {
-    Frontend* frontend = nullptr;
-    // Null without TLS.
-    ServerTls* tls = nullptr;
-    bool requires_tls = false;
-    std::function<bool()> healthy;
-    std::function<bool()> disk_is_full;
+  struct Options {
+    // Otherwise it has only the probe pages.
+    bool serves_api = true;
+    // The web pages that may use it, and the hosts that a plaintext request may name. Each may be
+    // `*`. Without any, it refuses all web pages, and accepts all hosts.
+    std::vector<std::string> origins = {};
+    std::vector<std::string> hosts = {};
+    // It refuses every request, because the client should have used TLS.
+    bool refuses = false;
   };
-  explicit JsonGateway(World world);
+  // The pointers outlive this object.
+  JsonGateway(Options options, Frontend* frontend, ProbePages* probes);
 
   // See HttpDaemons.
-  bool Start() { return daemons_.StartPlaintext(&world_); }
-  Status UseCertificate(std::shared_ptr<const TlsMaterial> material) {
-    return daemons_.UseCertificate(&world_, std::move(material));
-  }
-  void Accept(int descriptor, bool tls) { daemons_.Accept(descriptor, tls); }
+  bool Start() { return daemons_.Start(); }
+  void Accept(int descriptor, const RemoteClient& client) { daemons_.Accept(descriptor, client); }
   void Stop() { daemons_.Stop(); }
+  // It leaves room for base64.
+  std::size_t body_bytes_max() const { return 2 * message_bytes_max(); }
 
  private:
-  World world_;
+  class Exchange;
+
+  std::size_t message_bytes_max() const {
+    return frontend_->options().settings.limits.message_bytes();
+  }
+
+  const Options options_;
+  Frontend* const frontend_;
+  ProbePages* const probes_;
   HttpDaemons daemons_;
 };
 

@@ -18,6 +18,16 @@ internal::StoredGrant DecodeGrant(const v1::Grant& grant) {
   return stored;
 }
 
+template <class To, class From>
+To ConvertRangeGrant(const From& grant) {
+  To converted;
+  converted.set_permission(static_cast<decltype(converted.permission())>(grant.permission()));
+  converted.set_keyspace(grant.keyspace());
+  converted.set_start(grant.start());
+  converted.set_end(grant.end());
+  return converted;
+}
+
 template <class From, class To>
 void CopyPresentLimits(const From& from, To& to) {
   if (from.has_requests_per_second()) to.set_requests_per_second(from.requests_per_second());
@@ -70,6 +80,12 @@ Status Apply(const v1::AlterRoleRequest& request, auth::Policy& policy) {
   ASSIGN_OR_RETURN(internal::StoredRole* const role, auth::EditRole(policy, request.name()));
   for (const v1::Grant& grant : request.revoke()) {
     RETURN_IF_ERROR(auth::RemoveGrant(*role, DecodeGrant(grant)));
+  }
+  for (const v1::RangeGrant& grant : request.revoke_ranges()) {
+    RETURN_IF_ERROR(auth::RemoveGrant(*role, ConvertRangeGrant<internal::StoredRangeGrant>(grant)));
+  }
+  for (const v1::RangeGrant& grant : request.grant_ranges()) {
+    RETURN_IF_ERROR(auth::AddGrant(*role, ConvertRangeGrant<internal::StoredRangeGrant>(grant)));
   }
   for (const v1::Grant& grant : request.grant()) {
     RETURN_IF_ERROR(auth::AddGrant(*role, DecodeGrant(grant)));
@@ -128,6 +144,9 @@ Status List(const v1::ListRolesRequest& request, const auth::Policy& policy,
       added.set_permission(static_cast<v1::Permission>(grant.permission()));
       added.set_keyspace(grant.keyspace());
       added.set_prefix(grant.prefix());
+    }
+    for (const internal::StoredRangeGrant& grant : role.ranges()) {
+      *out.add_range_grants() = ConvertRangeGrant<v1::RangeGrant>(grant);
     }
   }
   SortRowsByName(*response.mutable_roles());

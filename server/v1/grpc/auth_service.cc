@@ -1,11 +1,10 @@
 #include "server/v1/grpc/auth_service.h"
 
-#include <fmt/format.h>
-
 #include <optional>
 #include <utility>
 
 #include "node/auth/policy_edits.h"
+#include "server/auth/node_names.h"
 #include "server/auth/secrets.h"
 #include "server/v1/codec/auth_codec.h"
 #include "server/v1/codec/directory_codec.h"
@@ -31,7 +30,7 @@ class AuthService final : public v1::Auth::CallbackService {
                  v1::LoginResponse* response) override {
     GuardedCall* const call = gate_.Begin(context, request);
     if (call->refused()) return call;
-    if (!call->admission().tls) {
+    if (!control_->AcceptsCredentials(call->admission().tls)) {
       call->End(call->permit().Deny("log in"));
       return call;
     }
@@ -60,23 +59,13 @@ class AuthService final : public v1::Auth::CallbackService {
   Reactor* SetAuthEnabled(Context* context, const v1::SetAuthEnabledRequest* request,
                           v1::AuthChange* response) override {
     return ApplyRequest(context, request, response,
-                        options_.tls_required || !request->enabled()
-                            ? absl::OkStatus()
-                            : Error(Reason::kBadRequest,
-                                    "this node accepts plaintext, so a client could impersonate a "
-                                    "node: restart all nodes with --tls-mode require first"));
+                        request->enabled() ? control_->CheckMayEnable() : Status());
   }
 
   Reactor* CreateUser(Context* context, const v1::CreateUserRequest* request,
                       v1::AuthChange* response) override {
     GuardedCall* const call = gate_.Begin(context, request);
-    if (call->Refuse(request->name() != options_.node_name
-                         ? absl::OkStatus()
-                         : Error(Reason::kBadRequest,
-                                 fmt::format("the name {} is reserved for the nodes' certificates",
-                                             options_.node_name)))) {
-      return call;
-    }
+    if (call->Refuse(auth::CheckNotNodeName(options_.node_names, request->name()))) return call;
     ChangeWithPassword(call, Deadline(*context), request, response,
                        [request](auth::Policy& policy) { return Apply(*request, policy); });
     return call;
@@ -178,6 +167,7 @@ class AuthService final : public v1::Auth::CallbackService {
       });
     };
     if (request->password().empty()) return store(std::nullopt);
+    if (call->Refuse(auth::CheckNewPassword(request->password()))) return;
     passwords_->Hash(request->password(), call->admission().caller->address(),
                      [call, store](const StatusOr<internal::PasswordHash>& hash) {
                        if (!call->Refuse(hash.status())) store(*hash);

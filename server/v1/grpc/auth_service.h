@@ -18,7 +18,7 @@ struct AuthServiceOptions {
   // The node refuses plaintext.
   bool tls_required = false;
   // The common name of the nodes' certificates, which no user may have.
-  std::string node_name;
+  std::string node_names;
 };
 
 // The pointers outlive the service.

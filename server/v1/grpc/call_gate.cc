@@ -10,9 +10,9 @@ namespace flotilla {
 namespace {
 
 auth::Credentials CredentialsOf(const grpc::CallbackServerContext& context) {
-  GrpcClient client = GrpcClientOf(context);
+  RemoteClient client = GrpcClientOf(context);
   auth::Credentials credentials{std::move(client.address), client.tls,
-                                std::move(client.common_name)};
+                                std::move(client.certificate_name)};
   const auto header = context.client_metadata().find("authorization");
   if (header != context.client_metadata().end()) {
     const auto given = auth::ParseAuthorization({header->second.data(), header->second.size()});
@@ -77,6 +77,9 @@ void GuardedCall::End(const Status& status) {
 CallAdmission CallGate::Admit(const grpc::CallbackServerContext& context, const AccessRule* rule,
                               bool stream) const {
   if (rule == nullptr) return {Error(Reason::kPermissionDenied, "this RPC has no access rule")};
+  if (refuses_plaintext_ && !GrpcClientOf(context).tls) {
+    return {Error(Reason::kUnreachable, "this node needs TLS, and the connection is plaintext")};
+  }
   const bool data = rule->kind == AccessRule::Kind::kData;
   if (control_ == nullptr || (data && !stream && !control_->enforced())) return {};
   // Operators must be able to ask a node why it is not ready. Its status names no keys.

@@ -71,9 +71,12 @@ class CallGate {
  public:
   CallGate() = default;
   // `control` outlives the gate's use. `on_authenticated` gets the address of each call that has
-  // valid credentials.
-  CallGate(auth::AccessControl* control, std::function<void(const std::string&)> on_authenticated)
-      : control_(control), on_authenticated_(std::move(on_authenticated)) {}
+  // valid credentials. `refuses_plaintext` is for a port that accepts plaintext only from nodes.
+  CallGate(auth::AccessControl* control, std::function<void(const std::string&)> on_authenticated,
+           bool refuses_plaintext = false)
+      : control_(control),
+        on_authenticated_(std::move(on_authenticated)),
+        refuses_plaintext_(refuses_plaintext) {}
 
   template <class Request>
   CallAdmission Admit(const grpc::CallbackServerContext& context) const {
@@ -95,6 +98,7 @@ class CallGate {
 
   auth::AccessControl* control_ = nullptr;
   std::function<void(const std::string&)> on_authenticated_;
+  bool refuses_plaintext_ = false;
 };
 
 }  // namespace flotilla

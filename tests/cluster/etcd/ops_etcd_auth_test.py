@@ -31,7 +31,8 @@ class Secured(unittest.TestCase):
     def gateway(cls, user=None, token=None):
         certs = cls.cluster.certs
         tls = ssl.create_default_context(cafile=certs / "ca.crt")
-        tls.set_alpn_protocols(["h2", "http/1.1"] if user else ["http/1.1"])
+        if not user:
+            tls.set_alpn_protocols(["http/1.1"])
         if user:
             tls.load_cert_chain(certs / f"{user}.crt", certs / f"{user}.key")
         return Gateway(cls.address, tls, token and {"Authorization": token})

@@ -28,7 +28,7 @@ FIRST_SEED = int(os.environ.get("ETCD_FIRST_SEED", DEFAULT_SEEDS[0]))
 SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("ETCD_SEEDS", len(DEFAULT_SEEDS))))
 STEPS = 400
 SUBJECT_IS_ETCD = os.environ.get("ETCD_SUBJECT") == "etcd"
-UNKNOWN, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, UNIMPLEMENTED = 2, 3, 8, 12
+UNKNOWN, INVALID_ARGUMENT, RESOURCE_EXHAUSTED = 2, 3, 8
 
 
 def revision_and_key(event):
@@ -112,12 +112,6 @@ def refuse_long_keys(exchange):
             exchange.expected = exchange.actual
 
 
-def refuse_administration(exchange):
-    if exchange.method in ("UserList", "RoleList", "Defragment"):
-        if exchange.actual.get("code") == UNIMPLEMENTED and "kvctl" in exchange.actual["error"]:
-            exchange.expected = exchange.actual
-
-
 def accept_later_header(exchange):
     if "leader" in exchange.expected and "leader" in exchange.actual:
         header = exchange.expected["header"]
@@ -173,7 +167,6 @@ DIFFERENCES = (
     ("ties in a sorted range are in key order", sort_ties, False),
     ("a TTL above 365 days is lowered to that", lower_ttl, False),
     ("keys are limited to 16 KiB, and leased keys to 1,024 bytes", refuse_long_keys, False),
-    ("administration is left to kvctl", refuse_administration, False),
     ("LeaseRevoke, Lock and Campaign report a later revision", accept_later_header, False),
     ("a compacted watcher is gone without a cancel request", drop_second_cancellation, False),
     ("beside a future watcher, progress goes to each started one", address_progress, False),

@@ -169,7 +169,7 @@ class OneNode(unittest.TestCase):
                 waiting.enter_context(self.etcd.watch(key=b"k"))
             harness.wait_for("two contenders", lambda: len(self.etcd.everything()) == 2)
             harness.wait_for("the watches", lambda: self.node.metric("flotilla_watches") > 100)
-            self.assertEqual(self.etcd.fetch("/health"), (200, '{"health":"true"}'))
+            self.assertEqual(self.etcd.fetch("/health"), (200, '{"health":"true","reason":""}'))
             slow.sendall(b"ET /version HTTP/1.0\r\n\r\n")
             with slow.makefile() as page:
                 self.assertIn("etcdserver", page.read())
@@ -178,7 +178,8 @@ class OneNode(unittest.TestCase):
 
     def test_wrong_addresses_are_explained(self):
         listen, http = (f"127.0.0.1:{port}" for port in harness.free_ports(2))
-        for flags, text in ((("--etcd-listen", f"http://{self.node.etcd}"), "is a URL"),
+        for flags, text in ((("--etcd-listen", f"https://{self.node.etcd}"), "needs certificates"),
+                            (("--etcd-listen", "unix://etcd:1"), "is not an address"),
                             (("--etcd-listen", http), "already used by"),
                             (("--etcd-listen", self.node.etcd), "set --etcd-listen to a free port"),
                             (("--etcd-advertise", self.node.etcd), "no effect"),

@@ -178,16 +178,6 @@ class Etcdctl(Case):
         self.refused("Error: etcdserver: mvcc: .* future revision", "get", "k/0", "--rev", 2**52)
 
     @store.flotilla_only
-    def test_administration_is_referred_to_kvctl(self):
-        snapshot = self.store.directory / "snapshot.db"
-        for command in (("snapshot", "save", snapshot), ("user", "add", "ann:secret"),
-                        ("role", "add", "reader"), ("auth", "enable"), ("member", "remove", 1),
-                        ("defrag",), ("endpoint", "hashkv")):
-            with self.subTest(command):
-                self.refused(r"Unimplemented.*kvctl \w+", *command)
-        self.assertFalse(snapshot.exists())
-
-    @store.flotilla_only
     def test_kvctl_shares_the_keys(self):
         self.put_all("etcdctl")
         cluster = self.store.cluster

@@ -1,0 +1,48 @@
+// What an operator chooses about the etcd API of one node. Plain data.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "server/etcd/api/identity.h"
+#include "shard/directory/edits.h"
+
+namespace flotilla::etcd {
+
+// The defaults are etcd's.
+struct RequestLimits {
+  std::size_t write_bytes = 1536 << 10;
+  int txn_operations = 128;
+
+  // A message may be somewhat larger than a write.
+  std::size_t message_bytes() const { return write_bytes + (512 << 10); }
+};
+
+// How the node appears in the member list.
+struct MemberProfile {
+  // Empty for the default.
+  std::string name = {};
+  std::string address = {};
+  std::string peer_url = {};
+  // If there are none, the node publishes nothing.
+  std::vector<std::string> client_urls = {};
+};
+
+struct Settings {
+  std::string version = kServerVersion;
+  RequestLimits limits = {};
+  // For the keyspace, if this node creates it.
+  Duration retention = kRevisionsRetentionDefault;
+  Duration progress_interval = std::chrono::seconds(5);
+  // Where snapshots are sorted. Empty if the node may not use files.
+  std::string scratch_directory = {};
+  // The text of --tls-node-name, if the node uses TLS.
+  std::string node_names = {};
+  MemberProfile member = {};
+
+  std::string cluster_version() const { return version.substr(0, version.rfind('.')) + ".0"; }
+};
+
+}  // namespace flotilla::etcd
