@@ -86,7 +86,7 @@ std::optional<WriteResult> WriteCommands::CheckLeases(const CommandView& command
       if (kept != newest.indexed_lease() || locks_.IsSealed(kept, {})) return TooLargeAt(at);
     } else if (!op.registered_at) {
       return GuardFailed(GuardFailure::kLeaseNotFound, at);
-    } else if (newest.indexed_lease() != op.lease &&
+    } else if (!command.any_lease_size && newest.indexed_lease() != op.lease &&
                versions_.CountLeasedKeys(op.lease) + ++added[op.lease] > kLeasedKeysPerGroupMax) {
       return GuardFailed(GuardFailure::kLeaseFull, at);
     }

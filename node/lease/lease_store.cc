@@ -25,6 +25,7 @@ using std::chrono::milliseconds;
 constexpr Duration kLeaseRowsRetention = std::chrono::minutes(1);
 // Few enough for one transaction, even with the longest keys.
 constexpr std::size_t kDeletedAttachmentsMax = 40'000;
+constexpr std::size_t kListedKeysMax = 2'000'000;
 constexpr Duration kLeaseWritePauseMin = milliseconds(10);
 constexpr Duration kLeaseWritePauseMax = milliseconds(40);
 
@@ -378,6 +379,7 @@ Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::Keyspace
 // overwritten, leaves fewer keys for the next.
 Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   Backoff backoff = world_.client->NewBackoff(kLeaseWritePauseMin, kLeaseWritePauseMax);
+  const Duration patience = deadline - world_.client->Now();
   for (;;) {
     std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
     const auto ending = co_await Get(std::move(keys), Timestamp(), deadline);
@@ -399,7 +401,9 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
               DeletionOf(*keyspace, id, ending->front().version, spans, *std::move(attachments)),
               deadline, random_.Fork(), std::move(done));
         });
-    if (result.ok() && result->succeeded && is_last) co_return absl::OkStatus();
+    if (result.ok() && is_last && result->succeeded) co_return absl::OkStatus();
+    // A large lease gets the time for each step. A comparison fails if another node has taken one.
+    if (result.ok() && !is_last) deadline = world_.client->Now() + patience;
     const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) co_return StoppingError();
     if (world_.client->Now() >= deadline) co_return KeysRemain();
@@ -457,8 +461,12 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
   LeaseSpans spans(world_.client, id, caller.deadline);
   const Status loaded = co_await spans.Load(*keyspace);
   if (!loaded.ok()) co_return loaded;
-  auto attachments = co_await ReadAttachments(*keyspace, id, &spans, SIZE_MAX, caller.deadline);
+  auto attachments =
+      co_await ReadAttachments(*keyspace, id, &spans, kListedKeysMax + 1, caller.deadline);
   if (!attachments.ok()) co_return attachments.status();
+  if (attachments->size() > kListedKeysMax) {
+    co_return Error(Reason::kBatchTooLarge, "the lease has more than 2,000,000 keys to list");
+  }
   for (Attachment& one : *attachments) {
     if (!one.stale()) info.keys.push_back(std::move(one.target));
   }

@@ -55,7 +55,8 @@ inline constexpr ClusterVersion kManyPredicatesVersion{16};
 inline constexpr ClusterVersion kIndexVersion{17};
 // A follower can ask for the index from which it may read at a timestamp.
 inline constexpr ClusterVersion kSnapshotIndexVersion{18};
-// The directory's roster, grants on ranges of keys, and more characters in the names of users.
+// The directory's roster, grants on ranges of keys, more characters in the names of users, and
+// leases of any size.
 inline constexpr ClusterVersion kRosterVersion{19};
 inline constexpr ClusterVersion kNewestClusterVersion = kRosterVersion;
 

@@ -18,7 +18,8 @@ Status GuardError(GuardFailure failure) {
       return Error(Reason::kConditionFailed, "the registration with the lease is stale");
     case GuardFailure::kLeaseFull:
       return Error(Reason::kBatchTooLarge,
-                   "the lease has too many keys (it holds at least 10,000): use another lease");
+                   "the lease has too many keys: use another lease, or finalize the upgrade, which "
+                   "removes the limit");
     case GuardFailure::kLeaseNotFound:
       return Error(Reason::kLeaseNotFound,
                    "the lease has expired, was revoked, never existed, or belongs to another user: "

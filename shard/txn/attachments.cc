@@ -16,11 +16,13 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
                                                                std::size_t limit) const {
   std::vector<Attachment> attachments;
   RetainedRows retained(client_, deadline_);
-  kv::ScanRequest request{.keyspace = leases_,
-                          .start = std::move(start),
-                          .end = std::move(end),
-                          .as_of = as_of_,
-                          .keys_only = true};
+  kv::ScanRequest request{
+      .keyspace = leases_,
+      .start = std::move(start),
+      .end = std::move(end),
+      .as_of = as_of_,
+      .limit = static_cast<std::uint32_t>(std::clamp<std::size_t>(limit, 1, kv::kScanRowsDefault)),
+      .keys_only = true};
   for (PagedScan scan(client_, std::move(request), deadline_, reader_); scan.more();) {
     StatusOr<std::vector<kv::ScanRow>> rows = co_await scan.Next();
     if (!rows.ok()) co_return rows.status();
@@ -33,6 +35,7 @@ Task<StatusOr<std::vector<Attachment>>> AttachmentReader::Read(std::string start
       attachments.push_back(
           {.row = std::move(row.key), .version = row.version, .target = *std::move(target)});
     }
+    if (attachments.size() == limit) break;
   }
   co_return attachments;
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/planted.h"
+#include "base/stable_hash.h"
 #include "base/task_status.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/locate.h"
@@ -19,6 +20,15 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kGuardReadsInFlight = 2 * kLeasesPerWriteMax;
+// Bounds on the rows that one sweep reads, and on those that one commit removes.
+constexpr std::size_t kSweepRowsMin = 128;
+constexpr std::size_t kSweepRowsMax = 32'768;
+constexpr std::size_t kSweptRowsMax = 4'096;
+
+// A random number that differs for each commit and lease.
+std::uint64_t Draw(Timestamp now, LeaseId lease, int number) {
+  return StableHash(fmt::format("{} {}", lease.value(), number), now.value());
+}
 
 Status CheckSynchronous(kv::KeyspaceId keyspace, std::string_view key,
                         const DirectoryImage& image) {
@@ -56,7 +66,7 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence, std::set<LeaseId> liv
   CO_ASSIGN_OR_RETURN(const auto leases, co_await FindLeaseKeyspace(&client, deadline_));
   const std::shared_ptr<const DirectoryImage> image = client.image();
   if (Status refused = CheckFeedVersion(*image); !refused.ok()) co_return refused;
-  StatusOr<std::map<LeaseId, Buckets>> attachments = NewAttachments();
+  StatusOr<std::map<LeaseId, Attached>> attachments = NewAttachments();
   if (!attachments.ok()) co_return attachments.status();
   if (fence) {
     Status held = CheckSynchronous(fence->keyspace, fence->key, *image);
@@ -64,25 +74,26 @@ Task<Status> CommitGuards::Add(std::optional<Fence> fence, std::set<LeaseId> liv
     if (!held.ok()) co_return held;
   }
   std::vector<Task<Status>> steps;
-  for (auto& [lease, buckets] : *attachments) {
+  for (const auto& [lease, keys] : *attachments) {
     if (!leases) co_return GuardError(GuardFailure::kLeaseNotFound);
     if (!live.contains(lease)) steps.push_back(CheckLive(*leases, lease));
-    for (auto& [bucket, rows] : buckets) {
-      steps.push_back(Attach(*leases, lease, bucket, std::move(rows)));
+    for (const WriteBuffer::Key* const key : keys) {
+      request_->writes[{*leases, AttachmentKey(lease, key->first, key->second)}] = {};
     }
+    const WriteBuffer::Key& any = *keys[Draw(now_, lease, 0) % keys.size()];
+    steps.push_back(Sweep(*leases, lease, AttachmentBucketOf(any.second), keys.size()));
   }
   Status attached = co_await RunConcurrently(std::move(steps), kGuardReadsInFlight);
   co_return attached;
 }
 
-StatusOr<std::map<LeaseId, CommitGuards::Buckets>> CommitGuards::NewAttachments() const {
+StatusOr<std::map<LeaseId, CommitGuards::Attached>> CommitGuards::NewAttachments() const {
   const std::shared_ptr<const DirectoryImage> image = calls_->client().image();
-  std::map<LeaseId, Buckets> attachments;
+  std::map<LeaseId, Attached> attachments;
   for (const auto& [key, write] : request_->writes) {
     if (!write.lease) continue;
     RETURN_IF_ERROR(CheckLeasable(key, write, *image));
-    attachments[write.lease][AttachmentBucketOf(key.second)].insert(
-        AttachmentKey(write.lease, key.first, key.second));
+    attachments[write.lease].push_back(&key);
   }
   if (attachments.size() <= kLeasesPerWriteMax) return attachments;
   return Error(Reason::kBadRequest,
@@ -129,44 +140,31 @@ Task<Status> CommitGuards::CheckLive(kv::KeyspaceId leases, LeaseId lease) {
   co_return request_->reads.AddLocked(kv::EncodeKey(leases, state_key), state->version);
 }
 
-Task<Status> CommitGuards::Attach(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
-                                  std::set<std::string> added) {
-  const AttachmentReader reader = ReaderOf(leases);
-  const std::string start = AttachmentBucketStart(lease, bucket);
-  const std::string end = AttachmentBucketStart(lease, bucket + 1);
-  CO_ASSIGN_OR_RETURN(std::vector<Attachment> rows, co_await reader.Read(start, end, SIZE_MAX));
-  std::erase_if(rows, [&](const Attachment& one) { return added.contains(one.row); });
-  // Single keys enter a bucket that is less than half full without conflicts among them.
-  if (added.size() > 1 || rows.size() >= kBucketAttachmentsMax / 2) {
-    CO_RETURN_IF_ERROR(
-        request_->reads.AddRange(kv::EncodeKey(leases, start), kv::EncodeKey(leases, end), now_));
-  }
-  for (const std::string& row : added) request_->writes[{leases, row}] = {};
-  if (rows.size() + added.size() <= kBucketAttachmentsMax) co_return absl::OkStatus();
-  Status made = co_await MakeRoom(leases, lease, std::move(rows), added.size());
-  co_return made;
-}
-
-Task<Status> CommitGuards::MakeRoom(kv::KeyspaceId leases, LeaseId lease,
-                                    std::vector<Attachment> rows, std::size_t added) {
-  const AttachmentReader reader = ReaderOf(leases);
-  const Status read = co_await reader.FindStale(lease, &rows);
-  if (!read.ok()) co_return read;
-  std::size_t kept = added;
+// It reads the first n rows with a probability of added / n. So a bucket of any size is cleaned
+// about once while it doubles, and an added row costs a logarithmic number of reads, without any
+// state.
+Task<Status> CommitGuards::Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
+                                 std::size_t added) {
+  const std::size_t limit =
+      std::min(added * kSweepRowsMax / (1 + Draw(now_, lease, 1) % kSweepRowsMax), kSweepRowsMax);
+  if (limit < kSweepRowsMin) co_return absl::OkStatus();
+  const AttachmentReader reader(&calls_->client(), leases, now_, deadline_, reader_);
+  CO_ASSIGN_OR_RETURN(std::vector<Attachment> rows,
+                      co_await reader.Read(AttachmentBucketStart(lease, bucket),
+                                           AttachmentBucketStart(lease, bucket + 1), limit));
+  std::erase_if(
+      rows, [&](const Attachment& one) { return request_->writes.contains({leases, one.row}); });
+  CO_RETURN_IF_ERROR(co_await reader.FindStale(lease, &rows));
   for (Attachment& one : rows) {
-    if (!one.stale()) {
-      ++kept;
-      continue;
+    if (!one.stale()) continue;
+    // A commit that is at its limit of reads leaves the rest to the next.
+    if (++swept_ > kSweptRowsMax ||
+        !request_->reads.AddLocked(kv::EncodeKey(leases, one.row), one.version).ok()) {
+      break;
     }
-    const Status noted = request_->reads.AddLocked(kv::EncodeKey(leases, one.row), one.version);
-    if (!noted.ok()) co_return noted;
     request_->writes[{leases, std::move(one.row)}] = {.deletes = true};
   }
-  co_return kept <= kBucketAttachmentsMax ? Status() : GuardError(GuardFailure::kLeaseFull);
-}
-
-AttachmentReader CommitGuards::ReaderOf(kv::KeyspaceId leases) const {
-  return {&calls_->client(), leases, now_, deadline_, reader_};
+  co_return absl::OkStatus();
 }
 
 }  // namespace flotilla

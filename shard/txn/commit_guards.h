@@ -12,6 +12,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "base/task.h"
 #include "shard/api/write_guards.h"
@@ -40,26 +41,23 @@ class CommitGuards {
   Task<Status> Add(std::optional<Fence> fence, std::set<LeaseId> live = {});
 
  private:
-  // The keys of attachment rows, by bucket.
-  using Buckets = std::map<std::uint32_t, std::set<std::string>>;
+  // The keys that the commit attaches.
+  using Attached = std::vector<const WriteBuffer::Key*>;
 
-  StatusOr<std::map<LeaseId, Buckets>> NewAttachments() const;
+  StatusOr<std::map<LeaseId, Attached>> NewAttachments() const;
   Task<StatusOr<kv::GetResult>> Read(kv::KeyspaceId keyspace, std::string key);
   // `leases` is absent if no lease was ever granted.
   Task<Status> AddFence(Fence fence, std::optional<kv::KeyspaceId> leases);
   Task<Status> CheckLive(kv::KeyspaceId leases, LeaseId lease);
-  Task<Status> Attach(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
-                      std::set<std::string> added);
-  // Removes the stale rows of a bucket that has no room for `added` more.
-  Task<Status> MakeRoom(kv::KeyspaceId leases, LeaseId lease, std::vector<Attachment> rows,
-                        std::size_t added);
-  AttachmentReader ReaderOf(kv::KeyspaceId leases) const;
+  // Now and then removes stale rows from a bucket of the lease, in proportion to the `added` rows.
+  Task<Status> Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket, std::size_t added);
 
   TxnCalls* const calls_;
   CommitRequest* const request_;
   const Timestamp now_;
   const MonoTime deadline_;
   const LockOwner reader_;
+  std::size_t swept_ = 0;
 };
 
 }  // namespace flotilla

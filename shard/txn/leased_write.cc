@@ -47,6 +47,7 @@ Task<std::optional<GatewayAnswer>> LeasedWrite::Run(WriteCall write, MonoTime de
     if (!AllowsBranches(*image, command)) break;
     answer.status = co_await Register(std::move(image), &command, deadline);
     if (!answer.status.ok()) co_return answer;
+    command.any_lease_size = client_->image()->cluster_version() >= kRosterVersion;
     GatewayCall call = WriteCall{.command = Bytes(kv::EncodeCommand(command))};
     answer = co_await client_->Call(std::move(call), deadline);
     if (answer.status.ok() || GuardFailureOf(answer.status) != GuardFailure::kRegistrationStale) {

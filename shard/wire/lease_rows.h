@@ -59,10 +59,8 @@ inline std::optional<LeaseSpan> ParseLeaseSpanKey(std::string_view row) {
   return LeaseSpan{std::string(start), std::string(reader.rest())};
 }
 
-// A lease's attachments are spread over buckets of bounded size. That bounds their number without a
-// counter, at which all attaching writes would conflict.
+// A lease's attachments are spread over buckets, so that a commit can clean up a part of them.
 inline constexpr std::uint32_t kAttachmentBuckets = 64;
-inline constexpr std::size_t kBucketAttachmentsMax = 256;
 
 inline std::uint32_t AttachmentBucketOf(std::string_view key) {
   return static_cast<std::uint32_t>(StableHash(key) % kAttachmentBuckets);
