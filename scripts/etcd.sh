@@ -38,8 +38,62 @@ install_kubernetes() {
   touch "$environment/installed-$version"
 }
 
+install_helm() {
+  local version=4.2.0 environment=$PWD/build/tools/helm
+  [[ ! -f $environment/installed-$version ]] || return 0
+  require_micromamba 'installing Helm'
+  echo "installing helm"
+  rm -rf "$environment"
+  micromamba create --yes --quiet --prefix "$environment" --override-channels \
+    --channel conda-forge "kubernetes-helm==$version" >/dev/null
+  touch "$environment/installed-$version"
+}
+
+# kubernetes [--etcd] [TEST...]: each TEST goes to the programs that define its class.
 kubernetes() {
+  local programs=(tests/etcd/{kubernetes,kubeadm,kubernetes_move}_test.py)
+  local options=() names=() word program chosen status=0
+  for word in "$@"; do
+    if [[ $word == -* ]]; then
+      options+=("$word")
+    elif grep -q "^class ${word%%.*}(" "${programs[@]}"; then
+      names+=("$word")
+    else
+      usage_error "there is no test $word in ${programs[*]}"
+    fi
+  done
   install_packages openssl
   install_kubernetes
-  run_etcd_test kubernetes_test.py "$@"
+  install_packages python3 etcd-server etcd-client
+  [[ " $* " == *' --etcd '* ]] || build_programs
+  for program in "${programs[@]}"; do
+    chosen=()
+    for word in "${names[@]}"; do
+      if grep -q "^class ${word%%.*}(" "$program"; then chosen+=("$word"); fi
+    done
+    ((${#names[@]} == 0 || ${#chosen[@]} > 0)) || continue
+    /usr/bin/python3 "$program" build/bin "${options[@]}" "${chosen[@]}" || status=1
+  done
+  return "$status"
+}
+
+# The files of the image that the chart's test runs, apart from Flotilla and its libraries.
+make_debian_root() {
+  [[ ! -d build/debian-root ]] || return 0
+  echo "making a Debian 12 tree with debootstrap"
+  rm -rf --one-file-system build/debian-root.new
+  debootstrap --variant=minbase bookworm build/debian-root.new >/dev/null
+  mv build/debian-root.new build/debian-root
+}
+
+helm_check() {
+  ((EUID == 0)) || usage_error './dev helm runs a kubelet, so it needs root'
+  install_packages python3 openssl iproute2 iptables containerd runc containernetworking-plugins \
+    dnsmasq-base debootstrap etcd-client
+  install_kubernetes
+  install_helm
+  install_s3_server
+  build_programs
+  make_debian_root
+  exec /usr/bin/python3 tests/helm/helm_test.py build/bin "$@"
 }
