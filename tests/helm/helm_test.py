@@ -133,7 +133,10 @@ class Release(unittest.TestCase):
             raise AssertionError(f"{error}\n{self.describe()}") from None
 
     def helm(self, *arguments, **options):
-        return self.kube.helm("-n", self.namespace, *arguments, **options)
+        try:
+            return self.kube.helm("-n", self.namespace, *arguments, **options)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self.describe()}") from None
 
     def install(self, *flags, **values):
         self.helm("install", "flotilla", CHART, "-f", "-", *flags,
@@ -416,6 +419,9 @@ class Backups(SecuredRelease):
         with self.assertRaises(AssertionError):
             harness.run(*etcdctl, "endpoint", "status", env=store.environment())
         writer = self.start_writer()
+        self.check_refused("replicas=3", "keyspace alter default --replicas 3")
+        for keyspace in ("default", "etcd"):
+            self.kvctl("keyspace", "alter", keyspace, "--replicas", "3")
         self.upgrade("replicas=3")
         self.wait_healthy(3)
         self.check_writes(writer)

@@ -25,7 +25,7 @@ CHART = harness.REPOSITORY / "deploy/helm/flotilla"
 VERSION = re.search(r'appVersion: "(.*)"', (CHART / "Chart.yaml").read_text())[1]
 HOST, ZONE, GATEWAY = "host", "zone-a", "10.77.0.1"
 ZONE_LABEL = "topology.kubernetes.io/zone"
-VOLUMES = 24
+VOLUMES = 64
 # The kubelet sets these for the whole machine, so it is shown files in their place.
 KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic",
                    "kernel/panic_on_oops", "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes")
@@ -219,11 +219,11 @@ class Kubernetes:
         paths = [self.directory / f"volume-{number}" for number in range(VOLUMES)]
         for path in paths:
             path.mkdir()
+        affinity = {"required": {"nodeSelectorTerms": [{"matchExpressions": [
+            {"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}
         volumes = [{
             "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": path.name},
             "spec": {"capacity": {"storage": "20Gi"}, "accessModes": ["ReadWriteOnce"],
-                     "local": {"path": str(path)},
-                     "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [
-                         {"key": "kubernetes.io/hostname", "operator": "Exists"}]}]}}}}
-            for path in paths]
+                     "local": {"path": str(path)}, "nodeAffinity": affinity},
+        } for path in paths]
         self.apply(*volumes)

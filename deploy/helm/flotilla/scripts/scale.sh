@@ -25,10 +25,12 @@ done <<<"$listed"
 ((${#surplus[@]})) || exit 0
 
 ((kept >= 3)) || fail "only $kept members would remain, and a cluster does not shrink below 3"
+keyspaces=$(kvctl keyspace list -o plain)
 while IFS=$'\t' read -r keyspace _ _ copies _; do
   ((copies <= kept)) ||
-    fail "keyspace $keyspace has $copies replicas, and only $kept members would remain"
-done < <(kvctl keyspace list -o plain)
+    fail "keyspace $keyspace has $copies replicas, and only $kept members would remain:" \
+      "first run \`kvctl keyspace alter $keyspace --replicas 3\`"
+done <<<"$keyspaces"
 
 nodes=$(kvctl node list -o plain)
 while read -r id address state _; do

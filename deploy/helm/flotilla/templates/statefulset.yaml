@@ -5,8 +5,6 @@
 {{- $closed := and $tls.secret $tls.requireClientCertificate }}
 {{- $probe := ternary "port: probes" (printf "port: http, scheme: %s" (ternary "HTTP" "HTTPS" (empty $tls.secret))) (not (empty $closed)) }}
 {{- $alive := ternary "/healthz" "/livez" (empty $closed) }}
-{{- /* The directory has at most five voters, and its learners serve like any other node. */}}
-{{- $ready := ternary "/readyz" "/readyz?exclude=non_learner" (empty $closed) }}
 # What depends on the number of nodes is outside the pod template, so scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
@@ -134,7 +132,7 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 12
           readinessProbe:
-            httpGet: {path: {{ quote $ready }}, {{ $probe }}}
+            httpGet: {path: /readyz, {{ $probe }}}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
