@@ -151,5 +151,40 @@ TEST_F(LeasedPuts, AFullLeaseRefusesOnlyNewKeys) {
   EXPECT_EQ(Keys().size(), kLeasedKeysPerGroupMax);
 }
 
+TEST_F(LeasedPuts, ACommandWithAnyLeaseSizePassesTheLimit) {
+  std::vector<std::string> keys;
+  for (std::size_t i = 0; i <= kLeasedKeysPerGroupMax; ++i)
+    keys.push_back(Key(static_cast<int>(i)));
+  CommandView fill;
+  const WriteOp model = Leased("");
+  for (const std::string& key : keys) fill.ops.emplace_back(model).key = key;
+  EXPECT_TRUE(Refused(machine_.Write(kParent, {fill})[0], GuardFailure::kLeaseFull));
+  fill.high_limits = true;
+  EXPECT_EQ(machine_.Write(kParent, {fill})[0].outcome, WriteOutcome::kApplied);
+  // A command of an earlier cluster version has the same outcome on every replica as before.
+  EXPECT_TRUE(Refused(machine_.Write(Leased("new")), GuardFailure::kLeaseFull));
+  const CommandView more{.ops = {Leased("new")}, .high_limits = true};
+  EXPECT_EQ(machine_.Write(kParent, {more})[0].outcome, WriteOutcome::kApplied);
+  machine_.Kill();
+  ASSERT_TRUE(machine_.Replay(kParent).ok());
+  EXPECT_EQ(Keys().size(), kLeasedKeysPerGroupMax + 2);
+}
+
+TEST(LeasedPutFormat, AnyLeaseSizeIsOneFlag) {
+  CommandView command{.ops = {{.key = "a", .lease = 7, .registered_at = Timestamp(1)}}};
+  const std::string limited = EncodeCommand(command);
+  command.high_limits = true;
+  std::string bytes = limited;
+  bytes[1] |= 16;
+  EXPECT_EQ(EncodeCommand(command), bytes);
+  CommandView decoded;
+  ASSERT_TRUE(DecodeCommand(bytes, decoded).ok());
+  EXPECT_TRUE(decoded.high_limits);
+  ASSERT_TRUE(DecodeCommand(limited, decoded).ok());
+  EXPECT_FALSE(decoded.high_limits);
+  bytes[1] |= 32;
+  EXPECT_FALSE(DecodeCommand(bytes, decoded).ok());
+}
+
 }  // namespace
 }  // namespace flotilla::kv

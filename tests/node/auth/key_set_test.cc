@@ -90,6 +90,27 @@ TEST_F(KeySetModel, CoversAndNarrowAgree) {
   EXPECT_GT(covered, 100);
 }
 
+// The ranges may overlap, touch, be empty or have no end.
+TEST_F(KeySetModel, RangesJoinPrefixes) {
+  for (int round = 0; round < 2000; ++round) {
+    SCOPED_TRACE(round);
+    const Prefixes prefixes(random_.Below(2), Draw());
+    std::vector<KeyRange> ranges(random_.Below(4));
+    for (KeyRange& range : ranges) range = {std::string(Draw()), std::string(Draw())};
+    const KeySet set(prefixes, ranges);
+    const std::string_view start = Draw();
+    const std::string_view end = Draw();
+    bool covers = true;
+    for (const std::string& key : keys_) {
+      const auto holds = [&](const KeyRange& one) { return Within(key, one.start, one.end); };
+      const bool has = Has(prefixes, key) || std::ranges::any_of(ranges, holds);
+      ASSERT_EQ(set.Contains(key), has);
+      covers = covers && (has || !Within(key, start, end));
+    }
+    if (Within(start, start, end)) ASSERT_EQ(set.Covers(start, end), covers);
+  }
+}
+
 TEST(KeyRangeOfPrefix, CarriesOverTheLastByteValue) {
   EXPECT_EQ(KeyRange::OfPrefix("a/"), (KeyRange{"a/", "a0"}));
   EXPECT_EQ(KeyRange::OfPrefix("a\x7f"), (KeyRange{"a\x7f", "a\x80"}));

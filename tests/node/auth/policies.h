@@ -25,6 +25,17 @@ inline internal::StoredGrant GrantOf(internal::StoredGrant::Permission permissio
   return grant;
 }
 
+inline internal::StoredRangeGrant RangeGrantOf(internal::StoredGrant::Permission permission,
+                                               const std::string& keyspace,
+                                               const std::string& start, const std::string& end) {
+  internal::StoredRangeGrant grant;
+  grant.set_permission(permission);
+  grant.set_keyspace(keyspace);
+  grant.set_start(start);
+  grant.set_end(end);
+  return grant;
+}
+
 inline void PutRole(Policy& policy, const std::string& name,
                     std::initializer_list<internal::StoredGrant> grants = {}) {
   CHECK(CreateRole(policy, name).ok());

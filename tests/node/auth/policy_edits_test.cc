@@ -13,10 +13,11 @@ using ::testing::ElementsAre;
 TEST(PolicyEdits, CheckNames) {
   for (const std::string& name :
        {std::string("a"), std::string("Ann_2.b-c@example.org"), std::string(256, 'n'),
- std::string("system:etcd-client"), std::string("spiffe://db/a b")}) {
+        std::string("system:etcd-client"), std::string("spiffe://db/a b")}) {
     EXPECT_TRUE(CheckName("user", name).ok()) << name;
   }
-  for (const char* name : {"", "-a", ".a", " a", "a ", "a;b", "a`b", "a\n", "\x1b[2J", "\xc3\xa4"}) {
+  for (const char* name :
+       {"", "-a", ".a", " a", "a ", "a;b", "a`b", "a\n", "\x1b[2J", "\xc3\xa4"}) {
     EXPECT_EQ(ReasonOf(CheckName("user", name)), Reason::kBadRequest) << name;
   }
   EXPECT_EQ(ReasonOf(CheckName("user", std::string(257, 'n'))), Reason::kBadRequest);
@@ -98,11 +99,49 @@ TEST(PolicyEdits, BoundGrantsAndRoles) {
   }
 }
 
+TEST(PolicyEdits, RevokeOnlyAnExactRange) {
+  internal::StoredRole role;
+  const auto grant = RangeGrantOf(kReadGrant, "shop", "p", "q");
+  ASSERT_TRUE(AddGrant(role, grant).ok() && AddGrant(role, grant).ok());
+  for (const auto& other :
+       {RangeGrantOf(kWriteGrant, "shop", "p", "q"), RangeGrantOf(kReadGrant, "*", "p", "q"),
+        RangeGrantOf(kReadGrant, "shop", "o", "q"), RangeGrantOf(kReadGrant, "shop", "p", "")}) {
+    EXPECT_EQ(ReasonOf(RemoveGrant(role, other)), Reason::kBadRequest);
+  }
+  EXPECT_EQ(ReasonOf(RemoveGrant(role, GrantOf(kReadGrant, "shop", "p"))), Reason::kBadRequest);
+  EXPECT_TRUE(RemoveGrant(role, grant).ok());
+  EXPECT_EQ(role.ranges_size(), 0);
+}
+
+TEST(PolicyEdits, RefuseMalformedRanges) {
+  internal::StoredRole role;
+  const std::string longest(1024, 'p');
+  for (const auto& grant :
+       {RangeGrantOf(internal::StoredGrant::PERMISSION_UNSPECIFIED, "shop", "a", "b"),
+        RangeGrantOf(kReadGrant, "", "a", "b"), RangeGrantOf(kReadGrant, "shop", "a", "a"),
+        RangeGrantOf(kReadGrant, "shop", "b", "a"),
+        RangeGrantOf(kReadGrant, "shop", longest + "p", ""),
+        RangeGrantOf(kReadGrant, "shop", "a", longest + "pp")}) {
+    EXPECT_EQ(ReasonOf(AddGrant(role, grant)), Reason::kBadRequest);
+  }
+  EXPECT_TRUE(AddGrant(role, RangeGrantOf(kReadGrant, "shop", longest, longest + '\0')).ok());
+}
+
+TEST(PolicyEdits, RangesAndPrefixesShareOneLimit) {
+  internal::StoredRole role;
+  for (int i = 0; i <= 128; ++i) {
+    const std::string key = std::to_string(i);
+    EXPECT_EQ(AddGrant(role, GrantOf(kReadGrant, "shop", key)).ok(), i < 128);
+    EXPECT_EQ(AddGrant(role, RangeGrantOf(kReadGrant, "shop", key, "")).ok(), i < 128);
+  }
+}
+
 TEST(PolicyEdits, AddMissingKeepsWhatTheClusterHas) {
   Policy backup;
   backup.set_enabled(true);
   PutRole(backup, "both", {GrantOf(kAdminGrant, "*")});
   PutRole(backup, "saved", {GrantOf(kReadGrant, "shop")});
+  ASSERT_TRUE(AddGrant(**EditRole(backup, "saved"), RangeGrantOf(kReadGrant, "*", "a", "c")).ok());
   PutUser(backup, "alice", {"admin"});
   PutUser(backup, "bob", {"saved", "both"}).mutable_password()->set_hash("hash");
   (*EditUser(backup, "root"))->mutable_password()->set_hash("old");
@@ -116,6 +155,7 @@ TEST(PolicyEdits, AddMissingKeepsWhatTheClusterHas) {
   EXPECT_EQ(FindUser(policy, "alice")->roles_size(), 0);
   EXPECT_EQ(FindRole(policy, "both")->grants_size(), 0);
   EXPECT_EQ(FindRole(policy, "saved")->grants_size(), 1);
+  EXPECT_EQ(FindRole(policy, "saved")->ranges_size(), 1);
   EXPECT_EQ(FindUser(policy, "bob")->password().hash(), "hash");
   EXPECT_THAT(FindUser(policy, "bob")->roles(), ElementsAre("both", "saved"));
 }
@@ -139,6 +179,23 @@ class PolicyRow : public ::testing::Test {
 TEST_F(PolicyRow, NeedsItsClusterVersion) {
   EXPECT_EQ(ReasonOf(EditPolicy(DirectoryImage(), Create("a"), "key").status()),
             Reason::kVersionMismatch);
+}
+
+TEST_F(PolicyRow, RangesAndNewNamesNeedALaterClusterVersion) {
+  const auto add_range = [](Policy& policy) {
+    return AddGrant(**EditRole(policy, "a"), RangeGrantOf(kReadGrant, "shop", "b", "d"));
+  };
+  PutRow(image_, ActiveVersion{kSnapshotIndexVersion});
+  ASSERT_TRUE(Edit(Create("a")).ok());
+  EXPECT_EQ(image_.access()->revision(), 0);
+  EXPECT_EQ(ReasonOf(Edit(add_range)), Reason::kVersionMismatch);
+  EXPECT_EQ(ReasonOf(Edit(Create("system:a"))), Reason::kVersionMismatch);
+  EXPECT_EQ(ReasonOf(Edit(Create(std::string(65, 'n')))), Reason::kVersionMismatch);
+  PutRow(image_, ActiveVersion{kRosterVersion});
+  ASSERT_TRUE(Edit(add_range).ok());
+  ASSERT_TRUE(Edit(Create("system:a")).ok());
+  EXPECT_EQ(FindRole(*image_.access(), "a")->ranges(0).end(), "d");
+  EXPECT_EQ(image_.access()->revision(), 2);
 }
 
 TEST_F(PolicyRow, IsNotWrittenWithoutAChange) {

@@ -53,6 +53,26 @@ TEST(UserRights, GrantsOnAllKeyspacesAddToThoseOnOne) {
   EXPECT_TRUE(RightsWith({GrantOf(kReadGrant, "*")}).ReadsEverything());
 }
 
+TEST(UserRights, RangeGrantsExcludeTheirEndsAndJoinPrefixes) {
+  Policy policy;
+  PutRole(policy, "own", {GrantOf(kReadGrant, "shop", "d")});
+  for (const auto& grant :
+       {RangeGrantOf(kReadGrant, "shop", "b", "d"), RangeGrantOf(kWriteGrant, "*", "x", ""),
+        RangeGrantOf(kAdminGrant, "shop", "k", std::string("k\0", 2))}) {
+    ASSERT_TRUE(AddGrant(**EditRole(policy, "own"), grant).ok());
+  }
+  const Rights rights(policy, PutUser(policy, "alice", {"own"}));
+  EXPECT_EQ(ModeOf(rights, "shop", "a\xff"), "---");
+  EXPECT_EQ(ModeOf(rights, "shop", "b"), "r--");
+  EXPECT_EQ(ModeOf(rights, "other", "b"), "---");
+  EXPECT_EQ(ModeOf(rights, "shop", "k"), "rwa");
+  EXPECT_EQ(ModeOf(rights, "shop", std::string("k\0", 2)), "---");
+  EXPECT_EQ(ModeOf(rights, "shop", "\xff\xff"), "-w-");
+  EXPECT_EQ(ModeOf(rights, "other", "x"), "-w-");
+  EXPECT_TRUE(rights.Keys("shop", Permission::kRead).Covers("b", "e"));
+  EXPECT_FALSE(rights.Keys("shop", Permission::kRead).Covers("b", "e0"));
+}
+
 TEST(UserRights, TheEmptyNameIsTheKeyspaceDefault) {
   EXPECT_EQ(ModeOf(RightsWith({GrantOf(kReadGrant, "default")}), "", "k"), "r--");
   EXPECT_EQ(ModeOf(RightsWith({GrantOf(kReadGrant, "shop")}), "", "k"), "---");
