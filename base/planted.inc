@@ -442,3 +442,9 @@ FLOTILLA_PLANT(kDeletionNotCounted, "deletion-not-counted",
                "the version index has no count row for a deletion")
 FLOTILLA_PLANT(kListTakesNewerRow, "list-takes-newer-row",
                "a list at a timestamp returns a cached row that was written later")
+FLOTILLA_PLANT(kSweepTakesLiveRows, "sweep-takes-live-rows",
+               "the sweep of a lease's stale attachment rows also removes those of attached keys")
+FLOTILLA_PLANT(kLearnerTakesReplicas, "learner-takes-replicas",
+               "a node that was announced as a learner gets replicas before its promotion")
+FLOTILLA_PLANT(kJoinTrustsStaleRoster, "join-trusts-stale-roster",
+               "a node that has missed the announcement of a learner admits it as a future voter")

@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/planted.h"
 #include "shard/directory/job_edits.h"
 
 namespace flotilla {
@@ -67,7 +68,9 @@ DirectoryEdit ClaimAnnouncement(const DirectoryImage& image, NodeRecord& node) {
   DirectoryEdit edit;
   const internal::RosterEntry* const announced = FindAnnouncement(image, node.address);
   if (announced == nullptr) return edit;
-  if (announced->learner()) node.role = NodeRole::kDraining;
+  if (announced->learner() && !Planted(Plant::kLearnerTakesReplicas)) {
+    node.role = NodeRole::kDraining;
+  }
   auto roster = std::make_shared<internal::Roster>(RosterOf(image));
   for (internal::RosterEntry& entry : *roster->mutable_entries()) {
     if (entry.alias() == announced->alias()) entry.set_node_id(node.node.value());

@@ -20,7 +20,8 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kGuardReadsInFlight = 2 * kLeasesPerWriteMax;
-// Bounds on the rows that one sweep reads, and on those that one commit removes.
+// Bounds on the rows that one sweep reads, and on those that one commit removes. A sweep may always
+// take twice the rows that its commit adds, or large commits would outpace it.
 constexpr std::size_t kSweepRowsMin = 128;
 constexpr std::size_t kSweepRowsMax = 32'768;
 constexpr std::size_t kSweptRowsMax = 4'096;
@@ -145,8 +146,9 @@ Task<Status> CommitGuards::CheckLive(kv::KeyspaceId leases, LeaseId lease) {
 // state.
 Task<Status> CommitGuards::Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
                                  std::size_t added) {
-  const std::size_t limit =
-      std::min(added * kSweepRowsMax / (1 + Draw(now_, lease, 1) % kSweepRowsMax), kSweepRowsMax);
+  const std::size_t earned = 2 * added;
+  const std::size_t drawn = added * kSweepRowsMax / (1 + Draw(now_, lease, 1) % kSweepRowsMax);
+  const std::size_t limit = std::min(drawn, std::max(kSweepRowsMax, earned));
   if (limit < kSweepRowsMin) co_return absl::OkStatus();
   const AttachmentReader reader(&calls_->client(), leases, now_, deadline_, reader_);
   CO_ASSIGN_OR_RETURN(std::vector<Attachment> rows,
@@ -155,10 +157,11 @@ Task<Status> CommitGuards::Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint
   std::erase_if(
       rows, [&](const Attachment& one) { return request_->writes.contains({leases, one.row}); });
   CO_RETURN_IF_ERROR(co_await reader.FindStale(lease, &rows));
+  std::size_t removed = 0;
   for (Attachment& one : rows) {
-    if (!one.stale()) continue;
+    if (!one.stale() && !Planted(Plant::kSweepTakesLiveRows)) continue;
     // A commit that is at its limit of reads leaves the rest to the next.
-    if (++swept_ > kSweptRowsMax ||
+    if ((++removed > earned && ++swept_ > kSweptRowsMax) ||
         !request_->reads.AddLocked(kv::EncodeKey(leases, one.row), one.version).ok()) {
       break;
     }

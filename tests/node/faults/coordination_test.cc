@@ -467,11 +467,11 @@ TEST_F(Coordination, FrequentOutagesDoNotKeepAnAbandonedLease) {
   EXPECT_EQ(world_.Read(0, "k0"), "(none)");
 }
 
-TEST_F(Coordination, ALeaseHoldsTenThousandKeysAndStaleOnesMakeRoom) {
+TEST_F(Coordination, ALeaseHoldsTwentyThousandKeysAndEndsOnlyThoseStillAttached) {
   const LeaseId lease = Grant(minutes(10));
   ASSERT_TRUE(Attach(lease, 0, 10'000).ok());
-  EXPECT_EQ(ReasonOf(Attach(lease, 10'000, 9'999)), Reason::kBatchTooLarge);
-  EXPECT_EQ(world_.Read(0, "k10000"), "(none)");
+  ASSERT_TRUE(Attach(lease, 10'000, 10'000).ok());
+  EXPECT_EQ(world_.Read(0, "k19999"), "v");
   const kv::CommandView clear{.ops = {{.kind = kv::WriteKind::kDeleteRange}}};
   ASSERT_TRUE(Ask(0, WriteCall{Bytes(kv::EncodeCommand(clear))}).status.ok());
   ASSERT_TRUE(Attach(lease, 10'000, 9'999).ok());
