@@ -1,5 +1,6 @@
 #include "node/node_membership.h"
 
+#include <functional>
 #include <set>
 #include <string>
 #include <utility>
@@ -132,6 +133,7 @@ void NodeMembership::MakeDiscovery() {
             .upgrader = upgrader_.get(),
             .discovery = discovery_.get(),
             .admin = core_->admin(),
+            .refresh_directory = std::bind_front(&NodeCore::RefreshDirectory, core_),
             .expects_learner =
                 [this](const std::string& address) {
                   const auto image = core_->directory()->image();

@@ -4,6 +4,7 @@
 
 #include <optional>
 
+#include "base/planted.h"
 #include "shard/request/answers.h"
 
 namespace flotilla {
@@ -118,13 +119,32 @@ void JoinService::OnJoin(const Bytes& body, Reply reply) {
     reply(Bytes(EncodeAdmission(admission)));
     return;
   }
-  AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, call->member);
-  request.uuid = call->uuid;
-  request.address = std::move(call->address);
-  request.promote = call->promote && !world_.expects_learner(request.address);
+  const MonoTime deadline = world_.clock->Now() + kAdmissionTimeout;
+  if (call->member || !call->promote || options_.newest_version < kRosterVersion ||
+      Planted(Plant::kJoinTrustsStaleRoster)) {
+    Admit(*std::move(call), deadline, std::move(reply));
+    return;
+  }
+  // This node may have missed the announcement of a learner, which must not get a vote.
+  world_.refresh_directory(deadline, [this, call = *std::move(call), deadline,
+                                      reply = std::move(reply)](Status refreshed) mutable {
+    if (refreshed.ok()) {
+      Admit(std::move(call), deadline, std::move(reply));
+    } else {
+      Admission admission;
+      admission.status = std::move(refreshed);
+      reply(Bytes(EncodeAdmission(admission)));
+    }
+  });
+}
+
+void JoinService::Admit(JoinCall call, MonoTime deadline, Reply reply) {
+  AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, call.member);
+  request.uuid = call.uuid;
+  request.address = std::move(call.address);
+  request.promote = call.promote && !world_.expects_learner(request.address);
   world_.admin->Execute(
-      std::move(request), world_.clock->Now() + kAdmissionTimeout,
-      [this, reply = std::move(reply)](AdminResult result) mutable {
+      std::move(request), deadline, [this, reply = std::move(reply)](AdminResult result) mutable {
         reply(Bytes(EncodeAdmission({.status = std::move(result.status),
                                      .cluster = world_.identity->Get().cluster,
                                      .node = result.node,

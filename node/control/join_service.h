@@ -46,7 +46,10 @@ class JoinService {
     Upgrader* upgrader = nullptr;
     PeerDiscovery* discovery = nullptr;
     Admin* admin = nullptr;
-    // Whether an operator has announced a learner at this address.
+    // Brings the node's copy of the directory up to date. The callback may run on any thread.
+    std::function<void(MonoTime, UniqueFunction<void(Status)>)> refresh_directory =
+        [](MonoTime, UniqueFunction<void(Status)> done) { done(absl::OkStatus()); };
+    // Whether that copy has the announcement of a learner at this address. Any thread.
     std::function<bool(const std::string&)> expects_learner = [](const std::string&) {
       return false;
     };
@@ -64,6 +67,8 @@ class JoinService {
   Hello OnHello(const Bytes& body);
   void OnFound(const Bytes& body, Reply reply);
   void OnJoin(const Bytes& body, Reply reply);
+  // Asks the directory's leader to add the member. Any thread.
+  void Admit(JoinCall call, MonoTime deadline, Reply reply);
   // Refuses a binary that is too old, and a new address that the guard has not verified.
   Status CheckJoin(const JoinCall& call) const;
 

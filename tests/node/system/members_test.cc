@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "shard/bootstrap/formation_codec.h"
+#include "shard/directory/roster.h"
 
 namespace flotilla {
 namespace {
@@ -222,6 +223,40 @@ TEST(Members, NobodyIsToldOfARemovalThatMayBeLost) {
 }
 
 // Who was away meanwhile knows only those from before.
+TEST(Members, ALearnerGetsNoVoteThroughANodeThatMissedItsAnnouncement) {
+  constexpr int kLearner = 3;
+  Cluster cluster(3, 1);
+  NodeWorld& world = cluster.world;
+  const int leader = world.AwaitLeader(-1, kDirectoryGroup);
+  const int stale = (leader + 1) % 3;
+  const NodeId behind = world.IdentityOf(stale);
+  world.network().DropIf([&](const raft::PeerMessage& message) {
+    const auto* const one = std::get_if<raft::GroupMessage>(&message.payload);
+    return one != nullptr && one->group == kDirectoryGroup && message.to == behind &&
+           !std::holds_alternative<raft::Heartbeat>(one->message.body);
+  });
+  const auto announce = [](const DirectoryImage& image) {
+    return EditRoster(image, [](internal::Roster& roster) {
+      internal::RosterEntry& entry = *roster.add_entries();
+      entry.set_alias(77);
+      entry.set_address(sim::SimCluster::AddressOf(kLearner));
+      entry.set_learner(true);
+      return absl::OkStatus();
+    });
+  };
+  ASSERT_TRUE(cluster.Change(leader, ChangeAccessCall{announce}).status.ok());
+  for (const int other : {leader, (leader + 2) % 3}) world.Part(kLearner, other);
+  ASSERT_TRUE(world.cluster().Start(kLearner));
+  world.RunFor(seconds(3));
+  ASSERT_EQ(world.node(stale).DirectoryView()->roster(), nullptr);
+  world.network().DropIf(nullptr);
+  world.network().HealAll();
+  ASSERT_TRUE(world.Await([&] { return world.AllReady(); }, seconds(30)));
+  world.RunFor(seconds(10));
+  EXPECT_EQ(cluster.Registered(leader).size(), 4U);
+  EXPECT_FALSE(cluster.DirectoryVoters(leader).contains(world.IdentityOf(kLearner)));
+}
+
 TEST(Members, WhoHasJustComeHasNotLeft) {
   Cluster cluster(3, /*spares=*/1);
   NodeWorld& world = cluster.world;

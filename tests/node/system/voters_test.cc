@@ -140,6 +140,8 @@ TEST(Members, WhoIsLostIsNotCountedBesideANewVoter) {
   ASSERT_TRUE(world.cluster().Start(3));
   EXPECT_TRUE(
       world.Await([&] { return cluster.DirectoryVoters(0) == Nodes({1, 2, 4}); }, seconds(60)));
+  // Until the joint configuration is left, the old voters need their majority too.
+  world.RunFor(std::chrono::milliseconds(100));
   world.cluster().Kill(1);
   world.RunFor(seconds(2));
   EXPECT_TRUE(cluster.CanChangeTheDirectory(0, "a"));
