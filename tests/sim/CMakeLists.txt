@@ -72,6 +72,7 @@ flotilla_library(flotilla_sim_lib PRECOMPILED node
     checks/replicas_check.cc
     loads/recipe_load.cc
     loads/roamer.cc
+    loads/roster_load.cc
     world/sim_client_world.cc
     world/sim_threads.cc
     checks/shards_check.cc

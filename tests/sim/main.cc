@@ -157,7 +157,11 @@ int main(int argc, char** argv) {
       "{} fenced writes, {} refused with LOCK_LOST\n",
       rare.feed_events, rare.feed_resumptions, rare.feed_comparisons, rare.expired_leases,
       rare.revoked_leases, rare.fenced_writes, rare.fenced_off);
-  fmt::print("{} etcd requests, {} progress responses\n", rare.etcd_requests, rare.etcd_progress);
+  fmt::print(
+      "{} etcd requests, {} progress responses, {} hashes compared, {} learners, {} promotions, {} "
+      "removals, {} alarms\n",
+      rare.etcd_requests, rare.etcd_progress, rare.etcd_hashes, rare.learners, rare.promotions,
+      rare.etcd_removals, rare.etcd_alarms);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

@@ -40,6 +40,11 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   fenced_off += other.fenced_off;
   etcd_requests += other.etcd_requests;
   etcd_progress += other.etcd_progress;
+  etcd_hashes += other.etcd_hashes;
+  learners += other.learners;
+  promotions += other.promotions;
+  etcd_removals += other.etcd_removals;
+  etcd_alarms += other.etcd_alarms;
   return *this;
 }
 

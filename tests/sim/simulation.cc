@@ -69,7 +69,7 @@ class Simulation {
             [this](const std::string& address) { return cluster_.Find(address); }, &timestamps_,
             &snapshots_),
         operator_({.seed = random_.Next(),
-                   .changes = options.faults && climate_.membership_changes,
+                   .changes = options.faults && (climate_.membership_changes || manages_etcd()),
                    .between_changes_max = climate_.between_changes_max,
                    .learners_stay = climate_.sharded,
                    .hasty = climate_.hasty_changes,
@@ -153,6 +153,7 @@ class Simulation {
         });
       };
     }
+    options.etcd_members = manages_etcd();
     options.backup = {.chunk_bytes = 8 << 10,
                       .merge_memory_bytes = options_.seed % 8 == 1 ? 1u : 64u << 10};
     return options;
@@ -201,6 +202,7 @@ class Simulation {
   bool switches() const { return options_.seed % 9 == 0; }
   bool backs_up() const { return options_.seed % 4 == 1; }
   bool verifies() const { return options_.seed % 7 < 4; }
+  bool manages_etcd() const { return options_.seed % 10 == 7 || options_.seed % 5 == 4; }
 
   // A last backup and restore run beside the workloads, and leave no job behind.
   bool EndBackups() {
@@ -256,9 +258,10 @@ class Simulation {
     const std::int64_t drift_ppm_max = cluster_.clocks_sane() ? 0 : climate_.drift_ppm_max;
     coordination_.leases.Start({.keyspaces = keyspaces,
                                 .async_keyspace = switches() ? kv::KeyspaceId() : loose_keyspace_,
-                                .drift_ppm_max = drift_ppm_max});
+                                .drift_ppm_max = drift_ppm_max,
+                                .crowded = options_.seed % 5 == 2});
     coordination_.locks.Start(keyspaces, drift_ppm_max);
-    if (climate_.sharded) coordination_.etcd.Start();
+    if (climate_.sharded) coordination_.etcd.Start(/*hashes=*/manages_etcd());
   }
 
   // What is there before anything goes wrong.
@@ -292,6 +295,7 @@ class Simulation {
     if (failure_.empty()) failure_ = backups_.failure();
     if (failure_.empty()) failure_ = verify_.failure();
     if (failure_.empty()) failure_ = coordination_.failure();
+    if (failure_.empty()) failure_ = operator_.failure();
   }
 
   // Nodes hear of a transaction before anything goes that it reads, and it may hold that up.
@@ -530,7 +534,7 @@ class Simulation {
     result.rare.timestamps = timestamps_.answers();
     result.rare.rejections = watch_.rejections();
     result.rare.snapshots = watch_.snapshots();
-    result.rare.member_changes = operator_.changes();
+    operator_.Count(result.rare);
     result.rare.stopped_themselves = static_cast<std::uint64_t>(cluster_.stopped_themselves());
     result.rare.refused_for_room = workload_.refused_for_room();
     result.rare.jobs = administrator_.JobsDone();

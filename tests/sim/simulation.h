@@ -65,6 +65,11 @@ struct RareEvents {
   std::uint64_t fenced_off = 0;          // fenced writes that failed with LOCK_LOST
   std::uint64_t etcd_requests = 0;
   std::uint64_t etcd_progress = 0;  // responses to progress requests
+  std::uint64_t etcd_hashes = 0;    // pairs of hashes of one revision
+  std::uint64_t learners = 0;       // announced through etcd's API, and then started
+  std::uint64_t promotions = 0;     // of such learners
+  std::uint64_t etcd_removals = 0;  // of started members, acknowledged by etcd's API
+  std::uint64_t etcd_alarms = 0;    // raised, listed and disarmed
 
   RareEvents& operator+=(const RareEvents& other);
 };

@@ -24,14 +24,29 @@ constexpr std::size_t kDirectoryVotersMax = 5;
 }  // namespace
 
 Operator::Operator(const Options& options, EventLoop* loop, SimCluster* cluster)
-    : options_(options), loop_(loop), cluster_(cluster), random_(options.seed) {}
+    : options_(options), loop_(loop), cluster_(cluster), random_(options.seed) {
+  if (!cluster->etcd_members()) return;
+  roster_.emplace(loop, cluster, options.seed + 1, [this](int node, NodeId learner) {
+    arriving_.erase(node);
+    departing_.try_emplace(node, Departure{.node = learner, .comes_back = true});
+  });
+}
 
 void Operator::Start() {
   next_plan_ = loop_->now() + options_.between_changes_max;
+  if (roster_) roster_->Start();
   Poll();
 }
 
-void Operator::End() { ended_ = true; }
+void Operator::End() {
+  ended_ = true;
+  if (roster_) roster_->End();
+}
+
+void Operator::Count(RareEvents& rare) const {
+  rare.member_changes = changes_;
+  if (roster_) roster_->Count(rare);
+}
 
 void Operator::After(Duration max, Closure closure) {
   const Duration wait(
@@ -61,7 +76,13 @@ std::optional<NodeId> Operator::Member(int node) const {
 }
 
 bool Operator::RegistryHasVotersEnough(std::size_t nodes) const {
-  return registry_.voters.size() >= std::min(nodes, kDirectoryVotersMax);
+  const std::size_t voters = registry_.voters.size();
+  if (voters >= std::min(nodes, kDirectoryVotersMax)) return true;
+  // A member that was promoted while the directory had no room gets a vote later only if that
+  // completes an odd number.
+  return roster_ && voters == kVotersMin && nodes == registry_.addresses.size() &&
+         std::ranges::all_of(registry_.learners,
+                             [this](NodeId node) { return roster_->WasAnnounced(node); });
 }
 
 // Fewer voters than usual would not outlive the loss of a disk, nor would those of whom one has
@@ -81,6 +102,7 @@ bool Operator::ShardsAreWhole() const {
 
 bool Operator::Settled() const {
   if (!departing_.empty() || !arriving_.empty()) return false;
+  if (ended_ && roster_ && !roster_->idle()) return false;
   if (!data_.learners.empty() && !options_.learners_stay) return false;
   if (!ShardsAreWhole()) return false;
   const std::vector<int> machines = Machines(true);
@@ -95,7 +117,7 @@ bool Operator::Settled() const {
 }
 
 std::string Operator::Describe() const {
-  std::string text;
+  std::string text = roster_ ? roster_->Describe() : "";
   for (const auto& [address, node] : registry_.addresses) {
     text += fmt::format("\n  {} is node {}: {} of the directory, {} of the data", address,
                         node.value(), registry_.voters.contains(node) ? "voter" : "learner",
@@ -153,6 +175,7 @@ void Operator::Look() {
     if (image->version() > directory_->version()) directory_ = std::move(image);
     cluster_->node(node)->Info([this, node](const NodeInfo& info) { NoteInfo(node, info); });
   }
+  if (roster_) roster_->Note(directory_);
 }
 
 void Operator::NoteInfo(int node, const NodeInfo& info) {
@@ -166,6 +189,7 @@ void Operator::NoteInfo(int node, const NodeInfo& info) {
         group.group.value(), static_cast<int>(core.role), core.term.value(), core.leader.value(),
         core.snapshot.index.value(), core.last.value(), core.durable.value(), core.commit.value(),
         group.applied.value(), core.configuration_index.value());
+    if (roster_) roster_->Note(group.group, core.configuration);
     const auto list = [&](std::string_view what, const std::set<NodeId>& nodes) {
       if (nodes.empty()) return;
       said_[node] += fmt::format(", {}", what);
@@ -275,15 +299,16 @@ void Operator::AskToRemove(int node, Departure& departure, int asked) {
     const auto found = departing_.find(node);
     if (found != departing_.end() && found->second.node == leaves) found->second.asking = false;
   };
-  cluster_->node(asked)->RemoveReplica(GroupId(), leaves,
-                                       cluster_->process(asked)->Now() + kOperatorPatience,
-                                       [this, node, leaves, again](const Status& status) {
-                                         if (status.ok()) {
-                                           Removed(node, leaves);
-                                         } else {
-                                           again();
-                                         }
-                                       });
+  const auto done = [this, node, leaves, again](const Status& status) {
+    status.ok() ? Removed(node, leaves) : again();
+  };
+  // Only the native call succeeds for a member that an earlier attempt has removed.
+  if (UsesRoster() && random_.Chance(0.7)) {
+    roster_->Remove(asked, leaves, done);
+  } else {
+    cluster_->node(asked)->RemoveReplica(GroupId(), leaves,
+                                         cluster_->process(asked)->Now() + kOperatorPatience, done);
+  }
   // Should the asked one die, nobody answers.
   loop_->At(loop_->now() + 2 * kOperatorPatience, kNoProcess, kOperate, again);
 }
@@ -296,6 +321,7 @@ void Operator::Removed(int node, NodeId removed) {
   if (std::exchange(found->second.removed, true)) return;
   ++changes_;
   former_[node] = found->second.node;
+  if (roster_) roster_->NoteRemoved(removed);
   // The removed may run on for a while, and must disturb nobody.
   After(found->second.lost ? Duration(0) : kLinger, [this, node] { Leave(node); });
 }
@@ -310,13 +336,16 @@ void Operator::Leave(int node) {
     cluster_->Retire(node);
     return;
   }
-  if (!departure.lost) cluster_->LoseDisk(node);
+  if (!departure.lost) {
+    // Nothing starts a retired machine before it has been announced.
+    UsesRoster() && !roster_->Adds(node) ? cluster_->Retire(node) : cluster_->LoseDisk(node);
+  }
   Arrive(node);
 }
 
 bool Operator::Arrived(int node) const {
   const std::optional<NodeId> member = Member(node);
-  if (!member) return false;
+  if (!member || (roster_ && roster_->Adds(node))) return false;
   const auto former = former_.find(node);
   if (former != former_.end() && former->second == *member) return false;
   return registry_.voters.contains(*member) || RegistryHasVotersEnough(registry_.addresses.size());
@@ -324,7 +353,11 @@ bool Operator::Arrived(int node) const {
 
 void Operator::Arrive(int node) {
   arriving_.insert(node);
-  cluster_->Start(node);
+  if (UsesRoster() && !cluster_->in_use(node)) {
+    roster_->AddLearner(node);
+  } else {
+    cluster_->Start(node);
+  }
 }
 
 }  // namespace flotilla::sim

@@ -3,6 +3,8 @@
 //
 // It never destroys what the cluster still needs: a disk is given up only once the removal of its
 // node is committed, or, lost by accident, one at a time in a cluster whose others keep theirs.
+//
+// If the nodes appear in etcd's member list, it makes most changes through RosterLoad.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +17,8 @@
 
 #include "base/random.h"
 #include "shard/directory/image.h"
+#include "tests/sim/loads/roster_load.h"
+#include "tests/sim/simulation.h"
 #include "tests/sim/world/sim_cluster.h"
 
 namespace flotilla::sim {
@@ -43,8 +47,8 @@ class Operator {
   bool Settled() const;
   // What it knows and waits for, for people.
   std::string Describe() const;
-  // Changes that were seen through.
-  std::uint64_t changes() const { return changes_; }
+  std::string failure() const { return roster_ ? roster_->failure() : ""; }
+  void Count(RareEvents& rare) const;
 
  private:
   // The newest committed configuration of a group that any node has told of.
@@ -74,6 +78,7 @@ class Operator {
   void Removed(int node, NodeId removed);
   void Leave(int node);
   void Arrive(int node);
+  bool UsesRoster() const { return roster_ && roster_->usable(); }
   bool Arrived(int node) const;
   // Who a machine's address is.
   std::optional<NodeId> Member(int node) const;
@@ -101,6 +106,7 @@ class Operator {
   std::map<int, NodeId> is_;      // and is, by its own word; none: no member yet
   std::map<int, MonoTime> stranded_since_;
   std::uint64_t changes_ = 0;
+  std::optional<RosterLoad> roster_;
 };
 
 }  // namespace flotilla::sim

@@ -47,6 +47,7 @@ struct CoordinationLoads {
     rare.fenced_off = locks.fenced_off();
     rare.etcd_requests = etcd.requests();
     rare.etcd_progress = etcd.progress_responses();
+    rare.etcd_hashes = etcd.compared_hashes();
   }
 
   FeedLoad feeds;

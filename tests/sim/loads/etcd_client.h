@@ -27,13 +27,7 @@ class EtcdCall final : public etcd::Call {
                                          const etcd::Message* request = nullptr,
                                          bool require_leader = false) {
     std::shared_ptr<void>& frontend = cluster.frontend(node);
-    if (frontend == nullptr) {
-      frontend = std::make_shared<etcd::Frontend>(
-          etcd::Frontend::Options{.timeout = cluster.etcd_timeout(), .lanes = 2},
-          etcd::Frontend::World{.executor = cluster.process(node),
-                                .node = cluster.node(node),
-                                .seed = cluster.life(node)});
-    }
+    if (frontend == nullptr) frontend = NewFrontend(cluster, node);
     auto call = std::make_shared<EtcdCall>();
     call->node_end_ = cluster.BeforeEnd(
         node, [raw = call.get()] { raw->End(absl::AbortedError("the node has ended"), nullptr); });
@@ -74,6 +68,19 @@ class EtcdCall final : public etcd::Call {
   }
 
  private:
+  static std::shared_ptr<etcd::Frontend> NewFrontend(SimCluster& cluster, int node) {
+    etcd::Frontend::Options options{.timeout = cluster.etcd_timeout(), .lanes = 2};
+    options.settings.member = {.address = SimCluster::AddressOf(node),
+                               .peer_url = SimCluster::UrlOf(node),
+                               .client_urls = {SimCluster::UrlOf(node)}};
+    auto frontend = std::make_shared<etcd::Frontend>(
+        std::move(options), etcd::Frontend::World{.executor = cluster.process(node),
+                                                  .node = cluster.node(node),
+                                                  .seed = cluster.life(node)});
+    if (cluster.etcd_members()) frontend->PublishMember();
+    return frontend;
+  }
+
   void BeginRead() override {
     wants_request_ = requests_.empty();
     if (wants_request_) return;
@@ -92,5 +99,15 @@ class EtcdCall final : public etcd::Call {
   std::optional<Completion<bool>> client_;
   SimCluster::EndHook node_end_;
 };
+
+// A call with one response. The node must run.
+template <class Response>
+Task<StatusOr<Response>> InvokeEtcd(SimCluster* cluster, int node, const char* path,
+                                    const etcd::Message* request) {
+  const auto call = EtcdCall::Start(*cluster, node, path, request);
+  co_await call->Changed();
+  if (std::optional<Response> response = call->Take<Response>()) co_return *std::move(response);
+  co_return call->end().value_or(Status());
+}
 
 }  // namespace flotilla::sim

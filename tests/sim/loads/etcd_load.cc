@@ -64,10 +64,10 @@ template <class Response>
 Task<StatusOr<Response>> EtcdLoad::Invoke(const char* path, const etcd::Message* request,
                                           std::optional<NodeCaller::Target> target) {
   if (!target) target = co_await caller_.AnyNode();
-  const auto call = EtcdCall::Start(caller_.cluster(), target->node, path, request);
-  co_await call->Changed();
-  if (std::optional<Response> response = call->Take<Response>()) co_return *std::move(response);
-  const Status error = call->end().value_or(Status());
+  StatusOr<Response> response =
+      co_await InvokeEtcd<Response>(&caller_.cluster(), target->node, path, request);
+  if (response.ok()) co_return response;
+  const Status error = response.status();
   last_error_ = fmt::format("{}: {}", path, MessageOf(error));
   if (absl::IsDataLoss(error) || error == ErrorOf(etcd::Failure::kFutureRevision) ||
       (absl::IsInvalidArgument(error) && error != ErrorOf(etcd::Failure::kKeyNotFound))) {
@@ -85,6 +85,7 @@ Task<> EtcdLoad::RunClient() {
     if (!last && caller_.random().Chance(0.1)) co_await ChangeLease();
     if (!last && caller_.random().Chance(0.1)) co_await ListSerializably();
     if (!last && caller_.random().Chance(0.02)) co_await Compact();
+    if (!last && hashes_ && caller_.random().Chance(0.1)) co_await CompareHashes();
     if (!last && caller_.random().Chance(0.03)) {
       const NodeCaller::Target target = co_await caller_.AnyNode();
       for (int i = 0; i < kEtcdBurst; ++i, ++clients_) caller_.Spawn(JoinBurst(target));
@@ -130,6 +131,21 @@ Task<> EtcdLoad::ListSerializably() {
   request.set_serializable(true);
   const auto response = co_await Invoke<epb::RangeResponse>("kv/range", &request);
   if (response.ok()) history_.lists.push_back(*response);
+}
+
+Task<> EtcdLoad::CompareHashes() {
+  epb::HashKVRequest request;
+  const auto present = co_await Invoke<epb::HashKVResponse>("maintenance/hashkv", &request);
+  if (!present.ok()) co_return;
+  co_await SleepFor(caller_.UpTo(2 * kEtcdPause));
+  request.set_revision(present->hash_revision());
+  const auto again = co_await Invoke<epb::HashKVResponse>("maintenance/hashkv", &request);
+  if (!again.ok()) co_return;
+  ++compared_hashes_;
+  if (again->hash() != present->hash()) {
+    caller_.Fail(fmt::format("etcd's revision {} has the hashes {:x} and {:x}", request.revision(),
+                             present->hash(), again->hash()));
+  }
 }
 
 Task<> EtcdLoad::ChangeLease() {

@@ -19,8 +19,11 @@ class EtcdLoad {
  public:
   EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed);
 
-  // It waits for the cluster version that it needs.
-  void Start() { caller_.Spawn(Run()); }
+  // It waits for the cluster version that it needs. With `hashes`, the clients also call HashKV.
+  void Start(bool hashes = false) {
+    hashes_ = hashes;
+    caller_.Spawn(Run());
+  }
   // Each client stops after one more success, and then the history is checked.
   void End() { ended_ = true; }
   bool idle() const { return caller_.idle(); }
@@ -29,6 +32,7 @@ class EtcdLoad {
   std::string Describe() const { return idle() ? "" : "; last etcd error: " + last_error_; }
   std::uint64_t requests() const { return history_.requests.size(); }
   std::uint64_t progress_responses() const { return progress_responses_; }
+  std::uint64_t compared_hashes() const { return compared_hashes_; }
 
  private:
   using Watches = std::vector<EtcdHistory::Watch*>;
@@ -40,6 +44,8 @@ class EtcdLoad {
   // Returns whether it has succeeded.
   Task<bool> Transact(std::optional<NodeCaller::Target> target = {});
   Task<> ListSerializably();
+  // The hash of the present must be what any node computes for that revision later.
+  Task<> CompareHashes();
   Task<> ChangeLease();
   Task<> Compact();
   template <class Response>
@@ -65,6 +71,8 @@ class EtcdLoad {
   std::map<std::string, std::int64_t> last_modified_;
   std::uint64_t next_value_ = 0;
   std::uint64_t progress_responses_ = 0;
+  std::uint64_t compared_hashes_ = 0;
+  bool hashes_ = false;
   int clients_ = 0;
   int streams_ = 0;
   bool ended_ = false;

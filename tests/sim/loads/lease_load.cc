@@ -5,12 +5,16 @@
 #include <algorithm>
 #include <utility>
 
+#include "shard/wire/lease_rows.h"
+
 namespace flotilla::sim {
 namespace {
 
 constexpr ProcessId kLeaseProcess = 930;
 constexpr int kLeaseClients = 2;
 constexpr int kKeysPerLease = 4;
+// One in four commits that attach so many keys sweeps.
+constexpr std::size_t kCrowdKeys = 32;
 constexpr Duration kLastingTtl = std::chrono::hours(1);
 constexpr Duration kLeaseRetryPause = std::chrono::milliseconds(250);
 // About as long as a commit takes without faults.
@@ -45,7 +49,10 @@ Task<> LeaseLoad::RunClient() {
     // The sections lie before, between and after the keys at which shards are split.
     for (int key = 0; key < kKeysPerLease; ++key) {
       round.keys.push_back({.keyspace = caller_.OneOf(options_.keyspaces),
-                            .name = fmt::format("{}/leased{}", "alz"[key % 3], next_number_++)});
+                            .name = NewKeyName(fmt::format("{}/leased", "alz"[key % 3]))});
+    }
+    while (options_.crowded && round.crowd.size() < kCrowdKeys) {
+      round.crowd.push_back(NewKeyName("z/crowd"));
     }
     co_await Use(&round);
     const bool revokes = random.Chance(0.5);
@@ -54,6 +61,13 @@ Task<> LeaseLoad::RunClient() {
     ++(revokes ? revoked_ : expired_);
   }
   if (--clients_ == 0 && caller_.upgraded()) co_await AwaitNoShortLeases();
+}
+
+std::string LeaseLoad::NewKeyName(std::string_view prefix) {
+  for (;;) {
+    std::string name = fmt::format("{}{}", prefix, next_number_++);
+    if (!options_.crowded || AttachmentBucketOf(name) == 0) return name;
+  }
 }
 
 Task<> LeaseLoad::Use(Round* round) {
@@ -138,6 +152,15 @@ Task<> LeaseLoad::Write(Round* round, bool attach) {
                          .lease = lease != nullptr ? lease->id() : LeaseId()});
   }
   if (keys.empty()) co_return;
+  // The first write has no earlier rows to sweep.
+  if (transaction && attach && std::ranges::any_of(round->keys, [](const Key& key) {
+        return key.acknowledged.has_value();
+      })) {
+    for (const std::string& name : round->crowd) {
+      mutations.push_back(
+          {.keyspace = round->keys[0].keyspace, .key = name, .value = "c", .lease = lease->id()});
+    }
+  }
   const MonoTime sent = caller_.now();
   StatusOr<Timestamp> written;
   if (transaction) {

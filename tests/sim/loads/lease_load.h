@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "tests/sim/loads/checked_lease.h"
@@ -22,6 +23,9 @@ class LeaseLoad {
     // A keyspace that always replicates asynchronously, and so refuses leases. Zero if none.
     kv::KeyspaceId async_keyspace = {};
     std::int64_t drift_ppm_max = 0;
+    // All keys share one bucket of attachment rows, and some transactions attach many more. So
+    // commits sweep that bucket, and meet both live and stale rows in it.
+    bool crowded = false;
   };
 
   LeaseLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed);
@@ -57,6 +61,8 @@ class LeaseLoad {
   struct Round {
     CheckedLease lease;
     std::vector<Key> keys = {};
+    // Further keys in the keyspace of the first, which are not checked.
+    std::vector<std::string> crowd = {};
     // The writes in flight that race with the lease's end.
     int racing = 0;
     // The lease's keys are known to have been deleted.
@@ -67,6 +73,7 @@ class LeaseLoad {
   Task<> Use(Round* round);
   Task<> Revoke(Round* round);
   Task<> LetExpire(Round* round);
+  std::string NewKeyName(std::string_view prefix);
   // Writes some of the keys in one step.
   Task<> Write(Round* round, bool attach);
   void StartRacingWrites(Round* round, Duration within);

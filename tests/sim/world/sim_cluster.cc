@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "server/etcd/api/identity.h"
 
 namespace flotilla::sim {
 namespace {
@@ -117,6 +118,7 @@ bool SimCluster::Start(int node) {
   world.backup = options_.backup;
   world.verify = verify_;
   world.feeds = options_.feeds;
+  if (options_.etcd_members) world.announced[etcd::kClientUrlLabel] = UrlOf(node);
   world.open_store = [this](const archive::S3Location&) { return bucket_.Open(); };
   auto opened = Node::Open(OptionsOf(node), world);
   if (ReasonOf(opened.status()) == Reason::kVersionMismatch &&

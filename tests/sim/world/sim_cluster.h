@@ -34,6 +34,8 @@ class SimCluster {
     bool syncs_take_their_time = false;  // as SimProcess::SyncsTakeTheirTime
     // The timeout of etcd requests. The default is short, so that faults make requests time out.
     Duration etcd_timeout = std::chrono::seconds(2);
+    // The nodes appear in etcd's member list.
+    bool etcd_members = false;
     // The founders begin with `old_binary`; all others have the newest.
     bool old_founders = false;
     ClusterVersion old_binary = kFirstClusterVersion;
@@ -58,7 +60,9 @@ class SimCluster {
   int founders() const { return options_.founders; }
   static ProcessId IdOf(int node) { return static_cast<ProcessId>(node) + 1; }
   Duration etcd_timeout() const { return options_.etcd_timeout; }
+  bool etcd_members() const { return options_.etcd_members; }
   static std::string AddressOf(int node) { return "n" + std::to_string(node + 1) + ":1"; }
+  static std::string UrlOf(int node) { return "http://" + AddressOf(node); }
 
   // Starts a node on whatever its disk holds. False when it refuses, which `failure()` reports
   // unless its disk is full or fails: it is then tried again later.
