@@ -151,7 +151,7 @@ TEST_F(LeasedPuts, AFullLeaseRefusesOnlyNewKeys) {
   EXPECT_EQ(Keys().size(), kLeasedKeysPerGroupMax);
 }
 
-TEST_F(LeasedPuts, ACommandWithAnyLeaseSizePassesTheLimit) {
+TEST_F(LeasedPuts, ACommandWithHighLimitsPassesTheLimitOfALease) {
   std::vector<std::string> keys;
   for (std::size_t i = 0; i <= kLeasedKeysPerGroupMax; ++i)
     keys.push_back(Key(static_cast<int>(i)));
@@ -170,7 +170,23 @@ TEST_F(LeasedPuts, ACommandWithAnyLeaseSizePassesTheLimit) {
   EXPECT_EQ(Keys().size(), kLeasedKeysPerGroupMax + 2);
 }
 
-TEST(LeasedPutFormat, AnyLeaseSizeIsOneFlag) {
+TEST_F(LeasedPuts, ACommandWithHighLimitsDeletesMoreKeysThanABatchHas) {
+  std::vector<std::string> keys;
+  for (std::size_t i = 0; i < kBatchOpsMax; ++i) keys.push_back("k" + std::to_string(i));
+  CommandView fill;
+  for (const std::string& key : keys) fill.ops.push_back(Put(key, ""));
+  ASSERT_EQ(machine_.Write(kParent, {fill})[0].outcome, WriteOutcome::kApplied);
+  machine_.Write(Leased("kz"));
+  CommandView clear{.ops = {DeleteRange("k", "l")}};
+  EXPECT_EQ(machine_.Write(kParent, {clear})[0].outcome, WriteOutcome::kTooLarge);
+  EXPECT_THAT(Keys(), ElementsAre("kz"));
+  clear.high_limits = true;
+  EXPECT_EQ(machine_.Write(kParent, {clear})[0].outcome, WriteOutcome::kApplied);
+  EXPECT_THAT(Keys(), IsEmpty());
+  EXPECT_EQ(machine_.Get(kParent, "k0"), std::nullopt);
+}
+
+TEST(LeasedPutFormat, HighLimitsAreOneFlag) {
   CommandView command{.ops = {{.key = "a", .lease = 7, .registered_at = Timestamp(1)}}};
   const std::string limited = EncodeCommand(command);
   command.high_limits = true;
