@@ -15,6 +15,8 @@ namespace flotilla {
 
 inline constexpr std::uint64_t kRevisionsPerMs = 1 << 14;
 inline constexpr std::int64_t kFirstRevision = std::int64_t{1} << 40;
+// A keyspace that begins here has a year of revisions left.
+inline constexpr std::int64_t kStartRevisionMax = (std::int64_t{1} << 53) - (std::int64_t{1} << 49);
 
 constexpr std::uint64_t CounterOf(Timestamp timestamp) {
   return timestamp.value() % (std::uint64_t{1} << kTimestampCounterBits);

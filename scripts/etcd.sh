@@ -17,6 +17,13 @@ beside_etcd() {
   PYTHONPATH=tests/cluster exec /usr/bin/python3 tests/beside/beside_etcd.py build/bin "$@"
 }
 
+etcd_sizes() {
+  install_packages python3 python3-etcd3
+  build_programs
+  SIZE_TEST_KEYS=1050000 PYTHONPATH=tests/cluster \
+    exec /usr/bin/python3 tests/cluster/etcd/ops_etcd_size_test.py build/bin "$@"
+}
+
 etcd_clients() {
   install_packages golang-go golang-etcd-server-dev golang-github-stretchr-testify-dev \
     golang-golang-x-sync-dev patroni python3-etcd postgresql-15
@@ -62,7 +69,7 @@ kubernetes() {
       usage_error "there is no test $word in ${programs[*]}"
     fi
   done
-  install_packages openssl
+  install_packages openssl iproute2 curl python3-yaml
   install_kubernetes
   install_packages python3 etcd-server etcd-client
   [[ " $* " == *' --etcd '* ]] || build_programs

@@ -86,7 +86,7 @@ std::optional<WriteResult> WriteCommands::CheckLeases(const CommandView& command
       if (kept != newest.indexed_lease() || locks_.IsSealed(kept, {})) return TooLargeAt(at);
     } else if (!op.registered_at) {
       return GuardFailed(GuardFailure::kLeaseNotFound, at);
-    } else if (!command.any_lease_size && newest.indexed_lease() != op.lease &&
+    } else if (!command.high_limits && newest.indexed_lease() != op.lease &&
                versions_.CountLeasedKeys(op.lease) + ++added[op.lease] > kLeasedKeysPerGroupMax) {
       return GuardFailed(GuardFailure::kLeaseFull, at);
     }
@@ -168,8 +168,9 @@ WriteResult WriteCommands::Write(const CommandView& command, const BranchChoice&
   LiveKeys deleted;
   for (const WriteOp& op : command.ops) {
     if (op.kind != WriteKind::kDeleteRange || !choice.Takes(op.branch)) continue;
-    AddDeleted(command.keyspace, op, at, kBatchOpsMax, deleted);
-    if (deleted.size() > kBatchOpsMax) return TooLargeAt(at);
+    const std::size_t limit = command.high_limits ? kDeletedKeysMax : kBatchOpsMax;
+    AddDeleted(command.keyspace, op, at, limit, deleted);
+    if (deleted.size() > limit) return TooLargeAt(at);
   }
   WriteResult result{.timestamp = at};
   for (const WriteOp& op : command.ops) {

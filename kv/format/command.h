@@ -8,7 +8,7 @@
 //   With flags&4, from cluster version 10 on, kv/format/branch_codec.h follows the ops.
 //   From cluster version 11 on, a put's kind may have 16 (lease and registered_at follow its
 //   ttl_ms, as fixed64), 32 (keeps_value) and 64 (keeps_lease). flags&8 is
-//   CommandView::reads_required. From cluster version 19 on, flags&16 is any_lease_size.
+//   CommandView::reads_required. From cluster version 19 on, flags&16 is high_limits.
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
 // The commands take consecutive timestamps from the first on, as many each as TimestampsOf() says.
@@ -43,8 +43,9 @@ struct CommandView {
   std::vector<BranchRead> reads = {};
   // Whether reads above kBranchReadBytesMax refuse the command. Otherwise they are left out.
   bool reads_required = false;
-  // Whether its puts may take a lease beyond kLeasedKeysPerGroupMax.
-  bool any_lease_size = false;
+  // Whether its puts may take a lease beyond kLeasedKeysPerGroupMax, and its range deletions up to
+  // kDeletedKeysMax keys instead of kBatchOpsMax. The sender sees to the memory for the latter.
+  bool high_limits = false;
 
   bool branches() const { return !predicates.empty(); }
 };

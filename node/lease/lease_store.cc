@@ -10,6 +10,7 @@
 #include "base/task_status.h"
 #include "base/timestamp.h"
 #include "flotilla/internal/lease_rows.pb.h"
+#include "node/lease/bulk_deletion.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 #include "shard/request/pending_batch.h"
@@ -25,6 +26,10 @@ using std::chrono::milliseconds;
 constexpr Duration kLeaseRowsRetention = std::chrono::minutes(1);
 // Few enough for one transaction, even with the longest keys.
 constexpr std::size_t kDeletedAttachmentsMax = 40'000;
+// A larger lease is deleted in steps of this size.
+constexpr std::size_t kBulkAttachments = 10'000;
+constexpr Duration kProgressPause = std::chrono::seconds(1);
+constexpr Duration kBulkListingTime = std::chrono::minutes(2);
 constexpr std::size_t kListedKeysMax = 2'000'000;
 constexpr Duration kLeaseWritePauseMin = milliseconds(10);
 constexpr Duration kLeaseWritePauseMax = milliseconds(40);
@@ -64,10 +69,8 @@ OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended, const 
   const std::string ending = LeaseRowKey(id, LeaseRow::kEnding);
   txn.compare.push_back(
       {.keyspace = leases, .key = ending, .kind = kv::ConditionKind::kVersionIs, .version = ended});
-  if (attachments.size() < kDeletedAttachmentsMax) {
-    remove(leases, ending);
-    for (const std::string& row : spans.rows()) remove(leases, row);
-  }
+  remove(leases, ending);
+  for (const std::string& row : spans.rows()) remove(leases, row);
   for (Attachment& one : attachments) {
     if (!one.row.empty()) remove(leases, std::move(one.row));
     if (one.stale()) continue;
@@ -380,7 +383,7 @@ Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::Keyspace
 Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
   Backoff backoff = world_.client->NewBackoff(kLeaseWritePauseMin, kLeaseWritePauseMax);
   const Duration patience = deadline - world_.client->Now();
-  for (;;) {
+  for (std::size_t limit = kDeletedAttachmentsMax;;) {
     std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
     const auto ending = co_await Get(std::move(keys), Timestamp(), deadline);
     if (!ending.ok() || !ending->front().found) co_return ending.status();
@@ -390,10 +393,15 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
     Status sealed = co_await spans.Load(*keyspace);
     if (sealed.ok()) sealed = co_await spans.Seal(ending->front().version);
     if (!sealed.ok()) co_return sealed;
-    auto attachments =
-        co_await ReadAttachments(*keyspace, id, &spans, kDeletedAttachmentsMax, deadline);
+    auto attachments = co_await ReadAttachments(*keyspace, id, &spans, limit, deadline);
     if (!attachments.ok()) co_return attachments.status();
-    const bool is_last = attachments->size() < kDeletedAttachmentsMax;
+    if (attachments->size() == limit) {
+      limit = kBulkAttachments;
+      CO_RETURN_IF_ERROR(co_await DeleteSome(*keyspace, id, ending->front().version, &spans,
+                                             *std::move(attachments), patience));
+      deadline = world_.client->Now() + patience;
+      continue;
+    }
     const StatusOr<OneShotResult> result = co_await AwaitCallback<StatusOr<OneShotResult>>(
         [&](Completion<StatusOr<OneShotResult>> done) {
           OneShotRunner::Start(
@@ -401,12 +409,32 @@ Task<Status> LeaseStore::DeleteKeys(LeaseId id, MonoTime deadline) {
               DeletionOf(*keyspace, id, ending->front().version, spans, *std::move(attachments)),
               deadline, random_.Fork(), std::move(done));
         });
-    if (result.ok() && is_last && result->succeeded) co_return absl::OkStatus();
-    // A large lease gets the time for each step. A comparison fails if another node has taken one.
-    if (result.ok() && !is_last) deadline = world_.client->Now() + patience;
+    if (result.ok() && result->succeeded) co_return absl::OkStatus();
     const bool go_on = co_await SleepFor(backoff.Next());
     if (!go_on) co_return StoppingError();
     if (world_.client->Now() >= deadline) co_return KeysRemain();
+  }
+}
+
+Task<Status> LeaseStore::DeleteSome(kv::KeyspaceId keyspace, LeaseId id, Timestamp ended,
+                                    const LeaseSpans* spans, std::vector<Attachment> attachments,
+                                    Duration patience) {
+  const auto deadline = [&] { return world_.client->Now() + patience; };
+  // While the ending row remains, no later lease has the id, so the keys are those of this one.
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kEnding)};
+  CO_ASSIGN_OR_RETURN(const auto ending, co_await Get(std::move(keys), Timestamp(), deadline()));
+  if (!ending.front().found || ending.front().version != ended) co_return absl::OkStatus();
+  const Status deleted =
+      co_await DeleteInBulk(world_.client, keyspace, std::move(attachments), deadline());
+  if (ReasonOf(deleted) != Reason::kConditionFailed) co_return deleted;
+  // Another task is probably deleting the same keys. It is left alone while it makes progress.
+  for (std::optional<std::string> first;;) {
+    CO_ASSIGN_OR_RETURN(const auto next,
+                        co_await ReadAttachments(keyspace, id, spans, 1, deadline()));
+    if (next.empty() || std::exchange(first, next.front().target.key) == next.front().target.key)
+      co_return absl::OkStatus();
+    const bool go_on = co_await SleepFor(kProgressPause);
+    if (!go_on) co_return StoppingError();
   }
 }
 
@@ -462,7 +490,13 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
   const Status loaded = co_await spans.Load(*keyspace);
   if (!loaded.ok()) co_return loaded;
   auto attachments =
-      co_await ReadAttachments(*keyspace, id, &spans, kListedKeysMax + 1, caller.deadline);
+      co_await ReadAttachments(*keyspace, id, &spans, kBulkAttachments, caller.deadline);
+  if (attachments.ok() && attachments->size() == kBulkAttachments) {
+    const MonoTime deadline = caller.deadline + kBulkListingTime;
+    LeaseSpans patient(world_.client, id, deadline);
+    CO_RETURN_IF_ERROR(co_await patient.Load(*keyspace));
+    attachments = co_await ReadAttachments(*keyspace, id, &patient, kListedKeysMax + 1, deadline);
+  }
   if (!attachments.ok()) co_return attachments.status();
   if (attachments->size() > kListedKeysMax) {
     co_return Error(Reason::kBatchTooLarge, "the lease has more than 2,000,000 keys to list");

@@ -60,7 +60,7 @@ class LeaseStore {
   Task<Status> RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
                                MonoTime deadline);
   // Seals the spans of a lease that is ending, and deletes its keys and remaining rows. That is one
-  // transaction, unless the keys are very many.
+  // transaction, unless the keys are very many: each step then moves the deadline.
   Task<Status> DeleteKeys(LeaseId id, MonoTime deadline);
 
   // Reads rows of @leases. They are absent if there is no such keyspace.
@@ -89,6 +89,11 @@ class LeaseStore {
                                                           const LeaseSpans* spans,
                                                           std::size_t limit,
                                                           MonoTime deadline) const;
+  // One step for a lease with very many keys. `ended` is the version of its ending row, and
+  // `patience` the time for each request.
+  Task<Status> DeleteSome(kv::KeyspaceId keyspace, LeaseId id, Timestamp ended,
+                          const LeaseSpans* spans, std::vector<Attachment> attachments,
+                          Duration patience);
 
   const World world_;
   Random random_;

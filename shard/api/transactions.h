@@ -64,7 +64,8 @@ struct TxnOptions {
   std::shared_ptr<TxnFootprint> footprint = nullptr;
   // Optional. It is not used if the transaction begins with its footprint locked.
   std::shared_ptr<TxnMeter> meter = nullptr;
-  // The caller limits the number and size of the writes itself, and has reserved their memory.
+  // The caller limits the number and size of the writes itself, and has reserved their memory. The
+  // written keys are not locked one by one.
   bool unlimited_writes = false;
 };
 

@@ -45,12 +45,10 @@ StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
 
 // Revisions count the time since their origin, so an earlier origin raises them.
 StatusOr<Timestamp> OriginForRevisionsAbove(std::int64_t revision, Timestamp now) {
-  // Leaves a year of revisions below 2^53.
-  constexpr std::int64_t kStartMax = (std::int64_t{1} << 53) - (std::int64_t{1} << 49);
   if (revision < kFirstRevision) return now;
   const std::uint64_t back_ms =
       static_cast<std::uint64_t>(revision - kFirstRevision) / kRevisionsPerMs + 1;
-  if (revision > kStartMax || back_ms >= MillisecondsOf(now)) {
+  if (revision > kStartRevisionMax || back_ms >= MillisecondsOf(now)) {
     return Error(
         Reason::kBadRequest,
         fmt::format("revisions cannot begin above {}: too few would be left below 2^53", revision));

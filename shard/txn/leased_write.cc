@@ -23,6 +23,8 @@ LeaseSpan LeaseSpanOf(const ShardDescriptor& shard, kv::KeyspaceId keyspace) {
           shard.end.size() > kSpanBoundBytesMax ? end : std::min(shard.end, end)};
 }
 
+bool DeletesRange(const kv::WriteOp& op) { return op.kind == kv::WriteKind::kDeleteRange; }
+
 // Returns false if a transaction has to report a mistake.
 bool HasValidLeases(const kv::CommandView& command) {
   std::set<std::uint64_t> leases;
@@ -47,7 +49,9 @@ Task<std::optional<GatewayAnswer>> LeasedWrite::Run(WriteCall write, MonoTime de
     if (!AllowsBranches(*image, command)) break;
     answer.status = co_await Register(std::move(image), &command, deadline);
     if (!answer.status.ok()) co_return answer;
-    command.any_lease_size = client_->image()->cluster_version() >= kRosterVersion;
+    // A deletion gets the higher limit only from a sender that has counted its keys.
+    command.high_limits |= client_->image()->cluster_version() >= kRosterVersion &&
+                           std::ranges::none_of(command.ops, DeletesRange);
     GatewayCall call = WriteCall{.command = Bytes(kv::EncodeCommand(command))};
     answer = co_await client_->Call(std::move(call), deadline);
     if (answer.status.ok() || GuardFailureOf(answer.status) != GuardFailure::kRegistrationStale) {

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <map>
 #include <memory>
 
 #include "cmd/kvctl/cli/hints.h"
@@ -22,9 +21,6 @@ namespace {
 // A failed write costs a comparison of all keys, so it may wait out a failover.
 constexpr Duration kEtcdImportTimeoutMin = std::chrono::seconds(30);
 constexpr std::uint64_t kShownViolationsMax = 20;
-// A lease's capacity is between these, depending on the hashes of its keys.
-constexpr std::uint64_t kLeaseKeysAssured = 10'000;
-constexpr std::uint64_t kLeaseKeysRefused = 20'000;
 
 std::string EtcdImportHint(const Status& error) {
   const Reason reason = ReasonOf(error);
@@ -190,7 +186,6 @@ class EtcdImport {
     const bool compare = dry_run_ && keyspace.exists();
     ASSIGN_OR_RETURN(const auto destination, client::Client::Create(options_));
     TransferProgress progress(session_);
-    std::map<std::int64_t, std::uint64_t> keys_by_lease;
     client::Scanner present = destination->Scan({.keys_only = true});
     bool has_row = compare && present.Next();
     std::uint64_t extra_keys = 0;
@@ -200,7 +195,6 @@ class EtcdImport {
       }
       ++result_.counts.keys;
       result_.counts.bytes += pair.key().size() + pair.value().size();
-      ++keys_by_lease[pair.lease()];
       if (const Status fits = CheckEtcdLimits(pair); !fits.ok())
         NoteViolation(progress, MessageOf(fits));
       if (!progress.Due()) return absl::OkStatus();
@@ -215,11 +209,10 @@ class EtcdImport {
           "--replace would delete {} of the keys in keyspace {}, which etcd does not have",
           extra_keys, keyspace_));
     }
-    return SurveyLeases(std::move(keys_by_lease), progress);
+    return SurveyLeases(progress);
   }
 
-  Status SurveyLeases(std::map<std::int64_t, std::uint64_t> keys_by_lease,
-                      TransferProgress& progress) {
+  Status SurveyLeases(TransferProgress& progress) {
     ASSIGN_OR_RETURN(const auto ids, source_->LeaseIds());
     result_.leases = ids.size();
     for (const std::int64_t id : ids) {
@@ -229,11 +222,6 @@ class EtcdImport {
         session_.Warn(fmt::format("the TTL of lease {:x} {} lowered to 365 days", id,
                                   dry_run_ ? "would be" : "is"));
       }
-      const std::uint64_t keys = keys_by_lease[id];
-      if (keys <= kLeaseKeysAssured) continue;
-      const std::string text = fmt::format("lease {:x} has {} keys, and only {} are sure to fit",
-                                           id, keys, kLeaseKeysAssured);
-      keys < kLeaseKeysRefused ? session_.Warn(text) : NoteViolation(progress, text);
     }
     return absl::OkStatus();
   }

@@ -16,8 +16,7 @@ using EtcdDirectory = v1::Directory::Stub;
 // minute.
 constexpr auto kEtcdRevisionLead = static_cast<std::int64_t>(60'000 * kRevisionsPerMs);
 // A little below the server's limit, so that a refusal comes before any change.
-constexpr std::int64_t kEtcdSourceRevisionMax =
-    (std::int64_t{1} << 53) - (std::int64_t{1} << 49) - kEtcdRevisionLead;
+constexpr std::int64_t kEtcdSourceRevisionMax = kStartRevisionMax - kEtcdRevisionLead;
 // Any call to the etcd API creates a missing keyspace, which may then have to be dropped again.
 constexpr int kEtcdKeyspaceAttempts = 10;
 constexpr Duration kEtcdDropPollInterval = std::chrono::milliseconds(10);

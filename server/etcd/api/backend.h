@@ -93,7 +93,8 @@ class Backend {
   Task<Timestamp> Recent();
 
   // The write is repeated through changes of the leader, and takes effect at most once.
-  Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards);
+  Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards,
+                            Duration more_time = {});
 
   // The response waits for the other nodes. `edit` may run several times, on another strand.
   Task<Status> EditDirectory(std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit);

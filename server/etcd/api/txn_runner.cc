@@ -19,16 +19,15 @@ constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
 constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
 // From this many deleted keys on, a transaction is given memory and time in proportion to them.
 constexpr std::size_t kBulkKeysMin = 20'000;
-constexpr std::size_t kDeletedKeysMax = 2'000'000;
-// What the coordinator holds for each key.
-constexpr std::size_t kBulkBytesPerKey = 300;
+// What the coordinator, or a replica that applies one entry, holds for each key.
+constexpr std::size_t kBulkBytesPerKey = 700;
 constexpr std::size_t kBulkCopies = 3;
-constexpr Duration kBulkTimePerKey = std::chrono::microseconds(100);
+constexpr Duration kBulkTimePerKey = std::chrono::microseconds(200);
 
 Status TooManyDeletions(std::size_t limit) {
   return Error(Reason::kBatchTooLarge,
                fmt::format("one request may delete at most {} keys{}: delete the range in parts",
-                           limit, limit < kDeletedKeysMax ? " with this node's --memory" : ""));
+                           limit, limit < kv::kDeletedKeysMax ? " with this node's --memory" : ""));
 }
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
@@ -133,6 +132,7 @@ Task<Status> TxnRunner::Run() {
     const bool go_on = co_await SleepFor(backoff->Next());
     if (!go_on || backend.client().Now() >= deadline_) co_return attempt.status();
   }
+  if (bulk_bytes_ > 0) co_await AwaitResolution(outcome->at);
   const Status responded = co_await Respond(*outcome);
   // Any other error would tell the client that nothing was written.
   co_return responded.ok() || !outcome->committed ? responded : ErrorOf(Failure::kTimedOut);
@@ -150,6 +150,12 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
         backend.client().image()->cluster_version() >= kBranchesVersion) {
       write.reset();
     }
+  }
+  if (write && bulk_bytes_ > 0) {
+    const std::shared_ptr<const DirectoryImage> image = backend.client().image();
+    write->command.high_limits = true;
+    if (image->cluster_version() < kRosterVersion || !AllowsBranches(*image, write->command))
+      write.reset();
   }
   return Send(std::move(write));
 }
@@ -171,13 +177,15 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
     const Status read = co_await ReadPastRange(context_, now, range, &past[range]);
     if (!read.ok()) co_return std::nullopt;
   }
-  const GatewayAnswer answer = co_await backend.Write(std::move(write->command), write->guards);
+  const GatewayAnswer answer =
+      co_await backend.Write(std::move(write->command), write->guards, bulk_time_);
   if (write->guards != nullptr && write->guards->delegated &&
       backend.node().transactions().EndDelegation(options_, answer.status)) {
     co_return std::nullopt;
   }
   // In a branching command, a failed condition is a missing key whose value or lease is to be kept.
-  if (ReasonOf(answer.status) == Reason::kConditionFailed || IsTooLargeForOneEntry(answer.status)) {
+  if (ReasonOf(answer.status) == Reason::kConditionFailed ||
+      ReasonOf(answer.status) == Reason::kBatchTooLarge) {
     co_return std::nullopt;
   }
   CO_RETURN_IF_ERROR(answer.status);
@@ -236,7 +244,11 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   response_->Clear();
   context_->ReleaseResponses();
   steps_.clear();
-  if (bulk_bytes_ > 0) CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bulk_bytes_));
+  if (bulk_bytes_ > 0) {
+    CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bulk_bytes_));
+    CO_ASSIGN_OR_RETURN(const auto written, co_await TrySingleWrite());
+    if (written) co_return *written;
+  }
   std::shared_ptr<Transaction> txn;
   Timestamp start;
   if (MayWrite(*request_)) {
@@ -396,7 +408,7 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
         Status restart = co_await PlanBulkDeletion(base->at(), &mutations);
         co_return restart;
       }
-      if (mutations.size() > kDeletedKeysMax) co_return TooManyDeletions(kDeletedKeysMax);
+      if (mutations.size() > kv::kDeletedKeysMax) co_return TooManyDeletions(kv::kDeletedKeysMax);
     }
     step.deleted = std::ssize(mutations) - before;
     snapshot.Delete(span);
@@ -409,7 +421,7 @@ Task<Status> TxnRunner::PlanBulkDeletion(Timestamp at, const std::vector<TxnMuta
   for (const TxnMutation& one : *sample) key_bytes += one.key.size();
   const std::size_t bytes_per_key = kBulkBytesPerKey + kBulkCopies * key_bytes / sample->size();
   const std::size_t limit =
-      std::min(kDeletedKeysMax,
+      std::min(kv::kDeletedKeysMax,
                std::max(kv::kBatchOpsMax, context_->shared->memory_bytes / 8 * 3 / bytes_per_key));
   Snapshot snapshot(context_, at);
   std::size_t keys = 0;
@@ -432,12 +444,25 @@ Task<Status> TxnRunner::PlanBulkDeletion(Timestamp at, const std::vector<TxnMuta
   }
   if (keys > limit) co_return TooManyDeletions(limit);
   bulk_bytes_ = keys * bytes_per_key;
-  const Duration more_time = static_cast<std::int64_t>(keys) * kBulkTimePerKey;
-  deadline_ = context_->backend().Deadline() + more_time;
-  options_.timeout += more_time;
+  bulk_time_ = static_cast<std::int64_t>(keys) * kBulkTimePerKey;
+  deadline_ = context_->backend().Deadline() + bulk_time_;
+  options_.timeout += bulk_time_;
   options_.unlimited_writes = true;
   options_.footprint->mode = TxnFootprint::Mode::kAlone;
-  co_return Error(Reason::kTxnConflict, "the deletion begins again, with its ranges locked");
+  co_return Error(Reason::kTxnConflict, "the deletion begins again, with higher limits");
+}
+
+Task<> TxnRunner::AwaitResolution(Timestamp commit) const {
+  const Snapshot snapshot(context_, commit);
+  for (const Step& step : steps_) {
+    if (!step.request->has_request_delete_range()) continue;
+    while (context_->backend().client().Now() < deadline_) {
+      const auto count = co_await snapshot.Count(Span::Of(step.request->request_delete_range()));
+      if (count.ok()) break;
+      const Status paused = co_await context_->Pause(kConflictPauseMax);
+      if (!paused.ok()) co_return;
+    }
+  }
 }
 
 Task<Status> TxnRunner::Respond(Outcome outcome) {

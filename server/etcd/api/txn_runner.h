@@ -88,6 +88,9 @@ class TxnRunner {
   // Refuses deletions of too many keys. Otherwise it prepares the next attempt for them, and
   // returns the error that ends this one.
   Task<Status> PlanBulkDeletion(Timestamp at, const std::vector<TxnMutation>* sample);
+  // Waits until the deleted ranges can be read again, so that the client's next read has no
+  // timeout.
+  Task<> AwaitResolution(Timestamp commit) const;
   Task<Status> Respond(Outcome outcome);
   Task<Status> RespondToDeletion(Snapshot* snapshot, const Step* step) const;
 
@@ -99,8 +102,9 @@ class TxnRunner {
   // For all its transactions.
   TxnOptions options_;
   MonoTime deadline_;
-  // The memory that each attempt reserves.
+  // What a large deletion gets beyond other requests.
   std::size_t bulk_bytes_ = 0;
+  Duration bulk_time_{0};
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.

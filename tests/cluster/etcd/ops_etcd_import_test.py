@@ -243,7 +243,8 @@ class Import(unittest.TestCase):
             self.refused(2, "excludes", *flags)
         self.assertEqual(self.cluster.kvctl("import", "--replace", check=False).returncode, 2)
         other = etcd_rig.start_flotilla(self.addCleanup, count=1, split_at=["m"])
-        self.refused(4, "is not below", "--keyspace", "new", source=other.etcd_endpoints[0])
+        moved = self.imported("--keyspace", "new", source=other.etcd_endpoints[0])
+        self.assertGreater(int(moved["revision"]), int(moved["source_revision"]))
 
         self.assertTrue(self.cluster.json("keyspace", "create", "own", "--revisions")["revisions"])
         self.assertEqual(self.imported("--keyspace", "own")["keys"], "0")

@@ -11,8 +11,6 @@ import etcd_rig
 import harness
 from etcd_json import Gateway, Refused, text_of
 
-LEASED_KEYS_PER_SHARD = 16_384
-
 
 class Case(unittest.TestCase):
     def setUp(self):
@@ -91,19 +89,6 @@ class Leases(Case):
             with self.assertRaisesRegex(Refused, "lease not found"):
                 self.etcd.put(b"a", lease=5)
             self.assertEqual(self.count(), 0)
-
-    def test_a_full_lease_refuses_new_keys_and_still_ends(self):
-        lease = self.grant()
-        for first in range(0, LEASED_KEYS_PER_SHARD, 128):
-            self.put_all([b"a%d" % n for n in range(first, first + 128)], lease)
-        for extra in ({}, {"prev_kv": True}):
-            with self.assertRaisesRegex(Refused, "too many keys"):
-                self.etcd.put(b"b", lease=lease, **extra)
-        self.etcd.put(b"a0", lease=lease)
-        self.etcd.put(b"z", lease=lease)
-        self.assertEqual(len(self.keys_of(lease)), LEASED_KEYS_PER_SHARD + 1)
-        self.etcd.call("lease/revoke", ID=lease)
-        self.assertEqual(self.count(), 0)
 
 
 class Locks(Case):
