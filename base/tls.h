@@ -1,4 +1,4 @@
-// Tls: the certificates of one process, which follow their files (docs/security.md).
+// Tls: the certificates of one process, which follow their files (docs/tls.md).
 //
 // A change takes effect for new connections once all files fit together again. Until then the last
 // good ones stay in use. Any thread.

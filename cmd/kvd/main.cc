@@ -33,6 +33,7 @@ namespace {
 constexpr char kVersion[] = "flotilla " FLOTILLA_VERSION;
 constexpr int kExitFailed = 1;
 constexpr int kExitUsage = 2;
+constexpr Duration kRemovalPollPeriod = std::chrono::seconds(1);
 constexpr Duration kFlushTimeMax = std::chrono::seconds(20);
 // Covers the final message of ExitWithError().
 constexpr Duration kExitTimeMax = std::chrono::seconds(5);
@@ -49,12 +50,19 @@ std::map<std::string, std::string> VariablesWithPrefix(std::string_view prefix) 
   return variables;
 }
 
+bool IsNamedEtcd(int argc, char** argv) {
+  return argc > 0 && std::filesystem::path(argv[0]).filename() == "etcd";
+}
+
+bool RunsAsEtcd(int argc, char** argv) {
+  return IsNamedEtcd(argc, argv) || (argc > 1 && std::string_view(argv[1]) == "etcd");
+}
+
 ConfigResult LoadCommandLine(int argc, char** argv) {
   std::map<std::string, std::string> variables = VariablesWithPrefix("FLOTILLA_");
-  const bool named_etcd = argc > 0 && std::filesystem::path(argv[0]).filename() == "etcd";
-  const bool subcommand = !named_etcd && argc > 1 && std::string_view(argv[1]) == "etcd";
+  const bool subcommand = RunsAsEtcd(argc, argv) && !IsNamedEtcd(argc, argv);
   const std::vector<std::string> arguments(argv + std::min(argc, subcommand ? 2 : 1), argv + argc);
-  if (!named_etcd && !subcommand) return LoadConfig(arguments, variables, kVersion);
+  if (!RunsAsEtcd(argc, argv)) return LoadConfig(arguments, variables, kVersion);
   variables.merge(VariablesWithPrefix("ETCD_"));
   return LoadEtcdConfig(arguments, variables, kVersion, etcd::kServerVersion);
 }
@@ -85,7 +93,7 @@ int WaitForSignal(const sigset_t& signals, std::optional<Duration> timeout) {
   return sigtimedwait(&signals, nullptr, &limit);
 }
 
-int Run(const Config& config) {
+int Run(const Config& config, bool exits_when_removed) {
   // Debian's abseil has every mutex of gRPC's watched for the order in which it is locked.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   sigset_t signals;
@@ -104,7 +112,11 @@ int Run(const Config& config) {
   });
   if (!server.ok()) ExitWithError(server.status());
   for (int signal = 0; signal != SIGTERM && signal != SIGINT;) {
-    signal = WaitForSignal(signals, announcer.Poll((*server)->phase()));
+    const Server::Phase phase = (*server)->phase();
+    std::optional<Duration> timeout = announcer.Poll(phase);
+    if (exits_when_removed) timeout = timeout.value_or(kRemovalPollPeriod);
+    signal = WaitForSignal(signals, timeout);
+    if (exits_when_removed && phase == Server::Phase::kRemoved) break;
     // What logrotate sends; without a log file nothing happens.
     if (signal == SIGHUP) (*server)->ReopenLog();
   }
@@ -124,7 +136,9 @@ int main(int argc, char** argv) {
   }
   if (!loaded.mistakes.empty()) return flotilla::kExitUsage;
   std::fputs(loaded.text.c_str(), stdout);
-  if (loaded.action == ConfigResult::Action::kRun) return flotilla::Run(loaded.config);
+  if (loaded.action == ConfigResult::Action::kRun) {
+    return flotilla::Run(loaded.config, /*exits_when_removed=*/flotilla::RunsAsEtcd(argc, argv));
+  }
   std::vector<std::string> warnings = loaded.config.diagnostics.warnings;
   if (loaded.action != ConfigResult::Action::kExit) {
     if (const auto memory = flotilla::Server::MemoryWarning(loaded.config)) {

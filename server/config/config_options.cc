@@ -178,8 +178,9 @@ std::vector<ConfigOption> AccessTopic() {
        "30 days.",
        Time(&Config::access, &AccessConfig::token_lifetime)},
       {"auth-rules", "RULES", "strict",
-       "strict, or etcd for etcd's weaker rules: authentication works without TLS, and while it is "
-       "off, any client of the etcd API may manage users. Set it alike on all nodes.",
+       "strict, or etcd for etcd's weaker rules: authentication works without TLS, any client of "
+       "the etcd API may manage users while it is off even where TLS is required, and their leases "
+       "are open to users with rights on all their keys. Set it alike on all nodes.",
        Choice<bool>({{"strict", false}, {"etcd", true}}, "a set of rules: use strict or etcd",
                     &Config::access, &AccessConfig::etcd_rules)},
       {"auth-staleness", "DURATION", "1s",

@@ -23,7 +23,8 @@ assigners::Assign EtcdAddresses(std::vector<EtcdAddress> EtcdConfig::* field,
             fmt::format("`{}` is not an address: write HOST:PORT, or a URL with http or https",
                         item));
       }
-      ASSIGN_OR_RETURN(added.address, parse(item));
+      ASSIGN_OR_RETURN(added.address,
+                       parse(end == std::string::npos ? item : item.substr(end + 3)));
     }
     return absl::OkStatus();
   };

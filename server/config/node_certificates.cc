@@ -55,7 +55,7 @@ StatusOr<std::shared_ptr<Tls>> OpenForClients(TlsFiles files, const TlsConfig& g
   if (files.cert.empty() || files.key.empty()) {
     return Error(Reason::kBadRequest, "TLS needs --tls-dir, or both --tls-cert and --tls-key");
   }
-  if (files.ca.empty() && (given.requires_certificate || !given.client_names.empty())) {
+  if (files.ca.empty() && given.requires_certificate) {
     return Error(Reason::kBadRequest, "checking client certificates needs --tls-ca");
   }
   files.without_authority = true;
@@ -66,6 +66,11 @@ StatusOr<std::shared_ptr<Tls>> OpenForClients(TlsFiles files, const TlsConfig& g
 
 StatusOr<NodeCertificates> OpenNodeCertificates(const Config& config) {
   const TlsConfig& given = config.tls;
+  if (!given.client_names.empty() && !given.requires_certificate) {
+    return Error(Reason::kBadRequest,
+                 "--tls-client-names needs --tls-client-auth require, because a client could "
+                 "otherwise leave its certificate out");
+  }
   const TlsFiles clients =
       WithFiles(given.dir.empty() ? TlsFiles() : TlsFiles::InDirectory(given.dir, "node"),
                 {given.ca, given.cert, given.key, given.crl});

@@ -34,7 +34,8 @@ std::vector<ConfigOption> TlsTopic() {
        Choice<bool>({{"optional", false}, {"require", true}}, "a mode: use optional or require",
                     &Config::tls, &TlsConfig::requires_certificate)},
       {"tls-client-names", "NAMES", "",
-       "Accept only client certificates with one of these names, written as for --tls-node-name.",
+       "With --tls-client-auth require, accept only client certificates with one of these names, "
+       "written as for --tls-node-name.",
        text(&TlsConfig::client_names)},
       {"tls-client-users", "BOOL", "true",
        "A client certificate names a user. With false, users need their passwords.",

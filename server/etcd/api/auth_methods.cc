@@ -21,7 +21,7 @@ bool AuthIsOn(const Context& context) {
 // etcd lets open watches continue unchecked when authentication is turned on. Here they need an
 // identity then, so a client with a valid password gets its token beforehand.
 bool MayLogInEarly(const Context& context, std::string_view user, bool tls) {
-  const auth::AccessControl* const access = context.shared->access;
+  auth::AccessControl* const access = context.shared->access;
   return access != nullptr && access->known() && access->AcceptsCredentials(tls) &&
          accounts::FindUser(*access->policy(), user) != nullptr;
 }
@@ -144,7 +144,8 @@ Task<Status> AuthEnable(Context* context, pb::AuthEnableRequest* request,
                       [context](auth::Policy& policy) {
                         // The caller must not lock everyone out.
                         if (accounts::FindUser(policy, auth::kRootUser) == nullptr &&
-                            context->caller->identity().user != auth::kRootUser) {
+                            (context->shared->access->options().etcd_rules ||
+                             context->caller->identity().user != auth::kRootUser)) {
                           return ErrorOf(Failure::kRootUserMissing);
                         }
                         policy.set_enabled(true);

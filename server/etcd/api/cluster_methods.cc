@@ -20,12 +20,15 @@ constexpr std::size_t kPeerUrlBytesMax = 512;
 constexpr std::uint64_t kAliasMin = std::uint64_t{1} << 60;
 // The replicas of a member move before it leaves.
 constexpr Duration kRemovalTimeMax = std::chrono::minutes(1);
+// A promotion waits for the member's replicas, but kubeadm gives it 2 s and cannot repeat it.
+constexpr Duration kPromotionTimeMax = std::chrono::milliseconds(1500);
+constexpr Duration kBacklogPollPeriod = std::chrono::milliseconds(50);
 
 // As in etcd, each has a scheme, a port and no path.
 StatusOr<std::vector<std::string>> AddressesOf(const Urls& urls) {
   std::vector<std::string> addresses;
   for (const std::string& url : urls) {
-    const StatusOr<std::string> address = ParseAddress(url);
+    const StatusOr<std::string> address = ParseAddress(url.substr(url.rfind('/') + 1));
     if (!address.ok() || url.size() > kPeerUrlBytesMax || std::ranges::count(url, '/') != 2 ||
         !std::ranges::all_of(url, absl::ascii_isgraph) ||
         !(url.starts_with("http://") || url.starts_with("https://"))) {
@@ -91,6 +94,27 @@ Task<Status> ChangeMembers(Context* context, const Message* request, Response* r
   co_return changed;
 }
 
+// Comes before a voting member is added. Five members of etcd survive two failures. So do five
+// nodes that have begun together.
+Task<Status> RaiseReplicasAtFive(Backend* backend) {
+  constexpr std::uint32_t kFive = 5;
+  const std::shared_ptr<const DirectoryImage> image = backend->client().image();
+  const auto members = MembersOf(backend->node(), *image);
+  if (std::ranges::count(members, false, &pb::Member::islearner) + 1 != kFive)
+    co_return absl::OkStatus();
+  for (const std::string& name :
+       {std::string("default"), backend->keyspace_name(), std::string(kLeaseKeyspaceName)}) {
+    const KeyspaceDescriptor* const keyspace = image->FindKeyspace(name);
+    if (keyspace == nullptr || keyspace->replicas != 3) continue;
+    const DirectoryAnswer answer = co_await AwaitCallback<DirectoryAnswer>([&](auto done) {
+      backend->node().ChangeDirectory(AlterKeyspaceCall{.name = name, .replicas = kFive},
+                                      backend->Deadline(), std::move(done));
+    });
+    CO_RETURN_IF_ERROR(answer.status);
+  }
+  co_return absl::OkStatus();
+}
+
 Task<Status> Announce(Backend* backend, const pb::MemberAddRequest* request, pb::Member* member) {
   CO_ASSIGN_OR_RETURN(const std::vector<std::string> addresses, AddressesOf(request->peerurls()));
   member->set_id(backend->random().Between(kAliasMin, INT64_MAX));
@@ -106,8 +130,38 @@ Task<Status> Announce(Backend* backend, const pb::MemberAddRequest* request, pb:
     *entry.mutable_peer_urls() = request->peerurls();
     return absl::OkStatus();
   };
+  if (!request->islearner()) {
+    CO_RETURN_IF_ERROR(
+        CheckUnused(backend->node(), *backend->client().image(), request->peerurls(), 0));
+    CO_RETURN_IF_ERROR(co_await RaiseReplicasAtFive(backend));
+  }
   Status added = co_await ChangeRoster(backend, add);
   co_return added;
+}
+
+bool IsUp(const Node& own, NodeId node) {
+  const std::shared_ptr<const gossip::GossipView> gossip = own.GossipView();
+  const gossip::Member* const heard = gossip->Find(node);
+  return heard != nullptr && heard->standing.state == gossip::MemberState::kAlive;
+}
+
+Task<StatusOr<std::vector<MemberInfo>>> ListDirectoryMembers(Backend* backend) {
+  const auto list = [&](auto done) {
+    backend->node().ListMembers(backend->Deadline(), std::move(done));
+  };
+  auto members = co_await AwaitResult<std::vector<MemberInfo>>(list);
+  co_return members;
+}
+
+// Such a removal would wait for the members that are down, and take effect when they return.
+Task<Status> CheckQuorumWithout(Backend* backend, NodeId node) {
+  CO_ASSIGN_OR_RETURN(std::vector<MemberInfo> others, co_await ListDirectoryMembers(backend));
+  std::erase_if(others, [](const MemberInfo& one) { return !one.voter; });
+  const bool votes = std::erase_if(others, [&](const auto& one) { return one.node == node; }) > 0;
+  const auto is_up = [&](const MemberInfo& one) { return IsUp(backend->node(), one.node); };
+  if (!votes || others.empty() || 2 * std::ranges::count_if(others, is_up) > std::ssize(others))
+    co_return absl::OkStatus();
+  co_return ErrorOf(absl::StatusCode::kUnavailable, "etcdserver: unhealthy cluster");
 }
 
 Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
@@ -123,6 +177,7 @@ Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
   }
   const NodeId node = NodeOfMember(*backend->client().image(), id);
   if (!node) co_return ErrorOf(Failure::kMemberNotFound);
+  CO_RETURN_IF_ERROR(co_await CheckQuorumWithout(backend, node));
   const Status removed = co_await AwaitCallback<Status>([&](auto done) {
     backend->node().RemoveReplica(GroupId(), node, backend->client().Now() + kRemovalTimeMax,
                                   std::move(done));
@@ -150,19 +205,14 @@ Task<Status> UpdateMember(Backend* backend, const pb::MemberUpdateRequest* reque
 
 // The node gets a vote in the directory if that has room for one, and may then hold replicas.
 Task<Status> PromoteMember(Backend* backend, std::uint64_t id) {
+  const MonoTime respond_by = backend->client().Now() + kPromotionTimeMax;
   const std::shared_ptr<const DirectoryImage> image = backend->client().image();
   const NodeId node = NodeOfMember(*image, id);
   if (IsUnstarted(*image, id, /*only_learners=*/true)) co_return ErrorOf(Failure::kLearnerNotReady);
   if (!node && !IsUnstarted(*image, id)) co_return ErrorOf(Failure::kMemberNotFound);
   if (!IsLearner(*image, node)) co_return ErrorOf(Failure::kNotLearner);
-  const auto list = [&](auto done) {
-    backend->node().ListMembers(backend->Deadline(), std::move(done));
-  };
-  CO_ASSIGN_OR_RETURN(const auto members, co_await AwaitResult<std::vector<MemberInfo>>(list));
-  const std::shared_ptr<const gossip::GossipView> gossip = backend->node().GossipView();
-  const gossip::Member* const heard = gossip->Find(node);
-  const bool is_up = heard != nullptr && heard->standing.state == gossip::MemberState::kAlive;
-  if (!is_up) co_return ErrorOf(Failure::kLearnerNotReady);
+  CO_ASSIGN_OR_RETURN(const auto members, co_await ListDirectoryMembers(backend));
+  if (!IsUp(backend->node(), node)) co_return ErrorOf(Failure::kLearnerNotReady);
   if (std::cmp_less(std::ranges::count(members, true, &MemberInfo::voter), kDirectoryVotersMax)) {
     const Status promoted = co_await AwaitCallback<Status>([&](auto done) {
       backend->node().PromoteReplica(GroupId(), node, backend->Deadline(), std::move(done));
@@ -180,8 +230,14 @@ Task<Status> PromoteMember(Backend* backend, std::uint64_t id) {
     edit.Add(std::move(role));
     return edit;
   };
-  Status activated = co_await backend->EditDirectory(activate);
-  co_return activated;
+  CO_RETURN_IF_ERROR(co_await RaiseReplicasAtFive(backend));
+  CO_RETURN_IF_ERROR(co_await backend->EditDirectory(activate));
+  while (BacklogOf(*backend->client().image(), node) != Backlog::kNone &&
+         backend->client().Now() < respond_by) {
+    const bool go_on = co_await SleepFor(kBacklogPollPeriod);
+    if (!go_on) break;
+  }
+  co_return absl::OkStatus();
 }
 
 }  // namespace

@@ -1,3 +1,4 @@
+#include <set>
 #include <utility>
 
 #include "server/etcd/api/methods.h"
@@ -22,10 +23,23 @@ Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
   co_return absl::OkStatus();
 }
 
+void AddLeases(const pb::TxnRequest& request, std::set<std::int64_t>& leases) {
+  for (const auto* const branch : {&request.success(), &request.failure()}) {
+    for (const pb::RequestOp& op : *branch) {
+      if (op.request_put().lease() != 0) leases.insert(op.request_put().lease());
+      if (op.has_request_txn()) AddLeases(op.request_txn(), leases);
+    }
+  }
+}
+
 Task<Status> ServeTxn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response,
                       Delivery deleted) {
   CO_RETURN_IF_ERROR(Validate(*request, context->shared->settings.limits));
   CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
+  std::set<std::int64_t> leases;
+  if (ChecksLeaseKeys(*context)) AddLeases(*request, leases);
+  for (const std::int64_t lease : leases)
+    CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, lease, auth::Permission::kWrite));
   if (context->backend().IsRaised(pb::NOSPACE) && MayPut(*request))
     co_return ErrorOf(Failure::kNoSpace);
   TxnRunner runner(context, request, response, deleted);

@@ -12,15 +12,18 @@ namespace {
 constexpr Duration kLeaderPollPeriod = std::chrono::milliseconds(500);
 // An ordinary election ends no stream.
 constexpr int kPollsWithoutLeaderMax = 6;
+constexpr Duration kStartPollPeriod = std::chrono::milliseconds(50);
 
 // The Go client reopens a stream only after `Unavailable`, unless that is "no leader". It logs in
-// for each stream, and a failed login ends the stream in the same way.
-Status ErrorForClient(const Invocation& invocation, const Status& status) {
+// for each stream, and a failed login ends the stream in the same way. A member of etcd is not
+// heard at all while it starts or stops, so "no leader" is only for a node that `is_running`.
+Status ErrorForClient(const Invocation& invocation, const Status& status, bool is_running) {
   Status error = ToEtcdError(status);
   if (error.ok()) return error;
   const MethodInfo& method = *invocation.method;
   if (error == ErrorOf(Failure::kNoLeader)) {
-    const bool goes_on = (method.streams() || method.resumes) && !invocation.require_leader;
+    const bool goes_on =
+        (method.streams() || method.resumes) && !(invocation.require_leader && is_running);
     return goes_on ? ErrorOf(Failure::kTimedOut) : error;
   }
   if (!method.resumes || absl::IsUnavailable(error) || !MayPass(error)) return error;
@@ -52,14 +55,16 @@ void Lane::Start(Invocation invocation, Context context, Status admitted) {
 
 void Lane::End(const Invocation& invocation, const Status& status, Message* response,
                Duration took) {
-  const Status error = ErrorForClient(invocation, status);
+  const Status error = ErrorForClient(invocation, status, shared_->has_served && !draining_);
   shared_->stats.Of(*invocation.method).CountEnd(error, took);
   invocation.call->End(error, error.ok() ? response : nullptr);
 }
 
 void Lane::PublishMember() {
   strand_->Post([this] {
-    if (!scope_.stopping()) scope_.Spawn(KeepMemberPublished(&backend_));
+    if (scope_.stopping()) return;
+    scope_.Spawn(KeepMemberPublished(&backend_));
+    scope_.Spawn(AwaitService());
   });
 }
 
@@ -102,6 +107,15 @@ Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* respon
   }
   Status status = co_await method.serve(context, invocation->request.get(), response);
   co_return status;
+}
+
+Task<> Lane::AwaitService() {
+  while (!backend_.node().HasLeader() ||
+         (shared_->access != nullptr && !shared_->access->ready())) {
+    const bool go_on = co_await SleepFor(kStartPollPeriod);
+    if (!go_on) co_return;
+  }
+  shared_->has_served = true;
 }
 
 Task<> Lane::MonitorLeader() {

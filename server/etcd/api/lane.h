@@ -31,6 +31,8 @@ class Lane {
   void End(const Invocation& invocation, const Status& status, Message* response, Duration took);
   Task<> Serve(Invocation invocation, Context context);
   Task<Status> Run(Invocation* invocation, Context* context, Message* response);
+  // Sets SharedState::has_served.
+  Task<> AwaitService();
   // Runs while any call requires a leader.
   Task<> MonitorLeader();
 

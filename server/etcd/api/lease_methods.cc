@@ -17,8 +17,14 @@ constexpr std::int64_t kEtcdTtlSecondsMax = 9'000'000'000;
 
 LeaseId LeaseOf(std::int64_t id) { return LeaseId(static_cast<std::uint64_t>(id)); }
 
+bool HasEtcdRules(const Context& context) {
+  return context.shared->access != nullptr && context.shared->access->options().etcd_rules;
+}
+
 LeaseCaller LeaseCallerOf(const Context& context) {
-  return auth::LeaseCallerOf(context.permit, context.backend().Deadline());
+  LeaseCaller caller = auth::LeaseCallerOf(context.permit, context.backend().Deadline());
+  if (HasEtcdRules(context)) caller.owner.reset();
+  return caller;
 }
 
 // The write has taken effect, so it must not fail for want of a timestamp.
@@ -71,6 +77,31 @@ Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch)
 }
 
 }  // namespace
+
+bool ChecksLeaseKeys(const Context& context) {
+  return HasEtcdRules(context) && !context.permit.rights().admin();
+}
+
+Task<Status> CheckLeaseKeys(const Context* context, std::int64_t id, auth::Permission permission) {
+  const Backend& backend = context->backend();
+  const auth::KeySet& allowed = context->permit.rights().Keys(backend.keyspace_name(), permission);
+  if (allowed.whole()) co_return absl::OkStatus();
+  // The owner's requests need not list the keys.
+  for (const bool with_keys : {false, true}) {
+    const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
+      backend.node().leases().Inspect(LeaseOf(id), with_keys, {.deadline = backend.Deadline()},
+                                      std::move(done));
+    });
+    if (ReasonOf(lease.status()) == Reason::kLeaseNotFound) break;
+    CO_RETURN_IF_ERROR(lease.status());
+    if (lease->owner == auth::LeaseOwnerOf(context->permit)) break;
+    for (const LeasedKey& one : lease->keys) {
+      if (one.keyspace != context->keyspace.id || !allowed.Contains(one.key))
+        co_return context->permit.Deny("use this lease, which needs permission on all its keys");
+    }
+  }
+  co_return absl::OkStatus();
+}
 
 Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
                         pb::LeaseGrantResponse* response) {
@@ -127,6 +158,10 @@ Task<Status> LeaseKeepAlive(Context* context) {
       CO_RETURN_IF_ERROR(co_await context->AwaitPermit());
       CO_RETURN_IF_ERROR(context->permit.CountRequest());
       CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
+      for (std::size_t i = 0; ChecksLeaseKeys(*context) && i < queued.size(); ++i) {
+        const auto id = static_cast<std::int64_t>(queued[i].value());
+        CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, id, auth::Permission::kWrite));
+      }
       batch = StartRenewals(*context, std::exchange(queued, {}));
     }
     if (batch == nullptr && call.requests_ended()) co_return absl::OkStatus();
@@ -137,6 +172,8 @@ Task<Status> LeaseKeepAlive(Context* context) {
 Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* request,
                              pb::LeaseTimeToLiveResponse* response) {
   Backend& backend = context->backend();
+  if (request->keys() && ChecksLeaseKeys(*context))
+    CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, request->id(), auth::Permission::kRead));
   const Timestamp now = co_await RecentOf(context);
   const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
     backend.node().leases().Inspect(LeaseOf(request->id()), request->keys(),
@@ -171,7 +208,10 @@ Task<Status> LeaseLeases(Context* context, pb::LeaseLeasesRequest* /*request*/,
   for (;;) {
     CO_ASSIGN_OR_RETURN(const LeasePage page, co_await AwaitResult<LeasePage>(list));
     for (const LeaseInfo& lease : page.leases) {
-      response->add_leases()->set_id(static_cast<std::int64_t>(lease.id.value()));
+      const auto id = static_cast<std::int64_t>(lease.id.value());
+      if (ChecksLeaseKeys(*context))
+        CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, id, auth::Permission::kRead));
+      response->add_leases()->set_id(id);
     }
     after = page.next_after;
     if (!after) co_return absl::OkStatus();

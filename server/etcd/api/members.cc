@@ -92,6 +92,22 @@ bool IsLearner(const DirectoryImage& image, NodeId node) {
          record->role != NodeRole::kActive;
 }
 
+Backlog BacklogOf(const DirectoryImage& image, NodeId node) {
+  const auto is_active = [](const auto& one) { return one.second.role == NodeRole::kActive; };
+  const auto nodes = static_cast<std::uint32_t>(std::ranges::count_if(image.nodes(), is_active));
+  Backlog backlog = Backlog::kNone;
+  for (const auto& [group, shard] : image.shards()) {
+    const KeyspaceDescriptor* const keyspace = image.Find(shard.keyspace);
+    if (keyspace == nullptr || shard.voters.contains(node)) continue;
+    // A second replica alone tolerates no failure, so the balancer waits for a third node.
+    if (nodes < 3 || shard.voters.size() >= std::min(keyspace->replicas, nodes < 5 ? 3u : 5u))
+      continue;
+    if (!shard.learners.empty()) return Backlog::kCopying;
+    backlog = Backlog::kWaiting;
+  }
+  return backlog;
+}
+
 std::vector<pb::Member> MembersOf(const Node& node, const DirectoryImage& image) {
   const std::shared_ptr<const gossip::GossipView> gossip = node.GossipView();
   std::vector<pb::Member> members;

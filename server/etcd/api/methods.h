@@ -22,6 +22,9 @@ Task<Status> Compact(Context* context, pb::CompactionRequest* request,
 Task<Status> Watch(Context* context);
 
 // lease_methods.cc
+// Under etcd's rules, a user may use another's lease with the permission on all its keys.
+bool ChecksLeaseKeys(const Context& context);
+Task<Status> CheckLeaseKeys(const Context* context, std::int64_t id, auth::Permission permission);
 Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
                         pb::LeaseGrantResponse* response);
 Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,

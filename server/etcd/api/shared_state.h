@@ -111,6 +111,8 @@ struct SharedState {
   std::unique_ptr<Strand> file_strand = nullptr;
   // Those in progress.
   std::atomic<int> snapshots = 0;
+  // Whether the node has known a leader and the users since its start.
+  std::atomic<bool> has_served = false;
   CallStats stats = {};
   KnownTime known_time = {};
   RemainingCounts remaining_counts = {};

@@ -7,6 +7,7 @@
 #include <future>
 #include <memory>
 
+#include "base/clock.h"
 #include "server/etcd/api/members.h"
 
 namespace flotilla::etcd {
@@ -18,6 +19,7 @@ constexpr std::string_view kDataCorruption = "data_corruption";
 constexpr std::array kReadinessChecks{kDataCorruption, kSerializableRead, kLinearizableRead,
                                       std::string_view("non_learner")};
 constexpr Duration kLivenessTimeout = std::chrono::seconds(5);
+constexpr Duration kCopyPatience = std::chrono::seconds(15);
 constexpr char kJsonType[] = "application/json";
 
 bool HasArgument(const ProbePages::Query& query, std::string_view name, std::string_view value) {
@@ -82,10 +84,25 @@ std::optional<HttpServer::Page> ProbePages::RunChecks(bool readiness, std::strin
   return HttpServer::Page{.body = (verbose ? report : "") + "ok\n"};
 }
 
+bool ProbePages::IsCatchingUp() const {
+  const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
+  const NodeId self = world_.node->gateway().self();
+  if (caught_up_ || IsLearner(*image, self)) return false;
+  const Backlog backlog = BacklogOf(*image, self);
+  const MonoTime now = RealClock().Now();
+  if (backlog == Backlog::kCopying || last_copying_.load() == MonoTime()) last_copying_ = now;
+  // The balancer may be off, or have no place for a replica.
+  if (backlog == Backlog::kNone || now > last_copying_.load() + kCopyPatience) caught_up_ = true;
+  return !caught_up_;
+}
+
 // A full node stays ready, because it serves the deletions that make room.
 std::string ProbePages::Check(std::string_view name) const {
   Node& node = *world_.node;
-  if (name == kLinearizableRead) return world_.healthy() ? "" : "the node cannot reach a quorum";
+  if (name == kLinearizableRead) {
+    if (!world_.healthy()) return "the node cannot reach a quorum";
+    return IsCatchingUp() ? "the node is still receiving its replicas" : "";
+  }
   if (name == kSerializableRead) {
     const auto ran = std::make_shared<std::promise<void>>();
     const std::future<void> done = ran->get_future();

@@ -150,6 +150,39 @@ class EtcdCommand(unittest.TestCase):
         a.wait_ready()
         self.assertEqual(a.etcdctl("--user=root:pw", "get", "key"), "key\nvalue\n")
 
+        # A removal must leave a quorum, and the removed member exits.
+        def remove_c():
+            members = a.etcdctl("--user=root:pw", "member", "list").splitlines()
+            number, = (line.split(",")[0] for line in members if ", c, " in line)
+            return a.etcdctl("--user=root:pw", "member", "remove", number, check=False)
+
+        b.end()
+        harness.wait_for("b to be missed", lambda: "is down or unreachable" in a.log())
+        self.assertIn("unhealthy cluster", remove_c())
+        b.start(flags(b.settings(members)))
+        b.wait_ready()
+        harness.wait_for("the removal", lambda: "removed from cluster" in remove_c(), pause=1)
+        self.assertEqual(c.process.wait(30), 0)
+
+    def test_a_grown_cluster_is_ready_only_when_it_survives_its_first_members(self):
+        members = [self.member(name) for name in "abcde"]
+        a = members[0]
+        a.start(flags(a.settings()))
+        a.wait_ready()
+        lease = a.etcdctl("lease", "grant", "600").split()[1]
+        a.etcdctl("put", "key", "value", "--lease", lease)
+        for count, new in enumerate(members[1:], 2):
+            a.etcdctl("member", "add", new.name, "--peer-urls", new.peer)
+            new.start(flags(new.settings(members[:count], initial_cluster_state="existing")))
+            new.wait_ready()
+        a.end()
+        members[1].end()
+        harness.wait_for("a read", lambda: new.etcdctl("get", "key", check=False) == "key\nvalue\n")
+        self.assertIn("[key]", new.etcdctl("lease", "timetolive", lease, "--keys"))
+        number, = (line.split(",")[0] for line in new.etcdctl("member", "list").splitlines()
+                   if ", a, " in line)
+        new.etcdctl("member", "remove", number)
+
     def test_clients_and_peers_have_separate_authorities(self):
         for authority, names in (("clients", ("server", "app")), ("peers", ("a", "b", "outsider"))):
             self.certificate(authority)

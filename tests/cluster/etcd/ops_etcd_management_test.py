@@ -103,10 +103,36 @@ class Differential(unittest.TestCase):
                 "role is not granted to the user", "permission is not granted to the role"))},
             self.seen)
 
+    def test_a_lease_is_open_to_users_with_rights_on_its_keys(self):
+        self.same("UserAdd", name="root", password="pw")
+        self.same("UserGrantRole", user="root", role="root")
+        for user, end in ("wide", b"c"), ("narrow", b"b"):
+            self.same("UserAdd", name=user, password="pw")
+            self.same("RoleAdd", name=user)
+            self.same("UserGrantRole", user=user, role=user)
+            self.same("RoleGrantPermission", name=user,
+                      perm={"permType": 2, "key": b"a", "range_end": end})
+        self.same("AuthEnable")
+        address, = self.cluster.etcd_endpoints
+        root, wide, narrow = (Gateway(address, headers={"Authorization": Gateway(address).call(
+            "auth/authenticate", name=user, password="pw")["token"]})
+            for user in ("root", "wide", "narrow"))
+        root.call("lease/grant", ID=7, TTL=600)
+        root.put(b"b", lease=7)
+        put = {"key": b"a", "lease": 7}
+        # etcd 3.4 checks only some of these.
+        for path, request in (("kv/put", put), ("kv/txn", {"failure": [{"request_put": put}]}),
+                              ("lease/timetolive", {"ID": 7, "keys": True}), ("lease/leases", {}),
+                              ("lease/keepalive", {"ID": 7}), ("lease/revoke", {"ID": 7})):
+            self.assertIn("permission denied", narrow.fetch(f"/v3/{path}", request)[1], path)
+            self.assertNotIn("error", wide.fetch(f"/v3/{path}", request)[1], path)
+        self.assertEqual(root.everything(), {})
+
     def test_members_alarms_and_maintenance(self):
-        def members(client):
+        def members(client, after):
             listed = client.require("MemberList", {})["members"]
-            return sorted((bool(one.get("name")), one.get("isLearner", False),
+            # etcd 3.4 forgets that an updated member is a learner.
+            return sorted((bool(one.get("name")), after != "MemberUpdate" and "isLearner" in one,
                            one["peerURLs"] if "name" not in one else []) for one in listed)
 
         for urls in [], ["127.0.0.1:1"], ["http://127.0.0.1"], ["http://127.0.0.1:1/path"]:
@@ -128,7 +154,8 @@ class Differential(unittest.TestCase):
                 ("MoveLeader", {"targetID": own}),
                 ("MemberUpdate", {"ID": added, "peerURLs": ["http://127.0.0.1:2"]}),
                 ("MemberRemove", {"ID": added}), ("MemberRemove", {"ID": added}))
-                for step in (method, client.call(method, request).get("error"), members(client))])
+                for step in (method, client.call(method, request).get("error"),
+                             members(client, method))])
         self.assertEqual(outcomes[1], outcomes[0])
 
         self.same("Put", key=b"k")

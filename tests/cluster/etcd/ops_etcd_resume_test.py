@@ -89,6 +89,21 @@ class Resuming(unittest.TestCase):
         self.gateway("root").put(b"k", b"restarted")
         self.wait_until_seen("restarted", outputs)
 
+    def test_a_watch_outlasts_a_node_that_starts_before_its_quorum(self):
+        self.start(3)
+        self.cluster.enable()
+        outputs = [self.watch("w")]
+        self.wait_until_seen("before", outputs)
+        for node in self.cluster.nodes:
+            node.end()
+        self.cluster.start(self.cluster.nodes[0])
+        time.sleep(5)  # The client reconnects meanwhile.
+        for node in self.cluster.nodes[1:]:
+            self.cluster.start(node)
+        self.cluster.wait_ready()
+        self.gateway("root").put(b"k", b"restarted")
+        self.wait_until_seen("restarted", outputs)
+
     def test_limits_delay_logins_and_streams_and_use_extends_a_token(self):
         self.start(1, "--token-lifetime", "2s", "--user-streams", "1")
         self.cluster.enable()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""TLS on real clusters: the procedures of docs/security.md, and an operator's mistakes.
+"""TLS on real clusters: the procedures of docs/tls.md, and an operator's mistakes.
 
 usage: ops_tls_test.py BIN_DIRECTORY [TEST...]
 """
