@@ -26,7 +26,7 @@ dependencies:
   - libcurl
   - libedit
   - libmicrohttpd
-  - gnutls
+  - libnghttp2
   - nlohmann_json
   - openssl
   - prometheus-cpp
@@ -34,6 +34,7 @@ dependencies:
   - rocksdb >=11
   - spdlog >=1.15
   - tomlplusplus
+  - yaml-cpp
   - zlib
   - zstd
   # Tests

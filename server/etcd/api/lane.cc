@@ -24,10 +24,12 @@ Status ErrorForClient(const Invocation& invocation, const Status& status, bool i
   if (error == ErrorOf(Failure::kNoLeader)) {
     const bool goes_on =
         (method.streams() || method.resumes) && !(invocation.require_leader && is_running);
-    return goes_on ? ErrorOf(Failure::kTimedOut) : error;
+    if (!goes_on) return error;
+    error = ErrorOf(Failure::kTimedOut);
   }
-  if (!method.resumes || absl::IsUnavailable(error) || !MayPass(error)) return error;
-  // The client would recognize etcd's text, and restore its code.
+  if (!method.resumes || (method.streams() && absl::IsUnavailable(error)) || !MayPass(error))
+    return error;
+  // The client would recognize etcd's text, and restore its code or, after a login, drop it.
   return ErrorOf(absl::StatusCode::kUnavailable,
                  "flotilla: try again: " + std::string(MessageOf(error)));
 }

@@ -93,12 +93,14 @@ bool IsLearner(const DirectoryImage& image, NodeId node) {
 }
 
 Backlog BacklogOf(const DirectoryImage& image, NodeId node) {
+  if (image.Find(node) == nullptr) return Backlog::kWaiting;
+  if (MemberIdOf(image, node) == node.value()) return Backlog::kNone;
   const auto is_active = [](const auto& one) { return one.second.role == NodeRole::kActive; };
   const auto nodes = static_cast<std::uint32_t>(std::ranges::count_if(image.nodes(), is_active));
   Backlog backlog = Backlog::kNone;
   for (const auto& [group, shard] : image.shards()) {
     const KeyspaceDescriptor* const keyspace = image.Find(shard.keyspace);
-    if (keyspace == nullptr || shard.voters.contains(node)) continue;
+    if (keyspace == nullptr) continue;
     // A second replica alone tolerates no failure, so the balancer waits for a third node.
     if (nodes < 3 || shard.voters.size() >= std::min(keyspace->replicas, nodes < 5 ? 3u : 5u))
       continue;
