@@ -32,6 +32,8 @@ class OldDataDirectory(fixture.SingleNode):
             self.assertEqual(self.access(), self.expected["access"])
         if keys := self.expected.get("etcd"):
             self.assertLessEqual(keys.items(), self.etcd().everything().items())
+        if member := self.expected.get("member"):
+            self.assertIn(member, self.etcd().call("cluster/member/list")["members"])
         keyspaces = self.keyspaces()
         self.assertEqual(keyspaces.keys(), self.expected["keyspaces"].keys())
         for name, settings in self.expected["keyspaces"].items():

@@ -132,9 +132,22 @@ class Generator(fixture.SingleNode, harness.Measurement):
         dead.end()
         return self.json("recover", "--dead", dead.address, "--yes")
 
+    def has_roster(self):
+        return "--etcd-name" in harness.run(harness.program("kvd"), "--help")
+
+    def announce_member(self):
+        """From release 0.19.0 on: a member that has not started."""
+        if not self.has_roster():
+            return None
+        return self.etcd().call("cluster/member/add", peerURLs=["http://127.0.0.1:1"],
+                                isLearner=True)["member"]
+
     def add_users(self):
         self.kvctl(*self.tls, "role", "add", "shop")
         self.kvctl(*self.tls, "role", "grant", "shop", "write", "default", "--prefix", "orders/")
+        if self.has_roster():
+            self.kvctl(*self.tls, "role", "grant", "shop", "read", "default", "--from", "a",
+                       "--to", "c")
         self.kvctl(*self.tls, "user", "add", "alice", "--role", "shop,monitor",
                    "--new-password-file", self.password)
         self.kvctl(*self.tls, "user", "limit", "alice", "--streams", "7")
@@ -189,6 +202,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.write(keyspace, "flushed", 0)
         self.lease = self.add_lease()
         self.write_etcd("flushed")
+        self.member = self.announce_member()
         if "undrop" in harness.run(harness.program("kvctl"), "keyspace", "--help"):
             self.kvctl("keyspace", "drop", "txn", "--yes")
             self.kvctl("keyspace", "undrop", "txn")
@@ -229,7 +243,7 @@ class Generator(fixture.SingleNode, harness.Measurement):
             self.assertEqual(rows[keyspace], before[keyspace])
         expected = {"unresolved_intents": intents, "keyspaces": self.keyspaces(), "rows": rows,
                     "absent": self.absent, "recovery": self.recovery, "access": self.users,
-                    "lease": self.lease, "etcd": self.etcd_keys}
+                    "lease": self.lease, "etcd": self.etcd_keys, "member": self.member}
         output.mkdir(exist_ok=True)
         (output / fixture.EXPECTED).write_text(json.dumps(expected, indent=1) + "\n")
         shutil.copy(archive, output)
