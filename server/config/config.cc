@@ -347,12 +347,17 @@ class Loader {
   void Check(const Config& config) {
     using std::chrono::milliseconds;
     Require(!config.data_dir.empty(), {"data-dir"}, "is empty: give the path of a directory");
+    const bool has_own_data = access((config.data_dir + "/IDENTITY").c_str(), F_OK) == 0;
     Require(
         !HoldsEtcdData(config.data_dir), {"data-dir"},
         fmt::format("`{}` holds the data of etcd, which Flotilla does not open, and nothing was "
-                    "changed: move it away, start the node with an empty directory, and run "
-                    "`kvctl import --from-etcd-snapshot` on a snapshot or on its member/snap/db",
-                    config.data_dir));
+                    "changed: {}",
+                    config.data_dir,
+                    has_own_data
+                        ? "it also holds Flotilla's, so etcd was probably started on it by "
+                          "mistake; move only `member` away"
+                        : "move it away, start the node with an empty directory, and run `kvctl "
+                          "import --from-etcd-snapshot` on a snapshot or on its member/snap/db"));
     Require(
         config.listen != config.http_listen || config.listen.empty(), {"http-listen", "listen"},
         fmt::format("`{}` is already used by --listen: choose another port", config.http_listen));

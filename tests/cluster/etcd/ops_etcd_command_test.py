@@ -246,6 +246,9 @@ class EtcdCommand(unittest.TestCase):
             self.assertNotEqual(done.returncode, 0)
             self.assertIn("nothing was changed", done.stderr)
         self.assertEqual(files_of(data), before)
+        (data / "IDENTITY").touch()
+        self.assertIn("move only `member`",
+                      self.kvd_etcd(*flags(member.settings(data_dir=data))).stderr)
 
 
 if __name__ == "__main__":

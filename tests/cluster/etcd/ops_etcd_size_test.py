@@ -93,10 +93,13 @@ class Sizes(unittest.TestCase):
         leases = pb.LeaseStub(self.channel)
         lease = leases.LeaseGrant(pb.LeaseGrantRequest(TTL=3600)).ID
         self.timed("puts", lambda *_: self.fill(count, name, lease), None)
+        self.kv.Txn(pb.TxnRequest(success=[
+            pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=b"b", range_end=b"c")),
+            pb.RequestOp(request_put=pb.PutRequest(key=b"c", lease=lease))]))
         self.kv.Put(pb.PutRequest(key=name(1)))
         listed = self.timed("list", leases.LeaseTimeToLive,
                             pb.LeaseTimeToLiveRequest(ID=lease, keys=True))
-        self.assertEqual(len(listed.keys), count - 1)
+        self.assertEqual(len(listed.keys), count)
         self.timed("revocation", leases.LeaseRevoke, pb.LeaseRevokeRequest(ID=lease))
         self.assertEqual(self.count(), 1)
 

@@ -107,6 +107,9 @@ class Closed(Case):
         self.assertEqual(Gateway(self.node.probes).fetch("/v3/kv/range", {"key": b"k"})[0], 404)
         with grpc.insecure_channel(self.node.probes, [("grpc.enable_http_proxy", 0)]) as plain:
             self.assertNotEqual(self.code(plain), "OK")
+        harness.run(harness.REPOSITORY / "deploy/healthcheck", env={
+            "PATH": "/usr/bin", "FLOTILLA_HTTP_LISTEN": self.node.http,
+            "FLOTILLA_TLS_CERT": self.pki.crt("node"), "FLOTILLA_TLS_KEY": self.pki.key("node")})
         self.assertNotIn("any client has full access", self.node.log())
         self.assertNotIn("anonymous_access", self.findings())
 
@@ -119,6 +122,11 @@ class Closed(Case):
         revocations.write_text("nonsense")
         wait_for("a warning", lambda: "is not a revocation list" in self.node.log(), 20)
         self.assertEqual(self.admitted("leaver"), [False] * 5)
+
+    def test_allowed_names_are_refused_while_certificates_are_optional(self):
+        self.assertIn("needs --tls-client-auth require", harness.run(
+            harness.program("kvd"), "--dev", "--check-config", *self.files("--tls", "ca", "node"),
+            "--tls-client-names", "root", check=False, stderr=subprocess.STDOUT))
 
     def test_tls_alone_is_reported_and_web_pages_are_refused(self):
         self.serve("--etcd-cors", "https://own.example")
