@@ -48,7 +48,7 @@ Status Ports::OpenGrpc(grpc::ServerBuilder& builder) {
 void Ports::AcceptGrpc() {
   grpc_listener_->Start(*world_.executor, [this](int descriptor) {
     if (!sniffer_) return HandOverGrpc(descriptor, /*greeting=*/{});
-    sniffer_->Add(descriptor, std::bind_front(&Ports::HandOverGrpc, this));
+    sniffer_->Add(descriptor, std::bind_front(&Ports::HandOverGrpc, this), world_.on_connection);
   });
 }
 

@@ -39,9 +39,9 @@ ProtocolSniffer::~ProtocolSniffer() {
   close(wake_);
 }
 
-void ProtocolSniffer::Add(int descriptor, HandOver hand_over) {
+void ProtocolSniffer::Add(int descriptor, HandOver hand_over, std::function<void(int)> on_partial) {
   const MutexLock lock(mutex_);
-  added_.push_back({descriptor, clock_->Now(), std::move(hand_over)});
+  added_.push_back({descriptor, clock_->Now(), std::move(hand_over), std::move(on_partial)});
   eventfd_write(wake_, 1);
 }
 
@@ -75,7 +75,11 @@ bool ProtocolSniffer::Examine(Waiting& one) const {
   if (std::exchange(one.wanted_bytes, wanted) != wanted) {
     setsockopt(one.descriptor, SOL_SOCKET, SO_RCVLOWAT, &wanted, sizeof wanted);
   }
-  if (complete) one.hand_over(one.descriptor, greeting);
+  if (complete) {
+    one.hand_over(one.descriptor, greeting);
+  } else if (one.on_partial) {
+    std::exchange(one.on_partial, nullptr)(one.descriptor);
+  }
   return complete;
 }
 

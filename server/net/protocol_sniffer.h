@@ -28,8 +28,9 @@ class ProtocolSniffer {
   ProtocolSniffer(const ProtocolSniffer&) = delete;
   ProtocolSniffer& operator=(const ProtocolSniffer&) = delete;
 
-  // Takes over the descriptor of a new connection. Any thread.
-  void Add(int descriptor, HandOver hand_over);
+  // Takes over the descriptor of a new connection. Any thread. `on_partial` may be null; it runs
+  // once, on the sniffer's thread, if the greeting does not arrive in one piece.
+  void Add(int descriptor, HandOver hand_over, std::function<void(int)> on_partial = nullptr);
   void Stop();
 
  private:
@@ -37,6 +38,7 @@ class ProtocolSniffer {
     int descriptor = -1;
     MonoTime since;
     HandOver hand_over;
+    std::function<void(int)> on_partial;
     int wanted_bytes = 1;
   };
 

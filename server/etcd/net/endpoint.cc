@@ -67,7 +67,8 @@ void Endpoint::Start() {
   for (std::size_t i = 0; i < listeners_.size(); ++i) {
     listeners_[i]->Start(
         *world_.frontend.executor, [this, address = &options_.addresses[i]](int descriptor) {
-          sniffer_.Add(descriptor, std::bind_front(&Endpoint::HandOver, this, address));
+          sniffer_.Add(descriptor, std::bind_front(&Endpoint::HandOver, this, address),
+                       address->probes_only ? nullptr : world_.on_connection);
         });
   }
 }

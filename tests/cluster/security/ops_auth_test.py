@@ -146,7 +146,7 @@ class Operator(AuthCase):
                 (USAGE, "built", "role delete admin"),
                 (USAGE, "read", "role grant erin reed default"),
                 (USAGE, "grant", "role revoke erin admin default --prefix p"),
-                (USAGE, "name", "user add a/b --no-password"),
+                (USAGE, "name", "user add a#b --no-password"),
                 (NOT_ALLOWED, "admin", "--user erin user grant erin admin"),
                 (NOT_ALLOWED, "admin", "--user erin user passwd root --no-password"),
                 (NOT_ALLOWED, "admin", "--user erin auth disable")):
