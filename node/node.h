@@ -90,6 +90,8 @@ struct NodeOptions {
   std::uint32_t bootstrap_expect = 0;
   // A node that joins becomes a voter once it has caught up.
   bool promote_joined = true;
+  // Otherwise it admits a new node only at an address that the roster announces.
+  bool admits_unannounced = true;
   // If not empty, the data directory becomes part of the fork of its cluster that has this name.
   std::string fork_cluster;
   // The release, for people.

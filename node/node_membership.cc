@@ -121,7 +121,8 @@ void NodeMembership::MakeDiscovery() {
   MakePart(joins_,
            {.address = core_->options().advertise_address,
             .bootstrap_expect = core_->options().bootstrap_expect,
-            .newest_version = core_->options().newest_cluster_version},
+            .newest_version = core_->options().newest_cluster_version,
+            .admits_unannounced = core_->options().admits_unannounced},
            {.clock = core_->world().clock,
             .control = core_->control(),
             .identity = core_->storage()->identity(),
@@ -134,11 +135,13 @@ void NodeMembership::MakeDiscovery() {
             .discovery = discovery_.get(),
             .admin = core_->admin(),
             .refresh_directory = std::bind_front(&NodeCore::RefreshDirectory, core_),
-            .expects_learner =
+            .announced =
                 [this](const std::string& address) {
+                  using enum JoinService::Announced;
                   const auto image = core_->directory()->image();
                   const internal::RosterEntry* const entry = FindAnnouncement(*image, address);
-                  return entry != nullptr && entry->learner();
+                  if (entry == nullptr) return kNothing;
+                  return entry->learner() ? kLearner : kVoter;
                 },
             .recovery = callbacks_.on_recovery_call});
   MakePart(prober_, core_->options().election_timeout,

@@ -12,6 +12,12 @@ namespace {
 
 Bytes YesOrNo(bool yes) { return Bytes(std::string(1, yes ? '\1' : '\0')); }
 
+Bytes JoinRefusal(Status error) {
+  Admission admission;
+  admission.status = std::move(error);
+  return Bytes(EncodeAdmission(admission));
+}
+
 }  // namespace
 
 void JoinService::OnCall(std::uint32_t method, Bytes body, Reply reply) {
@@ -114,35 +120,43 @@ void JoinService::OnJoin(const Bytes& body, Reply reply) {
     return;
   }
   if (Status refusal = CheckJoin(*call); !refusal.ok()) {
-    Admission admission;
-    admission.status = std::move(refusal);
-    reply(Bytes(EncodeAdmission(admission)));
+    reply(JoinRefusal(std::move(refusal)));
     return;
   }
   const MonoTime deadline = world_.clock->Now() + kAdmissionTimeout;
-  if (call->member || !call->promote || options_.newest_version < kRosterVersion ||
+  const bool needs_roster = call->promote || !options_.admits_unannounced;
+  if (call->member || !needs_roster || options_.newest_version < kRosterVersion ||
       Planted(Plant::kJoinTrustsStaleRoster)) {
     Admit(*std::move(call), deadline, std::move(reply));
     return;
   }
-  // This node may have missed the announcement of a learner, which must not get a vote.
+  // This node may have missed the announcement, without which a learner would get a vote.
   world_.refresh_directory(deadline, [this, call = *std::move(call), deadline,
                                       reply = std::move(reply)](Status refreshed) mutable {
     if (refreshed.ok()) {
       Admit(std::move(call), deadline, std::move(reply));
     } else {
-      Admission admission;
-      admission.status = std::move(refreshed);
-      reply(Bytes(EncodeAdmission(admission)));
+      reply(JoinRefusal(std::move(refreshed)));
     }
   });
 }
 
 void JoinService::Admit(JoinCall call, MonoTime deadline, Reply reply) {
+  const Announced announced = world_.announced(call.address);
+  // A node that is on record repeats its request, or was added by an operator.
+  if (announced == Announced::kNothing && !options_.admits_unannounced && !call.member &&
+      !world_.addresses->FindMember(call.uuid)) {
+    reply(JoinRefusal(Error(
+        Reason::kMembershipRefused,
+        fmt::format("the cluster expects no new member at {}: check that this node is meant for "
+                    "it, remove any earlier member at that address, and run `etcdctl member add`",
+                    call.address))));
+    return;
+  }
   AdminRequest request = AdminRequestFor(AdminVerb::kAddMember, kDirectoryGroup, call.member);
   request.uuid = call.uuid;
   request.address = std::move(call.address);
-  request.promote = call.promote && !world_.expects_learner(request.address);
+  request.promote = call.promote && announced != Announced::kLearner;
   world_.admin->Execute(
       std::move(request), deadline, [this, reply = std::move(reply)](AdminResult result) mutable {
         reply(Bytes(EncodeAdmission({.status = std::move(result.status),

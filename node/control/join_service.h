@@ -27,11 +27,13 @@ namespace flotilla {
 
 class JoinService {
  public:
+  enum class Announced : std::uint8_t { kNothing, kVoter, kLearner };
   // See NodeOptions.
   struct Options {
     std::string address;
     std::uint32_t bootstrap_expect = 0;
     ClusterVersion newest_version;
+    bool admits_unannounced = true;
   };
   // The pointers outlive the service.
   struct World {
@@ -49,9 +51,9 @@ class JoinService {
     // Brings the node's copy of the directory up to date. The callback may run on any thread.
     std::function<void(MonoTime, UniqueFunction<void(Status)>)> refresh_directory =
         [](MonoTime, UniqueFunction<void(Status)> done) { done(absl::OkStatus()); };
-    // Whether that copy has the announcement of a learner at this address. Any thread.
-    std::function<bool(const std::string&)> expects_learner = [](const std::string&) {
-      return false;
+    // What that copy expects at this address. Any thread.
+    std::function<Announced(const std::string&)> announced = [](const std::string&) {
+      return Announced::kNothing;
     };
     // Handles PeerMethod::kRecovery.
     std::function<void(const Bytes&, UniqueFunction<void(StatusOr<Bytes>)>)> recovery = nullptr;

@@ -160,6 +160,7 @@ struct Config {
   std::vector<std::string> join;
   std::uint32_t bootstrap_expect = 0;
   bool promote_joined = true;
+  bool admit_unannounced = true;
   std::string fork_cluster;
   std::map<std::string, std::string> labels;
   std::uint32_t weight = 100;

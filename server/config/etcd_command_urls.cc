@@ -178,6 +178,7 @@ void TranslateEtcdBootstrap(EtcdTranslation& translation, const EtcdUrlsByMember
   if (!join.empty()) {
     translation.Set("join", fmt::format("{}", fmt::join(join, ",")), kEtcdInitialCluster);
   }
+  translation.SetDefault("admit-unannounced", "false");
   const std::string state = settings.Take(kEtcdClusterState).value_or("new");
   if (state != "new" && state != "existing") {
     return settings.Refuse(kEtcdClusterState,

@@ -25,6 +25,7 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uin
   options.join = config.join;
   options.bootstrap_expect = config.bootstrap_expect;
   options.promote_joined = config.promote_joined;
+  options.admits_unannounced = config.admit_unannounced;
   options.fork_cluster = config.fork_cluster;
   options.binary_version = FLOTILLA_VERSION;
   options.labels = config.labels;

@@ -183,6 +183,21 @@ class EtcdCommand(unittest.TestCase):
                    if ", a, " in line)
         new.etcdctl("member", "remove", number)
 
+    def test_a_node_joins_only_after_member_add(self):
+        members = a, b, c = [self.member(name) for name in "abc"]
+        a.start(flags(a.settings()))
+        a.wait_ready()
+        b.start(flags(b.settings([a, b], initial_cluster_token="another cluster")))
+        c.start(flags(c.settings(members, initial_cluster_state="existing")))
+        for new in b, c:
+            harness.wait_for("the refusal", lambda: "expects no new member" in new.log())
+        self.assertEqual(len(a.etcdctl("member", "list").splitlines()), 1)
+        a.etcdctl("member", "add", b.name, "--peer-urls", b.peer)
+        harness.run(harness.program("kvctl"), "--endpoints", f"127.0.0.1:{a.peer_port}",
+                    "member", "add", f"127.0.0.1:{c.peer_port}")
+        for new in b, c:
+            new.wait_ready()
+
     def test_clients_and_peers_have_separate_authorities(self):
         for authority, names in (("clients", ("server", "app")), ("peers", ("a", "b", "outsider"))):
             self.certificate(authority)
