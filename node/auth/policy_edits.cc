@@ -18,7 +18,7 @@ using internal::StoredUser;
 constexpr std::size_t kGrantKeyspaceBytesMax = 128;
 constexpr std::size_t kGrantPrefixBytesMax = 1024;
 constexpr int kRolesOfUserMax = 32;
-constexpr int kGrantsOfRoleMax = 256;
+constexpr int kGrantsOfRoleMax = 8192;
 
 std::string_view SortKey(const std::string& name) { return name; }
 template <class Entry>

@@ -91,6 +91,7 @@ TEST(PolicyEdits, BoundGrantsAndRoles) {
   Policy policy;
   internal::StoredRole role;
   internal::StoredUser user;
+  while (role.ranges_size() < 8192 - 256) role.add_ranges();
   for (int i = 0; i <= 256; ++i) {
     const std::string name = std::to_string(i);
     PutRole(policy, name);
