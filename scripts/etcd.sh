@@ -2,7 +2,8 @@
 # Runs etcd's clients and Kubernetes on Flotilla. Sourced by ./dev.
 
 # What the tests of the etcd API and gofmt add to `./dev setup`.
-test_packages+=(etcd-client etcd-server golang-etcd-server-dev python3-etcd3 golang-go)
+test_packages+=(etcd-client etcd-server golang-etcd-server-dev python3-etcd3 python3-websocket
+  golang-go)
 
 # run_etcd_test SCRIPT [--etcd] [TEST...]
 run_etcd_test() {

@@ -4,11 +4,14 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <functional>
 #include <string>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
+#include "server/etcd/net/web_socket_session.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -99,7 +102,12 @@ class JsonGateway::Exchange {
     std::string origin = Header(MHD_HTTP_HEADER_ORIGIN);
     return IsListed(gateway_.options_.origins, origin) ? origin : "";
   }
-  MHD_Result Invoke(const MethodInfo& method, const RemoteClient& client);
+  StatusOr<HttpCall::Requests> Parse(const MethodInfo& method, const std::string& body) const;
+  StatusOr<std::shared_ptr<HttpCall>> Start(const MethodInfo& method, std::string_view token,
+                                            HttpCall::Requests requests,
+                                            std::function<void()> on_change) const;
+  MHD_Result Invoke(const MethodInfo& method);
+  MHD_Result ServeWebSocket(const MethodInfo& method);
   ssize_t ReadStream(char* buffer, std::size_t room);
 
   MHD_Result RespondWith(const Status& error) {
@@ -166,33 +174,81 @@ MHD_Result JsonGateway::Exchange::OnComplete(std::string_view verb, std::string_
   }
   const MethodInfo* const method = options.serves_api ? FindMethod(MethodPathOf(path)) : nullptr;
   if (method == nullptr) return refuse(MHD_HTTP_NOT_FOUND, "Not Found\n");
+  if (verb == MHD_HTTP_METHOD_GET &&
+      absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_UPGRADE), "websocket"))
+    return ServeWebSocket(*method);
   if (verb != MHD_HTTP_METHOD_POST)
     return refuse(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-  return Invoke(*method, client);
+  return Invoke(*method);
 }
 
-MHD_Result JsonGateway::Exchange::Invoke(const MethodInfo& method, const RemoteClient& client) {
-  if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
-  auto requests = ParseJsonRequests(*method.request, std::exchange(body_, {}));
-  if (!requests.ok()) return RespondWith(requests.status());
-  for (const std::unique_ptr<Message>& request : *requests) {
-    if (request->ByteSizeLong() > gateway_.message_bytes_max())
-      return RespondWith(MessageTooLarge());
+StatusOr<HttpCall::Requests> JsonGateway::Exchange::Parse(const MethodInfo& method,
+                                                          const std::string& body) const {
+  ASSIGN_OR_RETURN(HttpCall::Requests requests, ParseJsonRequests(*method.request, body));
+  for (const std::unique_ptr<Message>& request : requests) {
+    if (request->ByteSizeLong() > gateway_.message_bytes_max()) return MessageTooLarge();
   }
+  return requests;
+}
+
+StatusOr<std::shared_ptr<HttpCall>> JsonGateway::Exchange::Start(
+    const MethodInfo& method, std::string_view token, HttpCall::Requests requests,
+    std::function<void()> on_change) const {
   Invocation invocation{.method = &method,
                         .require_leader = Header("Grpc-Metadata-Hasleader") == "true"};
   if (!method.streams()) {
-    if (requests->size() > 1)
-      return RespondWith(
-          ErrorOf(absl::StatusCode::kInvalidArgument, "flotilla: this method takes one request"));
-    invocation.request.reset(requests->empty() ? method.request->New()
-                                               : requests->front().release());
+    if (requests.size() > 1)
+      return ErrorOf(absl::StatusCode::kInvalidArgument, "flotilla: this method takes one request");
+    invocation.request.reset(requests.empty() ? method.request->New() : requests.front().release());
+    requests.clear();
   }
-  auth::Credentials credentials{client.address, client.tls, client.certificate_name,
-                                TokenOf(Header(MHD_HTTP_HEADER_AUTHORIZATION))};
-  invocation.call = call_ = std::make_shared<HttpCall>(
-      DescriptorOf(connection_), std::move(credentials), *std::move(requests));
+  const RemoteClient client = gateway_.daemons_.ClientOf(connection_);
+  auto call = std::make_shared<HttpCall>(
+      DescriptorOf(connection_),
+      auth::Credentials{client.address, client.tls, client.certificate_name, TokenOf(token)},
+      std::move(requests), std::move(on_change));
+  invocation.call = call;
   gateway_.frontend_->Start(std::move(invocation));
+  return call;
+}
+
+// It takes over the socket, on which the daemon has nothing pending. The daemon still counts the
+// connection, and shuts it down when it stops.
+MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
+  const std::string key = Header("Sec-WebSocket-Key");
+  if (key.empty() || Header("Sec-WebSocket-Version") != "13") {
+    return Respond(MHD_HTTP_BAD_REQUEST, "a WebSocket needs version 13 and a key\n",
+                   kPlainTextType);
+  }
+  // Browsers cannot set headers, so they pass the token as a subprotocol or in a cookie.
+  constexpr std::string_view kBearer = "Bearer,";
+  const std::string protocols = Header("Sec-WebSocket-Protocol");
+  const bool has_bearer = protocols.starts_with(kBearer);
+  std::string token =
+      has_bearer ? protocols.substr(kBearer.size()) : Header(MHD_HTTP_HEADER_AUTHORIZATION);
+  if (const char* const cookie = MHD_lookup_connection_value(connection_, MHD_COOKIE_KIND, "token");
+      cookie != nullptr && token.empty()) {
+    token = cookie;
+  }
+  absl::StripAsciiWhitespace(&token);
+  WebSocketSession session(
+      {.descriptor = DescriptorOf(connection_),
+       .method = &method,
+       .message_bytes_max = gateway_.body_bytes_max(),
+       .idle_seconds = kGatewayIdleSeconds,
+       .parse = std::bind_front(&Exchange::Parse, this, std::cref(method)),
+       .start = std::bind_front(&Exchange::Start, this, std::cref(method), token)});
+  session.Run(WebSocketHandshake(key, has_bearer ? "Bearer" : ""));
+  return MHD_NO;
+}
+
+MHD_Result JsonGateway::Exchange::Invoke(const MethodInfo& method) {
+  if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
+  auto requests = Parse(method, std::exchange(body_, {}));
+  if (!requests.ok()) return RespondWith(requests.status());
+  auto call = Start(method, Header(MHD_HTTP_HEADER_AUTHORIZATION), *std::move(requests), nullptr);
+  if (!call.ok()) return RespondWith(call.status());
+  call_ = *std::move(call);
 
   const StatusOr<std::unique_ptr<Message>> first = AwaitResponse();
   if (!method.streams())

@@ -1,4 +1,4 @@
-// JsonGateway: serves etcd's methods as JSON over HTTP/1.1, and its probe pages.
+// JsonGateway: serves etcd's methods as JSON over HTTP/1.1 and WebSockets, and its probe pages.
 //
 // It has threads of its own, so open watches cannot starve the probes of another gateway. Any
 // thread.
