@@ -81,7 +81,9 @@ def main() -> int:
     bounds = re.fullmatch(r"(\d+)\.\.(\d+)", arguments.seeds)
     seeds = range(int(bounds[1]), int(bounds[2]) + 1) if bounds else range(0)
     if len(seeds) < 2 or any(option.split("=")[0] in SERIAL_OPTIONS for option in options):
-        os.execv(arguments.simulator, sys.argv[1:])
+        own = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
+        own.add_argument("--timeout")
+        os.execv(arguments.simulator, own.parse_known_args()[1])
     command = [arguments.simulator, *options]
     return 0 if run_seeds(command, seeds, arguments.jobs, arguments.timeout) else 1
 
