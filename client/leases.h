@@ -66,7 +66,7 @@ class Leases {
   static StatusOr<std::unique_ptr<Leases>> CreateIn(std::shared_ptr<BlockingWorld> world,
                                                     const ClientOptions& options);
 
-  // `ttl` is 1 s to 365 days, and is rounded up to milliseconds.
+  // `ttl` is 1 s to 100 years, and is rounded up to milliseconds.
   StatusOr<Lease> Grant(Duration ttl);
   // These three return LEASE_NOT_FOUND if the lease has ended.
   StatusOr<Lease> KeepAlive(std::uint64_t lease_id);

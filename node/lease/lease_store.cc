@@ -162,7 +162,7 @@ Task<GatewayAnswer> LeaseStore::WriteUntilKnown(WriteCall write, MonoTime deadli
 
 Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) {
   if (lease.ttl < kLeaseTtlMin || lease.ttl > kLeaseTtlMax) {
-    co_return Error(Reason::kBadRequest, "a lease's TTL must be between 1 s and 365 days");
+    co_return Error(Reason::kBadRequest, "a lease's TTL must be between 1 s and 100 years");
   }
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindOrCreateKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();

@@ -25,7 +25,7 @@ namespace flotilla {
 inline constexpr std::string_view kLeaseKeyspaceName = "@leases";
 
 inline constexpr Duration kLeaseTtlMin = std::chrono::seconds(1);
-inline constexpr Duration kLeaseTtlMax = std::chrono::hours(365 * 24);
+inline constexpr Duration kLeaseTtlMax = std::chrono::days(100 * 365);
 inline constexpr std::size_t kLeasedKeyBytesMax = 1024;
 inline constexpr std::size_t kLeasesPerWriteMax = 100;
 // Of one call of KeepAlive() or List().

@@ -162,7 +162,7 @@ void AddLeaseCommands(CLI::App& app, Session& session) {
 
   CLI::App* command = AddCommand(*lease, "grant", "Create a lease and print its ID.",
                                  {{"", "kvctl lease grant 30s"}});
-  command->add_option("TTL", flags->ttl, "How long it lasts without a renewal, from 1s to 365d.")
+  command->add_option("TTL", flags->ttl, "How long it lasts without a renewal, from 1s to 36500d.")
       ->required();
   runs(command, GrantLease);
 

@@ -219,7 +219,7 @@ class EtcdImport {
       RETURN_IF_ERROR(progress.CheckInterrupt());
       ASSIGN_OR_RETURN(const auto ttl, source_->GrantedTtl(id));
       if (ttl > std::chrono::floor<std::chrono::seconds>(kLeaseTtlMax)) {
-        session_.Warn(fmt::format("the TTL of lease {:x} {} lowered to 365 days", id,
+        session_.Warn(fmt::format("the TTL of lease {:x} {} lowered to 100 years", id,
                                   dry_run_ ? "would be" : "is"));
       }
     }

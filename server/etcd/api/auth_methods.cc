@@ -50,9 +50,10 @@ Task<Status> ChangePolicy(Context* context, const Message* request, pb::Response
     return auth::EditPolicy(image, change, key);
   };
   Backend& backend = context->backend();
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
   Status changed = co_await backend.EditDirectory(edit);
   context->AuditChange(*request, changed);
-  backend.FillHeader(context->keyspace.id ? context->RevisionOf(backend.known()) : 1, *header);
+  backend.FillHeader(context->keyspace.id ? context->RevisionOf(now) : 1, *header);
   co_return changed;
 }
 
@@ -60,9 +61,10 @@ Task<Status> ChangePolicy(Context* context, const Message* request, pb::Response
 template <class Response>
 Task<StatusOr<SharedPolicy>> ReadPolicy(Context* context, Response* response, bool is_own = false) {
   if (!is_own) CO_RETURN_IF_ERROR(CheckMayManage(*context, context->permit));
-  const Backend& backend = context->backend();
+  Backend& backend = context->backend();
   CO_RETURN_IF_ERROR(co_await backend.client().RefreshDirectory(backend.Deadline()));
-  context->FillHeader(backend.known(), *response);
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());
+  context->FillHeader(now, *response);
   co_return context->shared->access->policy();
 }
 

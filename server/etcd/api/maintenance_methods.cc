@@ -156,7 +156,7 @@ Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
 
 // Vacuums this node's replicas, which go on serving meanwhile.
 Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
-                        pb::DefragmentResponse* response) {
+                        pb::DefragmentResponse* /*response*/) {
   CO_RETURN_IF_ERROR(context->CheckAdministrator("defragment, which needs the role root"));
   const Backend& backend = context->backend();
   context->AuditChange(*request, absl::OkStatus());
@@ -174,7 +174,6 @@ Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
       CO_RETURN_IF_ERROR(co_await context->Pause(kVacuumBusyPause));
     }
   }
-  context->FillHeader(backend.known(), *response);
   co_return absl::OkStatus();
 }
 

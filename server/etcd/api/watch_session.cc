@@ -7,6 +7,7 @@
 #include <chrono>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -22,6 +23,8 @@ namespace {
 using Changes = std::span<const std::shared_ptr<const kv::Change>>;
 
 constexpr std::int64_t kNoWatchId = -1;
+// Some clients never cancel a compacted watch.
+constexpr std::size_t kCompactedIdsMax = 10'000;
 constexpr Duration kRateLimitPause = std::chrono::milliseconds(50);
 constexpr Duration kProgressRetryPause = std::chrono::milliseconds(100);
 constexpr Duration kCheckpointPatience = std::chrono::milliseconds(20);
@@ -149,6 +152,9 @@ class WatchSession {
   // Tells the watches how far they are, which needs no quorum.
   Task<Status> ReportPositions();
 
+  bool IsTaken(std::int64_t id) const {
+    return serials_.contains(id) || compacted_ids_.contains(id);
+  }
   const Revisions& revisions() const { return context_->keyspace.revisions; }
   MonoTime Now() const { return context_->backend().client().Now(); }
   void WakeAfter(Duration time) const {
@@ -161,6 +167,8 @@ class WatchSession {
   // Clients may use an id again, so the feed knows a watch by a serial number.
   std::map<std::uint64_t, ActiveWatch> watches_;
   std::map<std::int64_t, std::uint64_t> serials_;
+  // As in etcd, a watch that ended as compacted keeps its id until the client cancels it.
+  std::set<std::int64_t> compacted_ids_;
   std::uint64_t next_serial_ = 0;
   std::int64_t next_id_ = 0;
   std::vector<WatchUpdate> updates_;
@@ -196,9 +204,16 @@ Task<Status> WatchSession::Handle(std::unique_ptr<Message> message) {
   if (request.has_progress_request()) progress_requested_ = positions_requested_ = true;
   if (request.has_create_request())
     CO_RETURN_IF_ERROR(co_await Create(request.mutable_create_request()));
-  const auto serial = serials_.find(request.cancel_request().watch_id());
-  if (request.has_cancel_request() && serial != serials_.end()) {
+  if (!request.has_cancel_request()) co_return absl::OkStatus();
+  const std::int64_t id = request.cancel_request().watch_id();
+  if (const auto serial = serials_.find(id); serial != serials_.end()) {
     CO_RETURN_IF_ERROR(co_await Cancel(serial->second, Status()));
+  } else if (compacted_ids_.erase(id) > 0) {
+    pb::WatchResponse response;
+    context_->FillHeader(context_->backend().known(), response);
+    response.set_watch_id(id);
+    response.set_canceled(true);
+    CO_RETURN_IF_ERROR(co_await context_->call->Send(&response));
   }
   co_return absl::OkStatus();
 }
@@ -208,7 +223,7 @@ Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const 
   RETURN_IF_ERROR(CheckKeySizes(request.key(), request.range_end()));
   if (Span::Of(request).empty()) return ErrorOf(kCode, "mvcc: watcher range is empty");
   RETURN_IF_ERROR(context_->Check(auth::Permission::kRead, Span::Of(request)));
-  if (request.watch_id() == 0 || !serials_.contains(request.watch_id())) return absl::OkStatus();
+  if (request.watch_id() == 0 || !IsTaken(request.watch_id())) return absl::OkStatus();
   return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
 }
 
@@ -282,7 +297,7 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
     response.set_canceled(true);
     response.set_cancel_reason(CancelReasonOf(refused));
   } else if (request->watch_id() == 0) {
-    while (serials_.contains(next_id_)) ++next_id_;
+    while (IsTaken(next_id_)) ++next_id_;
     request->set_watch_id(next_id_++);
   }
   response.set_watch_id(request->watch_id());
@@ -339,7 +354,11 @@ Task<Status> WatchSession::Cancel(std::uint64_t serial, Status error, std::int64
   // Until it has started, the position of a watch from an outage may be in the future.
   const Timestamp reached = revisions().Of(watch.sent) >= watch.start ? watch.sent : Timestamp();
   context_->FillHeader(std::max(reached, context_->backend().known()), response);
-  if (compacted != 0) response.mutable_header()->clear_revision();
+  if (compacted != 0) {
+    response.mutable_header()->clear_revision();
+    compacted_ids_.insert(watch.request.watch_id());
+    if (compacted_ids_.size() > kCompactedIdsMax) compacted_ids_.erase(compacted_ids_.begin());
+  }
   response.set_watch_id(watch.request.watch_id());
   response.set_canceled(true);
   response.set_compact_revision(compacted);

@@ -103,7 +103,7 @@ def sort_ties(exchange):
 
 def lower_ttl(exchange):
     if exchange.method == "LeaseGrant" and "TTL" in exchange.expected:
-        exchange.expected["TTL"] = min(exchange.expected["TTL"], 365 * 86400)
+        exchange.expected["TTL"] = min(exchange.expected["TTL"], 100 * 365 * 86400)
 
 
 def refuse_long_keys(exchange):
@@ -119,13 +119,6 @@ def accept_later_header(exchange):
     if exchange.method in ("LeaseRevoke", "Lock", "Campaign"):
         if exchange.actual.get("after_commit", 0) > 0:
             exchange.expected = exchange.actual
-
-
-def drop_second_cancellation(exchange):
-    request, cancellations = exchange.request, exchange.expected.get("cancellations")
-    if cancellations and "compact_revision" not in cancellations[0]:
-        if 0 != request.get("start_revision", 0) < request["compacted"]:
-            del exchange.expected["cancellations"]
 
 
 def address_progress(exchange):
@@ -165,10 +158,9 @@ DIFFERENCES = (
     ("a key that is deleted and put in one revision lives on", continue_recreated_key, False),
     ("the compaction revision keeps its deletions and prev_kv", drop_compacted_details, True),
     ("ties in a sorted range are in key order", sort_ties, False),
-    ("a TTL above 365 days is lowered to that", lower_ttl, False),
+    ("a TTL above 100 years is lowered to that", lower_ttl, False),
     ("keys are limited to 16 KiB, and leased keys to 1,024 bytes", refuse_long_keys, False),
     ("LeaseRevoke, Lock and Campaign report a later revision", accept_later_header, False),
-    ("a compacted watcher is gone without a cancel request", drop_second_cancellation, False),
     ("beside a future watcher, progress goes to each started one", address_progress, False),
     ("Lock fails if its lease ends while it waits", refuse_revoked_waiter, False),
     ("the list of alarms has a header", drop_alarm_header, False),

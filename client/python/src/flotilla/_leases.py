@@ -25,7 +25,7 @@ from ._transport import Op, Pages, Wait
 from ._types import Duration, LeaseInfo, LeaseLike
 
 TTL_MIN = 1
-TTL_MAX = 365 * 86_400
+TTL_MAX = 100 * 365 * 86_400
 LEASES_PER_CALL_MAX = 10_000
 
 # Fractions of the TTL. They leave time for three attempts on silent nodes.
@@ -53,7 +53,7 @@ def _ttls_ms(response: Message, count: int) -> list[int]:
 
 
 def grant_lease(core: Core, ttl: Duration, *, timeout: Duration | None = None) -> Op[LeaseInfo]:
-    """Grants a lease of 1 s to 365 days that only keep_alive() renews; see also lease()."""
+    """Grants a lease of 1 s to 100 years that only keep_alive() renews; see also lease()."""
     response = yield from core.unary("Leases", "Grant", _ttl_fields(ttl), core.deadline(timeout))
     return decode.lease(response.lease)
 
@@ -114,7 +114,7 @@ def list_leases(core: Core, *, page_size: int = 1000,
 
 
 def lease(core: Core, ttl: Duration = 10, *, timeout: Duration | None = None) -> Op[LeaseState]:
-    """Grants a lease of 1 s to 365 days, and renews it in the background.
+    """Grants a lease of 1 s to 100 years, and renews it in the background.
 
     The renewals end when the lease is revoked or lost, or the client is closed. The end of a `with`
     block revokes it, or lets it expire if the cluster cannot be reached.

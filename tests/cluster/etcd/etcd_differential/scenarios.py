@@ -170,7 +170,7 @@ def lease_across_shards(mirror):
 
 
 def lease_limits(mirror):
-    for lease, ttl in enumerate((600, -1, 0, 1, 2, 365 * 86400, 9_000_000_000)):
+    for lease, ttl in enumerate((600, -1, 0, 1, 2, 2**31 - 1, 9_000_000_000)):
         mirror.call("LeaseGrant", {"ID": lease, "TTL": ttl})
 
 
