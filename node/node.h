@@ -79,6 +79,13 @@ struct World {
   };
 };
 
+struct JoinRules {
+  // After it has joined, this node becomes a voter once it has caught up.
+  bool promote = true;
+  // Otherwise this node admits a new one only at an address that the roster announces.
+  bool admit_unannounced = true;
+};
+
 struct NodeOptions {
   std::string data_directory;
   // What other nodes and clients dial.
@@ -88,10 +95,7 @@ struct NodeOptions {
   // How many nodes found a new cluster together; 0: only join an existing one. With `join` empty
   // and 1, this node is a cluster of its own.
   std::uint32_t bootstrap_expect = 0;
-  // A node that joins becomes a voter once it has caught up.
-  bool promote_joined = true;
-  // Otherwise it admits a new node only at an address that the roster announces.
-  bool admits_unannounced = true;
+  JoinRules joining;
   // If not empty, the data directory becomes part of the fork of its cluster that has this name.
   std::string fork_cluster;
   // The release, for people.

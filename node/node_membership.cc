@@ -122,7 +122,7 @@ void NodeMembership::MakeDiscovery() {
            {.address = core_->options().advertise_address,
             .bootstrap_expect = core_->options().bootstrap_expect,
             .newest_version = core_->options().newest_cluster_version,
-            .admits_unannounced = core_->options().admits_unannounced},
+            .admits_unannounced = core_->options().joining.admit_unannounced},
            {.clock = core_->world().clock,
             .control = core_->control(),
             .identity = core_->storage()->identity(),
@@ -182,7 +182,7 @@ void NodeMembership::StartBootstrap() {
                         .address = core_->options().advertise_address,
                         .join = core_->options().join,
                         .expect = core_->options().bootstrap_expect,
-                        .promote = core_->options().promote_joined,
+                        .promote = core_->options().joining.promote,
                         .seed = core_->random().Next(),
                         .newest_version = core_->options().newest_cluster_version});
 }

@@ -4,8 +4,8 @@
 //   meta    u32 magic | u32 version | u32 page size | u32 flags | bucket | u64 freelist page |
 //           u64 pages in use | u64 transaction | u64 checksum of the fields before it
 //   branch  elements of u32 offset | u32 key size | u64 child page, then their keys
-//   leaf    elements of u32 flags | u32 offset | u32 key size | u32 value size, then keys and
-//   values bucket  u64 root page | u64 sequence. If the root is 0, a leaf page follows inline.
+//   leaf    elements of u32 flags | u32 offset | u32 key size | u32 value size, then their data
+//   bucket  u64 root page | u64 sequence. If the root is 0, a leaf page follows inline.
 //
 // Pages 0 and 1 are meta pages. Their bucket is the tree of all named buckets. An offset counts
 // from the start of its element.

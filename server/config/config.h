@@ -107,6 +107,7 @@ struct AccessConfig {
   std::uint32_t streams = 0;
   std::uint32_t transactions = 0;
   std::uint32_t unauthenticated_connections = 0;
+  bool admit_unannounced = true;
   // --auth-rules etcd.
   bool etcd_rules = false;
 };
@@ -160,7 +161,6 @@ struct Config {
   std::vector<std::string> join;
   std::uint32_t bootstrap_expect = 0;
   bool promote_joined = true;
-  bool admit_unannounced = true;
   std::string fork_cluster;
   std::map<std::string, std::string> labels;
   std::uint32_t weight = 100;

@@ -220,7 +220,7 @@ std::vector<ConfigOption> MembershipTopic() {
       {"admit-unannounced", "BOOL", "true",
        "Let any new node join through this one. With false, `etcdctl member add` or `kvctl member "
        "add` must name it first. Set it alike on all nodes.",
-       Switch(&Config::admit_unannounced)},
+       Switch(&Config::access, &AccessConfig::admit_unannounced)},
       {"fork-cluster", "NAME", "",
        "Turn this copy of a data directory into a node of a separate cluster. Give every copy the "
        "same name. This cannot be undone.",

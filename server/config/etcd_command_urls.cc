@@ -13,6 +13,7 @@
 #include "base/address.h"
 #include "base/text_input.h"
 #include "server/config/etcd_command_parts.h"
+#include "server/net/listening_sockets.h"
 
 namespace flotilla {
 namespace {
@@ -123,10 +124,8 @@ EtcdUrlsByMember TakeEtcdInitialCluster(EtcdSettings& settings, bool is_member) 
 // A node has one port for peers. This returns the URL that best serves the advertised one.
 EtcdUrl ChooseEtcdPeerListener(const EtcdUrls& listen, const EtcdUrl& advertised) {
   return *std::ranges::max_element(listen, {}, [&](const EtcdUrl& url) {
-    const bool loopback = url.address.starts_with("127.") || url.address.starts_with("[::1]") ||
-                          url.address.starts_with("localhost:");
     return std::tuple(url.https == advertised.https, url == advertised,
-                      url.Port() == advertised.Port(), url.IsWildcard(), !loopback);
+                      url.Port() == advertised.Port(), url.IsWildcard(), !IsLoopback(url.address));
   });
 }
 

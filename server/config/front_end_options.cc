@@ -70,8 +70,7 @@ std::vector<ConfigOption> EtcdTopic() {
        EtcdAddresses(&EtcdConfig::advertise, ParseAddress)},
       {"etcd-metrics-listen", "ADDRESSES", "",
        "Also serve etcd's /metrics and health pages, and nothing else, on these addresses. They "
-       "use "
-       "plaintext unless they start with https://.",
+       "use plaintext unless they start with https://.",
        EtcdAddresses(&EtcdConfig::metrics_listen, ParseListenAddress)},
       {"etcd-keyspace", "NAME", "etcd",
        "The keyspace that the etcd API serves. It is created on first use. Give all nodes the same "

@@ -24,8 +24,7 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uin
   options.advertise_address = config.advertise;
   options.join = config.join;
   options.bootstrap_expect = config.bootstrap_expect;
-  options.promote_joined = config.promote_joined;
-  options.admits_unannounced = config.admit_unannounced;
+  options.joining = {config.promote_joined, config.access.admit_unannounced};
   options.fork_cluster = config.fork_cluster;
   options.binary_version = FLOTILLA_VERSION;
   options.labels = config.labels;

@@ -44,7 +44,7 @@ class Ports {
     ServerTls* http_tls = nullptr;
     ServerTls* peer_tls = nullptr;
     std::shared_ptr<spdlog::logger> logger;
-    // Sees each gRPC connection before the server takes over its descriptor. Any thread.
+    // Sees each gRPC connection before the server takes it over, perhaps twice. Any thread.
     std::function<void(int descriptor)> on_connection = [](int) {};
     // If set, it sees each connection to the gRPC port that does not begin with TLS, and returns
     // whether it has taken over the descriptor.

@@ -88,7 +88,7 @@ int Main(std::span<char*> arguments) {
   options.advertise_address = arguments[1];
   options.data_directory = arguments[3];
   options.join = {arguments[4]};
-  options.promote_joined = false;
+  options.joining.promote = false;
   options.weight = 0;
   options.quiesce_after = std::chrono::seconds(3);
   options.log.segment_bytes = 1 << 20;

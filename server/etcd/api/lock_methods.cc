@@ -171,7 +171,6 @@ Task<Status> ReadLeader(Context* context, const std::string* name, Timestamp at,
   pb::RangeResponse first;
   CO_RETURN_IF_ERROR(co_await ReadRange(&snapshot, &request, &first));
   context->ReleaseResponses();
-  context->ReleaseResponses();
   context->FillHeader(at, *response);
   if (!first.kvs().empty()) response->mutable_kv()->Swap(first.mutable_kvs(0));
   co_return absl::OkStatus();

@@ -122,7 +122,7 @@ class ClusterWithLearners : public Cluster {
 
  private:
   static NodeOptions WithoutPromotion(NodeOptions options) {
-    options.promote_joined = false;
+    options.joining.promote = false;
     return options;
   }
 };
