@@ -22,6 +22,8 @@ x-environment: &environment
   FLOTILLA_JOIN: n1:7101,n2:7101,n3:7101
   FLOTILLA_BOOTSTRAP_EXPECT: "3"
   FLOTILLA_TLS_DIR: /certs
+  # `require` closes the cluster from its first start, also to users who have only a password.
+  FLOTILLA_TLS_CLIENT_AUTH: ${FLOTILLA_TLS_CLIENT_AUTH:-optional}
   FLOTILLA_AUDIT_LOG: /var/lib/flotilla/audit.log
 
 x-root: &root
