@@ -54,6 +54,8 @@ CONDITIONS: dict[str, Callable[[], bool]] = {
     "always": lambda: True,
     # With micromamba, `./dev setup` must have installed it.
     "no-seaweedfs": lambda: not shutil.which("micromamba"),
+    # Neither Debian 12 nor conda-forge has it.
+    "no-etcdutl": lambda: not shutil.which("etcdutl"),
     "no-namespaces": lacks_namespaces,
     # The stage is skipped only after its own probe has failed.
     "no-sanitizer": lambda: True,

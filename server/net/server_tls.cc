@@ -24,7 +24,7 @@ constexpr unsigned kGrpcIdentityPollSeconds = 1;
 
 StatusOr<std::shared_ptr<SSL_CTX>> NewServerContext(const TlsMaterial& material,
                                                     const TlsProtocol& protocol) {
-  const std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_server_method()), SSL_CTX_free);
+  std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_server_method()), SSL_CTX_free);
   SSL_CTX* const context = owner.get();
   const std::vector<openssl::Certificate> chain = openssl::ParseCertificates(material.chain);
   const char* const ciphers = protocol.ciphers.empty() ? "DEFAULT" : protocol.ciphers.c_str();

@@ -33,7 +33,7 @@ Status CheckMayManage(const Context& context, const auth::Permit& permit) {
   if (access == nullptr) return Error(Reason::kUnimplemented, "this node has no access control");
   const bool is_open = access->options().etcd_rules || !access->options().tls;
   if ((is_open ? permit : permit.Enforced()).rights().admin()) return absl::OkStatus();
-  const Status denied = permit.Enforced().Deny("manage users and roles, which needs the role root");
+  Status denied = permit.Enforced().Deny("manage users and roles, which needs the role root");
   if (permit.enforced()) return denied;
   return ErrorOf(absl::StatusCode::kPermissionDenied,
                  "flotilla: managing users needs the certificate of root even while authentication "

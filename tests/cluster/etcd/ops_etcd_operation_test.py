@@ -154,8 +154,7 @@ class OneNode(unittest.TestCase):
         huge = Gateway(self.node.etcd, headers={"Content-Length": str(1 << 40)})
         self.assertIn("request is too large", huge.fetch("/v3/kv/put", "")[1])
         self.assertEqual(self.etcd.everything(), {})
-        with self.assertRaisesRegex(Refused, "501 .*kvctl upgrade"):
-            self.etcd.call("maintenance/downgrade")
+        self.assertEqual(self.etcd.fetch("/v3/maintenance/downgrade", {})[0], 404)
 
     def test_clients_that_leave_or_stall_hold_nothing(self):
         host, port = self.node.etcd.split(":")

@@ -282,7 +282,9 @@ class AsPeopleHaveThem(Case):
                  self.curl("/metrics", address=self.node.http).stdout)
         with self.gateway().open("/version") as connection:
             port = connection.sock.getsockname()[1]
-            self.assertIn("keepalive", harness.run("ss", "-tno", "dport", f":{port}"))
+            # While data is unacknowledged, ss shows the retransmission timer instead.
+            wait_for("the keepalive timer",
+                     lambda: "keepalive" in harness.run("ss", "-tno", "dport", f":{port}"), 5)
 
 
 if __name__ == "__main__":

@@ -130,6 +130,7 @@ TEST(PolicyEdits, RefuseMalformedRanges) {
 
 TEST(PolicyEdits, RangesAndPrefixesShareOneLimit) {
   internal::StoredRole role;
+  while (role.grants_size() < 8192 - 256) role.add_grants();
   for (int i = 0; i <= 128; ++i) {
     const std::string key = std::to_string(i);
     EXPECT_EQ(AddGrant(role, GrantOf(kReadGrant, "shop", key)).ok(), i < 128);
