@@ -151,8 +151,16 @@ class EtcdFileReader {
       Refuse(path_, "cannot read the configuration file: check its path and permissions");
       return false;
     }
+    // The parser does not take CR for a line break, so a comment would hide all that follows.
+    LineReader reader(file);
+    std::vector<std::string> lines;
+    while (std::optional<std::string> line = reader.Next()) lines.push_back(*std::move(line));
+    if (!reader.error().empty()) {
+      Refuse(fmt::format("{}:{}", path_, reader.line_number()), reader.error());
+      return false;
+    }
     try {
-      const YAML::Node root = YAML::Load(file);
+      const YAML::Node root = YAML::Load(fmt::format("{}", fmt::join(lines, "\n")));
       if (!root.IsMap() && !root.IsNull()) {
         Refuse(path_, "is not a YAML mapping: write lines of the form `name: value`");
         return false;

@@ -35,7 +35,7 @@ class WebSocketReader {
   explicit WebSocketReader(std::size_t message_bytes_max) : message_bytes_max_(message_bytes_max) {}
 
   // Removes whole frames from the front of `input` until a message is complete, and returns that.
-  // Appends the frames that the client is owed to `output`.
+  // Appends the responses to control frames to `output`.
   std::optional<std::string> Next(std::string& input, std::string& output);
   // Whether it has appended a close frame, because of the client's or of an error.
   bool closed() const { return closed_; }

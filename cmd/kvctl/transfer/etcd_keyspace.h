@@ -37,7 +37,7 @@ class EtcdKeyspace {
   // These describe the state at the last of those calls.
   bool exists() const { return found_.has_value(); }
   bool is_too_low() const { return exists() && revision_ <= floor_; }
-  // Of a missing keyspace, about the first revision that it would have.
+  // If the keyspace is missing, it is about the first revision that it would have.
   std::int64_t revision() const { return revision_; }
 
  private:

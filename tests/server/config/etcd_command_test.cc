@@ -274,6 +274,11 @@ TEST_F(EtcdCommandTest, MistakesInTheFileHavePositions) {
   EXPECT_THAT(Translate(File("colour: red")).warnings, ElementsAre(HasSubstr("colour")));
 }
 
+TEST_F(EtcdCommandTest, TheFileMayHaveAnyLineBreak) {
+  EXPECT_THAT(Options(File("# a comment\rname: a\r\ndata-dir: b\r")),
+              Has({{"etcd-name", "a"}, {"data-dir", "b"}}));
+}
+
 TEST_F(EtcdCommandTest, RefusesTheWalOfEtcd) {
   EXPECT_THAT(Translate("--wal-dir " + directory_).mistakes, IsEmpty());
   std::ofstream(directory_ + "/0000000000000000-0000000000000000.wal") << "entries";
