@@ -73,6 +73,8 @@ enum class PeerMethod : std::uint32_t {
   // From cluster version 13 on; shard/oracle/codec.h and flotilla/internal/lease_calls.proto.
   kIdleTimestamp = 34,
   kLeaseTimers = 35,
+  // One way, at any cluster version; shard/vacuum/gc_coordinator.h.
+  kAdvanceTime = 36,
 };
 
 class PeerCalls {

@@ -1,10 +1,14 @@
 #include "shard/vacuum/gc_coordinator.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <utility>
 
+#include "base/coding.h"
 #include "base/planted.h"
+#include "base/timestamp.h"
 #include "shard/replica/hosting/replica_upkeep.h"
 
 namespace flotilla {
@@ -31,6 +35,7 @@ GcCoordinator::GcCoordinator(const VacuumOptions& options, MonoTime start, World
                     .replicas = [this] { return world_.replicas->All(); },
                     .find = [this](GroupId group) { return world_.replicas->Find(group); },
                     .oldest_reader = [this] { return Timestamp(world_.horizon->oldest.load()); },
+                    .advance_time = std::bind_front(&GcCoordinator::AdvanceTime, this),
                     .measure = world_.measure,
                     .logger = world_.logger});
   world_.calls->Handle(
@@ -43,6 +48,32 @@ GcCoordinator::GcCoordinator(const VacuumOptions& options, MonoTime start, World
           UpdateHorizon();
         });
       });
+  world_.calls->Handle(raft::PeerMethod::kAdvanceTime,
+                       [this](NodeId, std::uint64_t, const Bytes& body,
+                              const raft::PeerCalls::Reply&) { OnAdvanceTime(body); });
+}
+
+void GcCoordinator::AdvanceTime(Replica& replica, std::uint64_t ms) {
+  if (replica.leads()) return replica.MoveTimeTo(ms);
+  const NodeId leader = replica.leader();
+  if (!leader || leader == world_.identity->node()) return;
+  std::string body;
+  AppendFixed64(body, replica.id().value());
+  AppendFixed64(body, ms);
+  world_.calls->Notify(leader, raft::PeerMethod::kAdvanceTime, 0, Bytes(std::move(body)));
+}
+
+void GcCoordinator::OnAdvanceTime(const Bytes& body) {
+  Reader reader(body.view());
+  std::uint64_t group = 0;
+  std::uint64_t ms = 0;
+  if (!reader.Fixed64(group) || !reader.Fixed64(ms)) return;
+  world_.scope->strand().Post([this, group, ms] {
+    const std::shared_ptr<Replica> replica = world_.replicas->Find(GroupId(group));
+    if (!replica || !replica->leads()) return;
+    // The sender's clock may be ahead.
+    replica->MoveTimeTo(std::min(ms, MillisecondsOf(world_.store_clock->WallNow())));
+  });
 }
 
 void GcCoordinator::Poll() {

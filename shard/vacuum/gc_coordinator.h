@@ -1,6 +1,9 @@
 // GcCoordinator: garbage collection of old MVCC versions on one node. It exchanges the oldest open
 // transaction with the other nodes, publishes the resulting horizon to all stores, and runs Vacuum.
 //
+// A follower that is to be vacuumed asks its leader for a tick with PeerMethod::kAdvanceTime. The
+// body is the group and the wall time in milliseconds, as fixed64.
+//
 // The methods run on the control strand unless they say otherwise.
 #pragma once
 
@@ -48,7 +51,8 @@ class GcCoordinator {
     // See Vacuum::World.
     std::function<void(const std::vector<std::shared_ptr<Replica>>&)> measure;
   };
-  // Handles PeerMethod::kReaders. The horizon is unknown for a while after `start`.
+  // Handles PeerMethod::kReaders and kAdvanceTime. The horizon is unknown for a while after
+  // `start`.
   GcCoordinator(const VacuumOptions& options, MonoTime start, World world);
 
   // Reports this node's oldest reader, updates the horizon, and starts the vacuum that is due. Call
@@ -66,6 +70,9 @@ class GcCoordinator {
  private:
   void ReportOwnReader();
   void UpdateHorizon();
+  void AdvanceTime(Replica& replica, std::uint64_t ms);
+  // Any thread.
+  void OnAdvanceTime(const Bytes& body);
 
   const World world_;
   ReaderWatch readers_;

@@ -25,6 +25,10 @@ constexpr std::uint64_t kTimeSlackMs = 200;
 
 Status Gone() { return Error(Reason::kGroupNotFound, "this node has no replica of the group"); }
 
+bool HasReached(Replica& replica, std::uint64_t ms) {
+  return MillisecondsOf(replica.store().last_timestamp()) + kTimeSlackMs >= ms;
+}
+
 }  // namespace
 
 Vacuum::Vacuum(const VacuumOptions& options, World world)
@@ -37,14 +41,19 @@ VacuumReport Vacuum::Report(GroupId group) const {
 }
 
 void Vacuum::Run(GroupId group, UniqueFunction<void(StatusOr<VacuumReport>)> done) {
-  if (!world_.find(group)) {
+  const std::shared_ptr<Replica> replica = world_.find(group);
+  if (!replica) {
     done(Gone());
   } else if (world_.scope->stopping()) {
     done(Error(Reason::kNodeStopping, "the node is stopping"));
   } else if (wanted_.size() >= kWantedMax) {
     done(Error(Reason::kOverloaded, "too many vacuum requests are pending: try again later"));
   } else {
-    wanted_.push_back({.group = group, .done = std::move(done)});
+    // The groups of queued runs advance their time concurrently.
+    const TimeGoal goal{.ms = MillisecondsOf(world_.clock->WallNow()),
+                        .deadline = world_.clock->Now() + kTimeWithin};
+    if (!HasReached(*replica, goal.ms)) world_.advance_time(*replica, goal.ms);
+    wanted_.push_back({.group = group, .goal = goal, .done = std::move(done)});
     Begin();
   }
 }
@@ -66,7 +75,7 @@ Task<> Vacuum::Work() {
       Wanted wanted = std::move(wanted_.front());
       wanted_.pop_front();
       std::weak_ptr<Replica> replica = world_.find(wanted.group);
-      const Status status = co_await Thorough(std::move(replica));
+      const Status status = co_await Thorough(std::move(replica), wanted.goal);
       if (status.ok()) {
         wanted.done(Report(wanted.group));
       } else {
@@ -180,9 +189,9 @@ void Vacuum::Prepare(const std::shared_ptr<Replica>& replica, VacuumStep step) {
 }
 
 // Everything that the retention allows by now.
-Task<Status> Vacuum::Thorough(std::weak_ptr<Replica> weak) {
+Task<Status> Vacuum::Thorough(std::weak_ptr<Replica> weak, TimeGoal goal) {
   std::weak_ptr<Replica> moving = weak;
-  const bool moved = co_await TimeMoves(std::move(moving));
+  const bool moved = co_await TimeMoves(std::move(moving), goal);
   if (const std::shared_ptr<Replica> replica = weak.lock(); !replica) {
     co_return Gone();
   } else if (!moved) {
@@ -210,19 +219,16 @@ Task<Status> Vacuum::Thorough(std::weak_ptr<Replica> weak) {
   co_return status;
 }
 
-// The group's time has come to about now: what was superseded by then counts. False: not in time.
-Task<bool> Vacuum::TimeMoves(std::weak_ptr<Replica> weak) {
-  const std::uint64_t wanted_ms = MillisecondsOf(world_.clock->WallNow());
-  const MonoTime until = world_.clock->Now() + kTimeWithin;
+// Returns whether the group's time has reached the goal by its deadline.
+Task<bool> Vacuum::TimeMoves(std::weak_ptr<Replica> weak, TimeGoal goal) {
   for (;;) {
     {
       const std::shared_ptr<Replica> replica = weak.lock();
       if (!replica) co_return false;
-      const std::uint64_t now_ms = MillisecondsOf(replica->store().last_timestamp());
-      if (now_ms + kTimeSlackMs >= wanted_ms) co_return true;
-      if (replica->leads()) replica->MoveTimeTo(wanted_ms);
+      if (HasReached(*replica, goal.ms)) co_return true;
+      world_.advance_time(*replica, goal.ms);
     }
-    if (world_.clock->Now() >= until) co_return false;
+    if (world_.clock->Now() >= goal.deadline) co_return false;
     const bool go_on = co_await SleepFor(kTimePause);
     if (!go_on) co_return false;
   }

@@ -41,6 +41,8 @@ class Vacuum {
     std::function<std::vector<std::shared_ptr<Replica>>()> replicas;
     std::function<std::shared_ptr<Replica>(GroupId)> find;
     std::function<Timestamp()> oldest_reader;  // zero: not known
+    // Asks the replica's leader to advance the group's time to `ms`. Best effort.
+    std::function<void(Replica&, std::uint64_t ms)> advance_time;
     // Looks their counts up again, soon. Any thread.
     std::function<void(const std::vector<std::shared_ptr<Replica>>&)> measure;
     std::shared_ptr<spdlog::logger> logger;
@@ -57,8 +59,14 @@ class Vacuum {
   VacuumReport Report(GroupId group) const;
 
  private:
+  // The time that a group should reach before a thorough run, and how long the run waits for it.
+  struct TimeGoal {
+    std::uint64_t ms = 0;
+    MonoTime deadline;
+  };
   struct Wanted {
     GroupId group;
+    TimeGoal goal;
     UniqueFunction<void(StatusOr<VacuumReport>)> done;
   };
   struct Sliced {
@@ -69,10 +77,10 @@ class Vacuum {
   // Until there is nothing to do.
   void Begin();
   Task<> Work();
-  Task<Status> Thorough(std::weak_ptr<Replica> replica);
+  Task<Status> Thorough(std::weak_ptr<Replica> replica, TimeGoal goal);
   Task<Status> Pass(std::weak_ptr<Replica> replica, kv::VacuumPass pass, double pause);
   Task<Status> TakeSlices(std::weak_ptr<Replica> replica, kv::VacuumPass pass, double pause);
-  Task<bool> TimeMoves(std::weak_ptr<Replica> replica);
+  Task<bool> TimeMoves(std::weak_ptr<Replica> replica, TimeGoal goal);
   // The group that is to be vacuumed next, if any; the others get what they need for that.
   std::shared_ptr<Replica> Choose(kv::VacuumPass& pass);
   VacuumSubject SubjectOf(Replica& replica);

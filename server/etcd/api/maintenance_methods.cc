@@ -17,8 +17,10 @@ namespace {
 
 // Status and alarms must also come from a node that has lost its cluster.
 constexpr Duration kStatusTimeout = std::chrono::seconds(1);
-// For one shard.
-constexpr Duration kDefragmentTimeMax = std::chrono::hours(1);
+// The node vacuums one shard at a time. Queued shards overlap the wait for their leaders.
+constexpr std::size_t kQueuedVacuums = 16;
+// For one shard, including its time in the queue.
+constexpr Duration kDefragmentTimeMax = std::chrono::hours(kQueuedVacuums);
 constexpr Duration kVacuumBusyPause = std::chrono::milliseconds(200);
 constexpr std::size_t kConcurrentTransfers = 16;
 
@@ -37,6 +39,22 @@ std::vector<GroupId> LocalShardsOf(const Context& context) {
       groups.push_back(group);
   }
   return groups;
+}
+
+Task<Status> VacuumShard(Context* context, GroupId group) {
+  const Backend& backend = context->backend();
+  const MonoTime deadline = backend.client().Now() + kDefragmentTimeMax;
+  for (;;) {
+    CO_RETURN_IF_ERROR(context->call->aborted());
+    const StatusOr<VacuumReport> report = co_await AwaitResult<VacuumReport>(
+        [&](auto done) { backend.node().RunVacuum(group, deadline, std::move(done)); });
+    const Reason reason = ReasonOf(report.status());
+    // The replica may have moved away.
+    if (report.ok() || reason == Reason::kGroupNotFound) co_return absl::OkStatus();
+    if (reason != Reason::kOverloaded || backend.client().Now() >= deadline)
+      co_return report.status();
+    CO_RETURN_IF_ERROR(co_await context->Pause(kVacuumBusyPause));
+  }
 }
 
 // Responds with the alarm if that has changed anything, or if it is raised again.
@@ -158,23 +176,10 @@ Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
 Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
                         pb::DefragmentResponse* /*response*/) {
   CO_RETURN_IF_ERROR(context->CheckAdministrator("defragment, which needs the role root"));
-  const Backend& backend = context->backend();
   context->AuditChange(*request, absl::OkStatus());
-  for (const GroupId group : LocalShardsOf(*context)) {
-    const MonoTime deadline = backend.client().Now() + kDefragmentTimeMax;
-    for (;;) {
-      CO_RETURN_IF_ERROR(context->call->aborted());
-      const StatusOr<VacuumReport> report = co_await AwaitResult<VacuumReport>(
-          [&](auto done) { backend.node().RunVacuum(group, deadline, std::move(done)); });
-      const Reason reason = ReasonOf(report.status());
-      // The replica may have moved away.
-      if (report.ok() || reason == Reason::kGroupNotFound) break;
-      if (reason != Reason::kOverloaded || backend.client().Now() >= deadline)
-        co_return report.status();
-      CO_RETURN_IF_ERROR(co_await context->Pause(kVacuumBusyPause));
-    }
-  }
-  co_return absl::OkStatus();
+  std::vector<Task<Status>> runs;
+  for (const GroupId group : LocalShardsOf(*context)) runs.push_back(VacuumShard(context, group));
+  co_return co_await RunConcurrently(std::move(runs), kQueuedVacuums);
 }
 
 Task<Status> HashKV(Context* context, pb::HashKVRequest* request, pb::HashKVResponse* response) {

@@ -6,6 +6,7 @@ import json
 import random
 import re
 import subprocess
+import time
 import unittest
 
 import etcd_rig
@@ -295,6 +296,19 @@ class Operating(unittest.TestCase):
                         first["etcd_server_quota_backend_bytes"])
         self.assertGreater(first["process_resident_memory_bytes"], 0)
         self.assertEqual(json.loads(self.etcd.fetch("/version")[1])["etcdserver"], "3.6.14")
+
+
+class Defragmenting(unittest.TestCase):
+    def test_idle_shards_take_less_than_the_default_timeout_of_etcdctl(self):
+        cluster = etcd_rig.start_flotilla(self.addCleanup, 3, "bcdefgh")
+        etcd = Gateway(cluster.etcd_endpoints[0])
+        for node in cluster.nodes:
+            for key in "abcdefgh":
+                etcd.put(key.encode())
+            runs = node.metric("flotilla_vacuum_runs_total", 10)
+            time.sleep(0.5)
+            harness.run("etcdctl", "--endpoints", node.etcd, "defrag")
+            self.assertGreater(node.metric("flotilla_vacuum_runs_total", 10), runs)
 
 
 if __name__ == "__main__":

@@ -56,6 +56,13 @@ class Vacuuming : public Transacting {
     });
     return slot;
   }
+  void DropRequestsToAdvanceTime() {
+    world_.network().DropIf([](const raft::PeerMessage& message) {
+      const auto* call = std::get_if<raft::Call>(&message.payload);
+      return call != nullptr &&
+             call->method == static_cast<std::uint32_t>(raft::PeerMethod::kAdvanceTime);
+    });
+  }
   bool AwaitCollected(int node, std::uint64_t versions, Duration within = seconds(90)) {
     return world_.Await([&] { return GroupOf(node).counts.versions_collected >= versions; },
                         within);
@@ -162,8 +169,30 @@ TEST_F(Vacuuming, IsRunOnDemand) {
   EXPECT_EQ(ReasonOf(Run(0, GroupId(77)).status()), Reason::kGroupNotFound);
 }
 
+TEST_F(Vacuuming, AFollowerOfAnIdleGroupHasTheLeaderAdvanceTheTime) {
+  Overwrite("key", 40);
+  world_.RunFor(seconds(12));
+  const auto run = BeginRun((world_.AwaitLeader() + 1) % 3, kFirstDataGroup);
+  ASSERT_TRUE(world_.Await([&] { return run->has_value(); }, seconds(1)));
+  ASSERT_TRUE((*run)->ok()) << (*run)->status();
+  EXPECT_EQ((**run)->versions_dropped, 39u);
+}
+
+// A leader of an older release ignores the request.
+TEST_F(Vacuuming, QueuedRunsShareTheirWaitForASilentLeader) {
+  DropRequestsToAdvanceTime();
+  PutPlain("key", "value");
+  world_.RunFor(seconds(2));
+  const int follower = (world_.AwaitLeader() + 1) % 3;
+  BeginRun(follower, kFirstDataGroup);
+  const auto second = BeginRun(follower, kFirstDataGroup);
+  ASSERT_TRUE(world_.Await([&] { return second->has_value(); }, seconds(4)));
+  EXPECT_TRUE((*second)->ok());
+}
+
 // It waits for the time of a group that has nothing to do.
 TEST_F(Vacuuming, ARunIsNoObstacleToTheEndOfItsNode) {
+  DropRequestsToAdvanceTime();
   PutPlain("key", "value");
   world_.RunFor(seconds(2));
   const int follower = (world_.AwaitLeader() + 1) % 3;
