@@ -362,7 +362,7 @@ Task<StatusOr<std::vector<Attachment>>> LeaseStore::ReadAttachments(kv::Keyspace
                                                                     std::size_t limit,
                                                                     MonoTime deadline) const {
   // This comes first. A key that a command takes over afterwards still has its row in @leases.
-  StatusOr<std::vector<Attachment>> attachments = co_await spans->ListKeys(limit);
+  StatusOr<std::vector<Attachment>> attachments = co_await spans->ListKeys(limit, deadline);
   if (!attachments.ok()) co_return attachments;
   const StatusOr<Timestamp> now = co_await world_.client->FreshTimestamp(deadline);
   if (!now.ok()) co_return now.status();
@@ -493,9 +493,7 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
       co_await ReadAttachments(*keyspace, id, &spans, kBulkAttachments, caller.deadline);
   if (attachments.ok() && attachments->size() == kBulkAttachments) {
     const MonoTime deadline = caller.deadline + kBulkListingTime;
-    LeaseSpans patient(world_.client, id, deadline);
-    CO_RETURN_IF_ERROR(co_await patient.Load(*keyspace));
-    attachments = co_await ReadAttachments(*keyspace, id, &patient, kListedKeysMax + 1, deadline);
+    attachments = co_await ReadAttachments(*keyspace, id, &spans, kListedKeysMax + 1, deadline);
   }
   if (!attachments.ok()) co_return attachments.status();
   if (attachments->size() > kListedKeysMax) {

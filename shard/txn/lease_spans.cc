@@ -92,7 +92,8 @@ Task<Status> LeaseSpans::Seal(Timestamp ended) const {
   co_return absl::OkStatus();
 }
 
-Task<StatusOr<std::vector<Attachment>>> LeaseSpans::ListKeys(std::size_t limit) const {
+Task<StatusOr<std::vector<Attachment>>> LeaseSpans::ListKeys(std::size_t limit,
+                                                             MonoTime deadline) const {
   std::vector<Attachment> keys;
   for (std::vector<LeaseSpan> open = spans_; !open.empty();) {
     std::vector<GatewayCall> calls;
@@ -100,7 +101,7 @@ Task<StatusOr<std::vector<Attachment>>> LeaseSpans::ListKeys(std::size_t limit) 
       calls.emplace_back(LeasedKeysCall{{lease_.value(), span.start, span.end}});
     }
     const std::vector<GatewayAnswer> answers =
-        co_await client_->CallAll(std::move(calls), deadline_);
+        co_await client_->CallAll(std::move(calls), deadline);
     for (auto next = answers.begin(); LeaseSpan & span : std::exchange(open, {})) {
       const GatewayAnswer& answer = *next++;
       if (TxnCalls::IsDropped(answer.status)) continue;

@@ -27,8 +27,9 @@ class LeaseSpans {
 
   // Afterwards no command attaches a key. `ended` is the version of the lease's ending row.
   Task<Status> Seal(Timestamp ended) const;
-  // Some of the keys may have been detached by a commit that is not resolved yet.
-  Task<StatusOr<std::vector<Attachment>>> ListKeys(std::size_t limit) const;
+  // Some of the keys may have been detached by a commit that is not resolved yet. It has its own
+  // deadline, because a large lease is listed long after Load().
+  Task<StatusOr<std::vector<Attachment>>> ListKeys(std::size_t limit, MonoTime deadline) const;
 
  private:
   const LocalClient* const client_;

@@ -99,6 +99,28 @@ TEST_F(LeaseSweep, ALeaseHoldsMoreThanTwentyThousandKeys) {
   ExpectToEndWith(21'000);
 }
 
+// One of the two waits for the other's deletions, for longer than its timeout.
+TEST_F(LeaseSweep, ConcurrentRevocationsOfALargeLeaseOutlastTheirTimeout) {
+  for (int i = 0; i < 41; ++i) {
+    const std::vector<std::string> keys = NewKeys("kept", 1'000, false);
+    kv::CommandView puts;
+    for (const std::string& key : keys) puts.ops.push_back({.key = key});
+    WriteCall write{Bytes(kv::EncodeCommand(puts))};
+    write.guards = std::make_shared<const WriteGuards>(
+        WriteGuards{.leases = std::vector<LeaseId>(keys.size(), lease_)});
+    ASSERT_EQ(Ask(0, write).status, Status());
+  }
+  const auto results = std::make_shared<std::vector<Status>>();
+  for (int i = 0; i < 2; ++i) {
+    world_.node(0).leases().Revoke(
+        lease_, {world_.loop().now() + std::chrono::milliseconds(900)},
+        [results](Status status) { results->push_back(std::move(status)); });
+  }
+  ASSERT_TRUE(world_.Await([&] { return results->size() == 2; }, std::chrono::seconds(20)));
+  EXPECT_EQ(*results, std::vector<Status>(2));
+  EXPECT_EQ(Count({}), 0U);
+}
+
 // The live rows come first in the bucket, so a sweep has to read past all of them.
 TEST_F(LeaseSweep, SmallCommitsKeepStaleRowsInProportionToLiveOnes) {
   ASSERT_EQ(Attach(NewKeys("kept", 200, /*one_bucket=*/true)), Status());
