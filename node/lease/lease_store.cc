@@ -297,6 +297,7 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
   if (!rows.ok()) co_return rows.status();
   const bool live = LeaseOf(id, rows->front().found, rows->front().value, caller).has_value();
   if (live && caller.may_delete) {
+    const MonoTime begun = world_.client->Now();
     CO_ASSIGN_OR_RETURN(const LeaseInfo lease, co_await Inspect(id, /*with_keys=*/true, caller));
     const std::shared_ptr<const DirectoryImage> image = world_.client->image();
     for (const LeasedKey& one : lease.keys) {
@@ -304,6 +305,8 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
       // A keyspace that is unknown here needs the right on all.
       CO_RETURN_IF_ERROR(caller.may_delete(keyspace == nullptr ? "*" : keyspace->name, one.key));
     }
+    // The listing of a large lease has its own time limit.
+    if (lease.keys.size() >= kBulkAttachments) caller.deadline += world_.client->Now() - begun;
   }
   if (live) {
     const Status marked =

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -118,6 +119,18 @@ TEST_F(LeaseSweep, ConcurrentRevocationsOfALargeLeaseOutlastTheirTimeout) {
   }
   ASSERT_TRUE(world_.Await([&] { return results->size() == 2; }, std::chrono::seconds(20)));
   EXPECT_EQ(*results, std::vector<Status>(2));
+  EXPECT_EQ(Count({}), 0U);
+}
+
+TEST_F(LeaseSweep, TheCheckOfALargeLeasesKeysDoesNotUseUpTheTimeout) {
+  ASSERT_EQ(Attach(NewKeys("kept", 10'000, false)), Status());
+  LeaseCaller caller{world_.loop().now() + std::chrono::seconds(1)};
+  caller.may_delete = [this](std::string_view, std::string_view) {
+    world_.loop().Charge(std::chrono::microseconds(110));
+    return Status();
+  };
+  EXPECT_EQ(Await<Status>([&](auto done) { world_.node(0).leases().Revoke(lease_, caller, done); }),
+            Status());
   EXPECT_EQ(Count({}), 0U);
 }
 
