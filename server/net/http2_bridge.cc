@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <nghttp2/nghttp2.h>
+#include <sys/socket.h>
 
 #include <algorithm>
 #include <array>
@@ -32,13 +33,23 @@ std::string_view TextOfOctets(const std::uint8_t* bytes, std::size_t size) {
   return {reinterpret_cast<const char*>(bytes), size};
 }
 
+// The body of a duplex request.
+struct DuplexBody {
+  std::string unsent;
+  bool accepted = false;
+  bool ended = false;
+};
+
 struct BridgedStream {
   std::string method;
   std::string path;
   std::string headers;
   // The body, and from Forward() on what the server has yet to get.
   std::string request;
+  bool has_length = false;
   bool forwarded = false;
+  // Empty again once all of it is sent.
+  std::optional<DuplexBody> duplex;
   Socket server;
   std::string response;
   bool responding = false;
@@ -47,7 +58,7 @@ struct BridgedStream {
 
 class Http2Bridge final : public SocketLoop::Pump {
  public:
-  Http2Bridge(SocketLoop* loop, Socket client, std::size_t body_bytes_max,
+  Http2Bridge(SocketLoop* loop, Socket client, BridgedBodies bodies,
               std::function<void(int)> connect);
   ~Http2Bridge() override { nghttp2_session_del(session_); }
   Http2Bridge(const Http2Bridge&) = delete;
@@ -60,10 +71,12 @@ class Http2Bridge final : public SocketLoop::Pump {
   // Null unless the stream's request is still arriving.
   BridgedStream* Arriving(std::int32_t id);
   void OnHeader(std::int32_t id, std::string_view name, std::string_view value);
+  void OnFrame(const nghttp2_frame_hd& frame);
   void OnBody(std::int32_t id, std::string_view part);
   void Forward(std::int32_t id, bool too_large);
   void Reset(std::int32_t id, std::uint32_t error);
-  // Returns whether it has moved any bytes.
+  // These two return whether they have moved any bytes.
+  static bool SendRequest(BridgedStream& stream);
   bool Exchange(std::int32_t id, BridgedStream& stream);
   void BeginResponse(std::int32_t id, BridgedStream& stream);
   ssize_t TakeResponse(std::int32_t id, std::uint8_t* buffer, std::size_t room,
@@ -71,7 +84,7 @@ class Http2Bridge final : public SocketLoop::Pump {
 
   SocketLoop* const loop_;
   const Socket client_;
-  const std::size_t body_bytes_max_;
+  const BridgedBodies bodies_;
   const std::function<void(int)> connect_;
   nghttp2_session* session_ = nullptr;
   std::map<std::int32_t, BridgedStream> streams_;
@@ -80,12 +93,9 @@ class Http2Bridge final : public SocketLoop::Pump {
   std::optional<MonoTime> idle_at_;
 };
 
-Http2Bridge::Http2Bridge(SocketLoop* loop, Socket client, std::size_t body_bytes_max,
+Http2Bridge::Http2Bridge(SocketLoop* loop, Socket client, BridgedBodies bodies,
                          std::function<void(int)> connect)
-    : loop_(loop),
-      client_(std::move(client)),
-      body_bytes_max_(body_bytes_max),
-      connect_(std::move(connect)) {
+    : loop_(loop), client_(std::move(client)), bodies_(bodies), connect_(std::move(connect)) {
   nghttp2_session_callbacks* callbacks = nullptr;
   CHECK_EQ(nghttp2_session_callbacks_new(&callbacks), 0);
   nghttp2_session_callbacks_set_on_begin_headers_callback(
@@ -109,9 +119,18 @@ Http2Bridge::Http2Bridge(SocketLoop* loop, Socket client, std::size_t body_bytes
       });
   nghttp2_session_callbacks_set_on_frame_recv_callback(
       callbacks, [](nghttp2_session*, const nghttp2_frame* frame, void* bridge) {
-        if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) &&
-            (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
-          Of(bridge).Forward(frame->hd.stream_id, /*too_large=*/false);
+        Of(bridge).OnFrame(frame->hd);
+        return 0;
+      });
+  // A client that is still sending must learn that the rest of its request is not needed.
+  nghttp2_session_callbacks_set_on_frame_send_callback(
+      callbacks, [](nghttp2_session* session, const nghttp2_frame* frame, void* bridge) {
+        const std::int32_t id = frame->hd.stream_id;
+        const auto found = Of(bridge).streams_.find(id);
+        if (frame->hd.type == NGHTTP2_DATA && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 &&
+            found != Of(bridge).streams_.end() && found->second.duplex &&
+            !found->second.duplex->ended) {
+          nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
         }
         return 0;
       });
@@ -137,6 +156,7 @@ void Http2Bridge::OnHeader(std::int32_t id, std::string_view name, std::string_v
   if (stream == nullptr) return;
   if (name == ":method") stream->method = value;
   if (name == ":path") stream->path = value;
+  if (name == "content-length") stream->has_length = true;
   if (name == ":authority") name = "host";
   if (!name.starts_with(':') && name != "content-length" &&
       std::ranges::count(kHopHeaders, name) == 0) {
@@ -145,15 +165,40 @@ void Http2Bridge::OnHeader(std::int32_t id, std::string_view name, std::string_v
   if (stream->headers.size() > kBridgeHeaderBytesMax) Reset(id, NGHTTP2_ENHANCE_YOUR_CALM);
 }
 
+void Http2Bridge::OnFrame(const nghttp2_frame_hd& frame) {
+  const auto found = streams_.find(frame.stream_id);
+  if (found == streams_.end() || (frame.type != NGHTTP2_HEADERS && frame.type != NGHTTP2_DATA))
+    return;
+  BridgedStream& stream = found->second;
+  if ((frame.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
+    if (stream.duplex) stream.duplex->ended = true;
+    Forward(frame.stream_id, /*too_large=*/false);
+  } else if (frame.type == NGHTTP2_HEADERS && stream.method == "POST" && !stream.has_length &&
+             bodies_.is_duplex != nullptr && bodies_.is_duplex(stream.path)) {
+    stream.duplex.emplace();
+    stream.headers += fmt::format("upgrade: {}\r\n", kDuplexUpgrade);
+    Forward(frame.stream_id, /*too_large=*/false);
+  }
+}
+
 void Http2Bridge::OnBody(std::int32_t id, std::string_view part) {
-  BridgedStream* const stream = Arriving(id);
-  if (stream == nullptr) return;
-  stream->request += part;
-  if (stream->request.size() > body_bytes_max_) return Forward(id, /*too_large=*/true);
+  const auto found = streams_.find(id);
+  if (found == streams_.end()) return;
+  BridgedStream& stream = found->second;
+  if (stream.duplex) {
+    stream.duplex->unsent += part;
+  } else if (!stream.forwarded) {
+    stream.request += part;
+    if (stream.request.size() > bodies_.bytes_max) return Forward(id, /*too_large=*/true);
+  } else {
+    return;
+  }
   std::size_t held = 0;
-  for (const auto& [other_id, other] : streams_) held += other.request.size();
-  // Clients retry a stream that was refused.
-  if (held > 2 * body_bytes_max_) Reset(id, NGHTTP2_REFUSED_STREAM);
+  for (const auto& [other_id, other] : streams_)
+    held += other.request.size() + (other.duplex ? other.duplex->unsent.size() : 0);
+  // Clients retry a stream that was refused, which is safe only before the server has seen it.
+  if (held > 2 * bodies_.bytes_max)
+    Reset(id, stream.forwarded ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
 }
 
 void Http2Bridge::Reset(std::int32_t id, std::uint32_t error) {
@@ -178,10 +223,20 @@ void Http2Bridge::Forward(std::int32_t id, bool too_large) {
   connect_(other.Release());
 }
 
+bool Http2Bridge::SendRequest(BridgedStream& stream) {
+  const bool sends_body = stream.duplex && stream.duplex->accepted;
+  std::string& unsent = sends_body ? stream.duplex->unsent : stream.request;
+  if (!unsent.empty()) return stream.server.Write(unsent) == Socket::Progress::kMade;
+  if (sends_body && stream.duplex->ended) {
+    shutdown(stream.server.descriptor(), SHUT_WR);
+    stream.duplex.reset();
+  }
+  return false;
+}
+
 bool Http2Bridge::Exchange(std::int32_t id, BridgedStream& stream) {
   if (!stream.server || stream.response_ended) return false;
-  const bool sent =
-      !stream.request.empty() && stream.server.Write(stream.request) == Socket::Progress::kMade;
+  const bool sent = SendRequest(stream);
   if (stream.response.size() >= SocketLoop::kBufferBytes) return sent;
   const Socket::Progress read = stream.server.Read(stream.response);
   if (read == Socket::Progress::kBlocked) return sent;
@@ -196,6 +251,10 @@ bool Http2Bridge::Exchange(std::int32_t id, BridgedStream& stream) {
 
 void Http2Bridge::BeginResponse(std::int32_t id, BridgedStream& stream) {
   constexpr std::string_view kEndOfHead = "\r\n\r\n";
+  if (stream.duplex && stream.response.starts_with(kDuplexAccepted)) {
+    stream.response.erase(0, kDuplexAccepted.size());
+    stream.duplex->accepted = true;
+  }
   const std::size_t end = stream.response.find(kEndOfHead);
   if (end == std::string::npos) {
     if (stream.response_ended) Reset(id, NGHTTP2_INTERNAL_ERROR);
@@ -277,9 +336,9 @@ SocketLoop::Pump::Result Http2Bridge::Run(MonoTime now) {
 }  // namespace
 
 std::unique_ptr<SocketLoop::Pump> NewHttp2Bridge(SocketLoop* loop, Socket client,
-                                                 std::size_t body_bytes_max,
+                                                 BridgedBodies bodies,
                                                  std::function<void(int descriptor)> connect) {
-  return std::make_unique<Http2Bridge>(loop, std::move(client), body_bytes_max, std::move(connect));
+  return std::make_unique<Http2Bridge>(loop, std::move(client), bodies, std::move(connect));
 }
 
 }  // namespace flotilla

@@ -5,16 +5,29 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <string_view>
 
 #include "server/net/socket_loop.h"
 
 namespace flotilla {
 
-// `client` carries the frames. `connect` takes over the server's end of each new connection. A
-// request is passed on once it is complete; one whose body exceeds `body_bytes_max` is passed on
-// without it, and with a length that the server will refuse. `loop` outlives the pump.
+struct BridgedBodies {
+  // A longer body is left out, and the request gets a length that the server will refuse.
+  std::size_t bytes_max = 0;
+  // Whether the server responds to a POST to this target while its body arrives. Optional.
+  bool (*is_duplex)(std::string_view target) = nullptr;
+};
+
+// A request is passed on once it is complete. A duplex one of unknown length is passed on at once,
+// with no body and with this in `Upgrade`. If the server sends kDuplexAccepted before its response,
+// the body follows, and then a shutdown of that direction.
+inline constexpr std::string_view kDuplexUpgrade = "flotilla-duplex";
+inline constexpr std::string_view kDuplexAccepted = "HTTP/1.1 100 Continue\r\n\r\n";
+
+// `client` carries the frames. `connect` takes over the server's end of each new connection. `loop`
+// outlives the pump.
 std::unique_ptr<SocketLoop::Pump> NewHttp2Bridge(SocketLoop* loop, Socket client,
-                                                 std::size_t body_bytes_max,
+                                                 BridgedBodies bodies,
                                                  std::function<void(int descriptor)> connect);
 
 }  // namespace flotilla

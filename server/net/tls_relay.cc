@@ -135,7 +135,7 @@ bool TlsRelay::Connection::Connect(FirstRequest::Protocol protocol) {
     servers_.http1(other.Release(), client);
   } else if (protocol == kHttp2) {
     relay_->loop_.Add(NewHttp2Bridge(
-        &relay_->loop_, std::move(other), servers_.body_bytes_max,
+        &relay_->loop_, std::move(other), servers_.bodies,
         [http1 = servers_.http1, client](int descriptor) { http1(descriptor, client); }));
   } else {
     grpc_address_ = PeerAddressOf(other.descriptor());

@@ -12,6 +12,7 @@
 #include <string>
 #include <utility>
 
+#include "server/net/http2_bridge.h"
 #include "server/net/remote_client.h"
 #include "server/net/server_tls.h"
 #include "server/net/socket_loop.h"
@@ -25,8 +26,8 @@ class TlsRelay {
     std::function<void(int descriptor, const RemoteClient& client)> http1;
     // Without it, the relay does not offer HTTP/2. Use Find() to identify the client of a call.
     std::function<void(int descriptor)> grpc = nullptr;
-    // The longest body that `http1` accepts.
-    std::size_t body_bytes_max = 0;
+    // What `http1` accepts.
+    BridgedBodies bodies = {};
   };
 
   // `tls` outlives it. Call Stop(), and stop the executor, before destroying it.

@@ -96,7 +96,7 @@ void Endpoint::HandOver(const Address* address, int descriptor, std::string_view
                                                 : gateway_;
   if (!tls) return gateway.Accept(descriptor, {PeerAddressOf(descriptor)});
   TlsRelay::Servers servers{.http1 = std::bind_front(&JsonGateway::Accept, &gateway),
-                            .body_bytes_max = gateway.body_bytes_max()};
+                            .bodies = {gateway.body_bytes_max(), JsonGateway::IsDuplex}};
   if (!address->probes_only)
     servers.grpc = std::bind_front(&Endpoint::AcceptGrpc, this, plaintext_.get());
   relay_->Add(descriptor, std::move(servers));

@@ -29,11 +29,17 @@ class HttpCall final : public Call {
       : descriptor_(descriptor),
         credentials_(std::move(credentials)),
         on_change_(std::move(on_change)),
-        requests_(std::move(requests)) {}
+        requests_(std::move(requests)),
+        requests_ended_(!on_change_) {}
 
   void Add(Requests requests) {
     const std::scoped_lock lock(exchange_mutex_);
     for (std::unique_ptr<Message>& request : requests) requests_.push_back(std::move(request));
+    PassRequest();
+  }
+  void EndRequests() {
+    const std::scoped_lock lock(exchange_mutex_);
+    requests_ended_ = true;
     PassRequest();
   }
   bool HasQueuedRequests() {
@@ -73,7 +79,6 @@ class HttpCall final : public Call {
  private:
   void BeginRead() override {
     const std::scoped_lock lock(exchange_mutex_);
-    if (requests_.empty() && !on_change_) return OnRead(nullptr);
     awaits_request_ = true;
     PassRequest();
   }
@@ -87,8 +92,9 @@ class HttpCall final : public Call {
 
   // These three need the lock.
   void PassRequest() {
-    if (!awaits_request_ || requests_.empty()) return;
+    if (!awaits_request_ || (requests_.empty() && !requests_ended_)) return;
     awaits_request_ = false;
+    if (requests_.empty()) return OnRead(nullptr);
     OnRead(std::move(requests_.front()));
     requests_.pop_front();
     Notify();
@@ -109,6 +115,7 @@ class HttpCall final : public Call {
   // It guards the fields below.
   std::mutex exchange_mutex_;
   Requests requests_;
+  bool requests_ended_;
   bool awaits_request_ = false;
   std::condition_variable changed_;
   std::unique_ptr<Message> response_;

@@ -9,9 +9,11 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "server/etcd/net/duplex_session.h"
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
-#include "server/etcd/net/web_socket_session.h"
+#include "server/net/http2_bridge.h"
+#include "server/net/web_socket.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -108,6 +110,9 @@ class JsonGateway::Exchange {
                                             std::function<void()> on_change) const;
   MHD_Result Invoke(const MethodInfo& method);
   MHD_Result ServeWebSocket(const MethodInfo& method);
+  MHD_Result ServeDuplexBody(const MethodInfo& method);
+  MHD_Result ServeDuplex(const MethodInfo& method, const std::string& token,
+                         std::unique_ptr<Framing> framing);
   ssize_t ReadStream(char* buffer, std::size_t room);
 
   MHD_Result RespondWith(const Status& error) {
@@ -118,17 +123,20 @@ class JsonGateway::Exchange {
                  MHD_create_response_from_buffer(body.size(), body.data(), MHD_RESPMEM_MUST_COPY),
                  type);
   }
+  std::vector<std::pair<const char*, std::string>> ResponseHeaders(const char* type) const {
+    std::vector<std::pair<const char*, std::string>> headers{{MHD_HTTP_HEADER_CONTENT_TYPE, type},
+                                                             {"X-Content-Type-Options", "nosniff"}};
+    if (const std::string origin = AllowedOrigin(); !origin.empty()) {
+      headers.emplace_back(MHD_HTTP_HEADER_ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+      headers.emplace_back("Access-Control-Allow-Methods", "POST, GET, OPTIONS");
+      headers.emplace_back("Access-Control-Allow-Headers", "accept, content-type, authorization");
+    }
+    return headers;
+  }
   MHD_Result Queue(unsigned code, MHD_Response* response, const char* type) {
     if (response == nullptr) return MHD_NO;
-    MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
-    if (const std::string origin = AllowedOrigin(); !origin.empty()) {
-      MHD_add_response_header(response, MHD_HTTP_HEADER_ACCESS_CONTROL_ALLOW_ORIGIN,
-                              origin.c_str());
-      MHD_add_response_header(response, "Access-Control-Allow-Methods", "POST, GET, OPTIONS");
-      MHD_add_response_header(response, "Access-Control-Allow-Headers",
-                              "accept, content-type, authorization");
-    }
+    for (const auto& [name, value] : ResponseHeaders(type))
+      MHD_add_response_header(response, name, value.c_str());
     const MHD_Result queued = MHD_queue_response(connection_, code, response);
     MHD_destroy_response(response);
     return queued;
@@ -179,11 +187,14 @@ MHD_Result JsonGateway::Exchange::OnComplete(std::string_view verb, std::string_
     return ServeWebSocket(*method);
   if (verb != MHD_HTTP_METHOD_POST)
     return refuse(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
+  if (Header(MHD_HTTP_HEADER_UPGRADE) == kDuplexUpgrade && method->streams())
+    return ServeDuplexBody(*method);
   return Invoke(*method);
 }
 
 StatusOr<HttpCall::Requests> JsonGateway::Exchange::Parse(const MethodInfo& method,
                                                           const std::string& body) const {
+  if (body.size() > gateway_.body_bytes_max()) return MessageTooLarge();
   ASSIGN_OR_RETURN(HttpCall::Requests requests, ParseJsonRequests(*method.request, body));
   for (const std::unique_ptr<Message>& request : requests) {
     if (request->ByteSizeLong() > gateway_.message_bytes_max()) return MessageTooLarge();
@@ -212,8 +223,6 @@ StatusOr<std::shared_ptr<HttpCall>> JsonGateway::Exchange::Start(
   return call;
 }
 
-// It takes over the socket, on which the daemon has nothing pending. The daemon still counts the
-// connection, and shuts it down when it stops.
 MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
   const std::string key = Header("Sec-WebSocket-Key");
   if (key.empty() || Header("Sec-WebSocket-Version") != "13") {
@@ -231,14 +240,31 @@ MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
     token = cookie;
   }
   absl::StripAsciiWhitespace(&token);
-  WebSocketSession session(
+  return ServeDuplex(method, token,
+                     NewWebSocketFraming(WebSocketHandshake(key, has_bearer ? "Bearer" : ""),
+                                         gateway_.body_bytes_max()));
+}
+
+MHD_Result JsonGateway::Exchange::ServeDuplexBody(const MethodInfo& method) {
+  std::string headers;
+  for (const auto& [name, value] : ResponseHeaders("application/json"))
+    headers += fmt::format("{}: {}\r\n", name, value);
+  return ServeDuplex(method, Header(MHD_HTTP_HEADER_AUTHORIZATION),
+                     NewBodyFraming(std::move(headers), gateway_.body_bytes_max()));
+}
+
+// It takes over the socket, on which the daemon has nothing pending. The daemon still counts the
+// connection, and shuts it down when it stops.
+MHD_Result JsonGateway::Exchange::ServeDuplex(const MethodInfo& method, const std::string& token,
+                                              std::unique_ptr<Framing> framing) {
+  DuplexSession session(
       {.descriptor = DescriptorOf(connection_),
        .method = &method,
-       .message_bytes_max = gateway_.body_bytes_max(),
+       .framing = std::move(framing),
        .idle_seconds = kGatewayIdleSeconds,
        .parse = std::bind_front(&Exchange::Parse, this, std::cref(method)),
        .start = std::bind_front(&Exchange::Start, this, std::cref(method), token)});
-  session.Run(WebSocketHandshake(key, has_bearer ? "Bearer" : ""));
+  session.Run();
   return MHD_NO;
 }
 
@@ -288,6 +314,11 @@ MHD_Result JsonGateway::Exchange::Serve(void* gateway, MHD_Connection* connectio
   }
   if (*body_bytes > 0) return exchange->OnBody({body, std::exchange(*body_bytes, 0)});
   return exchange->OnComplete(verb, path);
+}
+
+bool JsonGateway::IsDuplex(std::string_view target) {
+  const MethodInfo* const method = FindMethod(MethodPathOf(target.substr(0, target.find('?'))));
+  return method != nullptr && method->streams();
 }
 
 JsonGateway::JsonGateway(Options options, Frontend* frontend, ProbePages* probes)

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "server/etcd/api/frontend.h"
@@ -33,6 +34,8 @@ class JsonGateway {
   bool Start() { return daemons_.Start(); }
   void Accept(int descriptor, const RemoteClient& client) { daemons_.Accept(descriptor, client); }
   void Stop() { daemons_.Stop(); }
+  // Whether a POST to this path and query may get responses before its body is complete.
+  static bool IsDuplex(std::string_view target);
   // It leaves room for base64.
   std::size_t body_bytes_max() const { return 2 * message_bytes_max(); }
 

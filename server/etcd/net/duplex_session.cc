@@ -1,4 +1,4 @@
-#include "server/etcd/net/web_socket_session.h"
+#include "server/etcd/net/duplex_session.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -23,37 +23,39 @@ bool AwaitAnyOf(pollfd* polled, nfds_t count, int timeout_ms) {
 
 }  // namespace
 
-WebSocketSession::WebSocketSession(Options options)
+DuplexSession::DuplexSession(Options options)
     : options_(std::move(options)),
       socket_(fcntl(options_.descriptor, F_DUPFD_CLOEXEC, 0)),
-      changed_(std::make_shared<const Socket>(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC))),
-      reader_(options_.message_bytes_max) {}
+      changed_(std::make_shared<const Socket>(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC))) {}
 
-WebSocketSession::~WebSocketSession() {
+DuplexSession::~DuplexSession() {
   if (call_ != nullptr) call_->Abort(CanceledError());
 }
 
-void WebSocketSession::Run(std::string handshake) {
+void DuplexSession::Run() {
   if (!socket_ || !*changed_) return;
-  output_ = std::move(handshake);
+  Framing& framing = *options_.framing;
+  output_ = framing.Begin();
   while (Flush()) {
-    if (finished_ || reader_.closed()) return AwaitClientsClose();
+    if (finished_ || framing.closed()) return AwaitClientsClose();
     const bool responded = TakeResponse();
     if (finished_) continue;
-    const bool reads = call_ == nullptr || !call_->HasQueuedRequests();
-    const std::optional<std::string> message = reads ? reader_.Next(input_, output_) : std::nullopt;
+    const bool reads = !requests_ended_ && (call_ == nullptr || !call_->HasQueuedRequests());
+    const std::optional<std::string> message = reads ? framing.Next(input_, output_) : std::nullopt;
     if (message) {
       if (const Status passed = Pass(*message); !passed.ok()) Finish(passed);
+    } else if (reads && input_ended_) {
+      EndRequests();
     } else if (responded) {
       // A steady flow of responses must not keep requests waiting.
-      if (reads && socket_.Read(input_) == Socket::Progress::kEnded) return;
+      if (reads && !Receive()) return;
     } else if (output_.empty() && !AwaitChange(reads)) {
       return;
     }
   }
 }
 
-Status WebSocketSession::Pass(const std::string& message) {
+Status DuplexSession::Pass(const std::string& message) {
   if (call_ != nullptr && !options_.method->streams()) return absl::OkStatus();
   ASSIGN_OR_RETURN(HttpCall::Requests requests, options_.parse(message));
   if (call_ != nullptr) {
@@ -66,30 +68,39 @@ Status WebSocketSession::Pass(const std::string& message) {
   return absl::OkStatus();
 }
 
-bool WebSocketSession::TakeResponse() {
+bool DuplexSession::TakeResponse() {
   if (call_ == nullptr) return false;
   const auto next = call_->TryNext();
   if (!next) return false;
   if (!next->ok() || **next == nullptr) {
     Finish(next->status());
   } else {
-    Send(options_.method->streams() ? ResultLine(***next) : ToJson(***next));
+    output_ += options_.framing->Response(options_.method->streams() ? ResultLine(***next)
+                                                                     : ToJson(***next));
   }
   return true;
 }
 
-void WebSocketSession::Send(std::string_view line) {
-  if (line.ends_with('\n')) line.remove_suffix(1);
-  output_ += WebSocketFrame(WebSocketOpcode::kText, line);
+// What is left of the input is empty, or an incomplete request.
+void DuplexSession::EndRequests() {
+  requests_ended_ = true;
+  if (const Status passed = Pass(input_); !passed.ok()) return Finish(passed);
+  call_->EndRequests();
 }
 
-void WebSocketSession::Finish(const Status& status) {
-  if (!status.ok()) Send(options_.method->streams() ? ErrorLine(status) : ErrorToJson(status));
-  output_ += WebSocketCloseFrame(WebSocketClosure::kNormal);
+void DuplexSession::Finish(const Status& status) {
+  std::string error;
+  if (!status.ok()) error = options_.method->streams() ? ErrorLine(status) : ErrorToJson(status);
+  output_ += options_.framing->End(HttpCodeOf(status), error);
   finished_ = true;
 }
 
-bool WebSocketSession::Flush() {
+bool DuplexSession::Receive() {
+  input_ended_ = input_ended_ || socket_.Read(input_) == Socket::Progress::kEnded;
+  return !input_ended_ || options_.framing->allows_half_close();
+}
+
+bool DuplexSession::Flush() {
   for (std::string_view rest = output_; !rest.empty();) {
     const ssize_t sent =
         send(socket_.descriptor(), rest.data(), rest.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -104,19 +115,21 @@ bool WebSocketSession::Flush() {
   return true;
 }
 
-bool WebSocketSession::AwaitChange(bool reads) {
+bool DuplexSession::AwaitChange(bool reads) {
+  // A connection that is closed both ways needs no event.
+  const int gone = options_.framing->allows_half_close() ? 0 : POLLRDHUP;
   pollfd polled[] = {{.fd = socket_.descriptor(),
-                      .events = static_cast<std::int16_t>(reads ? POLLIN : POLLRDHUP),
+                      .events = static_cast<std::int16_t>(reads ? POLLIN : gone),
                       .revents = 0},
                      {.fd = changed_->descriptor(), .events = POLLIN, .revents = 0}};
   if (!AwaitAnyOf(polled, 2, call_ == nullptr ? options_.idle_seconds * 1000 : -1)) return false;
   eventfd_t changes = 0;
   eventfd_read(changed_->descriptor(), &changes);
-  return polled[0].revents == 0 || (reads && socket_.Read(input_) != Socket::Progress::kEnded);
+  return polled[0].revents == 0 || (reads && Receive());
 }
 
 // Closing a socket with unread input resets it, and the client may then lose the last responses.
-void WebSocketSession::AwaitClientsClose() const {
+void DuplexSession::AwaitClientsClose() const {
   constexpr std::chrono::milliseconds kPatience(1000);
   shutdown(socket_.descriptor(), SHUT_WR);
   const RealClock clock;

@@ -1,0 +1,100 @@
+#include "server/etcd/net/framing.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "server/net/http2_bridge.h"
+#include "server/net/web_socket.h"
+
+namespace flotilla::etcd {
+namespace {
+
+class WebSocketFraming final : public Framing {
+ public:
+  WebSocketFraming(std::string handshake, std::size_t message_bytes_max)
+      : handshake_(std::move(handshake)), reader_(message_bytes_max) {}
+
+  std::optional<std::string> Next(std::string& input, std::string& output) override {
+    return reader_.Next(input, output);
+  }
+  bool closed() const override { return reader_.closed(); }
+  bool allows_half_close() const override { return false; }
+
+  std::string Begin() override { return handshake_; }
+  std::string Response(std::string_view line) override {
+    if (line.ends_with('\n')) line.remove_suffix(1);
+    return WebSocketFrame(WebSocketOpcode::kText, line);
+  }
+  std::string End(unsigned /*http_code*/, std::string_view error_line) override {
+    return (error_line.empty() ? "" : Response(error_line)) +
+           WebSocketCloseFrame(WebSocketClosure::kNormal);
+  }
+
+ private:
+  const std::string handshake_;
+  WebSocketReader reader_;
+};
+
+class BodyFraming final : public Framing {
+ public:
+  BodyFraming(std::string headers, std::size_t message_bytes_max)
+      : headers_(std::move(headers)), message_bytes_max_(message_bytes_max) {}
+
+  // It only finds the end of an object, and leaves the rest to the parser.
+  std::optional<std::string> Next(std::string& input, std::string& /*output*/) override {
+    if (scanned_ == 0) input.erase(0, input.find_first_not_of(" \t\r\n"));
+    while (scanned_ < input.size()) {
+      const char letter = input[scanned_++];
+      if (in_string_) {
+        in_string_ = escaped_ || letter != '"';
+        escaped_ = !escaped_ && letter == '\\';
+      } else if (letter == '{' || letter == '}') {
+        depth_ += letter == '{' ? 1 : -1;
+      } else {
+        in_string_ = letter == '"';
+      }
+      if (depth_ > 0 && scanned_ <= message_bytes_max_) continue;
+      std::string message = input.substr(0, scanned_);
+      input.erase(0, std::exchange(scanned_, 0));
+      return message;
+    }
+    return std::nullopt;
+  }
+  bool closed() const override { return false; }
+  bool allows_half_close() const override { return true; }
+
+  std::string Begin() override { return std::string(kDuplexAccepted); }
+  std::string Response(std::string_view line) override { return Head(200).append(line); }
+  std::string End(unsigned http_code, std::string_view error_line) override {
+    return Head(http_code).append(error_line);
+  }
+
+ private:
+  // Empty after the first call.
+  std::string Head(unsigned http_code) {
+    if (std::exchange(has_head_, true)) return "";
+    return fmt::format("HTTP/1.0 {} \r\n{}\r\n", http_code, headers_);
+  }
+
+  const std::string headers_;
+  const std::size_t message_bytes_max_;
+  bool has_head_ = false;
+  // The state after the first `scanned_` bytes of the input.
+  std::size_t scanned_ = 0;
+  int depth_ = 0;
+  bool in_string_ = false;
+  bool escaped_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<Framing> NewWebSocketFraming(std::string handshake, std::size_t message_bytes_max) {
+  return std::make_unique<WebSocketFraming>(std::move(handshake), message_bytes_max);
+}
+
+std::unique_ptr<Framing> NewBodyFraming(std::string headers, std::size_t message_bytes_max) {
+  return std::make_unique<BodyFraming>(std::move(headers), message_bytes_max);
+}
+
+}  // namespace flotilla::etcd
