@@ -4,10 +4,12 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/types.h"
+#include "kv/types/request.h"
 
 namespace flotilla {
 
@@ -39,6 +41,8 @@ struct NodeHealth {
   std::array<std::uint64_t, kProblemKinds> counts{};
   // False if a replica on this node cannot commit or does not advance.
   bool replicas_work = true;
+  // The keyspaces that have a shard without a replica here, most of whose voters cannot be reached.
+  std::set<kv::KeyspaceId> unreachable_keyspaces;
   // The other members, and how many of them can be reached.
   std::uint64_t peers = 0;
   std::uint64_t live_peers = 0;

@@ -144,6 +144,16 @@ void HealthMonitor::CheckGroup(GroupId group, NodeHealth& health, StalledReplica
   }
 }
 
+void HealthMonitor::CheckOtherShards(NodeHealth& health) const {
+  if (unreachable_.empty() || !view_.directory) return;
+  for (const auto& [group, shard] : view_.directory->shards()) {
+    if (shard.Has(view_.self)) continue;
+    const std::size_t missing = Unreachable(shard.voters, kLinkProblemAfter).size();
+    if (missing > 0 && health::SpareVoters(shard.voters.size(), shard.voters.size() - missing) < 0)
+      health.unreachable_keyspaces.insert(shard.keyspace);
+  }
+}
+
 void HealthMonitor::CheckPeers(NodeHealth& health) const {
   for (const LinkStatus& link : view_.links) {
     ++health.peers;
@@ -233,6 +243,7 @@ StalledReplicas HealthMonitor::Evaluate(View view) {
       if (live < shard->voters.size() || shortage == health::Shortage::kAtRisk)
         ++health.degraded_shards;
     }
+    CheckOtherShards(health);
     CheckPeers(health);
   }
   std::ranges::sort(health.problems, {}, [](const Problem& problem) {

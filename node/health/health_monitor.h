@@ -92,6 +92,7 @@ class HealthMonitor {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CheckGroup(GroupId group, NodeHealth& health, StalledReplicas& stalled) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void CheckOtherShards(NodeHealth& health) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetView(View view) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void CheckPeers(NodeHealth& health) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void LogChanges(const NodeHealth& health) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -91,6 +91,8 @@ void Frontend::PublishMember() { lanes_.front()->PublishMember(); }
 
 void Frontend::Ping(Closure done) { lanes_.front()->Post(std::move(done)); }
 
+MemberHealth& Frontend::health() { return shared_->health; }
+
 CallStats& Frontend::stats() { return shared_->stats; }
 
 void Frontend::Drain() {

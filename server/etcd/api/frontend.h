@@ -23,6 +23,7 @@ namespace flotilla::etcd {
 
 class CallStats;
 class Lane;
+class MemberHealth;
 struct SharedState;
 
 struct Invocation {
@@ -69,6 +70,7 @@ class Frontend {
   // Runs `done` on one of the strands that serve calls.
   void Ping(Closure done);
   CallStats& stats();
+  MemberHealth& health();
   const Options& options() const { return options_; }
 
   // Leads to exactly one Call::End().

@@ -8,9 +8,29 @@
 namespace flotilla::etcd {
 namespace {
 
+// `etcdctl endpoint health` takes any response to this read for health. In etcd it waits while the
+// member catches up, and while any key is unavailable.
+bool IsHealthProbe(const pb::RangeRequest& request) {
+  return request.key() == "health" && request.range_end().empty() && !request.serializable();
+}
+
+Task<Status> AwaitHealth(const Context* context) {
+  constexpr Duration kHealthPause = std::chrono::milliseconds(100);
+  const Backend& backend = context->backend();
+  for (const MonoTime deadline = backend.Deadline();;) {
+    const std::string failure =
+        context->shared->health.CheckCluster(backend.node(), backend.keyspace_name());
+    if (failure.empty()) co_return absl::OkStatus();
+    if (backend.client().Now() >= deadline)
+      co_return ErrorOf(absl::StatusCode::kUnavailable, "flotilla: " + failure);
+    CO_RETURN_IF_ERROR(co_await context->Pause(kHealthPause));
+  }
+}
+
 Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
                         pb::RangeResponse* response, Delivery delivery) {
   CO_RETURN_IF_ERROR(Validate(*request));
+  if (IsHealthProbe(*request)) CO_RETURN_IF_ERROR(co_await AwaitHealth(context));
   CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, Span::Of(*request)));
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->BeginReading(request->serializable()));
   if (!context->stale_since) context->shared->read_listeners.OnRead(request->key(), now);

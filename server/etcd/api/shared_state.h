@@ -18,6 +18,7 @@
 #include "server/auth/passwords.h"
 #include "server/etcd/api/backend.h"
 #include "server/etcd/api/call_stats.h"
+#include "server/etcd/api/member_health.h"
 #include "server/etcd/api/settings.h"
 #include "server/memory/memory_queue.h"
 #include "server/metrics/request_metrics.h"
@@ -113,6 +114,7 @@ struct SharedState {
   std::atomic<int> snapshots = 0;
   // Whether the node has known a leader and the users since its start.
   std::atomic<bool> has_served = false;
+  MemberHealth health = {};
   CallStats stats = {};
   KnownTime known_time = {};
   RemainingCounts remaining_counts = {};

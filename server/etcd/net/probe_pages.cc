@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "base/clock.h"
+#include "server/etcd/api/member_health.h"
 #include "server/etcd/api/members.h"
 
 namespace flotilla::etcd {
@@ -19,7 +20,6 @@ constexpr std::string_view kDataCorruption = "data_corruption";
 constexpr std::array kReadinessChecks{kDataCorruption, kSerializableRead, kLinearizableRead,
                                       std::string_view("non_learner")};
 constexpr Duration kLivenessTimeout = std::chrono::seconds(5);
-constexpr Duration kCopyPatience = std::chrono::seconds(15);
 constexpr char kJsonType[] = "application/json";
 
 bool HasArgument(const ProbePages::Query& query, std::string_view name, std::string_view value) {
@@ -57,7 +57,10 @@ HttpServer::Page ProbePages::Health(const Query& query) const {
   const bool serializable = HasArgument(query, "serializable", "true");
   if (reason.empty() && !serializable && !world_.node->HasLeader()) reason = "RAFT NO LEADER";
   if (reason.empty()) {
-    const std::string failure = Check(serializable ? kSerializableRead : kLinearizableRead);
+    Frontend& frontend = *world_.frontend;
+    std::string failure = Check(serializable ? kSerializableRead : kLinearizableRead);
+    if (failure.empty() && !serializable)
+      failure = frontend.health().CheckCluster(*world_.node, frontend.options().keyspace);
     if (!failure.empty()) reason = "RANGE ERROR:" + failure;
   }
   return {.code = reason.empty() ? 200 : 503,
@@ -84,24 +87,12 @@ std::optional<HttpServer::Page> ProbePages::RunChecks(bool readiness, std::strin
   return HttpServer::Page{.body = (verbose ? report : "") + "ok\n"};
 }
 
-bool ProbePages::IsCatchingUp() const {
-  const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
-  const NodeId self = world_.node->gateway().self();
-  if (caught_up_ || IsLearner(*image, self)) return false;
-  const Backlog backlog = BacklogOf(*image, self);
-  const MonoTime now = RealClock().Now();
-  if (backlog == Backlog::kCopying || last_copying_.load() == MonoTime()) last_copying_ = now;
-  // The balancer may be off, or have no place for a replica.
-  if (backlog == Backlog::kNone || now > last_copying_.load() + kCopyPatience) caught_up_ = true;
-  return !caught_up_;
-}
-
 // A full node stays ready, because it serves the deletions that make room.
 std::string ProbePages::Check(std::string_view name) const {
   Node& node = *world_.node;
   if (name == kLinearizableRead) {
     if (!world_.healthy()) return "the node cannot reach a quorum";
-    return IsCatchingUp() ? "the node is still receiving its replicas" : "";
+    return world_.frontend->health().CheckCaughtUp(node);
   }
   if (name == kSerializableRead) {
     const auto ran = std::make_shared<std::promise<void>>();

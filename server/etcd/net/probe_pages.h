@@ -3,7 +3,6 @@
 // Any thread. Its method may block for a few seconds.
 #pragma once
 
-#include <atomic>
 #include <functional>
 #include <optional>
 #include <string>
@@ -40,13 +39,9 @@ class ProbePages {
                                             const Query& query) const;
   // Why it fails, or nothing.
   std::string Check(std::string_view name) const;
-  // Whether the cluster would not yet survive the loss of a member, although this one has started.
-  bool IsCatchingUp() const;
 
   const World world_;
   EtcdMetricsPage metrics_;
-  mutable std::atomic<bool> caught_up_ = false;
-  mutable std::atomic<MonoTime> last_copying_ = MonoTime();
 };
 
 }  // namespace flotilla::etcd

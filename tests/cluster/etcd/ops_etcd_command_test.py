@@ -174,6 +174,10 @@ class EtcdCommand(unittest.TestCase):
         for count, new in enumerate(members[1:], 2):
             a.etcdctl("member", "add", new.name, "--peer-urls", new.peer)
             new.start(flags(new.settings(members[:count], initial_cluster_state="existing")))
+            if count == 3:
+                harness.wait_for("its health", lambda: "is healthy" in new.etcdctl(
+                    "endpoint", "health", check=False))
+                self.assertEqual(harness.fetch(f"{new.metrics}/readyz")[0], 200)
             new.wait_ready()
         a.end()
         members[1].end()

@@ -298,6 +298,24 @@ class Operating(unittest.TestCase):
         self.assertEqual(json.loads(self.etcd.fetch("/version")[1])["etcdserver"], "3.6.14")
 
 
+class Health(unittest.TestCase):
+    def test_it_covers_the_shards_of_other_nodes(self):
+        cluster = etcd_rig.start_flotilla(self.addCleanup, 3)
+        groups = [node.metric("flotilla_groups", 10) for node in cluster.nodes]
+        cluster.kvctl("keyspace", "create", "etcd", "--replicas", "1")
+        holder = wait_for("the shard", lambda: next(
+            (node for node, before in zip(cluster.nodes, groups)
+             if node.metric("flotilla_groups", 10) > before), None))
+        other = Gateway(next(node.etcd for node in cluster.nodes if node is not holder))
+        wait_for("health", lambda: other.fetch("/health")[0] == 200)
+        holder.end()
+        wait_for("the outage", lambda: "a shard on other nodes" in other.fetch("/health")[1])
+        self.assertEqual([other.fetch(path)[0] for path in (
+            "/health", "/health?serializable=true", "/readyz")], [503, 200, 200])
+        cluster.start(holder)
+        wait_for("the recovery", lambda: other.fetch("/health")[0] == 200)
+
+
 class Defragmenting(unittest.TestCase):
     def test_idle_shards_take_less_than_the_default_timeout_of_etcdctl(self):
         cluster = etcd_rig.start_flotilla(self.addCleanup, 3, "bcdefgh")
