@@ -22,7 +22,8 @@ x-environment: &environment
   FLOTILLA_JOIN: n1:7101,n2:7101,n3:7101
   FLOTILLA_BOOTSTRAP_EXPECT: "3"
   FLOTILLA_TLS_DIR: /certs
-  # `require` closes the cluster from its first start, also to users who have only a password.
+  FLOTILLA_AUTH_DEFAULT: "on"
+  # `require` also refuses users who have only a password.
   FLOTILLA_TLS_CLIENT_AUTH: ${FLOTILLA_TLS_CLIENT_AUTH:-optional}
   FLOTILLA_AUDIT_LOG: /var/lib/flotilla/audit.log
 
@@ -84,7 +85,7 @@ services:
     ports:
       - "127.0.0.1:${FLOTILLA_N3_PORT:-7103}:7101"
       - "127.0.0.1:${FLOTILLA_N3_HTTP_PORT:-7203}:7201"
-  # Ends when authentication is on; harmless when it was on before.
+  # Stores that authentication is on, also if it was turned off before this start.
   init:
     <<: *root
     restart: on-failure

@@ -44,7 +44,7 @@ node_ready() {
 node_start() {
   local i=$1 count=$2 directory=$cluster_directory/n$1 security=()
   if cluster_secure; then
-    security=(--tls-dir "$cluster_certs" --audit-log "$directory/audit.log")
+    security=(--tls-dir "$cluster_certs" --auth-default on --audit-log "$directory/audit.log")
   fi
   mkdir -p "$directory"
   nohup "$PWD/build/bin/kvd" --data-dir "$directory/data" --listen "$(node_listen "$i")" \

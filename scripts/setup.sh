@@ -7,7 +7,7 @@ program_packages=(
   libsnappy-dev libbz2-dev liblz4-dev libzstd-dev zlib1g-dev
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev
   libmicrohttpd-dev libssl-dev libisal-dev libxxhash-dev libedit-dev libjemalloc-dev
-  libnghttp2-dev libyaml-cpp-dev
+  libcrypt-dev libnghttp2-dev libyaml-cpp-dev
   libcurl4-openssl-dev libpugixml-dev nlohmann-json3-dev
 )
 # The web console is bundled with Node.js. Debian's packages conflict with one from another source.

@@ -1,10 +1,12 @@
+find_library(FLOTILLA_CRYPT crypt REQUIRED)
+
 # The API without gRPC, which the simulator links too.
 file(GLOB api_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
   auth/*.cc memory/*.cc metrics/request_metrics.cc v1/codec/*.cc v1/session/*.cc)
 flotilla_library(flotilla_kvd_api PRECOMPILED node
   SOURCES ${api_sources}
   BATCHES "auth memory metrics"
-  DEPS flotilla_node flotilla_proto OpenSSL::Crypto)
+  DEPS flotilla_node flotilla_proto OpenSSL::Crypto ${FLOTILLA_CRYPT})
 find_package(nlohmann_json 3.9 REQUIRED)
 target_link_libraries(flotilla_kvd_api PRIVATE nlohmann_json::nlohmann_json)
 

@@ -58,6 +58,8 @@ Security::Security(const Config& config, World world)
                            .streams = config.access.streams,
                            .transactions = config.access.transactions},
                 .etcd_rules = config.access.etcd_rules,
+                .bcrypt_cost = config.access.bcrypt_cost,
+                .on_by_default = config.access.on_by_default,
                 .certificates_name_users = config.tls.certificates_name_users,
                 .token_lifetime = config.access.token_lifetime},
                {.executor = world_.executor,

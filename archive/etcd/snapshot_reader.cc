@@ -143,8 +143,10 @@ StatusOr<EtcdSnapshot> ReadEtcdSnapshot(std::string_view file, HashCheck check) 
     if (bucket == etcd_format::kKeyBucket) return ReadEtcdChange(key, value, snapshot);
     if (bucket == etcd_format::kLeaseBucket) return ReadEtcdLease(key, value, snapshot);
     if (bucket == etcd_format::kMetaBucket) return ReadEtcdMeta(key, value, snapshot);
-    if (bucket == etcd_format::kUsersBucket) ++snapshot.users;
-    if (bucket == etcd_format::kRolesBucket) ++snapshot.roles;
+    if (bucket == etcd_format::kUsersBucket) snapshot.users.push_back(value);
+    if (bucket == etcd_format::kRolesBucket) snapshot.roles.push_back(value);
+    if (bucket == etcd_format::kAuthBucket && key == etcd_format::kAuthEnabled)
+      snapshot.auth_enabled = value == "\1";
     return absl::OkStatus();
   };
   ASSIGN_OR_RETURN(const auto buckets, ReadBolt(file, visit));

@@ -32,8 +32,10 @@ struct EtcdSnapshot {
   std::map<std::int64_t, std::int64_t> leases = {};
   // The keys whose lease is not in the file. etcd keeps them for ever, so they have no lease here.
   std::uint64_t orphaned_keys = 0;
-  std::uint64_t users = 0;
-  std::uint64_t roles = 0;
+  // Encoded authpb.User and authpb.Role messages, which are not checked.
+  std::vector<std::string_view> users = {};
+  std::vector<std::string_view> roles = {};
+  bool auth_enabled = false;
 };
 
 enum class HashCheck : std::uint8_t { kRequire, kSkip };

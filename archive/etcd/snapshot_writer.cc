@@ -86,9 +86,18 @@ Status EtcdSnapshotWriter::Fill() {
 }
 
 Status EtcdSnapshotWriter::Start() {
-  for (const char* const name : {"alarm", "auth", "authRoles", "authUsers", "cluster"}) {
-    pass_.file.EndBucket(name);
-  }
+  BoltWriter& file = pass_.file;
+  const EtcdAccounts& accounts = options_.accounts;
+  file.EndBucket("alarm");
+  file.Put(etcd_format::kAuthEnabled, std::string(1, accounts.enabled ? 1 : 0));
+  // To etcd, revision 0 means that a request has no user.
+  file.Put(etcd_format::kAuthRevision, EtcdNumber(1));
+  file.EndBucket(etcd_format::kAuthBucket);
+  for (const authpb::Role& role : accounts.roles) file.Put(role.name(), role.SerializeAsString());
+  file.EndBucket(etcd_format::kRolesBucket);
+  for (const authpb::User& user : accounts.users) file.Put(user.name(), user.SerializeAsString());
+  file.EndBucket(etcd_format::kUsersBucket);
+  file.EndBucket("cluster");
   pass_.stage = Pass::Stage::kKeys;
   return keys_->Rewind();
 }

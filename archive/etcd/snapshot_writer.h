@@ -11,14 +11,23 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "archive/etcd/bolt_writer.h"
 #include "archive/etcd/revision_sorter.h"
 #include "archive/etcd/sha256.h"
 #include "base/types.h"
+#include "etcd/auth.pb.h"
 #include "etcd/mvcc.pb.h"
 
 namespace flotilla::archive {
+
+// Users and roles are sorted by name.
+struct EtcdAccounts {
+  bool enabled = false;
+  std::vector<authpb::User> users = {};
+  std::vector<authpb::Role> roles = {};
+};
 
 class EtcdSnapshotWriter {
  public:
@@ -28,6 +37,7 @@ class EtcdSnapshotWriter {
     // etcd resumes from this revision, and treats earlier ones as compacted.
     std::int64_t revision = 1;
     Timestamp revision_origin = {};
+    EtcdAccounts accounts = {};
     std::size_t sort_bytes = 16 << 20;
   };
 

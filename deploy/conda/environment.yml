@@ -27,6 +27,7 @@ dependencies:
   - libedit
   - libmicrohttpd
   - libnghttp2
+  - libxcrypt
   - nlohmann_json
   - openssl
   - prometheus-cpp

@@ -158,18 +158,21 @@ Status NoSuchRole(std::string_view name) {
 }
 
 StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
-                                   const std::string& new_token_key) {
+                                   const PolicySeed& seed) {
   RETURN_IF_ERROR(CheckVersion(image, kAccessVersion, "users and roles"));
   const Policy& before = image.access() ? *image.access() : Policy::default_instance();
   auto policy = std::make_shared<Policy>(before);
+  // That is stored even if `change` undoes it, because nodes go by their default until then.
+  const bool starts_enabled = image.access() == nullptr && seed.enabled;
+  if (starts_enabled) policy->set_enabled(true);
   RETURN_IF_ERROR(change(*policy));
   DirectoryEdit edit;
-  if (policy->SerializeAsString() == before.SerializeAsString()) return edit;
+  if (!starts_enabled && policy->SerializeAsString() == before.SerializeAsString()) return edit;
   if (NeedsRosterVersion(*policy)) {
     RETURN_IF_ERROR(CheckVersion(image, kRosterVersion, "such names, and grants on ranges,"));
   }
   if (image.cluster_version() >= kRosterVersion) policy->set_revision(before.revision() + 1);
-  if (policy->token_key().empty()) policy->set_token_key(new_token_key);
+  if (policy->token_key().empty()) policy->set_token_key(seed.token_key);
   if (policy->ByteSizeLong() > std::max(kPolicyBytesMax, before.ByteSizeLong())) {
     return RefuseEdit("users and roles may take 1 MiB in all: delete some first");
   }

@@ -12,6 +12,7 @@
 
 #include "base/status.h"
 #include "node/auth/names.h"
+#include "node/auth/policy_seed.h"
 #include "node/auth/rights.h"
 #include "shard/directory/edits.h"
 
@@ -19,11 +20,11 @@ namespace flotilla::auth {
 
 inline constexpr std::size_t kPolicyBytesMax = 1 << 20;
 
-// The edit that applies `change` to the image's policy. A policy without a token key gets
-// `new_token_key`. VERSION_MISMATCH before cluster version 6, and before 19 for what that adds.
+// The edit that applies `change` to the image's policy. VERSION_MISMATCH before cluster version 6,
+// and before 19 for what that adds.
 using PolicyChange = std::function<Status(Policy&)>;
 StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChange& change,
-                                   const std::string& new_token_key);
+                                   const PolicySeed& seed);
 
 // The pointers are valid until the next change of the policy's users or roles.
 StatusOr<internal::StoredUser*> CreateUser(Policy& policy, const std::string& name);

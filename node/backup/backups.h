@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "base/types.h"
+#include "node/auth/policy_seed.h"
 #include "shard/directory/descriptors.h"
 
 namespace flotilla {
@@ -44,8 +45,8 @@ struct RestoreRequest {
   bool lost = false;
   bool users = false;
   bool replace = false;
-  // With `users`: a random secret, in case the cluster has no key for tokens yet.
-  std::string new_token_key = {};
+  // With `users`, in case the cluster has no policy yet.
+  auth::PolicySeed policy_seed = {};
   JobId resume_job = {};
 };
 

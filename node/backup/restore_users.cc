@@ -39,7 +39,7 @@ Task<Status> RestoreUsers(ClusterAccess* cluster, BackupOperation* operation,
     return names.status();
   };
   DirectoryEditor::Change change = [&](const DirectoryImage& image) {
-    return auth::EditPolicy(image, add, request.new_token_key);
+    return auth::EditPolicy(image, add, request.policy_seed);
   };
   const Status edited = co_await cluster->Edit(operation, std::move(change));
   if (edited.ok()) {

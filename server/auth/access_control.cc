@@ -30,12 +30,19 @@ bool CanTrustAtStart(const AccessControl::Options& options, const DirectoryImage
          copy.cluster_version() < kAccessVersion || options.staleness_max == Duration::zero();
 }
 
+std::shared_ptr<const Policy> InitialPolicy(const AccessControl::Options& options) {
+  auto policy = std::make_shared<Policy>();
+  policy->set_enabled(options.on_by_default);
+  return policy;
+}
+
 }  // namespace
 
 AccessControl::AccessControl(const Options& options, World world)
     : options_(options),
       world_(std::move(world)),
       strand_(world_.executor->NewStrand("access")),
+      policy_(InitialPolicy(options)),
       known_(CanTrustAtStart(options, *world_.directory())) {}
 
 void AccessControl::Start() {
@@ -80,6 +87,10 @@ std::shared_ptr<const Policy> AccessControl::policy() {
   const MutexLock lock(mutex_);
   Follow();
   return policy_;
+}
+
+PolicySeed AccessControl::NewSeed() const {
+  return {.token_key = NewSecret(), .enabled = options_.on_by_default};
 }
 
 Status AccessControl::CheckMayEnable() const {

@@ -13,6 +13,7 @@
 
 #include "base/executor.h"
 #include "base/mutex.h"
+#include "node/auth/policy_seed.h"
 #include "server/auth/audit_log.h"
 #include "server/auth/caller.h"
 #include "server/auth/keyed_buckets.h"
@@ -33,6 +34,10 @@ class AccessControl {
     // As in etcd, credentials are accepted without TLS, and a node serves nobody after its start
     // until it has reached the directory's leader.
     bool etcd_rules = false;
+    // For new passwords under those rules.
+    unsigned bcrypt_cost = 10;
+    // Authentication is on while the cluster has no policy.
+    bool on_by_default = false;
     bool certificates_name_users = true;
     // See Credentials::extends_token.
     Duration token_lifetime = std::chrono::hours(1);
@@ -65,6 +70,9 @@ class AccessControl {
   // Never null.
   std::shared_ptr<const Policy> policy();
 
+  // The basis of the cluster's first policy, with a new key for tokens.
+  PolicySeed NewSeed() const;
+
   // Invalid credentials give a caller without a user. `action` must be a literal.
   std::shared_ptr<Caller> Identify(Credentials credentials, std::string_view action);
   // Brings the policy up to date if it can within half a second, then runs `done` on any thread.
@@ -93,7 +101,7 @@ class AccessControl {
   const std::unique_ptr<Strand> strand_;
 
   Mutex mutex_;
-  std::shared_ptr<const Policy> policy_ ABSL_GUARDED_BY(mutex_) = std::make_shared<Policy>();
+  std::shared_ptr<const Policy> policy_ ABSL_GUARDED_BY(mutex_);
   bool known_ ABSL_GUARDED_BY(mutex_);
   // The copy has every change that was committed before this time.
   MonoTime confirmed_ ABSL_GUARDED_BY(mutex_) = MonoTime::min();

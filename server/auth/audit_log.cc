@@ -27,6 +27,7 @@ void RemoveSecrets(AuditJson& root) {
   root.erase("password");
   root.erase("current_password");
   root.erase("hashedPassword");
+  root.erase("user_records");
   const auto location = root.find("location");
   if (location == root.end()) return;
   // A user may have put credentials into the query or before the host.

@@ -1,7 +1,9 @@
 // Passwords: checks and hashes passwords on a thread of its own, and throttles guessing.
 //
 // Failures are counted by client host, and by host and user name together. A stranger can thus slow
-// down logins only from its own host. Any thread; callbacks run on any thread.
+// down logins only from its own host. A wrong password that is repeated is no new guess, so a
+// client with an outdated one delays only itself. Under etcd's rules, only the time of a hash
+// bounds guessing. Any thread; callbacks run on any thread.
 #pragma once
 
 #include <atomic>
@@ -46,7 +48,11 @@ class Passwords {
  private:
   // Holds a place in the queue, or returns LIMIT_EXCEEDED.
   StatusOr<Slot> Enqueue(const std::string& address);
-  Status CheckThrottle(const Attempt& attempt);
+  // Names the attempt's host, user and password, and the password that the user has.
+  std::string GuessOf(const Attempt& attempt, const Policy& policy) const;
+  Status CheckThrottle(const Attempt& attempt, const std::string& guess);
+  bool IsKnownToBeWrong(const std::string& guess);
+  void CountFailure(const Attempt& attempt, const std::string& guess);
   bool Matches(const internal::StoredUser& user, const std::string& password);
   StatusOr<std::string> Verify(const Attempt& attempt);
   void Finish(const Attempt& attempt, StatusOr<std::string> token, LoggedIn done);
@@ -54,14 +60,17 @@ class Passwords {
   AccessControl* const control_;
   const Duration token_lifetime_;
   std::atomic<bool> stopping_{false};
+  const std::string digest_key_;
   // Keyed digests of the passwords that were right, so that many clients of one user need only one
   // slow hash. Only the strand uses them, behind the throttle.
-  const std::string digest_key_;
   std::set<std::string> verified_;
 
   Mutex mutex_;
   KeyedBuckets host_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 2, .burst = 50}};
   KeyedBuckets user_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 0.2, .burst = 5}};
+  // The guesses that were wrong, and the failures of each.
+  std::set<std::string> wrong_guesses_ ABSL_GUARDED_BY(mutex_);
+  KeyedBuckets guess_failures_ ABSL_GUARDED_BY(mutex_){{.per_second = 0.2, .burst = 5}};
   // By host. `queued_` is their sum.
   std::map<std::string, int> waiting_ ABSL_GUARDED_BY(mutex_);
   int queued_ ABSL_GUARDED_BY(mutex_) = 0;

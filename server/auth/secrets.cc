@@ -1,5 +1,6 @@
 #include "server/auth/secrets.h"
 
+#include <crypt.h>
 #include <fmt/format.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -8,6 +9,7 @@
 
 #include <charconv>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -25,6 +27,10 @@ constexpr std::uint64_t kScryptBlockSize = 8;
 // A hash from a backup could ask for any cost.
 constexpr std::uint32_t kScryptLog2CostMax = 18;
 constexpr std::uint64_t kScryptMemoryMax = 512 << 20;
+constexpr std::size_t kBcryptPasswordBytesMax = 72;
+// "$2b$10$", 22 characters of salt and 31 of hash.
+constexpr std::size_t kBcryptTextBytes = 60;
+constexpr char kBcryptPrefix[] = "$2b$";
 
 unsigned char* OctetsOf(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
 
@@ -42,6 +48,26 @@ std::optional<std::string> Scrypt(std::string_view password, std::string salt,
     return std::nullopt;
   }
   return hash;
+}
+
+// `setting` is a hash or its start. Go marks its hashes as `2a`, and computes them as `2b` does.
+std::optional<std::string> Bcrypt(std::string_view password, const std::string& setting) {
+  constexpr std::size_t kPrefixBytes = sizeof kBcryptPrefix - 1;
+  const std::string phrase(password.substr(0, kBcryptPasswordBytesMax));
+  if (phrase.find('\0') != std::string::npos) return std::nullopt;
+  const auto state = std::make_unique<crypt_data>();
+  const char* const text =
+      crypt_rn(phrase.c_str(), (kBcryptPrefix + setting.substr(kPrefixBytes)).c_str(), state.get(),
+               sizeof(crypt_data));
+  if (text == nullptr) return std::nullopt;
+  return setting.substr(0, kPrefixBytes) + (text + kPrefixBytes);
+}
+
+bool IsUsableBcryptHash(std::string_view text) {
+  if (text.size() != kBcryptTextBytes || !text.starts_with("$2") || text[3] != '$') return false;
+  unsigned cost = 0;
+  std::from_chars(&text[4], &text[6], cost);
+  return cost >= kBcryptCostMin && cost <= kBcryptCostMax;
 }
 
 }  // namespace
@@ -70,9 +96,40 @@ StatusOr<internal::PasswordHash> HashPassword(std::string_view password) {
   return stored;
 }
 
+StatusOr<internal::PasswordHash> HashPasswordForEtcd(std::string_view password, unsigned cost) {
+  if (password.size() > kBcryptPasswordBytesMax) return HashPassword(password);
+  const std::string random = NewSecret();
+  std::string setting(CRYPT_GENSALT_OUTPUT_SIZE, 0);
+  const bool has_salt =
+      crypt_gensalt_rn(kBcryptPrefix, cost, random.data(), static_cast<int>(random.size()),
+                       setting.data(), static_cast<int>(setting.size())) != nullptr;
+  const std::optional<std::string> text = has_salt ? Bcrypt(password, setting) : std::nullopt;
+  return text ? AdoptBcryptHash(*text) : HashPassword(password);
+}
+
+StatusOr<internal::PasswordHash> AdoptBcryptHash(const std::string& text) {
+  if (!IsUsableBcryptHash(text)) {
+    return Error(
+        Reason::kBadRequest,
+        fmt::format("its password is no bcrypt hash with a cost of at most {}", kBcryptCostMax));
+  }
+  internal::PasswordHash stored;
+  // Tokens are bound to it.
+  stored.set_salt(NewSecret());
+  stored.set_hash(text);
+  return stored;
+}
+
+std::optional<std::string> BcryptHashOf(const internal::PasswordHash& stored) {
+  if (stored.log2_cost() != 0 || !IsUsableBcryptHash(stored.hash())) return std::nullopt;
+  return stored.hash();
+}
+
 bool PasswordMatches(const internal::PasswordHash& stored, std::string_view password) {
-  const std::optional<std::string> hash =
-      Scrypt(password, stored.salt(), stored.hash().empty() ? kScryptLog2Cost : stored.log2_cost());
+  const std::uint32_t log2_cost = stored.hash().empty() ? kScryptLog2Cost : stored.log2_cost();
+  const std::optional<std::string> hash = BcryptHashOf(stored)
+                                              ? Bcrypt(password, stored.hash())
+                                              : Scrypt(password, stored.salt(), log2_cost);
   return hash && SecretsEqual(*hash, stored.hash());
 }
 

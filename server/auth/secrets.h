@@ -1,7 +1,8 @@
-// Password hashes and tokens, made by OpenSSL. Any thread.
+// Password hashes and tokens, made by OpenSSL and libxcrypt. Any thread.
 #pragma once
 
 #include <chrono>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -19,6 +20,17 @@ Status CheckNewPassword(std::string_view password);
 StatusOr<internal::PasswordHash> HashPassword(std::string_view password);
 // It takes as long if `stored` is empty, so that the time does not tell which users exist.
 bool PasswordMatches(const internal::PasswordHash& stored, std::string_view password);
+
+// The highest cost takes about two seconds.
+inline constexpr unsigned kBcryptCostMin = 4;
+inline constexpr unsigned kBcryptCostMax = 15;
+// Like HashPassword(), but with bcrypt, so that etcd can take the hash over. A password that bcrypt
+// would cut off gets scrypt.
+StatusOr<internal::PasswordHash> HashPasswordForEtcd(std::string_view password, unsigned cost);
+// BAD_REQUEST unless `text` is a bcrypt hash with a cost within those bounds.
+StatusOr<internal::PasswordHash> AdoptBcryptHash(const std::string& text);
+// Nothing unless the hash is bcrypt's.
+std::optional<std::string> BcryptHashOf(const internal::PasswordHash& stored);
 
 // HMAC-SHA-256.
 std::string Sign(std::string_view key, std::string message);

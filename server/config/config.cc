@@ -18,6 +18,7 @@
 #include "base/arguments.h"
 #include "base/text_input.h"
 #include "base/units.h"
+#include "server/auth/secrets.h"
 #include "server/config/config_help.h"
 #include "server/config/config_options.h"
 #include "server/config/node_certificates.h"
@@ -285,6 +286,13 @@ class Loader {
         {"auth-staleness"}, "must be 0 or at least 500ms");
     Require(access.audit_log.empty() || access.audit_log != config.log.file, {"audit-log"},
             "must differ from --log-file");
+    Require(
+        access.bcrypt_cost >= auth::kBcryptCostMin && access.bcrypt_cost <= auth::kBcryptCostMax,
+        {"bcrypt-cost"},
+        fmt::format("must be between {} and {}", auth::kBcryptCostMin, auth::kBcryptCostMax));
+    Require(!access.on_by_default || (config.tls.required() && config.tls.certificates_name_users),
+            {"auth-default"},
+            "on would admit nobody: it needs required TLS, and certificates that name users");
   }
 
   void CheckEtcd(const Config& config) {

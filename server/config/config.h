@@ -110,6 +110,8 @@ struct AccessConfig {
   bool admit_unannounced = true;
   // --auth-rules etcd.
   bool etcd_rules = false;
+  bool on_by_default = false;
+  std::uint32_t bcrypt_cost = 0;
 };
 
 struct DiagnosticsConfig {

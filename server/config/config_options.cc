@@ -183,6 +183,17 @@ std::vector<ConfigOption> AccessTopic() {
        "are open to users with rights on all their keys. Set it alike on all nodes.",
        Choice<bool>({{"strict", false}, {"etcd", true}}, "a set of rules: use strict or etcd",
                     &Config::access, &AccessConfig::etcd_rules)},
+      {"bcrypt-cost", "N", "10",
+       "The cost of new password hashes with --auth-rules etcd, from 4 to 15. Each step doubles "
+       "the "
+       "time.",
+       Number(&Config::access, &AccessConfig::bcrypt_cost)},
+      {"auth-default", "STATE", "off",
+       "on closes a new cluster from its first start: only the certificate of root is admitted "
+       "until there are other users. It has no effect once users, roles or `kvctl auth` have been "
+       "used. Set it alike on all nodes.",
+       Choice<bool>({{"off", false}, {"on", true}}, "a state: use on or off", &Config::access,
+                    &AccessConfig::on_by_default)},
       {"auth-staleness", "DURATION", "1s",
        "With authentication on, refuse reads and writes if the users and roles on this node may be "
        "older than this. At least 500ms, or 0 for no bound.",

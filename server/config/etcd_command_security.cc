@@ -18,9 +18,6 @@
 namespace flotilla {
 namespace {
 
-// Flotilla's password hash has a fixed cost, which does not match a higher one of bcrypt.
-constexpr std::uint64_t kEtcdBcryptCostMax = 12;
-
 using EtcdFlagNames = std::initializer_list<const char*>;
 
 // For a kind of listener that has no https URL. etcd starts with these flags and admits everyone.
@@ -183,14 +180,7 @@ void TranslateEtcdAuthentication(EtcdTranslation& translation) {
                     "only simple is supported. Flotilla signs its tokens with the cluster's own "
                     "key, and every member accepts them: remove this setting");
   }
-  if (const std::optional<std::string> cost = settings.Take("bcrypt-cost");
-      cost && ParseUnsigned(*cost).value_or(UINT64_MAX) > kEtcdBcryptCostMax) {
-    settings.Refuse("bcrypt-cost", fmt::format("the cost of Flotilla's password hash is fixed: "
-                                               "remove this setting, or use at most {}",
-                                               kEtcdBcryptCostMax));
-  } else if (cost) {
-    settings.Warn("bcrypt-cost", "Flotilla uses its own password hash, whose cost is fixed");
-  }
+  translation.Copy("bcrypt-cost", "bcrypt-cost");
 }
 
 }  // namespace

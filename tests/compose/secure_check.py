@@ -46,6 +46,10 @@ class SecuredCluster(unittest.TestCase):
 
     def test_one_command_starts_it(self):
         self.addCleanup(compose, "down", "-v")
+        self.output(compose("up", "-d", "--no-build", *NODES))
+        wait_for("the cluster", lambda: as_root("status").returncode == 0)
+        early = compose("exec", "-T", "n1", "kvctl", "--tls-dir", "/certs", "put", "key", "early")
+        self.assertEqual(early.returncode, NOT_ALLOWED, "it is closed before `init` has run")
         self.output(compose("up", "-d", "--no-build"))
         wait_for("authentication", lambda: "authentication\ton" in as_root("auth", "status").stdout)
         for node in NODES:

@@ -15,6 +15,18 @@
 
 namespace flotilla::kvctl {
 
+// Returns their ids.
+inline JsonArray WarnOfUnconfirmed(
+    Session& session, const google::protobuf::RepeatedPtrField<v1::UnsettledNode>& nodes) {
+  JsonArray unconfirmed;
+  for (const v1::UnsettledNode& node : nodes) {
+    session.Warn(fmt::format("node {} has not confirmed the change: {}", node.node_id(),
+                             Escape(node.reason())));
+    unconfirmed.Add(JsonString(std::to_string(node.node_id())));
+  }
+  return unconfirmed;
+}
+
 // `done` is the sentence to print.
 template <class Request>
 Status ChangeAccess(Session& session,
@@ -23,12 +35,7 @@ Status ChangeAccess(Session& session,
                     const std::type_identity_t<Request>& request, const std::string& done) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::AuthChange change, admin->Auth(method, request));
-  JsonArray unconfirmed;
-  for (const v1::UnsettledNode& node : change.unsettled()) {
-    session.Warn(fmt::format("node {} has not confirmed the change: {}", node.node_id(),
-                             Escape(node.reason())));
-    unconfirmed.Add(JsonString(std::to_string(node.node_id())));
-  }
+  const JsonArray unconfirmed = WarnOfUnconfirmed(session, change.unsettled());
   Report(session, JsonObject().Raw("unconfirmed_nodes", unconfirmed.str()), done);
   return absl::OkStatus();
 }

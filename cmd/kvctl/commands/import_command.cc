@@ -269,6 +269,11 @@ void AddEtcdImportOptions(CLI::App& command, EtcdImportFlags& flags) {
       ->excludes(command.get_option("--dry-run"));
   command.add_flag("--replace", flags.replace,
                    "Accept a keyspace that has keys, and delete those that etcd does not have.");
+  command
+      .add_flag("--users", flags.users,
+                "Copy the snapshot's users and roles that the cluster lacks, and no keys.")
+      ->needs(snapshot)
+      ->excludes(command.get_option("--replace"));
   const auto add = [&](const char* usage, std::string& value, const char* description) {
     // An unset shell variable must not silently turn TLS off.
     return AddOption(command, usage, value, description)

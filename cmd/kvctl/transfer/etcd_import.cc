@@ -12,6 +12,7 @@
 #include "cmd/kvctl/transfer/etcd_keyspace.h"
 #include "cmd/kvctl/transfer/etcd_migration.h"
 #include "cmd/kvctl/transfer/etcd_snapshot_file.h"
+#include "cmd/kvctl/transfer/etcd_users.h"
 #include "cmd/kvctl/transfer/transfer_support.h"
 #include "shard/api/leases.h"
 
@@ -54,6 +55,7 @@ class EtcdImport {
     if (status.ok()) return;
     std::string hint =
         writing_ ? "the import is incomplete: run it again with --replace" : "nothing was written";
+    if (flags_.users) hint = "users and roles are copied all at once or not at all";
     if (const std::string more = EtcdImportHint(status); !more.empty()) hint += "; " + more;
     session_.Fail(status, hint);
   }
@@ -63,7 +65,11 @@ class EtcdImport {
 
   Status Import() {
     RETURN_IF_ERROR(CheckFlags());
-    RETURN_IF_ERROR(flags_.snapshot ? OpenSnapshot(*flags_.snapshot) : OpenEtcd());
+    if (flags_.users) {
+      ASSIGN_OR_RETURN(const auto file, OpenFile());
+      return ImportEtcdUsers(session_, file->content(), keyspace_, dry_run_);
+    }
+    RETURN_IF_ERROR(flags_.snapshot ? OpenSnapshot() : OpenEtcd());
     ASSIGN_OR_RETURN(result_.source_revision, source_->Revision());
     ASSIGN_OR_RETURN(admin_, session_.Admin());
     ASSIGN_OR_RETURN(options_, session_.ClientOptions());
@@ -97,20 +103,24 @@ class EtcdImport {
                  "pass the password in --etcd-password-file or KVCTL_ETCD_PASSWORD");
   }
 
-  Status OpenSnapshot(const std::string& path) {
+  StatusOr<std::unique_ptr<EtcdSnapshotFile>> OpenFile() const {
+    const std::string path = flags_.snapshot.value_or("");
     if (path.empty()) {
       return Error(Reason::kBadRequest,
                    "--from-etcd-snapshot is empty; is a shell variable not set?");
     }
     const auto check =
         flags_.skip_hash_check ? archive::HashCheck::kSkip : archive::HashCheck::kRequire;
-    ASSIGN_OR_RETURN(auto file, EtcdSnapshotFile::Open(path, check));
+    return EtcdSnapshotFile::Open(path, check);
+  }
+
+  Status OpenSnapshot() {
+    ASSIGN_OR_RETURN(auto file, OpenFile());
     const archive::EtcdSnapshot& content = file->content();
-    if (content.users + content.roles > 0) {
+    if (!content.users.empty() || !content.roles.empty()) {
       session_.Warn(fmt::format(
-          "the snapshot's users ({}) and roles ({}) are not copied: create them again, and enable "
-          "authentication",
-          content.users, content.roles));
+          "the snapshot's users ({}) and roles ({}) are not copied: run this again with --users",
+          content.users.size(), content.roles.size()));
     }
     if (content.orphaned_keys > 0) {
       session_.Warn(fmt::format(

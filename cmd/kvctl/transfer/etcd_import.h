@@ -20,6 +20,8 @@ struct EtcdImportFlags {
   std::string password_file;
   bool follow = false;
   bool replace = false;
+  // Copies the snapshot's users and roles instead of its keys.
+  bool users = false;
 };
 
 // Prints the result or the error, and sets the session's exit code.

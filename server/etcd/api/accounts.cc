@@ -15,7 +15,6 @@ using internal::StoredRangeGrant;
 using internal::StoredRole;
 using internal::StoredUser;
 
-constexpr std::string_view kRootRole = "root";
 constexpr char kStoredRolePrefix[] = "etcd:";
 constexpr char kShownRolePrefix[] = "flotilla:";
 

@@ -17,6 +17,8 @@ namespace flotilla::etcd::accounts {
 
 using auth::Policy;
 
+inline constexpr std::string_view kRootRole = "root";
+
 // Null if etcd's clients do not see it.
 const internal::StoredUser* FindUser(const Policy& policy, std::string_view name);
 // The lists are sorted.

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "server/auth/node_names.h"
-#include "server/auth/secrets.h"
 #include "server/etcd/api/accounts.h"
 #include "server/etcd/api/admission.h"
 #include "server/etcd/api/methods.h"
@@ -43,11 +42,11 @@ Status CheckMayManage(const Context& context, const auth::Permit& permit) {
 Task<Status> ChangePolicy(Context* context, const Message* request, pb::ResponseHeader* header,
                           auth::PolicyChange change) {
   CO_RETURN_IF_ERROR(CheckMayManage(*context, context->permit));
-  const auto edit =
-      [&, key = auth::NewSecret()](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+  const auto edit = [&, seed = context->shared->access->NewSeed()](
+                        const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
     // The edit may have waited for the directory, and its caller lost the right meanwhile.
     RETURN_IF_ERROR(CheckMayManage(*context, context->caller->permit()));
-    return auth::EditPolicy(image, change, key);
+    return auth::EditPolicy(image, change, seed);
   };
   Backend& backend = context->backend();
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await backend.Present());

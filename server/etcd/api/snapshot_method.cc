@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "archive/etcd/snapshot_writer.h"
+#include "server/etcd/api/account_transfer.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/snapshot.h"
 
@@ -80,6 +81,9 @@ class SnapshotSaver {
         .directory = context_->shared->settings.scratch_directory,
         .revision = revisions.Of(at_),
         .revision_origin = revisions.TimestampOf(kFirstRevision)};
+    if (auth::AccessControl* const access = context_->shared->access) {
+      options.accounts = accounts::Export(*access->policy(), context_->backend().keyspace_name());
+    }
     return RunStep([options = std::move(options)](File& file) -> Status {
       ASSIGN_OR_RETURN(file.writer, archive::EtcdSnapshotWriter::Open(options));
       return absl::OkStatus();

@@ -4,8 +4,6 @@
 #include <chrono>
 #include <string>
 
-#include "server/auth/secrets.h"
-
 namespace flotilla {
 namespace {
 
@@ -82,7 +80,6 @@ StatusOr<RestoreRequest> Decode(const v1::RestoreBackup& message) {
                         .lost = message.lost(),
                         .users = message.users(),
                         .replace = message.replace(),
-                        .new_token_key = message.users() ? auth::NewSecret() : "",
                         .resume_job = JobId(message.resume_job_id())};
 }
 

@@ -94,6 +94,7 @@ constexpr AccessRule kAccessRules[] = {
     {"Auth.CreateRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
     {"Auth.AlterRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
     {"Auth.DeleteRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
+    {"Auth.ImportEtcdUsers", Need::kEtcdSecurityAdmin, AccessRule::Kind::kChange},
 };
 
 }  // namespace
@@ -133,6 +134,7 @@ bool Satisfies(const auth::Rights& rights, Need need) {
       return rights.backup();
     case Need::kAdmin:
     case Need::kSecurityAdmin:
+    case Need::kEtcdSecurityAdmin:
       break;
   }
   return rights.admin();
@@ -153,6 +155,7 @@ std::string_view Describe(Need need) {
       return "the role backup";
     case Need::kAdmin:
     case Need::kSecurityAdmin:
+    case Need::kEtcdSecurityAdmin:
       break;
   }
   return "the role admin";

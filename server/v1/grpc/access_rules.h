@@ -28,6 +28,8 @@ enum class Need : std::uint8_t {
   kAdmin,
   // The role `admin`, even while authentication is off.
   kSecurityAdmin,
+  // The same, except that under etcd's rules it is like kAdmin.
+  kEtcdSecurityAdmin,
 };
 
 struct AccessRule {

@@ -1,11 +1,13 @@
 #include "server/v1/grpc/auth_service.h"
 
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "node/auth/policy_edits.h"
 #include "server/auth/node_names.h"
 #include "server/auth/secrets.h"
+#include "server/etcd/api/account_transfer.h"
 #include "server/v1/codec/auth_codec.h"
 #include "server/v1/codec/directory_codec.h"
 #include "server/v1/codec/replication_codec.h"
@@ -114,6 +116,24 @@ class AuthService final : public v1::Auth::CallbackService {
                       v1::AuthChange* response) override {
     return ApplyRequest(context, request, response);
   }
+  Reactor* ImportEtcdUsers(Context* context, const v1::ImportEtcdUsersRequest* request,
+                           v1::ImportEtcdUsersResponse* response) override {
+    GuardedCall* const call = gate_.Begin(context, request);
+    if (call->refused()) return call;
+    // An attempt after one with an unknown outcome may find nothing missing.
+    const auto added = std::make_shared<std::set<std::string>>();
+    const auto import = [=, this](auth::Policy& policy) -> Status {
+      ASSIGN_OR_RETURN(auto imported,
+                       etcd::accounts::Import(*request, options_.node_names, policy));
+      added->merge(imported.added);
+      std::erase_if(imported.kept, [&](const std::string& one) { return added->contains(one); });
+      *response->mutable_added() = {added->begin(), added->end()};
+      *response->mutable_kept() = {imported.kept.begin(), imported.kept.end()};
+      return absl::OkStatus();
+    };
+    Change(call, Deadline(*context), response, import, request->dry_run());
+    return call;
+  }
   Reactor* ListUsers(Context* context, const v1::ListUsersRequest* request,
                      v1::ListUsersResponse* response) override {
     return ListFromPolicy(context, request, response);
@@ -134,17 +154,20 @@ class AuthService final : public v1::Auth::CallbackService {
     return DeadlineOf(context, control_->clock(), options_.default_timeout);
   }
 
-  void Change(GuardedCall* call, MonoTime deadline, v1::AuthChange* response,
-              auth::PolicyChange change) {
-    auto edit = [call, change = std::move(change),
-                 key = auth::NewSecret()](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+  template <class Response>
+  void Change(GuardedCall* call, MonoTime deadline, Response* response, auth::PolicyChange change,
+              bool dry_run = false) {
+    auto edit = [call, change = std::move(change), dry_run, seed = control_->NewSeed()](
+                    const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
       // The edit may have waited for the directory, and its caller been removed meanwhile.
       const auth::Standing now = call->admission().caller->permit().standing();
-      if (!now.account) return now.refusal;
-      if (call->permit().rights().admin() && !now.account->rights.admin()) {
-        return call->permit().Deny("change users and roles any more");
+      if (now.enforced || call->permit().enforced()) {
+        if (!now.account) return now.refusal;
+        if (call->permit().rights().admin() && !now.account->rights.admin())
+          return call->permit().Deny("change users and roles any more");
       }
-      return auth::EditPolicy(image, change, key);
+      StatusOr<DirectoryEdit> made = auth::EditPolicy(image, change, seed);
+      return dry_run && made.ok() ? DirectoryEdit() : made;
     };
     node_->ChangeDirectory(ChangeAccessCall{std::move(edit)}, deadline,
                            [call, response](const DirectoryAnswer& answer) {

@@ -81,10 +81,17 @@ class BackupStream final : public RequestStream<v1::BackupNodeMessage>,
     }
     admission_.EndOnLoss([this](const Status& refusal) { Revoke(refusal); },
                          restores ? Need::kAdmin : Need::kBackup);
-    Status begun = restores ? Start(Decode(incoming_.restore()), &Backups::Restore)
+    Status begun = restores ? Start(DecodeRestore(), &Backups::Restore)
                             : Start(Decode(incoming_.create()), &Backups::Create);
     admission_.Audit(incoming_, begun);
     return begun;
+  }
+
+  StatusOr<RestoreRequest> DecodeRestore() const {
+    ASSIGN_OR_RETURN(RestoreRequest request, Decode(incoming_.restore()));
+    if (request.users && admission_.caller != nullptr)
+      request.policy_seed = admission_.caller->control().NewSeed();
+    return request;
   }
 
   void Revoke(const Status& refusal) {

@@ -89,7 +89,8 @@ CallAdmission CallGate::Admit(const grpc::CallbackServerContext& context, const 
   CallAdmission admission{.rule = rule, .tls = credentials.tls};
   admission.caller = control_->Identify(std::move(credentials), rule->method);
   admission.permit = admission.caller->permit();
-  if (rule->need == Need::kAccount || rule->need == Need::kSecurityAdmin) {
+  if (rule->need == Need::kAccount || rule->need == Need::kSecurityAdmin ||
+      (rule->need == Need::kEtcdSecurityAdmin && !control_->options().etcd_rules)) {
     admission.permit = admission.permit.Enforced();
   }
   const auth::Permit& permit = admission.permit;

@@ -88,7 +88,7 @@ TEST(EtcdSnapshotTest, ReducesHistoryToItsLastRevision) {
   EXPECT_EQ(read.pairs[1].value, "orphan");
   EXPECT_EQ(read.pairs[1].lease, 0);
   EXPECT_EQ(read.orphaned_keys, 1u);
-  EXPECT_EQ(read.users, 1u);
+  EXPECT_EQ(read.users.size(), 1u);
 }
 
 TEST(EtcdSnapshotTest, RefusesInvalidRecords) {

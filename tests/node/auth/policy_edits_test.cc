@@ -167,7 +167,7 @@ class PolicyRow : public ::testing::Test {
   PolicyRow() { PutRow(image_, ActiveVersion{kAccessVersion}); }
 
   Status Edit(const PolicyChange& change, const std::string& key = "key") {
-    ASSIGN_OR_RETURN(const DirectoryEdit edit, EditPolicy(image_, change, key));
+    ASSIGN_OR_RETURN(const DirectoryEdit edit, EditPolicy(image_, change, {key}));
     for (const DirectoryRow& row : edit.put) PutRow(image_, row);
     return absl::OkStatus();
   }
@@ -179,8 +179,24 @@ class PolicyRow : public ::testing::Test {
 };
 
 TEST_F(PolicyRow, NeedsItsClusterVersion) {
-  EXPECT_EQ(ReasonOf(EditPolicy(DirectoryImage(), Create("a"), "key").status()),
+  EXPECT_EQ(ReasonOf(EditPolicy(DirectoryImage(), Create("a"), {"key"}).status()),
             Reason::kVersionMismatch);
+}
+
+TEST_F(PolicyRow, OnlyTheFirstPolicyStartsEnabled) {
+  const auto edit = [this](const PolicyChange& change) {
+    const DirectoryEdit made = EditPolicy(image_, change, {"key", /*enabled=*/true}).value();
+    for (const DirectoryRow& row : made.put) PutRow(image_, row);
+    return image_.access() == nullptr || image_.access()->enabled();
+  };
+  const DirectoryImage empty = image_;
+  EXPECT_TRUE(edit(Create("a")));
+  image_ = empty;
+  EXPECT_FALSE(edit([](Policy& policy) {
+    policy.set_enabled(false);
+    return absl::OkStatus();
+  }));
+  EXPECT_FALSE(edit(Create("a")));
 }
 
 TEST_F(PolicyRow, RangesAndNewNamesNeedALaterClusterVersion) {

@@ -63,7 +63,7 @@ ChangeAccessCall MoveToGrant(std::size_t number) {
     PutRole(policy, key, {GrantOf(kReadGrant, "default", key)});
     return AddUserRole(policy, **EditUser(policy, "alice"), key);
   };
-  return {[change](const DirectoryImage& image) { return EditPolicy(image, change, "key"); }};
+  return {[change](const DirectoryImage& image) { return EditPolicy(image, change, {"key"}); }};
 }
 
 class Revocation : public ::testing::Test {

@@ -193,12 +193,24 @@ TEST_F(Access, AStreamOutlastsItsTokenButNotItsPassword) {
 TEST_F(Access, ThrottlesFailedLoginsOnlyForTheirHost) {
   SetPassword("alice");
   for (int i = 0; i < 5; ++i) {
-    ASSERT_EQ(ReasonOf(Login("alice", "wrong").status()), Reason::kUnauthenticated);
+    ASSERT_EQ(ReasonOf(Login("alice", std::to_string(i)).status()), Reason::kUnauthenticated);
   }
   EXPECT_EQ(ReasonOf(Login("alice", "password").status()), Reason::kLimitExceeded);
   EXPECT_TRUE(Login("alice", "password", "other").ok());
   loop_.RunFor(seconds(5));
   EXPECT_TRUE(Login("alice", "password").ok());
+}
+
+TEST_F(Access, AnOutdatedPasswordThrottlesOnlyItself) {
+  SetPassword("alice");
+  for (int i = 0; i < 100; ++i) {
+    ASSERT_EQ(ReasonOf(Login("alice", "outdated").status()),
+              i < 5 ? Reason::kUnauthenticated : Reason::kLimitExceeded);
+  }
+  EXPECT_TRUE(Login("alice", "password").ok());
+  *Stored("alice").mutable_password() = HashPassword("outdated").value();
+  Publish();
+  EXPECT_TRUE(Login("alice", "outdated").ok());
 }
 
 TEST_F(Access, LoginsRevealNoUsersAndLogNoSecrets) {

@@ -30,6 +30,31 @@ TEST(PasswordHashes, AreScrypt) {
   }
 }
 
+// The first is a test vector of Openwall's crypt_blowfish.
+TEST(PasswordHashes, OfEtcdAreBcrypt) {
+  const std::string text = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyoeW";
+  const internal::PasswordHash stored = AdoptBcryptHash(text).value();
+  EXPECT_EQ(BcryptHashOf(stored), text);
+  EXPECT_TRUE(PasswordMatches(stored, "U*U"));
+  EXPECT_FALSE(PasswordMatches(stored, "U*U*"));
+  EXPECT_FALSE(PasswordMatches(stored, std::string("U*U\0more", 8)));
+  for (const std::string& bad : {std::string(), text + "x", "$2a$31" + text.substr(6),
+                                 "$2a$xx" + text.substr(6), "$6a" + text.substr(3)}) {
+    EXPECT_FALSE(AdoptBcryptHash(bad).ok()) << bad;
+  }
+}
+
+TEST(PasswordHashes, ForEtcdAreBcryptUnlessThatWouldCutThePasswordOff) {
+  for (const std::string& password :
+       {std::string(), std::string(72, 'p'), std::string(73, 'p'), std::string("a\0b", 3)}) {
+    const internal::PasswordHash stored = HashPasswordForEtcd(password, 5).value();
+    EXPECT_TRUE(BcryptHashOf(stored).value_or("$2b$05$").starts_with("$2b$05$"));
+    EXPECT_EQ(BcryptHashOf(stored).has_value(), password.empty() || password.size() == 72);
+    EXPECT_TRUE(PasswordMatches(stored, password));
+    EXPECT_FALSE(PasswordMatches(stored, password.empty() ? "p" : password.substr(1)));
+  }
+}
+
 TEST(PasswordHashes, AnAbsentOneMatchesNothing) { EXPECT_FALSE(PasswordMatches({}, "")); }
 
 TEST(NewPasswords, HaveBoundedLength) {

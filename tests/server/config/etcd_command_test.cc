@@ -117,7 +117,7 @@ TEST_F(EtcdCommandTest, MistakesNameTheirFlag) {
       {"--auto-tls", "--auto-tls: "},
       {"--auth-token=jwt,pub-key=a", "--auth-token: "},
       {"--auth-token=", "--auth-token: "},
-      {"--bcrypt-cost=13", "--bcrypt-cost: "},
+      {"--bcrypt-cost=16", "--bcrypt-cost: "},
       {"--client-cert-auth", "cannot be enforced"},
       {"--peer-cert-allowed-cn=a", "cannot be enforced"},
       {"--listen-client-urls=https://a:1 --cert-file=c", "--key-file: is missing"},

@@ -1,0 +1,119 @@
+#include "server/etcd/api/account_transfer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/escaping.h"
+#include "server/auth/node_names.h"
+#include "server/auth/secrets.h"
+#include "server/etcd/api/requests.h"
+
+namespace flotilla::etcd::accounts {
+namespace {
+
+// It may name a user's role without having been added.
+bool IsKnownRole(const std::vector<std::string>& roles, const std::string& name) {
+  return name == kRootRole || std::ranges::binary_search(roles, name);
+}
+
+// These two return whether they have changed the policy.
+StatusOr<bool> ImportRole(const authpb::Role& role, const std::string& keyspace, Policy& policy) {
+  if (PermissionsOf(policy, role.name(), keyspace).ok()) return false;
+  RETURN_IF_ERROR(AddRole(policy, role.name()));
+  if (role.name() == kRootRole) return true;
+  for (authpb::Permission permission : role.keypermission()) {
+    // Older versions of etcd store these two, which mean all keys up to the end, and no key.
+    if (permission.key().empty() && !permission.range_end().empty())
+      permission.set_key(std::string(1, '\0'));
+    if (permission.key().empty() || Span::Of(permission).empty()) continue;
+    RETURN_IF_ERROR(GrantPermission(policy, role.name(), permission, keyspace));
+  }
+  return true;
+}
+
+// `roles` are those of the snapshot. etcd ignores a user's other roles.
+StatusOr<bool> ImportUser(const authpb::User& user, const std::vector<std::string>& roles,
+                          Policy& policy) {
+  const bool is_root = user.name() == auth::kRootUser;
+  const bool has_password = !user.options().no_password() && !user.password().empty();
+  const internal::StoredUser* const existing = auth::FindUser(policy, user.name());
+  const bool is_new = FindUser(policy, user.name()) == nullptr;
+  if (!is_new && !(is_root && has_password && !existing->has_password())) return false;
+  ASSIGN_OR_RETURN(internal::StoredUser* const stored,
+                   is_new ? AddUser(policy, user.name()) : EditUser(policy, user.name()));
+  if (has_password) {
+    ASSIGN_OR_RETURN(*stored->mutable_password(), auth::AdoptBcryptHash(user.password()));
+  }
+  for (const std::string& role : user.roles()) {
+    if (IsKnownRole(roles, role)) RETURN_IF_ERROR(GrantRole(policy, user.name(), role));
+  }
+  return true;
+}
+
+Status NoteImport(std::string_view kind, const std::string& name, const StatusOr<bool>& changed,
+                  Imported& imported) {
+  constexpr std::size_t kShownBytesMax = 256;
+  std::string what = fmt::format("{} {}", kind, absl::CHexEscape(name.substr(0, kShownBytesMax)));
+  if (!changed.ok()) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("cannot import {}: {}", what, MessageOf(changed.status())));
+  }
+  (*changed ? imported.added : imported.kept).insert(std::move(what));
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) {
+  archive::EtcdAccounts accounts{.enabled = policy.enabled()};
+  const std::vector<std::string> roles = RoleNames(policy);
+  for (const std::string& name : roles) {
+    authpb::Role& role = accounts.roles.emplace_back();
+    role.set_name(name);
+    const auto permissions = PermissionsOf(policy, name, keyspace);
+    if (name == kRootRole || !permissions.ok()) continue;
+    for (const authpb::Permission& one : *permissions) *role.add_keypermission() = one;
+  }
+  for (const std::string& name : UserNames(policy)) {
+    const internal::StoredUser& stored = *FindUser(policy, name);
+    authpb::User& user = accounts.users.emplace_back();
+    user.set_name(name);
+    user.set_password(auth::BcryptHashOf(stored.password()).value_or(""));
+    user.mutable_options()->set_no_password(!stored.has_password());
+    for (const std::string& role : RolesOf(stored)) {
+      if (IsKnownRole(roles, role)) user.add_roles(role);
+    }
+  }
+  return accounts;
+}
+
+StatusOr<Imported> Import(const v1::ImportEtcdUsersRequest& request, const std::string& node_names,
+                          Policy& policy) {
+  const Status corrupt = Error(Reason::kBadRequest, "the record of a user or role is corrupt");
+  if (request.keyspace().empty()) return Error(Reason::kBadRequest, "the keyspace is missing");
+  if (request.ByteSizeLong() > auth::kPolicyBytesMax)
+    return Error(Reason::kBadRequest, "users and roles may take 1 MiB in all");
+  Imported imported;
+  std::vector<std::string> roles;
+  for (const std::string& record : request.role_records()) {
+    authpb::Role role;
+    if (!role.ParseFromString(record)) return corrupt;
+    RETURN_IF_ERROR(
+        NoteImport("role", role.name(), ImportRole(role, request.keyspace(), policy), imported));
+    roles.push_back(role.name());
+  }
+  std::ranges::sort(roles);
+  for (const std::string& record : request.user_records()) {
+    authpb::User user;
+    if (!user.ParseFromString(record)) return corrupt;
+    const Status allowed = auth::CheckNotNodeName(node_names, user.name());
+    RETURN_IF_ERROR(NoteImport("user", user.name(),
+                               allowed.ok() ? ImportUser(user, roles, policy) : allowed, imported));
+  }
+  return imported;
+}
+
+}  // namespace flotilla::etcd::accounts
