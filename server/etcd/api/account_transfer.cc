@@ -92,7 +92,7 @@ archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) 
 
 StatusOr<Imported> Import(const v1::ImportEtcdUsersRequest& request, const std::string& node_names,
                           Policy& policy) {
-  const Status corrupt = Error(Reason::kBadRequest, "the record of a user or role is corrupt");
+  Status corrupt = Error(Reason::kBadRequest, "the record of a user or role is corrupt");
   if (request.keyspace().empty()) return Error(Reason::kBadRequest, "the keyspace is missing");
   if (request.ByteSizeLong() > auth::kPolicyBytesMax)
     return Error(Reason::kBadRequest, "users and roles may take 1 MiB in all");
