@@ -30,9 +30,9 @@ TEST(PasswordHashes, AreScrypt) {
   }
 }
 
-// The first is a test vector of Openwall's crypt_blowfish.
+// The hash is a test vector of Openwall's crypt_blowfish.
 TEST(PasswordHashes, OfEtcdAreBcrypt) {
-  const std::string text = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyoeW";
+  const std::string text = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
   const internal::PasswordHash stored = AdoptBcryptHash(text).value();
   EXPECT_EQ(BcryptHashOf(stored), text);
   EXPECT_TRUE(PasswordMatches(stored, "U*U"));
