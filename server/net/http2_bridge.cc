@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <nghttp2/nghttp2.h>
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <array>
@@ -33,13 +32,6 @@ std::string_view TextOfOctets(const std::uint8_t* bytes, std::size_t size) {
   return {reinterpret_cast<const char*>(bytes), size};
 }
 
-// The body of a duplex request.
-struct DuplexBody {
-  std::string unsent;
-  bool accepted = false;
-  bool ended = false;
-};
-
 struct BridgedStream {
   std::string method;
   std::string path;
@@ -48,8 +40,8 @@ struct BridgedStream {
   std::string request;
   bool has_length = false;
   bool forwarded = false;
-  // Empty again once all of it is sent.
-  std::optional<DuplexBody> duplex;
+  // It is forwarded, and more of its body may follow.
+  bool body_open = false;
   Socket server;
   std::string response;
   bool responding = false;
@@ -73,10 +65,10 @@ class Http2Bridge final : public SocketLoop::Pump {
   void OnHeader(std::int32_t id, std::string_view name, std::string_view value);
   void OnFrame(const nghttp2_frame_hd& frame);
   void OnBody(std::int32_t id, std::string_view part);
-  void Forward(std::int32_t id, bool too_large);
+  enum class Body : std::uint8_t { kComplete, kTooLarge, kOpen };
+  void Forward(std::int32_t id, Body body);
   void Reset(std::int32_t id, std::uint32_t error);
-  // These two return whether they have moved any bytes.
-  static bool SendRequest(BridgedStream& stream);
+  // Returns whether it has moved any bytes.
   bool Exchange(std::int32_t id, BridgedStream& stream);
   void BeginResponse(std::int32_t id, BridgedStream& stream);
   ssize_t TakeResponse(std::int32_t id, std::uint8_t* buffer, std::size_t room,
@@ -128,8 +120,7 @@ Http2Bridge::Http2Bridge(SocketLoop* loop, Socket client, BridgedBodies bodies,
         const std::int32_t id = frame->hd.stream_id;
         const auto found = Of(bridge).streams_.find(id);
         if (frame->hd.type == NGHTTP2_DATA && (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0 &&
-            found != Of(bridge).streams_.end() && found->second.duplex &&
-            !found->second.duplex->ended) {
+            found != Of(bridge).streams_.end() && found->second.body_open) {
           nghttp2_submit_rst_stream(session, NGHTTP2_FLAG_NONE, id, NGHTTP2_NO_ERROR);
         }
         return 0;
@@ -171,13 +162,11 @@ void Http2Bridge::OnFrame(const nghttp2_frame_hd& frame) {
     return;
   BridgedStream& stream = found->second;
   if ((frame.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
-    if (stream.duplex) stream.duplex->ended = true;
-    Forward(frame.stream_id, /*too_large=*/false);
+    if (std::exchange(stream.body_open, false)) stream.request += "0\r\n\r\n";
+    Forward(frame.stream_id, Body::kComplete);
   } else if (frame.type == NGHTTP2_HEADERS && stream.method == "POST" && !stream.has_length &&
              bodies_.is_duplex != nullptr && bodies_.is_duplex(stream.path)) {
-    stream.duplex.emplace();
-    stream.headers += fmt::format("upgrade: {}\r\n", kDuplexUpgrade);
-    Forward(frame.stream_id, /*too_large=*/false);
+    Forward(frame.stream_id, Body::kOpen);
   }
 }
 
@@ -185,17 +174,16 @@ void Http2Bridge::OnBody(std::int32_t id, std::string_view part) {
   const auto found = streams_.find(id);
   if (found == streams_.end()) return;
   BridgedStream& stream = found->second;
-  if (stream.duplex) {
-    stream.duplex->unsent += part;
+  if (stream.body_open) {
+    if (!part.empty()) stream.request += fmt::format("{:x}\r\n{}\r\n", part.size(), part);
   } else if (!stream.forwarded) {
     stream.request += part;
-    if (stream.request.size() > bodies_.bytes_max) return Forward(id, /*too_large=*/true);
+    if (stream.request.size() > bodies_.bytes_max) return Forward(id, Body::kTooLarge);
   } else {
     return;
   }
   std::size_t held = 0;
-  for (const auto& [other_id, other] : streams_)
-    held += other.request.size() + (other.duplex ? other.duplex->unsent.size() : 0);
+  for (const auto& [other_id, other] : streams_) held += other.request.size();
   // Clients retry a stream that was refused, which is safe only before the server has seen it.
   if (held > 2 * bodies_.bytes_max)
     Reset(id, stream.forwarded ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_REFUSED_STREAM);
@@ -207,36 +195,34 @@ void Http2Bridge::Reset(std::int32_t id, std::uint32_t error) {
   nghttp2_submit_rst_stream(session_, NGHTTP2_FLAG_NONE, id, error);
 }
 
-void Http2Bridge::Forward(std::int32_t id, bool too_large) {
+void Http2Bridge::Forward(std::int32_t id, Body body) {
   BridgedStream* const stream = Arriving(id);
   if (stream == nullptr) return;
   auto [own, other] = Socket::LocalPair();
   if (!own) return Reset(id, NGHTTP2_REFUSED_STREAM);
+  const bool too_large = body == Body::kTooLarge;
+  stream->body_open = body == Body::kOpen;
   // With version 1.0 the response has no chunks, and ends with its connection.
   stream->request =
-      fmt::format("{} {} HTTP/1.0\r\n{}content-length: {}\r\n\r\n{}", stream->method, stream->path,
-                  stream->headers, too_large ? kRefusedLength : stream->request.size(),
-                  too_large ? std::string_view() : stream->request);
+      stream->body_open
+          ? fmt::format(
+                "POST {} HTTP/1.1\r\n{}{}: 1\r\nconnection: close\r\ntransfer-encoding: "
+                "chunked\r\n\r\n",
+                stream->path, stream->headers, kBridgedHeader)
+          : fmt::format("{} {} HTTP/1.0\r\n{}content-length: {}\r\n\r\n{}", stream->method,
+                        stream->path, stream->headers,
+                        too_large ? kRefusedLength : stream->request.size(),
+                        too_large ? std::string_view() : stream->request);
   stream->forwarded = true;
   stream->server = std::move(own);
   loop_->Watch(stream->server);
   connect_(other.Release());
 }
 
-bool Http2Bridge::SendRequest(BridgedStream& stream) {
-  const bool sends_body = stream.duplex && stream.duplex->accepted;
-  std::string& unsent = sends_body ? stream.duplex->unsent : stream.request;
-  if (!unsent.empty()) return stream.server.Write(unsent) == Socket::Progress::kMade;
-  if (sends_body && stream.duplex->ended) {
-    shutdown(stream.server.descriptor(), SHUT_WR);
-    stream.duplex.reset();
-  }
-  return false;
-}
-
 bool Http2Bridge::Exchange(std::int32_t id, BridgedStream& stream) {
   if (!stream.server || stream.response_ended) return false;
-  const bool sent = SendRequest(stream);
+  const bool sent =
+      !stream.request.empty() && stream.server.Write(stream.request) == Socket::Progress::kMade;
   if (stream.response.size() >= SocketLoop::kBufferBytes) return sent;
   const Socket::Progress read = stream.server.Read(stream.response);
   if (read == Socket::Progress::kBlocked) return sent;
@@ -251,10 +237,6 @@ bool Http2Bridge::Exchange(std::int32_t id, BridgedStream& stream) {
 
 void Http2Bridge::BeginResponse(std::int32_t id, BridgedStream& stream) {
   constexpr std::string_view kEndOfHead = "\r\n\r\n";
-  if (stream.duplex && stream.response.starts_with(kDuplexAccepted)) {
-    stream.response.erase(0, kDuplexAccepted.size());
-    stream.duplex->accepted = true;
-  }
   const std::size_t end = stream.response.find(kEndOfHead);
   if (end == std::string::npos) {
     if (stream.response_ended) Reset(id, NGHTTP2_INTERNAL_ERROR);

@@ -18,11 +18,9 @@ struct BridgedBodies {
   bool (*is_duplex)(std::string_view target) = nullptr;
 };
 
-// A request is passed on once it is complete. A duplex one of unknown length is passed on at once,
-// with no body and with this in `Upgrade`. If the server sends kDuplexAccepted before its response,
-// the body follows, and then a shutdown of that direction.
-inline constexpr std::string_view kDuplexUpgrade = "flotilla-duplex";
-inline constexpr std::string_view kDuplexAccepted = "HTTP/1.1 100 Continue\r\n\r\n";
+// A request is passed on once it is complete. A duplex one of unknown length is passed on as it
+// arrives, in chunks and with this header. Its response must have no chunks.
+inline constexpr char kBridgedHeader[] = "flotilla-bridged";
 
 // `client` carries the frames. `connect` takes over the server's end of each new connection. `loop`
 // outlives the pump.

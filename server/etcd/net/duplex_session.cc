@@ -96,8 +96,8 @@ void DuplexSession::Finish(const Status& status) {
 }
 
 bool DuplexSession::Receive() {
-  input_ended_ = input_ended_ || socket_.Read(input_) == Socket::Progress::kEnded;
-  return !input_ended_ || options_.framing->allows_half_close();
+  input_ended_ = input_ended_ || source().Read(input_) == Socket::Progress::kEnded;
+  return !input_ended_ || options_.body;
 }
 
 bool DuplexSession::Flush() {
@@ -116,16 +116,13 @@ bool DuplexSession::Flush() {
 }
 
 bool DuplexSession::AwaitChange(bool reads) {
-  // A connection that is closed both ways needs no event.
-  const int gone = options_.framing->allows_half_close() ? 0 : POLLRDHUP;
-  pollfd polled[] = {{.fd = socket_.descriptor(),
-                      .events = static_cast<std::int16_t>(reads ? POLLIN : gone),
-                      .revents = 0},
+  pollfd polled[] = {{.fd = reads ? source().descriptor() : -1, .events = POLLIN, .revents = 0},
+                     {.fd = socket_.descriptor(), .events = POLLRDHUP, .revents = 0},
                      {.fd = changed_->descriptor(), .events = POLLIN, .revents = 0}};
-  if (!AwaitAnyOf(polled, 2, call_ == nullptr ? options_.idle_seconds * 1000 : -1)) return false;
+  if (!AwaitAnyOf(polled, 3, call_ == nullptr ? options_.idle_seconds * 1000 : -1)) return false;
   eventfd_t changes = 0;
   eventfd_read(changed_->descriptor(), &changes);
-  return polled[0].revents == 0 || (reads && Receive());
+  return polled[0].revents != 0 ? Receive() : polled[1].revents == 0;
 }
 
 // Closing a socket with unread input resets it, and the client may then lose the last responses.
@@ -134,10 +131,10 @@ void DuplexSession::AwaitClientsClose() const {
   shutdown(socket_.descriptor(), SHUT_WR);
   const RealClock clock;
   for (const MonoTime deadline = clock.Now() + kPatience; clock.Now() < deadline;) {
-    pollfd readable{.fd = socket_.descriptor(), .events = POLLIN, .revents = 0};
+    pollfd readable{.fd = source().descriptor(), .events = POLLIN, .revents = 0};
     std::string ignored;
     if (!AwaitAnyOf(&readable, 1, kPatience.count()) ||
-        socket_.Read(ignored) == Socket::Progress::kEnded)
+        source().Read(ignored) == Socket::Progress::kEnded)
       return;
   }
 }

@@ -1,5 +1,5 @@
 // DuplexSession: one call of the JSON gateway whose requests go on arriving while it responds, over
-// a WebSocket or HTTP/2. The connection closes with the call. It runs on the connection's thread.
+// a WebSocket or in a chunked body. The connection closes with the call. One thread runs it.
 #pragma once
 
 #include <functional>
@@ -19,6 +19,8 @@ class DuplexSession {
   struct Options {
     // The caller keeps it.
     int descriptor = -1;
+    // Optional: the input comes from this socket instead, and its end ends only the requests.
+    Socket body = Socket();
     const MethodInfo* method = nullptr;
     std::unique_ptr<Framing> framing;
     // How long the client may take for its first request, and to accept more of a response.
@@ -38,6 +40,7 @@ class DuplexSession {
   void Run();
 
  private:
+  const Socket& source() const { return options_.body ? options_.body : socket_; }
   Status Pass(const std::string& message);
   // Returns false if the call has no response yet.
   bool TakeResponse();
@@ -58,7 +61,7 @@ class DuplexSession {
   std::string output_;
   // Null before the first request.
   std::shared_ptr<HttpCall> call_;
-  // The client has closed its side, and the call knows of that.
+  // The body is complete, and the call knows of that.
   bool input_ended_ = false;
   bool requests_ended_ = false;
   bool finished_ = false;

@@ -1,10 +1,10 @@
 #include "server/etcd/net/framing.h"
 
 #include <fmt/format.h>
+#include <microhttpd.h>
 
 #include <utility>
 
-#include "server/net/http2_bridge.h"
 #include "server/net/web_socket.h"
 
 namespace flotilla::etcd {
@@ -19,7 +19,6 @@ class WebSocketFraming final : public Framing {
     return reader_.Next(input, output);
   }
   bool closed() const override { return reader_.closed(); }
-  bool allows_half_close() const override { return false; }
 
   std::string Begin() override { return handshake_; }
   std::string Response(std::string_view line) override {
@@ -38,8 +37,8 @@ class WebSocketFraming final : public Framing {
 
 class BodyFraming final : public Framing {
  public:
-  BodyFraming(std::string headers, std::size_t message_bytes_max)
-      : headers_(std::move(headers)), message_bytes_max_(message_bytes_max) {}
+  BodyFraming(std::string headers, bool chunked, std::size_t message_bytes_max)
+      : headers_(std::move(headers)), chunked_(chunked), message_bytes_max_(message_bytes_max) {}
 
   // It only finds the end of an object, and leaves the rest to the parser.
   std::optional<std::string> Next(std::string& input, std::string& /*output*/) override {
@@ -62,22 +61,27 @@ class BodyFraming final : public Framing {
     return std::nullopt;
   }
   bool closed() const override { return false; }
-  bool allows_half_close() const override { return true; }
 
-  std::string Begin() override { return std::string(kDuplexAccepted); }
-  std::string Response(std::string_view line) override { return Head(200).append(line); }
+  std::string Begin() override { return ""; }
+  std::string Response(std::string_view line) override { return Head(200).append(Chunk(line)); }
   std::string End(unsigned http_code, std::string_view error_line) override {
-    return Head(http_code).append(error_line);
+    return Head(http_code) + (error_line.empty() ? "" : Chunk(error_line)) + Chunk("");
   }
 
  private:
   // Empty after the first call.
   std::string Head(unsigned http_code) {
     if (std::exchange(has_head_, true)) return "";
-    return fmt::format("HTTP/1.0 {} \r\n{}\r\n", http_code, headers_);
+    return fmt::format("HTTP/1.1 {} {}\r\n{}Connection: close\r\n{}\r\n", http_code,
+                       MHD_get_reason_phrase_for(http_code), headers_,
+                       chunked_ ? "Transfer-Encoding: chunked\r\n" : "");
+  }
+  std::string Chunk(std::string_view text) const {
+    return chunked_ ? fmt::format("{:x}\r\n{}\r\n", text.size(), text) : std::string(text);
   }
 
   const std::string headers_;
+  const bool chunked_;
   const std::size_t message_bytes_max_;
   bool has_head_ = false;
   // The state after the first `scanned_` bytes of the input.
@@ -93,8 +97,9 @@ std::unique_ptr<Framing> NewWebSocketFraming(std::string handshake, std::size_t 
   return std::make_unique<WebSocketFraming>(std::move(handshake), message_bytes_max);
 }
 
-std::unique_ptr<Framing> NewBodyFraming(std::string headers, std::size_t message_bytes_max) {
-  return std::make_unique<BodyFraming>(std::move(headers), message_bytes_max);
+std::unique_ptr<Framing> NewBodyFraming(std::string headers, bool chunked_response,
+                                        std::size_t message_bytes_max) {
+  return std::make_unique<BodyFraming>(std::move(headers), chunked_response, message_bytes_max);
 }
 
 }  // namespace flotilla::etcd

@@ -17,8 +17,6 @@ class Framing {
   virtual std::optional<std::string> Next(std::string& input, std::string& output) = 0;
   // Whether Next() has ended the connection.
   virtual bool closed() const = 0;
-  // Whether the end of the input ends only the requests. Otherwise the client has gone.
-  virtual bool allows_half_close() const = 0;
 
   // The bytes to send: first, for each response, and last. `error_line` is empty after a success.
   virtual std::string Begin() = 0;
@@ -28,8 +26,9 @@ class Framing {
 
 // Each message of the client holds requests, and each line is a message.
 std::unique_ptr<Framing> NewWebSocketFraming(std::string handshake, std::size_t message_bytes_max);
-// The bodies of a request and its response, as server/net/http2_bridge.h passes them. A message is
-// one JSON object, or the first `message_bytes_max` + 1 bytes of one. `headers` are whole lines.
-std::unique_ptr<Framing> NewBodyFraming(std::string headers, std::size_t message_bytes_max);
+// The bodies of an HTTP request and its response. A message is one JSON object, or the first
+// `message_bytes_max` + 1 bytes of one. `headers` are whole lines.
+std::unique_ptr<Framing> NewBodyFraming(std::string headers, bool chunked_response,
+                                        std::size_t message_bytes_max);
 
 }  // namespace flotilla::etcd

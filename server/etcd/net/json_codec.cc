@@ -121,10 +121,12 @@ std::string ErrorToJson(const Status& error) {
 
 std::string ResultLine(const Message& message) { return "{\"result\":" + ToJson(message) + "}\n"; }
 
+// It has the fields of both older and newer versions of etcd.
 std::string ErrorLine(const Status& error) {
   const unsigned code = HttpCodeOf(error);
   return fmt::format(
-             R"({{"error":{{"grpc_code":{},"http_code":{},"message":{},"http_status":"{}"}}}})",
+             R"({{"error":{{"grpc_code":{0},"http_code":{1},"message":{2},"http_status":"{3}",)"
+             R"("code":{0}}}}})",
              error.raw_code(), code, QuotedMessage(error), MHD_get_reason_phrase_for(code)) +
          '\n';
 }

@@ -9,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "server/etcd/net/duplex_body.h"
 #include "server/etcd/net/duplex_session.h"
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
@@ -79,20 +80,43 @@ class JsonGateway::Exchange {
     if (call_ != nullptr) call_->Abort(CanceledError());
   }
 
-  MHD_Result OnHeaders() {
+  MHD_Result OnHeaders(std::string_view verb, std::string_view path) {
+    if (verb == MHD_HTTP_METHOD_POST && IsChunked() && IsDuplex(path)) return Route(verb, path);
     const bool fits = std::strtoull(Header(MHD_HTTP_HEADER_CONTENT_LENGTH).c_str(), nullptr, 10) <=
                       gateway_.body_bytes_max() + kDiscardedBytesMax;
     return fits ? MHD_YES : RespondWith(MessageTooLarge());
   }
   // No response is possible in the middle of a body, so a chunked one that is too long is cut off.
   MHD_Result OnBody(std::string_view part) {
+    if (duplex_ != nullptr) return duplex_->Add(part) ? MHD_YES : MHD_NO;
     body_bytes_ += part.size();
     if (body_bytes_ <= gateway_.body_bytes_max()) body_.append(part);
     return body_bytes_ <= gateway_.body_bytes_max() + kDiscardedBytesMax ? MHD_YES : MHD_NO;
   }
-  MHD_Result OnComplete(std::string_view verb, std::string_view path);
+  MHD_Result OnComplete(std::string_view verb, std::string_view path) {
+    if (duplex_ == nullptr) return Route(verb, path);
+    duplex_->Finish();
+    return MHD_NO;
+  }
 
  private:
+  // What a call needs of its request and its connection.
+  struct Client {
+    int descriptor = -1;
+    auth::Credentials credentials;
+    bool requires_leader = false;
+  };
+
+  MHD_Result Route(std::string_view verb, std::string_view path);
+  bool IsChunked() const {
+    return absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_TRANSFER_ENCODING), "chunked");
+  }
+  Client ClientWith(std::string_view token) const {
+    const RemoteClient client = gateway_.daemons_.ClientOf(connection_);
+    return {DescriptorOf(connection_),
+            {client.address, client.tls, client.certificate_name, TokenOf(token)},
+            Header("Grpc-Metadata-Hasleader") == "true"};
+  }
   std::string Header(const char* name) const { return std::string(HeaderOf(connection_, name)); }
   Status MessageTooLarge() const {
     return ErrorOf(absl::StatusCode::kResourceExhausted,
@@ -104,15 +128,16 @@ class JsonGateway::Exchange {
     std::string origin = Header(MHD_HTTP_HEADER_ORIGIN);
     return IsListed(gateway_.options_.origins, origin) ? origin : "";
   }
+  // Any thread may call these two.
   StatusOr<HttpCall::Requests> Parse(const MethodInfo& method, const std::string& body) const;
-  StatusOr<std::shared_ptr<HttpCall>> Start(const MethodInfo& method, std::string_view token,
+  StatusOr<std::shared_ptr<HttpCall>> Start(const MethodInfo& method, const Client& client,
                                             HttpCall::Requests requests,
                                             std::function<void()> on_change) const;
   MHD_Result Invoke(const MethodInfo& method);
   MHD_Result ServeWebSocket(const MethodInfo& method);
   MHD_Result ServeDuplexBody(const MethodInfo& method);
-  MHD_Result ServeDuplex(const MethodInfo& method, const std::string& token,
-                         std::unique_ptr<Framing> framing);
+  DuplexSession::Options SessionFor(const MethodInfo& method, std::string_view token,
+                                    std::unique_ptr<Framing> framing) const;
   ssize_t ReadStream(char* buffer, std::size_t room);
 
   MHD_Result RespondWith(const Status& error) {
@@ -157,9 +182,10 @@ class JsonGateway::Exchange {
   std::shared_ptr<HttpCall> call_;
   std::string line_;
   std::size_t line_sent_ = 0;
+  std::unique_ptr<DuplexBody> duplex_;
 };
 
-MHD_Result JsonGateway::Exchange::OnComplete(std::string_view verb, std::string_view path) {
+MHD_Result JsonGateway::Exchange::Route(std::string_view verb, std::string_view path) {
   const auto refuse = [this](unsigned code, const char* text) {
     return Respond(code, text, kPlainTextType);
   };
@@ -187,8 +213,7 @@ MHD_Result JsonGateway::Exchange::OnComplete(std::string_view verb, std::string_
     return ServeWebSocket(*method);
   if (verb != MHD_HTTP_METHOD_POST)
     return refuse(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-  if (Header(MHD_HTTP_HEADER_UPGRADE) == kDuplexUpgrade && method->streams())
-    return ServeDuplexBody(*method);
+  if (IsChunked() && method->streams()) return ServeDuplexBody(*method);
   return Invoke(*method);
 }
 
@@ -203,26 +228,24 @@ StatusOr<HttpCall::Requests> JsonGateway::Exchange::Parse(const MethodInfo& meth
 }
 
 StatusOr<std::shared_ptr<HttpCall>> JsonGateway::Exchange::Start(
-    const MethodInfo& method, std::string_view token, HttpCall::Requests requests,
+    const MethodInfo& method, const Client& client, HttpCall::Requests requests,
     std::function<void()> on_change) const {
-  Invocation invocation{.method = &method,
-                        .require_leader = Header("Grpc-Metadata-Hasleader") == "true"};
+  Invocation invocation{.method = &method, .require_leader = client.requires_leader};
   if (!method.streams()) {
     if (requests.size() > 1)
       return ErrorOf(absl::StatusCode::kInvalidArgument, "flotilla: this method takes one request");
     invocation.request.reset(requests.empty() ? method.request->New() : requests.front().release());
     requests.clear();
   }
-  const RemoteClient client = gateway_.daemons_.ClientOf(connection_);
-  auto call = std::make_shared<HttpCall>(
-      DescriptorOf(connection_),
-      auth::Credentials{client.address, client.tls, client.certificate_name, TokenOf(token)},
-      std::move(requests), std::move(on_change));
+  auto call = std::make_shared<HttpCall>(client.descriptor, client.credentials, std::move(requests),
+                                         std::move(on_change));
   invocation.call = call;
   gateway_.frontend_->Start(std::move(invocation));
   return call;
 }
 
+// It takes over the socket, on which the daemon has nothing pending. The daemon still counts the
+// connection, and shuts it down when it stops.
 MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
   const std::string key = Header("Sec-WebSocket-Key");
   if (key.empty() || Header("Sec-WebSocket-Version") != "13") {
@@ -240,39 +263,41 @@ MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
     token = cookie;
   }
   absl::StripAsciiWhitespace(&token);
-  return ServeDuplex(method, token,
-                     NewWebSocketFraming(WebSocketHandshake(key, has_bearer ? "Bearer" : ""),
-                                         gateway_.body_bytes_max()));
+  auto framing = NewWebSocketFraming(WebSocketHandshake(key, has_bearer ? "Bearer" : ""),
+                                     gateway_.body_bytes_max());
+  DuplexSession(SessionFor(method, token, std::move(framing))).Run();
+  return MHD_NO;
 }
 
 MHD_Result JsonGateway::Exchange::ServeDuplexBody(const MethodInfo& method) {
   std::string headers;
   for (const auto& [name, value] : ResponseHeaders("application/json"))
     headers += fmt::format("{}: {}\r\n", name, value);
-  return ServeDuplex(method, Header(MHD_HTTP_HEADER_AUTHORIZATION),
-                     NewBodyFraming(std::move(headers), gateway_.body_bytes_max()));
+  auto framing =
+      NewBodyFraming(std::move(headers), Header(kBridgedHeader).empty(), gateway_.body_bytes_max());
+  MHD_set_connection_option(connection_, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
+  duplex_ = DuplexBody::Start(
+      SessionFor(method, Header(MHD_HTTP_HEADER_AUTHORIZATION), std::move(framing)));
+  return duplex_ != nullptr ? MHD_YES : MHD_NO;
 }
 
-// It takes over the socket, on which the daemon has nothing pending. The daemon still counts the
-// connection, and shuts it down when it stops.
-MHD_Result JsonGateway::Exchange::ServeDuplex(const MethodInfo& method, const std::string& token,
-                                              std::unique_ptr<Framing> framing) {
-  DuplexSession session(
-      {.descriptor = DescriptorOf(connection_),
-       .method = &method,
-       .framing = std::move(framing),
-       .idle_seconds = kGatewayIdleSeconds,
-       .parse = std::bind_front(&Exchange::Parse, this, std::cref(method)),
-       .start = std::bind_front(&Exchange::Start, this, std::cref(method), token)});
-  session.Run();
-  return MHD_NO;
+DuplexSession::Options JsonGateway::Exchange::SessionFor(const MethodInfo& method,
+                                                         std::string_view token,
+                                                         std::unique_ptr<Framing> framing) const {
+  return {.descriptor = DescriptorOf(connection_),
+          .method = &method,
+          .framing = std::move(framing),
+          .idle_seconds = kGatewayIdleSeconds,
+          .parse = std::bind_front(&Exchange::Parse, this, std::cref(method)),
+          .start = std::bind_front(&Exchange::Start, this, std::cref(method), ClientWith(token))};
 }
 
 MHD_Result JsonGateway::Exchange::Invoke(const MethodInfo& method) {
   if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
   auto requests = Parse(method, std::exchange(body_, {}));
   if (!requests.ok()) return RespondWith(requests.status());
-  auto call = Start(method, Header(MHD_HTTP_HEADER_AUTHORIZATION), *std::move(requests), nullptr);
+  auto call = Start(method, ClientWith(Header(MHD_HTTP_HEADER_AUTHORIZATION)), *std::move(requests),
+                    nullptr);
   if (!call.ok()) return RespondWith(call.status());
   call_ = *std::move(call);
 
@@ -310,7 +335,7 @@ MHD_Result JsonGateway::Exchange::Serve(void* gateway, MHD_Connection* connectio
   auto* exchange = static_cast<Exchange*>(*state);
   if (exchange == nullptr) {
     *state = exchange = new Exchange(static_cast<const JsonGateway*>(gateway), connection);
-    return exchange->OnHeaders();
+    return exchange->OnHeaders(verb, path);
   }
   if (*body_bytes > 0) return exchange->OnBody({body, std::exchange(*body_bytes, 0)});
   return exchange->OnComplete(verb, path);

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
-"""JSON streams over HTTP/2 whose requests go on while the responses arrive."""
+"""JSON streams over HTTP/2 and HTTP/1.1 whose requests go on while the responses arrive."""
 
+import http.client
 import json
 import socket
 import ssl
@@ -94,6 +95,31 @@ class Duplex(unittest.TestCase):
         for _ in range(3):
             self.assertEqual(renewals.send(b'{"ID": 7}\n').line()["result"]["TTL"], "60")
         self.assertIsNone(renewals.send(b"", end=True).line())
+
+    def chunked(self, path):
+        """Returns a function that sends a chunk, and the response, which has not begun."""
+        connection = http.client.HTTPSConnection(self.address, context=self.gateway.tls, timeout=30)
+        self.addCleanup(connection.close)
+        connection.putrequest("POST", path)
+        connection.putheader("Transfer-Encoding", "chunked")
+        connection.endheaders()
+        return (lambda part: connection.sock.sendall(b"%x\r\n%s\r\n" % (len(part), part)),
+                self.enterContext(http.client.HTTPResponse(connection.sock)))
+
+    def test_a_chunked_body_over_http1_is_duplex_too(self):
+        self.gateway.call("lease/grant", ID=7, TTL=60)
+        send, response = self.chunked("/v3/lease/keepalive")
+        send(b'{"ID": 7}')
+        response.begin()
+        for last in b'{"ID": 7}', b"":
+            self.assertEqual(json.loads(response.readline())["result"]["TTL"], "60")
+            send(last)
+        self.assertEqual((response.chunked, response.read()), (True, b""))
+
+        send, response = self.chunked("/v3/watch")
+        send(b"nonsense")
+        response.begin()
+        self.assertEqual((response.status, json.loads(response.read())["error"]["code"]), (400, 3))
 
     def test_errors_have_their_status(self):
         for body, end, status in ((b"nonsense", False, b"400"), (b'{"create', True, b"400"),

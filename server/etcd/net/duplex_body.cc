@@ -1,0 +1,53 @@
+#include "server/etcd/net/duplex_body.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/socket.h>
+
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace flotilla::etcd {
+
+std::unique_ptr<DuplexBody> DuplexBody::Start(DuplexSession::Options options) {
+  auto [own, other] = Socket::LocalPair();
+  Socket client(fcntl(options.descriptor, F_DUPFD_CLOEXEC, 0));
+  if (!own || !client) return nullptr;
+  options.descriptor = client.descriptor();
+  options.body = std::move(other);
+  std::unique_ptr<DuplexBody> body(new DuplexBody(std::move(client), std::move(own)));
+  try {
+    body->thread_ = std::thread([options = std::move(options)]() mutable {
+      const int descriptor = options.descriptor;
+      DuplexSession(std::move(options)).Run();
+      // The connection's thread may be waiting for more of the body.
+      shutdown(descriptor, SHUT_RDWR);
+    });
+  } catch (const std::system_error&) {
+    return nullptr;
+  }
+  return body;
+}
+
+DuplexBody::~DuplexBody() {
+  shutdown(client_.descriptor(), SHUT_RDWR);
+  if (thread_.joinable()) thread_.join();
+}
+
+bool DuplexBody::Add(std::string_view part) const {
+  for (std::string rest(part); !rest.empty();) {
+    const Socket::Progress written = body_.Write(rest);
+    if (written == Socket::Progress::kEnded) return false;
+    pollfd writable{.fd = body_.descriptor(), .events = POLLOUT, .revents = 0};
+    if (written == Socket::Progress::kBlocked) poll(&writable, 1, -1);
+  }
+  return true;
+}
+
+void DuplexBody::Finish() {
+  shutdown(body_.descriptor(), SHUT_WR);
+  thread_.join();
+}
+
+}  // namespace flotilla::etcd
