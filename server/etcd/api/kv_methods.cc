@@ -1,6 +1,7 @@
 #include <set>
 #include <utility>
 
+#include "server/etcd/api/members.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/range.h"
 #include "server/etcd/api/txn_runner.h"
@@ -17,6 +18,8 @@ bool IsHealthProbe(const pb::RangeRequest& request) {
 Task<Status> AwaitHealth(const Context* context) {
   constexpr Duration kHealthPause = std::chrono::milliseconds(100);
   const Backend& backend = context->backend();
+  if (IsLearner(*backend.node().DirectoryView(), backend.node().gateway().self()))
+    co_return ErrorOf(absl::StatusCode::kUnavailable, "etcdserver: rpc not supported for learner");
   for (const MonoTime deadline = backend.Deadline();;) {
     const std::string failure =
         context->shared->health.CheckCluster(backend.node(), backend.keyspace_name());

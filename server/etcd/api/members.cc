@@ -94,7 +94,6 @@ bool IsLearner(const DirectoryImage& image, NodeId node) {
 
 Backlog BacklogOf(const DirectoryImage& image, NodeId node) {
   if (image.Find(node) == nullptr) return Backlog::kWaiting;
-  if (MemberIdOf(image, node) == node.value()) return Backlog::kNone;
   const auto is_active = [](const auto& one) { return one.second.role == NodeRole::kActive; };
   const auto nodes = static_cast<std::uint32_t>(std::ranges::count_if(image.nodes(), is_active));
   Backlog backlog = Backlog::kNone;

@@ -16,7 +16,7 @@ std::uint64_t MemberIdOf(const DirectoryImage& image, NodeId node);
 // Zero if there is no such member, or if it has not started yet.
 NodeId NodeOfMember(const DirectoryImage& image, std::uint64_t id);
 bool IsLearner(const DirectoryImage& image, NodeId node);
-// For a member that a client has added: whether shards still have too few replicas for the members.
+// Whether shards still have too few replicas for the nodes, as far as `node` can tell.
 enum class Backlog { kNone, kWaiting, kCopying };
 Backlog BacklogOf(const DirectoryImage& image, NodeId node);
 // In the order of their ids.

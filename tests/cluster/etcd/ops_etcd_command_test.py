@@ -187,6 +187,19 @@ class EtcdCommand(unittest.TestCase):
                    if ", a, " in line)
         new.etcdctl("member", "remove", number)
 
+    def test_members_that_are_not_announced_wait_for_their_replicas_too(self):
+        members = a, b, c = [self.member(name) for name in "abc"]
+        variables = {"FLOTILLA_ADMIT_UNANNOUNCED": "true"}
+        a.start(flags(a.settings()), variables)
+        a.wait_ready()
+        a.etcdctl("put", "key", "value")
+        for new in b, c:
+            new.start(flags(new.settings(members, initial_cluster_state="existing")), variables)
+        for new in b, c:
+            new.wait_ready()
+        a.end()
+        harness.wait_for("a read", lambda: c.etcdctl("get", "key", check=False) == "key\nvalue\n")
+
     def test_a_node_joins_only_after_member_add(self):
         members = a, b, c = [self.member(name) for name in "abc"]
         a.start(flags(a.settings()))

@@ -210,6 +210,8 @@ class Operating(unittest.TestCase):
         wait_for("the learner", lambda: self.members()[member].get("name") == "fourth")
         self.assertTrue(self.statuses()[member]["Status"]["isLearner"])
         self.assertIn("[-]non_learner failed", Gateway(node.etcd).fetch("/readyz")[1])
+        with self.assertRaisesRegex(Refused, "not supported for learner"):
+            Gateway(node.etcd).call("kv/range", key=b"health")
         self.assertEqual(node.metric("flotilla_groups", 10), 1, "it has only the directory")
 
         def promoted():
