@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "node/auth/policy_edits.h"
 #include "server/auth/http_access.h"
 
 namespace flotilla {
@@ -43,6 +44,14 @@ auth::AuditLog::Write AuditWriter(const std::shared_ptr<LogQueue>& file,
   };
 }
 
+void StorePolicySeed(Node* node, auth::PolicySeed seed, MonoTime deadline, Closure done) {
+  auto edit = [seed = std::move(seed)](const DirectoryImage& image) {
+    return auth::EditPolicy(image, [](auth::Policy&) { return absl::OkStatus(); }, seed);
+  };
+  node->ChangeDirectory(ChangeAccessCall{std::move(edit)}, deadline,
+                        [done = std::move(done)](const DirectoryAnswer&) mutable { done(); });
+}
+
 }  // namespace
 
 Security::Security(const Config& config, World world)
@@ -66,7 +75,8 @@ Security::Security(const Config& config, World world)
                 .clock = world_.clock,
                 .audit = &audit_,
                 .directory = std::bind_front(&Node::DirectoryView, world_.node),
-                .refresh = std::bind_front(&Node::RefreshDirectory, world_.node)}),
+                .refresh = std::bind_front(&Node::RefreshDirectory, world_.node),
+                .store_seed = std::bind_front(StorePolicySeed, world_.node)}),
       passwords_(&control_, world_.executor, config.access.token_lifetime),
       pending_(config.access.unauthenticated_connections) {}
 

@@ -80,6 +80,8 @@ bool AccessControl::known() {
 bool AccessControl::ready() {
   const MutexLock lock(mutex_);
   Follow();
+  // The first policy is not stored yet.
+  if (options_.on_by_default && policy_->token_key().empty()) return false;
   return known_ && !(policy_->enabled() && Stale());
 }
 
@@ -198,9 +200,21 @@ void AccessControl::Confirm(Duration timeout, Closure done) {
 void AccessControl::Tick() {
   // Confirming begins with the first user, so that turning authentication on refuses nobody.
   if (enforced() || !policy()->users().empty()) Confirm(kConfirmationTimeout, [] {});
+  if (options_.on_by_default) StoreDefault();
   ReviewStreams();
   world_.audit->ReportSuppressed();
   strand_->After(kPolicyTick, [this] { Tick(); });
+}
+
+// The cluster must stay closed if the node is restarted without the option.
+void AccessControl::StoreDefault() {
+  const std::shared_ptr<const DirectoryImage> image = world_.directory();
+  if (!known() || image->access() != nullptr || image->cluster_version() < kAccessVersion ||
+      storing_default_.exchange(true)) {
+    return;
+  }
+  world_.store_seed(NewSeed(), world_.clock->Now() + kConfirmationTimeout,
+                    [this] { storing_default_ = false; });
 }
 
 void AccessControl::ReviewStreams() {

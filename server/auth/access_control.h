@@ -4,6 +4,7 @@
 // about their losses. Any thread. Stop the executor before destroying it.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -36,7 +37,7 @@ class AccessControl {
     bool etcd_rules = false;
     // For new passwords under those rules.
     unsigned bcrypt_cost = 10;
-    // Authentication is on while the cluster has no policy.
+    // A cluster without a policy gets one with authentication on, which this node enforces at once.
     bool on_by_default = false;
     bool certificates_name_users = true;
     // See Credentials::extends_token.
@@ -49,6 +50,8 @@ class AccessControl {
     AuditLog* audit = nullptr;
     std::function<std::shared_ptr<const DirectoryImage>()> directory;
     std::function<void(MonoTime, UniqueFunction<void(Status)>)> refresh;
+    // Only with `on_by_default`: stores the first policy, unless there is one by then.
+    std::function<void(PolicySeed, MonoTime deadline, Closure done)> store_seed = nullptr;
   };
   AccessControl(const Options& options, World world);
 
@@ -94,11 +97,13 @@ class AccessControl {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Confirm(Duration timeout, Closure done);
   void Tick();
+  void StoreDefault();
   void ReviewStreams();
 
   const Options options_;
   const World world_;
   const std::unique_ptr<Strand> strand_;
+  std::atomic<bool> storing_default_ = false;
 
   Mutex mutex_;
   std::shared_ptr<const Policy> policy_ ABSL_GUARDED_BY(mutex_);

@@ -189,9 +189,9 @@ std::vector<ConfigOption> AccessTopic() {
        "time.",
        Number(&Config::access, &AccessConfig::bcrypt_cost)},
       {"auth-default", "STATE", "off",
-       "on closes a new cluster from its first start: only the certificate of root is admitted "
-       "until there are other users. It has no effect once users, roles or `kvctl auth` have been "
-       "used. Set it alike on all nodes.",
+       "on turns authentication on, from the first start and for good, in a cluster whose users, "
+       "roles and authentication have never been changed. Only the certificate of root is admitted "
+       "until there are other users. Set it alike on all nodes.",
        Choice<bool>({{"off", false}, {"on", true}}, "a state: use on or off", &Config::access,
                     &AccessConfig::on_by_default)},
       {"auth-staleness", "DURATION", "1s",

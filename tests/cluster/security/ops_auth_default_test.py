@@ -33,6 +33,15 @@ class AuthDefault(unittest.TestCase):
         self.cluster.wait_ready()
         self.assertEqual(self.anonymous_put(), 0)
 
+    def test_it_stays_closed_without_the_option(self):
+        node, = self.cluster.nodes
+        self.cluster.kvctl("put", "k", "v")
+        node.end()
+        node.flags[node.flags.index("--auth-default") + 1] = "off"
+        self.cluster.start(node)
+        self.cluster.wait_ready()
+        self.assertEqual(self.anonymous_put(), NOT_ALLOWED)
+
     def test_it_needs_tls(self):
         done = subprocess.run([harness.program("kvd"), "--dev", "--auth-default", "on"],
                               capture_output=True, text=True, timeout=30)
