@@ -61,7 +61,7 @@ Status Passwords::CheckThrottle(const Attempt& attempt, const std::string& guess
   const MonoTime now = control_->clock().Now();
   const MutexLock lock(mutex_);
   const bool has_room = wrong_guesses_.contains(guess)
-                            ? guess_failures_.HasRoom(guess, now)
+                            ? !attempt.limits_repetitions || guess_failures_.HasRoom(guess, now)
                             : host_failures_.HasRoom(HostPart(attempt.address), now) &&
                                   user_failures_.HasRoom(HostAndUser(attempt), now);
   if (has_room) return absl::OkStatus();

@@ -28,6 +28,8 @@ class Passwords {
     std::string address;
     // For the audit log. It must be a literal.
     std::string_view action;
+    // Otherwise a password that is known to be wrong always gets UNAUTHENTICATED.
+    bool limits_repetitions = true;
   };
 
   // Both outlive this object. Stop the executor before destroying it.

@@ -110,7 +110,8 @@ Task<Status> Authenticate(Context* context, pb::AuthenticateRequest* request,
       }
       token = co_await AwaitResult<std::string>([&](auto done) {
         context->shared->passwords->Login(
-            {request->name(), request->password(), credentials.address, context->method->name},
+            {request->name(), request->password(), credentials.address, context->method->name,
+             /*limits_repetitions=*/false},
             std::move(done));
       });
     }

@@ -51,7 +51,8 @@ class Secured(unittest.TestCase):
             self.assertEqual(self.etcdctl(*login, "lock", "app/m", "echo", "held"), "held\n")
             self.assertIn("is healthy", self.etcdctl(*login, "endpoint", "health"))
             self.assertIn(DENIED, self.etcdctl(*login, "get", "secret"))
-        self.assertIn("authentication failed", self.etcdctl("--user", "typist:no", "get", "app/k"))
+        for _ in range(8):
+            self.assertIn("authentication failed", self.etcdctl("--user", "typist:no", "get", "k"))
         self.assertIn("user name is empty", self.etcdctl("get", "app/k"))
         self.assertIn("needs TLS", self.etcdctl("get", "app/k", scheme="http"))
         self.cluster.wait_for_audit(user="app", action="etcdserverpb.KV.Range")
