@@ -253,7 +253,8 @@ Status ValidateOptions(const ClientOptions& options) {
     if (!mistakes.empty()) mistakes += "; ";
     mistakes += mistake;
   };
-  expect(!options.login || options.tls, "a password needs TLS: set `tls` too");
+  expect(!options.login || options.tls || options.login->allows_plaintext(),
+         "a password needs TLS: set `tls` too");
   expect(!options.endpoints.empty(), "no endpoints: specify at least one node as host:port");
   for (const std::string& endpoint : options.endpoints) {
     const Status parsed = ParseEndpoint(endpoint).status();

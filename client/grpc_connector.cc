@@ -261,6 +261,8 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
   arguments.SetMaxReceiveMessageSize(-1);
   // Admin passes its endpoints on as the user wrote them.
   const std::string target = ParseEndpoint(address).value_or(address);
+  if (tls == nullptr && login != nullptr && login->allows_plaintext())
+    return login->NewPlaintextChannel(target, arguments);
   return grpc::CreateCustomChannel(target,
                                    tls == nullptr     ? grpc::InsecureChannelCredentials()
                                    : login == nullptr ? tls->CredentialsFor(target)

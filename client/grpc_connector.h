@@ -32,7 +32,7 @@ namespace flotilla::client {
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch = {});
 // The same over TLS, unless `tls` is null.
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls);
-// The same with the tokens of `login`, unless it is null. Without TLS, no token is sent.
+// The same with the tokens of `login`, unless it is null. Without TLS, the login must allow that.
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls,
                                           Login* login);
 

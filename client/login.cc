@@ -2,9 +2,11 @@
 
 #include <grpc/support/time.h>
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/support/client_interceptor.h>
 
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "client/errors.h"
 #include "client/grpc_connector.h"
@@ -36,16 +38,58 @@ class TokenPlugin final : public grpc::MetadataCredentialsPlugin {
   const std::string address_;
 };
 
+// gRPC refuses to use a plugin without TLS. This runs on the thread that starts the call. If the
+// login fails, the call has no token, and the node refuses it.
+class TokenInterceptor final : public grpc::experimental::Interceptor {
+ public:
+  class Factory final : public grpc::experimental::ClientInterceptorFactoryInterface {
+   public:
+    Factory(std::shared_ptr<Login> login, std::string address)
+        : login_(std::move(login)), address_(std::move(address)) {}
+    Interceptor* CreateClientInterceptor(grpc::experimental::ClientRpcInfo*) override {
+      return new TokenInterceptor(login_->Token(address_, nullptr));
+    }
+
+   private:
+    const std::shared_ptr<Login> login_;
+    const std::string address_;
+  };
+
+  explicit TokenInterceptor(StatusOr<std::string> token) : token_(std::move(token)) {}
+
+  void Intercept(grpc::experimental::InterceptorBatchMethods* batch) override {
+    using grpc::experimental::InterceptionHookPoints;
+    if (token_.ok() &&
+        batch->QueryInterceptionHookPoint(InterceptionHookPoints::PRE_SEND_INITIAL_METADATA)) {
+      batch->GetSendInitialMetadata()->emplace("authorization", "Bearer " + *token_);
+    }
+    batch->Proceed();
+  }
+
+ private:
+  const StatusOr<std::string> token_;
+};
+
 }  // namespace
 
-Login::Login(std::string user, std::string password)
-    : user_(std::move(user)), password_(std::move(password)) {}
+Login::Login(std::string user, std::string password, bool allows_plaintext)
+    : user_(std::move(user)), password_(std::move(password)), allows_plaintext_(allows_plaintext) {}
 
 std::shared_ptr<Login> Login::WithPassword(std::string user, std::string password) {
-  return std::shared_ptr<Login>(new Login(std::move(user), std::move(password)));
+  return std::shared_ptr<Login>(new Login(std::move(user), std::move(password), false));
+}
+
+std::shared_ptr<Login> Login::WithPlaintextPassword(std::string user, std::string password) {
+  return std::shared_ptr<Login>(new Login(std::move(user), std::move(password), true));
 }
 
 StatusOr<std::string> Login::Token(const std::string& address, Tls& tls) {
+  return Token(address, &tls);
+}
+
+StatusOr<std::string> Login::Token(const std::string& address, Tls* tls) {
+  if (tls == nullptr && !allows_plaintext_)
+    return Error(Reason::kBadRequest, "a password needs TLS");
   const std::lock_guard one_login(login_mutex_);
   const MonoTime asked = clock_.Now();
   if (const std::lock_guard lock(mutex_); asked < renew_at_) return token_;
@@ -58,7 +102,7 @@ StatusOr<std::string> Login::Token(const std::string& address, Tls& tls) {
   context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                                     gpr_time_from_seconds(kLoginTimeoutSeconds, GPR_TIMESPAN)));
   const grpc::Status status =
-      v1::Auth::Stub(NewChannel(address, {}, &tls)).Login(&context, request, &response);
+      v1::Auth::Stub(NewChannel(address, {}, tls)).Login(&context, request, &response);
 
   const std::lock_guard lock(mutex_);
   if (status.ok()) {
@@ -88,6 +132,14 @@ std::shared_ptr<grpc::ChannelCredentials> Login::CredentialsFor(const std::strin
       tls.CredentialsFor(address),
       grpc::MetadataCredentialsFromPlugin(
           std::make_unique<TokenPlugin>(shared_from_this(), tls.shared_from_this(), address)));
+}
+
+std::shared_ptr<grpc::Channel> Login::NewPlaintextChannel(const std::string& address,
+                                                          const grpc::ChannelArguments& arguments) {
+  std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> factories;
+  factories.push_back(std::make_unique<TokenInterceptor::Factory>(shared_from_this(), address));
+  return grpc::experimental::CreateCustomChannelWithInterceptors(
+      address, grpc::InsecureChannelCredentials(), arguments, std::move(factories));
 }
 
 }  // namespace flotilla::client

@@ -12,26 +12,41 @@
 #include "base/status.h"
 #include "base/tls.h"
 
+namespace grpc {
+class Channel;
+class ChannelArguments;
+}  // namespace grpc
+
 namespace flotilla::client {
 
 class Login : public std::enable_shared_from_this<Login> {
  public:
   static std::shared_ptr<Login> WithPassword(std::string user, std::string password);
+  // The same, but it also works without TLS, where anyone on the network can read the password.
+  // Only nodes with `--auth-rules etcd` accept that.
+  static std::shared_ptr<Login> WithPlaintextPassword(std::string user, std::string password);
+  bool allows_plaintext() const { return allows_plaintext_; }
 
   // Returns a valid token. If it needs a new one, it blocks for up to 5 s while it logs in at
   // `address`. UNAUTHENTICATED means that the user or password is wrong.
   StatusOr<std::string> Token(const std::string& address, Tls& tls);
+  // The same. `tls` may be null if the login allows plaintext.
+  StatusOr<std::string> Token(const std::string& address, Tls* tls);
   // Makes the next call log in again, after a node has refused the token.
   void DiscardToken();
 
   // For a channel to `address` whose calls carry the token.
   std::shared_ptr<grpc::ChannelCredentials> CredentialsFor(const std::string& address, Tls& tls);
+  // A channel without TLS whose calls carry the token. The login must allow that.
+  std::shared_ptr<grpc::Channel> NewPlaintextChannel(const std::string& address,
+                                                     const grpc::ChannelArguments& arguments);
 
  private:
-  Login(std::string user, std::string password);
+  Login(std::string user, std::string password, bool allows_plaintext);
 
   const std::string user_;
   const std::string password_;
+  const bool allows_plaintext_;
   const RealClock clock_{};
   // Held during a login, so that only one runs.
   std::mutex login_mutex_;

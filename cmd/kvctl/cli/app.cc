@@ -69,6 +69,11 @@ void AddGlobalOptions(CLI::App& app, Session& session) {
   if (!session.in_shell) user->envname("KVCTL_USER");
   add_tls_option("--password-file PATH", flags.password_file, "KVCTL_PASSWORD_FILE",
                  "Read the user's password from this file, not from KVCTL_PASSWORD or a prompt.");
+  CLI::Option* const plaintext = app.add_flag(
+      "--plaintext-password", flags.plaintext_password,
+      "Send passwords even without TLS, to nodes with --auth-rules etcd. Anyone on the network "
+      "can read them.");
+  if (!session.in_shell) plaintext->envname("KVCTL_PLAINTEXT_PASSWORD");
   AddOption(app, "--keyspace NAME", flags.keyspace,
             "The keyspace to use. Without it, data commands use `default`, and listings and vacuum "
             "cover all keyspaces.");

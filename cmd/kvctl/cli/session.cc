@@ -70,12 +70,17 @@ StatusOr<bool> Session::ReadPassword() {
     return false;
   }
   ASSIGN_OR_RETURN(const std::shared_ptr<Tls> tls, OpenTls());
-  if (!tls) return Error(Reason::kBadRequest, "--user needs TLS: pass --tls-dir or --tls-ca");
-  if (!source.given() && tls->material()->common_name == flags.user) return false;
-  const std::string key = flags.user + "|" + flags.password_file;
+  if (!tls && !flags.plaintext_password) {
+    return Error(Reason::kBadRequest,
+                 "--user needs TLS: pass --tls-dir or --tls-ca, or --plaintext-password if the "
+                 "nodes have no TLS");
+  }
+  if (tls && !source.given() && tls->material()->common_name == flags.user) return false;
+  const std::string key = fmt::format("{}|{}|{}", flags.user, flags.password_file, tls == nullptr);
   if (login_key_ != key) {
     ASSIGN_OR_RETURN(password_, source.Read("Password of " + Escape(flags.user)));
-    login_ = client::Login::WithPassword(flags.user, password_);
+    login_ = tls ? client::Login::WithPassword(flags.user, password_)
+                 : client::Login::WithPlaintextPassword(flags.user, password_);
     login_key_ = key;
   }
   return true;
@@ -87,7 +92,7 @@ Status Session::AddCredentials(client::ClientOptions& options) {
   if (!has_password) return absl::OkStatus();
   // Logging in first keeps its time out of the timeouts of connections.
   for (const std::string& endpoint : flags.endpoints) {
-    Status status = login_->Token(endpoint, *options.tls).status();
+    Status status = login_->Token(endpoint, options.tls.get()).status();
     if (status.ok()) break;
     const Reason reason = ReasonOf(status);
     if (reason == Reason::kUnauthenticated || reason == Reason::kLimitExceeded) return status;

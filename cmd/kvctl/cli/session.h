@@ -42,6 +42,7 @@ struct GlobalFlags {
   TlsFiles tls_files;
   std::string user;
   std::string password_file;
+  bool plaintext_password = false;
   std::string keyspace;
   bool keyspace_given = false;   // --keyspace was given, perhaps with an empty value
   std::string consistency;       // empty: as the flags below say, or else the strongest

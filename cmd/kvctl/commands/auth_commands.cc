@@ -69,7 +69,7 @@ Status PrintAuthToken(Session& session) {
                  "a token needs --user with a password, from --password-file or KVCTL_PASSWORD if "
                  "the user has a certificate");
   ASSIGN_OR_RETURN(const std::string token,
-                   admin->login()->Token(admin->endpoints().front(), *admin->tls()));
+                   admin->login()->Token(admin->endpoints().front(), admin->tls().get()));
   Report(session, JsonObject().Text("token", token), token);
   return absl::OkStatus();
 }

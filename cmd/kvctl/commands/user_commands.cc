@@ -33,7 +33,7 @@ struct UserFlags {
 StatusOr<std::string> NewPasswordOf(Session& session, const UserFlags& flags) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   if (flags.no_password) return "";
-  if (!admin->tls()) {
+  if (!admin->tls() && !session.flags.plaintext_password) {
     return Error(Reason::kBadRequest, "passwords travel only over TLS: pass --tls-dir");
   }
   const PasswordSource source{.option = "--new-password-file",

@@ -118,9 +118,10 @@ class EtcdImport {
     ASSIGN_OR_RETURN(auto file, OpenFile());
     const archive::EtcdSnapshot& content = file->content();
     if (!content.users.empty() || !content.roles.empty()) {
-      session_.Warn(fmt::format(
-          "the snapshot's users ({}) and roles ({}) are not copied: run this again with --users",
-          content.users.size(), content.roles.size()));
+      session_.Warn(
+          fmt::format("the snapshot's users ({}) and roles ({}) are not copied with its keys: "
+                      "--users copies them",
+                      content.users.size(), content.roles.size()));
     }
     if (content.orphaned_keys > 0) {
       session_.Warn(fmt::format(

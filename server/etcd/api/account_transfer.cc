@@ -1,6 +1,7 @@
 #include "server/etcd/api/account_transfer.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
@@ -53,16 +54,28 @@ StatusOr<bool> ImportUser(const authpb::User& user, const std::vector<std::strin
   return true;
 }
 
-Status NoteImport(std::string_view kind, const std::string& name, const StatusOr<bool>& changed,
-                  Imported& imported) {
-  constexpr std::size_t kShownBytesMax = 256;
-  std::string what = fmt::format("{} {}", kind, absl::CHexEscape(name.substr(0, kShownBytesMax)));
-  if (!changed.ok()) {
-    return Error(Reason::kBadRequest,
-                 fmt::format("cannot import {}: {}", what, MessageOf(changed.status())));
+void NoteImport(std::string_view kind, const std::string& name, const StatusOr<bool>& changed,
+                Imported& imported, std::vector<std::string>& refused) {
+  constexpr std::size_t kShownBytesMax = 64;
+  if (changed.ok()) {
+    (*changed ? imported.added : imported.kept).insert(fmt::format("{} {}", kind, name));
+  } else {
+    refused.push_back(fmt::format("{} {} ({})", kind,
+                                  absl::CHexEscape(name.substr(0, kShownBytesMax)),
+                                  MessageOf(changed.status())));
   }
-  (*changed ? imported.added : imported.kept).insert(std::move(what));
-  return absl::OkStatus();
+}
+
+// gRPC limits the size of an error.
+Status ImportRefusal(std::vector<std::string> refused) {
+  constexpr std::size_t kShownRefusalsMax = 6;
+  if (refused.size() > kShownRefusalsMax) {
+    refused[kShownRefusalsMax] = fmt::format("{} more", refused.size() - kShownRefusalsMax);
+    refused.resize(kShownRefusalsMax + 1);
+  }
+  return Error(Reason::kBadRequest,
+               fmt::format("cannot import {}: change them in etcd, and save another snapshot",
+                           fmt::join(refused, "; ")));
 }
 
 }  // namespace
@@ -97,22 +110,24 @@ StatusOr<Imported> Import(const v1::ImportEtcdUsersRequest& request, const std::
   if (request.ByteSizeLong() > auth::kPolicyBytesMax)
     return Error(Reason::kBadRequest, "users and roles may take 1 MiB in all");
   Imported imported;
+  std::vector<std::string> refused;
   std::vector<std::string> roles;
   for (const std::string& record : request.role_records()) {
     authpb::Role role;
     if (!role.ParseFromString(record)) return corrupt;
-    RETURN_IF_ERROR(
-        NoteImport("role", role.name(), ImportRole(role, request.keyspace(), policy), imported));
-    roles.push_back(role.name());
+    const StatusOr<bool> changed = ImportRole(role, request.keyspace(), policy);
+    NoteImport("role", role.name(), changed, imported, refused);
+    if (changed.ok()) roles.push_back(role.name());
   }
   std::ranges::sort(roles);
   for (const std::string& record : request.user_records()) {
     authpb::User user;
     if (!user.ParseFromString(record)) return corrupt;
     const Status allowed = auth::CheckNotNodeName(node_names, user.name());
-    RETURN_IF_ERROR(NoteImport("user", user.name(),
-                               allowed.ok() ? ImportUser(user, roles, policy) : allowed, imported));
+    NoteImport("user", user.name(), allowed.ok() ? ImportUser(user, roles, policy) : allowed,
+               imported, refused);
   }
+  if (!refused.empty()) return ImportRefusal(std::move(refused));
   return imported;
 }
 

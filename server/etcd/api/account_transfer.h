@@ -18,8 +18,8 @@ struct Imported {
   std::set<std::string> added;
   std::set<std::string> kept;
 };
-// See Auth.ImportEtcdUsers. No user may have one of `node_names`. An error names its user or role,
-// and leaves the policy partly changed.
+// See Auth.ImportEtcdUsers. No user may have one of `node_names`. An error names the users and
+// roles, and leaves the policy partly changed.
 StatusOr<Imported> Import(const v1::ImportEtcdUsersRequest& request, const std::string& node_names,
                           Policy& policy);
 

@@ -74,6 +74,14 @@ class Move(unittest.TestCase):
         self.assertEqual(accounts_of(flotilla), accounts_of(self.etcd.address))
         self.assert_rights(flotilla)
 
+        password = self.etcd.directory / "password"
+        password.write_text("secret")
+        root = ("--user", "root", "--password-file", password)
+        self.assertIn("--plaintext-password", cluster.kvctl(*root, "status", check=False).stderr)
+        for command in (("status",), ("auth", "token"), ("--keyspace", "etcd", "get", "other"),
+                        ("import", "--from-etcd-snapshot", self.snapshot, "--replace")):
+            cluster.kvctl(*root, "--plaintext-password", *command)
+
         # Guesses from the same address do not keep the right password out.
         gateway = Gateway(flotilla)
         for guess in range(8):
@@ -107,11 +115,12 @@ class Move(unittest.TestCase):
 
     def test_a_name_that_is_not_allowed_changes_nothing(self):
         etcdctl(self.etcd.address, ROOT, "user", "add", "zo\u00eb:pw")
+        etcdctl(self.etcd.address, ROOT, "role", "add", "team#1")
         self.snapshot = self.save(self.etcd.address, "later.db")
         cluster = etcd_rig.start_flotilla(self.addCleanup, 1, flags=("--auth-rules", "etcd"))
         refused = self.import_users(cluster, check=False)
         self.assertEqual(refused.returncode, 2)
-        self.assertIn("cannot import user zo", refused.stderr)
+        self.assertRegex(refused.stderr, "cannot import role team#1 .*; user zo")
         self.assertEqual(etcdctl(cluster.etcd_endpoints[0], "role", "list"), "")
 
 
