@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/units.h"
+#include "server/auth/secrets.h"
 #include "server/config/etcd_command_parts.h"
 #include "server/config/etcd_flags_reader.h"
 
@@ -180,7 +181,17 @@ void TranslateEtcdAuthentication(EtcdTranslation& translation) {
                     "only simple is supported. Flotilla signs its tokens with the cluster's own "
                     "key, and every member accepts them: remove this setting");
   }
-  translation.Copy("bcrypt-cost", "bcrypt-cost");
+  const std::optional<std::string> given = settings.Take("bcrypt-cost");
+  if (!given) return;
+  const std::uint64_t cost = ParseUnsigned(*given).value_or(UINT64_MAX);
+  if (cost > auth::kBcryptCostMax) {
+    settings.Refuse("bcrypt-cost", fmt::format("a login would take too long: use at most {}",
+                                               auth::kBcryptCostMax));
+  } else if (cost < auth::kBcryptCostMin) {
+    settings.Warn("bcrypt-cost", "it is too low, so the default applies, as in etcd");
+  } else {
+    translation.Copy("bcrypt-cost", "bcrypt-cost");
+  }
 }
 
 }  // namespace
