@@ -73,14 +73,14 @@ bool LockTable::FindHolder(const Request& request, const LockSpan& span, Found f
 
 template <class Found>
 bool LockTable::FindEarlier(const Request& request, Number number, const LockSpan& span,
-                            Found found) const {
+                            Dependents& dependents, Found found) const {
   if (waiting_ == 0 || (!IsRange(span) && HoldsKey(request, span.start))) return false;
   const Queued wanted = request.In(span);
-  std::optional<std::set<Number>> dependents;
   const auto blocks = [&](Number earlier, const Queued& queued) {
     if (!Conflicts(wanted, queued)) return false;
-    if (!dependents) dependents = DependentsOf(request.owner.txn);
-    return !dependents->contains(earlier);
+    if (!dependents.complete && !dependents.numbers.contains(earlier))
+      dependents = {DependentsOf(request.owner.txn), true};
+    return !dependents.numbers.contains(earlier);
   };
   for (const auto& [key, point] : Within(points_, span)) {
     for (auto one = point.queue.lower_bound(number); one != point.queue.begin();) {
@@ -160,14 +160,15 @@ std::set<LockTable::Number> LockTable::DependentsOf(kv::TxnId txn) const {
 }
 
 std::optional<LockTable::Blocker> LockTable::BlockedAt(const Request& request, Number number,
-                                                       const LockSpan& span) const {
+                                                       const LockSpan& span,
+                                                       Dependents& dependents) const {
   std::optional<Blocker> blocker;
   const auto note = [&](const std::string& key, const LockOwner& owner) {
     blocker = Blocker{key, owner};
     return true;
   };
   if (FindHolder(request, span, note)) return blocker;
-  FindEarlier(request, number, span, [&](const std::string& key, Number earlier) {
+  FindEarlier(request, number, span, dependents, [&](const std::string& key, Number earlier) {
     return note(key, requests_.at(earlier).owner);
   });
   return blocker;
@@ -184,8 +185,10 @@ std::optional<LockTable::Blocker> LockTable::FindOpenBlocker(const Request& requ
   const auto is_open_request = [&](const std::string& key, Number earlier) {
     return is_open(key, requests_.at(earlier).owner);
   };
+  Dependents dependents;
   for (const LockSpan& span : std::span(request.spans).subspan(request.next)) {
-    if (FindHolder(request, span, is_open) || FindEarlier(request, number, span, is_open_request))
+    if (FindHolder(request, span, is_open) ||
+        FindEarlier(request, number, span, dependents, is_open_request))
       break;
   }
   return blocker;
@@ -201,9 +204,10 @@ void LockTable::AddOwners(const Request& request, Number number, std::set<kv::Tx
     return false;
   };
   bool behind_write = false;
+  Dependents dependents;
   for (const LockSpan& span : request.wanted()) {
     const bool covered =
-        FindEarlier(request, number, span, [&](const std::string& key, Number earlier) {
+        FindEarlier(request, number, span, dependents, [&](const std::string& key, Number earlier) {
           const Request& other = requests_.at(earlier);
           add(key, other.owner);
           if (!other.owner.txn && !std::exchange(behind_write, true)) {

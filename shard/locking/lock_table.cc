@@ -67,9 +67,10 @@ void LockTable::Dequeue(const Request& request, Number number) {
 }
 
 bool LockTable::MustWait(Request& write, Number number) const {
+  Dependents dependents;
   // It starts at the span that blocked last, which probably still does.
   for (std::size_t left = write.spans.size(); left > 0; --left) {
-    if (BlockedAt(write, number, write.spans[write.next])) return true;
+    if (BlockedAt(write, number, write.spans[write.next], dependents)) return true;
     write.next = (write.next + 1) % write.spans.size();
   }
   return false;
@@ -93,11 +94,17 @@ void LockTable::Reorder(Freed& freed) {
   }
 }
 
+bool LockTable::GrantIfFree(const Request& request, Number number, const LockSpan& span,
+                            Dependents& dependents) {
+  if (BlockedAt(request, number, span, dependents)) return false;
+  Grant(request, number, span);
+  dependents.complete = false;
+  return true;
+}
+
 bool LockTable::GoOn(Request& request, Number number) {
-  for (; request.next < request.spans.size(); ++request.next) {
-    const LockSpan& span = request.spans[request.next];
-    if (BlockedAt(request, number, span)) return false;
-    Grant(request, number, span);
+  for (Dependents dependents; request.next < request.spans.size(); ++request.next) {
+    if (!GrantIfFree(request, number, request.spans[request.next], dependents)) return false;
   }
   return true;
 }
@@ -113,9 +120,8 @@ LockTable::Outcome LockTable::Acquire(const LockRequest& wanted, std::vector<Loc
                   .since = now,
                   .until = until};
   if (wanted.patience == LockPatience::kSkipLocked) {
-    for (const LockSpan& span : request.spans) {
-      if (!BlockedAt(request, number, span)) Grant(request, number, span);
-    }
+    Dependents dependents;
+    for (const LockSpan& span : request.spans) GrantIfFree(request, number, span, dependents);
     return {};
   }
   if (GoOn(request, number)) return {};

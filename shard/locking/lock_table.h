@@ -186,6 +186,12 @@ class LockTable {
     // Its prepare has arrived, so it takes no further locks.
     bool prepares = false;
   };
+  // DependentsOf() a request's transaction, kept while its spans are examined, because computing it
+  // visits all of the transaction's locks. Granting it a span can only add to them.
+  struct Dependents {
+    std::set<Number> numbers;
+    bool complete = false;
+  };
   using Points = std::map<std::string, Point, std::less<>>;
 
   static bool IsRange(const LockSpan& span) { return !span.end.empty(); }
@@ -202,7 +208,8 @@ class LockTable {
   template <class Found>
   bool FindHolder(const Request& request, const LockSpan& span, Found found) const;
   template <class Found>
-  bool FindEarlier(const Request& request, Number number, const LockSpan& span, Found found) const;
+  bool FindEarlier(const Request& request, Number number, const LockSpan& span,
+                   Dependents& dependents, Found found) const;
   // Calls `visit(number, queued)` for the requests in (`after`, `before`) that want part of the
   // span.
   template <class Visit>
@@ -210,7 +217,15 @@ class LockTable {
   // The requests that wait for the transaction, directly or through others in this table.
   std::set<Number> DependentsOf(kv::TxnId txn) const;
   std::optional<Blocker> BlockedAt(const Request& request, Number number,
-                                   const LockSpan& span) const;
+                                   const LockSpan& span) const {
+    Dependents dependents;
+    return BlockedAt(request, number, span, dependents);
+  }
+  std::optional<Blocker> BlockedAt(const Request& request, Number number, const LockSpan& span,
+                                   Dependents& dependents) const;
+  // Returns false, and changes nothing, if the span is not free.
+  bool GrantIfFree(const Request& request, Number number, const LockSpan& span,
+                   Dependents& dependents);
   // A transaction that blocks one of the request's remaining spans, and may take further locks.
   std::optional<Blocker> FindOpenBlocker(const Request& request, Number number) const;
   void Grant(const Request& request, Number number, const LockSpan& span);

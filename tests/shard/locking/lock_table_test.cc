@@ -64,6 +64,21 @@ TEST_F(LockTableTest, SharedLocksGoTogetherAndUpdatesAlone) {
   EXPECT_EQ(table_.size(), 0u);
 }
 
+// A search for the write's dependency at each key would take minutes.
+TEST_F(LockTableTest, ManyKeysAreTakenQuicklyAheadOfAWriteThatWaitsForThem) {
+  std::vector<LockSpan> keys;
+  for (int number = 100'000; number < 120'000; ++number)
+    keys.push_back(Key(std::to_string(number)));
+  ASSERT_EQ(Take(1, {keys.front()}).answer, Answer::kHeld);
+  const LockTable::Outcome write = table_.Pass({}, keys, At(0));
+  ASSERT_EQ(write.answer, Answer::kWaits);
+  const RealClock clock;
+  const MonoTime begun = clock.Now();
+  EXPECT_EQ(Take(1, keys).answer, Answer::kHeld);
+  EXPECT_LT(clock.Now() - begun, std::chrono::seconds(10));
+  EXPECT_THAT(Release(1), ElementsAre(write.number));
+}
+
 TEST_F(LockTableTest, ARequestThatIsSentAgainMakesNoCycle) {
   ASSERT_EQ(TakeKey(1, "k"), Answer::kHeld);
   const Number original = Waiting(2, {Key("k")});
