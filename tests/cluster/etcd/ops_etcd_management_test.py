@@ -36,8 +36,15 @@ class Differential(unittest.TestCase):
             self.addCleanup(client.close)
         self.seen = set()
 
+    def call(self, client, method, request, **options):
+        response = client.call(method, request, **options)
+        # etcd drops a change of members that follows another too closely, and never responds.
+        if client is self.clients[0] and method.startswith("Member") and response.get("code") == 4:
+            return client.call(method, request, **options)
+        return response
+
     def same(self, method, gateway=False, **request):
-        expected, actual = (without_header(client.call(method, request, gateway=gateway))
+        expected, actual = (without_header(self.call(client, method, request, gateway=gateway))
                             for client in self.clients)
         self.assertEqual(actual, expected, f"{method} {request}")
         self.seen |= {expected.get("error", method)}
@@ -155,7 +162,7 @@ class Differential(unittest.TestCase):
                 ("MoveLeader", {"targetID": own}),
                 ("MemberUpdate", {"ID": added, "peerURLs": ["http://127.0.0.1:2"]}),
                 ("MemberRemove", {"ID": added}), ("MemberRemove", {"ID": added}))
-                for step in (method, client.call(method, request).get("error"),
+                for step in (method, self.call(client, method, request).get("error"),
                              members(client, method))])
         self.assertEqual(outcomes[1], outcomes[0])
 
