@@ -22,6 +22,7 @@
 #include "server/config/node_options.h"
 #include "server/config/start_checks.h"
 #include "server/console/console.h"
+#include "server/etcd/api/account_transfer.h"
 #include "server/etcd/net/endpoint.h"
 #include "server/etcd_options.h"
 #include "server/host/descriptors.h"
@@ -288,7 +289,8 @@ void Server::Parts::MakeServices(const std::string& version, const HostLimits& h
   services[v1::Auth::service_full_name()] =
       MakeAuthService({.default_timeout = config.request_timeout,
                        .tls_required = config.tls.required(),
-                       .node_names = config.tls.node_name},
+                       .node_names = config.tls.node_name,
+                       .import_etcd_users = etcd::accounts::Import},
                       node.get(), &security->control(), &security->passwords(), gate);
 }
 

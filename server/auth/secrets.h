@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/status.h"
+#include "node/auth/bcrypt_costs.h"
 #include "node/auth/rights.h"
 
 namespace flotilla::auth {
@@ -21,13 +22,10 @@ StatusOr<internal::PasswordHash> HashPassword(std::string_view password);
 // It takes as long if `stored` is empty, so that the time does not tell which users exist.
 bool PasswordMatches(const internal::PasswordHash& stored, std::string_view password);
 
-// The highest cost takes about two seconds.
-inline constexpr unsigned kBcryptCostMin = 4;
-inline constexpr unsigned kBcryptCostMax = 15;
 // Like HashPassword(), but with bcrypt, so that etcd can take the hash over. A password that bcrypt
 // would cut off gets scrypt.
 StatusOr<internal::PasswordHash> HashPasswordForEtcd(std::string_view password, unsigned cost);
-// BAD_REQUEST unless `text` is a bcrypt hash with a cost within those bounds.
+// BAD_REQUEST unless `text` is a bcrypt hash with a cost within the bounds.
 StatusOr<internal::PasswordHash> AdoptBcryptHash(const std::string& text);
 // Nothing unless the hash is bcrypt's.
 std::optional<std::string> BcryptHashOf(const internal::PasswordHash& stored);

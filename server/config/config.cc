@@ -18,7 +18,7 @@
 #include "base/arguments.h"
 #include "base/text_input.h"
 #include "base/units.h"
-#include "server/auth/secrets.h"
+#include "node/auth/bcrypt_costs.h"
 #include "server/config/config_help.h"
 #include "server/config/config_options.h"
 #include "server/config/node_certificates.h"

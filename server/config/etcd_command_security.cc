@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/units.h"
-#include "server/auth/secrets.h"
+#include "node/auth/bcrypt_costs.h"
 #include "server/config/etcd_command_parts.h"
 #include "server/config/etcd_flags_reader.h"
 

@@ -55,7 +55,7 @@ StatusOr<bool> ImportUser(const authpb::User& user, const std::vector<std::strin
 }
 
 void NoteImport(std::string_view kind, const std::string& name, const StatusOr<bool>& changed,
-                Imported& imported, std::vector<std::string>& refused) {
+                ImportedAccounts& imported, std::vector<std::string>& refused) {
   constexpr std::size_t kShownBytesMax = 64;
   if (changed.ok()) {
     (*changed ? imported.added : imported.kept).insert(fmt::format("{} {}", kind, name));
@@ -103,13 +103,13 @@ archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) 
   return accounts;
 }
 
-StatusOr<Imported> Import(const v1::ImportEtcdUsersRequest& request, const std::string& node_names,
-                          Policy& policy) {
+StatusOr<ImportedAccounts> Import(const v1::ImportEtcdUsersRequest& request,
+                                  const std::string& node_names, Policy& policy) {
   Status corrupt = Error(Reason::kBadRequest, "the record of a user or role is corrupt");
   if (request.keyspace().empty()) return Error(Reason::kBadRequest, "the keyspace is missing");
   if (request.ByteSizeLong() > auth::kPolicyBytesMax)
     return Error(Reason::kBadRequest, "users and roles may take 1 MiB in all");
-  Imported imported;
+  ImportedAccounts imported;
   std::vector<std::string> refused;
   std::vector<std::string> roles;
   for (const std::string& record : request.role_records()) {

@@ -5,7 +5,6 @@
 #include <sys/socket.h>
 
 #include <string>
-#include <system_error>
 #include <utility>
 
 namespace flotilla::etcd {
@@ -17,23 +16,16 @@ std::unique_ptr<DuplexBody> DuplexBody::Start(DuplexSession::Options options) {
   options.descriptor = client.descriptor();
   options.body = std::move(other);
   std::unique_ptr<DuplexBody> body(new DuplexBody(std::move(client), std::move(own)));
-  try {
-    body->thread_ = std::thread([options = std::move(options)]() mutable {
-      const int descriptor = options.descriptor;
-      DuplexSession(std::move(options)).Run();
-      // The connection's thread may be waiting for more of the body.
-      shutdown(descriptor, SHUT_RDWR);
-    });
-  } catch (const std::system_error&) {
-    return nullptr;
-  }
-  return body;
+  body->thread_ = JoinedThread::Start([options = std::move(options)]() mutable {
+    const int descriptor = options.descriptor;
+    DuplexSession(std::move(options)).Run();
+    // The connection's thread may be waiting for more of the body.
+    shutdown(descriptor, SHUT_RDWR);
+  });
+  return body->thread_ != nullptr ? std::move(body) : nullptr;
 }
 
-DuplexBody::~DuplexBody() {
-  shutdown(client_.descriptor(), SHUT_RDWR);
-  if (thread_.joinable()) thread_.join();
-}
+DuplexBody::~DuplexBody() { shutdown(client_.descriptor(), SHUT_RDWR); }
 
 bool DuplexBody::Add(std::string_view part) const {
   for (std::string rest(part); !rest.empty();) {
@@ -47,7 +39,7 @@ bool DuplexBody::Add(std::string_view part) const {
 
 void DuplexBody::Finish() {
   shutdown(body_.descriptor(), SHUT_WR);
-  thread_.join();
+  thread_ = nullptr;
 }
 
 }  // namespace flotilla::etcd

@@ -6,9 +6,9 @@
 
 #include <memory>
 #include <string_view>
-#include <thread>
 #include <utility>
 
+#include "base/joined_thread.h"
 #include "server/etcd/net/duplex_session.h"
 
 namespace flotilla::etcd {
@@ -33,7 +33,8 @@ class DuplexBody {
   // A duplicate, because the daemon may close its descriptor first.
   const Socket client_;
   const Socket body_;
-  std::thread thread_;
+  // It comes last, because it uses the sockets.
+  std::unique_ptr<JoinedThread> thread_;
 };
 
 }  // namespace flotilla::etcd

@@ -1,11 +1,20 @@
 // Between flotilla.v1.Auth and the stored policy. The functions are pure.
 #pragma once
 
+#include <set>
+#include <string>
+
 #include "base/status.h"
 #include "flotilla/v1/auth.pb.h"
 #include "node/auth/rights.h"
 
 namespace flotilla {
+
+// The result of Auth.ImportEtcdUsers. Both hold "role NAME" and "user NAME".
+struct ImportedAccounts {
+  std::set<std::string> added;
+  std::set<std::string> kept;
+};
 
 // Each makes the change that the request asks for, apart from passwords.
 Status Apply(const v1::CreateUserRequest& request, auth::Policy& policy);

@@ -7,7 +7,6 @@
 #include "node/auth/policy_edits.h"
 #include "server/auth/node_names.h"
 #include "server/auth/secrets.h"
-#include "server/etcd/api/account_transfer.h"
 #include "server/v1/codec/auth_codec.h"
 #include "server/v1/codec/directory_codec.h"
 #include "server/v1/codec/replication_codec.h"
@@ -124,7 +123,7 @@ class AuthService final : public v1::Auth::CallbackService {
     const auto added = std::make_shared<std::set<std::string>>();
     const auto import = [=, this](auth::Policy& policy) -> Status {
       ASSIGN_OR_RETURN(auto imported,
-                       etcd::accounts::Import(*request, options_.node_names, policy));
+                       options_.import_etcd_users(*request, options_.node_names, policy));
       added->merge(imported.added);
       std::erase_if(imported.kept, [&](const std::string& one) { return added->contains(one); });
       *response->mutable_added() = {added->begin(), added->end()};

@@ -9,6 +9,7 @@
 #include "flotilla/v1/auth.grpc.pb.h"
 #include "node/node.h"
 #include "server/auth/passwords.h"
+#include "server/v1/codec/auth_codec.h"
 #include "server/v1/grpc/call_gate.h"
 
 namespace flotilla {
@@ -19,6 +20,9 @@ struct AuthServiceOptions {
   bool tls_required = false;
   // The common name of the nodes' certificates, which no user may have.
   std::string node_names;
+  // The etcd front end converts its users. The second argument is `node_names`.
+  StatusOr<ImportedAccounts> (*import_etcd_users)(const v1::ImportEtcdUsersRequest&,
+                                                  const std::string&, auth::Policy&) = nullptr;
 };
 
 // The pointers outlive the service.
