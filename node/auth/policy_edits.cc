@@ -94,12 +94,17 @@ Status CheckGrant(const StoredRangeGrant& grant) {
       fmt::format("the keys of a grant may have at most {} bytes", kGrantPrefixBytesMax));
 }
 
+bool HaveSameKeys(const StoredGrant& a, const StoredGrant& b) { return a.prefix() == b.prefix(); }
+bool HaveSameKeys(const StoredRangeGrant& a, const StoredRangeGrant& b) {
+  return a.start() == b.start() && a.end() == b.end();
+}
+
 template <class Grant>
 auto FindGrant(RepeatedPtrField<Grant>& grants, const Grant& grant) {
-  return std::find_if(grants.begin(), grants.end(),
-                      [wanted = grant.SerializeAsString()](const Grant& one) {
-                        return one.SerializeAsString() == wanted;
-                      });
+  return std::find_if(grants.begin(), grants.end(), [&](const Grant& one) {
+    return one.permission() == grant.permission() && HaveSameKeys(one, grant) &&
+           one.keyspace() == grant.keyspace();
+  });
 }
 
 template <class Grant>
