@@ -39,10 +39,10 @@ StatusOr<Duration> DurationOption(std::string_view option, std::string_view text
 StatusOr<Duration> Session::Timeout() const { return DurationOption("--timeout", flags.timeout); }
 
 std::string Session::ClientKey() const {
-  return fmt::format("{}|{}|{}|{}|{}|{}|{}|{}|{}|{}", fmt::join(flags.endpoints, ","),
+  return fmt::format("{}|{}|{}|{}|{}|{}|{}|{}|{}|{}|{}", fmt::join(flags.endpoints, ","),
                      flags.keyspace, flags.timeout, flags.session, flags.tls_dir,
                      flags.tls_files.ca, flags.tls_files.cert, flags.tls_files.key, flags.user,
-                     flags.password_file);
+                     flags.password_file, flags.plaintext_password);
 }
 
 StatusOr<std::shared_ptr<Tls>> Session::OpenTls() const {

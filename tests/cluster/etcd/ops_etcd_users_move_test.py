@@ -81,6 +81,11 @@ class Move(unittest.TestCase):
         for command in (("status",), ("auth", "token"), ("--keyspace", "etcd", "get", "other"),
                         ("import", "--from-etcd-snapshot", self.snapshot, "--replace")):
             cluster.kvctl(*root, "--plaintext-password", *command)
+        shell = subprocess.run(
+            [harness.program("kvctl"), "--endpoints", cluster.endpoints(), *root, "shell"],
+            input="put --plaintext-password k v\nget k\n", capture_output=True, text=True,
+            timeout=60)
+        self.assertIn("--plaintext-password", shell.stderr)
 
         # Guesses from the same address do not keep the right password out.
         gateway = Gateway(flotilla)
