@@ -1,5 +1,6 @@
 #include "server/net/socket_loop.h"
 
+#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -48,6 +49,8 @@ Socket OnLoopback(sockaddr_in& address) {
 Socket::~Socket() {
   if (descriptor_ >= 0) close(descriptor_);
 }
+
+Socket Socket::DuplicateOf(int descriptor) { return Socket(fcntl(descriptor, F_DUPFD_CLOEXEC, 0)); }
 
 std::pair<Socket, Socket> Socket::LocalPair() {
   std::array<int, 2> ends{};

@@ -31,6 +31,8 @@ class Socket {
   }
   ~Socket();
 
+  // Empty if descriptors are short.
+  static Socket DuplicateOf(int descriptor);
   // Two that are connected to each other. Both are empty if descriptors are short.
   static std::pair<Socket, Socket> LocalPair();
   // The same over TCP on loopback. No other socket can have the address of the first.

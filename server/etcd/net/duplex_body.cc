@@ -1,6 +1,5 @@
 #include "server/etcd/net/duplex_body.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
 
@@ -9,19 +8,17 @@
 
 namespace flotilla::etcd {
 
-std::unique_ptr<DuplexBody> DuplexBody::Start(DuplexSession::Options options) {
+std::unique_ptr<DuplexBody> DuplexBody::Start(Socket client, DuplexSession::Options options) {
   auto [own, other] = Socket::LocalPair();
-  Socket client(fcntl(options.descriptor, F_DUPFD_CLOEXEC, 0));
   if (!own || !client) return nullptr;
-  options.descriptor = client.descriptor();
   options.body = std::move(other);
   std::unique_ptr<DuplexBody> body(new DuplexBody(std::move(client), std::move(own)));
-  body->thread_ = JoinedThread::Start([options = std::move(options)]() mutable {
-    const int descriptor = options.descriptor;
-    DuplexSession(std::move(options)).Run();
-    // The connection's thread may be waiting for more of the body.
-    shutdown(descriptor, SHUT_RDWR);
-  });
+  body->thread_ =
+      JoinedThread::Start([socket = &body->client_, options = std::move(options)]() mutable {
+        DuplexSession(socket, std::move(options)).Run();
+        // The connection's thread may be waiting for more of the body.
+        shutdown(socket->descriptor(), SHUT_RDWR);
+      });
   return body->thread_ != nullptr ? std::move(body) : nullptr;
 }
 

@@ -16,7 +16,7 @@ namespace flotilla::etcd {
 class DuplexBody {
  public:
   // Null if descriptors or threads are short. The options' functions run on the second thread.
-  static std::unique_ptr<DuplexBody> Start(DuplexSession::Options options);
+  static std::unique_ptr<DuplexBody> Start(Socket client, DuplexSession::Options options);
   // Ends the call, and shuts the connection down.
   ~DuplexBody();
   DuplexBody(const DuplexBody&) = delete;

@@ -1,6 +1,5 @@
 #include "server/etcd/net/duplex_session.h"
 
-#include <fcntl.h>
 #include <poll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -23,9 +22,9 @@ bool AwaitAnyOf(pollfd* polled, nfds_t count, int timeout_ms) {
 
 }  // namespace
 
-DuplexSession::DuplexSession(Options options)
+DuplexSession::DuplexSession(const Socket* client, Options options)
     : options_(std::move(options)),
-      socket_(fcntl(options_.descriptor, F_DUPFD_CLOEXEC, 0)),
+      socket_(*client),
       changed_(std::make_shared<const Socket>(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC))) {}
 
 DuplexSession::~DuplexSession() {

@@ -17,8 +17,6 @@ namespace flotilla::etcd {
 class DuplexSession {
  public:
   struct Options {
-    // The caller keeps it.
-    int descriptor = -1;
     // Optional: the input comes from this socket instead, and its end ends only the requests.
     Socket body = Socket();
     const MethodInfo* method = nullptr;
@@ -31,7 +29,8 @@ class DuplexSession {
         start;
   };
 
-  explicit DuplexSession(Options options);
+  // `client` outlives it.
+  DuplexSession(const Socket* client, Options options);
   ~DuplexSession();
   DuplexSession(const DuplexSession&) = delete;
   DuplexSession& operator=(const DuplexSession&) = delete;
@@ -54,7 +53,7 @@ class DuplexSession {
   void AwaitClientsClose() const;
 
   const Options options_;
-  const Socket socket_;
+  const Socket& socket_;
   // An eventfd. The call may signal it after this object is gone.
   const std::shared_ptr<const Socket> changed_;
   std::string input_;

@@ -265,7 +265,8 @@ MHD_Result JsonGateway::Exchange::ServeWebSocket(const MethodInfo& method) {
   absl::StripAsciiWhitespace(&token);
   auto framing = NewWebSocketFraming(WebSocketHandshake(key, has_bearer ? "Bearer" : ""),
                                      gateway_.body_bytes_max());
-  DuplexSession(SessionFor(method, token, std::move(framing))).Run();
+  const Socket client = Socket::DuplicateOf(DescriptorOf(connection_));
+  DuplexSession(&client, SessionFor(method, token, std::move(framing))).Run();
   return MHD_NO;
 }
 
@@ -277,6 +278,7 @@ MHD_Result JsonGateway::Exchange::ServeDuplexBody(const MethodInfo& method) {
       NewBodyFraming(std::move(headers), Header(kBridgedHeader).empty(), gateway_.body_bytes_max());
   MHD_set_connection_option(connection_, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
   duplex_ = DuplexBody::Start(
+      Socket::DuplicateOf(DescriptorOf(connection_)),
       SessionFor(method, Header(MHD_HTTP_HEADER_AUTHORIZATION), std::move(framing)));
   return duplex_ != nullptr ? MHD_YES : MHD_NO;
 }
@@ -284,8 +286,7 @@ MHD_Result JsonGateway::Exchange::ServeDuplexBody(const MethodInfo& method) {
 DuplexSession::Options JsonGateway::Exchange::SessionFor(const MethodInfo& method,
                                                          std::string_view token,
                                                          std::unique_ptr<Framing> framing) const {
-  return {.descriptor = DescriptorOf(connection_),
-          .method = &method,
+  return {.method = &method,
           .framing = std::move(framing),
           .idle_seconds = kGatewayIdleSeconds,
           .parse = std::bind_front(&Exchange::Parse, this, std::cref(method)),
