@@ -6,7 +6,6 @@ namespace {
 constexpr std::string_view kHttp2Greeting = "PRI ";
 constexpr std::size_t kRecordHeaderBytes = 5;
 constexpr std::size_t kServerNameExtension = 0;
-constexpr std::size_t kAlpnExtension = 16;
 constexpr std::size_t kVersionsExtension = 43;
 constexpr std::size_t kTls13Version = 0x0304;
 
@@ -54,16 +53,7 @@ std::size_t GreetingBytes(std::string_view first) {
   return kRecordHeaderBytes + TakeLength(first, 2);
 }
 
-bool IsGrpc(std::string_view greeting) {
-  if (!BeginsWithTls(greeting)) return greeting.starts_with(kHttp2Greeting);
-  bool offers_http2 = false;
-  for (std::string_view names = ExtensionList(greeting, kAlpnExtension, 2); !names.empty();) {
-    const std::string_view name = TakeVector(names, 1);
-    if (name == "http/1.1") return false;
-    offers_http2 = offers_http2 || name == "h2";
-  }
-  return offers_http2;
-}
+bool BeginsWithHttp2(std::string_view greeting) { return greeting.starts_with(kHttp2Greeting); }
 
 std::string_view ServerNameOf(std::string_view greeting) {
   std::string_view names = ExtensionList(greeting, kServerNameExtension, 2);

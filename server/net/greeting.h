@@ -11,9 +11,7 @@ inline bool BeginsWithTls(std::string_view greeting) { return greeting.starts_wi
 
 // How many bytes the functions below need, as far as the first ones tell. `first` is not empty.
 std::size_t GreetingBytes(std::string_view first);
-// Over TLS, this is true only for a client that offers HTTP/2 but not HTTP/1.1. One that offers
-// both may use gRPC too, which only its first request shows.
-bool IsGrpc(std::string_view greeting);
+bool BeginsWithHttp2(std::string_view greeting);
 // These two take a TLS handshake. The name is empty if it has none.
 std::string_view ServerNameOf(std::string_view greeting);
 bool OffersTls13(std::string_view greeting);

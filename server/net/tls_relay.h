@@ -1,5 +1,5 @@
 // TlsRelay: terminates TLS for the servers behind a port, and passes them each connection as a
-// plaintext socket. It serves HTTPS, and those gRPC clients that also offer HTTP/1.1.
+// plaintext socket. Only the first request shows whether a client of HTTP/2 uses gRPC.
 //
 // Any thread. The functions of `Servers` run on the relay's thread.
 #pragma once

@@ -3,6 +3,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -31,6 +33,7 @@ var (
 	seconds   = flag.Float64("seconds", 3, "the length of the measurement")
 	rate      = flag.Float64("rate", 200, "updates per second")
 	shared    = flag.Bool("shared", false, "each watcher watches all keys, not one resource")
+	authority = flag.String("ca", "", "connect with TLS, and trust the certificates in this file")
 
 	background = context.Background()
 	noise      string
@@ -51,7 +54,12 @@ func key(n int) string { return fmt.Sprintf("%s%08d", prefix(n), n) }
 func value() string { return noise[rand.Intn(len(noise)-*size):][:*size] }
 
 func connect() *clientv3.Client {
-	return must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ",")}))
+	config := clientv3.Config{Endpoints: strings.Split(*endpoints, ",")}
+	if *authority != "" {
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		config.TLS.RootCAs.AppendCertsFromPEM(must(os.ReadFile(*authority)))
+	}
+	return must(clientv3.New(config))
 }
 
 type latencies struct {

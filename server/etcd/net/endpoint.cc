@@ -47,9 +47,8 @@ Status Endpoint::Open() {
   builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kHandshakeMs);
   services_ = std::make_unique<GrpcServices>(GrpcWorld{&frontend_, relay_.get()},
                                              *world_.frontend.executor, options_.frontend, builder);
-  plaintext_ = std::make_unique<ConnectionAcceptor>(builder, grpc::InsecureServerCredentials());
+  acceptor_ = std::make_unique<ConnectionAcceptor>(builder, grpc::InsecureServerCredentials());
   if (world_.tls != nullptr) {
-    encrypted_ = std::make_unique<ConnectionAcceptor>(builder, world_.tls->Credentials());
     refuser_ = std::make_unique<PlaintextRefuser>(grpc::Status(
         grpc::StatusCode::FAILED_PRECONDITION, "flotilla: this address needs TLS: use https"));
   }
@@ -73,9 +72,9 @@ void Endpoint::Start() {
   }
 }
 
-void Endpoint::AcceptGrpc(ConnectionAcceptor* acceptor, int descriptor) {
+void Endpoint::AcceptGrpc(int descriptor) {
   services_->AddConnection(descriptor);
-  const Status accepted = acceptor->Accept(descriptor);
+  const Status accepted = acceptor_->Accept(descriptor);
   if (!accepted.ok()) world_.logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
 }
 
@@ -87,9 +86,9 @@ void Endpoint::HandOver(const Address* address, int descriptor, std::string_view
   }
   if (!address->probes_only) world_.on_connection(descriptor);
   const bool refused = !tls && address->tls == Tls::kRequired;
-  if (!address->probes_only && IsGrpc(greeting)) {
+  if (!address->probes_only && BeginsWithHttp2(greeting)) {
     if (refused) return refuser_->Accept(descriptor).IgnoreError();
-    return AcceptGrpc(tls ? encrypted_.get() : plaintext_.get(), descriptor);
+    return AcceptGrpc(descriptor);
   }
   JsonGateway& gateway = refused                ? refusing_gateway_
                          : address->probes_only ? probe_gateway_
@@ -97,8 +96,7 @@ void Endpoint::HandOver(const Address* address, int descriptor, std::string_view
   if (!tls) return gateway.Accept(descriptor, {PeerAddressOf(descriptor)});
   TlsRelay::Servers servers{.http1 = std::bind_front(&JsonGateway::Accept, &gateway),
                             .bodies = {gateway.body_bytes_max(), JsonGateway::IsDuplex}};
-  if (!address->probes_only)
-    servers.grpc = std::bind_front(&Endpoint::AcceptGrpc, this, plaintext_.get());
+  if (!address->probes_only) servers.grpc = std::bind_front(&Endpoint::AcceptGrpc, this);
   relay_->Add(descriptor, std::move(servers));
 }
 

@@ -58,7 +58,7 @@ class Endpoint {
 
  private:
   void HandOver(const Address* address, int descriptor, std::string_view greeting);
-  void AcceptGrpc(ConnectionAcceptor* acceptor, int descriptor);
+  void AcceptGrpc(int descriptor);
 
   const Options options_;
   const World world_;
@@ -71,8 +71,7 @@ class Endpoint {
   // Null without TLS.
   std::unique_ptr<TlsRelay> relay_;
   std::unique_ptr<GrpcServices> services_;
-  std::unique_ptr<ConnectionAcceptor> plaintext_;
-  std::unique_ptr<ConnectionAcceptor> encrypted_;
+  std::unique_ptr<ConnectionAcceptor> acceptor_;
   std::unique_ptr<PlaintextRefuser> refuser_;
   std::unique_ptr<grpc::Server> server_;
   std::future<void> shutdown_;

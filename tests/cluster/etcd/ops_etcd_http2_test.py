@@ -17,10 +17,10 @@ from etcd_json import Gateway
 class Stream:
     """A POST without a length, on a connection of its own."""
 
-    def __init__(self, test, path, **headers):
+    def __init__(self, test, path, offers=("h2",), **headers):
         host, port = test.address.split(":")
         context = ssl.create_default_context(cafile=test.cluster.certs / "ca.crt")
-        context.set_alpn_protocols(["h2", "http/1.1"])
+        context.set_alpn_protocols(offers)
         self.socket = test.enterContext(context.wrap_socket(
             socket.create_connection((host, port), 30), server_hostname=host))
         self.http = h2.connection.H2Connection()
@@ -88,6 +88,12 @@ class Duplex(unittest.TestCase):
         harness.wait_for("the watches to be counted", self.watchers)
         watch.socket.close()
         harness.wait_for("the watches to end", lambda: self.watchers() == 0)
+
+    def test_json_is_served_whatever_the_handshake_offers(self):
+        for offers in ["h2"], ["h2", "http/1.1"], ["http/1.1", "h2"], ["grpc-exp", "h2"]:
+            with self.subTest(offers):
+                put = Stream(self, "/v3/kv/put", offers).send(b'{"key": "YQ=="}', end=True)
+                self.assertIn("revision", put.line()["header"])
 
     def test_renewals_end_with_the_body(self):
         self.gateway.call("lease/grant", ID=7, TTL=60)

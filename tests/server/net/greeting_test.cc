@@ -22,21 +22,20 @@ std::string ClientHelloOffering(std::string_view protocols) {
   return hello;
 }
 
-TEST(Greeting, OnlyAClientWithoutHttp1IsGrpc) {
-  EXPECT_TRUE(IsGrpc("PRI * HTTP/2.0"));
-  EXPECT_FALSE(IsGrpc("POST /v3/kv/put HTTP/1.1"));
-  EXPECT_TRUE(IsGrpc(ClientHelloOffering("\010grpc-exp\002h2")));
-  EXPECT_FALSE(IsGrpc(ClientHelloOffering("\002h2\010http/1.1")));
-  EXPECT_FALSE(IsGrpc(ClientHelloOffering("")));
+TEST(Greeting, RecognizesHttp2OnlyWithoutTls) {
+  EXPECT_TRUE(BeginsWithHttp2("PRI * HTTP/2.0"));
+  EXPECT_FALSE(BeginsWithHttp2("POST /v3/kv/put HTTP/1.1"));
+  EXPECT_FALSE(BeginsWithHttp2(ClientHelloOffering("\002h2")));
 }
 
 TEST(Greeting, WaitsForTheWholeHelloAndSurvivesADamagedOne) {
   const std::string hello = ClientHelloOffering("\010http/1.1");
   EXPECT_EQ(GreetingBytes(hello), hello.size());
+  EXPECT_TRUE(OffersTls13(hello));
   for (std::size_t i = 1; i < hello.size(); ++i) {
     EXPECT_GT(GreetingBytes(hello.substr(0, i)), i);
-    EXPECT_FALSE(IsGrpc(hello.substr(0, i)));
-    EXPECT_FALSE(IsGrpc(std::string(hello).replace(i, 1, "\xff")));
+    EXPECT_EQ(ServerNameOf(hello.substr(0, i)), "");
+    EXPECT_LT(ServerNameOf(std::string(hello).replace(i, 1, "\xff")).size(), hello.size());
   }
 }
 
