@@ -44,7 +44,7 @@ class TlsRelay::Connection final : public SocketLoop::Pump {
  private:
   using Progress = Socket::Progress;
 
-  // Returns false if descriptors are short.
+  // Returns false if the connection is to be closed.
   bool Connect(FirstRequest::Protocol protocol);
   // These return whether they have moved any bytes.
   bool ReadClient();
@@ -124,6 +124,7 @@ bool TlsRelay::Connection::ExchangeWithServer() {
 bool TlsRelay::Connection::Connect(FirstRequest::Protocol protocol) {
   using enum FirstRequest::Protocol;
   if (servers_.grpc == nullptr) protocol = kHttp1;
+  if (protocol == kGrpc && session_.has_invalid_certificate()) return false;
   // The bounds on gRPC's memory need the counters of a TCP socket.
   auto [own, other] = protocol == kGrpc ? Socket::LoopbackPair() : Socket::LocalPair();
   if (!own) return false;

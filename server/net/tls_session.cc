@@ -33,6 +33,7 @@ int TlsSession::VerifyClient(X509_STORE_CTX* store, void* /*unused*/) {
   for (int i = 0; i < sk_X509_num(sent); ++i) chain += openssl::ToPem(*sk_X509_value(sent, i));
   const StatusOr<std::string> name = session.verifier_->Verify(chain);
   session.certificate_name_ = name.value_or("");
+  session.has_invalid_certificate_ = !name.ok();
   if (name.ok() || !session.verifier_->requires_certificate()) return 1;
   X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
   return 0;

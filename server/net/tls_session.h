@@ -34,6 +34,8 @@ class TlsSession {
 
   // Empty if the client has no valid certificate. Unless the server requires one, that is no error.
   const std::string& certificate_name() const { return certificate_name_; }
+  // Such a client may use HTTP like one without a certificate, but not gRPC.
+  bool has_invalid_certificate() const { return has_invalid_certificate_; }
 
  private:
   static int VerifyClient(X509_STORE_CTX* store, void* unused);
@@ -45,6 +47,7 @@ class TlsSession {
   ClientVerifier* const verifier_;
   const bool offers_http2_;
   std::string certificate_name_;
+  bool has_invalid_certificate_ = false;
 };
 
 }  // namespace flotilla
