@@ -6,8 +6,19 @@
 #include <grpcpp/support/status.h>
 
 #include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "base/status.h"
 
 namespace flotilla {
+
+// A request that expands to more is left to a separate thread.
+inline constexpr std::size_t kInlineExpansionBytesMax = 32 << 10;
+
+// Expands gzip or deflate. RESOURCE_EXHAUSTED if the result exceeds `bytes_max`, and INTERNAL if
+// the input is corrupt.
+StatusOr<std::string> Inflate(std::string_view compressed, std::size_t bytes_max);
 
 // The buffer that `message` owns, or null. There is no accessor, but gRPC asserts this layout.
 inline grpc_byte_buffer*& CoreBufferOf(grpc::ByteBuffer& message) {
@@ -15,8 +26,7 @@ inline grpc_byte_buffer*& CoreBufferOf(grpc::ByteBuffer& message) {
   return reinterpret_cast<grpc_byte_buffer*&>(message);
 }
 
-// Does nothing unless the received message is compressed. After an error it is unchanged.
-// RESOURCE_EXHAUSTED if the result exceeds `bytes_max`, and INTERNAL if it is corrupt.
+// The same in place. It does nothing unless the received message is compressed, or after an error.
 grpc::Status DecompressRequest(grpc::ByteBuffer& message, std::size_t bytes_max);
 
 }  // namespace flotilla

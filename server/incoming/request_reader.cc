@@ -4,13 +4,13 @@
 
 #include <utility>
 
+#include "base/check.h"
+#include "base/turn.h"
 #include "server/incoming/decompress.h"
 #include "server/incoming/element_count.h"
 
 namespace flotilla {
 namespace {
-
-constexpr std::size_t kInlineExpansionBytesMax = 32 << 10;
 
 // It deletes itself when the read has ended. Unlike a reactor's read, it needs no other thread.
 class PendingRead : grpc_completion_queue_functor {
@@ -45,7 +45,10 @@ class PendingRead : grpc_completion_queue_functor {
     ArrivingRequests& arriving = reader_->arriving();
     if (!arriving.Remove(position_, bytes_.Length())) return End(arriving.options().refusal);
     if (!ok) return End(grpc::Status::CANCELLED);
-    if (const auto expanded = RequestReader::ExpandSmall(bytes_)) return End(*expanded);
+    if (const auto expanded = RequestReader::ExpandSmall(bytes_)) {
+      return reader_->RunWithOthers(call_.call->call(),
+                                    [this, status = *expanded] { End(status); });
+    }
     reader_->ExpandLarge(&bytes_, std::bind_front(&PendingRead::End, this));
   }
 
@@ -80,6 +83,18 @@ class PendingRead : grpc_completion_queue_functor {
 
 }  // namespace
 
+struct RequestReader::Marker : grpc_completion_queue_functor {
+  explicit Marker(RequestReader* owner) : grpc_completion_queue_functor{}, reader(owner) {
+    functor_run = [](grpc_completion_queue_functor* tag, int /*ok*/) {
+      const std::unique_ptr<Marker> marker(static_cast<Marker*>(tag));
+      marker->reader->RunReady();
+    };
+    inlineable = 1;
+  }
+
+  RequestReader* const reader;
+};
+
 RequestReader::RequestReader(Executor& executor, ArrivingRequests::Options options,
                              ElementLimit elements, grpc::ServerBuilder& builder)
     : elements_(std::move(elements)),
@@ -87,6 +102,28 @@ RequestReader::RequestReader(Executor& executor, ArrivingRequests::Options optio
       inflater_(executor.NewThreadStrand("inflate")) {
   builder.SetMaxReceiveMessageSize(static_cast<int>(arriving_.options().message_bytes_max));
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
+}
+
+void RequestReader::RunWithOthers(grpc_call* call, Closure handler) {
+  {
+    const MutexLock lock(mutex_);
+    ready_.push_back(std::move(handler));
+    if (ready_.size() > 1) return;
+  }
+  // An empty batch completes at once, behind the events that are already in gRPC's queue.
+  const grpc_call_error started =
+      grpc_call_start_batch(call, nullptr, 0, new Marker(this), nullptr);
+  CHECK(started == GRPC_CALL_OK);
+}
+
+void RequestReader::RunReady() {
+  std::vector<Closure> handlers;
+  {
+    const MutexLock lock(mutex_);
+    handlers.swap(ready_);
+  }
+  const GatheringTurn turn;
+  for (Closure& handler : handlers) handler();
 }
 
 void RequestReader::ReadAndRun(Method method, const MethodHandler::HandlerParameter& call) {

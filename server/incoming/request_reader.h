@@ -13,6 +13,7 @@
 #include <cstddef>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "base/executor.h"
 #include "server/incoming/arriving_requests.h"
@@ -42,6 +43,10 @@ class RequestReader {
   // Reads the only request of the call, and then runs its handler.
   void ReadAndRun(Method method, const MethodHandler::HandlerParameter& call);
 
+  // Runs the handler of `call` in one GatheringTurn with those of the other requests that gRPC has
+  // received by now, so that they are submitted together.
+  void RunWithOthers(grpc_call* call, Closure handler);
+
   // Returns nothing if the message is too large for gRPC's threads, and needs ExpandLarge().
   static std::optional<grpc::Status> ExpandSmall(grpc::ByteBuffer& message);
   // It and `done` run on a separate thread.
@@ -51,8 +56,14 @@ class RequestReader {
                              const google::protobuf::Descriptor& type) const;
 
  private:
+  struct Marker;
+
+  void RunReady();
+
   const ElementLimit elements_;
   ArrivingRequests arriving_;
+  Mutex mutex_;
+  std::vector<Closure> ready_ ABSL_GUARDED_BY(mutex_);
   const std::unique_ptr<Strand> inflater_;
 };
 

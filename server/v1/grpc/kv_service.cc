@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include "base/turn.h"
+#include "server/net/corked_writes.h"
 #include "server/v1/codec/authorize.h"
 #include "server/v1/grpc/batch_reactor.h"
 #include "server/v1/grpc/rpc.h"
@@ -14,6 +16,18 @@
 
 namespace flotilla {
 namespace {
+
+// The calls that end in one GatheringTurn share their TCP segments.
+void FinishWithOthers(grpc::ServerUnaryReactor* call, grpc::Status status) {
+  thread_local std::vector<std::pair<grpc::ServerUnaryReactor*, grpc::Status>> ending;
+  ending.emplace_back(call, std::move(status));
+  if (ending.size() > 1) return;
+  GatheringTurn::AtEnd([] {
+    std::optional<CorkedWrites> corked;
+    if (ending.size() > 1) corked.emplace();
+    for (auto& [one, its_status] : std::exchange(ending, {})) one->Finish(std::move(its_status));
+  });
+}
 
 // Ends a unary call.
 struct UnaryEnd {
@@ -24,7 +38,7 @@ struct UnaryEnd {
 
   void operator()(const Status& status) const {
     timer.Done(status);
-    reactor->Finish(ToGrpc(permit.Redact(status)));
+    FinishWithOthers(reactor, ToGrpc(permit.Redact(status)));
   }
 };
 
