@@ -240,6 +240,7 @@ class Node {
   virtual std::shared_ptr<rocksdb::Cache> block_cache() const { return nullptr; }
   // Zero until the node belongs to a cluster.
   virtual ClusterId cluster_id() const = 0;
+  virtual NodeId node_id() const { return {}; }
   // At most a second old. Any thread.
   virtual NodeHealth Health() const = 0;
   // This node believes that it leads the group (0: the data group).

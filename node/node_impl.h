@@ -76,6 +76,7 @@ class NodeImpl final : public Node, private ReplicaHost {
   }
   NodeState state() const override { return core_->lifecycle()->state(); }
   ClusterId cluster_id() const override { return core_->storage()->identity()->Get().cluster; }
+  NodeId node_id() const override { return core_->storage()->identity()->Get().node; }
   NodeHealth Health() const override { return verify_->WithFindings(core_->health()->Report()); }
   bool Leads(GroupId group) const override {
     return core_->replicas()->Leads(OrFirstDataGroup(group));

@@ -169,8 +169,8 @@ void BatchReactor<Session>::Add(Outgoing& response, std::size_t bytes) {
   }
   Message& last = outgoing_.back();
   last.bytes += bytes;
-  if (response.timestamp() != 0) last.message.set_timestamp(response.timestamp());
   MoveResponses(response, last.message);
+  last.message.MergeFrom(response);  // The fields of a greeting.
 }
 
 template <class Session>

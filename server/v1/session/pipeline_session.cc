@@ -111,6 +111,7 @@ void PipelineSession::OnRequests(v1::PipelineRequest& batch) {
     v1::PipelineResponse answer;
     // Never zero, which would be nothing.
     answer.set_timestamp(std::max<std::uint64_t>(gateway_->Newest().value(), 1));
+    if (options_.identify) options_.identify(answer);
     Emit(std::move(answer));
     return;
   }

@@ -42,6 +42,8 @@ class PipelineSession : public AnswerSink, public std::enable_shared_from_this<P
     std::shared_ptr<ResponseMemory> memory = nullptr;
     // Identifies the stream's connection.
     std::string address = {};
+    // Adds the ids of the node and its cluster to a greeting. Optional.
+    std::function<void(v1::PipelineResponse&)> identify = nullptr;
   };
   // `send` hands answers to the wire; any thread; must not block. Not called after Close().
   using Send = std::function<void(v1::PipelineResponse)>;
