@@ -3,8 +3,7 @@
 
 # What the tests of the etcd API and gofmt add to `./dev setup`.
 test_packages+=(etcd-client etcd-server golang-etcd-server-dev python3-etcd3 python3-websocket
-  python3-h2
-  golang-go)
+  python3-h2 python3-hpack golang-go)
 
 # run_etcd_test SCRIPT [--etcd] [TEST...]
 run_etcd_test() {

@@ -19,7 +19,7 @@ LAYERS = {
     "node": "auth health feed lease upgrade control backup recovery verify wire_v1 *",
     "client": "*.h internal/policy internal/transport internal/routing internal/call internal/wire "
               "internal/dispatch internal/txn *.cc examples",
-    "server": "host net config metrics auth memory incoming v1/codec health diagnostics "
+    "server": "host net config metrics auth memory incoming http2 v1/codec health diagnostics "
               "v1/session v1/grpc console etcd/api etcd/net *",
     "cmd/kvctl": "output cli certificates cluster script transfer backup commands *",
 }

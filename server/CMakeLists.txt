@@ -25,7 +25,7 @@ find_package(ZLIB REQUIRED)
 flotilla_sources(sources FOLDERS * v1/* etcd/net EXCEPT ${api_sources} health/shortages.cc)
 flotilla_library(flotilla_kvd_lib PRECOMPILED node
   SOURCES ${sources}
-  BATCHES config v1/grpc "console diagnostics"
+  BATCHES config v1/grpc "http2 net incoming" "console diagnostics"
   DEPS
     flotilla_kvd_api flotilla_raft_transport flotilla_grpc flotilla_grpc_reflection flotilla_storage
     flotilla_tls CLI11::CLI11 tomlplusplus::tomlplusplus prometheus-cpp::core ${FLOTILLA_MICROHTTPD}

@@ -256,6 +256,10 @@ void Server::Parts::MakeServices(const std::string& version, const HostLimits& h
   options.default_timeout = config.request_timeout;
   options.open_max = config.requests_max;
   options.memory = NewResponseMemory(host);
+  options.identify = [this](v1::PipelineResponse& greeting) {
+    greeting.set_node_id(node->node_id().value());
+    greeting.set_cluster_id(node->cluster_id().value());
+  };
   const CallGate gate = security->gate();
   services[v1::KV::service_full_name()] =
       MakeKvService(options, &node->gateway(), &clock, &metrics, reader.get(), gate);
@@ -297,6 +301,8 @@ void Server::Parts::MakeServices(const std::string& version, const HostLimits& h
 Status Server::Parts::Listen(const std::string& version, const HostLimits& host) {
   grpc::ServerBuilder builder;
   reader = MakeRequestReader(*executor, host.memory_bytes, Pressure(), builder);
+  // Nothing reads its counters, which every call would update.
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);
   builder.SetMaxSendMessageSize(raft::kPeerMessageBytesMax);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 500);
@@ -489,7 +495,7 @@ void Server::Stop() {
     if (parts.etcd) parts.etcd->Stop();
     parts.ports->Stop();
     ShutDownWithin(*parts.grpc,
-                   DisconnectClients(*parts.grpc, {parts.config.listen}, *parts.executor));
+                   DisconnectClients(*parts.grpc, parts.config.listen, *parts.executor));
   }
   if (parts.ports) parts.ports->Stop();
   parts.transport->Stop();

@@ -1,7 +1,6 @@
 #include "server/incoming/standard_services.h"
 
 #include <grpcpp/ext/health_check_service_server_builder_option.h>
-#include <grpcpp/ext/proto_server_reflection_plugin.h>
 
 #include <utility>
 #include <vector>
@@ -10,10 +9,6 @@
 
 namespace flotilla {
 namespace {
-
-constexpr int kReflectionThreadsMax = 16;
-constexpr std::size_t kStandardRequestBytesMax = 64 << 10;
-constexpr char kHealthWatchPath[] = "/grpc.health.v1.Health/Watch";
 
 class WithoutPlugins final : public grpc::ServerBuilderOption {
   void UpdateArguments(grpc::ChannelArguments* /*arguments*/) override {}
@@ -39,7 +34,7 @@ class Relay : public grpc::ServerGenericBidiReactor {
 
   void OnReadDone(bool ok) final {
     if (!ok) return Finish(grpc::Status::OK);
-    const grpc::Status status = DecompressRequest(request_, kStandardRequestBytesMax);
+    const grpc::Status status = DecompressRequest(request_, StandardServer::kRequestBytesMax);
     status.ok() ? Forward() : Finish(status);
   }
   void OnDone() final { delete this; }
@@ -93,29 +88,17 @@ class WatchRelay final : public Relay {
 
 StandardServices::StandardServices(grpc::ServerBuilder& outer,
                                    const std::vector<std::string>& listed)
-    : inner_(StartInner(listed)), stub_(inner_->InProcessChannel({})) {
+    : inner_(listed) {
   outer.SetOption(std::make_unique<WithoutPlugins>());
   outer.SetOption(std::make_unique<grpc::HealthCheckServiceServerBuilderOption>(nullptr));
-}
-
-std::unique_ptr<grpc::Server> StandardServices::StartInner(const std::vector<std::string>& listed) {
-  grpc::EnableDefaultHealthCheckService(true);
-  grpc::reflection::InitProtoReflectionServerBuilderPlugin();
-  grpc::ServerBuilder builder;
-  builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kReflectionThreadsMax));
-  for (const std::string& name : listed) {
-    listed_.emplace_back(nullptr).Add("/" + name + "/Unused", {});
-    builder.RegisterService(&listed_.back());
-  }
-  return builder.BuildAndStart();
 }
 
 grpc::ServerGenericBidiReactor* StandardServices::CreateReactor(
     grpc::GenericCallbackServerContext* context) {
   const std::string& method = context->method();
-  if (!Serves(method)) return CallbackGenericService::CreateReactor(context);
-  if (method == kHealthWatchPath) return new WatchRelay(&stub_, method);
-  return new MessageRelay(&stub_, method);
+  if (!StandardServer::Serves(method)) return CallbackGenericService::CreateReactor(context);
+  if (method == StandardServer::kHealthWatchPath) return new WatchRelay(&inner_.stub(), method);
+  return new MessageRelay(&inner_.stub(), method);
 }
 
 }  // namespace flotilla

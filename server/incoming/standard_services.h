@@ -5,15 +5,12 @@
 #pragma once
 
 #include <grpcpp/generic/async_generic_service.h>
-#include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/grpcpp.h>
 
-#include <deque>
-#include <memory>
 #include <string>
 #include <vector>
 
-#include "server/incoming/bounded_service.h"
+#include "server/incoming/standard_server.h"
 
 namespace flotilla {
 
@@ -22,19 +19,13 @@ class StandardServices final : public grpc::CallbackGenericService {
   // Removes those services from `outer`. Reflection also lists the services with these full names.
   StandardServices(grpc::ServerBuilder& outer, const std::vector<std::string>& listed);
 
-  static bool Serves(const std::string& method) { return method.starts_with("/grpc."); }
   // Other methods are UNIMPLEMENTED.
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override;
-  grpc::HealthCheckServiceInterface* health() const { return inner_->GetHealthCheckService(); }
+  grpc::HealthCheckServiceInterface* health() const { return inner_.health(); }
 
  private:
-  std::unique_ptr<grpc::Server> StartInner(const std::vector<std::string>& listed);
-
-  // They are never called.
-  std::deque<BoundedService> listed_;
-  const std::unique_ptr<grpc::Server> inner_;
-  grpc::GenericStub stub_;
+  StandardServer inner_;
 };
 
 }  // namespace flotilla

@@ -3,7 +3,6 @@
 #include <grpcpp/alarm.h>
 #include <grpcpp/grpcpp.h>
 
-#include <algorithm>
 #include <chrono>
 #include <future>
 #include <memory>
@@ -37,14 +36,11 @@ bool SendGoaways(grpc::Server& server) {
 
 }  // namespace
 
-Duration DisconnectClients(grpc::Server& server, const std::vector<std::string>& addresses,
-                           Executor& executor, Closure end_streams) {
-  const bool sent = SendGoaways(server);
-  end_streams();
-  if (!sent) return kDisconnectTime;
+Duration DisconnectClients(grpc::Server& server, const std::string& address, Executor& executor) {
+  if (!SendGoaways(server)) return kDisconnectTime;
   constexpr Duration kPause = kDisconnectTime / kDisconnectPolls;
   const std::unique_ptr<Strand> timers = executor.NewStrand("goaway");
-  for (int i = 0; i < kDisconnectPolls && std::ranges::any_of(addresses, HasConnectionsTo); ++i) {
+  for (int i = 0; i < kDisconnectPolls && HasConnectionsTo(address); ++i) {
     const auto elapsed = std::make_shared<std::promise<void>>();
     timers->After(kPause, [elapsed] { elapsed->set_value(); });
     elapsed->get_future().wait();

@@ -4,20 +4,17 @@
 #include <grpcpp/server.h>
 
 #include <string>
-#include <vector>
 
 #include "base/executor.h"
 
 namespace flotilla {
 
 // Shutdown() ends the calls that cross its GOAWAY frame with CANCELLED, which clients do not retry.
-// This sends the frame earlier, runs `end_streams`, and blocks until the connections to `addresses`
-// have closed, for a second at most. It returns the time that Shutdown() should then allow.
+// This sends the frame earlier, and blocks until the connections to `address` have closed, for a
+// second at most. It returns the time that Shutdown() should then allow.
 //
 // The executor must be running, and the listener stopped.
-Duration DisconnectClients(
-    grpc::Server& server, const std::vector<std::string>& addresses, Executor& executor,
-    Closure end_streams = [] {});
+Duration DisconnectClients(grpc::Server& server, const std::string& address, Executor& executor);
 
 // Shutdown(), which cancels the calls that remain after `patience`.
 void ShutDownWithin(grpc::Server& server, Duration patience);

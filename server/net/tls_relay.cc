@@ -1,21 +1,22 @@
 #include "server/net/tls_relay.h"
 
-#include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <memory>
+#include <optional>
+#include <utility>
 
-#include "server/net/first_request.h"
-#include "server/net/http2_bridge.h"
-#include "server/net/pending_connections.h"
-#include "server/net/tls_session.h"
+#include "server/net/greeting.h"
 
 namespace flotilla {
 namespace {
 
-constexpr std::size_t kStartingConnectionsMax = 1024;
-// For the handshake and the first request together.
+constexpr std::size_t kStartingConnectionsMax = 4096;
+// For the handshake and the first request together. The shorter time applies while over a quarter
+// of the places are taken, so that silent connections keep no others out.
 constexpr Duration kRelayStartTime = std::chrono::seconds(10);
+constexpr Duration kCrowdedRelayStartTime = std::chrono::seconds(2);
 // A client that takes nothing for this long is disconnected.
 constexpr Duration kRelayStallTime = std::chrono::seconds(120);
 
@@ -26,84 +27,96 @@ class TlsRelay::Connection final : public SocketLoop::Pump {
   Connection(TlsRelay* relay, int descriptor, Servers servers)
       : relay_(relay),
         servers_(std::move(servers)),
-        client_(descriptor),
-        session_(descriptor, *relay->tls_->context(), &relay->tls_->clients(),
-                 /*offers_http2=*/servers_.grpc != nullptr) {
+        client_(Socket(descriptor),
+                std::make_unique<TlsSession>(descriptor, *relay->tls_->context(),
+                                             &relay->tls_->clients(),
+                                             /*offers_http2=*/servers_.http2 != nullptr)) {
     ++relay_->starting_;
   }
   ~Connection() override {
     if (!server_) --relay_->starting_;
-    const MutexLock lock(relay_->mutex_);
-    if (!grpc_address_.empty()) relay_->grpc_clients_.erase(grpc_address_);
   }
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
-  Result Run(MonoTime now) override;
+  Result Run(const SocketLoop::Events& events) override;
 
  private:
   using Progress = Socket::Progress;
 
-  // Returns false if the connection is to be closed.
-  bool Connect(FirstRequest::Protocol protocol);
+  // Finds the server of the connection.
+  Result Start(MonoTime now);
   // These return whether they have moved any bytes.
   bool ReadClient();
   bool ExchangeWithServer();
 
   TlsRelay* const relay_;
   const Servers servers_;
-  const Socket client_;
-  TlsSession session_;
-  FirstRequest first_;
+  ClientSocket client_;
   Socket server_;
-  std::string grpc_address_;
   std::string to_server_;
   std::string to_client_;
-  // Empty before the first run.
-  std::optional<MonoTime> deadline_;
+  // The time of the first run, and later the last at which the client kept up.
+  std::optional<MonoTime> since_;
   bool established_ = false;
   bool client_ended_ = false;
   bool server_ended_ = false;
 };
 
-SocketLoop::Pump::Result TlsRelay::Connection::Run(MonoTime now) {
-  if (!deadline_) {
-    deadline_ = now + kRelayStartTime;
-    relay_->loop_.Watch(client_);
+SocketLoop::Pump::Result TlsRelay::Connection::Start(MonoTime now) {
+  if (!since_) {
+    since_ = now;
+    relay_->loop_.Watch(client_.socket());
   }
-  if (!established_) {
-    const Progress handshake = session_.Handshake();
-    if (handshake == Progress::kEnded || now >= deadline_) return Result::kDone;
-    if (handshake == Progress::kBlocked) return Result::kBlocked;
-    established_ = true;
-  }
-  bool moved = ReadClient();
-  if (!server_) {
-    if (now >= deadline_ || to_server_.size() >= SocketLoop::kBufferBytes) first_.StopWaiting();
-    const std::optional<FirstRequest::Protocol> protocol = first_.protocol();
-    if (protocol ? !Connect(*protocol) : client_ended_) return Result::kDone;
-    deadline_ = server_ ? now + kRelayStallTime : deadline_;
-  }
-  if (server_) moved |= ExchangeWithServer();
-  const Progress written = to_client_.empty() ? Progress::kBlocked : session_.Write(to_client_);
-  if (written == Progress::kEnded) return Result::kDone;
-  if (server_ && (to_client_.empty() || written == Progress::kMade))
-    deadline_ = now + kRelayStallTime;
-  if (server_ && now >= deadline_) return Result::kDone;
-  if (server_ended_ && to_client_.empty()) {
-    session_.Close();
+  TlsSession& session = *client_.tls();
+  const Progress handshake = established_ ? Progress::kMade : session.Handshake();
+  if (handshake == Progress::kEnded) return Result::kDone;
+  established_ = handshake == Progress::kMade;
+  // A client that has offered no protocol may still use HTTP/2.
+  const bool moved = established_ && !session.chose_http2() && ReadClient();
+  if (established_ && servers_.http2 && (session.chose_http2() || BeginsWithHttp2(to_server_))) {
+    relay_->loop_.Forget(client_.socket());
+    servers_.http2(std::move(client_), std::move(to_server_));
     return Result::kDone;
   }
-  return moved || written == Progress::kMade ? Result::kMoved : Result::kBlocked;
+  if (to_server_.empty() || to_server_.size() < GreetingBytes(to_server_)) {
+    const bool crowded = relay_->starting_ > kStartingConnectionsMax / 4;
+    if (client_ended_ || now >= *since_ + (crowded ? kCrowdedRelayStartTime : kRelayStartTime))
+      return Result::kDone;
+    return moved ? Result::kMoved : Result::kBlocked;
+  }
+  auto [own, other] = Socket::LocalPair();
+  if (!own) return Result::kDone;
+  server_ = std::move(own);
+  --relay_->starting_;
+  relay_->loop_.Watch(server_);
+  servers_.http1(other.Release(), client_.Identify());
+  return Result::kMoved;
+}
+
+SocketLoop::Pump::Result TlsRelay::Connection::Run(const SocketLoop::Events& events) {
+  if (!server_) return Start(events.now);
+  bool moved = ReadClient();
+  moved |= ExchangeWithServer();
+  const std::size_t unsent = to_client_.size();
+  if (client_.WriteAll(to_client_) == Progress::kEnded) return Result::kDone;
+  const bool written = to_client_.size() < unsent;
+  if (to_client_.empty() || written) since_ = events.now;
+  if (events.now >= *since_ + kRelayStallTime) return Result::kDone;
+  if (server_ended_ && to_client_.empty()) {
+    client_.EndWrites();
+    return Result::kDone;
+  }
+  return moved || written ? Result::kMoved : Result::kBlocked;
 }
 
 bool TlsRelay::Connection::ReadClient() {
   if (client_ended_ || to_server_.size() >= SocketLoop::kBufferBytes) return false;
-  std::string input;
-  const Progress read = session_.Read(input);
-  first_.Add(input, to_client_, to_server_);
-  client_ended_ = read == Progress::kEnded;
-  return read != Progress::kBlocked;
+  std::array<char, SSL3_RT_MAX_PLAIN_LENGTH> record{};
+  const auto [progress, bytes] = client_.Read(record);
+  to_server_.append(record.data(), bytes);
+  client_ended_ = progress == Progress::kEnded;
+  return progress != Progress::kBlocked;
 }
 
 bool TlsRelay::Connection::ExchangeWithServer() {
@@ -114,39 +127,11 @@ bool TlsRelay::Connection::ExchangeWithServer() {
     if (written == Progress::kEnded) to_server_.clear();
     moved = written != Progress::kBlocked;
   }
-  if (client_ended_ && to_server_.empty()) shutdown(server_.descriptor(), SHUT_WR);
+  if (client_ended_ && to_server_.empty()) server_.EndWrites();
   if (server_ended_ || to_client_.size() >= SocketLoop::kBufferBytes) return moved;
   const Progress read = server_.Read(to_client_);
   server_ended_ = read == Progress::kEnded;
   return moved || read == Progress::kMade;
-}
-
-bool TlsRelay::Connection::Connect(FirstRequest::Protocol protocol) {
-  using enum FirstRequest::Protocol;
-  if (servers_.grpc == nullptr) protocol = kHttp1;
-  if (protocol == kGrpc && session_.has_invalid_certificate()) return false;
-  // The bounds on gRPC's memory need the counters of a TCP socket.
-  auto [own, other] = protocol == kGrpc ? Socket::LoopbackPair() : Socket::LocalPair();
-  if (!own) return false;
-  server_ = std::move(own);
-  --relay_->starting_;
-  relay_->loop_.Watch(server_);
-  const RemoteClient client{PeerAddressOf(client_.descriptor()), true, session_.certificate_name()};
-  if (protocol == kHttp1) {
-    servers_.http1(other.Release(), client);
-  } else if (protocol == kHttp2) {
-    relay_->loop_.Add(NewHttp2Bridge(
-        &relay_->loop_, std::move(other), servers_.bodies,
-        [http1 = servers_.http1, client](int descriptor) { http1(descriptor, client); }));
-  } else {
-    grpc_address_ = PeerAddressOf(other.descriptor());
-    {
-      const MutexLock lock(relay_->mutex_);
-      relay_->grpc_clients_[grpc_address_] = client;
-    }
-    servers_.grpc(other.Release());
-  }
-  return true;
 }
 
 void TlsRelay::Add(int descriptor, Servers servers) {
@@ -155,12 +140,6 @@ void TlsRelay::Add(int descriptor, Servers servers) {
   } else {
     close(descriptor);
   }
-}
-
-std::optional<RemoteClient> TlsRelay::Find(const std::string& address) const {
-  const MutexLock lock(mutex_);
-  const auto found = grpc_clients_.find(address);
-  return found == grpc_clients_.end() ? std::nullopt : std::optional(found->second);
 }
 
 }  // namespace flotilla

@@ -1,5 +1,5 @@
-// TlsRelay: terminates TLS for the servers behind a port, and passes them each connection as a
-// plaintext socket. Only the first request shows whether a client of HTTP/2 uses gRPC.
+// TlsRelay: makes the TLS handshakes of a port. It passes connections of HTTP/2 on with their TLS
+// session, and relays those of HTTP/1 to a plaintext socket.
 //
 // Any thread. The functions of `Servers` run on the relay's thread.
 #pragma once
@@ -7,12 +7,9 @@
 #include <atomic>
 #include <cstddef>
 #include <functional>
-#include <map>
-#include <optional>
 #include <string>
-#include <utility>
 
-#include "server/net/http2_bridge.h"
+#include "server/net/client_socket.h"
 #include "server/net/remote_client.h"
 #include "server/net/server_tls.h"
 #include "server/net/socket_loop.h"
@@ -21,24 +18,20 @@ namespace flotilla {
 
 class TlsRelay {
  public:
-  // The functions take over the descriptor.
   struct Servers {
+    // It takes over the descriptor.
     std::function<void(int descriptor, const RemoteClient& client)> http1;
-    // Without it, the relay does not offer HTTP/2. Use Find() to identify the client of a call.
-    std::function<void(int descriptor)> grpc = nullptr;
-    // What `http1` accepts.
-    BridgedBodies bodies = {};
+    // Without it, the relay does not offer HTTP/2. `received` has been read already.
+    std::function<void(ClientSocket socket, std::string received)> http2 = nullptr;
   };
 
   // `tls` outlives it. Call Stop(), and stop the executor, before destroying it.
   TlsRelay(ServerTls* tls, Executor& executor, const Clock* clock)
-      : tls_(tls), loop_(executor, clock) {}
+      : tls_(tls), loop_("relay", executor, clock) {}
 
   // Takes over the descriptor.
   void Add(int descriptor, Servers servers);
-  // The client behind the address that gRPC reports, if that connection is relayed.
-  std::optional<RemoteClient> Find(const std::string& address) const;
-  // Closes all connections.
+  // Closes the connections that it has not passed on.
   void Stop() { loop_.Stop(); }
 
  private:
@@ -47,8 +40,6 @@ class TlsRelay {
   ServerTls* const tls_;
   // The connections that have no server yet.
   std::atomic<std::size_t> starting_ = 0;
-  mutable Mutex mutex_;
-  std::map<std::string, RemoteClient> grpc_clients_ ABSL_GUARDED_BY(mutex_);
   // It comes last, because its pumps use the rest.
   SocketLoop loop_;
 };

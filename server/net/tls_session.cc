@@ -2,7 +2,6 @@
 
 #include <openssl/err.h>
 
-#include <array>
 #include <string_view>
 
 #include "base/check.h"
@@ -19,6 +18,7 @@ TlsSession::TlsSession(int descriptor, SSL_CTX& context, ClientVerifier* verifie
     : ssl_(SSL_new(&context)), verifier_(verifier), offers_http2_(offers_http2) {
   CHECK(ssl_ != nullptr && SSL_set_fd(ssl_.get(), descriptor) == 1);
   SSL_set_app_data(ssl_.get(), this);
+  SSL_set_read_ahead(ssl_.get(), 1);
   if (verifier_->requires_certificate()) {
     SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   }
@@ -56,27 +56,32 @@ int TlsSession::ChooseProtocol(SSL* ssl, const unsigned char** chosen, unsigned 
 
 TlsSession::Progress TlsSession::ProgressOf(int result) const {
   if (result > 0) return Progress::kMade;
-  const int error = SSL_get_error(ssl_.get(), result);
+  // SSL_get_error() would blame this session for an error that other code has left on the thread.
   ERR_clear_error();
+  const int error = SSL_get_error(ssl_.get(), result);
   const bool blocked = error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE;
   return blocked ? Progress::kBlocked : Progress::kEnded;
 }
 
 TlsSession::Progress TlsSession::Handshake() { return ProgressOf(SSL_accept(ssl_.get())); }
 
-TlsSession::Progress TlsSession::Read(std::string& out) {
-  std::array<char, SSL3_RT_MAX_PLAIN_LENGTH> record{};
-  std::size_t count = 0;
-  const int result = SSL_read_ex(ssl_.get(), record.data(), record.size(), &count);
-  out.append(record.data(), count);
-  return ProgressOf(result);
+bool TlsSession::chose_http2() const {
+  const unsigned char* name = nullptr;
+  unsigned bytes = 0;
+  SSL_get0_alpn_selected(ssl_.get(), &name, &bytes);
+  return std::string_view(reinterpret_cast<const char*>(name), bytes) == "h2";
 }
 
-TlsSession::Progress TlsSession::Write(std::string& data) {
+Socket::Transfer TlsSession::Read(std::span<char> block) {
+  std::size_t count = 0;
+  const int result = SSL_read_ex(ssl_.get(), block.data(), block.size(), &count);
+  return {ProgressOf(result), count};
+}
+
+Socket::Transfer TlsSession::Write(std::string_view data) {
   std::size_t count = 0;
   const int result = SSL_write_ex(ssl_.get(), data.data(), data.size(), &count);
-  data.erase(0, count);
-  return ProgressOf(result);
+  return {ProgressOf(result), count};
 }
 
 void TlsSession::Close() {

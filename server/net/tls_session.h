@@ -4,7 +4,9 @@
 
 #include <openssl/ssl.h>
 
+#include <span>
 #include <string>
+#include <string_view>
 
 #include "base/openssl_handles.h"
 #include "server/net/client_verifier.h"
@@ -26,12 +28,13 @@ class TlsSession {
 
   // kMade once the handshake is complete.
   Progress Handshake();
-  // Appends what has arrived, up to a record.
-  Progress Read(std::string& out);
-  // Removes what it has written from the front.
-  Progress Write(std::string& data);
+  // Both move up to one record. A write that was blocked must be repeated with the same bytes
+  // first.
+  Socket::Transfer Read(std::span<char> block);
+  Socket::Transfer Write(std::string_view data);
   void Close();
 
+  bool chose_http2() const;
   // Empty if the client has no valid certificate. Unless the server requires one, that is no error.
   const std::string& certificate_name() const { return certificate_name_; }
   // Such a client may use HTTP like one without a certificate, but not gRPC.

@@ -60,7 +60,7 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_etcd_resume_test cluster_ops_etcd_snapshot_test
                      cluster_ops_etcd_command_test cluster_ops_etcd_size_test
                      cluster_ops_etcd_web_socket_test cluster_ops_etcd_http2_test
-                     cluster_ops_etcd_users_move_test
+                     cluster_ops_etcd_users_move_test cluster_ops_etcd_grpc_test
                      PROPERTIES LABELS "cluster;debian")
 # It fills a node with hundreds of megabytes many times.
 set_tests_properties(cluster_ops_etcd_memory_test PROPERTIES TIMEOUT 1200)

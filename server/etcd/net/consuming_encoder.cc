@@ -1,16 +1,14 @@
 #include "server/etcd/net/consuming_encoder.h"
 
 #include <google/protobuf/io/coded_stream.h>
-#include <grpcpp/support/byte_buffer.h>
-#include <grpcpp/support/proto_buffer_writer.h>
+#include <google/protobuf/io/zero_copy_stream.h>
 
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <iterator>
 #include <memory>
-
-#include "base/check.h"
+#include <utility>
+#include <vector>
 
 namespace flotilla::etcd {
 namespace {
@@ -20,8 +18,7 @@ using google::protobuf::Message;
 using google::protobuf::io::CodedOutputStream;
 
 // A message up to this size is encoded as a whole, and a larger one into slices of this size.
-// It leaves room for gRPC's header, because the allocator rounds more than 256 KiB up to 320 KiB.
-constexpr int kSliceBytes = (256 << 10) - 64;
+constexpr int kSliceBytes = 256 << 10;
 constexpr std::uint32_t kLengthDelimited = 2;
 
 // It needs the message's cached sizes.
@@ -49,37 +46,64 @@ void WriteConsuming(Message& message, CodedOutputStream& out) {
   message.SerializePartialToCodedStream(&out);
 }
 
+using Slice = std::unique_ptr<char[]>;
+
+void AppendSlice(Slice slice, std::size_t bytes, absl::Cord& out) {
+  const absl::string_view filled(slice.get(), bytes);
+  out.Append(absl::MakeCordFromExternal(filled, [owner = std::move(slice)] {}));
+}
+
+class SliceStream final : public google::protobuf::io::ZeroCopyOutputStream {
+ public:
+  // It is to get `bytes`, which are in `out` once the stream is destroyed.
+  SliceStream(std::size_t bytes, absl::Cord* out) : bytes_(bytes), out_(*out) {}
+  ~SliceStream() override { AppendSlice(std::move(slice_), filled_, out_); }
+  SliceStream(const SliceStream&) = delete;
+  SliceStream& operator=(const SliceStream&) = delete;
+
+  bool Next(void** data, int* size) override {
+    AppendSlice(std::move(slice_), filled_, out_);
+    appended_ += filled_;
+    filled_ = std::clamp<std::size_t>(bytes_ - appended_, 1, kSliceBytes);
+    slice_ = std::make_unique_for_overwrite<char[]>(filled_);
+    *data = slice_.get();
+    *size = static_cast<int>(filled_);
+    return true;
+  }
+  void BackUp(int count) override { filled_ -= static_cast<std::size_t>(count); }
+  std::int64_t ByteCount() const override { return static_cast<std::int64_t>(appended_ + filled_); }
+
+ private:
+  const std::size_t bytes_;
+  absl::Cord& out_;
+  std::size_t appended_ = 0;
+  Slice slice_;
+  std::size_t filled_ = 0;
+};
+
 // `write` gets a stream, and is called only for a large message.
 template <class Write>
-void AppendEncoding(const Message& message, std::vector<grpc::Slice>& slices, Write write) {
-  const auto bytes = static_cast<int>(message.ByteSizeLong());
+void AppendEncoding(const Message& message, absl::Cord& out, Write write) {
+  const std::size_t bytes = message.ByteSizeLong();
   if (bytes <= kSliceBytes) {
-    grpc_slice whole = grpc_slice_malloc(static_cast<std::size_t>(bytes));
-    message.SerializeWithCachedSizesToArray(GRPC_SLICE_START_PTR(whole));
-    slices.emplace_back(whole, grpc::Slice::STEAL_REF);
-    return;
+    Slice whole = std::make_unique_for_overwrite<char[]>(bytes);
+    message.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(whole.get()));
+    return AppendSlice(std::move(whole), bytes, out);
   }
-  grpc::ByteBuffer buffer;
-  {
-    grpc::ProtoBufferWriter writer(&buffer, kSliceBytes, bytes);
-    CodedOutputStream out(&writer);
-    write(out);
-  }
-  std::vector<grpc::Slice> written;
-  const grpc::Status dumped = buffer.Dump(&written);
-  CHECK(dumped.ok());
-  std::ranges::move(written, std::back_inserter(slices));
+  SliceStream slices(bytes, &out);
+  CodedOutputStream stream(&slices);
+  write(stream);
 }
 
 }  // namespace
 
-void EncodeToSlices(const Message& message, std::vector<grpc::Slice>& slices) {
-  AppendEncoding(message, slices,
-                 [&](CodedOutputStream& out) { message.SerializeWithCachedSizes(&out); });
+void AppendEncoded(const Message& message, absl::Cord& out) {
+  AppendEncoding(message, out,
+                 [&](CodedOutputStream& stream) { message.SerializeWithCachedSizes(&stream); });
 }
 
-void EncodeConsuming(Message& message, std::vector<grpc::Slice>& slices) {
-  AppendEncoding(message, slices, [&](CodedOutputStream& out) { WriteConsuming(message, out); });
+void EncodeConsuming(Message& message, absl::Cord& out) {
+  AppendEncoding(message, out, [&](CodedOutputStream& stream) { WriteConsuming(message, stream); });
 }
 
 }  // namespace flotilla::etcd

@@ -2,17 +2,15 @@
 #pragma once
 
 #include <google/protobuf/message.h>
-#include <grpcpp/support/slice.h>
 
-#include <vector>
+#include "absl/strings/cord.h"
 
 namespace flotilla::etcd {
 
-// Appends the encoding to `slices`.
-void EncodeToSlices(const google::protobuf::Message& message, std::vector<grpc::Slice>& slices);
+void AppendEncoded(const google::protobuf::Message& message, absl::Cord& out);
 
 // The same, but it frees the nested messages of a large message as it goes, so `message` is then
 // unspecified. Their fields come first, which the wire format allows.
-void EncodeConsuming(google::protobuf::Message& message, std::vector<grpc::Slice>& slices);
+void EncodeConsuming(google::protobuf::Message& message, absl::Cord& out);
 
 }  // namespace flotilla::etcd

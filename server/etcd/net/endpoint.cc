@@ -4,16 +4,18 @@
 
 #include <algorithm>
 #include <chrono>
+#include <future>
 #include <utility>
 
-#include "server/net/goaway.h"
+#include "server/etcd/api/errors.h"
 #include "server/net/greeting.h"
 
 namespace flotilla::etcd {
 namespace {
 
-constexpr int kHandshakeMs = 10'000;
-constexpr int kClientPingsMsMin = 500;
+// How long a stopping node waits for its clients to leave, and then for its last responses.
+constexpr Duration kLeavingTime = std::chrono::seconds(1);
+constexpr Duration kLastResponsesTime = std::chrono::milliseconds(100);
 
 }  // namespace
 
@@ -25,10 +27,24 @@ Endpoint::Endpoint(Options options, World world)
       gateway_(options_.gateway, &frontend_, &probes_),
       probe_gateway_({.serves_api = false}, &frontend_, &probes_),
       refusing_gateway_({.refuses = true}, &frontend_, &probes_),
+      services_(&frontend_),
+      http2_(Http2Options(), *world_.frontend.executor, world_.clock),
       relay_(world_.tls == nullptr
                  ? nullptr
                  : std::make_unique<TlsRelay>(world_.tls, *world_.frontend.executor, world_.clock)),
       sniffer_(*world_.frontend.executor, world_.clock, GreetingBytes) {}
+
+http2::Server::Options Endpoint::Http2Options() {
+  const Frontend::Options& frontend = options_.frontend;
+  return {.threads = frontend.lanes,
+          .buffer_bytes_max = frontend.memory_bytes / 4,
+          .pressure = frontend.memory_pressure,
+          .grpc = {.message_bytes_max = frontend.settings.limits.message_bytes(),
+                   .refusal = ErrorOf(Failure::kTooManyRequests),
+                   .open = std::bind_front(&GrpcServices::Open, &services_)},
+          .bodies = {gateway_.body_bytes_max(), JsonGateway::IsDuplex},
+          .http1 = std::bind_front(&JsonGateway::Accept, &gateway_)};
+}
 
 Status Endpoint::Open() {
   for (const Address& one : options_.addresses) {
@@ -38,23 +54,12 @@ Status Endpoint::Open() {
                        world_.logger));
     listeners_.push_back(std::move(listener));
   }
-  grpc::ServerBuilder builder;
-  // The last resort: ArrivingRequests acts first.
-  builder.SetResourceQuota(grpc::ResourceQuota().Resize(options_.frontend.memory_bytes / 4 * 3));
-  builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
-  builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
-                             kClientPingsMsMin);
-  builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, kHandshakeMs);
-  services_ = std::make_unique<GrpcServices>(GrpcWorld{&frontend_, relay_.get()},
-                                             *world_.frontend.executor, options_.frontend, builder);
-  acceptor_ = std::make_unique<ConnectionAcceptor>(builder, grpc::InsecureServerCredentials());
   if (world_.tls != nullptr) {
     refuser_ = std::make_unique<PlaintextRefuser>(grpc::Status(
         grpc::StatusCode::FAILED_PRECONDITION, "flotilla: this address needs TLS: use https"));
   }
-  server_ = builder.BuildAndStart();
   const bool has_probes = std::ranges::any_of(options_.addresses, &Address::probes_only);
-  if (server_ == nullptr || !gateway_.Start() || (has_probes && !probe_gateway_.Start()) ||
+  if (!gateway_.Start() || (has_probes && !probe_gateway_.Start()) ||
       (world_.tls != nullptr && !refusing_gateway_.Start())) {
     return Error(Reason::kInternal, "cannot start the servers of the etcd API: see the log");
   }
@@ -72,12 +77,6 @@ void Endpoint::Start() {
   }
 }
 
-void Endpoint::AcceptGrpc(int descriptor) {
-  services_->AddConnection(descriptor);
-  const Status accepted = acceptor_->Accept(descriptor);
-  if (!accepted.ok()) world_.logger->info("gRPC refused a new connection: {}", MessageOf(accepted));
-}
-
 void Endpoint::HandOver(const Address* address, int descriptor, std::string_view greeting) {
   const bool tls = BeginsWithTls(greeting);
   if (tls && (address->tls == Tls::kNever || !world_.tls->AcceptsVersionOf(greeting))) {
@@ -88,32 +87,24 @@ void Endpoint::HandOver(const Address* address, int descriptor, std::string_view
   const bool refused = !tls && address->tls == Tls::kRequired;
   if (!address->probes_only && BeginsWithHttp2(greeting)) {
     if (refused) return refuser_->Accept(descriptor).IgnoreError();
-    return AcceptGrpc(descriptor);
+    return http2_.Accept(ClientSocket(Socket(descriptor)), "");
   }
   JsonGateway& gateway = refused                ? refusing_gateway_
                          : address->probes_only ? probe_gateway_
                                                 : gateway_;
   if (!tls) return gateway.Accept(descriptor, {PeerAddressOf(descriptor)});
-  TlsRelay::Servers servers{.http1 = std::bind_front(&JsonGateway::Accept, &gateway),
-                            .bodies = {gateway.body_bytes_max(), JsonGateway::IsDuplex}};
-  if (!address->probes_only) servers.grpc = std::bind_front(&Endpoint::AcceptGrpc, this);
+  TlsRelay::Servers servers{.http1 = std::bind_front(&JsonGateway::Accept, &gateway)};
+  if (!address->probes_only) servers.http2 = std::bind_front(&http2::Server::Accept, &http2_);
   relay_->Add(descriptor, std::move(servers));
 }
 
 void Endpoint::Drain() {
   for (const std::unique_ptr<Listener>& listener : listeners_) listener->Stop();
   sniffer_.Stop();
-  if (server_ == nullptr) return frontend_.Drain();
-  std::vector<std::string> addresses;
-  for (const Address& one : options_.addresses) {
-    if (!one.probes_only) addresses.push_back(one.address);
-  }
-  const Duration patience = DisconnectClients(*server_, addresses, *world_.frontend.executor,
-                                              [this] { frontend_.Drain(); });
-  // Without a quorum, some calls end only when the node stops, and Shutdown() waits for them.
-  shutdown_ =
-      std::async(std::launch::async, [this, patience] { ShutDownWithin(*server_, patience); });
-  shutdown_.wait_for(patience);
+  http2_.GoAway();
+  frontend_.Drain();
+  // Without a quorum, some calls end only when the node stops.
+  http2_.AwaitDisconnects(kLeavingTime);
 }
 
 void Endpoint::Stop() {
@@ -121,7 +112,8 @@ void Endpoint::Stop() {
   frontend_.Stop([&finished] { finished.set_value(); });
   finished.get_future().wait();
   for (JsonGateway* const one : {&gateway_, &probe_gateway_, &refusing_gateway_}) one->Stop();
-  if (shutdown_.valid()) shutdown_.wait();
+  http2_.AwaitDisconnects(kLastResponsesTime);
+  http2_.Stop();
   if (relay_ != nullptr) relay_->Stop();
 }
 

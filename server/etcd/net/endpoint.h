@@ -7,16 +7,17 @@
 #include <spdlog/logger.h>
 
 #include <functional>
-#include <future>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "server/etcd/net/grpc_services.h"
 #include "server/etcd/net/json_gateway.h"
+#include "server/http2/server.h"
 #include "server/net/listener.h"
 #include "server/net/plaintext_refuser.h"
 #include "server/net/protocol_sniffer.h"
+#include "server/net/tls_relay.h"
 
 namespace flotilla::etcd {
 
@@ -58,7 +59,7 @@ class Endpoint {
 
  private:
   void HandOver(const Address* address, int descriptor, std::string_view greeting);
-  void AcceptGrpc(int descriptor);
+  http2::Server::Options Http2Options();
 
   const Options options_;
   const World world_;
@@ -68,13 +69,11 @@ class Endpoint {
   JsonGateway gateway_;
   JsonGateway probe_gateway_;
   JsonGateway refusing_gateway_;
-  // Null without TLS.
+  GrpcServices services_;
+  http2::Server http2_;
+  // Both are null without TLS.
   std::unique_ptr<TlsRelay> relay_;
-  std::unique_ptr<GrpcServices> services_;
-  std::unique_ptr<ConnectionAcceptor> acceptor_;
   std::unique_ptr<PlaintextRefuser> refuser_;
-  std::unique_ptr<grpc::Server> server_;
-  std::future<void> shutdown_;
   ProtocolSniffer sniffer_;
   // One for each address.
   std::vector<std::unique_ptr<Listener>> listeners_;

@@ -1,9 +1,5 @@
 #include "server/etcd/net/grpc_services.h"
 
-#include <grpcpp/impl/codegen/proto_utils.h>
-#include <grpcpp/impl/codegen/server_callback_handlers.h>
-
-#include <algorithm>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,159 +8,139 @@
 
 #include "server/etcd/api/call_stats.h"
 #include "server/etcd/api/errors.h"
-#include "server/etcd/api/requests.h"
 #include "server/etcd/net/consuming_encoder.h"
-#include "server/incoming/request_stream.h"
-#include "server/net/grpc_calls.h"
-#include "server/net/pending_connections.h"
 
 namespace flotilla::etcd {
 namespace {
 
-grpc::Status ToGrpcStatus(const Status& status) {
-  return {static_cast<grpc::StatusCode>(status.code()), std::string(MessageOf(status))};
-}
+constexpr int kStandardCallsMax = 10'000;
+constexpr std::size_t kStandardPathBytesMax = 256;
 
-std::optional<std::string> MetadataValue(const grpc::CallbackServerContext& context,
-                                         const char* name) {
-  const auto found = context.client_metadata().find(name);
-  if (found == context.client_metadata().end()) return std::nullopt;
-  return std::string(found->second.data(), found->second.size());
-}
-
-Status InvalidMessage() {
-  return ErrorOf(absl::StatusCode::kInternal, "flotilla: the request is not a valid message");
-}
-
-// It lives until gRPC and the front end have both finished with it.
-template <class Reactor>
-class GrpcCall : public Call, public Reactor {
+class ApiCall final : public Call, public http2::GrpcHandler {
  public:
-  GrpcCall(GrpcWorld world, const grpc::CallbackServerContext* context, auto... reactor_arguments)
-      : Reactor(reactor_arguments...), world_(world), context_(context) {}
+  ApiCall(Frontend* frontend, const MethodInfo* method, const http2::Fields& metadata,
+          http2::GrpcCall call)
+      : frontend_(frontend),
+        method_(method),
+        call_(std::move(call)),
+        token_(TokenOf(http2::FindField(metadata, "token")
+                           .value_or(http2::FindField(metadata, "authorization").value_or("")))),
+        requires_leader_(http2::FindField(metadata, "hasleader") == "true") {}
 
-  void Begin(const MethodInfo* method, std::unique_ptr<Message> request) {
-    self_ = shared_from_this();
-    world_.frontend->Start(
-        {method, self_, std::move(request), MetadataValue(*context_, "hasleader") == "true"});
+ private:
+  bool is_unary() const override { return !method_->streams(); }
+  void OnOpen() override { Start(nullptr); }
+  void OnMessage(std::optional<std::string> bytes) override {
+    if (!bytes) return OnRead(nullptr);
+    frontend_->stats().received_bytes += bytes->size();
+    std::unique_ptr<Message> request(method_->request->New());
+    if (request->ParseFromString(*bytes))
+      return is_unary() ? Start(std::move(request)) : OnRead(std::move(request));
+    const Status invalid =
+        ErrorOf(absl::StatusCode::kInternal, "flotilla: the request is not a valid message");
+    is_unary() ? call_.Finish(invalid) : Abort(invalid);
   }
-  void Refuse(const Status& error) {
-    self_ = shared_from_this();
-    Reactor::Finish(ToGrpcStatus(error));
-  }
+  void OnWritten() override { Call::OnWritten(); }
+  void OnCancel() override { Abort(CanceledError()); }
 
   auth::Credentials credentials() const override {
-    RemoteClient client = GrpcClientOf(*context_);
-    if (!client.tls && world_.relay != nullptr)
-      client = world_.relay->Find(client.address).value_or(client);
-    std::optional<std::string> token = MetadataValue(*context_, "token");
-    if (!token) token = MetadataValue(*context_, "authorization");
-    return {std::move(client.address), client.tls, std::move(client.certificate_name),
-            TokenOf(token.value_or(""))};
+    const RemoteClient& client = call_.client();
+    return {client.address, client.tls, client.certificate_name, token_};
   }
-  void OnCancel() override { Abort(CanceledError()); }
-  void OnDone() override {
-    const std::shared_ptr<Call> last = std::move(self_);
-    const MutexLock lock(context_mutex_);
-    done_ = true;
-  }
-  // Canceling the call would not free a response that is in a blocked write.
-  void Evict() override {
-    const MutexLock lock(context_mutex_);
-    if (!done_) ShutDownConnectionWith(ClientAddressOf(*context_));
-  }
+  // Clients would take a reset of the stream alone for a fatal error.
+  void Evict() override { call_.Disconnect(); }
   // Protocol Buffers merges concatenated messages.
   bool Prepend(const Message& part) override {
-    EncodeToSlices(part, parts_);
+    AppendEncoded(part, parts_);
     return true;
   }
-
- protected:
-  // The encoded beginning of the next response.
-  std::vector<grpc::Slice>& parts() { return parts_; }
-  void MovePartsTo(grpc::ByteBuffer& bytes) {
-    grpc::ByteBuffer(parts_.data(), parts_.size()).Swap(&bytes);
-    parts_.clear();
-    stats().sent_bytes += bytes.Length();
-  }
-  CallStats& stats() const { return world_.frontend->stats(); }
-
- private:
-  const GrpcWorld world_;
-  // It is valid until `done_`.
-  const grpc::CallbackServerContext* const context_;
-  Mutex context_mutex_;
-  bool done_ ABSL_GUARDED_BY(context_mutex_) = false;
-  std::shared_ptr<Call> self_;
-  std::vector<grpc::Slice> parts_;
-};
-
-class UnaryGrpcCall final : public GrpcCall<grpc::ServerUnaryReactor> {
- public:
-  UnaryGrpcCall(GrpcWorld world, const grpc::CallbackServerContext* context,
-                grpc::ByteBuffer* response)
-      : GrpcCall(world, context), response_(response) {}
-
   void End(const Status& status, Message* response) override {
-    if (response != nullptr) {
-      EncodeConsuming(*response, parts());
-      MovePartsTo(*response_);
+    if (response == nullptr) {
+      parts_.Clear();
+      return call_.Finish(status);
     }
-    parts().clear();
-    Finish(ToGrpcStatus(status));
+    EncodeConsuming(*response, parts_);
+    call_.Finish(status, TakeParts());
   }
-  // OnCancel() and OnDone() do not block, so gRPC need not hand them to another thread.
-  bool InternalInlineable() override { return true; }
-
- private:
-  grpc::ByteBuffer* const response_;
-};
-
-class StreamGrpcCall final : public GrpcCall<RequestStream<grpc::ByteBuffer>> {
- public:
-  StreamGrpcCall(GrpcWorld world, StreamSource source, const MethodInfo* method)
-      : GrpcCall(world, source.context, source, ReadKind::kSmallMessages), method_(method) {}
-
-  void End(const Status& status, Message* /*response*/) override { Finish(ToGrpcStatus(status)); }
-  void OnRequest(bool ok) override {
-    if (!ok) return OnRead(nullptr);
-    std::unique_ptr<Message> request(method_->request->New());
-    if (!ParseRequest(*request)) return Abort(InvalidMessage());
-    stats().received_bytes += request->ByteSizeLong();
-    OnRead(std::move(request));
-  }
-  void OnWriteDone(bool ok) override {
-    response_.Clear();
-    ok ? OnWritten() : Abort(CanceledError());
-  }
-
- private:
-  void BeginRead() override { ReadRequest(); }
+  void BeginRead() override { call_.Read(); }
   void BeginWrite(const Message& response) override {
     Prepend(response);
-    MovePartsTo(response_);
-    StartWrite(&response_);
+    call_.Write(TakeParts());
   }
 
+  void Start(std::unique_ptr<Message> request) {
+    frontend_->Start({method_, shared_from_this(), std::move(request), requires_leader_});
+  }
+  absl::Cord TakeParts() {
+    frontend_->stats().sent_bytes += parts_.size();
+    return std::exchange(parts_, {});
+  }
+
+  Frontend* const frontend_;
   const MethodInfo* const method_;
-  grpc::ByteBuffer response_;
+  const http2::GrpcCall call_;
+  const std::optional<std::string> token_;
+  const bool requires_leader_;
+  // The encoded beginning of the next response.
+  absl::Cord parts_;
 };
 
-grpc::ServerUnaryReactor* ServeUnary(GrpcWorld world, const MethodInfo* method,
-                                     grpc::CallbackServerContext* context,
-                                     const grpc::ByteBuffer* bytes, grpc::ByteBuffer* response) {
-  const auto call = std::make_shared<UnaryGrpcCall>(world, context, response);
-  world.frontend->stats().received_bytes += bytes->Length();
-  std::unique_ptr<Message> request(method->request->New());
-  // This frees the buffer, which gRPC would keep until the end of the call.
-  auto* const buffer = const_cast<grpc::ByteBuffer*>(bytes);
-  if (grpc::SerializationTraits<Message>::Deserialize(buffer, request.get()).ok()) {
-    call->Begin(method, std::move(request));
-  } else {
-    call->Refuse(InvalidMessage());
+// Health and reflection: each request has one response.
+class StandardCall final : public http2::GrpcHandler,
+                           public std::enable_shared_from_this<StandardCall> {
+ public:
+  StandardCall(StandardServer* server, std::shared_ptr<std::atomic<int>> open_calls,
+               std::string_view path, http2::GrpcCall call)
+      : server_(server), open_calls_(std::move(open_calls)), path_(path), call_(std::move(call)) {
+    ++*open_calls_;
   }
-  return call.get();
-}
+  ~StandardCall() override { --*open_calls_; }
+  StandardCall(const StandardCall&) = delete;
+  StandardCall& operator=(const StandardCall&) = delete;
+
+ private:
+  // The health of this port never changes, so a watch gets one response and then stays open.
+  bool is_watch() const { return path_ == StandardServer::kHealthWatchPath; }
+
+  bool is_unary() const override { return false; }
+  void OnOpen() override { call_.Read(); }
+  void OnMessage(std::optional<std::string> bytes) override {
+    if (!bytes) return call_.Finish(absl::OkStatus());
+    server_->Call(is_watch() ? StandardServer::kHealthCheckPath : path_, *bytes,
+                  std::bind_front(&StandardCall::Respond, shared_from_this()));
+  }
+  void Respond(const StatusOr<std::string>& response) const {
+    constexpr char kServiceUnknown[] = "\x08\x03";
+    if (response.ok()) return call_.Write(absl::Cord(*response));
+    if (is_watch() && absl::IsNotFound(response.status()))
+      return call_.Write(absl::Cord(kServiceUnknown));
+    call_.Finish(response.status());
+  }
+  void OnWritten() override {
+    if (!is_watch()) call_.Read();
+  }
+  void OnCancel() override {}
+
+  StandardServer* const server_;
+  const std::shared_ptr<std::atomic<int>> open_calls_;
+  const std::string path_;
+  const http2::GrpcCall call_;
+};
+
+class RefusedCall final : public http2::GrpcHandler {
+ public:
+  RefusedCall(Status error, http2::GrpcCall call)
+      : error_(std::move(error)), call_(std::move(call)) {}
+
+ private:
+  bool is_unary() const override { return false; }
+  void OnOpen() override { call_.Finish(error_); }
+  void OnMessage(std::optional<std::string> /*bytes*/) override {}
+  void OnCancel() override {}
+
+  const Status error_;
+  const http2::GrpcCall call_;
+};
 
 std::vector<std::string> ServiceNames() {
   std::set<std::string> names;
@@ -174,53 +150,22 @@ std::vector<std::string> ServiceNames() {
   return {names.begin(), names.end()};
 }
 
-class GenericService final : public grpc::CallbackGenericService {
- public:
-  GenericService(GrpcWorld world, RequestReader* reader, StandardServices* standard)
-      : world_(world), reader_(reader), standard_(standard) {}
-
-  grpc::ServerGenericBidiReactor* CreateReactor(
-      grpc::GenericCallbackServerContext* context) override {
-    if (StandardServices::Serves(context->method())) return standard_->CreateReactor(context);
-    const std::span<const MethodInfo> all = AllMethods();
-    const auto found = std::ranges::find(all, context->method(), &MethodInfo::grpc_path);
-    const MethodInfo* const method = found != all.end() && found->streams() ? &*found : nullptr;
-    const auto call =
-        std::make_shared<StreamGrpcCall>(world_, StreamSource{reader_, context}, method);
-    if (method != nullptr) {
-      call->Begin(method, nullptr);
-    } else {
-      call->Refuse(UnimplementedError(context->method()));
-    }
-    return call.get();
-  }
-
- private:
-  const GrpcWorld world_;
-  RequestReader* const reader_;
-  StandardServices* const standard_;
-};
-
 }  // namespace
 
-GrpcServices::GrpcServices(GrpcWorld world, Executor& executor, const Frontend::Options& options,
-                           grpc::ServerBuilder& builder)
-    : reader_(executor,
-              {.bytes_max = options.memory_bytes / 8,
-               .message_bytes_max = options.settings.limits.message_bytes(),
-               .pressure = options.memory_pressure,
-               .refusal = ToGrpcStatus(ErrorOf(Failure::kTooManyRequests))},
-              /*elements=*/{}, builder),
-      standard_(builder, ServiceNames()),
-      others_(std::make_unique<GenericService>(world, &reader_, &standard_)) {
-  using Handler = grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>;
-  for (const MethodInfo& method : AllMethods()) {
-    if (method.streams()) continue;
-    handlers_.push_back(std::make_unique<Handler>(std::bind_front(&ServeUnary, world, &method)));
-    unary_.Add(method.grpc_path, {handlers_.back().get(), method.request->GetDescriptor()});
-  }
-  builder.RegisterService(&unary_);
-  builder.RegisterCallbackGenericService(others_.get());
+GrpcServices::GrpcServices(Frontend* frontend) : frontend_(frontend), standard_(ServiceNames()) {
+  for (const MethodInfo& method : AllMethods()) by_path_[method.grpc_path] = &method;
+}
+
+std::shared_ptr<http2::GrpcHandler> GrpcServices::Open(std::string_view path,
+                                                       const http2::Fields& metadata,
+                                                       http2::GrpcCall call) {
+  if (const auto found = by_path_.find(path); found != by_path_.end())
+    return std::make_shared<ApiCall>(frontend_, found->second, metadata, std::move(call));
+  if (!StandardServer::Serves(path) || path.size() > kStandardPathBytesMax)
+    return std::make_shared<RefusedCall>(UnimplementedError(path), std::move(call));
+  if (*standard_calls_ >= kStandardCallsMax)
+    return std::make_shared<RefusedCall>(ErrorOf(Failure::kTooManyRequests), std::move(call));
+  return std::make_shared<StandardCall>(&standard_, standard_calls_, path, std::move(call));
 }
 
 }  // namespace flotilla::etcd

@@ -1,40 +1,31 @@
-// GrpcServices: passes the calls of a gRPC server to the front end. It must outlive that server.
+// GrpcServices: passes gRPC calls to the front end. Any thread.
 #pragma once
 
-#include <grpcpp/generic/async_generic_service.h>
-#include <grpcpp/grpcpp.h>
-
+#include <atomic>
 #include <memory>
-#include <vector>
+#include <string_view>
 
+#include "absl/container/flat_hash_map.h"
 #include "server/etcd/api/frontend.h"
-#include "server/incoming/standard_services.h"
-#include "server/net/tls_relay.h"
+#include "server/http2/grpc_call.h"
+#include "server/incoming/standard_server.h"
 
 namespace flotilla::etcd {
 
-// The pointers outlive the gRPC server.
-struct GrpcWorld {
-  Frontend* frontend = nullptr;
-  // Null without TLS.
-  const TlsRelay* relay = nullptr;
-};
-
 class GrpcServices {
  public:
-  GrpcServices(GrpcWorld world, Executor& executor, const Frontend::Options& options,
-               grpc::ServerBuilder& builder);
+  // `frontend` and this object outlive the calls.
+  explicit GrpcServices(Frontend* frontend);
 
-  // Call it before gRPC gets the descriptor.
-  void AddConnection(int descriptor) { reader_.arriving().AddConnection(descriptor); }
+  // See http2::GrpcOptions.
+  std::shared_ptr<http2::GrpcHandler> Open(std::string_view path, const http2::Fields& metadata,
+                                           http2::GrpcCall call);
 
  private:
-  RequestReader reader_;
-  std::vector<std::unique_ptr<RequestReader::MethodHandler>> handlers_;
-  BoundedService unary_{&reader_};
-  StandardServices standard_;
-  // Streams, and the methods that are not served.
-  std::unique_ptr<grpc::CallbackGenericService> others_;
+  Frontend* const frontend_;
+  absl::flat_hash_map<std::string_view, const MethodInfo*> by_path_;
+  StandardServer standard_;
+  const std::shared_ptr<std::atomic<int>> standard_calls_ = std::make_shared<std::atomic<int>>();
 };
 
 }  // namespace flotilla::etcd

@@ -13,7 +13,7 @@
 #include "server/etcd/net/duplex_session.h"
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
-#include "server/net/http2_bridge.h"
+#include "server/http2/bridged_stream.h"
 #include "server/net/web_socket.h"
 
 namespace flotilla::etcd {
@@ -274,8 +274,8 @@ MHD_Result JsonGateway::Exchange::ServeDuplexBody(const MethodInfo& method) {
   std::string headers;
   for (const auto& [name, value] : ResponseHeaders("application/json"))
     headers += fmt::format("{}: {}\r\n", name, value);
-  auto framing =
-      NewBodyFraming(std::move(headers), Header(kBridgedHeader).empty(), gateway_.body_bytes_max());
+  auto framing = NewBodyFraming(std::move(headers), Header(http2::kBridgedHeader).empty(),
+                                gateway_.body_bytes_max());
   MHD_set_connection_option(connection_, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
   duplex_ = DuplexBody::Start(
       Socket::DuplicateOf(DescriptorOf(connection_)),

@@ -10,6 +10,7 @@ import struct
 import unittest
 
 import grpc
+import hpack
 from etcd3 import etcdrpc as pb
 
 import harness
@@ -42,7 +43,7 @@ class Etcd(Memory):
         received = self.enterContext(flood.makefile("rb"))
         # Stream 0 stands for the connection. The settings, never acknowledged, do not apply.
         windows = collections.defaultdict(lambda: 65_535)
-        refusals = 0
+        refusals, decoder = 0, hpack.Decoder()
         for stream in range(1, 1400, 2):
             flood.sendall(request_headers(stream, "etcdserverpb.KV/Put"))
             chunk = struct.pack(">BI", 0, 1_500_000).ljust(16_384)
@@ -50,8 +51,9 @@ class Etcd(Memory):
                 while min(windows[0], windows[stream]) < len(chunk):
                     head, _, number = struct.unpack(">IBI", received.read(9))
                     body = received.read(head >> 8)
-                    refusals += b"too many requests" in body
-                    if head & 255 == 8:
+                    if head & 255 == 1:
+                        refusals += dict(decoder.decode(body)).get("grpc-message") == TOO_MANY
+                    elif head & 255 == 8:
                         windows[number] += int.from_bytes(body)
                     elif head & 255 == 3:
                         windows[number] = 1 << 30
@@ -65,11 +67,10 @@ class Etcd(Memory):
     def test_a_request_that_is_far_too_large_ends_no_other_call(self):
         self.require_memory_monitor()
         watch = self.watch(0)
-        for method, code in (("KV/Put", grpc.StatusCode.RESOURCE_EXHAUSTED),
-                             ("KV/Range", grpc.StatusCode.RESOURCE_EXHAUSTED),
-                             ("Watch/Watch", grpc.StatusCode.UNAVAILABLE)):
+        for method in "KV/Put", "KV/Range", "Watch/Watch":
             call = self.channel().unary_unary(f"/etcdserverpb.{method}")
-            self.assertEqual(call.future(bytes(600 << 20), 60).code(), code)
+            self.assertEqual(call.future(bytes(600 << 20), 60).code(),
+                             grpc.StatusCode.RESOURCE_EXHAUSTED)
         self.kv.Put(pb.PutRequest(key=b"k"), timeout=30)
         self.assertTrue(next(watch).events)
 

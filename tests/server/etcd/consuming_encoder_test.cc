@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <string>
-#include <vector>
 
 #include "server/etcd/api/requests.h"
 
@@ -32,10 +31,9 @@ TEST(EncodeConsuming, KeepsEveryFieldAndFreesALargeMessage) {
   for (const std::size_t value_bytes : {0, 1000, 50'000, 100'000, 256 << 10, 1 << 20}) {
     pb::TxnResponse response = ResponseWithValuesOf(value_bytes);
     const std::string expected = response.SerializeAsString();
-    std::vector<grpc::Slice> slices;
+    absl::Cord slices;
     EncodeConsuming(response, slices);
-    std::string encoded;
-    for (const grpc::Slice& slice : slices) encoded.append(slice.begin(), slice.end());
+    const std::string encoded(slices);
     pb::TxnResponse decoded;
     ASSERT_TRUE(decoded.ParseFromString(encoded)) << value_bytes;
     EXPECT_EQ(encoded.size(), expected.size());

@@ -1,0 +1,59 @@
+// BufferBudget: bounds what all connections hold of requests that are still arriving, and of
+// responses that their clients do not take. The connection that holds the most gives way.
+//
+// Any thread.
+#pragma once
+
+#include <cstddef>
+#include <set>
+#include <utility>
+
+#include "base/mutex.h"
+#include "server/memory/memory_queue.h"
+
+namespace flotilla::http2 {
+
+class BufferBudget {
+ public:
+  class Holder {
+   public:
+    virtual ~Holder() = default;
+    // The holder is to call MustShed() soon. It runs with the budget's lock held.
+    virtual void OnOverBudget() = 0;
+
+   private:
+    friend class BufferBudget;
+    std::size_t counted_bytes_ = 0;
+  };
+
+  // The budget is halved under pressure.
+  BufferBudget(std::size_t bytes_max, MemoryPressure pressure)
+      : bytes_max_(bytes_max), pressure_(std::move(pressure)) {}
+
+  // Sets what `holder` holds, and returns whether it must give up some of that. One thread at a
+  // time for each holder, which must set zero before it is destroyed.
+  bool MustShed(Holder& holder, std::size_t bytes) {
+    // Less is not counted, so that most calls need no lock.
+    if (bytes < kUncountedBytes) bytes = 0;
+    if (bytes == 0 && holder.counted_bytes_ == 0) return false;
+    const MutexLock lock(mutex_);
+    holders_.erase({holder.counted_bytes_, &holder});
+    total_bytes_ += bytes - std::exchange(holder.counted_bytes_, bytes);
+    if (bytes > 0) holders_.insert({bytes, &holder});
+    if (total_bytes_ <= bytes_max_ / (pressure_() ? 2 : 1)) return false;
+    Holder* const largest = holders_.rbegin()->second;
+    if (largest != &holder) largest->OnOverBudget();
+    return largest == &holder;
+  }
+
+ private:
+  static constexpr std::size_t kUncountedBytes = 16 << 10;
+
+  const std::size_t bytes_max_;
+  const MemoryPressure pressure_;
+  Mutex mutex_;
+  std::size_t total_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::set<std::pair<std::size_t, Holder*>> holders_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace flotilla::http2
