@@ -1,6 +1,7 @@
 """A gRPC proxy in front of one test node, which loses, changes or refuses messages on demand."""
 
 import concurrent.futures
+import itertools
 import threading
 
 import grpc
@@ -70,25 +71,27 @@ class Proxy(grpc.GenericRpcHandler):
     def _relay(self, method, requests, context):
         name = method.rpartition("/")[2]
         kinds = [name]
+
+        def inspected():
+            try:
+                for payload in requests:
+                    kind, payload = self._inspect(name, payload)
+                    kinds.append(kind)
+                    yield payload
+            except grpc.RpcError:
+                return
+
+        forwarded = inspected()
         if name == "Pipeline":
-            kind, payload = self._inspect(name, next(requests))
-            kinds.append(kind)
-            status = self.refuse[kind].pop(0) if self.refuse.get(kind) else None
+            first = next(forwarded, None)
+            if first is None:
+                return
+            status = self.refuse[kinds[-1]].pop(0) if self.refuse.get(kinds[-1]) else None
             if status:
                 response = message_class("PipelineResponse")(responses=[{"error": status}])
                 yield response.SerializeToString()
                 return
-            forwarded = iter([payload])
-        else:
-            def inspected():
-                try:
-                    for payload in requests:
-                        kind, payload = self._inspect(name, payload)
-                        kinds.append(kind)
-                        yield payload
-                except grpc.RpcError:
-                    return
-            forwarded = inspected()
+            forwarded = itertools.chain([first], forwarded)
         upstream = self._channel.stream_stream(method)(forwarded)
         ended = threading.Event()
         context.add_callback(lambda: (upstream.cancel(), ended.set()))

@@ -12,17 +12,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Gener
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import grpc  # type: ignore
-
 from . import _leases as leases
 from . import _locks as locks
 from . import _operations as operations
 from . import _watch as watches
+from ._asyncio_transport import AsyncChannel, AsyncSignal, Inbox, Tasks
 from ._base import BaseClient, BaseHeldLock, BaseLease, BaseTransaction, BaseWatch
-from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
-from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Channel, Ended, Event, Metadata,
-                         Op, Pages, Signal, Stream)
+from ._transport import Call, Channel, Event, Op, Pages, Signal
 from ._types import Duration, Fence, HolderChange, Isolation, WatchBatch
 
 if TYPE_CHECKING:
@@ -34,54 +31,6 @@ T = TypeVar("T")
 StateT = TypeVar("StateT")
 
 IN_FLIGHT_MAX = 128
-
-
-class _Tasks:
-    """The background tasks of one client, all on one event loop."""
-
-    def __init__(self) -> None:
-        self.loop = asyncio.get_running_loop()
-        self.pid = os.getpid()
-        self._running: set[asyncio.Task[None]] = set()
-
-    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        task = self.loop.create_task(coroutine)
-        self._running.add(task)
-        task.add_done_callback(self._running.discard)
-
-    async def join(self) -> None:
-        while self._running:
-            await asyncio.wait(self._running)
-
-
-class _Inbox:
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._incoming: collections.deque[Event] = collections.deque()
-        self._arrived = asyncio.Event()
-
-    def _deliver(self, event: Event) -> None:
-        self._incoming.append(event)
-        self._arrived.set()
-
-    async def receive(self, timeout: float) -> Event:
-        if not self._incoming:
-            self._arrived.clear()
-            timer = self._loop.call_later(timeout, self._arrived.set)
-            try:
-                await self._arrived.wait()
-            finally:
-                timer.cancel()
-        return self._incoming.popleft() if self._incoming else None
-
-
-class _Signal(_Inbox):
-    def notify(self) -> None:
-        if not self._incoming:
-            self._deliver(b"")
-
-    def cancel(self) -> None:
-        pass
 
 
 class _Gate:
@@ -114,7 +63,7 @@ class _Gate:
             admission.grant()
 
 
-class _Admission(_Inbox):
+class _Admission(Inbox):
     def __init__(self, gate: _Gate) -> None:
         super().__init__()
         self._gate = gate
@@ -130,123 +79,12 @@ class _Admission(_Inbox):
         self._gate.leave(self)
 
 
-class _Call(_Inbox):
-    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
-        super().__init__()
-        try:
-            self._rpc = start()
-        except grpc.aio.UsageError:  # The channel is closed.
-            self._rpc = None
-            self._incoming.append(CLOSED)
-        else:
-            tasks.start(self._read())
-
-    async def _read(self) -> None:
-        ended = CLOSED
-        try:
-            await self._read_messages()
-        except grpc.RpcError as error:
-            ended = Ended.of(error)
-        finally:
-            self._deliver(ended)
-            self.cancel()
-
-    async def _read_messages(self) -> None:
-        self._deliver(await self._rpc or b"")
-
-    def cancel(self) -> None:
-        if self._rpc is not None:
-            self._rpc.cancel()
-
-
-class _Stream(_Call):
-    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
-        self._outgoing: asyncio.Queue[bytes | None] = asyncio.Queue()
-        super().__init__(tasks, start)
-        if self._rpc is not None:
-            tasks.start(self._write())
-
-    async def _read_messages(self) -> None:
-        async for message in self._rpc:
-            self._deliver(message)
-
-    async def _write(self) -> None:
-        try:
-            while (request := await self._outgoing.get()) is not None:
-                await self._rpc.write(request)
-        except (grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
-            pass  # The stream has ended, and the reader reports why.
-
-    def send(self, request: bytes) -> None:
-        self._outgoing.put_nowait(request)
-
-    def cancel(self) -> None:
-        super().cancel()
-        self._outgoing.put_nowait(None)
-
-
-class _Subscription(_Call):
-    def __init__(self, tasks: _Tasks, start: Callable[[], Any]) -> None:
-        self._room = asyncio.Event()
-        self._cancelled = False
-        super().__init__(tasks, start)
-
-    async def _read_messages(self) -> None:
-        async for message in self._rpc:
-            self._deliver(message)
-            while len(self._incoming) >= READ_AHEAD and not self._cancelled:
-                self._room.clear()
-                await self._room.wait()
-
-    async def receive(self, timeout: float) -> Event:
-        event = await super().receive(timeout)
-        self._room.set()
-        return event
-
-    def cancel(self) -> None:
-        super().cancel()
-        self._cancelled = True
-        self._room.set()
-
-
-class _Channel:
-    def __init__(self, address: str, tls: Tls | None, tasks: _Tasks) -> None:
-        self._channel = (grpc.aio.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
-                         grpc.aio.secure_channel(address, tls.credentials(), CHANNEL_OPTIONS))
-        self._tasks = tasks
-        self._calls: weakref.WeakSet[_Call] = weakref.WeakSet()
-
-    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
-        call = _Call(self._tasks, lambda: self._channel.unary_unary(method)(
-            request, timeout=timeout, metadata=metadata))
-        self._calls.add(call)
-        return call
-
-    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
-        stream = _Stream(self._tasks, lambda: self._channel.stream_stream(method)(
-            timeout=timeout, metadata=metadata))
-        self._calls.add(stream)
-        return stream
-
-    def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
-        call = _Subscription(self._tasks, lambda: self._channel.unary_stream(method)(
-            request, metadata=metadata))
-        self._calls.add(call)
-        return call
-
-    def close(self) -> None:
-        # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
-        for call in list(self._calls):
-            call.cancel()
-        self._tasks.start(self._channel.close())
-
-
 async def _run(operation: Op[T]) -> T:
     event: Event = None
     try:
         while True:
             wait = operation.send(event)
-            if isinstance(wait.call, _Inbox):
+            if isinstance(wait.call, Inbox):
                 event = await wait.call.receive(wait.seconds)
             else:
                 event = None
@@ -487,19 +325,19 @@ class AsyncClient(BaseClient[AsyncTransaction]):
     A write or commit whose task is cancelled takes effect once or not at all.
     """
 
-    _tasks: _Tasks | None = None
+    _tasks: Tasks | None = None
     _gate: _Gate
 
-    def _own_tasks(self) -> _Tasks:
+    def _own_tasks(self) -> Tasks:
         if self._tasks is None or self._tasks.pid != os.getpid():
-            self._tasks = _Tasks()
+            self._tasks = Tasks()
             self._gate = _Gate(self._state.stall_timeout)
         if self._tasks.loop is not asyncio.get_running_loop():
             raise RuntimeError("this AsyncClient belongs to another event loop; create a new one")
         return self._tasks
 
     def _connect(self, address: str) -> Channel:
-        return _Channel(address, self._tls, self._own_tasks())
+        return AsyncChannel(address, self._tls, self._own_tasks())
 
     def _spawn(self, operation: Op[None]) -> None:
         # The garbage collector may interrupt an operation after its loop has been closed.
@@ -507,7 +345,7 @@ class AsyncClient(BaseClient[AsyncTransaction]):
             self._tasks.start(_run(operation))
 
     def _signal(self) -> Signal:
-        return _Signal()
+        return AsyncSignal()
 
     def _admit(self) -> Call:
         return self._gate.enter()

@@ -111,7 +111,8 @@ class BaseClient(Generic[TransactionT]):
     def __init__(self, endpoints: str | Iterable[str] = "127.0.0.1:7101", *,
                  keyspace: str = "default", timeout: Duration = 10,
                  stall_timeout: Duration = 1, tls: Tls | None = None,
-                 user: str | None = None, password: str | bytes | None = None) -> None:
+                 user: str | None = None, password: str | bytes | None = None,
+                 route_to_leaders: bool = True) -> None:
         """Creates a client. It connects on first use.
 
         Args:
@@ -123,13 +124,16 @@ class BaseClient(Generic[TransactionT]):
             tls: The certificates for TLS. Without them, connections are plaintext.
             user: The user to log in as. It takes precedence over a certificate in `tls`.
             password: That user's password. It needs `tls`.
+            route_to_leaders: Also connect to the nodes that lead shards, at the addresses that
+                they advertise. Without it, one endpoint at a time forwards all requests.
         """
         if tls is not None and not isinstance(tls, Tls):
             raise TypeError("tls must be a flotilla.Tls, such as flotilla.Tls('ca.crt')")
         self._tls = tls
         self._state = Core(endpoints, self._connect, self._admit,
                            lambda: Background(self._spawn, self._signal), keyspace, timeout,
-                           stall_timeout, Password.of(user, password, tls=tls is not None))
+                           stall_timeout, Password.of(user, password, tls=tls is not None),
+                           bool(route_to_leaders))
 
     def _connect(self, address: str) -> Channel:
         raise NotImplementedError

@@ -22,8 +22,8 @@ from . import _watch as watches
 from ._base import BaseClient, BaseHeldLock, BaseLease, BaseTransaction, BaseWatch
 from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
-from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Channel, Ended, Event, Metadata,
-                         Op, Pages, Signal, Stream)
+from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Channel, Ended, Event, Linger,
+                         Metadata, Op, Pages, Signal, Stream, merged)
 from ._types import Duration, Fence, HolderChange, Isolation, WatchBatch
 
 if TYPE_CHECKING:
@@ -59,12 +59,20 @@ class _Call:
 
 
 class _Stream(_Call):
-    def __init__(self, start: Callable[[Iterator[bytes]], Any]) -> None:
+    def __init__(self, start: Callable[[Iterator[bytes]], Any], linger: Linger | None) -> None:
+        self._ended = False
         self._outgoing: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._incoming: queue.SimpleQueue[Event] = queue.SimpleQueue()
-        super().__init__(lambda: start(iter(self._outgoing.get, None)))
+        super().__init__(lambda: start(self._requests(linger)))
         # gRPC cannot read from a stream with a timeout.
         threading.Thread(target=self._read, name="flotilla-stream", daemon=True).start()
+
+    def _requests(self, linger: Linger | None) -> Iterator[bytes]:
+        outgoing = self._outgoing
+        while not self._ended and (first := outgoing.get()) is not None:
+            if linger is not None and (seconds := linger()):
+                time.sleep(seconds)
+            yield merged(first, lambda: not outgoing.empty(), outgoing.get) if linger else first
 
     def _read(self) -> None:
         ended = CLOSED
@@ -73,8 +81,11 @@ class _Stream(_Call):
                 self._incoming.put(message)
         except grpc.RpcError as error:
             ended = Ended.of(error)
+        except ValueError:
+            pass  # Another thread has closed the channel.
         finally:
             self._incoming.put(ended)
+            self._ended = True
             self._outgoing.put(None)
 
     def send(self, request: bytes) -> None:
@@ -124,11 +135,11 @@ class _Subscription(_Call):
 class _Signal:
     def __init__(self) -> None:
         # Unlike threading.Event, it may be used from a finalizer or a signal handler.
-        self._notifications: queue.SimpleQueue[bytes] = queue.SimpleQueue()
+        self._notifications: queue.SimpleQueue[Event] = queue.SimpleQueue()
 
-    def notify(self) -> None:
+    def notify(self, event: bytes | Ended = b"") -> None:
         if self._notifications.empty():
-            self._notifications.put(b"")
+            self._notifications.put(event)
 
     def cancel(self) -> None:
         pass
@@ -149,9 +160,10 @@ class _Channel:
         return _Call(lambda: self._channel.unary_unary(method).future(
             request, timeout=timeout, metadata=metadata))
 
-    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
+    def stream(self, method: str, timeout: float, metadata: Metadata,
+               linger: Linger | None = None) -> Stream:
         return _Stream(lambda source: self._channel.stream_stream(method)(
-            source, timeout=timeout, metadata=metadata))
+            source, timeout=timeout, metadata=metadata), linger)
 
     def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
         return _Subscription(lambda: self._channel.unary_stream(method)(request, metadata=metadata))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import math
 import os
 import time
@@ -16,17 +17,19 @@ from . import _decode as decode
 from . import _encode as encode
 from . import errors
 from ._background import Background
+from ._discovery import discover
 from ._endpoints import Connection, Endpoints, parse_endpoints
 from ._login import Login, Password
+from ._pipeline import PIPELINE, SHARED_BYTES_MAX
 from ._proto import Fields, Message, message_class
 from ._retry import Effect, RequestAttempts, leaves_in_doubt
+from ._routes import Routes
 from ._sessions import RequestId, Sessions, encode_token
 from ._transport import Call, Channel, Ended, Metadata, Op, Wait
 from ._types import Consistency, Duration, Fence
 
 T = TypeVar("T")
 
-PIPELINE = "/flotilla.v1.KV/Pipeline"
 TRANSACT = "/flotilla.v1.Transactions/Transact"
 _GET_TIMESTAMP = "/flotilla.v1.Directory/GetTimestamp"
 _LOGIN = "/flotilla.v1.Auth/Login"
@@ -45,6 +48,7 @@ _BYTES_PER_SECOND = 8 << 20
 _LOGIN_POLL = 0.01
 # These errors are about the caller, and say nothing against the node.
 _DENIALS = ("UNAUTHENTICATED", "PERMISSION_DENIED", "LIMIT_EXCEEDED")
+_READS_OF_LEADER = (Consistency.STRONGEST.value, Consistency.LINEARIZABLE.value)
 
 
 class NoResponse(Exception):
@@ -75,6 +79,7 @@ class _Process:
     sessions: Sessions
     login: Login | None
     background: Background
+    routes: Routes
 
 
 def closed_error() -> errors.FlotillaError:
@@ -95,13 +100,39 @@ def parse(response: str, payload: bytes) -> Message:
         raise NoResponse(errors.UnreachableError("the response is malformed")) from None
 
 
+def _first_key(kind: str, write: Message) -> bytes | None:
+    """Returns a key whose shard's leader can apply the write, unless that spans shards."""
+    if kind == "batch":
+        return next((getattr(getattr(one, one.WhichOneof("operation")), "key", None)
+                     for one in write.operations), None)
+    return getattr(write, "key", None)
+
+
+def _set_timeout(batch: Message, attempt: Attempt) -> None:
+    """Gives the server a deadline slightly before the client's, which a unary method cannot.
+
+    The server can then still report what became of a request that ran out of time.
+    """
+    batch.requests[0].timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
+
+
+def _on_stream(attempt: Attempt, receiving: Op[bytes]) -> Op[bytes]:
+    try:
+        return (yield from receiving)
+    except errors.UnauthenticatedError as error:
+        # A node also ends an open stream this way, whatever is in flight on it. The next attempt
+        # begins with a greeting, whose refusal leaves nothing in doubt.
+        attempt.connection.denied = True
+        raise NoResponse(error) from None
+
+
 class Core:
     """The state of one client. Thread-safe."""
 
     def __init__(self, endpoints: str | Iterable[str], connect: Callable[[str], Channel],
                  admit: Callable[[], Call | None], background: Callable[[], Background],
                  keyspace: str, timeout: Duration, stall_timeout: Duration,
-                 password: Password | None) -> None:
+                 password: Password | None, route_to_leaders: bool) -> None:
         self.addresses = parse_endpoints(endpoints)
         self.keyspace = encode.text("keyspace", keyspace)
         self.timeout = encode.seconds("timeout", timeout, high=TIMEOUT_MAX)
@@ -110,13 +141,15 @@ class Core:
         self._admit = admit
         self._background = background
         self._password = password
+        self._route_to_leaders = route_to_leaders
         self._closed = False
         # By process id. A child keeps its parent's entry, whose channels it must not even close.
         self._processes = {os.getpid(): self._new_process(0)}
 
     def _new_process(self, seen: int) -> _Process:
         return _Process(Endpoints(self.addresses, self._connect), Sessions(seen),
-                        Login(self._password) if self._password else None, self._background())
+                        Login(self._password) if self._password else None, self._background(),
+                        Routes())
 
     def _process(self) -> _Process:
         pid = os.getpid()
@@ -194,8 +227,10 @@ class Core:
         """Sends the read that is field `kind` of flotilla.v1.Request."""
         yield from self.prepare_read(fields, deadline)
         batch = message_class("PipelineRequest")(requests=[{kind: fields}])
-        response = yield from self.retry(
-            lambda attempt: self._single(attempt, PIPELINE, batch, kind), Effect.NONE, deadline)
+        response = yield from self._routed(
+            lambda attempt: self._pipelined(attempt, batch, kind), Effect.NONE, deadline,
+            fields["header"]["keyspace"],
+            fields.get("key") if fields["consistency"] in _READS_OF_LEADER else None)
         self.observe(response.header.timestamp)
         return response
 
@@ -214,7 +249,7 @@ class Core:
             request_id = request_id or sessions.begin_write()
             request_id.stamp(header)
             try:
-                return (yield from self._single(attempt, PIPELINE, batch, kind))
+                return (yield from self._pipelined(attempt, batch, kind))
             except errors.SessionExpiredError as error:
                 # The retry policy allows another attempt only if no earlier one is in doubt.
                 expired, request_id = request_id, None
@@ -223,7 +258,8 @@ class Core:
                 raise
 
         try:
-            response = yield from self.retry(send, Effect.DEDUPLICATED, deadline)
+            response = yield from self._routed(send, Effect.DEDUPLICATED, deadline, header.keyspace,
+                                               _first_key(kind, getattr(batch.requests[0], kind)))
         except errors.ConditionFailedError as error:
             self.observe(error.actual_version)
             raise
@@ -239,6 +275,38 @@ class Core:
             lambda attempt: self._single(attempt, TRANSACT, batch, "executed"), effect, deadline)
         self.observe(response.timestamp)
         return response
+
+    # Routing.
+
+    def _routed(self, send: Callable[[Attempt], Op[Message]], effect: Effect, deadline: float,
+                keyspace: str, key: bytes | None) -> Op[Message]:
+        """Like retry(), but prefers the leader of the key's shard, and learns from the response."""
+        if key is None or not self._route_to_leaders:
+            return (yield from self.retry(send, effect, deadline))
+        process = self._process()
+        group = process.routes.group_of(keyspace, key)
+
+        def send_and_learn(attempt: Attempt) -> Op[Message]:
+            response = yield from send(attempt)
+            if process.routes.learn(keyspace, group, attempt.connection.node_id, response.header):
+                # Closing the client ends its calls, and so the discovery.
+                process.background.start(discover(self, process.routes), lambda: None)
+            return response
+
+        return (yield from self.retry(send_and_learn, effect, deadline,
+                                      process.routes.leader_of(group)))
+
+    def introduce(self, address: str) -> Op[None]:
+        """Greets the node at that address, so that requests may be routed to it if it works."""
+        connection = self.endpoints.acquire(address=address)
+        if connection is None:
+            return
+        try:
+            with contextlib.suppress(NoResponse):
+                yield from self._check_alive(connection, 2 * self.stall_timeout,
+                                             time.monotonic() + 4 * self.stall_timeout)
+        finally:
+            self.endpoints.release(connection)
 
     # Logins.
 
@@ -285,14 +353,18 @@ class Core:
 
     # Attempts.
 
-    def retry(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float) -> Op[T]:
-        """Runs `send` on a responsive node until it succeeds or the retry policy gives up."""
+    def retry(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float,
+              node_id: int = 0) -> Op[T]:
+        """Runs `send` on a responsive node until it succeeds or the retry policy gives up.
+
+        The first attempt prefers the node `node_id`.
+        """
         admission = self._admit()
         try:
             if admission and (yield Wait(deadline - time.monotonic(), admission)) is None:
                 raise errors.DeadlineExceededError(
                     "the request was still queued behind this client's other requests")
-            return (yield from self._attempts(send, effect, deadline))
+            return (yield from self._attempts(send, effect, deadline, node_id=node_id))
         finally:
             if admission:
                 admission.cancel()
@@ -303,7 +375,8 @@ class Core:
         return self._attempts(send, Effect.NONE, deadline, attempt_timeout=attempt_timeout)
 
     def _attempts(self, send: Callable[[Attempt], Op[T]], effect: Effect, deadline: float,
-                  anonymous: bool = False, attempt_timeout: float = math.inf) -> Op[T]:
+                  anonymous: bool = False, attempt_timeout: float = math.inf,
+                  node_id: int = 0) -> Op[T]:
         attempts = RequestAttempts(effect)
         # Doubling the stall timeout for each endpoint lets a slow network succeed in the end.
         silences: collections.Counter[str] = collections.Counter()
@@ -318,7 +391,8 @@ class Core:
                 except errors.FlotillaError as refusal:
                     raise attempts.login_failed(refusal)
             metadata = self.metadata
-            connection = None if self._closed else endpoints.acquire()
+            connection = None if self._closed else endpoints.acquire(node_id)
+            node_id = 0
             if connection is None:
                 raise attempts.final(closed_error())
             patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
@@ -392,9 +466,13 @@ class Core:
         greeting = yield from self._probe(connection, PIPELINE, timeout, deadline)
         if greeting is not None:
             try:
-                self.sessions.note_cluster_time(parse("PipelineResponse", greeting).timestamp)
+                node = parse("PipelineResponse", greeting)
             except NoResponse as failure:
                 raise self._refused(connection, failure.error) from None
+            if not self.endpoints.greeted(connection, node.cluster_id, node.node_id):
+                raise self._refused(connection, errors.UnreachableError(
+                    f"{connection.address} is a node of another cluster"))
+            self.sessions.note_cluster_time(node.timestamp)
             connection.heard(served=False)
         elif connection.heard_at < started:
             raise self.stalled(connection)
@@ -408,20 +486,24 @@ class Core:
             raise self._refused(connection, errors.NoQuorumError(
                 f"{connection.address} is running but does not reach a quorum"))
 
-    def _single(self, attempt: Attempt, method: str, batch: Message, expected: str) -> Op[Message]:
-        """Sends one request over a streaming method.
+    def _pipelined(self, attempt: Attempt, batch: Message, kind: str) -> Op[Message]:
+        """Sends one request of KV.Pipeline, in one message with others if there are any."""
+        pipeline = attempt.connection.pipeline
+        if kind == "scan" or batch.ByteSize() > SHARED_BYTES_MAX:
+            return (yield from self._single(attempt, PIPELINE, batch, kind))
+        if not pipeline.is_in_use():
+            with pipeline.lone_request():
+                return (yield from self._single(attempt, PIPELINE, batch, kind))
+        _set_timeout(batch, attempt)
+        with pipeline.shared_request(batch, self.metadata, self.background) as slot:
+            yield from _on_stream(attempt, self.receive(attempt, slot.signal, 0))
+        return decode.body(slot.response, kind)
 
-        Unlike a unary method, this gives the server a deadline slightly before the client's, so
-        that the server can still report what became of a request that ran out of time.
-        """
-        batch.requests[0].timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
-        try:
-            payload = yield from self._call(attempt, method, batch.SerializeToString())
-        except errors.UnauthenticatedError as error:
-            # A node also ends an open stream this way, whatever is in flight on it. The next
-            # attempt begins with a greeting, whose refusal leaves nothing in doubt.
-            attempt.connection.denied = True
-            raise NoResponse(error) from None
+    def _single(self, attempt: Attempt, method: str, batch: Message, expected: str) -> Op[Message]:
+        """Sends one request over a streaming method, on a call of its own."""
+        _set_timeout(batch, attempt)
+        payload = yield from _on_stream(attempt,
+                                        self._call(attempt, method, batch.SerializeToString()))
         responses = parse(f"{method.rpartition('/')[2]}Response", payload).responses
         if len(responses) != 1:
             raise errors.InternalError(f"the server sent {len(responses)} responses to one request")
@@ -448,7 +530,7 @@ class Core:
             if event is None and connection.served_at < started:
                 try:
                     yield from self._check_alive(connection, patience, deadline)
-                    if len(self.addresses) > 1:
+                    if self.addresses != [connection.address]:
                         yield from self._check_quorum(connection, patience, deadline)
                 except _ProbeDenied:
                     pass  # The node is alive, and the call has been admitted or will be refused.

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 
 from . import _encode as encode
 from . import _fork, errors
+from ._pipeline import Pipeline
 from ._transport import Channel
 
 _GRPC_TARGET = re.compile(r"(unix|unix-abstract|dns|ipv4|ipv6):(?!\d+$).+")
@@ -43,6 +44,8 @@ class Connection:
         _fork.opening(self)
         self.address = address
         self.channel = connect(address)
+        self.pipeline = Pipeline(self.channel)
+        self.node_id = 0  # From the last greeting. It is 0 before, and with old nodes.
         self.heard_at = -math.inf  # When the last response arrived.
         self.served_at = -math.inf  # When the last one arrived that was more than a greeting.
         self.silent_since: float | None = None  # The first timeout since `heard_at`.
@@ -62,9 +65,9 @@ class Connection:
 
 
 class Endpoints:
-    """Sends all requests to one node, which forwards them, until that node fails.
+    """Chooses the wanted node if it is known to work, and otherwise an endpoint, which forwards.
 
-    The choice is the endpoint whose last failure is oldest, and at first the first one listed.
+    That is the endpoint whose last failure is oldest, and at first the first one listed.
     """
 
     def __init__(self, addresses: list[str], connect: Callable[[str], Channel]) -> None:
@@ -73,19 +76,45 @@ class Endpoints:
         self._failed_at = dict.fromkeys(addresses, -math.inf)
         self._current: dict[str, Connection] = {}
         self._retired: set[Connection] = set()  # Replaced, but other calls still use them.
+        self._working: dict[int, Connection] = {}  # By node id.
+        self._cluster_id = 0
         self._closed = False
 
-    def acquire(self) -> Connection | None:
+    def acquire(self, node_id: int = 0, address: str = "") -> Connection | None:
         """Returns the connection to use until release(), or None after close()."""
         with self._lock:
             if self._closed:
                 return None
-            address = min(self._failed_at, key=self._failed_at.__getitem__)
-            if address not in self._current:
-                self._current[address] = Connection(address, self._connect)
-            connection = self._current[address]
+            connection = self._working.get(node_id)
+            if connection is None:
+                address = address or min(self._failed_at, key=self._failed_at.__getitem__)
+                if address not in self._current:
+                    self._current[address] = Connection(address, self._connect)
+                connection = self._current[address]
             connection.users += 1
             return connection
+
+    def reaches(self, node_id: int) -> bool:
+        return node_id in self._working
+
+    def greeted(self, connection: Connection, cluster_id: int, node_id: int) -> bool:
+        """Records which node has responded. Returns False if it must not get any request."""
+        with self._lock:
+            if cluster_id != self._cluster_id:
+                # From here, a node's own address may lead to another cluster.
+                if connection.address not in self._failed_at:
+                    return False
+                self._cluster_id = cluster_id
+                self._working.clear()
+            self._stop_routing_to(connection)
+            connection.node_id = node_id
+            if node_id and self._current.get(connection.address) is connection:
+                self._working[node_id] = connection
+            return True
+
+    def _stop_routing_to(self, connection: Connection) -> None:
+        if self._working.get(connection.node_id) is connection:
+            del self._working[connection.node_id]
 
     def retain(self, connection: Connection) -> None:
         """Adds a user to a connection that the caller has acquired."""
@@ -105,8 +134,11 @@ class Endpoints:
         with self._lock:
             if self._current.get(connection.address) is not connection:
                 return
-            self._failed_at[connection.address] = time.monotonic() + penalty
-            if reconnect:
+            self._stop_routing_to(connection)
+            is_endpoint = connection.address in self._failed_at
+            if is_endpoint:
+                self._failed_at[connection.address] = time.monotonic() + penalty
+            if reconnect or not is_endpoint:
                 self._retired.add(self._current.pop(connection.address))
 
     def close(self) -> None:
@@ -115,5 +147,6 @@ class Endpoints:
             connections = [*self._current.values(), *self._retired]
             self._current.clear()
             self._retired.clear()
+            self._working.clear()
         for connection in connections:
             connection.close()

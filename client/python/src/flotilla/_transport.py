@@ -7,7 +7,7 @@ is interrupted, it closes the generator, so cleanup belongs in `finally` and mus
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from typing import Any, Generic, Protocol, TypeVar, Union
 
@@ -16,7 +16,11 @@ T = TypeVar("T")
 # The headers of a call.
 Metadata = tuple[tuple[str, str], ...]
 
+# Returns how many seconds the next message of a stream is to wait for more to join it.
+Linger = Callable[[], float]
+
 READ_AHEAD = 2
+_MERGED_BYTES_MAX = 256 << 10
 
 CHANNEL_OPTIONS = (
     ("grpc.max_send_message_length", -1),
@@ -53,6 +57,15 @@ CLOSED = Ended(1, "the call was closed")
 Event = Union[bytes, Ended, None]
 
 
+def merged(first: bytes, has_next: Callable[[], bool], take: Callable[[], bytes | None]) -> bytes:
+    """Joins waiting messages. Protocol Buffers reads the result as one with all their elements."""
+    parts, size = [first], len(first)
+    while size < _MERGED_BYTES_MAX and has_next() and (part := take()) is not None:
+        parts.append(part)
+        size += len(part)
+    return b"".join(parts)
+
+
 class Call(Protocol):
     def cancel(self) -> None:
         """Ends the call. Does nothing if it has ended."""
@@ -66,7 +79,7 @@ class Stream(Call, Protocol):
 class Signal(Call, Protocol):
     """Wakes the one operation that waits on it. A notification is kept until the next wait."""
 
-    def notify(self) -> None:
+    def notify(self, event: bytes | Ended = b"") -> None:
         """Never blocks. A waiter may also wake without cause, so it must check its condition."""
 
 
@@ -76,8 +89,9 @@ class Channel(Protocol):
     def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
         """Starts a call with one request message and one response message."""
 
-    def stream(self, method: str, timeout: float, metadata: Metadata) -> Stream:
-        """Starts a bidirectional stream."""
+    def stream(self, method: str, timeout: float, metadata: Metadata,
+               linger: Linger | None = None) -> Stream:
+        """Starts a bidirectional stream. With `linger`, messages that wait are sent as one."""
 
     def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
         """Starts a call with one request message, any number of responses, and no deadline.

@@ -1,0 +1,180 @@
+"""Channels, calls and signals on grpc.aio."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import os
+import weakref
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+import grpc  # type: ignore
+
+from ._tls import Tls
+from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Ended, Event, Linger, Metadata,
+                         Stream, merged)
+
+
+class Tasks:
+    """The background tasks of one client, all on one event loop."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.get_running_loop()
+        self.pid = os.getpid()
+        self._running: set[asyncio.Task[None]] = set()
+
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        task = self.loop.create_task(coroutine)
+        self._running.add(task)
+        task.add_done_callback(self._running.discard)
+
+    async def join(self) -> None:
+        while self._running:
+            await asyncio.wait(self._running)
+
+
+class Inbox:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._incoming: collections.deque[Event] = collections.deque()
+        self._arrived = asyncio.Event()
+
+    def _deliver(self, event: Event) -> None:
+        self._incoming.append(event)
+        self._arrived.set()
+
+    async def receive(self, timeout: float) -> Event:
+        if not self._incoming:
+            self._arrived.clear()
+            timer = self._loop.call_later(timeout, self._arrived.set)
+            try:
+                await self._arrived.wait()
+            finally:
+                timer.cancel()
+        return self._incoming.popleft() if self._incoming else None
+
+
+class AsyncSignal(Inbox):
+    def notify(self, event: bytes | Ended = b"") -> None:
+        if not self._incoming:
+            self._deliver(event)
+
+    def cancel(self) -> None:
+        pass
+
+
+class _Call(Inbox):
+    def __init__(self, tasks: Tasks, start: Callable[[], Any]) -> None:
+        super().__init__()
+        try:
+            self._rpc = start()
+        except grpc.aio.UsageError:  # The channel is closed.
+            self._rpc = None
+            self._incoming.append(CLOSED)
+        else:
+            tasks.start(self._read())
+
+    async def _read(self) -> None:
+        ended = CLOSED
+        try:
+            await self._read_messages()
+        except grpc.RpcError as error:
+            ended = Ended.of(error)
+        finally:
+            self._deliver(ended)
+            self.cancel()
+
+    async def _read_messages(self) -> None:
+        self._deliver(await self._rpc or b"")
+
+    def cancel(self) -> None:
+        if self._rpc is not None:
+            self._rpc.cancel()
+
+
+class _Stream(_Call):
+    def __init__(self, tasks: Tasks, start: Callable[[], Any], linger: Linger | None) -> None:
+        self._outgoing: asyncio.Queue[bytes | None] = asyncio.Queue()
+        super().__init__(tasks, start)
+        if self._rpc is not None:
+            tasks.start(self._write(linger))
+
+    async def _read_messages(self) -> None:
+        async for message in self._rpc:
+            self._deliver(message)
+
+    async def _write(self, linger: Linger | None) -> None:
+        outgoing = self._outgoing
+        try:
+            while not self._rpc.done() and (request := await outgoing.get()) is not None:
+                if linger is not None:
+                    await asyncio.sleep(linger())
+                    request = merged(request, lambda: not outgoing.empty(), outgoing.get_nowait)
+                await self._rpc.write(request)
+        except (grpc.RpcError, grpc.aio.BaseError, asyncio.InvalidStateError):
+            pass  # The stream has ended, and the reader reports why.
+
+    def send(self, request: bytes) -> None:
+        self._outgoing.put_nowait(request)
+
+    def cancel(self) -> None:
+        super().cancel()
+        self._outgoing.put_nowait(None)
+
+
+class _Subscription(_Call):
+    def __init__(self, tasks: Tasks, start: Callable[[], Any]) -> None:
+        self._room = asyncio.Event()
+        self._cancelled = False
+        super().__init__(tasks, start)
+
+    async def _read_messages(self) -> None:
+        async for message in self._rpc:
+            self._deliver(message)
+            while len(self._incoming) >= READ_AHEAD and not self._cancelled:
+                self._room.clear()
+                await self._room.wait()
+
+    async def receive(self, timeout: float) -> Event:
+        event = await super().receive(timeout)
+        self._room.set()
+        return event
+
+    def cancel(self) -> None:
+        super().cancel()
+        self._cancelled = True
+        self._room.set()
+
+
+class AsyncChannel:
+    def __init__(self, address: str, tls: Tls | None, tasks: Tasks) -> None:
+        self._channel = (grpc.aio.insecure_channel(address, CHANNEL_OPTIONS) if tls is None else
+                         grpc.aio.secure_channel(address, tls.credentials(), CHANNEL_OPTIONS))
+        self._tasks = tasks
+        self._calls: weakref.WeakSet[_Call] = weakref.WeakSet()
+
+    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
+        call = _Call(self._tasks, lambda: self._channel.unary_unary(method)(
+            request, timeout=timeout, metadata=metadata))
+        self._calls.add(call)
+        return call
+
+    def stream(self, method: str, timeout: float, metadata: Metadata,
+               linger: Linger | None = None) -> Stream:
+        stream = _Stream(self._tasks, lambda: self._channel.stream_stream(method)(
+            timeout=timeout, metadata=metadata), linger)
+        self._calls.add(stream)
+        return stream
+
+    def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
+        call = _Subscription(self._tasks, lambda: self._channel.unary_stream(method)(
+            request, metadata=metadata))
+        self._calls.add(call)
+        return call
+
+    def close(self) -> None:
+        # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
+        for call in list(self._calls):
+            call.cancel()
+        self._tasks.start(self._channel.close())

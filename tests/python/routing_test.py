@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Both Python clients batch concurrent calls, and send them to the leaders of their shards.
+
+usage: routing_test.py BIN_DIRECTORY [TEST...]
+"""
+
+import asyncio
+import concurrent.futures
+import signal
+import threading
+import unittest
+import unittest.mock
+
+from support import ClientTest, async_client, flotilla, harness, run
+
+from flotilla import _pipeline, _transport
+from flotilla._hash import xxh64
+from proxy import Proxy
+
+KEYS = [f"{letter}{number}".ljust(number * 9, "-") for letter in "az" for number in range(10)]
+
+
+def setUpModule():
+    ClientTest.cluster = cluster = harness.Measurement()
+    cluster.FLAGS = (*harness.TOLERATE_SLOW_DISK, "--balance", "false")
+    cluster.setUp()
+    unittest.addModuleCleanup(cluster.doCleanups)
+    cluster.form(3)
+
+
+class Routing(ClientTest):
+    def lead(self, keyspace, *nodes):
+        """The nodes take turns at leading the keyspace's shards."""
+        shards = self.cluster.json("shard", "list", "--keyspace", keyspace)["shards"]
+        for number, shard in enumerate(shards):
+            node_id = int(nodes[number % len(nodes)].metric("flotilla_node_id"))
+            self.cluster.kvctl("leader", "transfer", "--group", shard["group_id"], str(node_id))
+
+    def received(self, client, keys=KEYS, **options):
+        """Writes and reads the keys. Returns how many of those requests each node got."""
+        def counts():
+            return [node.metric("flotilla_pipelined_requests_total") or 0
+                    for node in self.cluster.nodes]
+
+        before = counts()
+        for key in keys:
+            client.put(key, key, **options)
+            self.assertEqual(client.get(key, **options).value, key.encode())
+        return [after - earlier for after, earlier in zip(counts(), before)]
+
+    def wait_until_received(self, client, expected, **options):
+        harness.wait_for(f"the nodes to get {expected} requests",
+                         lambda: self.received(client, **options) == expected)
+
+    def test_requests_follow_leaders_and_splits(self):
+        first, second, third = self.cluster.nodes
+        self.lead(self.keyspace, second, third)
+        client = self.connect(first.address)
+        self.wait_until_received(client, [0, 20, 20])
+        self.lead(self.keyspace, first, second)
+        self.wait_until_received(client, [20, 20, 0])
+        last = self.cluster.json("shard", "list", "--keyspace", self.keyspace)["shards"][-1]
+        self.cluster.kvctl("shard", "split", last["group_id"], "--at", "z5")
+        self.lead(self.keyspace, first, second, third)
+        self.wait_until_received(client, [20, 10, 10])
+
+    def test_hash_keyspaces(self):
+        name = f"{self.keyspace}-hash"
+        self.cluster.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", "2")
+        self.lead(name, *self.cluster.nodes[1:])
+        upper = 2 * sum(xxh64(key.encode()) >> 63 for key in KEYS)
+        self.wait_until_received(self.connect(self.cluster.nodes[0].address),
+                                 [0, 40 - upper, upper], keyspace=name)
+        for key in KEYS:
+            slot = self.cluster.json("shard", "explain", "--keyspace", name, key)["slot"]
+            self.assertEqual(xxh64(key.encode()) >> 48, int(slot))
+
+    def test_routing_can_be_turned_off(self):
+        self.lead(self.keyspace, self.cluster.nodes[1])
+        client = self.connect(self.cluster.nodes[0].address, route_to_leaders=False)
+        self.assertEqual(self.received(client, 3 * KEYS), [120, 0, 0])
+
+    def redirect(self, client, node, address):
+        """From now on, the node's address leads the client elsewhere. Returns the attempts."""
+        endpoints = getattr(client, "target", client)._state.endpoints
+        connect, attempts = endpoints._connect, []
+
+        def redirected(wanted):
+            attempts.append(wanted)
+            return connect(address if wanted == node.address else wanted)
+
+        endpoints._connect = redirected
+        return attempts
+
+    def test_a_leader_whose_address_leads_elsewhere_gets_requests_through_an_endpoint(self):
+        first, second, _ = self.cluster.nodes
+        self.lead(self.keyspace, second)
+        foreign = harness.start_cluster(self.addCleanup, 1)
+        for address in foreign.endpoints(), f"127.0.0.1:{harness.free_ports(1)[0]}":
+            client = self.connect(first.address)
+            attempts = self.redirect(client, second, address)
+            harness.wait_for("a second attempt to connect", lambda: self.assertEqual(
+                self.received(client), [40, 0, 0]) or attempts.count(second.address) > 1)
+        self.assertFalse(foreign.nodes[0].metric("flotilla_pipelined_requests_total"))
+
+    def test_a_frozen_leader_is_left_and_each_write_applies_once(self):
+        first, second, _ = self.cluster.nodes
+        self.lead(self.keyspace, second)
+        client = self.connect(first.address, stall_timeout=0.3, timeout=60)
+        self.wait_until_received(client, [0, 40, 0])
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            counts = pool.map(lambda n: [client.increment(f"n{n}") for _ in range(60)], range(8))
+            harness.wait_for("the first increments", lambda: client.get("n0"), pause=0.001)
+            second.send(signal.SIGSTOP)
+            try:
+                self.assertEqual(list(counts), 8 * [list(range(1, 61))])
+            finally:
+                second.send(signal.SIGCONT)
+        self.cluster.healthy_status()
+
+
+class AsyncRouting(Routing):
+    make = async_client
+
+
+class Batching(ClientTest):
+    def at_once(self, client, calls):
+        """Returns the results and exceptions of (method, arguments...)."""
+        with concurrent.futures.ThreadPoolExecutor(32) as pool:
+            futures = [pool.submit(getattr(client, name), *rest) for name, *rest in calls]
+        return [one.exception() or one.result() for one in futures]
+
+    def test_concurrent_calls_share_messages_and_get_their_own_results(self):
+        messages = []
+
+        def counting(*arguments):
+            messages.append(_transport.merged(*arguments))
+            return messages[-1]
+
+        for module in "_blocking", "_asyncio_transport":
+            self.enterContext(unittest.mock.patch(f"flotilla.{module}.merged", counting))
+        values = [str(n).encode() * (20_000 if n % 100 == 0 else 1) for n in range(500)]
+        self.at_once(self.client, [("put", f"k{n}", one) for n, one in enumerate(values)])
+        found = self.at_once(self.client, [("get", f"k{n}") for n in range(500)]
+                             + [("delete_range", "z", "a"), ("get", "missing")])
+        self.assertEqual([one.value for one in found[:500]], values)
+        self.assertIsInstance(found[500], flotilla.BadRangeError)
+        self.assertIsNone(found[501])
+        requests = [len(_pipeline.message_class("PipelineRequest").FromString(one).requests)
+                    for one in messages]
+        self.assertGreater(sum(requests), max(500, 1.5 * len(messages)))
+
+    def test_a_broken_stream_repeats_no_write(self):
+        proxy = Proxy(self.cluster.nodes[0].address)
+        self.addCleanup(proxy.close)
+        client = self.connect(proxy.address, route_to_leaders=False, timeout=60)
+        proxy.lose["compare_and_set"] = 6
+        self.assertEqual(self.at_once(client, [("increment", f"n{n}") for n in range(200)]),
+                         200 * [1])
+        self.assertGreater(len(proxy.requests("compare_and_set")), 206)
+
+    @unittest.mock.patch("flotilla._pipeline.IDLE_SECONDS", 0.05)
+    def test_an_unused_stream_is_closed(self):
+        self.at_once(self.client, [("get", "k")] * 100)
+        background = getattr(self.client, "target", self.client)._state.background
+        harness.wait_for("the stream and its threads to end", lambda: not background._stops and all(
+            one.name != "flotilla-stream" for one in threading.enumerate()))
+        self.assertEqual(self.at_once(self.client, [("get", "k")] * 100), [None] * 100)
+
+
+class AsyncBatching(Batching):
+    make = async_client
+
+    def at_once(self, client, calls):
+        async def main():
+            return await asyncio.gather(
+                *(getattr(client.target, name)(*rest) for name, *rest in calls),
+                return_exceptions=True)
+        return run(main())
+
+
+if __name__ == "__main__":
+    harness.start()
+    unittest.main(verbosity=2)
