@@ -1,6 +1,7 @@
 # Whole nodes, in the simulator's world.
 flotilla_test(node_test PRECOMPILED node_tests
   SOURCES
+    costs_test.cc
     node_test.cc
     oracle_node_test.cc
     replica_reads_test.cc
