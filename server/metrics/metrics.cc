@@ -417,6 +417,10 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
               static_cast<double>(node.log.appended_bytes));
   out.Counter("flotilla_log_entries_total", "Entries written to the write-ahead log",
               static_cast<double>(node.log.entries));
+  double messages = 0;
+  for (const auto& [peer, traffic] : node.peers)
+    messages += static_cast<double>(traffic.sent_messages);
+  out.Counter("flotilla_peer_messages_total", "Messages sent to other nodes", messages);
   out.Counter("flotilla_log_syncs_total", "Syncs of the write-ahead log",
               static_cast<double>(node.log.syncs));
   out.Counter("flotilla_log_sync_seconds_total", "Time spent syncing the write-ahead log",

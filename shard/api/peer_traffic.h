@@ -14,6 +14,7 @@ struct PeerTraffic {
   static constexpr Duration kFirstBound = std::chrono::microseconds(100);
   static constexpr std::size_t kBuckets = 15;
 
+  std::uint64_t sent_messages = 0;
   // Estimates, without the framing of the transport.
   std::uint64_t sent_bytes = 0;
   std::uint64_t received_bytes = 0;

@@ -138,7 +138,9 @@ void PeerTransport::Send(std::vector<raft::PeerMessage> messages) {
     std::size_t direct = 0;
     for (raft::PeerMessage& message : messages) {
       message.sender = stamp;
-      traffic_[message.to].sent_bytes += raft::WireBytes(message);
+      PeerTraffic& traffic = traffic_[message.to];
+      ++traffic.sent_messages;
+      traffic.sent_bytes += raft::WireBytes(message);
       if (const NodeId relay = links_.RelayOf(message.to)) {
         AddToRuns(relay, std::move(message), runs);
       } else if (raft::PeerMessage& slot = messages[direct++]; &slot != &message) {

@@ -19,6 +19,9 @@ flotilla_library(flotilla_bench_lib
 flotilla_binary(flotilla_bench SOURCES main.cc
   DEPS flotilla_bench_lib flotilla_allocator CLI11::CLI11)
 
+flotilla_binary(flotilla_echo SOURCES echo.cc DEPS flotilla_client flotilla_allocator)
+set_target_properties(flotilla_echo PROPERTIES FLOTILLA_ARCHIVES ON)
+
 flotilla_binary(flotilla_timeline SOURCES timeline.cc
   DEPS flotilla_bench_lib flotilla_allocator CLI11::CLI11)
 

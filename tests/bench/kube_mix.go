@@ -274,6 +274,7 @@ func kubeMix(client *clientv3.Client) map[string]float64 {
 	if *traffic != "" {
 		return map[string]float64{"begun_at": float64(m.begun.UnixMilli()) / 1000}
 	}
-	return map[string]float64{"object_ms": m.objects.microseconds(99) / 1000,
-		"list_ms": m.lists.microseconds(99) / 1000, "lag_ms": m.lags.microseconds(99) / 1000}
+	return map[string]float64{"begun_at": float64(m.begun.UnixMilli()) / 1000,
+		"object_ms": m.objects.microseconds(99) / 1000,
+		"list_ms":   m.lists.microseconds(99) / 1000, "lag_ms": m.lags.microseconds(99) / 1000}
 }

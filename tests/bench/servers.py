@@ -52,7 +52,7 @@ class Servers(BenchCluster):
 
     def spawn(self, name, *command, **options):
         """Starts a process that logs to NAME.log and is killed at the end."""
-        with open(WORK / f"{name}.log", "w") as log:
+        with open(self.directory / f"{name}.log", "w") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log, **options)
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)

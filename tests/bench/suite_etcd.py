@@ -31,8 +31,8 @@ class System:
         return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}
 
 
-def start_flotilla(bench, split_at=None, prepare=etcd_rig.listen_for_etcd):
-    bench.form(3, prepare=prepare)
+def start_flotilla(bench, split_at=None, prepare=etcd_rig.listen_for_etcd, count=3):
+    bench.form(count, prepare=prepare)
     if split_at:
         bench.kvctl("keyspace", "create", etcd_rig.KEYSPACE,
                     *(f"--split-at={key}" for key in split_at))

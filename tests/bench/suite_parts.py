@@ -2,7 +2,6 @@
 
 import statistics
 
-import cpu_quota
 import curve
 import references
 from contention import Contention
@@ -11,8 +10,10 @@ from modes import Modes
 from replicas import Replicas
 from servers import WORK
 from shards import Shards
+from suite_calls import calls, python
 from suite_etcd import etcd_api, etcd_hot, etcd_kube, etcd_large, etcd_spanning
 from suite_feeds import leases, watches
+from suite_nodes import nodes, nodes_kube, nodes_txn
 from suite_run import FIXED_PLACEMENT
 from suite_security import security
 from vacuum import Overwrites
@@ -75,7 +76,7 @@ def shards(run):
         one, many = (cluster.having(run.scaled(KEYS), *options)
                      for options in ((), bench.hash_keyspace(16)))
         for _ in run.rounds:
-            for api, how, aim in (("stream", "all to one node", "0.6"),
+            for api, how, aim in (("stream", "all to one node", "0.7"),
                                   ("batch", "C++ client", "0.8")):
                 run.table.add(f"puts/s, 16 shards, {how}", many.rate("put", api=api),
                               "one shard", one.rate("put", api=api), aim)
@@ -90,20 +91,6 @@ def stream(run):
                 bare = flotilla.rate(op, api="stream")
                 run.table.add(f"{op}s/s, bare stream", bare, "etcd", etcd.rate(op), aim)
                 run.table.add(f"{op}s/s, C++ client", flotilla.rate(op), "bare stream", bare, "0.9")
-
-
-def nodes(run):
-    """Three and nine nodes, each with 0.15 of a core, and two shards for each node."""
-    def rate(count):
-        with run.servers("--election-timeout", "1s", "--threads", 1, *FIXED_PLACEMENT) as bench:
-            cluster = bench.flotilla(count)
-            target = cluster.having(run.scaled(KEYS), *bench.hash_keyspace(2 * count))
-            for node in bench.nodes:
-                bench.addCleanup(cpu_quota.limit(node.process, 0.15))
-            return target.rate("put", 256 * count)
-
-    for _ in run.rounds:
-        run.table.add("puts/s, 9 nodes", rate(9), "3 nodes", rate(3), "2.5")
 
 
 def ycsb(run):
@@ -164,10 +151,10 @@ def growth(run):
             run.table.add(f"memory of a node, {keys:,} keys, MiB", bench.resident_mib())
 
 
-PARTS = {part.__name__: part for part in (disk, sustained, light, shards, stream, nodes, ycsb,
-                                          values, latency, growth, watches, leases, etcd_api,
-                                          etcd_hot, etcd_spanning, etcd_kube, etcd_large,
-                                          security)}
+PARTS = {part.__name__: part for part in (
+    disk, sustained, light, shards, stream, calls, python, nodes, nodes_txn, nodes_kube, ycsb,
+    values, latency, growth, watches, leases, etcd_api, etcd_hot, etcd_spanning, etcd_kube,
+    etcd_large, security)}
 # The parts that are subclasses of nodes.Measurement.
 MEASUREMENTS = {"contention": Contention, "replicas": Replicas, "modes": Modes, "groups": Groups,
                 "moves": Shards, "vacuum": Overwrites}

@@ -4,10 +4,11 @@ import collections
 import contextlib
 import json
 import statistics
+import tempfile
 import time
 import types
 
-from servers import WORK, Servers, harness
+from servers import Servers, harness
 
 # The balancer would move leaders and split busy shards in the middle of a measurement.
 FIXED_PLACEMENT = ("--balance", "false")
@@ -65,10 +66,10 @@ class Target:
         return target
 
     def call(self, *options):
-        report = WORK / "rows.json"
-        harness.run(harness.program("flotilla_bench"),
-                    *map(str, (*self.options, *options, "--json", report)), timeout=7200)
-        return json.loads(report.read_text())
+        with tempfile.NamedTemporaryFile("r") as report:
+            harness.run(harness.program("flotilla_bench"),
+                        *map(str, (*self.options, *options, "--json", report.name)), timeout=7200)
+            return json.load(report)
 
     def measure(self, op, outstanding=256, api="batch", rate=None, seconds=None):
         return self.call("--no-load", "--ops", op, "--outstanding", outstanding, "--apis", api,
@@ -90,9 +91,9 @@ class Bench(Servers):
     def etcd(self):
         return Target(self.run, self.start_etcd())
 
-    def hash_keyspace(self, shards):
+    def hash_keyspace(self, shards, name=None):
         """Creates it with its leaders spread over the nodes. Returns the options that select it."""
-        name = f"of{shards}"
+        name = name or f"of{shards}"
         self.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", str(shards))
         leads = collections.Counter()
         for shard in self.json("shard", "list", "--keyspace", name)["shards"]:
