@@ -15,6 +15,9 @@
 namespace flotilla::http2 {
 namespace {
 
+// Further calls of the connection wait, because each takes a thread of the server.
+constexpr std::size_t kRunningCallsMax = 256;
+constexpr std::size_t kBridgedStreamBytes = 1 << 10;
 constexpr std::size_t kRefusedLength = std::size_t{1} << 40;
 // They describe one connection or its framing.
 constexpr auto kHopHeaders = std::to_array<std::string_view>(
@@ -40,7 +43,10 @@ bool IsWellFormed(const Fields& request) {
 class Bridge::BridgedStream final : public Stream {
  public:
   BridgedStream(Place place, const Fields& request, Bridge* bridge);
-  ~BridgedStream() override { bridge_.streams_.erase(this); }
+  ~BridgedStream() override {
+    CloseServer();
+    bridge_.streams_.erase(number_);
+  }
   BridgedStream(const BridgedStream&) = delete;
   BridgedStream& operator=(const BridgedStream&) = delete;
 
@@ -58,11 +64,20 @@ class Bridge::BridgedStream final : public Stream {
 
   void Forward(Body body);
   void Abandon(ResetCode code);
+  // Returns false if the request has to wait, or has been refused.
+  bool ConnectToServer();
+  void CloseServer();
   void BeginResponse();
+  void CountMemory() {
+    Hold(kBridgedStreamBytes + path_.size() + headers_.size() + request_.size());
+  }
 
   Bridge& bridge_;
+  const std::int32_t number_;
   const std::string method_;
   const std::string path_;
+  // It may last for ever, so it neither waits for other calls nor makes them wait.
+  const bool is_stream_;
   std::string headers_;
   // The body, and from Forward() on what the server has yet to get.
   std::string request_;
@@ -71,7 +86,9 @@ class Bridge::BridgedStream final : public Stream {
   bool forwarded_ = false;
   // It is forwarded, and more of its body may follow.
   bool body_open_ = false;
-  // Empty before Forward(), and once the response has ended.
+  // It is forwarded, and has no connection yet.
+  bool queued_ = false;
+  // Empty before the request has its turn, and once the response has ended.
   Socket server_;
   std::string response_;
   bool responding_ = false;
@@ -80,11 +97,13 @@ class Bridge::BridgedStream final : public Stream {
 Bridge::BridgedStream::BridgedStream(Place place, const Fields& request, Bridge* bridge)
     : Stream(place),
       bridge_(*bridge),
+      number_(place.id),
       method_(FindField(request, ":method").value_or("")),
-      path_(FindField(request, ":path").value_or("")) {
-  bridge_.streams_.insert(this);
-  if (bridge_.streams_.size() > kStreamsMax || !IsWellFormed(request)) {
-    Abandon(IsWellFormed(request) ? ResetCode::kRefused : ResetCode::kProtocolError);
+      path_(FindField(request, ":path").value_or("")),
+      is_stream_(bridge_.bodies_.is_duplex != nullptr && bridge_.bodies_.is_duplex(path_)) {
+  bridge_.streams_[number_] = this;
+  if (!IsWellFormed(request)) {
+    Abandon(ResetCode::kProtocolError);
     return;
   }
   for (auto [name, value] : request) {
@@ -94,23 +113,21 @@ Bridge::BridgedStream::BridgedStream(Place place, const Fields& request, Bridge*
       headers_ += fmt::format("{}: {}\r\n", name, value);
     }
   }
-  Hold(headers_.size());
-  if (method_ == "POST" && !FindField(request, "content-length") &&
-      bridge_.bodies_.is_duplex != nullptr && bridge_.bodies_.is_duplex(path_)) {
+  CountMemory();
+  if (method_ == "POST" && is_stream_ && !FindField(request, "content-length"))
     Forward(Body::kOpen);
-  }
 }
 
 void Bridge::BridgedStream::OnData(std::string_view bytes) {
   if (body_open_) {
     if (!bytes.empty()) request_ += fmt::format("{:x}\r\n{}\r\n", bytes.size(), bytes);
     unconsumed_request_bytes_ += bytes.size();
-    return Hold(request_.size());
+    return CountMemory();
   }
   Consume(bytes.size());
   if (forwarded_) return;
   request_ += bytes;
-  Hold(headers_.size() + request_.size());
+  CountMemory();
   if (request_.size() > bridge_.bodies_.bytes_max) Forward(Body::kTooLarge);
 }
 
@@ -121,21 +138,19 @@ void Bridge::BridgedStream::OnRequestEnd() {
 
 // Clients retry a stream that was refused, which is safe only before the server has seen it.
 void Bridge::BridgedStream::Shed() {
-  Abandon(forwarded_ ? ResetCode::kExcessiveLoad : ResetCode::kRefused);
+  Abandon(forwarded_ && !queued_ ? ResetCode::kExcessiveLoad : ResetCode::kRefused);
 }
 
 void Bridge::BridgedStream::Abandon(ResetCode code) {
   forwarded_ = true;
-  body_open_ = false;
-  server_ = Socket();
+  body_open_ = queued_ = false;
+  CloseServer();
   std::string().swap(request_);
   Hold(0);
   Reset(code);
 }
 
 void Bridge::BridgedStream::Forward(Body body) {
-  auto [own, other] = Socket::LocalPair();
-  if (!own) return Abandon(ResetCode::kRefused);
   const bool too_large = body == Body::kTooLarge;
   body_open_ = body == Body::kOpen;
   // With version 1.0 the response has no chunks, and ends with its connection.
@@ -146,20 +161,37 @@ void Bridge::BridgedStream::Forward(Body body) {
                         : fmt::format("{} {} HTTP/1.0\r\n{}content-length: {}\r\n\r\n{}", method_,
                                       path_, headers_, too_large ? kRefusedLength : request_.size(),
                                       too_large ? std::string_view() : request_);
-  Hold(request_.size());
-  forwarded_ = true;
+  forwarded_ = queued_ = true;
+  CountMemory();
+}
+
+bool Bridge::BridgedStream::ConnectToServer() {
+  if (!is_stream_ && bridge_.running_calls_ >= kRunningCallsMax) return false;
+  auto [own, other] = Socket::LocalPair();
+  if (!own) {
+    Abandon(ResetCode::kRefused);
+    return false;
+  }
+  queued_ = false;
   server_ = std::move(own);
+  bridge_.running_calls_ += is_stream_ ? 0 : 1;
   bridge_.connect_(server_, other.Release());
+  return true;
+}
+
+void Bridge::BridgedStream::CloseServer() {
+  if (server_ && !is_stream_) --bridge_.running_calls_;
+  server_ = Socket();
 }
 
 bool Bridge::BridgedStream::Exchange() {
-  if (!server_) return false;
+  if (queued_ ? !ConnectToServer() : !server_) return false;
   const bool sent = !request_.empty() && server_.Write(request_) == Socket::Progress::kMade;
   if (request_.empty()) {
     std::string().swap(request_);
     Consume(std::exchange(unconsumed_request_bytes_, 0));
   }
-  Hold(request_.size());
+  CountMemory();
   if (unsent_bytes() >= SocketLoop::kBufferBytes) return sent;
   const Socket::Progress read = server_.Read(response_);
   if (read == Socket::Progress::kBlocked) return sent;
@@ -169,7 +201,7 @@ bool Bridge::BridgedStream::Exchange() {
     response_.clear();
   }
   if (read == Socket::Progress::kEnded) {
-    server_ = Socket();
+    CloseServer();
     responding_ ? End() : Abandon(ResetCode::kInternalError);
   }
   return true;
@@ -200,7 +232,7 @@ std::unique_ptr<Stream> Bridge::Open(Stream::Place place, const Fields& request)
 
 bool Bridge::Poll() {
   bool moved = false;
-  for (BridgedStream* const stream : streams_) moved |= stream->Exchange();
+  for (const auto& [id, stream] : streams_) moved |= stream->Exchange();
   return moved;
 }
 

@@ -7,8 +7,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
-#include <set>
 #include <string_view>
 #include <utility>
 
@@ -30,9 +30,6 @@ inline constexpr char kBridgedHeader[] = "flotilla-bridged";
 
 class Bridge {
  public:
-  // Each takes a connection, and a thread of the server.
-  static constexpr std::uint32_t kStreamsMax = 100;
-
   // `connect` takes over the server's end of a new connection. Poll() must run whenever the other
   // end has changed.
   using Connect = std::function<void(const Socket& own, int other)>;
@@ -49,7 +46,10 @@ class Bridge {
 
   const BridgedBodies bodies_;
   const Connect connect_;
-  std::set<BridgedStream*> streams_;
+  // By id, which is the order of their arrival.
+  std::map<std::int32_t, BridgedStream*> streams_;
+  // The calls that have a connection to the server, except for streams.
+  std::size_t running_calls_ = 0;
 };
 
 }  // namespace flotilla::http2

@@ -46,7 +46,6 @@ std::unique_ptr<Stream> Connection::Open(Stream::Place place, const Fields& requ
   if (IsGrpcRequest(request))
     return NewGrpcStream(place, request, world_.grpc, shared_from_this(), now_);
   if (!bridge_) {
-    session_->LimitStreams(Bridge::kStreamsMax);
     bridge_.emplace(world_.bodies, [this](const Socket& own, int other) {
       world_.loop->Watch(own);
       world_.http1(other, client_);

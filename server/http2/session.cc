@@ -272,11 +272,6 @@ void Session::Tick(MonoTime now) {
   for (const auto& [id, stream] : streams_) stream->OnTick(now);
 }
 
-void Session::LimitStreams(std::uint32_t count) {
-  const nghttp2_settings_entry limit{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, count};
-  nghttp2_submit_settings(session_, NGHTTP2_FLAG_NONE, &limit, 1);
-}
-
 // The last GOAWAY follows the response to a ping: RFC 9113, section 6.8.
 void Session::GoAway() {
   going_away_ = true;

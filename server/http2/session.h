@@ -117,7 +117,6 @@ class Session {
   // Null if it has been closed.
   Stream* Find(std::int32_t id) const;
   void Tick(MonoTime now);
-  void LimitStreams(std::uint32_t count);
   // Tells the client to start no more streams. Those that it starts before it knows are served.
   void GoAway();
   // Makes streams give up an eighth of held_bytes(), newest first. Returns false if they cannot.

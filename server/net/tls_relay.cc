@@ -13,8 +13,8 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kStartingConnectionsMax = 4096;
-// For the handshake and the first request together. The shorter time applies while over a quarter
-// of the places are taken, so that silent connections keep no others out.
+// For the handshake and the first request together. The shorter time applies from a quarter
+// of the limit on, so that silent connections do not exhaust it.
 constexpr Duration kRelayStartTime = std::chrono::seconds(10);
 constexpr Duration kCrowdedRelayStartTime = std::chrono::seconds(2);
 // A client that takes nothing for this long is disconnected.

@@ -18,7 +18,7 @@ namespace {
 
 using std::string_literals::operator""s;
 
-constexpr std::size_t kMessageBytesMax = 200;
+constexpr std::size_t kGrpcMessageBytesMax = 200;
 
 // It also stands in for the inflater.
 class QueuedMailbox final : public http2::Mailbox, public Strand {
@@ -55,7 +55,7 @@ class Echo final : public http2::GrpcHandler {
   void OnOpen() override { call_.Read(); }
   void OnMessage(std::optional<std::string> message) override {
     CHECK(!finished_ && !canceled_ && (message || !unary_));
-    CHECK_LE(message.value_or("").size(), kMessageBytesMax);
+    CHECK_LE(message.value_or("").size(), kGrpcMessageBytesMax);
     if (message && !unary_) return call_.Write(absl::Cord(*message));
     finished_ = true;
     call_.Finish(absl::AbortedError(message.value_or("")), absl::Cord("last"));
@@ -88,12 +88,13 @@ std::string Headers(char stream, const http2::Fields& more) {
 void Fuzz(std::string_view input) {
   const auto mailbox = std::make_shared<QueuedMailbox>();
   const http2::GrpcOptions options{
-      kMessageBytesMax, absl::ResourceExhaustedError("full"),
+      kGrpcMessageBytesMax, absl::ResourceExhaustedError("full"),
       [](std::string_view path, const http2::Fields& /*metadata*/, http2::GrpcCall call) {
         return std::make_shared<Echo>(path == "/unary", std::move(call));
       }};
-  http2::Bridge bridge({kMessageBytesMax, [](std::string_view path) { return path == "/duplex"; }},
-                       [](const Socket& /*own*/, int other) { close(other); });
+  http2::Bridge bridge(
+      {kGrpcMessageBytesMax, [](std::string_view path) { return path == "/duplex"; }},
+      [](const Socket& /*own*/, int other) { close(other); });
   std::optional<http2::Session> session;
   mailbox->session = &session.emplace([&](http2::Stream::Place place, const http2::Fields& fields) {
     return http2::IsGrpcRequest(fields)

@@ -153,6 +153,20 @@ class Frames(unittest.TestCase):
         self.assertLess(len(client.bodies[long]), 48 << 20)
         self.assertEqual(client.result(long), (0, ""))
 
+    def test_json_does_not_limit_the_streams_of_a_connection(self):
+        client = Client(self)
+        as_json = {"content-type": "application/json"}
+        watches = [client.start("/v3/watch", b'{"create_request": {"key": "aw=="}}', False, as_json)
+                   for _ in range(300)]
+        client.receive_until(lambda: all(client.bodies[one] for one in watches))
+        ranges = [client.start("/v3/kv/range", b'{"key": "aw=="}', headers=as_json)
+                  for _ in range(1500)]
+        self.assertEqual(client.call("KV/Range", framed(GET)), (0, ""))
+        client.receive_until(lambda: len(client.ended) > len(ranges))
+        self.assertEqual({client.headers[one].get(":status") for one in ranges}, {"200"})
+        client.socket.close()
+        harness.wait_for("the watches to end", lambda: self.watchers() == 0)
+
     def test_json_and_grpc_share_a_connection(self):
         client = Client(self)
         as_json = {"content-type": "application/json"}
