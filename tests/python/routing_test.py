@@ -6,6 +6,7 @@ usage: routing_test.py BIN_DIRECTORY [TEST...]
 
 import asyncio
 import concurrent.futures
+import contextlib
 import signal
 import threading
 import unittest
@@ -121,6 +122,25 @@ class Routing(ClientTest):
 
 class AsyncRouting(Routing):
     make = async_client
+
+    def test_calls_that_are_cancelled_early_also_leave_a_frozen_leader(self):
+        first, second, _ = self.cluster.nodes
+        self.lead(self.keyspace, second)
+        client = self.connect(first.address, stall_timeout=2)
+        self.wait_until_received(client, [0, 40, 0])
+
+        def put_in_time():
+            with contextlib.suppress(asyncio.TimeoutError):
+                return run(asyncio.wait_for(client.target.put("k", "v"), 0.4))
+
+        second.send(signal.SIGSTOP)
+        try:
+            harness.wait_for("a put to succeed", put_in_time, 30)
+        finally:
+            second.send(signal.SIGCONT)
+        self.cluster.healthy_status()
+        self.lead(self.keyspace, second)
+        self.wait_until_received(client, [0, 40, 0])
 
 
 class Batching(ClientTest):

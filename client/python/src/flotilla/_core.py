@@ -48,6 +48,8 @@ _BYTES_PER_SECOND = 8 << 20
 _LOGIN_POLL = 0.01
 # These errors are about the caller, and say nothing against the node.
 _DENIALS = ("UNAUTHENTICATED", "PERMISSION_DENIED", "LIMIT_EXCEEDED")
+# A leader gets this share of the stall timeout, because an endpoint can forward its requests.
+_LEADER_SHARE = 0.25
 _READS_OF_LEADER = (Consistency.STRONGEST.value, Consistency.LINEARIZABLE.value)
 
 
@@ -147,7 +149,8 @@ class Core:
         self._processes = {os.getpid(): self._new_process(0)}
 
     def _new_process(self, seen: int) -> _Process:
-        return _Process(Endpoints(self.addresses, self._connect), Sessions(seen),
+        endpoints = Endpoints(self.addresses, self._connect, self.stall_timeout * _LEADER_SHARE)
+        return _Process(endpoints, Sessions(seen),
                         Login(self._password) if self._password else None, self._background(),
                         Routes())
 
@@ -392,10 +395,12 @@ class Core:
                     raise attempts.login_failed(refusal)
             metadata = self.metadata
             connection = None if self._closed else endpoints.acquire(node_id)
-            node_id = 0
             if connection is None:
                 raise attempts.final(closed_error())
             patience = self.stall_timeout * (1 << min(silences[connection.address], 3))
+            if node_id and connection.address != endpoints.preferred():
+                patience *= _LEADER_SHARE
+            node_id = 0
             attempt = Attempt(connection, min(deadline, time.monotonic() + attempt_timeout),
                               patience if repeatable else None)
             try:

@@ -49,6 +49,7 @@ class Connection:
         self.heard_at = -math.inf  # When the last response arrived.
         self.served_at = -math.inf  # When the last one arrived that was more than a greeting.
         self.silent_since: float | None = None  # The first timeout since `heard_at`.
+        self.routed_since = math.inf  # When the first request since `heard_at` was routed here.
         self.denied = False  # Whether the node has refused the credentials since `heard_at`.
         self.users = 0  # Guarded by the lock of Endpoints.
 
@@ -57,6 +58,7 @@ class Connection:
         if served:
             self.served_at = self.heard_at
         self.silent_since = None
+        self.routed_since = math.inf
         self.denied = False
 
     def close(self) -> None:
@@ -70,8 +72,11 @@ class Endpoints:
     That is the endpoint whose last failure is oldest, and at first the first one listed.
     """
 
-    def __init__(self, addresses: list[str], connect: Callable[[str], Channel]) -> None:
+    def __init__(self, addresses: list[str], connect: Callable[[str], Channel],
+                 silence_max: float) -> None:
+        """Requests are not routed to a node that has not responded to one for `silence_max`."""
         self._connect = connect
+        self._silence_max = silence_max
         self._lock = threading.Lock()
         self._failed_at = dict.fromkeys(addresses, -math.inf)
         self._current: dict[str, Connection] = {}
@@ -85,9 +90,11 @@ class Endpoints:
         with self._lock:
             if self._closed:
                 return None
-            connection = self._working.get(node_id)
-            if connection is None:
-                address = address or min(self._failed_at, key=self._failed_at.__getitem__)
+            if self.reaches(node_id):
+                connection = self._working[node_id]
+                connection.routed_since = min(connection.routed_since, time.monotonic())
+            else:
+                address = address or self.preferred()
                 if address not in self._current:
                     self._current[address] = Connection(address, self._connect)
                 connection = self._current[address]
@@ -95,7 +102,13 @@ class Endpoints:
             return connection
 
     def reaches(self, node_id: int) -> bool:
-        return node_id in self._working
+        connection = self._working.get(node_id)
+        # This also notices requests that were cancelled before their own stall timeout.
+        return (connection is not None
+                and time.monotonic() - connection.routed_since < self._silence_max)
+
+    def preferred(self) -> str:
+        return min(self._failed_at, key=self._failed_at.__getitem__)
 
     def greeted(self, connection: Connection, cluster_id: int, node_id: int) -> bool:
         """Records which node has responded. Returns False if it must not get any request."""
