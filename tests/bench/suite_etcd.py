@@ -46,19 +46,6 @@ def start_both(bench, split_at=None, **data):
     return systems
 
 
-def etcd_api(run):
-    """Puts and gets through etcd's Go client."""
-    keys = run.scaled(50_000)
-    with run.servers() as bench:
-        systems = start_both(bench, keys=keys)
-        for _ in run.rounds:
-            for mode, aim in (("put", "2"), ("get", "3")):
-                ours, etcd = (one.measure(mode, keys=keys, seconds=run.seconds) for one in systems)
-                run.table.add(f"{mode}s/s", ours["per_s"], "etcd", etcd["per_s"], aim)
-                run.table.add(f"server CPU per {mode}, µs", ours["cpu_us"] / ours["requests"],
-                              "etcd", etcd["cpu_us"] / etcd["requests"])
-
-
 def compare_hot(run, cases, clients, split_at=None):
     with run.servers() as bench:
         systems = start_both(bench, split_at, keys=run.scaled(1_000))

@@ -144,7 +144,7 @@ def nodes_kube(run):
             counters = Counters(bench)
 
             def sample():
-                pages = (harness.fetch(f"http://{node.etcd}/metrics", 20)[1] for node in bench.nodes)
+                pages = (harness.fetch(f"http://{one.etcd}/metrics", 20)[1] for one in bench.nodes)
                 calls = re.findall(r"^grpc_server_started_total\S* (\S+)$", "".join(pages), re.M)
                 return sum(map(float, calls)), counters.sample()
 
