@@ -39,16 +39,16 @@ Connection::Connection(World world, ClientSocket socket, std::string received)
 }
 
 std::unique_ptr<Stream> Connection::Open(Stream::Place place, const Fields& request) {
-  if (IsGrpcRequest(request) && client_.tls && socket_->tls()->has_invalid_certificate()) {
+  const bool is_grpc = world_.service.has_grpc && IsGrpcRequest(request);
+  if (is_grpc && client_.tls && socket_->tls()->has_invalid_certificate()) {
     Disconnect();
     return nullptr;
   }
-  if (IsGrpcRequest(request))
-    return NewGrpcStream(place, request, world_.grpc, shared_from_this(), now_);
+  if (is_grpc) return NewGrpcStream(place, request, world_.grpc, shared_from_this(), now_);
   if (!bridge_) {
     bridge_.emplace(world_.bodies, [this](const Socket& own, int other) {
       world_.loop->Watch(own);
-      world_.http1(other, client_);
+      world_.service.http1(other, client_);
     });
   }
   return bridge_->Open(place, request);
@@ -143,7 +143,8 @@ Connection::Result Connection::CheckTime() {
   session_->Tick(now_);
   const Duration silence = now_ - *active_at_;
   if (!session_->greeted() && silence >= kGreetingTime) return Result::kDone;
-  if (!bridge_ || silence < kHttpIdleTime) return Result::kBlocked;
+  const bool is_plain_http = bridge_ || !world_.service.has_grpc;
+  if (!is_plain_http || silence < kHttpIdleTime) return Result::kBlocked;
   return session_->has_streams() && output_.empty() ? Result::kBlocked : Result::kDone;
 }
 

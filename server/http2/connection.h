@@ -22,6 +22,14 @@
 
 namespace flotilla::http2 {
 
+// What serves the requests of a connection.
+struct Service {
+  // Takes over a connection for a request that is not gRPC.
+  std::function<void(int descriptor, const RemoteClient& client)> http1;
+  // Otherwise `http1` gets all requests.
+  bool has_grpc = true;
+};
+
 class Connection final : public Mailbox,
                          public BufferBudget::Holder,
                          public std::enable_shared_from_this<Connection> {
@@ -34,8 +42,7 @@ class Connection final : public Mailbox,
     BufferBudget* budget = nullptr;
     GrpcWorld grpc;
     BridgedBodies bodies;
-    // Takes over a connection for a request that is not gRPC.
-    std::function<void(int descriptor, const RemoteClient& client)> http1;
+    Service service;
   };
 
   // `received` has been read from the socket already.

@@ -33,11 +33,11 @@ Server::Server(Options options, Executor& executor, const Clock* clock)
     loops_.push_back(std::make_unique<SocketLoop>("http2", executor, clock));
 }
 
-void Server::Accept(ClientSocket socket, std::string received) {
+void Server::Accept(const Service& service, ClientSocket socket, std::string received) {
   SocketLoop& loop = *loops_[accepted_++ % loops_.size()];
   auto connection = std::make_shared<Connection>(
       Connection::World{
-          &loop, &budget_, {&options_.grpc, inflater_.get()}, options_.bodies, options_.http1},
+          &loop, &budget_, {&options_.grpc, inflater_.get()}, options_.bodies, service},
       std::move(socket), std::move(received));
   {
     const MutexLock lock(mutex_);

@@ -5,7 +5,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <functional>
 #include <future>
 #include <memory>
 #include <set>
@@ -27,13 +26,12 @@ class Server {
     MemoryPressure pressure;
     GrpcOptions grpc;
     BridgedBodies bodies;
-    std::function<void(int descriptor, const RemoteClient& client)> http1;
   };
 
   Server(Options options, Executor& executor, const Clock* clock);
 
   // `received` has been read from the socket already.
-  void Accept(ClientSocket socket, std::string received);
+  void Accept(const Service& service, ClientSocket socket, std::string received);
   // Tells all clients to go elsewhere, and refuses new connections.
   void GoAway();
   // Blocks until no connection is left, or for `patience`. Call GoAway() first.

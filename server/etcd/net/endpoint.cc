@@ -42,8 +42,7 @@ http2::Server::Options Endpoint::Http2Options() {
           .grpc = {.message_bytes_max = frontend.settings.limits.message_bytes(),
                    .refusal = ErrorOf(Failure::kTooManyRequests),
                    .open = std::bind_front(&GrpcServices::Open, &services_)},
-          .bodies = {gateway_.body_bytes_max(), JsonGateway::IsDuplex},
-          .http1 = std::bind_front(&JsonGateway::Accept, &gateway_)};
+          .bodies = {gateway_.body_bytes_max(), JsonGateway::IsDuplex}};
 }
 
 Status Endpoint::Open() {
@@ -85,17 +84,21 @@ void Endpoint::HandOver(const Address* address, int descriptor, std::string_view
   }
   if (!address->probes_only) world_.on_connection(descriptor);
   const bool refused = !tls && address->tls == Tls::kRequired;
-  if (!address->probes_only && BeginsWithHttp2(greeting)) {
-    if (refused) return refuser_->Accept(descriptor).IgnoreError();
-    return http2_.Accept(ClientSocket(Socket(descriptor)), "");
-  }
   JsonGateway& gateway = refused                ? refusing_gateway_
                          : address->probes_only ? probe_gateway_
                                                 : gateway_;
-  if (!tls) return gateway.Accept(descriptor, {PeerAddressOf(descriptor)});
-  TlsRelay::Servers servers{.http1 = std::bind_front(&JsonGateway::Accept, &gateway)};
-  if (!address->probes_only) servers.http2 = std::bind_front(&http2::Server::Accept, &http2_);
-  relay_->Add(descriptor, std::move(servers));
+  const http2::Service service{std::bind_front(&JsonGateway::Accept, &gateway),
+                               /*has_grpc=*/!address->probes_only};
+  if (tls) {
+    relay_->Add(descriptor,
+                {service.http1, std::bind_front(&http2::Server::Accept, &http2_, service)});
+  } else if (address->probes_only || !BeginsWithHttp2(greeting)) {
+    gateway.Accept(descriptor, {PeerAddressOf(descriptor)});
+  } else if (refused) {
+    refuser_->Accept(descriptor).IgnoreError();
+  } else {
+    http2_.Accept(service, ClientSocket(Socket(descriptor)), "");
+  }
 }
 
 void Endpoint::Drain() {

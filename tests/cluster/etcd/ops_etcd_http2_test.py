@@ -15,9 +15,9 @@ from etcd_json import Gateway
 
 
 class Stream:
-    """A POST without a length, on a connection of its own."""
+    """A request without a length, on a connection of its own."""
 
-    def __init__(self, test, path, offers=("h2",), **headers):
+    def __init__(self, test, path, offers=("h2",), method="POST", **headers):
         host, port = test.address.split(":")
         context = ssl.create_default_context(cafile=test.cluster.certs / "ca.crt")
         context.set_alpn_protocols(offers)
@@ -25,7 +25,7 @@ class Stream:
             socket.create_connection((host, port), 30), server_hostname=host))
         self.http = h2.connection.H2Connection()
         self.http.initiate_connection()
-        self.http.send_headers(1, [(":method", "POST"), (":scheme", "https"), (":path", path),
+        self.http.send_headers(1, [(":method", method), (":scheme", "https"), (":path", path),
                                    (":authority", test.address), *headers.items()])
         self.headers, self.body, self.ended = {}, b"", False
 
@@ -64,8 +64,9 @@ class Stream:
 
 class Duplex(unittest.TestCase):
     def setUp(self):
-        self.address = f"127.0.0.1:{harness.free_ports(1)[0]}"
-        self.cluster = auth_rig.start_cluster(self.addCleanup, 1, "--etcd-listen", self.address)
+        self.address, self.probes = (f"127.0.0.1:{port}" for port in harness.free_ports(2))
+        self.cluster = auth_rig.start_cluster(self.addCleanup, 1, "--etcd-listen", self.address,
+                                              "--etcd-metrics-listen", f"https://{self.probes}")
         self.gateway = Gateway(self.address,
                                ssl.create_default_context(cafile=self.cluster.certs / "ca.crt"))
 
@@ -94,6 +95,17 @@ class Duplex(unittest.TestCase):
             with self.subTest(offers):
                 put = Stream(self, "/v3/kv/put", offers).send(b'{"key": "YQ=="}', end=True)
                 self.assertIn("revision", put.line()["header"])
+
+    def test_the_address_for_probes_serves_http2_but_no_api(self):
+        self.address = self.probes
+        for path, method, kind, status in (
+                ("/livez", "GET", "text/plain", b"200"),
+                ("/v3/kv/range", "POST", "application/json", b"404"),
+                ("/etcdserverpb.KV/Range", "POST", "application/grpc", b"404")):
+            stream = Stream(self, path, method=method, **{"content-type": kind}).send(b"", end=True)
+            while not stream.ended:
+                stream.receive()
+            self.assertEqual(stream.headers[b":status"], status, path)
 
     def test_renewals_end_with_the_body(self):
         self.gateway.call("lease/grant", ID=7, TTL=60)
