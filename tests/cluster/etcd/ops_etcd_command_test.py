@@ -4,6 +4,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 import socket
 import ssl
@@ -145,6 +146,7 @@ class EtcdCommand(unittest.TestCase):
 
         # A member needs none of the initial-* flags.
         a.end()
+        logged_before = len(a.log())
         a.start(flags(a.settings(initial_cluster="", initial_cluster_state="existing",
                                  initial_advertise_peer_urls="")))
         a.wait_ready()
@@ -156,6 +158,9 @@ class EtcdCommand(unittest.TestCase):
             number, = (line.split(",")[0] for line in members if ", c, " in line)
             return a.etcdctl("--user=root:pw", "member", "remove", number, check=False)
 
+        # Gossip reports only the death of a node that it has heard of.
+        harness.wait_for("a to hear of both others", lambda: len(
+            set(re.findall(r"node (\d+) is alive", a.log()[logged_before:]))) == 2)
         b.end()
         harness.wait_for("b to be missed", lambda: "is down or unreachable" in a.log())
         self.assertIn("unhealthy cluster", remove_c())
