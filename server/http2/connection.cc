@@ -69,11 +69,10 @@ Connection::Result Connection::Run(const SocketLoop::Events& events) {
   Result result = Receive();
   if (result != Result::kDone) result = result | TakeInbox();
   if (result != Result::kDone && events.is_sweep) result = result | CheckTime();
-  if (result != Result::kDone && bridge_ && bridge_->Poll()) result = Result::kMoved;
   if (result != Result::kDone) result = result | Send();
   if (result != Result::kDone) result = result | KeepWithinBudget();
   if (result == Result::kDone) return result;
-  // Sending may have made room for what the server behind the bridge has.
+  // This follows sending, which may have made room for what the server behind the bridge has.
   if (bridge_ && bridge_->Poll()) return Result::kMoved;
   if (readable_ && !session_->IsBacklogged()) return Result::kMoved;
   if (result == Result::kMoved || !output_.empty() || !session_->IsOver()) return result;

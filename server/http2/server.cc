@@ -9,7 +9,7 @@ namespace flotilla::http2 {
 class Server::Pump final : public SocketLoop::Pump {
  public:
   Pump(Server* server, std::shared_ptr<Connection> connection)
-      : server_(server), connection_(std::move(connection)) {}
+      : server_(server), entry_(&server->open_), connection_(std::move(connection)) {}
   ~Pump() override {
     const GatheringTurn turn;
     connection_->Close();
@@ -22,6 +22,7 @@ class Server::Pump final : public SocketLoop::Pump {
 
  private:
   Server* const server_;
+  const OpenCount::Entry entry_;
   const std::shared_ptr<Connection> connection_;
 };
 
@@ -50,13 +51,11 @@ void Server::Accept(const Service& service, ClientSocket socket, std::string rec
 void Server::Remove(const std::shared_ptr<Connection>& connection) {
   const MutexLock lock(mutex_);
   connections_.erase(connection);
-  if (going_away_ && connections_.empty()) empty_.set_value();
 }
 
 void Server::GoAway() {
   const MutexLock lock(mutex_);
   if (std::exchange(going_away_, true)) return;
-  if (connections_.empty()) empty_.set_value();
   for (const std::shared_ptr<Connection>& connection : connections_) connection->GoAway();
 }
 

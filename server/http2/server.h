@@ -5,7 +5,6 @@
 
 #include <atomic>
 #include <cstddef>
-#include <future>
 #include <memory>
 #include <set>
 #include <string>
@@ -14,6 +13,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "server/http2/connection.h"
+#include "server/net/open_count.h"
 
 namespace flotilla::http2 {
 
@@ -35,7 +35,7 @@ class Server {
   // Tells all clients to go elsewhere, and refuses new connections.
   void GoAway();
   // Blocks until no connection is left, or for `patience`. Call GoAway() first.
-  void AwaitDisconnects(Duration patience) const { emptied_.wait_for(patience); }
+  void AwaitDisconnects(Duration patience) { open_.AwaitNone(patience); }
   // Closes all connections.
   void Stop();
 
@@ -50,8 +50,7 @@ class Server {
   Mutex mutex_;
   std::set<std::shared_ptr<Connection>> connections_ ABSL_GUARDED_BY(mutex_);
   bool going_away_ ABSL_GUARDED_BY(mutex_) = false;
-  std::promise<void> empty_;
-  const std::future<void> emptied_ = empty_.get_future();
+  OpenCount open_;
   std::atomic<std::size_t> accepted_ = 0;
   // They come last, because their pumps use the rest.
   std::vector<std::unique_ptr<SocketLoop>> loops_;

@@ -13,8 +13,8 @@ namespace flotilla {
 namespace {
 
 constexpr std::size_t kStartingConnectionsMax = 4096;
-// For the handshake and the first request together. The shorter time applies from a quarter
-// of the limit on, so that silent connections do not exhaust it.
+// A client has this long to finish the handshake and begin a request. It has the shorter time once
+// a quarter of kStartingConnectionsMax is in use, so that silent clients cannot shut others out.
 constexpr Duration kRelayStartTime = std::chrono::seconds(10);
 constexpr Duration kCrowdedRelayStartTime = std::chrono::seconds(2);
 // A client that takes nothing for this long is disconnected.
@@ -52,6 +52,7 @@ class TlsRelay::Connection final : public SocketLoop::Pump {
 
   TlsRelay* const relay_;
   const Servers servers_;
+  std::optional<OpenCount::Entry> entry_;
   ClientSocket client_;
   Socket server_;
   std::string to_server_;
@@ -89,6 +90,7 @@ SocketLoop::Pump::Result TlsRelay::Connection::Start(MonoTime now) {
   if (!own) return Result::kDone;
   server_ = std::move(own);
   --relay_->starting_;
+  entry_.emplace(&relay_->relayed_);
   relay_->loop_.Watch(server_);
   servers_.http1(other.Release(), client_.Identify());
   return Result::kMoved;

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "server/net/client_socket.h"
+#include "server/net/open_count.h"
 #include "server/net/remote_client.h"
 #include "server/net/server_tls.h"
 #include "server/net/socket_loop.h"
@@ -31,6 +32,9 @@ class TlsRelay {
 
   // Takes over the descriptor.
   void Add(int descriptor, Servers servers);
+  // Blocks until the servers have closed their connections and the clients have been sent
+  // everything, or for `patience`.
+  void AwaitDisconnects(Duration patience) { relayed_.AwaitNone(patience); }
   // Closes the connections that it has not passed on.
   void Stop() { loop_.Stop(); }
 
@@ -40,6 +44,7 @@ class TlsRelay {
   ServerTls* const tls_;
   // The connections that have no server yet.
   std::atomic<std::size_t> starting_ = 0;
+  OpenCount relayed_;
   // It comes last, because its pumps use the rest.
   SocketLoop loop_;
 };

@@ -114,10 +114,14 @@ void Endpoint::Stop() {
   std::promise<void> finished;
   frontend_.Stop([&finished] { finished.set_value(); });
   finished.get_future().wait();
+  // Stopping a gateway shuts its sockets down, with whatever its threads have yet to send.
+  gateway_.AwaitResponses(kLeavingTime);
   for (JsonGateway* const one : {&gateway_, &probe_gateway_, &refusing_gateway_}) one->Stop();
   http2_.AwaitDisconnects(kLastResponsesTime);
   http2_.Stop();
-  if (relay_ != nullptr) relay_->Stop();
+  if (relay_ == nullptr) return;
+  relay_->AwaitDisconnects(kLeavingTime);
+  relay_->Stop();
 }
 
 }  // namespace flotilla::etcd

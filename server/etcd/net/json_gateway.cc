@@ -72,8 +72,8 @@ class JsonGateway::Exchange {
     delete static_cast<Exchange*>(std::exchange(*state, nullptr));
   }
 
-  Exchange(const JsonGateway* gateway, MHD_Connection* connection)
-      : gateway_(*gateway), connection_(connection) {}
+  Exchange(JsonGateway* gateway, MHD_Connection* connection)
+      : gateway_(*gateway), entry_(&gateway->exchanges_), connection_(connection) {}
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
   ~Exchange() {
@@ -175,6 +175,7 @@ class JsonGateway::Exchange {
   }
 
   const JsonGateway& gateway_;
+  const OpenCount::Entry entry_;
   MHD_Connection* const connection_;
   std::string body_;
   std::size_t body_bytes_ = 0;
@@ -335,7 +336,7 @@ MHD_Result JsonGateway::Exchange::Serve(void* gateway, MHD_Connection* connectio
                                         std::size_t* body_bytes, void** state) {
   auto* exchange = static_cast<Exchange*>(*state);
   if (exchange == nullptr) {
-    *state = exchange = new Exchange(static_cast<const JsonGateway*>(gateway), connection);
+    *state = exchange = new Exchange(static_cast<JsonGateway*>(gateway), connection);
     return exchange->OnHeaders(verb, path);
   }
   if (*body_bytes > 0) return exchange->OnBody({body, std::exchange(*body_bytes, 0)});

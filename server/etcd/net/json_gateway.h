@@ -12,6 +12,7 @@
 #include "server/etcd/api/frontend.h"
 #include "server/etcd/net/probe_pages.h"
 #include "server/net/http_daemons.h"
+#include "server/net/open_count.h"
 
 namespace flotilla::etcd {
 
@@ -33,6 +34,8 @@ class JsonGateway {
   // See HttpDaemons.
   bool Start() { return daemons_.Start(); }
   void Accept(int descriptor, const RemoteClient& client) { daemons_.Accept(descriptor, client); }
+  // Blocks until every request has been sent its response, or for `patience`.
+  void AwaitResponses(Duration patience) { exchanges_.AwaitNone(patience); }
   void Stop() { daemons_.Stop(); }
   // Whether a POST to this path and query may get responses before its body is complete.
   static bool IsDuplex(std::string_view target);
@@ -49,6 +52,7 @@ class JsonGateway {
   const Options options_;
   Frontend* const frontend_;
   ProbePages* const probes_;
+  OpenCount exchanges_;
   HttpDaemons daemons_;
 };
 

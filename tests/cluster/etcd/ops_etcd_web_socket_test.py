@@ -48,6 +48,16 @@ class Case(unittest.TestCase):
         frame = socket.recv_frame()
         self.assertEqual((frame.opcode, frame.data), (ABNF.OPCODE_CLOSE, struct.pack("!H", code)))
 
+    def check_stop(self, process, connect):
+        """Each watch has a thread, and so many cannot all send their error at once."""
+        watches = [connect() for _ in range(200)]
+        for watch in watches:
+            exchange(watch, create_request={"key": b"a"})
+        process.terminate()
+        for watch in watches:
+            self.assertEqual(receive(watch)["error"]["grpc_code"], 14)
+        self.assertEqual(process.wait(30), 0)
+
 
 class Plain(Case):
     def setUp(self):
@@ -131,15 +141,11 @@ class Plain(Case):
 
     def test_the_node_stops_beside_open_sockets(self):
         self.connect(self.address, "watch")
-        watch, stalled = (self.connect(self.address, "watch") for _ in range(2))
-        exchange(watch, create_request={"key": b"a"})
+        stalled = self.connect(self.address, "watch")
         exchange(stalled, create_request={"key": b"large"})
         for _ in range(20):
             self.gateway.put(b"large", b"v" * 1_000_000)
-        process = self.cluster.nodes[0].process
-        process.terminate()
-        self.assertEqual(receive(watch)["error"]["grpc_code"], 14)
-        self.assertEqual(process.wait(30), 0)
+        self.check_stop(self.cluster.nodes[0].process, lambda: self.connect(self.address, "watch"))
 
 
 class Secured(Case):
@@ -166,6 +172,13 @@ class Secured(Case):
             with self.subTest(login=list(login)):
                 self.assertEqual(get(b"app/k", **login)["count"], "1")
                 self.assertIn("permission denied", get(b"secret", **login)["message"])
+
+    def test_a_stop_ends_every_watch_with_an_error(self):
+        address = f"127.0.0.1:{harness.free_ports(1)[0]}"
+        cluster = auth_rig.start_cluster(self.addCleanup, 1, "--etcd-listen", address)
+        trust = {"context": ssl.create_default_context(cafile=cluster.certs / "ca.crt")}
+        self.check_stop(cluster.nodes[0].process,
+                        lambda: self.connect(address, "watch", "wss", sslopt=trust))
 
 
 if __name__ == "__main__":
