@@ -26,7 +26,8 @@ inline grpc_byte_buffer*& CoreBufferOf(grpc::ByteBuffer& message) {
   return reinterpret_cast<grpc_byte_buffer*&>(message);
 }
 
-// The same in place. It does nothing unless the received message is compressed, or after an error.
+// Expands a received message in place, as Inflate() does. An uncompressed message stays as it is,
+// and so does one that causes an error.
 grpc::Status DecompressRequest(grpc::ByteBuffer& message, std::size_t bytes_max);
 
 }  // namespace flotilla

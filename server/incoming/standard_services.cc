@@ -19,12 +19,12 @@ class WithoutPlugins final : public grpc::ServerBuilderOption {
 
 class Relay : public grpc::ServerGenericBidiReactor {
  public:
-  Relay(grpc::GenericStub* stub, std::string method) : stub_(stub), method_(std::move(method)) {
+  Relay(StandardServer* server, std::string method) : server_(server), method_(std::move(method)) {
     StartRead(&request_);
   }
 
  protected:
-  grpc::GenericStub* const stub_;
+  StandardServer* const server_;
   const std::string method_;
   grpc::ByteBuffer request_;
   grpc::ByteBuffer response_;
@@ -47,11 +47,19 @@ class MessageRelay final : public Relay {
 
  private:
   void Forward() override {
-    const auto context = std::make_shared<grpc::ClientContext>();
-    stub_->UnaryCall(context.get(), method_, {}, &request_, &response_,
-                     [this, context](const grpc::Status& status) {
-                       status.ok() ? StartWrite(&response_) : Finish(status);
-                     });
+    grpc::Slice request;
+    if (const grpc::Status read = request_.DumpToSingleSlice(&request); !read.ok())
+      return Finish(read);
+    server_->Call(method_, std::string(request.begin(), request.end()),
+                  [this](const StatusOr<std::string>& response) {
+                    if (!response.ok()) {
+                      return Finish({static_cast<grpc::StatusCode>(response.status().code()),
+                                     std::string(response.status().message())});
+                    }
+                    const grpc::Slice bytes(*response);
+                    response_ = grpc::ByteBuffer(&bytes, 1);
+                    StartWrite(&response_);
+                  });
   }
   void OnWriteDone(bool /*ok*/) override { StartRead(&request_); }
 };
@@ -71,7 +79,7 @@ class WatchRelay final : public Relay {
   };
 
   void Forward() override {
-    stub_->PrepareBidiStreamingCall(&context_, method_, {}, &inner_);
+    server_->stub().PrepareBidiStreamingCall(&context_, method_, {}, &inner_);
     inner_.StartWriteLast(&request_, {});
     inner_.StartRead(&response_);
     inner_.AddHold();
@@ -97,8 +105,8 @@ grpc::ServerGenericBidiReactor* StandardServices::CreateReactor(
     grpc::GenericCallbackServerContext* context) {
   const std::string& method = context->method();
   if (!StandardServer::Serves(method)) return CallbackGenericService::CreateReactor(context);
-  if (method == StandardServer::kHealthWatchPath) return new WatchRelay(&inner_.stub(), method);
-  return new MessageRelay(&inner_.stub(), method);
+  if (method == StandardServer::kHealthWatchPath) return new WatchRelay(&inner_, method);
+  return new MessageRelay(&inner_, method);
 }
 
 }  // namespace flotilla
