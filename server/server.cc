@@ -23,6 +23,7 @@
 #include "server/config/start_checks.h"
 #include "server/console/console.h"
 #include "server/etcd/api/account_transfer.h"
+#include "server/etcd/api/member_health.h"
 #include "server/etcd/net/endpoint.h"
 #include "server/etcd_options.h"
 #include "server/host/descriptors.h"
@@ -103,6 +104,8 @@ struct Server::Parts {
   std::unique_ptr<etcd::Endpoint> etcd;
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
+  // Only for a node that started with an empty data directory.
+  std::optional<etcd::MemberHealth> new_member;
   bool stopped = false;
 
   StatusOr<raft::PeerSecurity> LoadTls();
@@ -192,6 +195,7 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   std::unique_ptr<Server> server(new Server(std::move(parts)));
   Parts& all = *server->parts_;
   ASSIGN_OR_RETURN(all.node, Node::Open(options, world));
+  if (all.node->node_id() == NodeId()) all.new_member.emplace();
   all.security = std::make_unique<Security>(config, Security::World{.executor = world.executor,
                                                                     .clock = world.clock,
                                                                     .node = all.node.get(),
@@ -411,6 +415,9 @@ Status Server::Parts::StartHttp() {
       page.body = node->DiskIsUnhealthy()
                       ? kSlowDiskPage
                       : "not a member of a cluster, or the directory has no leader\n";
+    } else if (const std::string lack = new_member ? new_member->CheckCaughtUp(*node) : "";
+               !lack.empty()) {
+      page.body = lack + "\n";
     } else if (report.replicas_work) {
       page = {.code = 200, .body = "ready\n"};
     }

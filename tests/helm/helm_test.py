@@ -121,7 +121,7 @@ class Release(unittest.TestCase):
             path, labelSelector=f"app.kubernetes.io/component={component}")["items"]
 
     def describe(self):
-        logs = (self.kubectl("logs", pod, "--tail=15", "--ignore-errors")
+        logs = (self.kubectl("logs", pod, "--tail=15", "--ignore-errors", "--prefix")
                 for pod in self.kubectl("get", "pods", "-o", "name").split())
         return "\n".join([self.kubectl("get", "pods,pvc", "-o", "wide"),
                           self.kubectl("get", "events")[-3000:], *logs])
@@ -171,6 +171,15 @@ class Release(unittest.TestCase):
         """Maps addresses to ids."""
         rows = self.kvctl("member", "list", "-o", "plain", check=False).splitlines()
         return {row.split()[1]: row.split()[0] for row in rows}
+
+    def wait_alive(self, *ordinals):
+        """A count would not do: the states are stale for a while after a loss of the quorum."""
+        def alive():
+            rows = self.kvctl("node", "list", "-o", "plain", check=False).splitlines()
+            return {row.split()[1] for row in rows if row.split()[2] == "alive"}
+
+        self.wait_for(f"exactly the pods {ordinals} to be alive",
+                      lambda: alive() == set(map(self.address, ordinals)))
 
     def wait_healthy(self, count):
         def healthy():
@@ -290,6 +299,7 @@ class Loss(Release):
         self.kubectl("delete", "pvc/data-flotilla-0", "pod/flotilla-0")
         self.wait_for("a new member", lambda: self.members().get(self.address(0), lost) != lost)
         self.wait_healthy(3)
+        self.assertNotIn("lacks replicas", self.kvctl("status"))
         writer.wait_for_more(50)
         self.check_writes(writer)
 
@@ -327,8 +337,7 @@ class Loss(Release):
         self.wait_for("a budget of one pod", lambda: self.get(
             "poddisruptionbudget/flotilla")["status"]["disruptionsAllowed"] == 1)
         self.break_node(1)
-        self.wait_for("the failure to be seen", lambda: self.kvctl(
-            "node", "list", "-o", "plain", check=False).count("alive") == 3)
+        self.wait_alive(0, 2, 3)
         self.check_refused("replicas=3", "would remain, but is")
         with self.assertRaisesRegex(AssertionError, "disruption budget"):
             self.kube.api.call("POST", f"/api/v1/namespaces/{self.namespace}/pods/flotilla-0"
@@ -338,8 +347,7 @@ class Loss(Release):
         self.check_refused("replicas=3", "the cluster does not respond")
 
         self.kubectl("delete", "pod", "flotilla-1")
-        self.wait_for("the node's return", lambda: self.kvctl(
-            "node", "list", "-o", "plain", check=False).count("alive") == 3)
+        self.wait_alive(0, 1, 2)
         self.upgrade("replicas=3")
         self.wait_healthy(3)
 

@@ -126,6 +126,19 @@ class Identity(harness.Cluster):
         self.wait_ready()
         self.assertEqual(self.rows(nodes=[node]), {"k": "v"})
 
+    def test_a_replacement_is_ready_only_with_its_replicas(self):
+        self.form(3)
+        self.kvctl("keyspace", "create", "spread", "--partitioning", "hash", "--shards", "16")
+        node = self.nodes[2]
+        listed = self.json("upgrade", "status")["nodes"]
+        number = next(one["id"] for one in listed if one["address"] == node.address)
+        node.end()
+        shutil.rmtree(node.data)
+        self.kvctl("member", "remove", number, nodes=self.others(node))
+        self.start(node)
+        self.wait_ready()
+        self.assertNotIn("lacks replicas", self.kvctl("status").stdout)
+
     def test_a_wiped_founder_founds_no_second_cluster(self):
         self.form(3)
         node = self.nodes[0]
