@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "base/coding.h"
 #include "base/stable_hash.h"
@@ -76,6 +77,58 @@ std::vector<NodeId> HashRing::PlaceShard(std::string_view shard_key,
     });
   }
   return placed;
+}
+
+HashRing::Room HashRing::RoomBeside(const Places& places, const PlacementRule& rule) const {
+  Room room;
+  std::int64_t replicas = 0;
+  for (const auto& [key, placed] : places) {
+    for (const NodeId node : placed) --room[node];
+    replicas += std::ssize(placed);
+  }
+  std::int64_t weights = 0;
+  for (const NodeRecord& node : nodes_)
+    weights += Satisfies(node, rule.require) ? EffectiveWeight(node) : 0;
+  for (const NodeRecord& node : nodes_) {
+    if (node.weight == 0 || !Satisfies(node, rule.require)) continue;
+    const std::int64_t scaled = replicas * EffectiveWeight(node);
+    room[node.node] += std::max((scaled + weights - 1) / weights, 11 * scaled / (10 * weights));
+  }
+  return room;
+}
+
+void HashRing::MoveExcess(std::string_view shard_key, const PlacementRule& rule,
+                          std::vector<NodeId>& placed, Room& room) const {
+  if (std::ranges::none_of(placed, [&](NodeId node) { return room[node] < 0; })) return;
+  const std::vector<const NodeRecord*> clockwise = Clockwise(shard_key, rule, room.size());
+  std::vector<const NodeRecord*> records;
+  records.reserve(placed.size());
+  for (const NodeId node : placed)
+    records.push_back(*std::ranges::find(clockwise, node, &NodeRecord::node));
+  const std::uint32_t conflicts = Conflicts(records, rule.apart);
+  for (std::size_t i = 0; i < placed.size(); ++i) {
+    if (room[placed[i]] >= 0) continue;
+    for (const NodeRecord* const next : clockwise) {
+      if (room[next->node] <= 0 || std::ranges::find(records, next) != records.end()) continue;
+      const NodeRecord* const full = std::exchange(records[i], next);
+      if (Conflicts(records, rule.apart) > conflicts) {
+        records[i] = full;
+        continue;
+      }
+      ++room[std::exchange(placed[i], next->node)];
+      --room[next->node];
+      break;
+    }
+  }
+}
+
+HashRing::Places HashRing::PlaceShards(const std::vector<std::string_view>& shard_keys,
+                                       const PlacementRule& rule) const {
+  Places places;
+  for (const std::string_view key : shard_keys) places.emplace(key, PlaceShard(key, rule));
+  Room room = RoomBeside(places, rule);
+  for (auto& [key, placed] : places) MoveExcess(key, rule, placed, room);
+  return places;
 }
 
 std::string_view RingKey(const ShardDescriptor& shard) { return shard.start; }

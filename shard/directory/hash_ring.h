@@ -4,13 +4,18 @@
 // its replicas are on the first distinct nodes clockwise of it. A node that comes takes about 1/n
 // of the shards, evenly from all others, and nothing else moves; a node that goes gives them back.
 //
+// With few shards for each node, the ring alone would give some nodes half as much again as others.
+// PlaceShards() therefore bounds each node's number of replicas, and the excess goes on clockwise.
+//
 // Points rest on node ids and StableHash alone, so that every process and version draws the same
 // ring. With labels to keep apart, at most one replica of a shard moves for a node that comes or
 // goes. Immutable once made; any thread.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -42,6 +47,12 @@ class HashRing {
   // long as others are left, then two, and so on.
   std::vector<NodeId> PlaceShard(std::string_view shard_key, const PlacementRule& rule) const;
 
+  // The same for all shards of a keyspace, by their keys. A node gets at most its share by weight,
+  // rounded up, or a tenth more than that share, as far as the rule's labels allow.
+  using Places = std::map<std::string, std::vector<NodeId>, std::less<>>;
+  Places PlaceShards(const std::vector<std::string_view>& shard_keys,
+                     const PlacementRule& rule) const;
+
   std::size_t points() const { return points_.size(); }
 
  private:
@@ -52,6 +63,12 @@ class HashRing {
   // Up to `wanted` distinct nodes that satisfy the rule, clockwise.
   std::vector<const NodeRecord*> Clockwise(std::string_view shard_key, const PlacementRule& rule,
                                            std::size_t wanted) const;
+  // How many more replicas each node may take; negative if it has too many.
+  using Room = std::map<NodeId, std::int64_t>;
+  Room RoomBeside(const Places& places, const PlacementRule& rule) const;
+  // Moves the shard's replicas from nodes that have too many to nodes that have room.
+  void MoveExcess(std::string_view shard_key, const PlacementRule& rule,
+                  std::vector<NodeId>& placed, Room& room) const;
 
   std::vector<NodeRecord> nodes_;
   std::vector<Point> points_;  // by hash, then node

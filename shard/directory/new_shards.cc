@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "shard/directory/hash_ring.h"
+#include "shard/directory/slots.h"
 #include "shard/directory/spread.h"
 
 namespace flotilla {
@@ -15,15 +15,14 @@ namespace {
 class NewShards {
  public:
   NewShards(const DirectoryImage& image, const std::set<NodeId>& dead)
-      : nodes_(Takers(image, dead)), ring_(nodes_) {
+      : image_(image), nodes_(Takers(image, dead)), ring_(nodes_) {
     for (const auto& [group, shard] : image.shards()) Count(shard.voters);
   }
 
   std::vector<NodeId> Place(const KeyspaceDescriptor& keyspace, const ShardDescriptor& shard) {
-    const PlacementRule rule = RuleOf(keyspace);
     std::vector<NodeId> places = keyspace.partitioning == Partitioning::kHash
-                                     ? ring_.PlaceShard(RingKey(shard), rule)
-                                     : Emptiest(rule);
+                                     ? OnRing(keyspace, shard)
+                                     : Emptiest(RuleOf(keyspace));
     Count({places.begin(), places.end()});
     return places;
   }
@@ -36,6 +35,15 @@ class NewShards {
       if (takes && !dead.contains(id)) nodes.push_back(node);
     }
     return nodes;
+  }
+
+  std::vector<NodeId> OnRing(const KeyspaceDescriptor& keyspace, const ShardDescriptor& shard) {
+    HashRing::Places& places = on_ring_[keyspace.id];
+    if (places.empty()) places = PlaceOnRing(ring_, image_, keyspace);
+    const auto found = places.find(RingKey(shard));
+    // A recovery can make a shard of a part of another.
+    return found != places.end() ? found->second
+                                 : ring_.PlaceShard(RingKey(shard), RuleOf(keyspace));
   }
 
   void Count(const std::set<NodeId>& places) {
@@ -68,12 +76,26 @@ class NewShards {
     return places;
   }
 
+  const DirectoryImage& image_;
   const std::vector<NodeRecord> nodes_;
   const HashRing ring_;
+  std::map<kv::KeyspaceId, HashRing::Places> on_ring_;
   std::map<NodeId, std::uint32_t> replicas_;
 };
 
 }  // namespace
+
+HashRing::Places PlaceOnRing(const HashRing& ring, const DirectoryImage& image,
+                             const KeyspaceDescriptor& keyspace) {
+  std::vector<std::string_view> keys;
+  for (const auto& [group, shard] : image.shards()) {
+    if (shard.keyspace == keyspace.id) keys.push_back(RingKey(shard));
+  }
+  std::vector<KeyRange> ranges;
+  if (keys.empty()) ranges = SplitIntoSlotRuns(keyspace.id, keyspace.shards_min).value_or(ranges);
+  for (const KeyRange& range : ranges) keys.push_back(range.start);
+  return ring.PlaceShards(keys, RuleOf(keyspace));
+}
 
 Placement PlaceNewShards(const DirectoryImage& image, const std::set<NodeId>& dead) {
   const auto living = std::make_shared<NewShards>(image, dead);

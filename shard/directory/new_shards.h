@@ -5,11 +5,17 @@
 #include <set>
 
 #include "shard/directory/edits.h"
+#include "shard/directory/hash_ring.h"
 
 namespace flotilla {
 
 // On nodes that are active, by what the image knows of them; counts what it has placed. On one that
 // is taken for dead only where others do not suffice: a shard with too few that live has no leader.
+// The image outlives the result.
 Placement PlaceNewShards(const DirectoryImage& image, const std::set<NodeId>& dead = {});
+
+// Of the shards that a hash keyspace has in the image, or else of those that it is created with.
+HashRing::Places PlaceOnRing(const HashRing& ring, const DirectoryImage& image,
+                             const KeyspaceDescriptor& keyspace);
 
 }  // namespace flotilla

@@ -217,7 +217,15 @@ bool Draft::CanTake(const ShardState& shard, NodeId id) const {
 
 std::vector<NodeId> Draft::RingPlaces(const ShardState& shard) {
   CHECK(ring_.has_value());
-  return ring_->PlaceShard(RingKey(shard.view->descriptor), RuleOf(*shard.keyspace));
+  HashRing::Places& places = ring_places_[shard.keyspace->id];
+  if (places.empty()) {
+    std::vector<std::string_view> keys;
+    for (const ShardState& one : shards_) {
+      if (one.keyspace == shard.keyspace) keys.push_back(RingKey(one.view->descriptor));
+    }
+    places = ring_->PlaceShards(keys, RuleOf(*shard.keyspace));
+  }
+  return places.find(RingKey(shard.view->descriptor))->second;
 }
 
 bool Draft::NobodyElse(const ShardState& shard) const {

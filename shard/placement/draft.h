@@ -140,6 +140,7 @@ class Draft {
   std::map<NodeId, NodeState> nodes_;
   std::vector<ShardState> shards_;
   std::optional<HashRing> ring_;
+  std::map<kv::KeyspaceId, HashRing::Places> ring_places_;
   std::vector<Action> actions_;
   std::vector<Obstacle> obstacles_;
   std::map<std::string, std::size_t> obstacle_by_text_;

@@ -10,7 +10,7 @@
 #include "kv/format/slots.h"
 #include "server/v1/codec/directory_codec.h"
 #include "server/v1/codec/replication_codec.h"
-#include "shard/directory/hash_ring.h"
+#include "shard/directory/new_shards.h"
 
 namespace flotilla {
 namespace {
@@ -46,7 +46,8 @@ std::string Place(const DirectoryImage& image, const KeyspaceDescriptor& keyspac
   for (const auto& [id, node] : image.nodes()) {
     if (node.role == NodeRole::kActive && node.weight > 0) takers.push_back(node);
   }
-  const std::vector<NodeId> wanted = HashRing(takers).PlaceShard(RingKey(shard), RuleOf(keyspace));
+  const std::vector<NodeId> wanted =
+      PlaceOnRing(HashRing(takers), image, keyspace)[std::string(RingKey(shard))];
   const bool there = std::set<NodeId>(wanted.begin(), wanted.end()) == shard.voters;
   return fmt::format("the hash ring places its replicas on {}{}", Names(wanted),
                      there ? "" : ", and they have yet to move there");

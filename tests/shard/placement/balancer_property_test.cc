@@ -172,11 +172,15 @@ void ExpectOnRing(PlacementSim& sim, const KeyspaceDescriptor& keyspace) {
   for (const NodeView& node : sim.view().nodes) {
     if (node.record.role == NodeRole::kActive) nodes.push_back(node.record);
   }
-  const HashRing ring(nodes);
+  std::vector<std::string_view> keys;
+  for (const ShardView& shard : sim.view().shards) {
+    if (shard.descriptor.keyspace == keyspace.id) keys.push_back(RingKey(shard.descriptor));
+  }
+  const HashRing::Places all = HashRing(nodes).PlaceShards(keys, RuleOf(keyspace));
   for (const ShardView& shard : sim.view().shards) {
     const bool apart = !shard.descriptor.learners.empty() || shard.descriptor.pinned;
     if (shard.descriptor.keyspace != keyspace.id || apart) continue;
-    const std::vector<NodeId> places = ring.PlaceShard(RingKey(shard.descriptor), RuleOf(keyspace));
+    const std::vector<NodeId>& places = all.at(shard.descriptor.start);
     if (places.size() < keyspace.replicas) continue;
     EXPECT_EQ(shard.descriptor.voters, std::set<NodeId>(places.begin(), places.end()));
   }

@@ -109,9 +109,11 @@ TEST(BalancerRing, BringsHashShardsToTheirPlacesAndNoOthers) {
   world.SettleWell();
   std::vector<NodeRecord> nodes;
   for (const NodeView& node : world.view().nodes) nodes.push_back(node.record);
-  const HashRing ring(nodes);
+  std::vector<std::string_view> keys;
+  for (const ShardView& shard : world.view().shards) keys.push_back(RingKey(shard.descriptor));
+  const HashRing::Places all = HashRing(nodes).PlaceShards(keys, RuleOf(policy));
   for (const ShardView& shard : world.view().shards) {
-    const auto places = ring.PlaceShard(RingKey(shard.descriptor), RuleOf(policy));
+    const std::vector<NodeId>& places = all.at(shard.descriptor.start);
     const std::set<NodeId> wanted = shard.descriptor.pinned
                                         ? std::set<NodeId>{NodeId(1), NodeId(2), NodeId(3)}
                                         : std::set<NodeId>(places.begin(), places.end());

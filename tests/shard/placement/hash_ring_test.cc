@@ -77,6 +77,53 @@ TEST(HashRing, IsEvenWithinABoundForThreeToFiftyNodes) {
   }
 }
 
+Placement PlaceBounded(const std::vector<NodeRecord>& nodes, std::uint32_t shards,
+                       const PlacementRule& rule) {
+  const std::vector<std::string> keys = StudyKeys(shards);
+  Placement placement;
+  for (auto& [key, placed] : HashRing(nodes).PlaceShards({keys.begin(), keys.end()}, rule))
+    placement.push_back(std::move(placed));
+  return placement;
+}
+
+TEST(HashRing, BoundsTheReplicasOfANodeEvenWithFewShards) {
+  for (std::uint32_t count = 3; count <= 30; ++count) {
+    for (const std::uint32_t each : {1, 2, 20}) {
+      const Placement placement = PlaceBounded(PlainNodes(count), each * count, Rule(3));
+      for (const std::vector<NodeId>& placed : placement)
+        EXPECT_EQ(std::set<NodeId>(placed.begin(), placed.end()).size(), 3u);
+      for (const auto& [node, replicas] : ReplicasByNode(placement))
+        EXPECT_LE(replicas, 3 * each * 11 / 10) << "node " << node.value() << " of " << count;
+    }
+  }
+}
+
+TEST(HashRing, TheBoundYieldsToLabelsAndFollowsWeights) {
+  std::vector<NodeRecord> nodes = Zoned({"a", "b", "b", "c", "c", "c"});
+  for (const std::vector<NodeId>& placed : PlaceBounded(nodes, 12, Rule(3, {"zone"}))) {
+    std::set<std::string> zones;
+    for (const NodeId node : placed) zones.insert(ZoneOf(nodes, node));
+    EXPECT_EQ(zones.size(), 3u);
+  }
+  nodes[0].weight = 200;
+  nodes[1].weight = 0;
+  EXPECT_EQ(ReplicasByNode(PlaceBounded(nodes, 12, Rule(1))),
+            (std::map<NodeId, std::uint32_t>{
+                {NodeId(1), 4}, {NodeId(3), 2}, {NodeId(4), 2}, {NodeId(5), 2}, {NodeId(6), 2}}));
+}
+
+TEST(HashRing, WithTheBoundAJoinMovesAtMostThriceTheNewNodesShare) {
+  for (const std::uint32_t shards : {18, 64, 1024}) {
+    const Placement before = PlaceBounded(PlainNodes(9), shards, Rule(3));
+    const Placement after = PlaceBounded(PlainNodes(10), shards, Rule(3));
+    std::uint32_t moved = 0;
+    for (std::size_t i = 0; i < shards; ++i) {
+      for (const NodeId node : after[i]) moved += std::ranges::count(before[i], node) == 0 ? 1 : 0;
+    }
+    EXPECT_LE(moved, 3 * (3 * shards / 10)) << shards << " shards";
+  }
+}
+
 TEST(HashRing, ANodeThatLeavesGivesOnlyItsOwnToAllOthers) {
   std::vector<NodeRecord> nodes = PlainNodes(8);
   const std::vector<std::string> keys = StudyKeys();
