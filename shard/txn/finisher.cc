@@ -12,6 +12,9 @@ namespace {
 
 // For company; long enough for a few commits that follow each other, and nobody notices.
 constexpr Duration kMoment = std::chrono::milliseconds(20);
+// While the previous batch is still being finished, the next one grows for up to this long. Each
+// batch costs three entries in every shard that it touches, whatever its size.
+constexpr Duration kBatchLingerMax = std::chrono::milliseconds(200);
 // On a contended key, each further log entry makes the next prepare wait for a sync.
 constexpr Duration kReceiptsLinger = std::chrono::milliseconds(60);
 // As many do not wait for more.
@@ -100,9 +103,17 @@ Task<> Finisher::FinishDeferred() {
 
 Task<> Finisher::FlushLater() {
   // Also when the node stops: others would have to find out.
-  co_await SleepFor(kMoment);
+  const MonoTime latest = calls_->client().Now() + kBatchLingerMax;
+  for (bool waits = true; waits;) {
+    const bool running = co_await SleepFor(kMoment);
+    waits = running && finishing_ > 0 && calls_->client().Now() < latest;
+  }
   armed_ = false;
-  Flush();
+  if (due_.empty()) co_return;
+  std::vector<Ending> endings = std::exchange(due_, {});
+  ++finishing_;
+  co_await FinishAll(std::move(endings));
+  --finishing_;
 }
 
 void Finisher::Flush() {

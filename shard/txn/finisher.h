@@ -83,6 +83,8 @@ class Finisher {
   std::vector<Ending> deferred_;
   std::set<kv::TxnId> hurried_;  // before they came
   bool armed_ = false;
+  // The batches that FlushLater() has begun and not finished.
+  int finishing_ = 0;
   std::atomic<std::uint64_t> settling_{0};
 };
 
