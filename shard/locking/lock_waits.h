@@ -31,6 +31,10 @@ class LockWaits {
   // Those that wait for it.
   std::vector<Ticket> Take(kv::TxnId txn);
   std::vector<Ticket> TakeAll();
+  bool empty() const {
+    const std::lock_guard lock(mutex_);
+    return waiting_.empty();
+  }
 
   // Transactions that wait here, for whom.
   std::vector<ReportedWait> Waits(std::size_t count) const;

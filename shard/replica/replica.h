@@ -145,6 +145,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // ---- locks; any thread ---------------------------------------------------------------------
 
   const GroupLocks& locks() const { return concurrency_.locks(); }
+  bool contended() const { return concurrency_.contended(); }
   // The transaction has ended, or has released its locks in this group.
   void Unlock(kv::TxnId txn) { concurrency_.Unlock(txn); }
   // The intent has outlasted the time needed to resolve it. Refuses the steps of younger

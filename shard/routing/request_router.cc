@@ -89,7 +89,9 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
       announcer_({.strand = strand,
                   .calls = calls,
                   .directory = directory,
-                  .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}) {
+                  .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}),
+      pacer_(clock, strand,
+             [this](std::vector<Ticket> steps) { Route(std::move(steps), /*paced=*/true); }) {
   ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this),
                            options.forwarded_reads);
   LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
@@ -281,7 +283,7 @@ std::uint64_t RequestRouter::FindRestoreJob(std::string_view name) const {
   return 0;
 }
 
-void RequestRouter::Route(std::vector<Ticket> tickets) {
+void RequestRouter::Route(std::vector<Ticket> tickets, bool paced) {
   // The tickets are nearly always all for one group.
   while (!tickets.empty()) {
     const GroupId group = tickets.front().group;
@@ -291,12 +293,12 @@ void RequestRouter::Route(std::vector<Ticket> tickets) {
       others.push_back(std::move(ticket));
       return true;
     });
-    RouteTo(group, std::move(tickets));
+    RouteTo(group, std::move(tickets), paced);
     tickets = std::move(others);
   }
 }
 
-void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets) {
+void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets, bool paced) {
   const std::shared_ptr<Replica> replica = FindMember(group);
   if (!replica) {
     if (const NodeId leader = leaders_.Find(group)) {
@@ -310,7 +312,11 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets) {
   tickets = ReadLocally(replica, std::move(tickets));
   if (tickets.empty()) return;
   if (replica->leads()) {
-    if (group == kDirectoryGroup) cross_shard_.TakeDelegated(tickets);
+    if (group == kDirectoryGroup) {
+      cross_shard_.TakeDelegated(tickets);
+    } else if (!paced && !replica->contended()) {
+      pacer_.Hold(tickets);
+    }
     if (!tickets.empty()) replica->Submit(std::move(tickets));
   } else {
     ForwardOrPark(group, replica->leader(), std::move(tickets));
@@ -459,6 +465,7 @@ void RequestRouter::Stop() {
   deadlines_.AbandonAll();
   forwarder_.Clear();
   retries_.Clear();
+  pacer_.Clear();
 }
 
 }  // namespace flotilla

@@ -36,6 +36,7 @@
 #include "shard/routing/leader_announcer.h"
 #include "shard/routing/leader_cache.h"
 #include "shard/routing/retry_queue.h"
+#include "shard/routing/step_pacer.h"
 
 namespace flotilla {
 
@@ -128,7 +129,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   void OnWrongShard(std::vector<Ticket> tickets) override;
   // RetryQueue::Delegate
   std::optional<RetryQueue::GroupState> Resolve(Ticket& ticket) override;
-  void Route(std::vector<Ticket> tickets) override;
+  void Route(std::vector<Ticket> tickets) override { Route(std::move(tickets), /*paced=*/false); }
 
   // The three ways in: Submit(), SubmitOnce() and other nodes.
   void Accept(std::vector<GatewayRequest> requests, std::shared_ptr<AnswerSink> sink);
@@ -145,7 +146,9 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   // Sets each ticket's group from the current directory. Returns those that have a single group;
   // the others fail or are served across shards.
   std::vector<Ticket> AssignGroups(std::vector<Ticket> tickets);
-  void RouteTo(GroupId group, std::vector<Ticket> tickets);
+  // `paced`: they come from the StepPacer, and do not wait there again.
+  void Route(std::vector<Ticket> tickets, bool paced);
+  void RouteTo(GroupId group, std::vector<Ticket> tickets, bool paced = false);
   // Gives the local replica the reads that need no leader. Returns the other requests.
   std::vector<Ticket> ReadLocally(const std::shared_ptr<Replica>& replica,
                                   std::vector<Ticket> tickets);
@@ -176,6 +179,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   RetryQueue retries_;
   Forwarder forwarder_;
   LeaderAnnouncer announcer_;
+  StepPacer pacer_;
 };
 
 }  // namespace flotilla

@@ -34,6 +34,8 @@ class ConcurrencyManager {
                      ReplicaInbox& inbox, ReplicaHost& host, const Clock& clock);
 
   const GroupLocks& locks() const { return locks_; }
+  // Whether a transaction has locks here, or a request waits for an intent.
+  bool contended() const { return !locks_.empty() || !intent_waits_.empty(); }
 
   // ---- leadership ----------------------------------------------------------------------------
 
