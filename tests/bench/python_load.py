@@ -15,7 +15,11 @@ source, endpoints, keyspace, seconds = sys.argv[1:]
 sys.path.insert(0, source)
 import flotilla  # noqa: E402
 
-ARGUMENTS = {"put": (bytes(256),), "get": ()}
+VALUE = bytes(256)
+OPERATIONS = {
+    "put": lambda client, key: client.put(key, VALUE),
+    "get": lambda client, key: client.get(key),
+    "transaction": lambda client, key: client.transact(lambda txn: txn.put(key, VALUE))}
 KEYS = itertools.cycle([f"key{number:06}" for number in range(10_000)])
 
 
@@ -25,7 +29,7 @@ def until(end):
 
 def with_threads(client, op, count):
     def work(_):
-        return len([getattr(client, op)(next(KEYS), *ARGUMENTS[op]) for _ in until(end)])
+        return len([OPERATIONS[op](client, next(KEYS)) for _ in until(end)])
 
     end = time.monotonic() + float(seconds)
     with concurrent.futures.ThreadPoolExecutor(count) as pool:
@@ -34,7 +38,7 @@ def with_threads(client, op, count):
 
 async def with_tasks(op, count):
     async def work():
-        return len([await getattr(client, op)(next(KEYS), *ARGUMENTS[op]) for _ in until(end)])
+        return len([await OPERATIONS[op](client, next(KEYS)) for _ in until(end)])
 
     async with flotilla.AsyncClient(endpoints, keyspace=keyspace) as client:
         end = time.monotonic() + float(seconds)
@@ -43,7 +47,7 @@ async def with_tasks(op, count):
 
 def main():
     rates = {}
-    for op in ARGUMENTS:
+    for op in OPERATIONS:
         for name, count in ("one thread", 1), ("32 threads", 32):
             with flotilla.Client(endpoints, keyspace=keyspace) as client:
                 rates[f"{op}s/s, {name}"] = with_threads(client, op, count)

@@ -76,6 +76,32 @@ class Routing(ClientTest):
             slot = self.cluster.json("shard", "explain", "--keyspace", name, key)["slot"]
             self.assertEqual(xxh64(key.encode()) >> 48, int(slot))
 
+    def test_transactions_go_to_a_known_leader(self):
+        first, second, third = self.cluster.nodes
+        client = self.connect(first.address)
+
+        def coordinator(txn):
+            txn.put("k", "v")
+            return getattr(txn, "target", txn)._state._link[0].address
+
+        name = f"{self.keyspace}-one"
+        self.client.create_keyspace(name)
+        self.lead(name, second)
+        harness.wait_for("a transaction at the leader",
+                         lambda: client.transact(coordinator, keyspace=name) == second.address)
+
+        self.lead(self.keyspace, second, third)
+        endpoints = getattr(client, "target", client)._state.endpoints
+        released = self.enterContext(unittest.mock.patch.object(
+            endpoints, "release", wraps=endpoints.release))
+
+        def executing_node(key):
+            client.execute(success=[flotilla.Put(key, "v")])
+            return released.call_args.args[0].address
+
+        harness.wait_for("one-request transactions at the leaders", lambda: [
+            executing_node(key) for key in "az"] == [second.address, third.address])
+
     def test_routing_can_be_turned_off(self):
         self.lead(self.keyspace, self.cluster.nodes[1])
         client = self.connect(self.cluster.nodes[0].address, route_to_leaders=False)
@@ -169,6 +195,45 @@ class Batching(ClientTest):
         requests = [len(_pipeline.message_class("PipelineRequest").FromString(one).requests)
                     for one in messages]
         self.assertGreater(sum(requests), max(500, 1.5 * len(messages)))
+
+    def streams(self):
+        """Returns the list of the streams of transactions that are opened from now on."""
+        opened, make = [], _pipeline._SharedStream
+
+        def recording(*arguments):
+            opened.append(make(*arguments))
+            return opened[-1]
+
+        self.enterContext(unittest.mock.patch("flotilla._pipeline._SharedStream", recording))
+        return opened
+
+    def test_optimistic_transactions_share_a_stream_and_end_separately(self):
+        streams = self.streams()
+        with contextlib.ExitStack() as stack:
+            for number in range(50):
+                txn = stack.enter_context(self.client.transaction())
+                txn.put(f"k{number}", str(number))
+                self.assertIsNone(txn.get(f"k{number}x"))
+                if number % 2:
+                    txn.rollback()
+            self.assertTrue(self.client.execute(success=[flotilla.Put("z", "z")]).succeeded)
+        self.assertEqual(len(streams), 1)
+        self.assertEqual(self.contents(), {"z": "z"} | {f"k{n}": str(n) for n in range(0, 50, 2)})
+
+    def test_an_interrupted_transaction_frees_its_locks_and_spares_the_others(self):
+        with self.client.transaction() as other:
+            other.put("z", "kept")
+            with self.assertRaises(KeyboardInterrupt), self.client.transaction() as txn:
+                txn.get("a", lock=flotilla.Lock.UPDATE)
+                raise KeyboardInterrupt
+            self.client.put("a", "free", timeout=5)
+        self.assertEqual(self.contents(), {"a": "free", "z": "kept"})
+
+    @unittest.mock.patch("flotilla._pipeline.IDLE_SECONDS", 0.05)
+    def test_an_abandoned_transaction_does_not_keep_its_stream(self):
+        streams = self.streams()
+        self.client.transaction(timeout=1).get("a")
+        harness.wait_for("the end of the stream", lambda: streams[0].ended)
 
     def test_a_broken_stream_repeats_no_write(self):
         proxy = Proxy(self.cluster.nodes[0].address)

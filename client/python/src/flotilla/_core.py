@@ -23,14 +23,13 @@ from ._login import Login, Password
 from ._pipeline import PIPELINE, SHARED_BYTES_MAX
 from ._proto import Fields, Message, message_class
 from ._retry import Effect, RequestAttempts, leaves_in_doubt
-from ._routes import Routes
+from ._routes import Routes, first_key
 from ._sessions import RequestId, Sessions, encode_token
 from ._transport import Call, Channel, Ended, Metadata, Op, Wait
 from ._types import Consistency, Duration, Fence
 
 T = TypeVar("T")
 
-TRANSACT = "/flotilla.v1.Transactions/Transact"
 _GET_TIMESTAMP = "/flotilla.v1.Directory/GetTimestamp"
 _LOGIN = "/flotilla.v1.Auth/Login"
 _GET_AUTH_STATUS = "/flotilla.v1.Auth/GetAuthStatus"
@@ -100,14 +99,6 @@ def parse(response: str, payload: bytes) -> Message:
         return message_class(response).FromString(payload)
     except DecodeError:
         raise NoResponse(errors.UnreachableError("the response is malformed")) from None
-
-
-def _first_key(kind: str, write: Message) -> bytes | None:
-    """Returns a key whose shard's leader can apply the write, unless that spans shards."""
-    if kind == "batch":
-        return next((getattr(getattr(one, one.WhichOneof("operation")), "key", None)
-                     for one in write.operations), None)
-    return getattr(write, "key", None)
 
 
 def _set_timeout(batch: Message, attempt: Attempt) -> None:
@@ -262,7 +253,7 @@ class Core:
 
         try:
             response = yield from self._routed(send, Effect.DEDUPLICATED, deadline, header.keyspace,
-                                               _first_key(kind, getattr(batch.requests[0], kind)))
+                                               first_key(kind, getattr(batch.requests[0], kind)))
         except errors.ConditionFailedError as error:
             self.observe(error.actual_version)
             raise
@@ -274,8 +265,9 @@ class Core:
 
     def execute(self, fields: Fields, effect: Effect, deadline: float) -> Op[Message]:
         batch = message_class("TransactRequest")(requests=[{"execute": fields}])
-        response = yield from self.retry(
-            lambda attempt: self._single(attempt, TRANSACT, batch, "executed"), effect, deadline)
+        response = yield from self._routed(
+            lambda attempt: self._pipelined(attempt, batch, "executed"), effect, deadline,
+            fields["keyspace"], first_key("execute", batch.requests[0].execute))
         self.observe(response.timestamp)
         return response
 
@@ -284,20 +276,26 @@ class Core:
     def _routed(self, send: Callable[[Attempt], Op[Message]], effect: Effect, deadline: float,
                 keyspace: str, key: bytes | None) -> Op[Message]:
         """Like retry(), but prefers the leader of the key's shard, and learns from the response."""
-        if key is None or not self._route_to_leaders:
+        if key is None:
             return (yield from self.retry(send, effect, deadline))
-        process = self._process()
-        group = process.routes.group_of(keyspace, key)
 
         def send_and_learn(attempt: Attempt) -> Op[Message]:
             response = yield from send(attempt)
-            if process.routes.learn(keyspace, group, attempt.connection.node_id, response.header):
-                # Closing the client ends its calls, and so the discovery.
-                process.background.start(discover(self, process.routes), lambda: None)
+            self.learn(keyspace, key, attempt.connection, response)
             return response
 
         return (yield from self.retry(send_and_learn, effect, deadline,
-                                      process.routes.leader_of(group)))
+                                      self.leader_of(keyspace, key)))
+
+    def leader_of(self, keyspace: str, key: bytes | None) -> int:
+        routes = self._process().routes
+        return routes.leader_of(routes.group_of(keyspace, key))
+
+    def learn(self, keyspace: str, key: bytes | None, asked: Connection, response: Message) -> None:
+        process = self._process()
+        if self._route_to_leaders and process.routes.learn(keyspace, key, asked.node_id, response):
+            # Closing the client ends its calls, and so the discovery.
+            process.background.start(discover(self, process.routes), lambda: None)
 
     def introduce(self, address: str) -> Op[None]:
         """Greets the node at that address, so that requests may be routed to it if it works."""
@@ -492,13 +490,14 @@ class Core:
                 f"{connection.address} is running but does not reach a quorum"))
 
     def _pipelined(self, attempt: Attempt, batch: Message, kind: str) -> Op[Message]:
-        """Sends one request of KV.Pipeline, in one message with others if there are any."""
-        pipeline = attempt.connection.pipeline
+        """Sends one request of a stream, in one message with others if there are any."""
+        connection = attempt.connection
+        pipeline = connection.transactions if kind == "executed" else connection.pipeline
         if kind == "scan" or batch.ByteSize() > SHARED_BYTES_MAX:
-            return (yield from self._single(attempt, PIPELINE, batch, kind))
+            return (yield from self._single(attempt, pipeline.method, batch, kind))
         if not pipeline.is_in_use():
             with pipeline.lone_request():
-                return (yield from self._single(attempt, PIPELINE, batch, kind))
+                return (yield from self._single(attempt, pipeline.method, batch, kind))
         _set_timeout(batch, attempt)
         with pipeline.shared_request(batch, self.metadata, self.background) as slot:
             yield from _on_stream(attempt, self.receive(attempt, slot.signal, 0))

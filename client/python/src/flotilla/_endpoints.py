@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 
 from . import _encode as encode
 from . import _fork, errors
-from ._pipeline import Pipeline
+from ._pipeline import PIPELINE, TRANSACT, Pipeline
 from ._transport import Channel
 
 _GRPC_TARGET = re.compile(r"(unix|unix-abstract|dns|ipv4|ipv6):(?!\d+$).+")
@@ -44,7 +44,8 @@ class Connection:
         _fork.opening(self)
         self.address = address
         self.channel = connect(address)
-        self.pipeline = Pipeline(self.channel)
+        self.pipeline = Pipeline(self.channel, PIPELINE)
+        self.transactions = Pipeline(self.channel, TRANSACT)
         self.node_id = 0  # From the last greeting. It is 0 before, and with old nodes.
         self.heard_at = -math.inf  # When the last response arrived.
         self.served_at = -math.inf  # When the last one arrived that was more than a greeting.

@@ -21,6 +21,15 @@ _PAUSE_MIN = 0.5
 _PAUSE_MAX = 30.0
 
 
+def first_key(kind: str, request: Message) -> bytes | None:
+    """Returns a key whose shard's leader can serve the request, unless that spans shards."""
+    if kind not in ("batch", "execute"):
+        return getattr(request, "key", None)
+    operations = request.operations if kind == "batch" else (*request.success, *request.failure)
+    return next((getattr(getattr(one, one.WhichOneof("operation")), "key", None)
+                 for one in operations), None)
+
+
 class _Shards:
     """The shards of one keyspace, by their first keys, or first slots as two bytes."""
 
@@ -33,7 +42,9 @@ class _Shards:
         self._starts = [start for start, _ in starts]
         self._groups = [0, *(group for _, group in starts)]
 
-    def group_of(self, key: bytes) -> int:
+    def group_of(self, key: bytes | None) -> int:
+        if key is None:
+            return int(self._groups[1]) if len(self._groups) == 2 else 0
         if self._hashed:
             key = (xxh64(key) >> 48).to_bytes(2, "big")
         return int(self._groups[bisect.bisect_right(self._starts, key)])
@@ -55,20 +66,26 @@ class Routes:
         self._pause = _PAUSE_MIN
         self._discovered_at = -math.inf
 
-    def group_of(self, keyspace: str, key: bytes) -> int:
+    def group_of(self, keyspace: str, key: bytes | None) -> int:
+        """Without a key, it returns the keyspace's group if there is only one."""
         shards = self._shards.get(keyspace)
         return shards.group_of(key) if shards else self._only_group.get(keyspace, 0)
 
     def leader_of(self, group: int) -> int:
         return self._leaders.get(group, 0)
 
-    def learn(self, keyspace: str, expected: int, asked_node: int, header: Message) -> bool:
-        """Takes the header of a response to a request for the group `expected`.
+    def learn(self, keyspace: str, key: bytes | None, asked_node: int, response: Message) -> bool:
+        """Takes the response to a request that was routed by `key`.
 
         Returns whether the caller must begin a discovery, and call discovered() at its end.
         """
-        group, leader = header.group_id, header.leader_id or header.node_id
+        # The responses of transactions have no header, and name a group only if there was one.
+        origin = getattr(response, "header", response)
+        group, leader = origin.group_id, origin.leader_id or getattr(origin, "node_id", 0)
         if not group or not leader or not asked_node:
+            return False
+        expected = self.group_of(keyspace, key)
+        if key is None and keyspace in self._shards and not expected:
             return False
         self._leaders[group] = leader
         self._only_group.setdefault(keyspace, group)

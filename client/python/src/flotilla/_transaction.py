@@ -1,7 +1,7 @@
 """Interactive transactions and the retry policy of transact().
 
-A transaction has a stream of its own, and ending the stream rolls it back. The front ends run one
-operation of a transaction at a time, and take their methods' signatures and docstrings from here.
+The optimistic transactions of a connection share a stream. The front ends run one operation of a
+transaction at a time, and take their methods' signatures and docstrings from here.
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ from dataclasses import dataclass, field
 from . import _decode as decode
 from . import _encode as encode
 from . import errors
-from ._core import TRANSACT, Attempt, Core, NoResponse, parse
+from ._core import Attempt, Core, NoResponse
 from ._endpoints import Connection
 from ._operations import ScanPages
+from ._pipeline import Lane
 from ._proto import Fields, Message, message_class
 from ._retry import Attempts, Effect, leaves_in_doubt, may_run_again, outcome_unknown
-from ._transport import Op, Pages, Stream, Wait
+from ._transport import Op, Pages, Wait
 from ._types import Data, Duration, Entry, Fence, Isolation, LeaseLike, Lock
 
 LIFETIME_MAX = 600
@@ -64,13 +65,13 @@ class TransactionState:
         self._managed = managed  # Whether transact() owns it.
         self._expires_at = 0.0
         self._pid = 0
-        self._link: tuple[Connection, Stream] | None = None
+        self._link: tuple[Connection, Lane] | None = None
         self._broken: errors.FlotillaError | None = None  # Why it cannot continue.
         self._buffer: list[Fields] = []
         self._buffer_bytes = 0
         self._wrote = False
         self._in_doubt = False  # Whether a commit was sent and has no definite result.
-        self._requests = 0
+        self._is_over = False  # Whether the node has confirmed its end.
         self._savepoints = 0
 
     # The public operations.
@@ -172,7 +173,8 @@ class TransactionState:
             self._pid = os.getpid()
             self._expires_at = time.monotonic() + self._lifetime
             try:
-                yield from self._core.retry(self._open, Effect.NONE, self._deadline(None))
+                yield from self._core.retry(self._open, Effect.NONE, self._deadline(None),
+                                            self._core.leader_of(self._begin["keyspace"], None))
             except errors.FlotillaError as error:
                 raise self._break(error)
         elif self._pid != os.getpid():
@@ -184,6 +186,9 @@ class TransactionState:
     def finish(self) -> Op[int]:
         try:
             response = yield from self._request({"commit": {}}, "committed")
+            assert self._link is not None
+            self._is_over = True
+            self._core.learn(self._begin["keyspace"], None, self._link[0], response)
         finally:
             self.ended = True
             self._disconnect()
@@ -195,8 +200,9 @@ class TransactionState:
         try:
             if self._link is not None and not self.ended:
                 self._buffer.clear()
-                # Ending the stream suffices. The request ensures that the locks are gone on return.
+                # Waiting for the response ensures that the locks are gone on return.
                 yield from self._request({"roll_back": {}}, "done", self._core.stall_timeout)
+                self._is_over = True
         except errors.FlotillaError:
             pass
         finally:
@@ -231,12 +237,13 @@ class TransactionState:
     def _open(self, attempt: Attempt) -> Op[None]:
         remaining = max(self._expires_at - time.monotonic(), 0.001)
         self._core.endpoints.retain(attempt.connection)
-        # The stream's own timeout frees it if the application abandons the transaction.
-        stream = attempt.connection.channel.stream(TRANSACT, remaining + 1, self._core.metadata)
-        self._link = (attempt.connection, stream)
+        lane = attempt.connection.transactions.open_transaction(
+            self._core.metadata, self._core.background, self._expires_at,
+            alone=bool(self._begin["locking"]))
+        self._link = (attempt.connection, lane)
         begin = {**self._begin, "timeout": encode.duration("timeout", remaining)}
         try:
-            begun = yield from self._exchange(attempt, stream, [{"begin": begin}], "begun")
+            begun = yield from self._exchange(attempt, lane, [{"begin": begin}], "begun")
         except BaseException:
             self._disconnect()
             raise
@@ -245,7 +252,7 @@ class TransactionState:
     def _disconnect(self) -> None:
         link, self._link = self._link, None
         if link is not None and self._pid == os.getpid():
-            link[1].cancel()
+            link[1].close(self._is_over)
             self._core.endpoints.release(link[0])
 
     def _break(self, error: errors.FlotillaError) -> errors.FlotillaError:
@@ -271,7 +278,7 @@ class TransactionState:
         """Sends the buffered writes and `request`, which fails too if one of them has failed."""
         yield from self.start()
         assert self._link is not None
-        connection, stream = self._link
+        connection, lane = self._link
         decisive = "commit" in request and self._wrote
         # Giving up on a commit early could only turn its outcome into an unknown one.
         attempt = Attempt(connection, self._deadline(timeout),
@@ -279,7 +286,7 @@ class TransactionState:
         requests, self._buffer, self._buffer_bytes = [*self._buffer, request], [], 0
         self._in_doubt = decisive
         try:
-            response = yield from self._exchange(attempt, stream, requests, expected)
+            response = yield from self._exchange(attempt, lane, requests, expected)
             self._in_doubt = False
             return response
         except NoResponse as failure:
@@ -301,25 +308,20 @@ class TransactionState:
             raise
         raise error
 
-    def _exchange(self, attempt: Attempt, stream: Stream, requests: list[Fields],
+    def _exchange(self, attempt: Attempt, lane: Lane, requests: list[Fields],
                   expected: str) -> Op[Message]:
         """Sends `requests` in one message and returns the result of the last one."""
         timeout_ms = encode.server_timeout_ms(attempt.deadline - time.monotonic())
         batch = message_class("TransactRequest")()
         for request in requests:
-            self._requests += 1
-            batch.requests.add(id=self._requests, timeout_ms=timeout_ms, **request)
-        payload = batch.SerializeToString()
-        stream.send(payload)
-        while True:
+            batch.requests.add(timeout_ms=timeout_ms, **request)
+        with lane.request(batch) as slot:
             try:
-                message = yield from self._core.receive(attempt, stream, len(payload))
+                yield from self._core.receive(attempt, slot.signal, batch.ByteSize())
             except errors.FlotillaError as error:
                 # The status of the whole stream says nothing about the requests in flight.
                 raise NoResponse(error) from None
-            for response in parse("TransactResponse", message).responses:
-                if response.id == self._requests:
-                    return decode.body(response, expected)
+        return decode.body(slot.response, expected)
 
 
 class Transact:
