@@ -1,6 +1,7 @@
 // What each main kind of request costs, in counts that do not depend on the machine. The bounds are
 // what the code needs today: lower one when a change has earned it.
 
+#include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -9,7 +10,9 @@
 #include <string>
 #include <vector>
 
+#include "etcd/server.pb.h"
 #include "tests/node/system/transacting.h"
+#include "tests/sim/loads/etcd_client.h"
 
 namespace flotilla {
 namespace {
@@ -150,6 +153,59 @@ TEST_F(Costs, OfTransactions) {
     Put(txn, NextKey(), "v");
     Put(txn, "z" + NextKey(), "v");
     ASSERT_TRUE(Commit(txn).ok());
+  });
+}
+
+// The requests of a Kubernetes API server. One node leads all groups, as in etcd.
+class EtcdCosts : public Costs {
+ protected:
+  void SetUp() override {
+    Costs::SetUp();
+    Call<etcdserverpb::LeaseGrantRequest>(kLeader, "lease/grant", "ID: 7 TTL: 3600");
+    for (int row = 0; row < 100; ++row)
+      Call<etcdserverpb::PutRequest>(kLeader, "kv/put", fmt::format("key: '{}'", KeyOf(row)));
+    const std::shared_ptr<const DirectoryImage> image = world_.node(kLeader).DirectoryView();
+    for (const auto& [group, shard] : image->shards()) Lead(group, kLeader);
+    world_.RunFor(std::chrono::seconds(30));
+  }
+
+  template <class Request>
+  void Call(int node, std::string_view path, const std::string& text) {
+    Request request;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &request)) << text;
+    const auto call = sim::EtcdCall::Start(world_.cluster(), node, path, &request);
+    ASSERT_TRUE(world_.Await([&] { return call->end().has_value(); }));
+    ASSERT_TRUE(call->end()->ok()) << *call->end();
+  }
+  void ExpectRange(const std::string& name, const Cost& bound, int node, const std::string& text) {
+    Expect(name, bound, [&] { Call<etcdserverpb::RangeRequest>(node, "kv/range", text); });
+  }
+  // Creates a key unless it exists.
+  void Create(const std::string& put_fields) {
+    Call<etcdserverpb::TxnRequest>(
+        kLeader, "kv/txn",
+        fmt::format("compare {{ key: 'n{0}' target: MOD mod_revision: 0 }} "
+                    "success {{ request_put {{ key: 'n{0}' {1} }} }}",
+                    ++row_, put_fields));
+  }
+};
+
+TEST_F(EtcdCosts, OfReads) {
+  ExpectRange("get", {2, 4, 0, 0}, kLeader, "key: 'k000001'");
+  ExpectRange("forwarded get", {2, 4, 0, 0}, kOther, "key: 'k000001'");
+  ExpectRange("serializable get", {2, 4, 0, 0}, kOther, "key: 'k000001' serializable: true");
+  ExpectRange("page", {2, 4, 0, 0}, kLeader, "key: 'k' range_end: 'l' limit: 50");
+  ExpectRange("count", {2, 4, 0, 0}, kLeader, "key: 'k' range_end: 'l' count_only: true");
+}
+
+TEST_F(EtcdCosts, OfWrites) {
+  Expect("put", {2, 6, 3, 0},
+         [&] { Call<etcdserverpb::PutRequest>(kLeader, "kv/put", "key: 'a'"); });
+  Expect("creation", {2, 6, 3, 0}, [&] { Create(""); });
+  Expect("leased creation", {2, 6, 3, 0}, [&] { Create("lease: 7"); });
+  Expect("deletion", {2, 6, 3, 0}, [&] {
+    Call<etcdserverpb::DeleteRangeRequest>(kLeader, "kv/deleterange",
+                                           fmt::format("key: 'n{}' prev_kv: true", row_--));
   });
 }
 
