@@ -6,7 +6,8 @@ WORKDIR /src
 # This layer depends on one file only, so that it outlives changes to the code.
 COPY scripts/setup.sh scripts/
 RUN bash -c 'source scripts/setup.sh \
-    && install_packages "${program_packages[@]}" "${packaging_packages[@]}"'
+    && install_packages "${program_packages[@]}" "${packaging_packages[@]}" \
+        "${optimizing_packages[@]}"'
 COPY CMakeLists.txt CMakePresets.json ./
 COPY scripts/cmake scripts/cmake
 COPY base base
@@ -27,13 +28,23 @@ RUN if [ -f /authorities/ca-bundle.crt ]; then \
     fi \
     && cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
     && cmake --build build --target kvd kvctl
+# With `false`, the image gets the kvd above, which takes a third of the time to build.
+ARG OPTIMIZE=true
+COPY scripts/optimized.sh scripts/
+COPY scripts/libraries scripts/libraries
+RUN if [ -f /authorities/ca-bundle.crt ]; then \
+        export NODE_EXTRA_CA_CERTS=/authorities/ca-bundle.crt; \
+    fi \
+    && if [ "$OPTIMIZE" != false ]; then \
+        bash -euo pipefail -c 'source scripts/setup.sh; source scripts/optimized.sh; optimize'; \
+    fi
 COPY README.md ./
 COPY deploy deploy
 COPY docs docs
 COPY scripts scripts
 RUN cmake --preset release -DFLOTILLA_INSTALL=ON \
     && cmake --build build --target kvd kvctl \
-    && deploy/debian/build-packages build /packages
+    && deploy/debian/build-packages build /packages $(ls build/optimized/bin/kvd 2>/dev/null)
 
 FROM debian:bookworm-slim
 COPY --from=build /packages/flotilla_*.deb /tmp/

@@ -24,6 +24,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args: {OPTIMIZE: "${FLOTILLA_OPTIMIZE:-true}"}
     hostname: n1
     environment:
       <<: *environment

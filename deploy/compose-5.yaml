@@ -26,6 +26,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args: {OPTIMIZE: "${FLOTILLA_OPTIMIZE:-true}"}
     hostname: n1
     environment:
       <<: *environment

@@ -43,6 +43,7 @@ services:
     build:
       context: ..
       dockerfile: deploy/Dockerfile
+      args: {OPTIMIZE: "${FLOTILLA_OPTIMIZE:-true}"}
     # New volumes belong to root.
     user: root
     healthcheck:

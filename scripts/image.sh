@@ -48,7 +48,7 @@ image() {
     image_from_package "$package" "$tag"
   else
     provide_ca_bundle "$bundle"
-    docker build -t "$tag" -f deploy/Dockerfile .
+    docker build -t "$tag" --build-arg "OPTIMIZE=${FLOTILLA_OPTIMIZE:-true}" -f deploy/Dockerfile .
   fi
 }
 

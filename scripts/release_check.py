@@ -56,7 +56,7 @@ def all_checks(root: Path) -> list[Check]:
         dev("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
         dev("beside-etcd"), dev("beside-split", "beside-etcd", "--split"),
         dev("etcd-clients"), dev("etcd-sizes"), dev("kubernetes"), dev("helm"),
-        dev("package-check"), dev("cluster-test"),
+        dev("optimized", "optimize", "--test"), dev("package-check"), dev("cluster-test"),
         *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),
         dev("progress", "sim", "--progress", "--seeds", f"{first}..{starts.stop - 1}"),

@@ -14,6 +14,8 @@ program_packages=(
 command -v npm >/dev/null || program_packages+=(nodejs npm ca-certificates)
 # What `./dev package` adds.
 packaging_packages=(dpkg-dev python3)
+# What the optimized kvd adds.
+optimizing_packages=(llvm-19 xz-utils patch libprotoc-dev libc-ares-dev libre2-dev)
 # What the tests and the linters add.
 test_packages=(
   libclang-rt-19-dev clang-tidy-22 clang-format-19 llvm-19 g++ git procps iproute2 nftables

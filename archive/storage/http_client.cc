@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/system_authorities.h"
 
 namespace flotilla::storage {
 namespace {
@@ -124,6 +125,9 @@ class HttpClient::Transfer {
     if (!session_->ca_bundle.empty()) {
       Set(CURLOPT_CAINFO, session_->ca_bundle.c_str());
       Set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
+    } else if (static const char* const system = SystemAuthoritiesFile(); system != nullptr) {
+      // libcurl knows only the path of the distribution that it was built on.
+      Set(CURLOPT_CAINFO, system);
     }
   }
 

@@ -1,5 +1,6 @@
 """What the benchmarks add to the harness of tests/cluster: totals, loads, and tables of results."""
 
+import collections
 import json
 import pathlib
 import signal
@@ -67,6 +68,17 @@ class BenchCluster(harness.Measurement):
         """Makes one node the leader of each shard that `kvctl shard list OPTIONS` lists."""
         for shard in self.json("shard", "list", *options)["shards"]:
             self.kvctl("leader", "transfer", "--group", shard["group_id"], node_id)
+
+    def hash_keyspace(self, shards, name=None):
+        """Creates it with its leaders spread over the nodes. Returns the options that select it."""
+        name = name or f"of{shards}"
+        self.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", str(shards))
+        leads = collections.Counter()
+        for shard in self.json("shard", "list", "--keyspace", name)["shards"]:
+            leader = min(shard["voters"], key=leads.__getitem__)
+            leads[leader] += 1
+            self.kvctl("leader", "transfer", "--group", shard["group_id"], leader)
+        return "--keyspace", name
 
     def load(self, keyspace, ops, outstanding, seconds, nodes=None):
         """Of flotilla_bench, through these nodes: a row for each of `ops`, one after the other."""

@@ -34,7 +34,7 @@ def start_pinned(stack, programs):
     for keyspace in "default", etcd_rig.KEYSPACE:
         cluster.lead_all("1", "--keyspace", keyspace)
     harness.start(PROGRAMS)
-    return ["--flotilla", cluster.endpoints(), "--flotilla-pids", cluster.pids()], system
+    return cluster, ["--flotilla", cluster.endpoints(), "--flotilla-pids", cluster.pids()], system
 
 
 def start_echo(run, bench):
@@ -59,8 +59,8 @@ def calls(run):
         return result["cpu_us"] / result["requests"]
 
     with run.servers() as bench, contextlib.ExitStack() as stack:
-        (old, old_port), (new, new_port) = (start_pinned(stack, programs)
-                                            for programs in (release_programs(), PROGRAMS))
+        (_, old, old_port), (_, new, new_port) = (start_pinned(stack, programs)
+                                                  for programs in (release_programs(), PROGRAMS))
         old, new = (Target(run, options).having(20_000) for options in (old, new))
         echo = start_echo(run, bench)
         etcd = System(*bench.start_etcd()[1::2])

@@ -10,6 +10,7 @@ from modes import Modes
 from replicas import Replicas
 from servers import WORK
 from shards import Shards
+from suite_builds import builds
 from suite_calls import calls, python
 from suite_etcd import etcd_hot, etcd_kube, etcd_large, etcd_spanning
 from suite_feeds import leases, watches
@@ -152,8 +153,8 @@ def growth(run):
 
 
 PARTS = {part.__name__: part for part in (
-    disk, sustained, light, shards, stream, calls, python, nodes, nodes_txn, nodes_kube, ycsb,
-    values, latency, growth, watches, leases, etcd_hot, etcd_spanning, etcd_kube,
+    disk, sustained, light, shards, stream, calls, builds, python, nodes, nodes_txn, nodes_kube,
+    ycsb, values, latency, growth, watches, leases, etcd_hot, etcd_spanning, etcd_kube,
     etcd_large, security)}
 # The parts that are subclasses of nodes.Measurement.
 MEASUREMENTS = {"contention": Contention, "replicas": Replicas, "modes": Modes, "groups": Groups,

@@ -1,6 +1,5 @@
 """The tools of the suite's parts: loads on fresh clusters, and a table of medians."""
 
-import collections
 import contextlib
 import json
 import statistics
@@ -90,17 +89,6 @@ class Bench(Servers):
 
     def etcd(self):
         return Target(self.run, self.start_etcd())
-
-    def hash_keyspace(self, shards, name=None):
-        """Creates it with its leaders spread over the nodes. Returns the options that select it."""
-        name = name or f"of{shards}"
-        self.kvctl("keyspace", "create", name, "--partitioning", "hash", "--shards", str(shards))
-        leads = collections.Counter()
-        for shard in self.json("shard", "list", "--keyspace", name)["shards"]:
-            leader = min(shard["voters"], key=leads.__getitem__)
-            leads[leader] += 1
-            self.kvctl("leader", "transfer", "--group", shard["group_id"], leader)
-        return "--keyspace", name
 
     def settle(self):
         """Waits until the splits, compactions and vacuums that a load has caused are over."""

@@ -31,6 +31,9 @@ def start(programs=None):
 
 
 def program(name):
+    """TEST_KVD names another kvd for the checkout's own programs."""
+    if name == "kvd" and "TEST_KVD" in os.environ and _programs == REPOSITORY / "build/bin":
+        return pathlib.Path(os.environ["TEST_KVD"])
     return _programs / name
 
 
@@ -196,7 +199,8 @@ class Cluster(unittest.TestCase):
 
     def kill_nodes(self):
         for node in self.nodes:
-            node.end()
+            # An instrumented kvd writes its counts only if it exits by itself.
+            node.end(signal.SIGTERM if "LLVM_PROFILE_FILE" in os.environ else signal.SIGKILL)
 
     def remove(self):
         self.kill_nodes()

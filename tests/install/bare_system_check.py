@@ -104,6 +104,19 @@ def check_service(tree):
         expect("a purge keeps the data", shell("kvctl get a"), "1")
 
 
+def check_tarball_service(tree):
+    with tree.booted() as shell:
+        shell("""dpkg --purge flotilla
+                 mkdir /opt/flotilla
+                 tar -xzf /packages/flotilla-*.tar.gz -C /opt/flotilla --strip-components=1
+                 cp -r /opt/flotilla/etc/flotilla /etc
+                 systemd-sysusers /opt/flotilla/lib/sysusers.d/flotilla.conf
+                 cp /opt/flotilla/lib/systemd/system/flotilla.service /etc/systemd/system
+                 systemctl daemon-reload
+                 systemctl start flotilla""")
+        expect("the tarball's unit serves the same data", shell("/opt/flotilla/bin/kvctl get a"), "1")
+
+
 def check_library(tree):
     tree.install("/packages/libflotilla-dev_*.deb cmake g++ make")
     manual.write_project(tree.root / "project", manual.FIND_PACKAGE)
@@ -120,6 +133,7 @@ def main():
             check_programs(tree)
             check_service(tree)
             check_library(tree)
+            check_tarball_service(tree)
         except AssertionError as failure:
             sys.exit(f"FAILED: {failure}")
     print("PASSED")

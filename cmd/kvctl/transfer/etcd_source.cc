@@ -1,7 +1,6 @@
 #include "cmd/kvctl/transfer/etcd_source.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
@@ -9,6 +8,7 @@
 
 #include "base/address.h"
 #include "base/check.h"
+#include "base/system_authorities.h"
 #include "base/text_input.h"
 #include "cmd/kvctl/transfer/etcd_scan.h"
 
@@ -21,10 +21,7 @@ constexpr char kEtcdErrorContext[] = "reading etcd";
 
 StatusOr<std::string> SystemAuthorities() {
   if (const char* const path = std::getenv("SSL_CERT_FILE")) return path;
-  for (const char* const path : {"/etc/ssl/certs/ca-certificates.crt",
-                                 "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"}) {
-    if (access(path, R_OK) == 0) return path;
-  }
+  if (const char* const path = SystemAuthoritiesFile()) return path;
   return Error(Reason::kBadRequest, "this system has no trusted authorities: pass --etcd-cacert");
 }
 
