@@ -90,14 +90,18 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                   .calls = calls,
                   .directory = directory,
                   .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}),
-      pacer_(clock, strand,
-             [this](std::vector<Ticket> steps) { Route(std::move(steps), /*paced=*/true); }) {
+      pacers_{NewPacer(kManyCoordinators), NewPacer(kManyCalls)} {
   ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this),
                            options.forwarded_reads);
   LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
 }
 
 RequestRouter::~RequestRouter() = default;
+
+WritePacer RequestRouter::NewPacer(const PacingRule& rule) {
+  return {rule, clock_, strand_,
+          [this](std::vector<Ticket> writes) { Route(std::move(writes), /*paced=*/true); }};
+}
 
 std::shared_ptr<Replica> RequestRouter::FindMember(GroupId group) const {
   std::shared_ptr<Replica> replica = replicas_->Find(group);
@@ -315,7 +319,7 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets, bool pac
     if (group == kDirectoryGroup) {
       cross_shard_.TakeDelegated(tickets);
     } else if (!paced && !replica->contended()) {
-      pacer_.Hold(tickets);
+      for (WritePacer& pacer : pacers_) pacer.Hold(tickets, open_requests());
     }
     if (!tickets.empty()) replica->Submit(std::move(tickets));
   } else {
@@ -465,7 +469,7 @@ void RequestRouter::Stop() {
   deadlines_.AbandonAll();
   forwarder_.Clear();
   retries_.Clear();
-  pacer_.Clear();
+  for (WritePacer& pacer : pacers_) pacer.Clear();
 }
 
 }  // namespace flotilla

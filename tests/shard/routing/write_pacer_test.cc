@@ -1,4 +1,4 @@
-#include "shard/routing/step_pacer.h"
+#include "shard/routing/write_pacer.h"
 
 #include <gtest/gtest.h>
 
@@ -12,8 +12,14 @@ namespace {
 
 using std::chrono::milliseconds;
 
-class StepPacerTest : public ::testing::Test, private Clock, private Strand {
+class WritePacerTest : public ::testing::Test, private Clock, private Strand {
  protected:
+  explicit WritePacerTest(const PacingRule& rule = kManyCoordinators)
+      : pacer_(rule, this, this, [this](const std::vector<Ticket>& writes) {
+          releases_.push_back(writes.size());
+          phases_.insert((WallNow() - lateness_) % kManyCoordinators.interval_max);
+        }) {}
+
   static WriteCall Step() {
     return {.command = Bytes(kv::EncodeTxnCommand({.key = "k", .step = kv::TxnResolve{}}))};
   }
@@ -25,7 +31,7 @@ class StepPacerTest : public ::testing::Test, private Clock, private Strand {
     std::vector<Ticket> tickets{
         {.batch = std::make_shared<PendingBatch>(std::move(requests), responses_, nullptr,
                                                  OracleAsker{NodeId(sender), {}})}};
-    pacer_.Hold(tickets);
+    pacer_.Hold(tickets, in_flight_);
     return 1 - tickets.size();
   }
   // For a second. Returns how many were held.
@@ -40,15 +46,13 @@ class StepPacerTest : public ::testing::Test, private Clock, private Strand {
 
   Loop loop_;
   Duration lateness_{};
+  std::size_t in_flight_ = 0;
   std::uint64_t sent_ = 0;
   const std::shared_ptr<Responses> responses_ = std::make_shared<Responses>();
   // The size of each release, and their times within the longest interval.
   std::vector<std::size_t> releases_;
   std::set<Duration> phases_;
-  StepPacer pacer_{this, this, [this](const std::vector<Ticket>& steps) {
-                     releases_.push_back(steps.size());
-                     phases_.insert((WallNow() - lateness_) % StepPacer::kIntervalMax);
-                   }};
+  WritePacer pacer_;
 
  private:
   MonoTime Now() const override { return loop_.Now(); }
@@ -65,7 +69,7 @@ class StepPacerTest : public ::testing::Test, private Clock, private Strand {
   bool Stopped() const override { return false; }
 };
 
-TEST_F(StepPacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
+TEST_F(WritePacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
   lateness_ = milliseconds(5);
   Load(9);
   releases_.clear();
@@ -76,11 +80,11 @@ TEST_F(StepPacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
   EXPECT_EQ(phases_, std::set{Duration::zero()});
   EXPECT_EQ(Send(1, PutBy(ClientId())), 0u);
   EXPECT_EQ(Send(1, GetCall{}), 0u);
-  loop_.RunFor(StepPacer::kIntervalMax + lateness_);
+  loop_.RunFor(kManyCoordinators.interval_max + lateness_);
   EXPECT_EQ(responses_->by_id.size(), sent_) << "a step is still held";
 }
 
-TEST_F(StepPacerTest, TheIntervalFollowsTheLateness) {
+TEST_F(WritePacerTest, TheIntervalFollowsTheLateness) {
   lateness_ = milliseconds(1);
   Load(9);
   Load(9);
@@ -90,18 +94,46 @@ TEST_F(StepPacerTest, TheIntervalFollowsTheLateness) {
   EXPECT_EQ(Load(9), 0u);
 }
 
-TEST_F(StepPacerTest, NothingWaitsWithFewSendersOrFewSteps) {
+TEST_F(WritePacerTest, NothingWaitsWithFewSendersOrFewSteps) {
   lateness_ = milliseconds(5);
   EXPECT_EQ(Load(9, /*every_ms=*/4), 0u);
   loop_.RunFor(milliseconds(300));
   EXPECT_EQ(Load(3), 0u);
 }
 
-TEST_F(StepPacerTest, NothingWaitsAfterAPause) {
+TEST_F(WritePacerTest, NothingWaitsAfterAPause) {
   lateness_ = milliseconds(5);
   EXPECT_GT(Load(9), 0u);
   loop_.RunFor(milliseconds(300));
   EXPECT_EQ(Send(1), 0u);
+}
+
+class PacedCallsTest : public WritePacerTest {
+ protected:
+  PacedCallsTest() : WritePacerTest(kManyCalls) { lateness_ = milliseconds(1); }
+
+  // Returns the size of a release under that load, or 0.
+  std::size_t Gathered(int per_ms, std::size_t in_flight) {
+    in_flight_ = in_flight;
+    for (int ms = 0; ms < 800; ++ms) {
+      if (ms == 780) releases_.clear();
+      for (int i = 0; i < per_ms; ++i) Send(0, PutBy(ClientId()));
+      loop_.RunFor(milliseconds(1));
+    }
+    return releases_.empty() ? 0 : releases_.back();
+  }
+};
+
+TEST_F(PacedCallsTest, AnIntervalLeavesAThirdOfTheRequestsInFlight) {
+  EXPECT_EQ(Gathered(30, 256), 120u);
+  EXPECT_EQ(Gathered(40, 192), 80u);
+  EXPECT_EQ(Gathered(30, 128), 0u);
+}
+
+TEST_F(PacedCallsTest, NothingWaitsAtALowRateOrWhileTimersAreOnTime) {
+  EXPECT_EQ(Gathered(5, 256), 0u);
+  lateness_ = std::chrono::microseconds(100);
+  EXPECT_EQ(Gathered(30, 256), 0u);
 }
 
 }  // namespace
