@@ -9,6 +9,8 @@
 int main(int argc, char** argv) {
   // gRPC would print its own account of errors that kvctl explains.
   setenv("GRPC_VERBOSITY", "NONE", /*overwrite=*/0);
+  // gRPC's own resolver waits for a DNS server even if /etc/hosts has the name.
+  setenv("GRPC_DNS_RESOLVER", "native", /*overwrite=*/0);
   const std::vector<std::string> words(argv + 1, argv + argc);
   // Completion scripts ask with what has been typed so far, which need not make sense.
   if (!words.empty() && words.front() == "__complete") {

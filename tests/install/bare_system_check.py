@@ -114,7 +114,8 @@ def check_tarball_service(tree):
                  cp /opt/flotilla/lib/systemd/system/flotilla.service /etc/systemd/system
                  systemctl daemon-reload
                  systemctl start flotilla""")
-        expect("the tarball's unit serves the same data", shell("/opt/flotilla/bin/kvctl get a"), "1")
+        expect("the tarball's unit serves the same data",
+               shell("/opt/flotilla/bin/kvctl get a"), "1")
 
 
 def check_library(tree):

@@ -40,9 +40,9 @@ class Tree:
 
 
 def check_programs(tree):
+    script = "kvctl put color blue; kvctl get color; echo; cat /proc/$!/comm"
     expect("a key is put and read, and the process has its name",
-           tree.shell(with_dev_node("kvctl put color blue; kvctl get color; echo; cat /proc/$!/comm")),
-           "ok\nblue\nkvd\n")
+           tree.shell(with_dev_node(script)), "ok\nblue\nkvd\n")
     expect("a link named etcd takes etcd's command line",
            tree.shell("etcd --version").split(":")[0], "etcd Version")
     expect("the programs run from a path with a space",
@@ -61,7 +61,9 @@ def check_cluster(tree):
           kvd --data-dir $host --listen 127.0.0.1:710$n --advertise $host:710$n --http-listen off \\
             --join $KVCTL_ENDPOINTS --bootstrap-expect 3 --tls-dir certs >$host.log 2>&1 &
         done
-        kvctl --tls-dir certs --timeout 60s put color red
+        timeout 30 sh -c 'until kvctl --tls-dir certs status; do sleep 0.2; done' >status 2>&1 ||
+          { tail status one.log; exit 1; }
+        kvctl --tls-dir certs put color red
         kvctl --tls-dir certs backup create backup >/dev/null 2>&1
         kvctl --tls-dir certs get color"""), "ok\nred")
 

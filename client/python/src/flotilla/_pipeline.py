@@ -72,7 +72,7 @@ class _SharedStream:
     def drop_abandoned_transactions(self) -> None:
         now = time.monotonic()
         for number, expires_at in self.transactions.copy().items():
-            if now > expires_at + 1 and self.transactions.pop(number, None):
+            if now > expires_at + 1 and self.transactions.pop(number, 0):
                 self.roll_back(number)
 
 
@@ -212,7 +212,7 @@ class Lane:
     def close(self, is_over: bool) -> None:
         """Rolls the transaction back, unless the node has confirmed its end."""
         shared = self._shared
-        if shared.transactions.pop(self._number, None) and not is_over:
+        if shared.transactions.pop(self._number, 0) and not is_over:
             shared.roll_back(self._number)
         # A rollback waits behind a request that waits for a lock. The end of the stream does not.
         self._pipeline.release(shared, retire=self._unanswered)

@@ -80,7 +80,7 @@ class Routes:
         Returns whether the caller must begin a discovery, and call discovered() at its end.
         """
         # The responses of transactions have no header, and name a group only if there was one.
-        origin = getattr(response, "header", response)
+        origin = response.header if hasattr(response, "header") else response
         group, leader = origin.group_id, origin.leader_id or getattr(origin, "node_id", 0)
         if not group or not leader or not asked_node:
             return False
