@@ -123,6 +123,7 @@ void Group::HandleBatch(Mailbox::Batch batch) {
   if (std::exchange(flush_appends_, false) || !ahead_.answers()) sender_.Add(lazy_appends_.Take());
   sender_.Flush();
   const bool asleep = stopped_ || core_.quiescent();
+  if (asleep && !stopped_) persister_.SaveCommit();
   if (asleep_.exchange(asleep, std::memory_order_relaxed) && !asleep) world_.listener->OnAwake();
 }
 
@@ -143,6 +144,7 @@ void Group::OnTick() {
   if (--ticks_until_housekeeping_ > 0) return;
   ticks_until_housekeeping_ = kHousekeepingTicks;
   persister_.RetryIfFull();
+  if (std::exchange(idle_, true)) persister_.SaveCommit();
   snapshots_.Poll();
   compactor_.CompactIfLarge();
 }
@@ -205,6 +207,8 @@ void Group::HandleReady(Ready ready) {
 void Group::OnCommitted(IndexRange range) {
   const Index last = range.end.Previous();
   committed_.store(last.value());
+  persister_.NoteCommitted(last);
+  idle_ = false;
   ahead_.OnCommitted(last, enqueued_);
   ApplyCommittedUnlessDeferred();
   proposals_.FailOverwritten(last.Next());
@@ -285,6 +289,7 @@ void Group::Stop() {
                              "the node stopped while the write was in flight: retry it with the "
                              "same client id and sequence number"));
     unsettled_ = ahead_.Unsettled(core_);
+    persister_.SaveCommit();
     pump_.Stop();
     stopped_ = true;
   });

@@ -216,6 +216,7 @@ class Group final : private Mailbox::Handler {
   Index enqueued_;              // the last entry that was passed to the pump
   bool flush_appends_ = false;  // `lazy_appends_` are sent at the end of this batch
   int ticks_until_housekeeping_ = 0;
+  bool idle_ = false;                // nothing was committed since the last housekeeping
   std::optional<Message> deferred_;  // stepped once the state machine has fallen back
   bool stopped_ = false;
   IndexRange unsettled_;  // set when the group stops; see ReadUnsettled()

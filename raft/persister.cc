@@ -76,6 +76,18 @@ void Persister::OnCompletion(std::uint64_t number, const Status& status) {
   }
 }
 
+void Persister::SaveCommit() {
+  const Index commit = std::exchange(unsaved_commit_, Index());
+  if (commit == Index()) return;
+  LogWrite write;
+  write.group = group_;
+  write.hard_state = log_->hard_state(group_);
+  // The last space of a full disk is for votes and releases.
+  if (write.hard_state->commit >= commit || !log_->CheckRoom(1).ok()) return;
+  write.hard_state->commit = commit;
+  log_->Append(std::move(write), nullptr).IgnoreError();
+}
+
 void Persister::RetryIfFull() {
   if (!disk_full_) return;
   for (const Pending& pending : pending_) {

@@ -48,6 +48,12 @@ class Persister {
 
   void OnCompletion(std::uint64_t number, const Status& status);
 
+  // The entries up to `index` are committed, and durable here.
+  void NoteCommitted(Index index) { unsaved_commit_ = index; }
+  // Writes that index unless a batch has carried it. Otherwise an idle replica that restarts
+  // without a quorum would lack its last entries.
+  void SaveCommit();
+
   // True from a refusal for want of space until a retry succeeded.
   bool disk_full() const { return disk_full_; }
   // Writes what was refused again. Called now and then while disk_full().
@@ -72,6 +78,7 @@ class Persister {
   std::uint64_t next_number_ = 1;
   std::deque<Pending> pending_;
   bool disk_full_ = false;
+  Index unsaved_commit_;
 };
 
 }  // namespace flotilla::raft

@@ -24,10 +24,16 @@ class TinyLog final : public IdleLog {
       text = "entries from " + std::to_string(write.entries.front().index.value());
     }
     writes.push_back(std::move(text));
-    done(absl::OkStatus());
+    saved = write.hard_state.value_or(saved);
+    if (done) done(absl::OkStatus());
     return absl::OkStatus();
   }
+  Status CheckRoom(std::size_t) override {
+    return room > 0 ? Status() : Error(Reason::kDiskFull, "no room");
+  }
+  HardState hard_state(GroupId) const override { return saved; }
 
+  HardState saved{.term = Term(3), .vote = NodeId(2), .commit = Index(4)};
   std::size_t room = 100;  // entries of one write
   std::vector<std::string> writes;
 };
@@ -67,6 +73,23 @@ class PersisterTest : public testing::Test {
           .on_release = [](const std::vector<OutgoingMessage>&) {},
       }};
 };
+
+TEST_F(PersisterTest, SavesOnlyACommitIndexThatNoBatchHasCarried) {
+  persister_.NoteCommitted(Index(4));
+  persister_.SaveCommit();
+  EXPECT_TRUE(log_.writes.empty());
+
+  persister_.NoteCommitted(Index(5));
+  persister_.SaveCommit();
+  persister_.SaveCommit();
+  EXPECT_EQ(log_.writes.size(), 1);
+  EXPECT_EQ(log_.saved, (HardState{.term = Term(3), .vote = NodeId(2), .commit = Index(5)}));
+
+  log_.room = 0;
+  persister_.NoteCommitted(Index(6));
+  persister_.SaveCommit();
+  EXPECT_EQ(log_.writes.size(), 1);
+}
 
 TEST_F(PersisterTest, NothingOvertakesAWriteThatFoundNoRoom) {
   log_.room = 1;

@@ -110,16 +110,16 @@ class Lists(unittest.TestCase):
             survivor.etcd, [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
                             ("grpc.max_reconnect_backoff_ms", 200)])))
         whole = self.range()
-        # A commit is on a follower's disk once that has the next entry.
-        for key in b"a", b"z":
-            self.kv().Put(pb.PutRequest(key=key), timeout=30)
-            harness.wait_for("the replica", lambda: self.cluster.kvctl(
-                "--keyspace=etcd", "--consistency=eventual", "get", key.decode(),
-                nodes=[survivor], check=False).returncode == 0)
+        # It is the last entry of its shard, so no later one carries its commit to the disk.
+        self.kv().Put(pb.PutRequest(key=b"z"), timeout=30)
+        harness.wait_for("the replica", lambda: self.cluster.kvctl(
+            "--keyspace=etcd", "--consistency=eventual", "get", "z",
+            nodes=[survivor], check=False).returncode == 0)
 
         def has_all():
             with contextlib.suppress(grpc.RpcError):
-                return self.range(serializable=True, count_only=True).count == KEYS
+                return self.range(serializable=True, count_only=True,
+                                  range_end=b"{").count == KEYS + 1
 
         for node in self.cluster.others(survivor):
             node.end()
@@ -137,6 +137,23 @@ class Lists(unittest.TestCase):
                 harness.fetch(f"http://{survivor.etcd}/health?serializable=true", 10)[0], 200)
         with self.assertRaisesRegex(grpc.RpcError, "no leader|timed out"):
             self.range()
+
+    def test_an_idle_node_that_crashes_without_a_quorum_keeps_its_last_changes(self):
+        survivor = self.cluster.nodes[0]
+        self.cluster.kvctl("keyspace", "create", "last")
+        self.cluster.kvctl("--keyspace=last", "put", "key", "value")
+
+        def has_it():
+            return self.cluster.kvctl("--keyspace=last", "--consistency=eventual", "--timeout=1s",
+                                      "get", "key", nodes=[survivor], check=False).returncode == 0
+
+        harness.wait_for("the replica", has_it)
+        for node in self.cluster.others(survivor):
+            node.end()
+        time.sleep(6)  # The longest that a commit index stays in memory is 4 s.
+        survivor.end()
+        self.cluster.start(survivor)
+        harness.wait_for("the replay of the log", has_it, 20)
 
     def test_calls_use_all_lanes(self):
         for _ in range(9):
