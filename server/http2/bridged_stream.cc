@@ -5,12 +5,14 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_split.h"
 #include "base/text_input.h"
+#include "server/net/json_scanner.h"
 
 namespace flotilla::http2 {
 namespace {
@@ -83,6 +85,8 @@ class Bridge::BridgedStream final : public Stream {
   std::string request_;
   // The bytes of an open body that have yet to return to the stream's window.
   std::size_t unconsumed_request_bytes_ = 0;
+  // Only for a call whose body has no length.
+  std::optional<JsonScanner> scanner_;
   bool forwarded_ = false;
   // It is forwarded, and more of its body may follow.
   bool body_open_ = false;
@@ -114,8 +118,12 @@ Bridge::BridgedStream::BridgedStream(Place place, const Fields& request, Bridge*
     }
   }
   CountMemory();
-  if (method_ == "POST" && is_stream_ && !FindField(request, "content-length"))
+  if (method_ != "POST" || FindField(request, "content-length")) return;
+  if (is_stream_) {
     Forward(Body::kOpen);
+  } else {
+    scanner_.emplace();
+  }
 }
 
 void Bridge::BridgedStream::OnData(std::string_view bytes) {
@@ -128,7 +136,8 @@ void Bridge::BridgedStream::OnData(std::string_view bytes) {
   if (forwarded_) return;
   request_ += bytes;
   CountMemory();
-  if (request_.size() > bridge_.bodies_.bytes_max) Forward(Body::kTooLarge);
+  if (request_.size() > bridge_.bodies_.bytes_max) return Forward(Body::kTooLarge);
+  if (scanner_ && scanner_->FindEnd(request_)) Forward(Body::kComplete);
 }
 
 void Bridge::BridgedStream::OnRequestEnd() {

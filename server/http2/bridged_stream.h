@@ -24,8 +24,9 @@ struct BridgedBodies {
   bool (*is_duplex)(std::string_view target) = nullptr;
 };
 
-// A request is passed on once it is complete. A duplex one of unknown length is passed on as it
-// arrives, in chunks and with this header. Its response must have no chunks.
+// A request is passed on once it is complete. A POST of unknown length is complete with its first
+// JSON object, unless it is duplex. Then it is passed on as it arrives, in chunks and with this
+// header, and its response must have no chunks.
 inline constexpr char kBridgedHeader[] = "flotilla-bridged";
 
 class Bridge {

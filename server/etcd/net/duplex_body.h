@@ -1,4 +1,4 @@
-// DuplexBody: serves a stream whose requests come in a chunked body.
+// DuplexBody: serves a call whose requests come in a chunked body.
 //
 // libmicrohttpd sends nothing while a body arrives. So the connection's thread passes the body to a
 // DuplexSession on a second thread, which writes to the socket itself. The connection's thread.

@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "server/net/json_scanner.h"
 #include "server/net/web_socket.h"
 
 namespace flotilla::etcd {
@@ -40,25 +41,15 @@ class BodyFraming final : public Framing {
   BodyFraming(std::string headers, bool chunked, std::size_t message_bytes_max)
       : headers_(std::move(headers)), chunked_(chunked), message_bytes_max_(message_bytes_max) {}
 
-  // It only finds the end of an object, and leaves the rest to the parser.
   std::optional<std::string> Next(std::string& input, std::string& /*output*/) override {
-    if (scanned_ == 0) input.erase(0, input.find_first_not_of(" \t\r\n"));
-    while (scanned_ < input.size()) {
-      const char letter = input[scanned_++];
-      if (in_string_) {
-        in_string_ = escaped_ || letter != '"';
-        escaped_ = !escaped_ && letter == '\\';
-      } else if (letter == '{' || letter == '}') {
-        depth_ += letter == '{' ? 1 : -1;
-      } else {
-        in_string_ = letter == '"';
-      }
-      if (depth_ > 0 && scanned_ <= message_bytes_max_) continue;
-      std::string message = input.substr(0, scanned_);
-      input.erase(0, std::exchange(scanned_, 0));
-      return message;
-    }
-    return std::nullopt;
+    input.erase(0, input.find_first_not_of(" \t\r\n"));
+    const std::string_view allowed = std::string_view(input).substr(0, message_bytes_max_ + 1);
+    const std::optional<std::size_t> end = scanner_.FindEnd(allowed);
+    if (!end && allowed.size() <= message_bytes_max_) return std::nullopt;
+    scanner_ = {};
+    std::string message(allowed.substr(0, end.value_or(allowed.size())));
+    input.erase(0, message.size());
+    return message;
   }
   bool closed() const override { return false; }
 
@@ -84,11 +75,7 @@ class BodyFraming final : public Framing {
   const bool chunked_;
   const std::size_t message_bytes_max_;
   bool has_head_ = false;
-  // The state after the first `scanned_` bytes of the input.
-  std::size_t scanned_ = 0;
-  int depth_ = 0;
-  bool in_string_ = false;
-  bool escaped_ = false;
+  JsonScanner scanner_;
 };
 
 }  // namespace

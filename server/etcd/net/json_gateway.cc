@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "absl/strings/ascii.h"
@@ -14,6 +15,7 @@
 #include "server/etcd/net/http_call.h"
 #include "server/etcd/net/json_codec.h"
 #include "server/http2/bridged_stream.h"
+#include "server/net/json_scanner.h"
 #include "server/net/web_socket.h"
 
 namespace flotilla::etcd {
@@ -81,7 +83,9 @@ class JsonGateway::Exchange {
   }
 
   MHD_Result OnHeaders(std::string_view verb, std::string_view path) {
-    if (verb == MHD_HTTP_METHOD_POST && IsChunked() && IsDuplex(path)) return Route(verb, path);
+    const MethodInfo* const method = verb == MHD_HTTP_METHOD_POST ? MethodAt(path) : nullptr;
+    if (method != nullptr && RespondsEarly(*method)) return Route(verb, path);
+    if (method != nullptr && IsChunked() && !FindRefusal()) early_method_ = method;
     const bool fits = std::strtoull(Header(MHD_HTTP_HEADER_CONTENT_LENGTH).c_str(), nullptr, 10) <=
                       gateway_.body_bytes_max() + kDiscardedBytesMax;
     return fits ? MHD_YES : RespondWith(MessageTooLarge());
@@ -91,6 +95,7 @@ class JsonGateway::Exchange {
     if (duplex_ != nullptr) return duplex_->Add(part) ? MHD_YES : MHD_NO;
     body_bytes_ += part.size();
     if (body_bytes_ <= gateway_.body_bytes_max()) body_.append(part);
+    if (early_method_ != nullptr) StartEarly();
     return body_bytes_ <= gateway_.body_bytes_max() + kDiscardedBytesMax ? MHD_YES : MHD_NO;
   }
   MHD_Result OnComplete(std::string_view verb, std::string_view path) {
@@ -107,7 +112,25 @@ class JsonGateway::Exchange {
     bool requires_leader = false;
   };
 
+  struct Refusal {
+    unsigned code = 0;
+    const char* text = nullptr;
+  };
+
+  // Why the port serves this client nothing.
+  std::optional<Refusal> FindRefusal() const;
+  const MethodInfo* MethodAt(std::string_view path) const {
+    return gateway_.options_.serves_api ? FindMethod(MethodPathOf(path)) : nullptr;
+  }
   MHD_Result Route(std::string_view verb, std::string_view path);
+  // Whether a POST gets responses before its body is complete. That uses up the connection.
+  bool RespondsEarly(const MethodInfo& method) const {
+    return IsChunked() && (method.streams() ||
+                           absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_CONNECTION), "close"));
+  }
+  // Starts the call once the body has its request. As in etcd, the rest of the body is ignored.
+  void StartEarly();
+  Status StartCall(const MethodInfo& method, const std::string& body);
   bool IsChunked() const {
     return absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_TRANSFER_ENCODING), "chunked");
   }
@@ -179,6 +202,9 @@ class JsonGateway::Exchange {
   MHD_Connection* const connection_;
   std::string body_;
   std::size_t body_bytes_ = 0;
+  // The method of a chunked call, until the body has its request.
+  const MethodInfo* early_method_ = nullptr;
+  JsonScanner scanner_;
   // Null once a stream has failed.
   std::shared_ptr<HttpCall> call_;
   std::string line_;
@@ -186,35 +212,39 @@ class JsonGateway::Exchange {
   std::unique_ptr<DuplexBody> duplex_;
 };
 
+std::optional<JsonGateway::Exchange::Refusal> JsonGateway::Exchange::FindRefusal() const {
+  const Options& options = gateway_.options_;
+  if (options.refuses) return Refusal{MHD_HTTP_BAD_REQUEST, "this port needs TLS: use https\n"};
+  if (!gateway_.daemons_.ClientOf(connection_).tls && !options.hosts.empty() &&
+      !IsListed(options.hosts, WithoutPort(Header(MHD_HTTP_HEADER_HOST)))) {
+    return Refusal{MHD_HTTP_MISDIRECTED_REQUEST, "this host name is not in --etcd-hosts\n"};
+  }
+  // This port has no pages of its own, so every origin is foreign, even one that has its name. A
+  // browser would send its client certificate for such a page.
+  if (!Header(MHD_HTTP_HEADER_ORIGIN).empty() && AllowedOrigin().empty())
+    return Refusal{MHD_HTTP_FORBIDDEN, "this web page is not in --etcd-cors\n"};
+  return std::nullopt;
+}
+
 MHD_Result JsonGateway::Exchange::Route(std::string_view verb, std::string_view path) {
   const auto refuse = [this](unsigned code, const char* text) {
     return Respond(code, text, kPlainTextType);
   };
-  const Options& options = gateway_.options_;
-  const RemoteClient client = gateway_.daemons_.ClientOf(connection_);
-  if (options.refuses) return refuse(MHD_HTTP_BAD_REQUEST, "this port needs TLS: use https\n");
-  if (!client.tls && !options.hosts.empty() &&
-      !IsListed(options.hosts, WithoutPort(Header(MHD_HTTP_HEADER_HOST)))) {
-    return refuse(MHD_HTTP_MISDIRECTED_REQUEST, "this host name is not in --etcd-hosts\n");
-  }
-  // This port has no pages of its own, so every origin is foreign, even one that has its name. A
-  // browser would send its client certificate for such a page.
-  if (!Header(MHD_HTTP_HEADER_ORIGIN).empty()) {
-    if (AllowedOrigin().empty())
-      return refuse(MHD_HTTP_FORBIDDEN, "this web page is not in --etcd-cors\n");
-    if (verb == MHD_HTTP_METHOD_OPTIONS) return Respond(MHD_HTTP_OK, "", kPlainTextType);
-  }
+  if (const std::optional<Refusal> refusal = FindRefusal())
+    return refuse(refusal->code, refusal->text);
+  if (verb == MHD_HTTP_METHOD_OPTIONS && !Header(MHD_HTTP_HEADER_ORIGIN).empty())
+    return Respond(MHD_HTTP_OK, "", kPlainTextType);
   if (auto page = gateway_.probes_->Serve(path, QueryOf(connection_))) {
     return Respond(static_cast<unsigned>(page->code), std::move(page->body), page->type.c_str());
   }
-  const MethodInfo* const method = options.serves_api ? FindMethod(MethodPathOf(path)) : nullptr;
+  const MethodInfo* const method = MethodAt(path);
   if (method == nullptr) return refuse(MHD_HTTP_NOT_FOUND, "Not Found\n");
   if (verb == MHD_HTTP_METHOD_GET &&
       absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_UPGRADE), "websocket"))
     return ServeWebSocket(*method);
   if (verb != MHD_HTTP_METHOD_POST)
     return refuse(MHD_HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
-  if (IsChunked() && method->streams()) return ServeDuplexBody(*method);
+  if (RespondsEarly(*method)) return ServeDuplexBody(*method);
   return Invoke(*method);
 }
 
@@ -294,14 +324,25 @@ DuplexSession::Options JsonGateway::Exchange::SessionFor(const MethodInfo& metho
           .start = std::bind_front(&Exchange::Start, this, std::cref(method), ClientWith(token))};
 }
 
+void JsonGateway::Exchange::StartEarly() {
+  const std::optional<std::size_t> end = scanner_.FindEnd(body_);
+  // Invoke() meets the same error again, and can respond with it.
+  if (end) StartCall(*std::exchange(early_method_, nullptr), body_.substr(0, *end)).IgnoreError();
+}
+
+Status JsonGateway::Exchange::StartCall(const MethodInfo& method, const std::string& body) {
+  ASSIGN_OR_RETURN(HttpCall::Requests requests, Parse(method, body));
+  ASSIGN_OR_RETURN(call_, Start(method, ClientWith(Header(MHD_HTTP_HEADER_AUTHORIZATION)),
+                                std::move(requests), nullptr));
+  return absl::OkStatus();
+}
+
 MHD_Result JsonGateway::Exchange::Invoke(const MethodInfo& method) {
-  if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
-  auto requests = Parse(method, std::exchange(body_, {}));
-  if (!requests.ok()) return RespondWith(requests.status());
-  auto call = Start(method, ClientWith(Header(MHD_HTTP_HEADER_AUTHORIZATION)), *std::move(requests),
-                    nullptr);
-  if (!call.ok()) return RespondWith(call.status());
-  call_ = *std::move(call);
+  if (call_ == nullptr) {
+    if (body_bytes_ > gateway_.body_bytes_max()) return RespondWith(MessageTooLarge());
+    if (const Status started = StartCall(method, body_); !started.ok()) return RespondWith(started);
+  }
+  std::string().swap(body_);
 
   const StatusOr<std::unique_ptr<Message>> first = AwaitResponse();
   if (!method.streams())

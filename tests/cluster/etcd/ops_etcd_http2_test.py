@@ -114,12 +114,13 @@ class Duplex(unittest.TestCase):
             self.assertEqual(renewals.send(b'{"ID": 7}\n').line()["result"]["TTL"], "60")
         self.assertIsNone(renewals.send(b"", end=True).line())
 
-    def chunked(self, path):
+    def chunked(self, path, **headers):
         """Returns a function that sends a chunk, and the response, which has not begun."""
         connection = http.client.HTTPSConnection(self.address, context=self.gateway.tls, timeout=30)
         self.addCleanup(connection.close)
         connection.putrequest("POST", path)
-        connection.putheader("Transfer-Encoding", "chunked")
+        for name, value in {"Transfer-Encoding": "chunked", **headers}.items():
+            connection.putheader(name, value)
         connection.endheaders()
         return (lambda part: connection.sock.sendall(b"%x\r\n%s\r\n" % (len(part), part)),
                 self.enterContext(http.client.HTTPResponse(connection.sock)))
@@ -138,6 +139,35 @@ class Duplex(unittest.TestCase):
         send(b"nonsense")
         response.begin()
         self.assertEqual((response.status, json.loads(response.read())["error"]["code"]), (400, 3))
+
+    def test_a_call_runs_once_its_open_body_has_the_request(self):
+        put = Stream(self, "/v3/kv/put").send(b' {"key": ').send(b'"YQ=="}')
+        self.assertIn("revision", put.line()["header"])
+
+        send, response = self.chunked("/v3/kv/put", Connection="close")
+        send(b'{"key": "Yg=="}')
+        response.begin()
+        self.assertIn("revision", json.loads(response.read())["header"])
+
+        # A connection that is kept gets the response after the body, as in etcd.
+        send, response = self.chunked("/v3/kv/put")
+        send(b'{"key": ')
+        send(b'"Yw=="}')
+        harness.wait_for("the put", lambda: "kvs" in self.gateway.call("kv/range", key=b"c"), 10)
+        send(b"")
+        response.begin()
+        self.assertIn("revision", json.loads(response.read())["header"])
+        self.assertFalse(response.will_close)
+
+    def test_a_chunked_call_that_is_refused_does_not_run(self):
+        for body, headers, status in ((b'{"key": "YQ=="}', {"Origin": "https://other.test"}, 403),
+                                      (b'{"key": 1}', {}, 400), (b"[]", {}, 400)):
+            send, response = self.chunked("/v3/kv/put", **headers)
+            send(body)
+            send(b"")
+            response.begin()
+            self.assertEqual(response.status, status)
+        self.assertNotIn("kvs", self.gateway.call("kv/range", key=b"a"))
 
     def test_errors_have_their_status(self):
         for body, end, status in ((b"nonsense", False, b"400"), (b'{"create', True, b"400"),
