@@ -17,13 +17,13 @@
 #include "base/random.h"
 #include "base/real_executor.h"
 #include "flotilla/v1/diagnostics.grpc.pb.h"
+#include "node/health/catch_up.h"
 #include "node/node.h"
 #include "raft/transport/grpc_transport.h"
 #include "server/config/node_options.h"
 #include "server/config/start_checks.h"
 #include "server/console/console.h"
 #include "server/etcd/api/account_transfer.h"
-#include "server/etcd/api/member_health.h"
 #include "server/etcd/net/endpoint.h"
 #include "server/etcd_options.h"
 #include "server/host/descriptors.h"
@@ -105,7 +105,7 @@ struct Server::Parts {
   std::unique_ptr<grpc::Server> grpc;
   std::unique_ptr<HealthReporter> health_reporter;
   // Only for a node that started with an empty data directory.
-  std::optional<etcd::MemberHealth> new_member;
+  std::optional<CatchUpCheck> new_member;
   bool stopped = false;
 
   StatusOr<raft::PeerSecurity> LoadTls();
@@ -415,7 +415,10 @@ Status Server::Parts::StartHttp() {
       page.body = node->DiskIsUnhealthy()
                       ? kSlowDiskPage
                       : "not a member of a cluster, or the directory has no leader\n";
-    } else if (const std::string lack = new_member ? new_member->CheckCaughtUp(*node) : "";
+    } else if (const std::string lack =
+                   new_member ? new_member->Check(*node->DirectoryView(), node->node_id(),
+                                                  node->local_client().Now())
+                              : "";
                !lack.empty()) {
       page.body = lack + "\n";
     } else if (report.replicas_work) {

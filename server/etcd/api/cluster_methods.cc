@@ -232,7 +232,7 @@ Task<Status> PromoteMember(Backend* backend, std::uint64_t id) {
   };
   CO_RETURN_IF_ERROR(co_await RaiseReplicasAtFive(backend));
   CO_RETURN_IF_ERROR(co_await backend->EditDirectory(activate));
-  while (BacklogOf(*backend->client().image(), node) != Backlog::kNone &&
+  while (BacklogOf(*backend->client().image(), node) != ReplicaBacklog::kNone &&
          backend->client().Now() < respond_by) {
     const bool go_on = co_await SleepFor(kBacklogPollPeriod);
     if (!go_on) break;

@@ -5,23 +5,8 @@
 #include "server/etcd/api/members.h"
 
 namespace flotilla::etcd {
-namespace {
-
-constexpr Duration kCopyStallTimeout = std::chrono::seconds(15);
-
-}  // namespace
-
 std::string MemberHealth::CheckCaughtUp(Node& node) {
-  const std::shared_ptr<const DirectoryImage> image = node.DirectoryView();
-  const NodeId self = node.gateway().self();
-  if (caught_up_ || IsLearner(*image, self)) return "";
-  const Backlog backlog = BacklogOf(*image, self);
-  const MonoTime now = node.local_client().Now();
-  if (backlog == Backlog::kCopying || last_copying_.load() == MonoTime()) last_copying_ = now;
-  // The balancer may be off, or have no place for a replica.
-  if (backlog == Backlog::kNone || now > last_copying_.load() + kCopyStallTimeout)
-    caught_up_ = true;
-  return caught_up_ ? "" : "the node is still receiving its replicas";
+  return catch_up_.Check(*node.DirectoryView(), node.gateway().self(), node.local_client().Now());
 }
 
 std::string MemberHealth::CheckCluster(Node& node, std::string_view keyspace) {

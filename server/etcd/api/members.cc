@@ -85,30 +85,6 @@ NodeId NodeOfMember(const DirectoryImage& image, std::uint64_t id) {
   return {};
 }
 
-bool IsLearner(const DirectoryImage& image, NodeId node) {
-  const internal::RosterEntry* const entry = FindRosterEntry(image, node);
-  const NodeRecord* const record = image.Find(node);
-  return entry != nullptr && entry->learner() && record != nullptr &&
-         record->role != NodeRole::kActive;
-}
-
-Backlog BacklogOf(const DirectoryImage& image, NodeId node) {
-  if (image.Find(node) == nullptr) return Backlog::kWaiting;
-  const auto is_active = [](const auto& one) { return one.second.role == NodeRole::kActive; };
-  const auto nodes = static_cast<std::uint32_t>(std::ranges::count_if(image.nodes(), is_active));
-  Backlog backlog = Backlog::kNone;
-  for (const auto& [group, shard] : image.shards()) {
-    const KeyspaceDescriptor* const keyspace = image.Find(shard.keyspace);
-    if (keyspace == nullptr) continue;
-    // A second replica alone tolerates no failure, so the balancer waits for a third node.
-    if (nodes < 3 || shard.voters.size() >= std::min(keyspace->replicas, nodes < 5 ? 3u : 5u))
-      continue;
-    if (!shard.learners.empty()) return Backlog::kCopying;
-    backlog = Backlog::kWaiting;
-  }
-  return backlog;
-}
-
 std::vector<pb::Member> MembersOf(const Node& node, const DirectoryImage& image) {
   const std::shared_ptr<const gossip::GossipView> gossip = node.GossipView();
   std::vector<pb::Member> members;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "node/health/catch_up.h"
 #include "server/etcd/api/backend.h"
 #include "shard/directory/roster.h"
 
@@ -15,10 +16,6 @@ namespace flotilla::etcd {
 std::uint64_t MemberIdOf(const DirectoryImage& image, NodeId node);
 // Zero if there is no such member, or if it has not started yet.
 NodeId NodeOfMember(const DirectoryImage& image, std::uint64_t id);
-bool IsLearner(const DirectoryImage& image, NodeId node);
-// Whether shards still have too few replicas for the nodes, as far as `node` can tell.
-enum class Backlog { kNone, kWaiting, kCopying };
-Backlog BacklogOf(const DirectoryImage& image, NodeId node);
 // In the order of their ids.
 std::vector<pb::Member> MembersOf(const Node& node, const DirectoryImage& image);
 
