@@ -54,7 +54,6 @@ build_with_libraries() {
 optimize() {
   # shellcheck disable=SC2154  # The lists are in scripts/setup.sh.
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${optimizing_packages[@]}"
-  fetch_library_sources
   # With the hash in its name, a new profile changes the flags, and everything is compiled again.
   local profile
   profile=$PWD/build/optimized/$(sha256sum "$optimized_profile" | cut -c 1-16).profdata

@@ -14,7 +14,8 @@ namespace flotilla {
 // The image outlives the result.
 Placement PlaceNewShards(const DirectoryImage& image, const std::set<NodeId>& dead = {});
 
-// Of the shards that a hash keyspace has in the image, or else of those that it is created with.
+// Returns the nodes of each shard of a hash keyspace. If the image has none of its shards yet, it
+// places those that the keyspace is created with.
 HashRing::Places PlaceOnRing(const HashRing& ring, const DirectoryImage& image,
                              const KeyspaceDescriptor& keyspace);
 

@@ -318,7 +318,7 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets, bool pac
   if (replica->leads()) {
     if (group == kDirectoryGroup) {
       cross_shard_.TakeDelegated(tickets);
-    } else if (!paced && !replica->contended()) {
+    } else if (!paced && std::ranges::any_of(tickets, &Ticket::is_write) && !replica->contended()) {
       for (WritePacer& pacer : pacers_) pacer.Hold(tickets, open_requests());
     }
     if (!tickets.empty()) replica->Submit(std::move(tickets));

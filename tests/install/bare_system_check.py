@@ -126,18 +126,22 @@ def check_library(tree):
            tree.shell(with_dev_node("/project/build/app 127.0.0.1:7101")), manual.OUTPUT)
 
 
-def main():
-    with tempfile.TemporaryDirectory(prefix="flotilla-bare-") as directory:
-        print("creating a bare Debian 12 tree", flush=True)
-        tree = Tree(pathlib.Path(directory) / "root", pathlib.Path(sys.argv[1]))
+def run_checks(make_tree, *checks):
+    """`make_tree` takes a new path. Exits at the first failure."""
+    with tempfile.TemporaryDirectory(prefix="flotilla-tree-") as directory:
+        tree = make_tree(pathlib.Path(directory) / "root")
         try:
-            check_programs(tree)
-            check_service(tree)
-            check_library(tree)
-            check_tarball_service(tree)
+            for check in checks:
+                check(tree)
         except AssertionError as failure:
             sys.exit(f"FAILED: {failure}")
     print("PASSED")
+
+
+def main():
+    print("creating a bare Debian 12 tree", flush=True)
+    run_checks(lambda root: Tree(root, pathlib.Path(sys.argv[1])),
+               check_programs, check_service, check_library, check_tarball_service)
 
 
 if __name__ == "__main__":

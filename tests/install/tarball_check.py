@@ -10,10 +10,9 @@ import pathlib
 import shutil
 import ssl
 import sys
-import tempfile
 import threading
 
-from bare_system_check import expect, run, with_dev_node
+from bare_system_check import expect, run, run_checks, with_dev_node
 
 # Where Fedora and Red Hat keep their authorities; Debian's path does not exist in the tree.
 AUTHORITIES = "etc/pki/tls/certs/ca-bundle.crt"
@@ -97,15 +96,7 @@ def check_authorities(tree):
 
 def main():
     [tarball] = pathlib.Path(sys.argv[1]).glob("*.tar.gz")
-    with tempfile.TemporaryDirectory(prefix="flotilla-tarball-") as directory:
-        tree = Tree(pathlib.Path(directory) / "root", tarball)
-        try:
-            check_programs(tree)
-            check_cluster(tree)
-            check_authorities(tree)
-        except AssertionError as failure:
-            sys.exit(f"FAILED: {failure}")
-    print("PASSED")
+    run_checks(lambda root: Tree(root, tarball), check_programs, check_cluster, check_authorities)
 
 
 if __name__ == "__main__":
