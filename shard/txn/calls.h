@@ -22,6 +22,7 @@
 #include "shard/local/local_client.h"
 #include "shard/local/ordered_answers.h"
 #include "shard/txn/plan.h"
+#include "shard/txn/sweep_cursors.h"
 
 namespace flotilla {
 
@@ -46,6 +47,8 @@ class TxnCalls {
   // Only Prepare() needs `submit_once`.
   explicit TxnCalls(const LocalClient* client, SubmitOnce submit_once = nullptr)
       : client_(client), submit_once_(std::move(submit_once)) {}
+
+  SweepCursors& sweep_cursors() { return sweep_cursors_; }
 
   // One step, at the routing key's group.
   Task<GatewayAnswer> Step(kv::TxnId txn, std::string key, decltype(kv::TxnCommand::step) step,
@@ -105,6 +108,7 @@ class TxnCalls {
   std::mutex preparing_mutex_;
   std::list<std::shared_ptr<OrderedAnswers>> preparing_;  // guarded by preparing_mutex_
   std::atomic<kv::TxnId> first_txn_{kv::TxnId(UINT64_MAX)};
+  SweepCursors sweep_cursors_;
 };
 
 }  // namespace flotilla

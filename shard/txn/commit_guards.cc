@@ -23,7 +23,7 @@ constexpr std::size_t kGuardReadsInFlight = 2 * kLeasesPerWriteMax;
 // Bounds on the rows that one sweep reads, and on those that one commit removes. A sweep may always
 // take twice the rows that its commit adds, or large commits would outpace it.
 constexpr std::size_t kSweepRowsMin = 128;
-constexpr std::size_t kSweepRowsMax = 32'768;
+constexpr std::size_t kSweepRowsMax = 4'096;
 constexpr std::size_t kSweptRowsMax = 4'096;
 
 // A random number that differs for each commit and lease.
@@ -141,9 +141,9 @@ Task<Status> CommitGuards::CheckLive(kv::KeyspaceId leases, LeaseId lease) {
   co_return request_->reads.AddLocked(kv::EncodeKey(leases, state_key), state->version);
 }
 
-// It reads the first n rows with a probability of added / n. So a bucket of any size is cleaned
-// about once while it doubles, and an added row costs a logarithmic number of reads, without any
-// state.
+// It reads n rows with a probability of added / n, from where the last sweep has ended. So it reads
+// about 4.5 rows for each that is added, and passes through a bucket of any size before that
+// doubles.
 Task<Status> CommitGuards::Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint32_t bucket,
                                  std::size_t added) {
   const std::size_t earned = 2 * added;
@@ -151,9 +151,12 @@ Task<Status> CommitGuards::Sweep(kv::KeyspaceId leases, LeaseId lease, std::uint
   const std::size_t limit = std::min(drawn, std::max(kSweepRowsMax, earned));
   if (limit < kSweepRowsMin) co_return absl::OkStatus();
   const AttachmentReader reader(&calls_->client(), leases, now_, deadline_, reader_);
-  CO_ASSIGN_OR_RETURN(std::vector<Attachment> rows,
-                      co_await reader.Read(AttachmentBucketStart(lease, bucket),
-                                           AttachmentBucketStart(lease, bucket + 1), limit));
+  const std::string start = AttachmentBucketStart(lease, bucket);
+  std::string cursor = calls_->sweep_cursors().Get(start);
+  CO_ASSIGN_OR_RETURN(
+      std::vector<Attachment> rows,
+      co_await reader.Read(std::move(cursor), AttachmentBucketStart(lease, bucket + 1), limit));
+  calls_->sweep_cursors().Set(start, rows.size() < limit ? start : rows.back().row + '\0');
   std::erase_if(
       rows, [&](const Attachment& one) { return request_->writes.contains({leases, one.row}); });
   CO_RETURN_IF_ERROR(co_await reader.FindStale(lease, &rows));
