@@ -366,6 +366,11 @@ FLOTILLA_PLANT(kBlockedWriteOvertaken, "blocked-write-overtaken",
                "later prepares lock the keys of a write that waits for earlier ones")
 FLOTILLA_PLANT(kEtcdStaleRevision, "etcd-stale-revision",
                "an etcd read uses the newest timestamp that its node knows, not a fresh one")
+FLOTILLA_PLANT(kRangeIntentUnseen, "range-intent-unseen", "reads do not wait for a range intent")
+FLOTILLA_PLANT(kRangeIntentPassed, "range-intent-passed",
+               "writes and prepares do not wait for a range intent")
+FLOTILLA_PLANT(kRangeIntentEndsEarly, "range-intent-ends-early",
+               "a range intent is removed after the first step of its resolution")
 FLOTILLA_PLANT(kEtcdCompareUnchecked, "etcd-compare-unchecked",
                "the commit of an etcd transaction does not check the keys that it only compared")
 FLOTILLA_PLANT(kEtcdReadsBeforeCommit, "etcd-reads-before-commit",

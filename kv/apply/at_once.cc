@@ -79,6 +79,7 @@ bool AtOnce::Resolves(TxnId txn, std::string_view first, std::string_view last, 
   const Locks::Own own = locks_.Of(txn, first, last, kLooksMax);
   if (own.keys.size() >= kLooksMax) return false;
   if (!commit) return true;
+  if (!own.range_intents.empty()) return false;
   // Versions are looked at only for an intent that a repeated prepare has left: that may wait.
   return std::all_of(own.keys.begin(), own.keys.end(), [&](const auto& one) {
     const auto& [key, kind] = one;

@@ -157,6 +157,8 @@ class Evaluator {
   // Returns whether it did. The order differs between replicas. `visit` must not write.
   bool AnyLiveKey(const UserRange& range, std::uint64_t now_ms, bool want_value,
                   absl::FunctionRef<bool(std::string_view, const Newest&)> visit);
+  // AnyLiveKey() visits the keys that the batch has written first, and then the others in order.
+  bool HasWritten(std::string_view encoded) { return Written().contains(encoded); }
   void Put(KeyspaceId keyspace, const WriteOp& op, Timestamp timestamp);
   // How many keys commands have attached to the lease.
   std::size_t CountLeasedKeys(std::uint64_t lease);

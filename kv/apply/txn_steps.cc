@@ -6,6 +6,7 @@
 
 #include "base/planted.h"
 #include "base/timestamp.h"
+#include "kv/apply/range_deletion.h"
 #include "kv/format/combined_writes.h"
 #include "kv/format/key_codec.h"
 #include "kv/format/user_range.h"
@@ -149,11 +150,10 @@ void TxnSteps::Remember(const TxnSession& session, Timestamp commit, Timestamp a
 
 bool TxnSteps::HoldsAll(const TxnPrepare& prepare) const {
   const auto holds = [this](const auto& one) { return range_.Contains(one.key); };
-  return std::all_of(prepare.writes.begin(), prepare.writes.end(), holds) &&
-         std::all_of(prepare.checks.begin(), prepare.checks.end(), holds) &&
-         std::all_of(prepare.ranges.begin(), prepare.ranges.end(), [this](const TxnRange& one) {
-           return range_.ContainsAll(one.start, one.end);
-         });
+  const auto spans = [this](const auto& one) { return range_.ContainsAll(one.start, one.end); };
+  return std::ranges::all_of(prepare.writes, holds) && std::ranges::all_of(prepare.checks, holds) &&
+         std::ranges::all_of(prepare.ranges, spans) &&
+         std::ranges::all_of(prepare.deletions, spans);
 }
 
 bool TxnSteps::CameBefore(const Context& context, const TxnPrepare& prepare,
@@ -200,6 +200,9 @@ bool TxnSteps::IsObstructed(const Context& context, const TxnPrepare& prepare,
     if (locked(locks_.AgainstWrite(write.key, context.txn))) return true;
     const TxnCheck unchanged{.key = write.key, .version = as_of};
     if (first_wins && HasChanged(context, prepare, unchanged, result)) return true;
+  }
+  for (const TxnDeletion& deletion : prepare.deletions) {
+    if (locked(locks_.AgainstWriteIn(deletion.start, deletion.end, context.txn))) return true;
   }
   if (prepare.one_phase && Planted(Plant::kOnePhaseUnchecked)) return false;
   for (const TxnCheck& check : prepare.checks) {
@@ -288,6 +291,14 @@ void TxnSteps::Lock(const Context& context, const TxnPrepare& prepare,
   for (const TxnRange& range : prepare.ranges) {
     locks_.AddRange(range.start, range.end, holder);
     Put(LockTag::kRange, range.start, context.txn, EncodeRangeLock(holder, range.end));
+  }
+  for (const TxnDeletion& deletion : prepare.deletions) {
+    // A repeated prepare may find it half resolved. A later timestamp would let reads see that.
+    if (locks_.HasRangeIntent(deletion.start, context.txn)) continue;
+    SetRangeIntent({.start = std::string(deletion.start),
+                    .end = std::string(deletion.end),
+                    .step_bytes = deletion.step_bytes,
+                    .holder = holder});
   }
   if (prepare.parts.empty()) return;
   SetRecord(prepare.anchor, context.txn,
@@ -409,9 +420,28 @@ WriteResult TxnSteps::ResolveLocks(const Context& context, std::string_view last
   }
   result.affected = own.keys.size() + own.ranges.size();
   const bool all_looked_at = result.affected < kTxnResolveMax || Planted(Plant::kResolveEndsEarly);
-  if (!all_looked_at) return GoesOnAt(context.key, result);
+  if (!all_looked_at || !ResolveRangeIntents(own.range_intents, commit))
+    return GoesOnAt(context.key, result);
   if (!range_.end.empty() && range_.end <= last) return GoesOnAt(range_.end, result);
   return result;
+}
+
+bool TxnSteps::ResolveRangeIntents(const std::vector<RangeIntent>& intents, Timestamp commit) {
+  for (const RangeIntent& intent : intents) {
+    if (commit) {
+      if (&intent != &intents.front()) return false;
+      std::optional<std::string> next = DeleteNextKeys(intent, commit, range_, locks_, versions_);
+      if (next && !Planted(Plant::kRangeIntentEndsEarly)) {
+        RangeIntent rest = intent;
+        rest.next = *std::move(next);
+        SetRangeIntent(std::move(rest));
+        return false;
+      }
+    }
+    locks_.RemoveRangeIntent(intent.start, intent.holder.txn);
+    Remove(LockTag::kRangeIntent, intent.start, intent.holder.txn);
+  }
+  return true;
 }
 
 bool TxnSteps::Forget(std::string_view anchor, TxnId txn, Timestamp entry) {
@@ -496,6 +526,11 @@ void TxnSteps::EndEntry(Timestamp entry) {
 void TxnSteps::SetRecord(std::string_view anchor, TxnId txn, TxnRecord record) {
   Put(LockTag::kRecord, anchor, txn, EncodeTxnRecord(record));
   locks_.SetRecord(anchor, txn, std::move(record));
+}
+
+void TxnSteps::SetRangeIntent(RangeIntent intent) {
+  Put(LockTag::kRangeIntent, intent.start, intent.holder.txn, EncodeRangeIntent(intent));
+  locks_.SetRangeIntent(std::move(intent));
 }
 
 void TxnSteps::Put(LockTag tag, std::string_view key, TxnId txn, std::string_view value) {

@@ -50,6 +50,8 @@ class TxnSteps {
   // The same for the locks of one part or of all. It leaves the receipts.
   WriteResult ResolveLocks(const Context& context, std::string_view last, Timestamp commit,
                            std::optional<std::uint32_t> part);
+  // After a commit it takes one step of the first intent. Returns whether none is left.
+  bool ResolveRangeIntents(const std::vector<RangeIntent>& intents, Timestamp commit);
   // Of a transaction that is over.
   WriteResult ResolveAs(const Context& context, const TxnRecord& record, std::string_view last);
   // `entry`: as of Apply().
@@ -79,6 +81,7 @@ class TxnSteps {
   // `first_expiry_ms`: as IsObstructed() has found it.
   void Lock(const Context& context, const TxnPrepare& prepare, std::uint64_t first_expiry_ms);
   void SetRecord(std::string_view anchor, TxnId txn, TxnRecord record);
+  void SetRangeIntent(RangeIntent intent);
   void Put(LockTag tag, std::string_view key, TxnId txn, std::string_view value);
   void Remove(LockTag tag, std::string_view key, TxnId txn);
 

@@ -86,7 +86,8 @@ std::optional<WriteResult> WriteCommands::CheckLeases(const CommandView& command
       if (kept != newest.indexed_lease() || locks_.IsSealed(kept, {})) return TooLargeAt(at);
     } else if (!op.registered_at) {
       return GuardFailed(GuardFailure::kLeaseNotFound, at);
-    } else if (!command.high_limits && newest.indexed_lease() != op.lease &&
+    } else if (!command.large_leases && !command.high_limits &&
+               newest.indexed_lease() != op.lease &&
                versions_.CountLeasedKeys(op.lease) + ++added[op.lease] > kLeasedKeysPerGroupMax) {
       return GuardFailed(GuardFailure::kLeaseFull, at);
     }

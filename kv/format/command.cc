@@ -18,6 +18,7 @@ constexpr std::uint8_t kHasSince = 2;
 constexpr std::uint8_t kHasBranches = 4;
 constexpr std::uint8_t kReadsRequired = 8;
 constexpr std::uint8_t kHighLimits = 16;
+constexpr std::uint8_t kLargeLeases = 32;
 // Flags in the kind of a put.
 constexpr std::uint8_t kHasLease = 16;
 constexpr std::uint8_t kKeepsValue = 32;
@@ -93,13 +94,14 @@ Status ReadHead(Reader& reader, CommandView& command, std::uint64_t& ops) {
   std::uint8_t flags = 0;
   std::uint64_t keyspace = 0;
   if (!reader.Byte(version) || version != kVersion) return MalformedCommand("unknown version");
-  if (!reader.Byte(flags) || flags >= 2 * kHighLimits || !reader.Varint(keyspace) ||
+  if (!reader.Byte(flags) || flags >= 2 * kLargeLeases || !reader.Varint(keyspace) ||
       keyspace > UINT32_MAX) {
     return MalformedCommand("invalid header");
   }
   command.keyspace = KeyspaceId(static_cast<std::uint32_t>(keyspace));
   command.reads_required = (flags & kReadsRequired) != 0;
   command.high_limits = (flags & kHighLimits) != 0;
+  command.large_leases = (flags & kLargeLeases) != 0;
   if ((flags & kHasSession) != 0) {
     std::uint64_t client = 0;
     if (!reader.Fixed64(client) || !reader.Varint(command.session.sequence) ||
@@ -260,10 +262,10 @@ void AppendCommand(std::string& out, const CommandView& command) {
   const bool session = static_cast<bool>(command.session.client);
   out.push_back(static_cast<char>(kVersion));
   const bool since = session && command.session.since;
-  out.push_back(static_cast<char>((session ? kHasSession : 0) | (since ? kHasSince : 0) |
-                                  (command.branches() ? kHasBranches : 0) |
-                                  (command.reads_required ? kReadsRequired : 0) |
-                                  (command.high_limits ? kHighLimits : 0)));
+  out.push_back(static_cast<char>(
+      (session ? kHasSession : 0) | (since ? kHasSince : 0) |
+      (command.branches() ? kHasBranches : 0) | (command.reads_required ? kReadsRequired : 0) |
+      (command.high_limits ? kHighLimits : 0) | (command.large_leases ? kLargeLeases : 0)));
   AppendVarint(out, command.keyspace.value());
   if (session) {
     AppendFixed64(out, command.session.client.value());

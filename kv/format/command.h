@@ -8,7 +8,8 @@
 //   With flags&4, from cluster version 10 on, kv/format/branch_codec.h follows the ops.
 //   From cluster version 11 on, a put's kind may have 16 (lease and registered_at follow its
 //   ttl_ms, as fixed64), 32 (keeps_value) and 64 (keeps_lease). flags&8 is
-//   CommandView::reads_required. From cluster version 19 on, flags&16 is high_limits.
+//   CommandView::reads_required. From cluster version 19 on, flags&16 is high_limits, and
+//   from version 20 on, flags&32 is large_leases.
 // A log entry's payload (kCommand) is a batch of commands:
 //   u8 version=1 | first timestamp fixed64 | repeated prefixed command
 // The commands take consecutive timestamps from the first on, as many each as TimestampsOf() says.
@@ -43,8 +44,10 @@ struct CommandView {
   std::vector<BranchRead> reads = {};
   // Whether reads above kBranchReadBytesMax refuse the command. Otherwise they are left out.
   bool reads_required = false;
-  // Whether its puts may take a lease beyond kLeasedKeysPerGroupMax, and its range deletions up to
-  // kDeletedKeysMax keys instead of kBatchOpsMax. The sender sees to the memory for the latter.
+  // Whether its puts may take a lease beyond kLeasedKeysPerGroupMax.
+  bool large_leases = false;
+  // The same, and its range deletions may take kDeletedKeysMax keys instead of kBatchOpsMax. Only
+  // release 0.19.0 sends it with such a deletion.
   bool high_limits = false;
 
   bool branches() const { return !predicates.empty(); }

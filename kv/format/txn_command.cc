@@ -39,6 +39,8 @@ constexpr std::uint8_t kExpires = 8;  // some of what it writes does
 constexpr std::uint8_t kNoWait = 16;
 // The number of requests follows the flags.
 constexpr std::uint8_t kCombined = 32;
+// Deletions follow the ranges.
+constexpr std::uint8_t kHasDeletions = 64;
 
 struct Encoder {
   std::string& out;
@@ -52,7 +54,8 @@ struct Encoder {
     out.push_back(static_cast<char>(
         (prepare.one_phase ? kOnePhase : 0) | (prepare.no_wait ? kNoWait : 0) |
         (prepare.combined != 0 ? kCombined : 0) | (prepare.session ? kTxnHasSession : 0) |
-        (narrow ? kNarrow : 0) | (expires ? kExpires : 0)));
+        (narrow ? kNarrow : 0) | (expires ? kExpires : 0) |
+        (prepare.deletions.empty() ? 0 : kHasDeletions)));
     if (prepare.combined != 0) AppendVarint(out, prepare.combined);
     AppendPrefixed(out, prepare.anchor);
     AppendVarint(out, prepare.part);
@@ -81,6 +84,12 @@ struct Encoder {
       if (!narrow) continue;
       AppendPrefixed(out, range.user_start);
       AppendPrefixed(out, range.user_end);
+    }
+    if (!prepare.deletions.empty()) AppendVarint(out, prepare.deletions.size());
+    for (const TxnDeletion& deletion : prepare.deletions) {
+      AppendPrefixed(out, deletion.start);
+      AppendPrefixed(out, deletion.end);
+      AppendVarint(out, deletion.step_bytes);
     }
     AppendTxnParts(out, prepare.parts);
     if (prepare.session) AppendTxnSession(out, prepare.session);
@@ -199,6 +208,12 @@ bool ReadNarrowRange(Reader& reader, TxnRange& range) {
          reader.Prefixed(range.user_end);
 }
 
+bool ReadDeletion(Reader& reader, TxnDeletion& deletion) {
+  return reader.Prefixed(deletion.start) && reader.Prefixed(deletion.end) &&
+         deletion.start < deletion.end && reader.Varint(deletion.step_bytes) &&
+         deletion.step_bytes > 0;
+}
+
 // What comes before its rows.
 bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
   std::uint8_t isolation = 0;
@@ -207,7 +222,8 @@ bool ReadPrepareHead(Reader& reader, TxnPrepare& prepare, std::uint8_t& flags) {
     return false;
   }
   prepare.isolation = static_cast<Isolation>(isolation);
-  if (!reader.Byte(flags) || flags >= 2 * kCombined) return false;
+  if (!reader.Byte(flags) || flags >= 2 * kHasDeletions) return false;
+  if ((flags & kHasDeletions) != 0 && (flags & (kOnePhase | kCombined)) != 0) return false;
   if ((flags & kCombined) != 0) {
     std::uint64_t requests = 0;
     if (!reader.Varint(requests) || requests == 0 || requests > kCombinedRequestsMax) return false;
@@ -232,7 +248,10 @@ bool Read(Reader& reader, TxnPrepare& prepare) {
   if (!ReadPrepareHead(reader, prepare, flags)) return false;
   const auto read_range = (flags & kNarrow) != 0 ? ReadNarrowRange : ReadRange;
   return ReadAll(reader, prepare.writes, ReadWrite) && ReadAll(reader, prepare.checks, ReadCheck) &&
-         ReadAll(reader, prepare.ranges, read_range) && ReadTxnParts(reader, prepare.parts) &&
+         ReadAll(reader, prepare.ranges, read_range) &&
+         ((flags & kHasDeletions) == 0 ||
+          (ReadAll(reader, prepare.deletions, ReadDeletion) && !prepare.deletions.empty())) &&
+         ReadTxnParts(reader, prepare.parts) &&
          ((flags & kTxnHasSession) == 0 || ReadTxnSession(reader, prepare.session)) &&
          (prepare.combined == 0 || HasValidLists(prepare));
 }
@@ -346,7 +365,7 @@ bool PeekPrepare(std::string_view encoded, PrepareHead& head) {
 // The requests of a combined commit may have arrived after its transaction began.
 bool MayHave(Timestamp at, const PrepareHead& head) {
   return head.prepare.isolation >= Isolation::kRepeatableRead &&
-         (head.flags & (kExpires | kCombined)) == 0 &&
+         (head.flags & (kExpires | kCombined | kHasDeletions)) == 0 &&
          at > std::max(head.prepare.as_of, Timestamp(head.txn.value()));
 }
 

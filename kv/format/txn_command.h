@@ -52,6 +52,16 @@ struct TxnRange {
   bool operator==(const TxnRange&) const = default;
 };
 
+// Deletes the keys that exist in [start, end) at the commit, except those that the transaction
+// writes. The bounds are encoded, in a keyspace that is not hashed. From cluster version 20 on.
+struct TxnDeletion {
+  std::string_view start = {};
+  std::string_view end = {};
+  // About how much memory the tombstones of one resolving step may take. Not zero.
+  std::uint64_t step_bytes = 0;
+  bool operator==(const TxnDeletion&) const = default;
+};
+
 // Checks keys and ranges, and puts intents and shared locks, all of them or none. Views into the
 // encoded command.
 //
@@ -79,6 +89,8 @@ struct TxnPrepare {
   std::vector<TxnWrite> writes = {};
   std::vector<TxnCheck> checks = {};
   std::vector<TxnRange> ranges = {};
+  // They exclude `one_phase` and `combined`.
+  std::vector<TxnDeletion> deletions = {};
   // Of the part that has the anchor: all of them, which makes the record. Others: none.
   std::vector<TxnPart> parts = {};
   // Of the part that has the anchor.

@@ -165,6 +165,26 @@ bool DecodeRangeLock(std::string_view bytes, LockHolder& holder, std::string_vie
   return ReadHolder(reader, holder) && reader.Prefixed(end) && reader.empty();
 }
 
+std::string EncodeRangeIntent(const RangeIntent& intent) {
+  std::string out;
+  AppendHolder(out, intent.holder);
+  AppendVarint(out, intent.step_bytes);
+  AppendPrefixed(out, intent.end);
+  AppendPrefixed(out, intent.next);
+  return out;
+}
+
+bool DecodeRangeIntent(std::string_view bytes, RangeIntent& intent) {
+  Reader reader(bytes);
+  std::string_view end;
+  std::string_view next;
+  const bool valid = ReadHolder(reader, intent.holder) && reader.Varint(intent.step_bytes) &&
+                     reader.Prefixed(end) && reader.Prefixed(next) && reader.empty();
+  intent.end = end;
+  intent.next = next;
+  return valid && intent.step_bytes > 0;
+}
+
 std::string EncodeTxnRecord(const TxnRecord& record) {
   std::size_t bytes = kNumbersBytes;
   for (const TxnPart& part : record.parts) bytes += part.first.size() + part.last.size();

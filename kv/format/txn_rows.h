@@ -5,6 +5,7 @@
 //       A put with a lease has the kind 4, and the lease in place of the ttl.
 //       A combined intent has the kind 5, and a list (combined_writes.h) as its value.
 //   'r' range:  holder | prefixed end of the range, whose start the row's key has
+//   'd' range intent, at its start: holder | step bytes varint | prefixed end | prefixed next
 //   't' record, at the anchor: u8 state | u8 1 when resolved | timestamp fixed64 | valid until
 //   varint
 //       | parts [| session, see txn_parts.h]
@@ -32,6 +33,7 @@ namespace flotilla::kv {
 
 enum class LockTag : char {
   kCommits = 'c',
+  kRangeIntent = 'd',
   kFence = 'f',
   kLock = 'l',
   kReceipt = 'p',
@@ -59,6 +61,9 @@ std::string EncodeLock(const LockValue& lock);
 bool DecodeLock(std::string_view bytes, LockValue& lock);
 std::string EncodeRangeLock(const LockHolder& holder, std::string_view end);
 bool DecodeRangeLock(std::string_view bytes, LockHolder& holder, std::string_view& end);
+// The row's key has the start and the transaction.
+std::string EncodeRangeIntent(const RangeIntent& intent);
+bool DecodeRangeIntent(std::string_view bytes, RangeIntent& intent);
 std::string EncodeTxnRecord(const TxnRecord& record);
 bool DecodeTxnRecord(std::string_view bytes, TxnRecord& record);
 std::string EncodeCommits(const TxnCommits& commits);

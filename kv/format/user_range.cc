@@ -24,6 +24,13 @@ UserRange::UserRange(KeyspaceId keyspace, std::string_view start, std::string_vi
   }
 }
 
+UserRange UserRange::Between(std::string_view first, std::string_view past_last) {
+  UserRange range(KeyspaceOf(first), "", "");
+  range.first_ = first;
+  range.past_last_ = past_last;
+  return range;
+}
+
 UserRange::Place UserRange::PlaceOf(std::string_view encoded) const {
   const std::string_view user = UserPart(encoded);
   if (user < start_) return Place::kBefore;

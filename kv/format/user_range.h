@@ -21,6 +21,9 @@ class UserRange {
   UserRange(KeyspaceId keyspace, std::string_view start, std::string_view end,
             std::uint32_t first_slot = 0, std::uint32_t past_last_slot = kSlots);
 
+  // Encoded bounds, in a keyspace that is not hashed.
+  static UserRange Between(std::string_view first, std::string_view past_last);
+
   // No key of the range lies before, or at or after.
   const std::string& first() const { return first_; }
   const std::string& past_last() const { return past_last_; }

@@ -139,7 +139,8 @@ StatusOr<WriteResult> Ingester::Evaluate(const TxnCommand& command, Timestamp at
   }
   WriteResult result{.timestamp = at};
   // An intent could commit below the new version, and be hidden by it.
-  if (auto obstacle = locks_.AgainstWriteIn(command.key, std::string(ingest.last) + '\0')) {
+  if (auto obstacle =
+          locks_.AgainstWriteIn(command.key, std::string(ingest.last) + '\0', TxnId())) {
     result.outcome = WriteOutcome::kLocked;
     result.obstacle = std::make_shared<const Obstacle>(*std::move(obstacle));
     return result;

@@ -267,6 +267,10 @@ StatusOr<ExportPage> MvccReader::ExportRows(const ExportRequest& request,
 
 StatusOr<std::optional<RowChange>> MvccReader::ReadIntent(const Obstacle& intent,
                                                           Store::InTheWay obstacle) {
+  if (intent.is_range) {
+    if (obstacle != nullptr) *obstacle = intent;
+    return Locked(intent);
+  }
   // The version is read first, so that it cannot be the one that this intent becomes.
   Timestamp newest;
   RETURN_IF_ERROR(ReadKeys({intent.key}, {.keys_only = true}, newest).status());

@@ -248,6 +248,7 @@ StatusOr<ScanPage> MvccReader::ScanUpToIntent(const ScanRequest& request,
     first = locks_.IntentIn(range.first(), range.past_last(), request.as_of);
   } else {
     for (Obstacle& one : locks_.IntentsIn(range.first(), range.past_last(), request.as_of)) {
+      if (one.is_range) return Locked(obstacle->emplace(std::move(one)));
       if (range.PlaceOf(one.key) != UserRange::Place::kInside) continue;
       const int order = first ? range.UserPart(one.key).compare(range.UserPart(first->key)) : 0;
       if (!first || (request.reverse ? order > 0 : order < 0)) first = std::move(one);
@@ -383,7 +384,7 @@ StatusOr<ScanPage> MvccReader::ProvisionalScan(const ScanRequest& request,
                         request.past_last_slot);
   std::vector<RowChange> changes;
   for (const Obstacle& intent : intents) {
-    if (range.PlaceOf(intent.key) != UserRange::Place::kInside) continue;
+    if (!intent.is_range && range.PlaceOf(intent.key) != UserRange::Place::kInside) continue;
     ASSIGN_OR_RETURN(std::optional<RowChange> change, ReadIntent(intent, obstacle));
     if (!change) {
       // The intent may have become a version after the page was read.

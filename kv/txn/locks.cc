@@ -1,8 +1,5 @@
 #include "kv/txn/locks.h"
 
-#include <absl/strings/escaping.h>
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <mutex>
 
@@ -15,40 +12,23 @@ namespace flotilla::kv {
 
 namespace {
 
-std::string KeyOf(const Obstacle& obstacle) {
-  KeyspaceId keyspace;
-  std::string key;
-  if (!DecodeKey(obstacle.key, keyspace, key)) key = obstacle.key;
-  return absl::CHexEscape(key);
+// The range intents that a read at `as_of` has to wait for.
+auto SeenAt(Timestamp as_of, TxnId self = {}) {
+  return [=](const RangeIntents::Entry& one) {
+    const LockHolder& holder = one.intent.holder;
+    return holder.txn != self && (!as_of || holder.prepared <= as_of) &&
+           !Planted(Plant::kRangeIntentUnseen);
+  };
+}
+
+// Those that a command has to wait for.
+auto HeldAgainst(TxnId self) {
+  return [=](const RangeIntents::Entry& one) {
+    return one.intent.holder.txn != self && !one.leaving && !Planted(Plant::kRangeIntentPassed);
+  };
 }
 
 }  // namespace
-
-Status Conflict(const Obstacle& obstacle, Timestamp version) {
-  return Error(Reason::kTxnConflict,
-               fmt::format("key '{}' was modified after the transaction began (it has version {}): "
-                           "retry the transaction",
-                           KeyOf(obstacle), version.value()),
-               {{"key", KeyOf(obstacle)},
-                {std::string(kActualVersionMetadata), std::to_string(version.value())}});
-}
-
-Status Preceded(const Obstacle& obstacle) {
-  return Error(
-      Reason::kTxnConflict,
-      fmt::format(
-          "the older transaction {} is committing and has locked key '{}': retry the transaction",
-          obstacle.holder.txn.value(), KeyOf(obstacle)),
-      {{"key", KeyOf(obstacle)}, {"transaction", std::to_string(obstacle.holder.txn.value())}});
-}
-
-Status Locked(const Obstacle& obstacle) {
-  return Error(Reason::kLockTimeout,
-               fmt::format("key '{}' is locked by transaction {}, which was not resolved in time: "
-                           "try again, or see `kvctl lock list`",
-                           KeyOf(obstacle), obstacle.holder.txn.value()),
-               {{"transaction", std::to_string(obstacle.holder.txn.value())}});
-}
 
 Obstacle Locks::ObstacleOf(std::string_view key, const Held& held) {
   return {.key = std::string(key), .kind = held.kind, .holder = held.holder};
@@ -68,13 +48,15 @@ std::optional<Obstacle> Locks::IntentOn(std::string_view key, Timestamp as_of, T
     if (as_of && held.holder.prepared > as_of) continue;
     return ObstacleOf(key, held);
   }
-  return std::nullopt;
+  return range_intents_.On(key, SeenAt(as_of, self));
 }
 
 std::optional<Obstacle> Locks::IntentIn(std::string_view start, std::string_view end,
                                         Timestamp as_of) const {
   if (empty()) return std::nullopt;
   std::shared_lock lock(mutex_);
+  std::optional<Obstacle> range = range_intents_.In(start, end, SeenAt(as_of));
+  if (range) end = range->key;
   for (auto one = keys_.lower_bound(start); one != keys_.end() && one->first < end; ++one) {
     for (const Held& held : one->second) {
       if (held.kind == LockKind::kShared) continue;
@@ -82,7 +64,7 @@ std::optional<Obstacle> Locks::IntentIn(std::string_view start, std::string_view
       return ObstacleOf(one->first, held);
     }
   }
-  return std::nullopt;
+  return range;
 }
 
 std::vector<Obstacle> Locks::IntentsIn(std::string_view start, std::string_view end,
@@ -90,6 +72,8 @@ std::vector<Obstacle> Locks::IntentsIn(std::string_view start, std::string_view 
   std::vector<Obstacle> intents;
   if (empty()) return intents;
   std::shared_lock lock(mutex_);
+  if (auto range = range_intents_.In(start, end, SeenAt(as_of)))
+    intents.push_back(*std::move(range));
   for (auto one = keys_.lower_bound(start); one != keys_.end() && one->first < end; ++one) {
     for (const Held& held : one->second) {
       if (held.kind == LockKind::kShared || (as_of && held.holder.prepared > as_of)) continue;
@@ -138,7 +122,7 @@ std::optional<Obstacle> Locks::ObstacleTo(const CommandView& command) const {
     if (span.is_range) {
       // A deletion in a hashed keyspace also meets the locks between the slots' parts of the range.
       const UserRange keys(command.keyspace, span.key, span.end);
-      found = written ? AgainstWriteIn(keys.first(), keys.past_last())
+      found = written ? AgainstWriteIn(keys.first(), keys.past_last(), TxnId())
                       : AgainstReadIn(keys.first(), keys.past_last(), TxnId(), &keys);
     } else {
       const std::string key = EncodeKey(command.keyspace, span.key);
@@ -186,6 +170,9 @@ std::vector<Obstacle> Locks::Holders(std::size_t count) const {
       const auto mine = std::find_if(held.begin(), held.end(),
                                      [&](const Held& each) { return each.holder.txn == txn; });
       one = ObstacleOf(*own.keys.begin(), *mine);
+    } else if (own.ranges.empty()) {
+      const auto is_own = [&](const auto& each) { return each.intent.holder.txn == txn; };
+      one = range_intents_.In("", kKeysEnd, is_own).value_or(one);
     } else {
       one.key = *own.ranges.begin();
       one.holder = ranges_.find({one.key, txn})->second.holder;
@@ -212,22 +199,23 @@ std::optional<Obstacle> Locks::AgainstWrite(std::string_view key, TxnId self) co
     if (range.holder.txn == self || range.leaving || key >= range.end) continue;
     return Obstacle{.key = place.first, .kind = LockKind::kShared, .holder = range.holder};
   }
-  return std::nullopt;
+  return range_intents_.On(key, HeldAgainst(self));
 }
 
-std::optional<Obstacle> Locks::AgainstWriteIn(std::string_view start, std::string_view end) const {
+std::optional<Obstacle> Locks::AgainstWriteIn(std::string_view start, std::string_view end,
+                                              TxnId self) const {
   if (empty()) return std::nullopt;
   for (auto one = keys_.lower_bound(start); one != keys_.end() && one->first < end; ++one) {
     for (const Held& held : one->second) {
-      if (!held.leaving) return ObstacleOf(one->first, held);
+      if (held.holder.txn != self && !held.leaving) return ObstacleOf(one->first, held);
     }
   }
   for (const auto& [place, range] : ranges_) {
     if (place.first >= end) break;
-    if (range.leaving || start >= range.end) continue;
+    if (range.holder.txn == self || range.leaving || start >= range.end) continue;
     return Obstacle{.key = place.first, .kind = LockKind::kShared, .holder = range.holder};
   }
-  return std::nullopt;
+  return range_intents_.In(start, end, HeldAgainst(self));
 }
 
 std::optional<Obstacle> Locks::AgainstRead(std::string_view key, TxnId self) const {
@@ -235,7 +223,7 @@ std::optional<Obstacle> Locks::AgainstRead(std::string_view key, TxnId self) con
     const bool intent = held.kind != LockKind::kShared && !held.leaving;
     if (intent && held.holder.txn != self) return ObstacleOf(key, held);
   }
-  return std::nullopt;
+  return range_intents_.On(key, HeldAgainst(self));
 }
 
 std::optional<Obstacle> Locks::AgainstReadIn(std::string_view start, std::string_view end,
@@ -244,7 +232,7 @@ std::optional<Obstacle> Locks::AgainstReadIn(std::string_view start, std::string
     if (only != nullptr && only->PlaceOf(one->first) != UserRange::Place::kInside) continue;
     if (auto obstacle = AgainstRead(one->first, self)) return obstacle;
   }
-  return std::nullopt;
+  return range_intents_.In(start, end, HeldAgainst(self));
 }
 
 bool Locks::HasIntent(std::string_view key, TxnId txn) const {
@@ -260,6 +248,8 @@ std::optional<LockHolder> Locks::PartAt(std::string_view first, TxnId txn,
   }
   const auto receipt = receipts_.find({txn, std::string(first)});
   if (receipt != receipts_.end() && receipt->second.part == part) return receipt->second;
+  const RangeIntent* const deletion = range_intents_.Find(first, txn);
+  if (deletion != nullptr && deletion->holder.part == part) return deletion->holder;
   const auto range = ranges_.find({std::string(first), txn});
   if (range == ranges_.end() || range->second.leaving || range->second.holder.part != part) {
     return std::nullopt;
@@ -314,6 +304,16 @@ void Locks::AddRange(std::string_view start, std::string_view end, const LockHol
   if (!added) return;
   txns_[holder.txn].ranges.emplace(start);
   ++count_;
+}
+
+void Locks::SetRangeIntent(RangeIntent intent) {
+  std::unique_lock lock(mutex_);
+  Txn& txn = txns_[intent.holder.txn];
+  txn.first_intent = std::min(txn.first_intent, intent.holder.prepared);
+  if (!range_intents_.Set(std::move(intent))) return;
+  ++txn.range_intents;
+  ++count_;
+  ++added_;
 }
 
 void Locks::AddReceipt(std::string_view first, const LockHolder& holder) {
@@ -423,6 +423,11 @@ void Locks::RemoveRange(std::string_view start, TxnId txn) {
   ranges_leaving_.emplace_back(start, txn);
 }
 
+void Locks::RemoveRangeIntent(std::string_view start, TxnId txn) {
+  std::unique_lock lock(mutex_);
+  range_intents_.MarkLeaving(start, txn);
+}
+
 void Locks::RemoveRecord(std::string_view anchor, TxnId txn) {
   std::unique_lock lock(mutex_);
   DropRecord(anchor, txn);
@@ -463,6 +468,11 @@ Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last, s
   const auto found = txns_.find(txn);
   if (found == txns_.end()) return own;
   const Txn& all = found->second;
+  for (const auto& [intent, leaving] : range_intents_.entries()) {
+    const bool is_own = intent.holder.txn == txn && (!part || intent.holder.part == *part);
+    if (is_own && !leaving && first <= intent.start && intent.start <= last)
+      own.range_intents.push_back(intent);
+  }
   for (auto key = all.keys.lower_bound(first); key != all.keys.end() && *key <= last; ++key) {
     if (own.keys.size() >= count) return own;
     for (const Held& held : HeldAt(*key)) {
@@ -479,11 +489,13 @@ Locks::Own Locks::Of(TxnId txn, std::string_view first, std::string_view last, s
 
 std::vector<TxnId> Locks::Publish() {
   std::vector<TxnId> gone;
-  if (keys_leaving_.empty() && ranges_leaving_.empty()) return gone;
+  if (keys_leaving_.empty() && ranges_leaving_.empty() && range_intents_.entries().empty())
+    return gone;
   std::unique_lock lock(mutex_);
   const auto left = [&](auto own) {
     --count_;
-    if (!own->second.keys.empty() || !own->second.ranges.empty()) return;
+    const Txn& held = own->second;
+    if (!held.keys.empty() || !held.ranges.empty() || held.range_intents > 0) return;
     gone.push_back(own->first);
     txns_.erase(own);
   };
@@ -511,6 +523,11 @@ std::vector<TxnId> Locks::Publish() {
     own->second.ranges.erase(place.first);
     left(own);
   }
+  for (const TxnId txn : range_intents_.RemoveLeaving()) {
+    const auto own = txns_.find(txn);
+    --own->second.range_intents;
+    left(own);
+  }
   return gone;
 }
 
@@ -519,6 +536,7 @@ void Locks::Become(Locks&& other) {
   keys_ = std::move(other.keys_);
   by_hash_ = std::move(other.by_hash_);
   ranges_ = std::move(other.ranges_);
+  range_intents_ = std::move(other.range_intents_);
   txns_ = std::move(other.txns_);
   receipts_ = std::move(other.receipts_);
   open_ = std::move(other.open_);

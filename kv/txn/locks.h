@@ -32,6 +32,8 @@
 
 #include "base/status.h"
 #include "kv/format/txn_rows.h"
+#include "kv/txn/obstacle.h"
+#include "kv/txn/range_intents.h"
 #include "kv/types/txn_types.h"
 
 namespace flotilla::kv {
@@ -39,27 +41,12 @@ namespace flotilla::kv {
 class UserRange;
 struct CommandView;
 
-// What is in the way of a read or a write.
-struct Obstacle {
-  std::string key = {};
-  LockKind kind = LockKind::kShared;
-  LockHolder holder = {};
-};
-
-// LOCK_TIMEOUT, for whoever cannot wait.
-Status Locked(const Obstacle& obstacle);
-// TXN_CONFLICT: its key has that version, which is newer than the transaction's view; zero: it has
-// none any more.
-Status Conflict(const Obstacle& obstacle, Timestamp version);
-// TXN_CONFLICT: an older transaction is about to commit there.
-Status Preceded(const Obstacle& obstacle);
-
 class Locks {
  public:
   // ---- any thread ------------------------------------------------------------------------------
 
   bool empty() const { return count_.load() == 0; }
-  // Of keys, ranges and receipts.
+  // Of keys, ranges, range intents and receipts.
   std::uint64_t count() const { return count_.load(); }
   // Something of a transaction is here, or may be where it is this group's record that counts.
   bool in_use() const;
@@ -67,7 +54,7 @@ class Locks {
   std::optional<Obstacle> IntentOn(std::string_view key, Timestamp as_of, TxnId self = {}) const;
   std::optional<Obstacle> IntentIn(std::string_view start, std::string_view end,
                                    Timestamp as_of) const;
-  // All of them, in order.
+  // The first range intent, if there is one, and then those on keys, in order.
   std::vector<Obstacle> IntentsIn(std::string_view start, std::string_view end,
                                   Timestamp as_of) const;
   // Also of one that was committed in one phase.
@@ -99,13 +86,17 @@ class Locks {
 
   // Any lock of somebody else's that forbids a write of the key: an intent, a shared one, a range.
   std::optional<Obstacle> AgainstWrite(std::string_view key, TxnId self) const;
-  std::optional<Obstacle> AgainstWriteIn(std::string_view start, std::string_view end) const;
+  std::optional<Obstacle> AgainstWriteIn(std::string_view start, std::string_view end,
+                                         TxnId self) const;
   // An intent of somebody else's on what is read, which must not change.
   std::optional<Obstacle> AgainstRead(std::string_view key, TxnId self) const;
   // `only`: of those that are inside; null: of all.
   std::optional<Obstacle> AgainstReadIn(std::string_view start, std::string_view end, TxnId self,
                                         const UserRange* only = nullptr) const;
   bool HasIntent(std::string_view key, TxnId txn) const;
+  bool HasRangeIntent(std::string_view start, TxnId txn) const {
+    return range_intents_.Find(start, txn) != nullptr;
+  }
   // The transaction's own lock or receipt that begins with this key.
   std::optional<LockHolder> PartAt(std::string_view first, TxnId txn, std::uint32_t part) const;
   std::optional<std::uint64_t> FenceAt(std::string_view key, TxnId txn) const;
@@ -117,6 +108,7 @@ class Locks {
 
   void AddLock(std::string_view key, LockKind kind, LockHolder holder);
   void AddRange(std::string_view start, std::string_view end, const LockHolder& holder);
+  void SetRangeIntent(RangeIntent intent);
   void AddReceipt(std::string_view first, const LockHolder& holder);
   // Removes its receipts in [first, last], and returns their keys.
   std::vector<std::string> TakeReceipts(TxnId txn, std::string_view first, std::string_view last);
@@ -132,6 +124,7 @@ class Locks {
   // They go with Publish().
   void RemoveLock(std::string_view key, TxnId txn);
   void RemoveRange(std::string_view start, TxnId txn);
+  void RemoveRangeIntent(std::string_view start, TxnId txn);
   void RemoveRecord(std::string_view anchor, TxnId txn);
   void RemoveFence(std::string_view key, TxnId txn);
   void RemoveCommits(Timestamp entry);
@@ -148,6 +141,8 @@ class Locks {
   struct Own {
     absl::InlinedVector<std::pair<std::string_view, LockKind>, 4> keys;  // good until Publish()
     std::vector<std::string> ranges;
+    // They do not count.
+    std::vector<RangeIntent> range_intents;
   };
   // With `part`, it leaves out those of other parts.
   Own Of(TxnId txn, std::string_view first, std::string_view last, std::size_t count,
@@ -176,6 +171,7 @@ class Locks {
     Timestamp first_intent{UINT64_MAX};
     absl::btree_set<std::string_view> keys;  // those of keys_
     absl::btree_set<std::string, std::less<>> ranges;
+    std::size_t range_intents = 0;
   };
   struct Recorded {
     std::string anchor;
@@ -197,6 +193,7 @@ class Locks {
   Keys keys_;
   absl::flat_hash_map<std::string_view, Keys::iterator> by_hash_;
   std::map<Place, Range> ranges_;  // by start
+  RangeIntents range_intents_;
   std::map<TxnId, Txn> txns_;
   std::map<std::pair<TxnId, std::string>, LockHolder> receipts_;
   Records open_;   // records of transactions of which something may be left elsewhere
@@ -209,7 +206,7 @@ class Locks {
   std::set<Expiry> expiring_;
   std::vector<Place> keys_leaving_;
   std::vector<Place> ranges_leaving_;
-  std::atomic<std::uint64_t> count_{0};  // of locks, ranges and receipts
+  std::atomic<std::uint64_t> count_{0};
   std::atomic<std::uint64_t> added_{0};
 };
 

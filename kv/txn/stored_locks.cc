@@ -58,6 +58,13 @@ bool LoadRow(const Row& row, Locks& locks) {
       }
       return true;
     }
+    case LockTag::kRangeIntent: {
+      RangeIntent intent{.start = std::string(row.key)};
+      if (!DecodeRangeIntent(row.value, intent)) return false;
+      intent.holder.txn = row.txn;
+      locks.SetRangeIntent(std::move(intent));
+      return true;
+    }
     case LockTag::kRecord: {
       TxnRecord record;
       if (!DecodeTxnRecord(row.value, record)) return false;
@@ -90,6 +97,15 @@ bool LoadRow(const Row& row, Locks& locks) {
   return false;
 }
 
+// Whether the row locks a range that ends after the key.
+bool Reaches(const Row& row, std::string_view key) {
+  if (RangeIntent intent; row.tag == LockTag::kRangeIntent)
+    return DecodeRangeIntent(row.value, intent) && intent.end > key;
+  LockHolder holder;
+  std::string_view end;
+  return row.tag == LockTag::kRange && DecodeRangeLock(row.value, holder, end) && end > key;
+}
+
 }  // namespace
 
 Status LoadLocks(const Database& database, const std::string& path, Locks& locks) {
@@ -109,13 +125,9 @@ Status RemoveLocksOutside(const Database& database, const std::string& path,
                             (row.tag == LockTag::kSeal && !Planted(Plant::kSealNotSplit));
     if (everywhere || range.Contains(row.key)) return absl::OkStatus();
     rocksdb::Status done = batch.Delete(database.locks(), LockRowKey(row.tag, row.key, row.txn));
-    LockHolder holder;
-    std::string_view end;
-    // A range that reaches in from before keeps its part.
-    if (done.ok() && row.tag == LockTag::kRange && row.key < range.start &&
-        DecodeRangeLock(row.value, holder, end) && end > range.start) {
+    if (done.ok() && row.key < range.start && Reaches(row, range.start)) {
       done = batch.Put(database.locks(), LockRowKey(row.tag, range.start, row.txn),
-                       EncodeRangeLock(holder, end));
+                       rocksdb::Slice(row.value.data(), row.value.size()));
     }
     return FromRocks(done, "removing a range");
   });

@@ -11,7 +11,7 @@ inline constexpr std::size_t kValueBytesMax = 8 << 20;
 // Keys, values and conditions of one atomic batch, or the keys of one batch get.
 inline constexpr std::size_t kBatchBytesMax = 64 << 20;
 inline constexpr std::size_t kBatchOpsMax = 100'000;
-// The keys that one request of the etcd API deletes.
+// The keys that a command with `high_limits` deletes.
 inline constexpr std::size_t kDeletedKeysMax = 2'000'000;
 // One page of a scan: rows, and bytes of keys and values (a single larger row still fits).
 inline constexpr std::uint32_t kScanRowsMax = 10'000;

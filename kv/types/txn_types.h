@@ -93,4 +93,16 @@ struct LockHolder {
   bool operator==(const LockHolder&) const = default;
 };
 
+// The intent to delete all keys in [start, end), which are encoded.
+struct RangeIntent {
+  std::string start = {};
+  std::string end = {};
+  // The keys before this one have their tombstones.
+  std::string next = {};
+  // See TxnDeletion.
+  std::uint64_t step_bytes = 0;
+  LockHolder holder = {};
+  bool operator==(const RangeIntent&) const = default;
+};
+
 }  // namespace flotilla::kv

@@ -58,10 +58,13 @@ inline constexpr ClusterVersion kSnapshotIndexVersion{18};
 // The directory's roster, grants on ranges of keys, more characters in the names of users, and
 // leases of any size.
 inline constexpr ClusterVersion kRosterVersion{19};
-inline constexpr ClusterVersion kNewestClusterVersion = kRosterVersion;
+// Transactions delete large ranges with one intent in each shard.
+inline constexpr ClusterVersion kRangeIntentsVersion{20};
+inline constexpr ClusterVersion kNewestClusterVersion = kRangeIntentsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kRangeIntentsVersion) return "0.20.0";
   if (version >= kRosterVersion) return "0.19.0";
   if (version >= kSnapshotIndexVersion) return "0.18.0";
   if (version >= kIndexVersion) return "0.17.0";

@@ -64,9 +64,6 @@ struct TxnOptions {
   std::shared_ptr<TxnFootprint> footprint = nullptr;
   // Optional. It is not used if the transaction begins with its footprint locked.
   std::shared_ptr<TxnMeter> meter = nullptr;
-  // The caller limits the number and size of the writes itself, and has reserved their memory. The
-  // written keys are not locked one by one.
-  bool unlimited_writes = false;
 };
 
 struct TxnMutation {
@@ -77,6 +74,14 @@ struct TxnMutation {
   std::uint64_t ttl_ms = 0;  // 0: never expires; from the commit on
   // The put attaches the key to this lease, or the commit fails with LEASE_NOT_FOUND.
   LeaseId lease = {};
+};
+
+// Deletes all keys of a range without reading them (kv::TxnDeletion). An empty end means none.
+struct TxnRangeDeletion {
+  kv::KeyspaceId keyspace = kv::kDefaultKeyspace;
+  std::string start = {};
+  std::string end = {};
+  std::uint64_t step_bytes = 0;
 };
 
 // How a read locks what it reads, until the end.
@@ -148,6 +153,13 @@ class Transaction {
   // is done within the call.
   virtual void Write(std::vector<TxnMutation> mutations, MonoTime deadline,
                      UniqueFunction<void(Status)> done) = 0;
+
+  // Call it just before Commit(): reads and savepoints ignore it. Writes of single keys prevail,
+  // also earlier ones. It needs kRangeIntentsVersion, a keyspace that is not hashed, and a
+  // transaction that shares its commit with no other.
+  virtual Status DeleteRanges(std::vector<TxnRangeDeletion> /*ranges*/) {
+    return Error(Reason::kInternal, "this transaction cannot delete ranges");
+  }
 
   // Writes from here on can be taken back; a savepoint of the same name before it is hidden. What
   // was read meanwhile stays read.

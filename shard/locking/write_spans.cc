@@ -35,6 +35,9 @@ WriteSpans OfStep(std::string_view bytes) {
                            .end = std::string(range.end),
                            .strength = LockStrength::kShare});
   }
+  for (const kv::TxnDeletion& deletion : prepare->deletions) {
+    spans.spans.push_back({.start = std::string(deletion.start), .end = std::string(deletion.end)});
+  }
   return spans;
 }
 

@@ -49,9 +49,11 @@ Task<std::optional<GatewayAnswer>> LeasedWrite::Run(WriteCall write, MonoTime de
     if (!AllowsBranches(*image, command)) break;
     answer.status = co_await Register(std::move(image), &command, deadline);
     if (!answer.status.ok()) co_return answer;
-    // A deletion gets the higher limit only from a sender that has counted its keys.
-    command.high_limits |= client_->image()->cluster_version() >= kRosterVersion &&
-                           std::ranges::none_of(command.ops, DeletesRange);
+    const ClusterVersion version = client_->image()->cluster_version();
+    command.large_leases = version >= kRangeIntentsVersion;
+    // This flag would raise the limit of a deletion too.
+    command.high_limits =
+        version == kRosterVersion && std::ranges::none_of(command.ops, DeletesRange);
     GatewayCall call = WriteCall{.command = Bytes(kv::EncodeCommand(command))};
     answer = co_await client_->Call(std::move(call), deadline);
     if (answer.status.ok() || GuardFailureOf(answer.status) != GuardFailure::kRegistrationStale) {

@@ -21,13 +21,14 @@ constexpr std::uint64_t kCommitMs = 5'000;
 constexpr std::uint64_t kCommitMsPerMiB = 500;
 constexpr std::uint64_t kCommitMsPerThousandKeys = 250;
 
-// A write, a key or a part of a range that was read, in the order of keys.
+// A write, a key that was read, or a group's share of a range, in the order of keys.
 struct Item {
   std::string start;
   std::string end = {};  // of a range
   const WriteBuffer::Write* write = nullptr;
   std::optional<Timestamp> version = {};  // that a key was locked with
   const ReadSet::Range* range = nullptr;  // that was read
+  const TxnRangeDeletion* deletion = nullptr;
 
   std::size_t bytes() const {
     return 32 + start.size() + end.size() + (write != nullptr ? write->value.size() : 0);
@@ -38,6 +39,26 @@ bool IsDropping(const std::string& key, const DirectoryImage& image) {
   const KeyspaceDescriptor* keyspace = image.Find(kv::KeyspaceOf(key));
   return keyspace != nullptr &&
          (keyspace->dropping || (keyspace->restoring && keyspace == image.FindDefault()));
+}
+
+// Encoded, and joined where they overlap, because a transaction has one intent at each start.
+std::vector<Item> JoinDeletions(const std::vector<TxnRangeDeletion>& deletions) {
+  std::vector<Item> sorted;
+  for (const TxnRangeDeletion& one : deletions) {
+    sorted.push_back({.start = kv::RangeStart(one.keyspace, one.start),
+                      .end = kv::RangeEnd(one.keyspace, one.end),
+                      .deletion = &one});
+  }
+  std::ranges::sort(sorted, {}, &Item::start);
+  std::vector<Item> joined;
+  for (Item& one : sorted) {
+    if (!joined.empty() && one.start < joined.back().end) {
+      joined.back().end = std::max(joined.back().end, one.end);
+    } else if (one.start < one.end) {
+      joined.push_back(std::move(one));
+    }
+  }
+  return joined;
 }
 
 // All items; ranges are cut where shards end.
@@ -60,13 +81,16 @@ StatusOr<std::vector<Item>> ItemsOf(const CommitRequest& request, const Director
     // That a written key is unchanged is checked with the write.
     if (version || !is_written(key)) items.push_back({.start = key, .version = version});
   }
-  for (const auto& [start, range] : request.reads.ranges()) {
-    const auto shards = image.Overlapping(start, range.end);
-    if (shards.empty()) return DroppedError(image, kv::KeyspaceOf(start));
+  std::vector<Item> ranges = JoinDeletions(request.deletions);
+  for (const auto& [start, range] : request.reads.ranges())
+    ranges.push_back({.start = start, .end = range.end, .range = &range});
+  for (const Item& range : ranges) {
+    const auto shards = image.Overlapping(range.start, range.end);
+    if (shards.empty()) return DroppedError(image, kv::KeyspaceOf(range.start));
     for (const ShardDescriptor* shard : shards) {
-      items.push_back({.start = std::max(start, shard->start),
-                       .end = std::min(range.end, shard->end),
-                       .range = &range});
+      Item& share = items.emplace_back(range);
+      share.start = std::max(range.start, shard->start);
+      share.end = std::min(range.end, shard->end);
     }
   }
   std::sort(items.begin(), items.end(), [](const Item& a, const Item& b) {
@@ -100,7 +124,9 @@ class Parting {
     bytes_ += item.bytes();
     ++items_;
     kv::TxnPrepare& prepare = parts_.back();
-    if (!item.end.empty()) {
+    if (item.deletion != nullptr) {
+      prepare.deletions.push_back({item.start, item.end, item.deletion->step_bytes});
+    } else if (!item.end.empty()) {
       prepare.ranges.push_back({.start = item.start,
                                 .end = item.end,
                                 .as_of = item.range->as_of,
@@ -138,7 +164,8 @@ class Parting {
     if (anchor_.empty()) anchor_ = spans_.front().first;  // nothing is written
     plan.anchor = anchor_;
     plan.valid_until_ms = request_.valid_until_ms;
-    const bool one_phase = parts_.size() == 1;
+    plan.has_deletions = !request_.deletions.empty();
+    const bool one_phase = parts_.size() == 1 && !plan.has_deletions;
     plan.parts.reserve(parts_.size());
     for (std::size_t i = 0; i < parts_.size(); ++i) {
       kv::TxnPrepare& prepare = parts_[i];

@@ -27,7 +27,9 @@ struct CommitPlan {
   std::string anchor;
   std::uint64_t valid_until_ms = 0;
   std::vector<Part> parts;
-  bool one_phase() const { return parts.size() == 1; }
+  bool has_deletions = false;
+  // A range deletion is resolved in steps, so it needs a record even within one group.
+  bool one_phase() const { return parts.size() == 1 && !has_deletions; }
 };
 
 struct CommitRequest {
@@ -41,8 +43,9 @@ struct CommitRequest {
   bool no_wait = false;
   std::uint32_t combined = 0;
   Timestamp reads_at;  // what is not under locks was read as of then
-  // Not both empty.
+  // Not all three empty. The deletions may overlap.
   WriteBuffer::Writes writes;
+  std::vector<TxnRangeDeletion> deletions = {};
   ReadSet reads;
   // Encoded, and one of those that are written; empty: the first of them.
   std::string anchor = {};

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/planted.h"
@@ -276,6 +277,13 @@ Status TransactionImpl::Add(std::vector<TxnMutation> mutations) {
   return full;
 }
 
+Status TransactionImpl::DeleteRanges(std::vector<TxnRangeDeletion> ranges) {
+  std::lock_guard lock(mutex_);
+  RETURN_IF_ERROR(CheckWritable());
+  std::ranges::move(ranges, std::back_inserter(deletions_));
+  return absl::OkStatus();
+}
+
 Status TransactionImpl::SetSavepoint(const std::string& name) {
   std::lock_guard lock(mutex_);
   RETURN_IF_ERROR(CheckOpen());
@@ -301,6 +309,7 @@ CommitRequest TransactionImpl::TakeRequest(WriteBuffer::Writes writes, std::size
   request.reads_at = reads_at_;
   request.holds_locks = found_locked_;
   request.writes = std::move(writes);
+  request.deletions = std::move(deletions_);
   request.reads = std::move(reads_);
   SetCommitDeadline(request, bytes, begun_, world_->client->Now());
   return request;
@@ -340,7 +349,8 @@ void TransactionImpl::Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Tim
       at_once = open;
     } else if (reads_open_ > 0) {
       at_once = Error(Reason::kBadRequest, "a read of the transaction is still in flight");
-    } else if (writes_.empty() && !(ReadsAtStart() && found_locked_ && !reads_.empty())) {
+    } else if (writes_.empty() && deletions_.empty() &&
+               !(ReadsAtStart() && found_locked_ && !reads_.empty())) {
       // Reads as of one timestamp need nothing more.
       at_once = reads_at_;
       phase_ = TxnPhase::kEnded;
@@ -403,7 +413,10 @@ void TransactionImpl::ConfirmAndRollBack(MonoTime deadline, UniqueFunction<void(
     std::lock_guard lock(mutex_);
     if (found_proposed_) ended = why_ended_;
     confirms = phase_ == TxnPhase::kOpen && found_proposed_ && !Planted(Plant::kEarlyUnconfirmed);
-    if (confirms) writes_ = WriteBuffer();
+    if (confirms) {
+      writes_ = WriteBuffer();
+      deletions_.clear();
+    }
   }
   if (!confirms) {
     RollBack();

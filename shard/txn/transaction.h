@@ -59,6 +59,7 @@ class TransactionImpl final : public Transaction,
             ScanDone done) override;
   void Write(std::vector<TxnMutation> mutations, MonoTime deadline,
              UniqueFunction<void(Status)> done) override;
+  Status DeleteRanges(std::vector<TxnRangeDeletion> ranges) override;
   Status SetSavepoint(const std::string& name) override;
   Status RollBackTo(const std::string& name) override;
   void Commit(MonoTime deadline, UniqueFunction<void(StatusOr<Timestamp>)> done) override;
@@ -182,7 +183,8 @@ class TransactionImpl final : public Transaction,
   bool found_proposed_ = false;        // some of it may come to nothing
   std::size_t keys_committing_ = 0;    // and those that the commit looks at
   std::size_t keys_checked_ = 0;
-  WriteBuffer writes_{options_.unlimited_writes};
+  WriteBuffer writes_;
+  std::vector<TxnRangeDeletion> deletions_;
   ReadSet reads_;
 };
 

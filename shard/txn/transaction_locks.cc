@@ -295,7 +295,7 @@ struct TransactionImpl::LockedWrite {
 
 void TransactionImpl::Write(std::vector<TxnMutation> mutations, MonoTime deadline,
                             UniqueFunction<void(Status)> done) {
-  if (options_.locking == Locking::kOptimistic || options_.unlimited_writes) {
+  if (options_.locking == Locking::kOptimistic) {
     done(Add(std::move(mutations)));
     return;
   }

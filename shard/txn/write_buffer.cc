@@ -51,8 +51,8 @@ Status WriteBuffer::Add(std::vector<TxnMutation> mutations) {
   }
   const std::size_t undone = savepoints_.empty() ? 0 : undo_.size() + mutations.size();
   const std::size_t kept_bytes = bytes_ + undo_bytes_ - std::min(freed_bytes, bytes_);
-  if (!unlimited_ && (std::max(writes_.size() + more_keys, undone) > kv::kBatchOpsMax ||
-                      kept_bytes + more_bytes > kv::kBatchBytesMax)) {
+  if (std::max(writes_.size() + more_keys, undone) > kv::kBatchOpsMax ||
+      kept_bytes + more_bytes > kv::kBatchBytesMax) {
     return Error(Reason::kBatchTooLarge,
                  fmt::format("a transaction may write at most {} keys and {} MiB: commit it, and "
                              "continue in a new transaction",

@@ -26,9 +26,6 @@ class WriteBuffer {
   using Key = std::pair<kv::KeyspaceId, std::string>;
   using Writes = std::map<Key, Write>;
 
-  WriteBuffer() = default;
-  explicit WriteBuffer(bool unlimited) : unlimited_(unlimited) {}
-
   // BATCH_TOO_LARGE, KEY_TOO_LARGE, VALUE_TOO_LARGE, BAD_REQUEST; then it stays as it was.
   Status Add(std::vector<TxnMutation> mutations);
   // Deletes a key that is not there, unless it is written, so that it gets an intent. The last
@@ -53,7 +50,6 @@ class WriteBuffer {
 
   void Set(const Key& key, std::optional<Write> write);
 
-  bool unlimited_ = false;
   Writes writes_;
   std::size_t bytes_ = 0;
   std::size_t undo_bytes_ = 0;

@@ -157,7 +157,7 @@ void Backend::Note(Timestamp timestamp) {
 }
 
 Task<GatewayAnswer> Backend::Write(kv::CommandView command,
-                                   std::shared_ptr<const WriteGuards> guards, Duration more_time) {
+                                   std::shared_ptr<const WriteGuards> guards) {
   const MonoTime now = client().Now();
   GatewayAnswer answer;
   Timestamp since = KnownForSession(now);
@@ -169,7 +169,7 @@ Task<GatewayAnswer> Backend::Write(kv::CommandView command,
   if (answer.status.ok()) answer.status = kv::ValidateCommand(command);
   if (!answer.status.ok()) co_return answer;
   answer = co_await writer_.Write(&client(), std::move(command), std::move(guards), since,
-                                  now + timeout_ + more_time);
+                                  now + timeout_);
   if (answer.status.ok()) Note(std::get<kv::WriteResult>(answer.result).timestamp);
   co_return answer;
 }

@@ -93,8 +93,7 @@ class Backend {
   Task<Timestamp> Recent();
 
   // The write is repeated through changes of the leader, and takes effect at most once.
-  Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards,
-                            Duration more_time = {});
+  Task<GatewayAnswer> Write(kv::CommandView command, std::shared_ptr<const WriteGuards> guards);
 
   // The response waits for the other nodes. `edit` may run several times, on another strand.
   Task<Status> EditDirectory(std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit);

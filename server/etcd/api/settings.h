@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -30,9 +31,17 @@ struct MemberProfile {
   std::vector<std::string> client_urls = {};
 };
 
+// When deletions use range intents, instead of an intent for each key. Only tests change it.
+struct BulkDeletions {
+  std::size_t keys_min = 10'000;
+  // About 30,000 short keys, which delay the shard's other writes by some 50 ms.
+  std::uint64_t step_bytes = 4 << 20;
+};
+
 struct Settings {
   std::string version = kServerVersion;
   RequestLimits limits = {};
+  BulkDeletions bulk_deletions = {};
   // For the keyspace, if this node creates it.
   Duration retention = kRevisionsRetentionDefault;
   Duration progress_interval = std::chrono::seconds(5);

@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "base/planted.h"
+#include "node/feed/change_reads.h"
+#include "node/feed/watch_range.h"
 #include "server/etcd/api/range.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
@@ -17,18 +19,8 @@ namespace {
 
 constexpr Duration kConflictPauseMin = std::chrono::milliseconds(1);
 constexpr Duration kConflictPauseMax = std::chrono::milliseconds(80);
-// From this many deleted keys on, a transaction is given memory and time in proportion to them.
-constexpr std::size_t kBulkKeysMin = 20'000;
-// What the coordinator, or a replica that applies one entry, holds for each key.
-constexpr std::size_t kBulkBytesPerKey = 700;
-constexpr std::size_t kBulkCopies = 3;
+// The time that a bulk deletion gets for each key, beyond that of other requests.
 constexpr Duration kBulkTimePerKey = std::chrono::microseconds(200);
-
-Status TooManyDeletions(std::size_t limit) {
-  return Error(Reason::kBatchTooLarge,
-               fmt::format("one request may delete at most {} keys{}: delete the range in parts",
-                           limit, limit < kv::kDeletedKeysMax ? " with this node's --memory" : ""));
-}
 
 // It holds if it does for every key of its range, or for a missing key if there is none.
 Task<StatusOr<bool>> CheckComparison(const Snapshot* snapshot, const pb::Compare* compare) {
@@ -122,17 +114,19 @@ Task<Status> TxnRunner::Run() {
   std::optional<Backoff> backoff;
   while (!outcome) {
     CO_RETURN_IF_ERROR(context_->call->aborted());
+    if (bulk_ == Bulk::kPlanned) CO_RETURN_IF_ERROR(co_await BeginBulkDeletion());
     const StatusOr<Outcome> attempt = co_await Attempt(deadline_);
     if (attempt.ok()) {
       outcome = *attempt;
       break;
     }
     if (InfoOf(ReasonOf(attempt.status())).retry != Retry::kRestartTxn) co_return attempt.status();
+    if (bulk_ == Bulk::kTried) options_.footprint->mode = TxnFootprint::Mode::kAlone;
     if (!backoff) backoff = backend.client().NewBackoff(kConflictPauseMin, kConflictPauseMax);
     const bool go_on = co_await SleepFor(backoff->Next());
     if (!go_on || backend.client().Now() >= deadline_) co_return attempt.status();
   }
-  if (bulk_bytes_ > 0) co_await AwaitResolution(outcome->at);
+  if (bulk_ != Bulk::kNo) co_await AwaitResolution(outcome->at);
   const Status responded = co_await Respond(*outcome);
   // Any other error would tell the client that nothing was written.
   co_return responded.ok() || !outcome->committed ? responded : ErrorOf(Failure::kTimedOut);
@@ -150,12 +144,6 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {
         backend.client().image()->cluster_version() >= kBranchesVersion) {
       write.reset();
     }
-  }
-  if (write && bulk_bytes_ > 0) {
-    const std::shared_ptr<const DirectoryImage> image = backend.client().image();
-    write->command.high_limits = true;
-    if (image->cluster_version() < kRosterVersion || !AllowsBranches(*image, write->command))
-      write.reset();
   }
   return Send(std::move(write));
 }
@@ -177,8 +165,7 @@ Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::Send(
     const Status read = co_await ReadPastRange(context_, now, range, &past[range]);
     if (!read.ok()) co_return std::nullopt;
   }
-  const GatewayAnswer answer =
-      co_await backend.Write(std::move(write->command), write->guards, bulk_time_);
+  const GatewayAnswer answer = co_await backend.Write(std::move(write->command), write->guards);
   if (write->guards != nullptr && write->guards->delegated &&
       backend.node().transactions().EndDelegation(options_, answer.status)) {
     co_return std::nullopt;
@@ -244,11 +231,6 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   response_->Clear();
   context_->ReleaseResponses();
   steps_.clear();
-  if (bulk_bytes_ > 0) {
-    CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(bulk_bytes_));
-    CO_ASSIGN_OR_RETURN(const auto written, co_await TrySingleWrite());
-    if (written) co_return *written;
-  }
   std::shared_ptr<Transaction> txn;
   Timestamp start;
   if (MayWrite(*request_)) {
@@ -279,12 +261,14 @@ Task<StatusOr<TxnRunner::Outcome>> TxnRunner::Attempt(MonoTime deadline) {
   }
   CO_RETURN_IF_ERROR(mutations.status());
   // Only a commit gives reads under locks a common timestamp.
-  if (mutations->empty() && !locked) co_return Outcome{.at = start};
+  std::vector<TxnRangeDeletion> deletions = BulkRanges();
+  if (mutations->empty() && deletions.empty() && !locked) co_return Outcome{.at = start};
   const auto reads = co_await ReadEarlierStates(txn.get(), deadline);
   const auto write = [&](auto done) {
     txn->Write(*std::move(mutations), deadline, std::move(done));
   };
   CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(write));
+  if (!deletions.empty()) CO_RETURN_IF_ERROR(txn->DeleteRanges(std::move(deletions)));
   const auto commit = [&](auto done) { txn->Commit(deadline, std::move(done)); };
   CO_ASSIGN_OR_RETURN(const Timestamp at, co_await AwaitResult<Timestamp>(commit));
   if (reads != nullptr) {
@@ -380,6 +364,7 @@ Task<Status> TxnRunner::CheckLeases(std::size_t steps) {
 Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* base) {
   std::vector<TxnMutation> mutations;
   Snapshot snapshot = *base;
+  const Backend& backend = context_->backend();
   const kv::KeyspaceId keyspace = context_->keyspace.id;
   for (Step& step : steps_) {
     if (step.request->has_request_put()) {
@@ -398,17 +383,27 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
       if (put.lease() != 0 && span.Contains(put.key()))
         CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, put.lease()));
     }
+    if (bulk_ != Bulk::kNo && !span.is_key()) {
+      std::erase_if(mutations, [&](const TxnMutation& one) { return span.Contains(one.key); });
+      snapshot.Delete(span);
+      continue;
+    }
     const std::int64_t before = std::ssize(mutations);
     for (Snapshot::Cursor cursor = span; cursor;) {
       CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot.Next(&cursor, /*keys_only=*/true));
       for (kv::ScanRow& row : rows) {
         mutations.push_back({.keyspace = keyspace, .deletes = true, .key = std::move(row.key)});
       }
-      if (!options_.unlimited_writes && mutations.size() >= kBulkKeysMin) {
-        Status restart = co_await PlanBulkDeletion(base->at(), &mutations);
-        co_return restart;
+      if (span.is_key() || mutations.size() < backend.settings().bulk_deletions.keys_min) continue;
+      if (backend.client().image()->cluster_version() >= kRangeIntentsVersion) {
+        bulk_ = Bulk::kPlanned;
+        co_return Error(Reason::kTxnConflict, "the deletion begins again, with range intents");
       }
-      if (mutations.size() > kv::kDeletedKeysMax) co_return TooManyDeletions(kv::kDeletedKeysMax);
+      if (mutations.size() <= kv::kBatchOpsMax) continue;
+      co_return Error(Reason::kBatchTooLarge,
+                      fmt::format("one request may delete at most {} keys until the upgrade is "
+                                  "finalized: run `kvctl upgrade finalize`, or delete in parts",
+                                  kv::kBatchOpsMax));
     }
     step.deleted = std::ssize(mutations) - before;
     snapshot.Delete(span);
@@ -416,51 +411,61 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
   co_return mutations;
 }
 
-Task<Status> TxnRunner::PlanBulkDeletion(Timestamp at, const std::vector<TxnMutation>* sample) {
-  std::size_t key_bytes = 0;
-  for (const TxnMutation& one : *sample) key_bytes += one.key.size();
-  const std::size_t bytes_per_key = kBulkBytesPerKey + kBulkCopies * key_bytes / sample->size();
-  const std::size_t limit =
-      std::min(kv::kDeletedKeysMax,
-               std::max(kv::kBatchOpsMax, context_->shared->memory_bytes / 8 * 3 / bytes_per_key));
-  Snapshot snapshot(context_, at);
-  std::size_t keys = 0;
+std::vector<Span> TxnRunner::DeletedRanges() const {
   std::vector<Span> spans;
   for (const Step& step : steps_) {
-    if (step.request->has_request_delete_range())
-      spans.push_back(Span::Of(step.request->request_delete_range()));
+    if (!step.request->has_request_delete_range()) continue;
+    Span span = Span::Of(step.request->request_delete_range());
+    if (!span.is_key() && !span.empty()) spans.push_back(std::move(span));
   }
-  std::ranges::sort(spans, {}, &Span::start);
-  // Keys that several deletions cover count once.
-  std::string counted;
-  for (Span& span : spans) {
-    if (span.is_key()) continue;
-    span.start = std::max(span.start, counted);
-    if (span.empty()) continue;
-    CO_ASSIGN_OR_RETURN(const std::int64_t count, co_await snapshot.Count(span));
-    keys += static_cast<std::size_t>(count);
-    if (span.end.empty()) break;
-    counted = span.end;
-  }
-  if (keys > limit) co_return TooManyDeletions(limit);
-  bulk_bytes_ = keys * bytes_per_key;
-  bulk_time_ = static_cast<std::int64_t>(keys) * kBulkTimePerKey;
-  deadline_ = context_->backend().Deadline() + bulk_time_;
-  options_.timeout += bulk_time_;
-  options_.unlimited_writes = true;
-  options_.footprint->mode = TxnFootprint::Mode::kAlone;
-  co_return Error(Reason::kTxnConflict, "the deletion begins again, with higher limits");
+  return spans;
 }
 
+std::vector<TxnRangeDeletion> TxnRunner::BulkRanges() const {
+  std::vector<TxnRangeDeletion> ranges;
+  if (bulk_ == Bulk::kNo) return ranges;
+  for (Span& span : DeletedRanges()) {
+    ranges.push_back({context_->keyspace.id, std::move(span.start), std::move(span.end),
+                      context_->backend().settings().bulk_deletions.step_bytes});
+  }
+  return ranges;
+}
+
+Task<Status> TxnRunner::BeginBulkDeletion() {
+  CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context_->backend().Present());
+  const Snapshot snapshot(context_, now);
+  std::int64_t keys = 0;
+  for (Span& span : DeletedRanges()) {
+    CO_ASSIGN_OR_RETURN(const std::int64_t count, co_await snapshot.Count(std::move(span)));
+    keys += count;
+  }
+  deadline_ = context_->backend().Deadline() + keys * kBulkTimePerKey;
+  options_.timeout += keys * kBulkTimePerKey;
+  // Locking a range reads all of it, so the next attempt is optimistic whatever came before.
+  options_.first_try = {};
+  options_.footprint = std::make_shared<TxnFootprint>();
+  Declare(*request_, context_->keyspace, *options_.footprint);
+  options_.footprint->uncontended = true;
+  bulk_ = Bulk::kTried;
+  co_return absl::OkStatus();
+}
+
+// A range intent covers its first key until the shard has resolved all of it.
 Task<> TxnRunner::AwaitResolution(Timestamp commit) const {
+  const LocalClient& client = context_->backend().client();
   const Snapshot snapshot(context_, commit);
-  for (const Step& step : steps_) {
-    if (!step.request->has_request_delete_range()) continue;
-    while (context_->backend().client().Now() < deadline_) {
-      const auto count = co_await snapshot.Count(Span::Of(step.request->request_delete_range()));
-      if (count.ok()) break;
-      const Status paused = co_await context_->Pause(kConflictPauseMax);
-      if (!paused.ok()) co_return;
+  for (const Span& span : DeletedRanges()) {
+    const WatchRange range{context_->keyspace.id, span.start, span.end};
+    const std::shared_ptr<const DirectoryImage> image = client.image();
+    for (const ShardDescriptor* shard : ShardsOf(range, *image)) {
+      for (bool resolved = false; !resolved && client.Now() < deadline_;) {
+        Snapshot::Cursor first = Span::OfKey(PartInShard(range, *shard).start);
+        const auto read = co_await snapshot.Next(&first, /*keys_only=*/true);
+        resolved = read.ok();
+        if (resolved) continue;
+        const Status paused = co_await context_->Pause(kConflictPauseMax);
+        if (!paused.ok()) co_return;
+      }
     }
   }
 }

@@ -59,6 +59,9 @@ class TxnRunner {
     std::shared_ptr<const std::vector<kv::GetResult>> reads = {};
   };
 
+  // Whether the request deletes its ranges with range intents.
+  enum class Bulk : std::uint8_t { kNo, kPlanned, kTried };
+
   // These return nothing if the request has to run as a transaction.
   Task<StatusOr<std::optional<Outcome>>> TrySingleWrite();
   Task<StatusOr<std::optional<Outcome>>> TryDelegation();
@@ -85,9 +88,12 @@ class TxnRunner {
   // of later puts and of all ranges.
   Task<Status> CheckLeases(std::size_t steps);
   Task<StatusOr<std::vector<TxnMutation>>> Mutations(const Snapshot* base);
-  // Refuses deletions of too many keys. Otherwise it prepares the next attempt for them, and
-  // returns the error that ends this one.
-  Task<Status> PlanBulkDeletion(Timestamp at, const std::vector<TxnMutation>* sample);
+  // Those of the steps that delete more than one key.
+  std::vector<Span> DeletedRanges() const;
+  // The same for the commit of a bulk deletion, and otherwise none.
+  std::vector<TxnRangeDeletion> BulkRanges() const;
+  // Gives the next attempts time in proportion to the keys that the last one would have deleted.
+  Task<Status> BeginBulkDeletion();
   // Waits until the deleted ranges can be read again, so that the client's next read has no
   // timeout.
   Task<> AwaitResolution(Timestamp commit) const;
@@ -102,9 +108,7 @@ class TxnRunner {
   // For all its transactions.
   TxnOptions options_;
   MonoTime deadline_;
-  // What a large deletion gets beyond other requests.
-  std::size_t bulk_bytes_ = 0;
-  Duration bulk_time_{0};
+  Bulk bulk_ = Bulk::kNo;
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.

@@ -2,8 +2,10 @@
 """Deletions and leases with very many keys. `./dev etcd-sizes` runs it with over a million."""
 
 import concurrent.futures
+import contextlib
 import os
 import queue
+import statistics
 import time
 import unittest
 
@@ -21,7 +23,10 @@ SECONDS_MAX = 600
 class Sizes(unittest.TestCase):
     def start(self, *flags):
         self.cluster = etcd_rig.start_flotilla(self.addCleanup, 1, split_at=["m"], flags=flags)
-        self.channel = self.enterContext(grpc.insecure_channel(self.cluster.nodes[0].etcd, [
+        self.connect(self.cluster.nodes[0].etcd)
+
+    def connect(self, address):
+        self.channel = self.enterContext(grpc.insecure_channel(address, [
             ("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)]))
         self.kv = pb.KVStub(self.channel)
 
@@ -79,14 +84,57 @@ class Sizes(unittest.TestCase):
     def test_a_deletion_across_shards(self):
         self.check_deletion_beside_a_writer(lambda n: b"%c/%07d" % (b"az"[2 * n > KEYS], n))
 
-    def test_a_deletion_beyond_the_memory_is_refused_at_once(self):
+    def longest_wait_in_a_deletion(self, last):
+        """Of a reader in the range. The second half of the keys begins with `last`."""
+        self.fill(KEYS, lambda n: b"%c/%07d" % (last if 2 * n > KEYS else b"a", n))
+        deletion = self.kv.DeleteRange.future(pb.DeleteRangeRequest(**ALL), SECONDS_MAX)
+        longest, answered = 0, time.monotonic()
+        while not deletion.done():
+            with contextlib.suppress(grpc.RpcError):
+                for key in b"a", last:
+                    self.kv.Range(pb.RangeRequest(key=key), SECONDS_MAX)
+                longest = max(longest, time.monotonic() - answered)
+                answered = time.monotonic()
+            time.sleep(0.02)
+        self.assertEqual(deletion.result().deleted, KEYS)
+        self.doCleanups()
+        return max(longest, time.monotonic() - answered)
+
+    if KEYS >= 1_000_000:
+        def test_a_deletion_delays_readers_about_as_long_as_in_etcd(self):
+            ratios = {b"b": [], b"z": []}
+            for _ in range(3):
+                self.connect(etcd_rig.start_etcd(self.addCleanup).address)
+                control = self.longest_wait_in_a_deletion(b"z")
+                print(f"etcd: {control:.1f} s", end=" ... ")
+                for last, found in ratios.items():
+                    self.start()
+                    found.append(round(self.longest_wait_in_a_deletion(last) / control, 2))
+            print(f"one shard: {ratios[b'b']}, two: {ratios[b'z']}", end=" ... ", flush=True)
+            self.assertLess(max(map(statistics.median, ratios.values())), 1.5)
+
+    def test_a_deletion_needs_no_memory_for_its_keys(self):
         self.start("--memory=256MiB")
-        self.fill(101_000, lambda n: b"a/%0300d" % n)
-        begun = time.monotonic()
-        with self.assertRaisesRegex(grpc.RpcError, "at most 100000 keys with this node's --memory"):
-            self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), SECONDS_MAX)
-        self.assertLess(time.monotonic() - begun, 10)
-        self.assertEqual(self.count(), 101_000)
+        self.fill(101_000, lambda n: b"%c/%0300d" % (b"az"[n % 2], n))
+        deletion = self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), SECONDS_MAX)
+        self.assertEqual((deletion.deleted, self.count()), (101_000, 0))
+
+    def test_large_deletions_in_a_transaction_with_other_operations(self):
+        def delete(start, end):
+            return {"request_delete_range": {"key": start, "range_end": end}}
+
+        self.start()
+        self.fill(30_000, lambda n: b"%c/%07d" % (b"az"[n % 2], n))
+        response = self.kv.Txn(pb.TxnRequest(
+            compare=[{"key": b"a/0000000", "target": "VERSION", "version": 1}],
+            success=[{"request_put": {"key": b"n"}}, delete(b"a", b"a0"),
+                     delete(b"a/001", b"m"), delete(b"z/001", b"\0"),
+                     {"request_put": {"key": b"z/0020001", "value": b"kept"}}]), SECONDS_MAX)
+        self.assertEqual([one.response_delete_range.deleted for one in response.responses[1:4]],
+                         [15_000, 0, 10_000])
+        self.assertEqual(self.count(), 5_002)
+        [kept] = self.kv.Range(pb.RangeRequest(key=b"z/0020001"), SECONDS_MAX).kvs
+        self.assertEqual((kept.value, kept.mod_revision), (b"kept", response.header.revision))
 
     def check_lease(self, count, name):
         self.start()

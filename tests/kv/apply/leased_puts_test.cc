@@ -186,7 +186,7 @@ TEST_F(LeasedPuts, ACommandWithHighLimitsDeletesMoreKeysThanABatchHas) {
   EXPECT_EQ(machine_.Get(kParent, "k0"), std::nullopt);
 }
 
-TEST(LeasedPutFormat, HighLimitsAreOneFlag) {
+TEST(LeasedPutFormat, HigherLimitsAreFlags) {
   CommandView command{.ops = {{.key = "a", .lease = 7, .registered_at = Timestamp(1)}}};
   const std::string limited = EncodeCommand(command);
   command.high_limits = true;
@@ -198,7 +198,12 @@ TEST(LeasedPutFormat, HighLimitsAreOneFlag) {
   EXPECT_TRUE(decoded.high_limits);
   ASSERT_TRUE(DecodeCommand(limited, decoded).ok());
   EXPECT_FALSE(decoded.high_limits);
+  command.large_leases = true;
   bytes[1] |= 32;
+  EXPECT_EQ(EncodeCommand(command), bytes);
+  ASSERT_TRUE(DecodeCommand(bytes, decoded).ok());
+  EXPECT_TRUE(decoded.large_leases);
+  bytes[1] |= 64;
   EXPECT_FALSE(DecodeCommand(bytes, decoded).ok());
 }
 

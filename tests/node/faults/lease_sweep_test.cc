@@ -149,6 +149,28 @@ TEST_F(LeaseSweep, LargeCommitsRemoveAsManyRowsAsTheyAdd) {
   ExpectToEndWith(200);
 }
 
+// The bucket is as large as those of a lease with two million keys.
+TEST_F(LeaseSweep, StaleRowsBehindVeryManyLiveOnesAreSwept) {
+  for (int i = 0; i < 5; ++i)
+    ASSERT_EQ(Attach(NewKeys("kept", 6'600, /*one_bucket=*/true)), Status());
+  for (int i = 0; i < 40; ++i) ASSERT_EQ(Churn(1'000, /*one_bucket=*/true), Status());
+  EXPECT_LT(CountRows(), 33'000U + 25'000U);
+}
+
+TEST_F(LeaseSweep, ABatchThatDeletesARangeAttachesKeysToALargeLease) {
+  const std::vector<std::string> keys = NewKeys("kept", kv::kLeasedKeysPerGroupMax + 1, false);
+  kv::CommandView batch{.ops = {{.kind = kv::WriteKind::kDeleteRange, .key = "a", .end = "b"}}};
+  WriteGuards guards{.leases = {LeaseId()}};
+  for (const std::string& key : keys) {
+    batch.ops.push_back({.key = key});
+    guards.leases.push_back(lease_);
+  }
+  WriteCall write{Bytes(kv::EncodeCommand(batch))};
+  write.guards = std::make_shared<const WriteGuards>(std::move(guards));
+  EXPECT_EQ(Ask(0, write).status, Status());
+  EXPECT_EQ(Count({}), keys.size());
+}
+
 TEST_F(LeaseSweep, EveryBucketIsSwept) {
   for (int i = 0; i < 400; ++i) ASSERT_EQ(Churn(128, /*one_bucket=*/false), Status());
   EXPECT_LT(CountRows(), 20'000U);

@@ -73,6 +73,8 @@ class EtcdCall final : public etcd::Call {
     options.settings.member = {.address = SimCluster::AddressOf(node),
                                .peer_url = SimCluster::UrlOf(node),
                                .client_urls = {SimCluster::UrlOf(node)}};
+    // The workload has few keys. These nodes use range intents anyway, and resolve one key a step.
+    if (node % 2 == 1) options.settings.bulk_deletions = {.keys_min = 1, .step_bytes = 1};
     auto frontend = std::make_shared<etcd::Frontend>(
         std::move(options), etcd::Frontend::World{.executor = cluster.process(node),
                                                   .node = cluster.node(node),

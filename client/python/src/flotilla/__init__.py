@@ -35,7 +35,7 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      UnreachableError, UserExistsError, UserNotFoundError, ValueTooLargeError,
                      VersionMismatchError, WrongClusterError, WrongShardError)
 
-__version__ = "0.19.0"
+__version__ = "0.20.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncHeldLock", "AsyncLease", "AsyncLockObserver",
