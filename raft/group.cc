@@ -22,6 +22,7 @@ CoreOptions CoreOptionsOf(const GroupOptions& options) {
 Group::Group(const GroupOptions& options, const World& world, const RestoredState& recovered)
     : id_(options.group),
       world_(world),
+      committed_at_start_(recovered.hard_state.commit),
       mailbox_(world.executor, this),
       committed_(recovered.applied.value()),
       applied_(recovered.applied),

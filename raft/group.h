@@ -114,6 +114,8 @@ class Group final : private Mailbox::Handler {
   bool asleep() const { return asleep_.load(std::memory_order_relaxed); }
   // The newest term that it has been in; known here before any message of that term leaves.
   Term term() const { return Term(term_.load()); }
+  // What the log knew to be committed when the group started. Any thread.
+  Index committed_at_start() const { return committed_at_start_; }
   // What is committed, and on this node's disk. The state machine may be ahead of it: see
   // ReplicateAsynchronously().
   Index committed() const { return Index(committed_.load()); }
@@ -204,6 +206,7 @@ class Group final : private Mailbox::Handler {
 
   const GroupId id_;
   const World world_;
+  const Index committed_at_start_;
   Mailbox mailbox_;
 
   // Written on the raft strand, read by any thread.

@@ -137,7 +137,10 @@ void Bridge::BridgedStream::OnData(std::string_view bytes) {
   request_ += bytes;
   CountMemory();
   if (request_.size() > bridge_.bodies_.bytes_max) return Forward(Body::kTooLarge);
-  if (scanner_ && scanner_->FindEnd(request_)) Forward(Body::kComplete);
+  if (const auto end = scanner_ ? scanner_->FindEnd(request_) : std::nullopt) {
+    request_.resize(*end);
+    Forward(Body::kComplete);
+  }
 }
 
 void Bridge::BridgedStream::OnRequestEnd() {

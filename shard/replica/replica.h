@@ -72,6 +72,8 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   // Whether everything applied is committed. It may not be on an asynchronous leader, or briefly on
   // one that was deposed.
   bool settled() const { return async_.IsCommitted(store_->mark().index); }
+  // After a restart, until it has all that it had before.
+  bool replaying() const { return store_->applied() < group_.committed_at_start(); }
   // Serves reads from the state as it is, on the calling thread.
   void ReadLocal(const std::vector<Ticket>& tickets) { evaluator_.Evaluate(tickets); }
   // See StaleReads::Serve().

@@ -353,6 +353,8 @@ std::vector<Ticket> RequestRouter::ReadLocally(const std::shared_ptr<Replica>& r
   const bool leads = replica->leads();
   // A deposed asynchronous leader has applied entries that may still be lost.
   if (!leads && !replica->settled()) return tickets;
+  // It has only what it last flushed, which can be hours old.
+  if (replica->replaying()) return tickets;
   if (!leads) ReadNearest(replica, tickets);
   std::vector<Ticket> anywhere;
   std::vector<Ticket> by_follower;

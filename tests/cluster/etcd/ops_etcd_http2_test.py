@@ -141,7 +141,7 @@ class Duplex(unittest.TestCase):
         self.assertEqual((response.status, json.loads(response.read())["error"]["code"]), (400, 3))
 
     def test_a_call_runs_once_its_open_body_has_the_request(self):
-        put = Stream(self, "/v3/kv/put").send(b' {"key": ').send(b'"YQ=="}')
+        put = Stream(self, "/v3/kv/put").send(b' {"key": ').send(b'"YQ=="} ignored')
         self.assertIn("revision", put.line()["header"])
 
         send, response = self.chunked("/v3/kv/put", Connection="close")

@@ -116,10 +116,9 @@ class Lists(unittest.TestCase):
             "--keyspace=etcd", "--consistency=eventual", "get", "z",
             nodes=[survivor], check=False).returncode == 0)
 
-        def has_all():
+        def count():
             with contextlib.suppress(grpc.RpcError):
-                return self.range(serializable=True, count_only=True,
-                                  range_end=b"{").count == KEYS + 1
+                return self.range(serializable=True, count_only=True, range_end=b"{")
 
         for node in self.cluster.others(survivor):
             node.end()
@@ -127,7 +126,7 @@ class Lists(unittest.TestCase):
             if restart:
                 survivor.end(signal.SIGTERM)
                 self.cluster.start(survivor)
-                harness.wait_for("the replay of the log", has_all)
+                self.assertEqual(harness.wait_for("a response", count).count, KEYS + 1)
             self.assertTrue(self.range(serializable=True).kvs == whole.kvs)
             self.assertEqual(self.range(serializable=True, limit=1).count, KEYS)
             txn = pb.TxnRequest(
