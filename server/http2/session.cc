@@ -247,8 +247,10 @@ void Session::Open(std::int32_t id) {
 }
 
 bool Session::Receive(std::string_view bytes) {
-  return nghttp2_session_mem_recv(session_, reinterpret_cast<const std::uint8_t*>(bytes.data()),
-                                  bytes.size()) >= 0;
+  return idle_resets_.Feed(bytes, [this](std::string_view kept) {
+    const auto* const octets = reinterpret_cast<const std::uint8_t*>(kept.data());
+    return nghttp2_session_mem_recv(session_, octets, kept.size()) >= 0;
+  });
 }
 
 bool Session::Send(std::string& out, std::size_t bytes_max) {

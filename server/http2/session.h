@@ -17,6 +17,7 @@
 #include "absl/container/inlined_vector.h"
 #include "absl/strings/cord.h"
 #include "base/clock.h"
+#include "server/http2/idle_reset_filter.h"
 
 struct nghttp2_session;
 
@@ -140,6 +141,7 @@ class Session {
   const OpenStream open_;
   nghttp2_session* session_ = nullptr;
   absl::flat_hash_map<std::int32_t, std::unique_ptr<Stream>> streams_;
+  IdleResetFilter idle_resets_;
   // The names and values of the header block that is arriving, and the end of each.
   std::string header_text_;
   std::vector<std::size_t> header_ends_;

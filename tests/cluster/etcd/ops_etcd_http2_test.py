@@ -159,6 +159,11 @@ class Duplex(unittest.TestCase):
         self.assertIn("revision", json.loads(response.read())["header"])
         self.assertFalse(response.will_close)
 
+    def test_the_reset_of_a_stream_that_was_never_opened_fails_no_other(self):
+        put = Stream(self, "/v3/kv/put").send(b'{"key": ')
+        put.socket.sendall(bytes.fromhex("000004 03 00 00000003 00000008"))
+        self.assertIn("revision", put.send(b'"YQ=="}', end=True).line()["header"])
+
     def test_a_chunked_call_that_is_refused_does_not_run(self):
         for body, headers, status in ((b'{"key": "YQ=="}', {"Origin": "https://other.test"}, 403),
                                       (b'{"key": 1}', {}, 400), (b"[]", {}, 400)):
