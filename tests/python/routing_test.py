@@ -263,6 +263,23 @@ class AsyncBatching(Batching):
                 return_exceptions=True)
         return run(main())
 
+    def test_close_returns_after_transactions_were_cancelled_at_any_step(self):
+        async def cancel_and_close(pessimistic):
+            client = flotilla.AsyncClient(self.cluster.endpoints())
+            await client.get("k")
+            for turns in range(30):
+                task = asyncio.create_task(
+                    client.transact(lambda txn: txn.put("k", "v"), pessimistic=pessimistic))
+                for _ in range(turns % 10):
+                    await asyncio.sleep(0)
+                task.cancel()
+                await asyncio.gather(task, return_exceptions=True)
+                await asyncio.sleep(0.005)
+            return await asyncio.wait([asyncio.create_task(client.close())], timeout=10)
+
+        for pessimistic in False, True:
+            self.assertEqual(asyncio.run(cancel_and_close(pessimistic))[1], set())
+
 
 if __name__ == "__main__":
     harness.start()

@@ -24,10 +24,11 @@ class Tasks:
         self.pid = os.getpid()
         self._running: set[asyncio.Task[None]] = set()
 
-    def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
+    def start(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         task = self.loop.create_task(coroutine)
         self._running.add(task)
         task.add_done_callback(self._running.discard)
+        return task
 
     async def join(self) -> None:
         while self._running:
@@ -95,10 +96,9 @@ class _Call(Inbox):
 
 class _Stream(_Call):
     def __init__(self, tasks: Tasks, start: Callable[[], Any], linger: Linger | None) -> None:
-        self._outgoing: asyncio.Queue[bytes | None] = asyncio.Queue()
+        self._outgoing: asyncio.Queue[bytes] = asyncio.Queue()
         super().__init__(tasks, start)
-        if self._rpc is not None:
-            tasks.start(self._write(linger))
+        self._writer = None if self._rpc is None else tasks.start(self._write(linger))
 
     async def _read_messages(self) -> None:
         async for message in self._rpc:
@@ -107,7 +107,8 @@ class _Stream(_Call):
     async def _write(self, linger: Linger | None) -> None:
         outgoing = self._outgoing
         try:
-            while not self._rpc.done() and (request := await outgoing.get()) is not None:
+            while not self._rpc.done():
+                request = await outgoing.get()
                 if linger is not None:
                     await asyncio.sleep(linger())
                     request = merged(request, lambda: not outgoing.empty(), outgoing.get_nowait)
@@ -120,7 +121,9 @@ class _Stream(_Call):
 
     def cancel(self) -> None:
         super().cancel()
-        self._outgoing.put_nowait(None)
+        # A write waits for ever if its call is cancelled before the headers are sent.
+        if self._writer is not None:
+            self._writer.cancel()
 
 
 class _Subscription(_Call):
