@@ -17,6 +17,10 @@ namespace {
 
 // With this many rounds in flight, further reads wait and form a larger batch.
 constexpr std::size_t kReadRoundsInFlight = 4;
+// Behind a round with this many reads, the next grows until that one ends or is this old. A busy
+// leader thus needs fewer rounds, and one with distant followers still overlaps them.
+constexpr std::size_t kLargeRoundReads = 16;
+constexpr Duration kLargeRoundLead = std::chrono::milliseconds(2);
 // The number of reads in one task of the pool.
 constexpr std::size_t kReadPortion = 128;
 // How long reads wait for a follower to catch up before they go to the leader.
@@ -133,14 +137,21 @@ Timestamp ReadPath::AdmitCloses(raft::Index index) {
   return largest;
 }
 
+bool ReadPath::FollowsLargeRound() const {
+  return rounds_.contains(large_round_.context) &&
+         clock_.Now() < large_round_.begun + kLargeRoundLead;
+}
+
 void ReadPath::StartRound(bool asynchronous) {
   if (Planted(Plant::kOracleUnconfirmed)) CompleteAll(ready_.confirms, group_.core().term());
   ConfirmByAskers();
   if (asynchronous) ServeWithoutQuorum();
   if (ready_.reads.empty() && ready_.confirms.empty()) return;
   if (rounds_.size() >= kReadRoundsInFlight + group_.core().ExtraInFlight()) return;
+  if (ready_.confirms.empty() && FollowsLargeRound()) return;
   const std::uint64_t context = next_round_++;
   Round& round = rounds_[context];
+  if (ready_.reads.size() >= kLargeRoundReads) large_round_ = {context, clock_.Now()};
   round.reads.reserve(ready_.reads.size());
   for (Ticket& read : ready_.reads) {
     if (read.batch->Begin(read.slot)) round.reads.push_back(std::move(read));

@@ -93,6 +93,12 @@ class ReadPath {
     std::vector<Confirm> confirms;
     raft::Index after;  // The reads wait for this entry as well as for the read index.
   };
+  struct LargeRound {
+    std::uint64_t context = UINT64_MAX;
+    MonoTime begun;
+  };
+
+  bool FollowsLargeRound() const;
 
   bool CompletesQuorum(const OracleAsker& asker) const;
   // Responds to the confirmations whose askers complete a quorum.
@@ -121,6 +127,7 @@ class ReadPath {
   // The next round.
   Round ready_;
   std::uint64_t next_round_ = 1;
+  LargeRound large_round_;  // the newest
   std::map<std::uint64_t, Round> rounds_;
   // Confirmed reads, by the entry that they wait for, and since when the first of them has waited.
   std::multimap<raft::Index, std::vector<Ticket>> applying_;
