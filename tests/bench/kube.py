@@ -142,6 +142,17 @@ def strands(run, args):
                 f"{name}: {seconds / total:.1%}" for name, seconds in busiest), "15%")
 
 
+def sample_after_fill(sample, run_mix):
+    """Returns what `sample` gives once the mix has created its objects, and at its end."""
+    samples = {0: sample()}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        load = pool.submit(run_mix)
+        while concurrent.futures.wait([load], 0.2).not_done:
+            samples[time.time()] = sample()
+    assert "failed_after_s" not in load.result(), load.result()
+    return samples[max(at for at in samples if at <= load.result()["begun_at"])], sample()
+
+
 def cpu_after_fill(bench, **options):
     """Runs a mix. Returns the CPU seconds by node and strand; the name of the process is empty."""
     def sample():
@@ -149,14 +160,8 @@ def cpu_after_fill(bench, **options):
                 for name, seconds in {**strand_seconds(node), "": node.cpu_seconds()}.items()}
 
     system = SYSTEMS["Flotilla"](bench)
-    samples = {0: sample()}
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        load = pool.submit(measure, system, "mix", **options)
-        while concurrent.futures.wait([load], 0.2).not_done:
-            samples[time.time()] = sample()
-    assert "failed_after_s" not in load.result(), load.result()
-    first = samples[max(at for at in samples if at <= load.result()["begun_at"])]
-    return {key: seconds - first.get(key, 0) for key, seconds in sample().items()}
+    first, last = sample_after_fill(sample, lambda: measure(system, "mix", **options))
+    return {key: seconds - first.get(key, 0) for key, seconds in last.items()}
 
 
 def costs(run, _):

@@ -6,9 +6,9 @@ import contextlib
 import pathlib
 import re
 import resource
-import time
 
 import cpu_quota
+import kube
 import kube_objects
 from servers import harness
 from suite_etcd import start_flotilla
@@ -94,7 +94,7 @@ def limit(cluster):
 
 
 def under_quota(run, op, unit, outstanding):
-    def measure(count):
+    def measure(count, outstanding=outstanding):
         with contextlib.ExitStack() as stack:
             cluster, target = start_loaded(run, stack, count)
             counters = Counters(cluster)
@@ -122,6 +122,14 @@ def under_quota(run, op, unit, outstanding):
         run.table.add(f"{unit}/s, three clusters of 3 nodes", separate, "3 nodes",
                       figures[3][f"{unit}/s"])
         run.table.add(f"{unit}/s, 9 nodes", figures[9][f"{unit}/s"], "three clusters", separate)
+        # A node has four times as many peers, so each pair of nodes now has the load of before.
+        for name, figure in measure(9, 4 * outstanding).items():
+            run.table.add(f"{name}, 9 nodes, same load per pair", figure, "3 nodes",
+                          figures[3][name])
+        alone = {count: measure(count, 1) for count in (3, 9)}
+        for name in (name for name in alone[3] if "1,000" in name):
+            run.table.add(f"{name}, 9 nodes, one in flight each", alone[9][name], "3 nodes",
+                          alone[3][name])
 
 
 def nodes(run):
@@ -136,11 +144,9 @@ def nodes_txn(run):
 
 def nodes_kube(run):
     """The same Kubernetes mix on 3, 6 and 9 nodes, without quotas."""
-    splits = [f"/registry/{name}/" for name in ("leases", "minions", "pods")]
-
     def measure(count):
         with run.servers() as bench:
-            system = start_flotilla(bench, splits, count=count)
+            system = start_flotilla(bench, kube.RESOURCES, count=count)
             counters = Counters(bench)
 
             def sample():
@@ -148,17 +154,9 @@ def nodes_kube(run):
                 calls = re.findall(r"^grpc_server_started_total\S* (\S+)$", "".join(pages), re.M)
                 return sum(map(float, calls)), counters.sample()
 
-            samples = {0.0: sample()}
-            with concurrent.futures.ThreadPoolExecutor(1) as pool:
-                load = pool.submit(system.measure, "kube-mix", templates=kube_objects.templates(),
-                                   nodes=run.scaled(2000), pods=run.scaled(2000),
-                                   seconds=max(10, round(run.seconds)))
-                while concurrent.futures.wait([load], 0.5).not_done:
-                    samples[time.time()] = sample()
-            assert "failed_after_s" not in load.result(), load.result()
-            # This leaves out the creation of the objects.
-            first, before = samples[min(at for at in samples if at > load.result()["begun_at"])]
-            last, after = sample()
+            (first, before), (last, after) = kube.sample_after_fill(sample, lambda: system.measure(
+                "kube-mix", templates=kube_objects.templates(), nodes=run.scaled(2000),
+                pods=run.scaled(2000), seconds=max(10, round(run.seconds))))
             return per_thousand("requests", last - first, before, after)
 
     for _ in run.rounds:
