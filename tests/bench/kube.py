@@ -2,12 +2,10 @@
 """Measures Kubernetes' requests beside etcd. docs/kubernetes-speed.md has the method."""
 
 import argparse
-import concurrent.futures
 import functools
 import json
 import os
 import signal
-import time
 
 from servers import WORK, harness
 
@@ -15,10 +13,9 @@ import etcd_rig
 import kube_objects
 from delaying_proxy import DelayingProxy
 from suite import positive
-from suite_etcd import System, start_flotilla
+from suite_etcd import RESOURCES, System, sample_after_fill, start_flotilla
 from suite_run import Run, number
 
-RESOURCES = [f"/registry/{name}/" for name in ("leases", "minions", "pods")]
 OBJECTIVES_MS = {"object_ms": 1_000, "list_ms": 30_000, "lag_ms": 3_000}
 ROUND_TRIP_MS = 20
 # The field of the load's result, its name, and the ratio to etcd that is aimed at.
@@ -140,17 +137,6 @@ def strands(run, args):
             busiest = sorted(strand_seconds(node).items(), key=lambda one: -one[1])[:3]
             run.table.note(f"busiest strands of node {bench.nodes.index(node) + 1}", ", ".join(
                 f"{name}: {seconds / total:.1%}" for name, seconds in busiest), "15%")
-
-
-def sample_after_fill(sample, run_mix):
-    """Returns what `sample` gives once the mix has created its objects, and at its end."""
-    samples = {0: sample()}
-    with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        load = pool.submit(run_mix)
-        while concurrent.futures.wait([load], 0.2).not_done:
-            samples[time.time()] = sample()
-    assert "failed_after_s" not in load.result(), load.result()
-    return samples[max(at for at in samples if at <= load.result()["begun_at"])], sample()
 
 
 def cpu_after_fill(bench, **options):

@@ -1,5 +1,6 @@
 """The parts of `./dev bench suite` for the etcd API. docs/performance.md has the method."""
 
+import concurrent.futures
 import itertools
 import json
 import statistics
@@ -10,6 +11,7 @@ from servers import harness
 
 import etcd_rig
 
+RESOURCES = [f"/registry/{name}/" for name in ("leases", "minions", "pods")]
 LOAD_SOURCES = [f"tests/bench/{name}.go"
                 for name in ("etcd_load", "kube_objects", "kube_rows", "kube_mix")]
 OBJECT_BYTES = 16_000
@@ -29,6 +31,17 @@ class System:
             [program, "-endpoints", self.endpoints, "-mode", mode,
              *(f"-{name}={value}" for name, value in options.items())], timeout=3600)
         return {**json.loads(result), "cpu_us": (cpu_seconds() - before) * 1e6}
+
+
+def sample_after_fill(sample, run_mix):
+    """Returns what `sample` gives once the mix has created its objects, and at its end."""
+    samples = {0: sample()}
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        load = pool.submit(run_mix)
+        while concurrent.futures.wait([load], 0.2).not_done:
+            samples[time.time()] = sample()
+    assert "failed_after_s" not in load.result(), load.result()
+    return samples[max(at for at in samples if at <= load.result()["begun_at"])], sample()
 
 
 def start_flotilla(bench, split_at=None, prepare=etcd_rig.listen_for_etcd, count=3):

@@ -8,10 +8,9 @@ import re
 import resource
 
 import cpu_quota
-import kube
 import kube_objects
 from servers import harness
-from suite_etcd import start_flotilla
+from suite_etcd import RESOURCES, sample_after_fill, start_flotilla
 from suite_run import FIXED_PLACEMENT, Bench, Target
 
 SIZES = (3, 6, 9)
@@ -146,7 +145,7 @@ def nodes_kube(run):
     """The same Kubernetes mix on 3, 6 and 9 nodes, without quotas."""
     def measure(count):
         with run.servers() as bench:
-            system = start_flotilla(bench, kube.RESOURCES, count=count)
+            system = start_flotilla(bench, RESOURCES, count=count)
             counters = Counters(bench)
 
             def sample():
@@ -154,7 +153,7 @@ def nodes_kube(run):
                 calls = re.findall(r"^grpc_server_started_total\S* (\S+)$", "".join(pages), re.M)
                 return sum(map(float, calls)), counters.sample()
 
-            (first, before), (last, after) = kube.sample_after_fill(sample, lambda: system.measure(
+            (first, before), (last, after) = sample_after_fill(sample, lambda: system.measure(
                 "kube-mix", templates=kube_objects.templates(), nodes=run.scaled(2000),
                 pods=run.scaled(2000), seconds=max(10, round(run.seconds))))
             return per_thousand("requests", last - first, before, after)
