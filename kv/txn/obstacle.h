@@ -16,7 +16,7 @@ struct Obstacle {
   bool is_range = false;
 };
 
-// LOCK_TIMEOUT, for whoever cannot wait.
+// Returns LOCK_TIMEOUT, for a request that cannot wait.
 Status Locked(const Obstacle& obstacle);
 // TXN_CONFLICT: its key has that version, which is newer than the transaction's view; zero: it has
 // none any more.
