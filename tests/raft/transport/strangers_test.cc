@@ -62,7 +62,7 @@ TEST(Strangers, ANodeThatIsNoMemberYetIsReachedOnceItIs) {
   EXPECT_EQ(a.reachable, 0);
   EXPECT_THAT(a.Log(), HasSubstr("the process at that address has not joined a cluster yet"));
   b.Start();
-  a.WaitUntil([&] { return a.reachable == 1; });
+  a.WaitUntil([&] { return a.reachable == 2; });  // both streams
   a.Send(kB, 1);
   b.WaitForNumber(1);
 }
