@@ -85,8 +85,8 @@ class Costs : public Transacting {
     }
     return all;
   }
-  // On a quick network, the medians leave out heartbeats and other periodic work. On a slow one,
-  // the disks' time does not count.
+  // On a quick network, the medians leave out periodic work. Heartbeats overlap up to half of the
+  // requests, so messages use the lower quartile. On a slow one, the disks' time does not count.
   void Expect(const std::string& name, const Cost& bound, const std::function<void()>& request) {
     std::vector<Cost> all = Repeat(std::chrono::microseconds(100), request);
     const std::vector<Cost> distant = Repeat(kRoundTrip, request);
@@ -95,11 +95,13 @@ class Costs : public Transacting {
       std::ranges::sort(all, {}, field);
       return all[all.size() / 2].*field;
     };
+    std::ranges::sort(all, {}, &Cost::messages);
+    const double messages = all[all.size() / 4].messages;
     fmt::print("{}: {} round trips, {} messages, {} syncs, {} bytes read\n", name,
-               median(&Cost::round_trips), median(&Cost::messages), median(&Cost::syncs),
+               median(&Cost::round_trips), messages, median(&Cost::syncs),
                median(&Cost::bytes_read));
     EXPECT_LE(median(&Cost::round_trips), bound.round_trips) << name;
-    EXPECT_LE(median(&Cost::messages), bound.messages) << name;
+    EXPECT_LE(messages, bound.messages) << name;
     EXPECT_LE(median(&Cost::syncs), bound.syncs) << name;
     EXPECT_LE(median(&Cost::bytes_read), bound.bytes_read) << name;
   }
@@ -129,7 +131,7 @@ TEST_F(Costs, OfReads) {
 
 TEST_F(Costs, OfWrites) {
   Expect("put", {2, 6, 3, 0}, [&] { Run(kLeader, Puts(keyspace_, {{NextKey(), "v"}})); });
-  Expect("forwarded put", {3, 10, 3, 0}, [&] { Run(kOther, Puts(keyspace_, {{NextKey(), "v"}})); });
+  Expect("forwarded put", {3, 8, 3, 0}, [&] { Run(kOther, Puts(keyspace_, {{NextKey(), "v"}})); });
   Expect("256 puts at once", {2, 6, 3, 0}, [&] {
     std::vector<NodeWorld::Answer> puts;
     puts.reserve(256);
@@ -137,18 +139,18 @@ TEST_F(Costs, OfWrites) {
       puts.push_back(world_.Begin(kLeader, Puts(keyspace_, {{"a", ""}})));
     for (const NodeWorld::Answer& put : puts) ASSERT_TRUE(world_.Wait(put).status.ok());
   });
-  Expect("batch in two shards", {4, 18, 3, 0},
+  Expect("batch in two shards", {4, 16, 3, 0},
          [&] { Run(kLeader, Puts(keyspace_, {{NextKey(), "v"}, {"z" + NextKey(), "v"}})); });
 }
 
 TEST_F(Costs, OfTransactions) {
-  Expect("read and write in one shard", {3, 10, 3, kBlock}, [&] {
+  Expect("read and write in one shard", {3, 8, 3, kBlock}, [&] {
     const Txn txn = Begin(kLeader);
     const std::string key = NextKey();
     Put(txn, key, Get(txn, key));
     ASSERT_TRUE(Commit(txn).ok());
   });
-  Expect("writes in two shards", {3, 16, 3, 0}, [&] {
+  Expect("writes in two shards", {3, 12, 3, 0}, [&] {
     const Txn txn = Begin(kLeader);
     Put(txn, NextKey(), "v");
     Put(txn, "z" + NextKey(), "v");
