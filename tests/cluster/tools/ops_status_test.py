@@ -63,9 +63,9 @@ class Status(Reporting):
         node = self.nodes[0]
         self.assertRegex(self.kvctl("status").stdout, r"cluster version 20; flotilla \S+ on n1")
         status = self.json("status")
-        self.assertEqual(status["cluster_version"], 19)
+        self.assertEqual(status["cluster_version"], 20)
         self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 20")
-        self.assertEqual(node.metric("flotilla_cluster_version"), 19)
+        self.assertEqual(node.metric("flotilla_cluster_version"), 20)
         self.assertEqual(self.kvctl("upgrade", "finalize").stdout, "cluster version 20\n")
         rules = (harness.REPOSITORY / "deploy/prometheus/alerts.yml").read_text()
         page = fetch(f"http://{node.http}/metrics", timeout=10)[1]
