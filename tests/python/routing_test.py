@@ -80,8 +80,8 @@ class Routing(ClientTest):
         first, second, third = self.cluster.nodes
         client = self.connect(first.address)
 
-        def coordinator(txn):
-            txn.put("k", "v")
+        def coordinator(txn, key="k"):
+            txn.put(key, "v")
             return getattr(txn, "target", txn)._state._link[0].address
 
         name = f"{self.keyspace}-one"
@@ -91,6 +91,10 @@ class Routing(ClientTest):
                          lambda: client.transact(coordinator, keyspace=name) == second.address)
 
         self.lead(self.keyspace, second, third)
+        for key, leader in ("a", second), ("z", third), ("a", second):
+            harness.wait_for(f"a transaction at the leader of {key}", lambda: client.transact(
+                lambda txn: coordinator(txn, key)) == leader.address, 20)
+
         endpoints = getattr(client, "target", client)._state.endpoints
         released = self.enterContext(unittest.mock.patch.object(
             endpoints, "release", wraps=endpoints.release))

@@ -58,6 +58,8 @@ class Routes:
         self._shards: dict[str, _Shards] = {}
         # Until a second group has responded for a keyspace, its shards need not be listed.
         self._only_group: dict[str, int] = {}
+        # A transaction begins before its keys are known, so it follows the keyspace's last one.
+        self._last_committed: dict[str, int] = {}
         self._leaders: dict[int, int] = {}
         self._outdated: set[str] = set()
         self._wanted: set[int] = set()
@@ -67,7 +69,9 @@ class Routes:
         self._discovered_at = -math.inf
 
     def group_of(self, keyspace: str, key: bytes | None) -> int:
-        """Without a key, it returns the keyspace's group if there is only one."""
+        """Without a key, it returns the group in which a new transaction is likely to commit."""
+        if key is None and keyspace in self._last_committed:
+            return self._last_committed[keyspace]
         shards = self._shards.get(keyspace)
         return shards.group_of(key) if shards else self._only_group.get(keyspace, 0)
 
@@ -84,9 +88,9 @@ class Routes:
         group, leader = origin.group_id, origin.leader_id or getattr(origin, "node_id", 0)
         if not group or not leader or not asked_node:
             return False
+        if key is None:
+            self._last_committed[keyspace] = group
         expected = self.group_of(keyspace, key)
-        if key is None and keyspace in self._shards and not expected:
-            return False
         self._leaders[group] = leader
         self._only_group.setdefault(keyspace, group)
         if leader == asked_node and group == expected:
