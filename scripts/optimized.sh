@@ -38,7 +38,6 @@ fetch_library_sources() {
 # build_with_libraries NAME FLAGS: builds build/NAME/bin/kvd, with FLAGS for all of its code.
 build_with_libraries() {
   local libraries=$PWD/build/$1/libraries
-  fetch_library_sources
   cmake -S scripts/libraries -B "$libraries" -G Ninja --log-level=ERROR -Wno-dev \
     -DSOURCES="$optimized_sources" -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_COMPILER=clang-19 \
     -DCMAKE_CXX_COMPILER=clang++-19 -DCMAKE_C_FLAGS="$2" -DCMAKE_CXX_FLAGS="$2" \
@@ -54,6 +53,8 @@ build_with_libraries() {
 optimize() {
   # shellcheck disable=SC2154  # The lists are in scripts/setup.sh.
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${optimizing_packages[@]}"
+  # New sources empty the build directory, so they come before the profile.
+  fetch_library_sources
   # With the hash in its name, a new profile changes the flags, and everything is compiled again.
   local profile
   profile=$PWD/build/optimized/$(sha256sum "$optimized_profile" | cut -c 1-16).profdata
@@ -68,6 +69,7 @@ train() {
   build_quietly kvd kvctl flotilla_{bench,feed_bench,contention}
   install_packages "${optimizing_packages[@]}"
   install_kubernetes
+  fetch_library_sources
   build_with_libraries instrumented "-fprofile-generate $profile_flags"
   local counts=$PWD/build/instrumented/counts
   rm -rf "$counts"
