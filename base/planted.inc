@@ -453,3 +453,19 @@ FLOTILLA_PLANT(kLearnerTakesReplicas, "learner-takes-replicas",
                "a node that was announced as a learner gets replicas before its promotion")
 FLOTILLA_PLANT(kJoinTrustsStaleRoster, "join-trusts-stale-roster",
                "a node that has missed the announcement of a learner admits it as a future voter")
+FLOTILLA_PLANT(kTenantsShareLeaseIds, "tenants-share-lease-ids",
+               "a tenant's lease ids are stored as they are, so they collide with another's")
+FLOTILLA_PLANT(kTenantSeesAllLeases, "tenant-sees-all-leases",
+               "a tenant's calls about leases are not confined to its own")
+FLOTILLA_PLANT(kCountsCrossKeyspaces, "counts-cross-keyspaces",
+               "the count that is remembered for a list's next page serves another keyspace")
+FLOTILLA_PLANT(kTenantCompactsOthers, "tenant-compacts-others",
+               "a tenant's compaction applies to the keyspace of the clients without a tenant")
+FLOTILLA_PLANT(kTenantAlarmsShared, "tenant-alarms-shared",
+               "an alarm of the clients without a tenant stops the tenants too")
+FLOTILLA_PLANT(kTenantTakesAllCalls, "tenant-takes-all-calls",
+               "one tenant's calls may fill the node's bounds on open calls")
+FLOTILLA_PLANT(kTenantTakesSendBudget, "tenant-takes-send-budget",
+               "one tenant's slow watches may use up the budget for unsent events")
+FLOTILLA_PLANT(kQuotaKeepsOldUse, "quota-keeps-old-use",
+               "a keyspace at its quota of bytes is not measured again after deletions")

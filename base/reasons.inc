@@ -99,7 +99,7 @@ FLOTILLA_REASON(kUnauthenticated, "UNAUTHENTICATED", kUnauthenticated, kNever, 8
 FLOTILLA_REASON(kPermissionDenied, "PERMISSION_DENIED", kPermissionDenied, kNever, 8,
                 "the user's roles do not allow the request")
 FLOTILLA_REASON(kLimitExceeded, "LIMIT_EXCEEDED", kResourceExhausted, kSafe, 6,
-                "the user or address has reached one of its limits; the request had no effect")
+                "the user, address or keyspace is at one of its limits; the request had no effect")
 FLOTILLA_REASON(kUserNotFound, "USER_NOT_FOUND", kNotFound, kNever, 1,
                 "no user with that name exists")
 FLOTILLA_REASON(kUserExists, "USER_EXISTS", kAlreadyExists, kNever, 1,
@@ -112,3 +112,5 @@ FLOTILLA_REASON(kLeaseNotFound, "LEASE_NOT_FOUND", kNotFound, kNever, 1,
                 "the lease has expired, was revoked, or never existed")
 FLOTILLA_REASON(kLockLost, "LOCK_LOST", kFailedPrecondition, kNever, 4,
                 "the lock is no longer held with this fencing token; nothing was written")
+FLOTILLA_REASON(kQuotaExceeded, "QUOTA_EXCEEDED", kResourceExhausted, kNever, 6,
+                "the keyspace has reached its quota of bytes; reads and deletions are still served")

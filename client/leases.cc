@@ -75,6 +75,7 @@ Leases::Leases(std::shared_ptr<EndpointRotation> endpoints) : endpoints_(std::mo
 StatusOr<Lease> Leases::Grant(Duration ttl) {
   v1::GrantLeaseRequest request;
   SetDuration(std::chrono::ceil<std::chrono::milliseconds>(ttl), request.mutable_ttl());
+  request.set_keyspace(endpoints_->options().keyspace);
   v1::GrantLeaseResponse response;
   MonoTime sent;
   RETURN_IF_ERROR(endpoints_->Call(endpoints_->DefaultPlan(),

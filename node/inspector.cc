@@ -14,6 +14,14 @@ std::set<NodeId> Inspector::DirectoryVoters() const {
   return directory ? directory->configuration().voters : std::set<NodeId>();
 }
 
+NodeId Inspector::DirectoryLeader() const { return world_.replicas->LeaderOf(kDirectoryGroup); }
+
+std::optional<std::pair<kv::StoreSizes, kv::VersionStats>> Inspector::SizesOf(GroupId group) const {
+  const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
+  if (replica == nullptr) return std::nullopt;
+  return std::pair(replica->store().Sizes(), replica->store().Versions());
+}
+
 std::vector<Inspector::Shard> Inspector::Shards() const {
   std::vector<Shard> shards;
   for (const std::shared_ptr<Replica>& replica : world_.replicas->All()) {

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -39,6 +40,8 @@ class Inspector {
   // A lower bound that no wrong wall clock of this node affects.
   std::chrono::microseconds ClusterTime() const { return world_.clock->Extrapolated(); }
   std::set<NodeId> DirectoryVoters() const;
+  // Zero if this node knows of none.
+  NodeId DirectoryLeader() const;
 
   struct Shard {
     GroupId group;
@@ -48,6 +51,8 @@ class Inspector {
     std::uint64_t keys = 0;
   };
   std::vector<Shard> Shards() const;
+  // Nothing unless the group has a replica here.
+  std::optional<std::pair<kv::StoreSizes, kv::VersionStats>> SizesOf(GroupId group) const;
   // Leaves out the replicas that have had no request.
   std::vector<std::pair<GroupId, LoadMeter::Totals>> Requests() const;
   LoadMeter::TopKey TopKeyOf(GroupId group) const;

@@ -169,6 +169,16 @@ struct KeyspaceProtection {
   std::string name;
   std::optional<Duration> backup_age;
   std::uint32_t lost_ranges = 0;
+  bool tenant = false;
+};
+
+// A keyspace that has a quota or is a tenant's.
+struct MeteredKeyspace {
+  std::string name;
+  Quota quota;
+  // In the whole cluster; see UsedBytes().
+  std::uint64_t used_bytes = 0;
+  KeyspaceUse use = {};
 };
 
 // A continuous backup of the cluster.
@@ -195,6 +205,7 @@ struct NodeInfo {
   NodeHealth health;
   std::vector<BackupLag> backups;
   std::vector<KeyspaceProtection> keyspaces;
+  std::vector<MeteredKeyspace> metered;
   VerifyStats verify;
   FeedStats feeds;
   LeaseStats leases;

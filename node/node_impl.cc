@@ -12,6 +12,7 @@
 #include "kv/format/key_codec.h"
 #include "node/group_info.h"
 #include "shard/directory/protection.h"
+#include "shard/directory/tenancy.h"
 #include "shard/replica/hosting/replica_upkeep.h"
 #include "shard/request/answers.h"
 
@@ -37,11 +38,22 @@ std::vector<KeyspaceProtection> ProtectionOf(const DirectoryImage& image,
   std::vector<KeyspaceProtection> all;
   for (const auto& [id, keyspace] : image.keyspaces()) {
     if (keyspace.dropping || keyspace.name == kLeaseKeyspaceName) continue;
-    all.push_back({keyspace.name, std::nullopt, LostRangesOf(image, keyspace)});
+    all.push_back({keyspace.name, std::nullopt, LostRangesOf(image, keyspace),
+                   static_cast<bool>(keyspace.lease_space)});
     if (const Timestamp last = LastBackupOf(image, keyspace)) {
       all.back().backup_age =
           std::max<Duration>(now - std::chrono::milliseconds(MillisecondsOf(last)), Duration(0));
     }
+  }
+  return all;
+}
+
+std::vector<MeteredKeyspace> MeteredIn(const DirectoryImage& image, const KeyspaceMeters& meters) {
+  std::map<std::string, KeyspaceUse> uses = meters.Uses();
+  std::vector<MeteredKeyspace> all;
+  for (const auto& [id, keyspace] : image.keyspaces()) {
+    if (keyspace.dropping || !IsMetered(keyspace)) continue;
+    all.push_back({keyspace.name, keyspace.quota, UsedBytes(keyspace), uses[keyspace.name]});
   }
   return all;
 }
@@ -213,6 +225,7 @@ NodeInfo NodeImpl::InfoWithoutGroups() {
   info.peers = core_->peer_transport()->Traffic();
   info.keyspaces =
       ProtectionOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
+  info.metered = MeteredIn(*core_->directory()->image(), core_->router()->meters());
   info.backups =
       BackupLagsOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   return info;

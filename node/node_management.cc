@@ -13,6 +13,12 @@ NodeManagement::NodeManagement(NodeCore* core, ReplicaTicker* ticker, GossipServ
     : core_(core), ticker_(ticker) {
   MakeControl(gossip);
   MakeGc(start);
+  MakePart(quotas_, {.executor = core_->world().executor,
+                     .scope = core_->tasks(),
+                     .client = core_->client(),
+                     .editor = core_->editor(),
+                     .replicas = core_->replicas(),
+                     .logger = core_->world().logger});
 }
 
 void NodeManagement::MakeControl(GossipService* gossip) {
@@ -78,7 +84,10 @@ void NodeManagement::MakeControl(GossipService* gossip) {
                    .ticker = ticker_,
                    .sampler = sampler_.get(),
                    .control_plane = control_plane_.get(),
-                   .on_sample = [this] { gc_->Poll(); }});
+                   .on_sample = [this] {
+                     gc_->Poll();
+                     quotas_->Poll();
+                   }});
 }
 
 void NodeManagement::MakeGc(MonoTime start) {
@@ -110,12 +119,14 @@ void NodeManagement::ReportNodeAndRunJobs() {
 void NodeManagement::OnDirectoryChange() {
   ReportNodeAndRunJobs();
   replication_->LookAtAll();
+  quotas_->OnDirectoryChange();
   if (core_->replicas()->Leads(kDirectoryGroup) && control_plane_->HasUnseenEdits()) {
     load_->ReportSoon();
   }
 }
 
 void NodeManagement::OnLeadership(GroupId group) {
+  quotas_->Review(group);
   load_->ReportSoon();
   if (const auto replica = core_->replicas()->Find(group)) replication_->Look(replica);
 }

@@ -11,6 +11,7 @@
 #include "node/control/directory_service.h"
 #include "node/control/load_reporter.h"
 #include "node/control/load_sampler.h"
+#include "node/control/quota_monitor.h"
 #include "node/control/replication_watch.h"
 #include "node/node_core.h"
 #include "shard/peers/gossip_service.h"
@@ -66,6 +67,7 @@ class NodeManagement {
   std::unique_ptr<LoadSampler> sampler_;
   std::unique_ptr<LoadReporter> load_;
   std::unique_ptr<GcCoordinator> gc_;
+  std::unique_ptr<QuotaMonitor> quotas_;
 };
 
 }  // namespace flotilla

@@ -6,6 +6,8 @@
 #include <memory>
 #include <utility>
 
+#include "shard/directory/tenancy.h"
+
 namespace flotilla::auth {
 namespace {
 
@@ -148,7 +150,34 @@ bool NeedsRosterVersion(const Policy& policy) {
          });
 }
 
+// Without authentication, a client whose credentials have lapsed would silently get the keyspace of
+// the clients without a tenant.
+Status CheckTenants(const DirectoryImage& image, const Policy& policy) {
+  if (std::ranges::none_of(policy.roles(), &StoredRole::tenant)) return absl::OkStatus();
+  RETURN_IF_ERROR(CheckTenantsVersion(image));
+  if (!policy.enabled()) {
+    return RefuseEdit(
+        "tenants need authentication: run `kvctl auth enable` first, and drop all tenants before "
+        "you turn it off");
+  }
+  for (const StoredUser& user : policy.users()) {
+    for (const std::string& name : user.roles()) {
+      const StoredRole* const role = user.roles_size() > 1 ? FindRole(policy, name) : nullptr;
+      if (role == nullptr || !role->tenant()) continue;
+      return RefuseEdit(fmt::format("user {} cannot have the role of tenant {} beside another role",
+                                    user.name(), name));
+    }
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+Status NoSuchTenant(std::string_view name) {
+  RETURN_IF_ERROR(CheckName("tenant", name));
+  return Error(Reason::kRoleNotFound,
+               fmt::format("there is no tenant {}: see `kvctl tenant list`", name));
+}
 
 Status NoSuchUser(std::string_view name) {
   RETURN_IF_ERROR(CheckName("user", name));
@@ -173,6 +202,7 @@ StatusOr<DirectoryEdit> EditPolicy(const DirectoryImage& image, const PolicyChan
   RETURN_IF_ERROR(change(*policy));
   DirectoryEdit edit;
   if (!starts_enabled && policy->SerializeAsString() == before.SerializeAsString()) return edit;
+  RETURN_IF_ERROR(CheckTenants(image, *policy));
   if (NeedsRosterVersion(*policy)) {
     RETURN_IF_ERROR(CheckVersion(image, kRosterVersion, "such names, and grants on ranges,"));
   }
@@ -245,6 +275,10 @@ StatusOr<StoredRole*> EditRole(Policy& policy, const std::string& name) {
   }
   const auto found = PlaceOf(*policy.mutable_roles(), name);
   if (found == policy.mutable_roles()->end()) return NoSuchRole(name);
+  if (found->tenant()) {
+    return RefuseEdit(fmt::format(
+        "role {} is a tenant's, and cannot be changed: `kvctl tenant drop` deletes it", name));
+  }
   return &*found;
 }
 
@@ -271,6 +305,43 @@ Status RemoveGrant(StoredRole& role, const StoredRangeGrant& grant) {
   return RemoveGrantFrom(role, *role.mutable_ranges(), grant, "range");
 }
 
+Status CreateTenant(Policy& policy, const std::string& name) {
+  // The name is a certificate's common name, and that of its files too.
+  constexpr std::size_t kTenantNameBytesMax = 64;
+  if (!IsNameOf(name, kTenantNameBytesMax, "_-.") || !CheckKeyspaceName(name).ok() ||
+      name.front() == '_') {
+    return RefuseEdit(
+        "a tenant name must have 1 to 64 of a-z, 0-9, `_`, `-` and `.`, and start with a letter or "
+        "a digit");
+  }
+  if (name == "default" || name == "etcd" || name == "ca" || name == "node")
+    return RefuseEdit(fmt::format("the name {} is reserved", name));
+  if (const StoredRole* const role = FindRole(policy, name); role != nullptr && role->tenant())
+    return Error(Reason::kRoleExists, fmt::format("tenant {} already exists", name));
+  RETURN_IF_ERROR(CreateRole(policy, name));
+  ASSIGN_OR_RETURN(StoredRole* const role, EditRole(policy, name));
+  role->set_tenant(true);
+  for (const auto permission : {StoredGrant::PERMISSION_READ, StoredGrant::PERMISSION_WRITE}) {
+    StoredGrant& grant = *role->add_grants();
+    grant.set_permission(permission);
+    grant.set_keyspace(name);
+  }
+  ASSIGN_OR_RETURN(StoredUser* const user, CreateUser(policy, name));
+  return AddUserRole(policy, *user, name);
+}
+
+Status DeleteTenant(Policy& policy, const std::string& name) {
+  const StoredRole* const role = FindRole(policy, name);
+  if (role == nullptr || !role->tenant()) return NoSuchTenant(name);
+  EraseByName(*policy.mutable_roles(), name);
+  RepeatedPtrField<StoredUser>& users = *policy.mutable_users();
+  const auto has_role = [&](const StoredUser& user) {
+    return std::ranges::count(user.roles(), name) > 0;
+  };
+  users.erase(std::remove_if(users.begin(), users.end(), has_role), users.end());
+  return absl::OkStatus();
+}
+
 StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup) {
   std::set<std::string> added;
   for (const StoredRole& saved : backup.roles()) {
@@ -280,6 +351,7 @@ StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup)
     ASSIGN_OR_RETURN(StoredRole* const role, EditRole(policy, saved.name()));
     for (const StoredGrant& grant : saved.grants()) RETURN_IF_ERROR(AddGrant(*role, grant));
     for (const StoredRangeGrant& grant : saved.ranges()) RETURN_IF_ERROR(AddGrant(*role, grant));
+    role->set_tenant(saved.tenant());
   }
   for (const StoredUser& saved : backup.users()) {
     if (FindUser(policy, saved.name()) != nullptr) continue;
@@ -287,7 +359,15 @@ StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup)
     added.insert("user " + saved.name());
     *user = saved;
     user->clear_roles();
-    for (const std::string& role : saved.roles()) RETURN_IF_ERROR(AddUserRole(policy, *user, role));
+    for (const std::string& role : saved.roles()) {
+      const StoredRole* const then = FindRole(backup, role);
+      const StoredRole* const now = FindRole(policy, role);
+      if (then != nullptr && now != nullptr && then->tenant() != now->tenant()) {
+        return RefuseEdit(fmt::format(
+            "{} is a tenant on one side and an ordinary role on the other: remove it here", role));
+      }
+      RETURN_IF_ERROR(AddUserRole(policy, *user, role));
+    }
   }
   // A node could not read the row again if it had a field of a later release.
   policy.DiscardUnknownFields();

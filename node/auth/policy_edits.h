@@ -41,6 +41,13 @@ Status RemoveGrant(internal::StoredRole& role, const internal::StoredGrant& gran
 Status AddGrant(internal::StoredRole& role, const internal::StoredRangeGrant& grant);
 Status RemoveGrant(internal::StoredRole& role, const internal::StoredRangeGrant& grant);
 
+// Adds a role with the tenant's keyspace, and a user, all of this name. EditPolicy() refuses a
+// policy with tenants unless authentication is on, and each of their users has no other role.
+Status CreateTenant(Policy& policy, const std::string& name);
+// Also deletes all its users.
+Status DeleteTenant(Policy& policy, const std::string& name);
+Status NoSuchTenant(std::string_view name);
+
 // Adds the users and roles of a backup that `policy` lacks, except `root`. Returns them as
 // "role NAME" and "user NAME".
 StatusOr<std::set<std::string>> AddMissing(Policy& policy, const Policy& backup);

@@ -52,6 +52,7 @@ Rights::Rights(const Policy& policy, const internal::StoredUser& user) {
     monitor_ = monitor_ || backup_ || name == kMonitorRole.name;
     const internal::StoredRole* const role = FindRole(policy, name);
     if (role == nullptr) continue;
+    if (role->tenant()) tenant_ = name;
     for (const Grant& grant : role->grants()) {
       add(grant.keyspace(), grant.permission(), KeyRange::OfPrefix(grant.prefix()));
     }
@@ -93,6 +94,7 @@ bool Rights::HasAny(Permission permission) const {
 
 bool Rights::Includes(const Rights& other) const {
   if (other.admin_ > admin_ || other.backup_ > backup_ || other.monitor_ > monitor_) return false;
+  if (other.tenant_ != tenant_) return false;
   // An entry that only this object has includes its kAllKeyspaces, which is compared here.
   for (const auto& [keyspace, sets] : other.keyspaces_) {
     for (const Permission permission : kPermissions) {

@@ -43,6 +43,9 @@ class Rights {
   bool backup() const { return backup_; }
   bool monitor() const { return monitor_; }
 
+  // Empty unless the user is a tenant's. It may then use only the etcd API.
+  const std::string& tenant() const { return tenant_; }
+
   const KeySet& Keys(std::string_view keyspace, Permission permission) const;
   bool ReadsEverything() const { return Keys(kAllKeyspaces, Permission::kRead).whole(); }
   // Whether the user may learn that the keyspace exists.
@@ -57,6 +60,7 @@ class Rights {
   bool admin_ = false;
   bool backup_ = false;
   bool monitor_ = false;
+  std::string tenant_;
   // It always has kAllKeyspaces, whose grants are part of every other entry too.
   std::map<std::string, KeySets, std::less<>> keyspaces_;
 };

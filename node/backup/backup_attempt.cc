@@ -80,7 +80,7 @@ Task<Status> BackupAttempt::Plan(BackupBasis* basis) {
   // The keyspaces are those at the timestamp if they are the same before and after it.
   std::shared_ptr<const DirectoryImage> image;
   for (std::shared_ptr<const DirectoryImage> before;
-       !image || image->keyspaces() != before->keyspaces() || HasPendingReplacement(*image);) {
+       !image || !HaveSameLifecycles(*image, *before) || HasPendingReplacement(*image);) {
     if (image) CO_RETURN_IF_ERROR(co_await cluster.AwaitReplacements(world_.operation));
     before = cluster.image();
     const StatusOr<Timestamp> now = co_await cluster.TakeTimestamp(world_.operation);

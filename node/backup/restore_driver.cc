@@ -28,6 +28,11 @@ constexpr std::size_t kIngestionsInFlight = 4;
 // For the other nodes to learn that `default` is hidden.
 constexpr Duration kHidingTime = std::chrono::milliseconds(500);
 
+RestoredLeases::Target LeaseTargetOf(const RestoreTarget& target,
+                                     const KeyspaceDescriptor& filled) {
+  return {.id = filled.id, .saved_space = target.policy.lease_space, .space = filled.lease_space};
+}
+
 }  // namespace
 
 RestoreDriver::RestoreDriver(World world, std::shared_ptr<BackupOperation> operation,
@@ -306,7 +311,7 @@ void RestoreDriver::Adapt(const Pass& pass, kv::BlockRow& row) {
   } else if (!row.keeps_version && targets_.front().source.entry->key_metadata()) {
     row.metadata.created = row.metadata.CreatedOr(row.timestamp);
   }
-  row.metadata.lease = lease.value_or(LeaseId()).value();
+  row.metadata.lease = pass.leases.Translate(lease.value_or(LeaseId())).value();
 }
 
 Task<Status> RestoreDriver::ProbeReplaced() {
@@ -331,7 +336,7 @@ Task<Status> RestoreDriver::InstallLeases() {
   for (const RestoreTarget& target : targets_) {
     const KeyspaceDescriptor* const keyspace = image->FindKeyspace(target.policy.name);
     if (keyspace != nullptr && KeepsLeasesIn(keyspace->id))
-      options.keyspaces[target.policy.id] = keyspace->id;
+      options.keyspaces[target.policy.id] = LeaseTargetOf(target, *keyspace);
   }
   return leases_.Install(std::move(options));
 }
@@ -369,7 +374,8 @@ Task<Status> RestoreDriver::IngestAll() {
                           .oldest = &runs == &groups.back(),
                           .start = range.start,
                           .end = range.end,
-                          .source = target.policy.id});
+                          .source = target.policy.id,
+                          .leases = LeaseTargetOf(target, *found)});
         bytes_before.push_back(bytes_before.back());
         for (const archive::Run* run : runs) {
           plan = ExtendCrc32c(plan, fmt::format("{} {}", passes.size(), run->chunks(0).name()));

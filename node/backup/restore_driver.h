@@ -44,6 +44,7 @@ class RestoreDriver {
     std::string end;
     // The keyspace's id in the backup.
     kv::KeyspaceId source{0};
+    RestoredLeases::Target leases = {};
   };
   struct Block {
     // Encoded keys.

@@ -14,6 +14,7 @@
 #include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/protection.h"
 #include "shard/directory/proto_rows.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla {
 namespace {
@@ -38,6 +39,19 @@ KeyspaceSpec SpecOfTarget(const RestoreTarget& target) {
               kv::HasRevisions(policy.id) ? std::optional(policy.revision_origin) : std::nullopt};
 }
 
+// A tenant keeps its lease ids through a replacement, and a copy gets its own.
+LeaseSpace LeaseSpaceOfTarget(const DirectoryImage& image, const RestoreTarget& target) {
+  const std::string name = BaseName(target.policy.name);
+  const LeaseSpace saved = target.policy.lease_space;
+  const KeyspaceDescriptor* const live = target.replaces ? image.FindKeyspace(name) : nullptr;
+  if (live != nullptr && live->lease_space) return live->lease_space;
+  if (live != nullptr && !IsTenant(image, name)) return {};
+  if (!saved && !IsTenant(image, name)) return {};
+  const bool keeps = saved && name == target.source.entry->keyspace().name() &&
+                     !IsLeaseSpaceInUse(image, saved, /*except=*/kv::KeyspaceId(0));
+  return keeps ? saved : NewLeaseSpace(image, saved.mask);
+}
+
 }  // namespace
 
 StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& source,
@@ -52,6 +66,8 @@ StatusOr<std::vector<RestoreTarget>> TargetsOf(const archive::RestoreSource& sou
     KeyspaceDescriptor policy = std::get<KeyspaceDescriptor>(*row);
     if (!into.empty()) policy.name = into;
     if (ignore_placement) policy.require.clear();
+    policy.used.clear();
+    policy.alarms.clear();
     targets.push_back({.policy = std::move(policy), .source = keyspace});
   }
   return targets;
@@ -82,9 +98,12 @@ StatusOr<DirectoryEdit> HideTargets(const DirectoryImage& image,
   for (const RestoreTarget& target : targets) {
     const std::string& name = target.policy.name;
     const KeyspaceDescriptor* const existing = planned.FindKeyspace(name);
+    if (target.policy.lease_space || !target.policy.quota.empty())
+      RETURN_IF_ERROR(CheckTenantsVersion(image));
     StatusOr<DirectoryEdit> edit = DirectoryEdit();
     if (existing == nullptr || existing->dropping) {
       KeyspaceSpec spec = SpecOfTarget(target);
+      spec.lease_space = LeaseSpaceOfTarget(planned, target);
       spec.system = target.replaces;
       edit = create(planned, spec);
     } else if (target.replaces) {
@@ -125,6 +144,7 @@ StatusOr<DirectoryEdit> PublishTargets(const DirectoryImage& image,
     KeyspaceDescriptor keyspace = target.policy;
     const KeyspaceDescriptor& hidden = *image.FindKeyspace(keyspace.name);
     keyspace.id = hidden.id;
+    keyspace.lease_space = hidden.lease_space;
     if (target.replaces) {
       ASSIGN_OR_RETURN(const DirectoryImage planned, WithEdit(image, edit));
       ASSIGN_OR_RETURN(DirectoryEdit swap, Publish(planned, std::move(keyspace), now));

@@ -4,9 +4,9 @@
 
 #include "archive/run_merger.h"
 #include "base/task_status.h"
-#include "flotilla/internal/lease_rows.pb.h"
 #include "kv/format/command.h"
 #include "kv/format/key_codec.h"
+#include "node/lease/lease_values.h"
 #include "shard/txn/retained_leases.h"
 #include "shard/wire/lease_rows.h"
 
@@ -40,11 +40,10 @@ bool RestoredLeases::Add(const kv::BlockRow& row) {
     return false;
   const LeaseId id(LoadOrdered64(&key[1]));
   if (key == LeaseRowKey(id, LeaseRow::kState)) {
-    internal::LeaseStateRow state;
-    if (!state.ParseFromString(std::string(row.value))) return false;
-    leases_[id].info = {
-        .id = id, .ttl = std::chrono::milliseconds(state.ttl_ms()), .owner = state.owner()};
-  } else if (key.starts_with(LeaseSpansStart(id))) {
+    leases_[id].info = DecodeLeaseState(id, std::string(row.value));
+    return leases_[id].info.has_value();
+  }
+  if (key.starts_with(LeaseSpansStart(id))) {
     const std::optional<LeaseSpan> span = ParseLeaseSpanKey(key);
     if (!span || span->start.size() < kv::kKeyspaceBytes) return false;
     leases_[id].keyspaces.insert(kv::KeyspaceOf(span->start));
@@ -73,18 +72,12 @@ std::optional<LeaseId> RestoredLeases::LeaseOf(kv::KeyspaceId source,
 
 Task<Status> RestoredLeases::Install(Options options) {
   // A cluster that was rolled back may never have had a lease.
-  const bool grant =
-      options.grant || cluster_->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr;
+  options.grant = options.grant || cluster_->image()->FindKeyspace(kLeaseKeyspaceName) == nullptr;
   // One grant alone creates the keyspace.
   std::size_t width = 1;
   std::vector<Task<Status>> tasks;
   for (const auto& [id, lease] : leases_) {
-    std::vector<kv::KeyspaceId> targets;
-    for (const kv::KeyspaceId source : lease.keyspaces) {
-      if (options.keyspaces.contains(source)) targets.push_back(options.keyspaces.at(source));
-    }
-    if (!lease.info || (targets.empty() && !options.all)) continue;
-    tasks.push_back(InstallOne(*lease.info, std::move(targets), grant));
+    PlanInstall(lease, options, tasks);
     if (tasks.size() < width) continue;
     CO_RETURN_IF_ERROR(co_await RunConcurrently(std::exchange(tasks, {}), width));
     CO_RETURN_IF_ERROR(operation_->status());
@@ -92,6 +85,33 @@ Task<Status> RestoredLeases::Install(Options options) {
   }
   Status installed = co_await RunConcurrently(std::move(tasks), width);
   co_return installed;
+}
+
+void RestoredLeases::PlanInstall(const Lease& lease, const Options& options,
+                                 std::vector<Task<Status>>& tasks) {
+  if (!lease.info) return;
+  const LeaseInfo& info = *lease.info;
+  std::set<kv::KeyspaceId> sources = lease.keyspaces;
+  for (const auto& [source, target] : options.keyspaces) {
+    if (info.space && info.space == target.saved_space) sources.insert(source);
+  }
+  std::vector<kv::KeyspaceId> targets;
+  for (const kv::KeyspaceId source : sources) {
+    const auto found = options.keyspaces.find(source);
+    if (found == options.keyspaces.end()) continue;
+    const Target& target = found->second;
+    if (target.space == target.saved_space) {
+      targets.push_back(target.id);
+      continue;
+    }
+    LeaseInfo copy{.id = target.Translate(info.id),
+                   .ttl = info.ttl,
+                   .space = target.space,
+                   .account = target.space.mask};
+    tasks.push_back(InstallOne(std::move(copy), {target.id}, /*grant=*/true));
+  }
+  if (!targets.empty() || (options.all && !info.space))
+    tasks.push_back(InstallOne(info, std::move(targets), options.grant));
 }
 
 Task<Status> RestoredLeases::InstallOne(LeaseInfo lease, std::vector<kv::KeyspaceId> keyspaces,

@@ -19,12 +19,21 @@ namespace flotilla {
 
 class RestoredLeases {
  public:
+  // A keyspace of the cluster that is restored from one of the backup.
+  struct Target {
+    kv::KeyspaceId id{0};
+    LeaseSpace saved_space = {};
+    LeaseSpace space = {};
+
+    // The lease that etcd's clients know by the same id here as they knew this one in the backup.
+    LeaseId Translate(LeaseId saved) const { return space.ToStored(saved_space.FromStored(saved)); }
+  };
   struct Options {
-    // From the ids in the backup to those in the cluster.
-    std::map<kv::KeyspaceId, kv::KeyspaceId> keyspaces = {};
+    // By the ids in the backup.
+    std::map<kv::KeyspaceId, Target> keyspaces = {};
     // A lease that the cluster lacks is granted. Otherwise it has ended, and its keys are deleted.
     bool grant = true;
-    // Leases without keys in those keyspaces are granted too.
+    // Leases without keys in those keyspaces are granted too. Those of a tenant always are.
     bool all = false;
   };
 
@@ -49,6 +58,8 @@ class RestoredLeases {
 
   // Returns false if the row is malformed.
   bool Add(const kv::BlockRow& row);
+  // One task for the lease itself if it is needed, and one for each copy in another space.
+  void PlanInstall(const Lease& lease, const Options& options, std::vector<Task<Status>>& tasks);
   Task<Status> InstallOne(LeaseInfo lease, std::vector<kv::KeyspaceId> keyspaces, bool grant);
   Task<Status> Grant(LeaseInfo lease);
   // A failed condition is no error.

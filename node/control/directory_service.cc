@@ -26,10 +26,12 @@ std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
     return ReplicationConcern{.group = own->group};
   }
   // It covers no shard, so each node only confirms that it has the change.
-  if (std::holds_alternative<ChangeAccessCall>(call)) {
+  const auto* alter = std::get_if<AlterKeyspaceCall>(&call);
+  if (std::holds_alternative<ChangeAccessCall>(call) ||
+      std::holds_alternative<ChangeTenantCall>(call) ||
+      (alter != nullptr && alter->quota && !alter->replication)) {
     return ReplicationConcern{.group = kDirectoryGroup};
   }
-  const auto* alter = std::get_if<AlterKeyspaceCall>(&call);
   if (alter == nullptr || !alter->replication) return std::nullopt;
   const KeyspaceDescriptor* keyspace = image.FindKeyspace(alter->name);
   if (keyspace == nullptr) return std::nullopt;
@@ -42,7 +44,7 @@ bool NeedsTimestamp(const DirectoryCall& call) {
   const auto* const alter = std::get_if<AlterKeyspaceCall>(&call);
   const auto* const drop = std::get_if<DropKeyspaceCall>(&call);
   return create != nullptr || (drop != nullptr && drop->retain) ||
-         (alter != nullptr && alter->compact_to);
+         (alter != nullptr && alter->compact_to) || std::holds_alternative<ChangeTenantCall>(call);
 }
 
 Status StillDrainingError(NodeId node, const JobRecord* job) {

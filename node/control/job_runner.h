@@ -88,7 +88,7 @@ class JobRunner : JobSteps {
 
   KeyspaceJobs keyspaces_;
   std::set<JobId> running_;
-  std::map<JobId, Pause> pauses_;  // of those that run
+  std::map<JobId, Pause> pauses_;             // of those that run
   std::map<JobId, std::uint64_t> least_lag_;  // of a move's new replica, in entries
 };
 

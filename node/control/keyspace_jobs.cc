@@ -9,7 +9,9 @@
 #include "base/planted.h"
 #include "base/task_status.h"
 #include "shard/directory/keyspace_lifecycle.h"
+#include "shard/directory/tenancy.h"
 #include "shard/local/shard_probe.h"
+#include "shard/txn/lease_accounts.h"
 #include "shard/txn/retained_leases.h"
 
 namespace flotilla {
@@ -38,6 +40,12 @@ Task<KeyspaceJobs::Step> KeyspaceJobs::Drop(JobRecord job) {
   if (!keyspace->purge_at && keyspace->name != BaseName(keyspace->name)) {
     // A failure only leaves some rows behind.
     const Status ended = co_await EndLeasesAgain(world_.client, job.keyspace);
+    ended.IgnoreError();
+  }
+  if (!keyspace->purge_at && keyspace->lease_space &&
+      !IsLeaseSpaceInUse(*before, keyspace->lease_space, job.keyspace, /*with_dropped=*/true)) {
+    // After a failure they expire.
+    const Status ended = co_await EndLeasesOfAccount(world_.client, LeaseFor(*keyspace).account);
     ended.IgnoreError();
   }
   StatusOr<Timestamp> now = Timestamp();
@@ -82,8 +90,7 @@ Task<KeyspaceJobs::Step> KeyspaceJobs::Undrop(JobRecord job) {
   if (!now.ok()) co_return Again(Failed(now.status()));
   DirectoryEditor::Change change = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
     // Another runner may have gone ahead.
-    if (image.keyspaces() != before->keyspaces() || Finish(image, job).empty())
-      return DirectoryEdit();
+    if (!HaveSameLifecycles(image, *before) || Finish(image, job).empty()) return DirectoryEdit();
     if (!cancelled) return Publish(image, *keyspace, *now);
     job.state = JobState::kCancelled;
     DirectoryEdit edit = UpdateJob(image, job, *now);

@@ -11,6 +11,7 @@
 #include "base/timestamp.h"
 #include "node/feed/change_reads.h"
 #include "node/feed/watch_range.h"
+#include "shard/directory/keyspace_lifecycle.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 
@@ -30,7 +31,6 @@ constexpr std::uint64_t kBulkAfterMs = 5'000;
 constexpr int kWatcherReadsMax = 16;
 constexpr std::size_t kOversizedPageBytes = 512 << 10;
 
-constexpr Duration kBudgetPollPeriod = std::chrono::milliseconds(2);
 // Live events up to this size on one stream never wait for the SendBudget.
 constexpr std::size_t kUrgentEventBytesMax = 16 << 10;
 // Windows and pages do not shrink below this.
@@ -115,11 +115,15 @@ FeedHub::FeedHub(const FeedOptions& options, Executor* executor, const LocalClie
              .shared = &memory_.changes,
              .listener = this,
              .page_bytes = options.live_page_bytes,
-             .timestamp_bytes_max = TimestampBytesMax(options)}) {}
+             .timestamp_bytes_max = TimestampBytesMax(options)}),
+      awaiting_budget_(&memory_.unsent, &client->clock(), &scope_,
+                       [this](Watcher& watcher) { Advance(watcher, /*has_turn=*/true); }) {}
 
 std::unique_ptr<WatchStream> FeedHub::Open(std::shared_ptr<WatchSink> sink) {
+  std::shared_ptr<FeedShare> share = memory_.shares.Of(sink->tenant());
   return std::make_unique<Stream>(
-      this, std::make_shared<Outlet>(std::move(sink), options_.window_bytes, &memory_.unsent));
+      this, std::make_shared<Outlet>(std::move(sink), std::move(share), options_.window_bytes,
+                                     &memory_.unsent));
 }
 
 FeedStats FeedHub::stats() const {
@@ -151,8 +155,11 @@ void FeedHub::Add(Outlet& outlet, WatchSpec spec) {
   outlet.watchers().emplace(watcher->spec.id, watcher);
   watchers_.emplace(watcher->serial, watcher);
   memory_.watcher_bytes += MemoryOf(watcher->spec);
+  watcher->share = outlet.share();
+  if (watcher->share) watcher->share->watchers.Add(MemoryOf(watcher->spec));
   if (scope_.stopping()) return Fail(*watcher, StoppingError());
-  if (memory_.watcher_bytes > 2 * options_.memory_bytes) {
+  if (memory_.watcher_bytes > 2 * options_.memory_bytes ||
+      (watcher->share && !watcher->share->watchers.HasRoom(0))) {
     return Fail(*watcher,
                 Error(Reason::kOverloaded, "the node has too many watches: use another node"));
   }
@@ -170,6 +177,7 @@ void FeedHub::Remove(Watcher& watcher) {
   outlet.watchers().erase(watcher.spec.id);
   watchers_.erase(watcher.serial);
   memory_.watcher_bytes -= MemoryOf(watcher.spec);
+  if (watcher.share) watcher.share->watchers.Subtract(MemoryOf(watcher.spec));
 }
 
 void FeedHub::Fail(Watcher& watcher, Status error) {
@@ -224,10 +232,8 @@ void FeedHub::Advance(Watcher& watcher, bool has_turn) {
   }
   if (watcher.created && watcher.outlet->blocked()) {
     watcher.outlet->stalled().emplace(watcher.serial, &watcher);
-  } else if (MustAwaitBudget(watcher, has_turn)) {
-    watcher.busy = true;
-    awaiting_budget_.push_back(watcher.shared_from_this());
-    if (awaiting_budget_.size() == 1) scope_.Spawn(RunBudgetQueue());
+  } else if (!has_turn && MustAwaitBudget(watcher)) {
+    awaiting_budget_.Add(watcher);
   } else if (MustCloseStart(watcher) || IsBehindItsFeeds(watcher)) {
     QueueRead(watcher);
   } else if (watcher.feeds.empty()) {
@@ -239,23 +245,11 @@ void FeedHub::Advance(Watcher& watcher, bool has_turn) {
   }
 }
 
-bool FeedHub::MustAwaitBudget(const Watcher& watcher, bool has_turn) const {
-  if (has_turn || (awaiting_budget_.empty() && !memory_.unsent.exhausted())) return false;
+bool FeedHub::MustAwaitBudget(const Watcher& watcher) const {
+  if (!awaiting_budget_.Blocks(watcher)) return false;
   return IsBehindItsFeeds(watcher) ||
          (!watcher.queue.empty() && !Planted(Plant::kSendBudgetIgnored) &&
           watcher.queue_bytes + watcher.outlet->unconsumed_bytes() > kUrgentEventBytesMax);
-}
-
-Task<> FeedHub::RunBudgetQueue() {
-  while (!awaiting_budget_.empty()) {
-    memory_.unsent.DisconnectStalled(client_->Now());
-    const bool go_on = co_await SleepFor(kBudgetPollPeriod);
-    if (!go_on) break;
-    for (; !awaiting_budget_.empty() && !memory_.unsent.exhausted(); awaiting_budget_.pop_front()) {
-      awaiting_budget_.front()->busy = false;
-      Advance(*awaiting_budget_.front(), /*has_turn=*/true);
-    }
-  }
 }
 
 void FeedHub::SendLive(Watcher& watcher) {
@@ -403,21 +397,19 @@ Status FeedHub::CheckWatchable(const Watcher& watcher) const {
 void FeedHub::QueueRead(Watcher& watcher) {
   ReadQueue& queue = watcher.oversized ? oversized_reads_ : reads_;
   watcher.busy = true;
-  queue.watchers.push_back(watcher.shared_from_this());
+  queue.watchers.Push(watcher.shared_from_this());
   if (queue.running == (watcher.oversized ? 1 : kWatcherReadsMax)) return;
   ++queue.running;
   scope_.Spawn(RunReads(&queue));
 }
 
 Task<> FeedHub::RunReads(ReadQueue* queue) {
-  while (!queue->watchers.empty()) {
-    const std::shared_ptr<Watcher> watcher = std::move(queue->watchers.front());
-    queue->watchers.pop_front();
+  while (const std::shared_ptr<Watcher> watcher = queue->watchers.Pop()) {
     Status read;
     if (watcher->outlet != nullptr && MustCloseStart(*watcher)) {
       read = co_await CloseStart(watcher);
     } else if (watcher->outlet != nullptr && !watcher->outlet->blocked() &&
-               !memory_.unsent.exhausted()) {
+               awaiting_budget_.HasRoom(*watcher)) {
       Task<Status> page =
           watcher->spec.snapshot_from ? ReadSnapshotPage(watcher) : ReadMissedChanges(watcher);
       read = co_await std::move(page);
@@ -519,7 +511,7 @@ void FeedHub::FollowDirectory() {
   const std::shared_ptr<const DirectoryImage> before = std::exchange(image_, client_->image());
   if (before == nullptr || before == image_) return;
   if (before->recovery().recovered_at != image_->recovery().recovered_at ||
-      before->keyspaces() != image_->keyspaces()) {
+      !HaveSameLifecycles(*before, *image_)) {
     for (const auto& watcher : AllWatchers()) {
       Status refused = watcher->position && watcher->joined ? CheckWatchable(*watcher) : Status();
       if (!refused.ok()) Fail(*watcher, std::move(refused));

@@ -18,6 +18,7 @@
 #include "base/executor.h"
 #include "base/mutex.h"
 #include "base/task.h"
+#include "node/feed/budget_queue.h"
 #include "node/feed/live_feeds.h"
 #include "node/feed/outlet.h"
 #include "node/feed/shared_changes.h"
@@ -30,10 +31,12 @@ class FeedHub final : private ShardFeed::Listener {
  public:
   // What the hubs of a node count together.
   struct Memory {
-    explicit Memory(const FeedOptions& options) : unsent(options.memory_bytes) {}
+    explicit Memory(const FeedOptions& options)
+        : unsent(options.memory_bytes), shares(options.memory_bytes, 2 * options.memory_bytes) {}
 
     SharedChanges changes;
     SendBudget unsent;
+    FeedShares shares;
     // An estimate for all watchers, without their queues.
     std::atomic<std::size_t> watcher_bytes = 0;
   };
@@ -53,7 +56,7 @@ class FeedHub final : private ShardFeed::Listener {
   class Stream;
   using Watchers = std::vector<std::shared_ptr<Watcher>>;
   struct ReadQueue {
-    std::deque<std::shared_ptr<Watcher>> watchers;
+    WatcherQueue watchers;
     int running = 0;
   };
 
@@ -72,9 +75,7 @@ class FeedHub final : private ShardFeed::Listener {
 
   // Takes the watcher's next step. With `has_turn`, it passes those in `awaiting_budget_`.
   void Advance(Watcher& watcher, bool has_turn = false);
-  bool MustAwaitBudget(const Watcher& watcher, bool has_turn) const;
-  // It runs while `awaiting_budget_` has watchers.
-  Task<> RunBudgetQueue();
+  bool MustAwaitBudget(const Watcher& watcher) const;
   void SendLive(Watcher& watcher);
   void LeaveIfTooFarBehind(Watcher& watcher);
 
@@ -113,7 +114,7 @@ class FeedHub final : private ShardFeed::Listener {
   std::uint64_t next_serial_ = 1;
   // These four may hold watchers that have ended.
   Watchers starting_;
-  std::deque<std::shared_ptr<Watcher>> awaiting_budget_;
+  BudgetQueue awaiting_budget_;
   ReadQueue reads_;
   // These run one at a time.
   ReadQueue oversized_reads_;

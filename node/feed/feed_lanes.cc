@@ -55,6 +55,7 @@ class HubSink final : public WatchSink {
   }
   std::uint64_t WriteInFlight() override { return merged_->sink().WriteInFlight(); }
   void Disconnect() override { merged_->sink().Disconnect(); }
+  std::string_view tenant() const override { return merged_->sink().tenant(); }
 
  private:
   const std::size_t hub_;

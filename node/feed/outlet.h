@@ -20,8 +20,15 @@ namespace flotilla {
 
 class Outlet : public std::enable_shared_from_this<Outlet> {
  public:
-  Outlet(std::shared_ptr<WatchSink> sink, std::size_t window_bytes, SendBudget* budget)
-      : sink_(std::move(sink)), window_bytes_(window_bytes), budget_(*budget) {}
+  // `share` is null without a tenant.
+  Outlet(std::shared_ptr<WatchSink> sink, std::shared_ptr<FeedShare> share,
+         std::size_t window_bytes, SendBudget* budget)
+      : sink_(std::move(sink)),
+        share_(std::move(share)),
+        window_bytes_(window_bytes),
+        budget_(*budget) {}
+
+  const std::shared_ptr<FeedShare>& share() const { return share_; }
 
   // Call it after the last Add() and Consumed().
   void Close() {
@@ -65,11 +72,12 @@ class Outlet : public std::enable_shared_from_this<Outlet> {
   void SetUnconsumed(std::size_t bytes) {
     unconsumed_bytes_ = bytes;
     if (bytes == 0) largest_bytes_ = 0;
-    if (!account_) account_ = budget_.Open(sink_.get());
+    if (!account_) account_ = budget_.Open(sink_.get(), share_.get());
     budget_.SetUnsent(*account_, bytes, largest_bytes_);
   }
 
   const std::shared_ptr<WatchSink> sink_;
+  const std::shared_ptr<FeedShare> share_;
   std::size_t window_bytes_;
   SendBudget& budget_;
   std::optional<SendBudget::Account> account_;

@@ -19,10 +19,11 @@ constexpr Duration kWriteTimePerByte = std::chrono::nanoseconds(100);
 
 }  // namespace
 
-SendBudget::Account SendBudget::Open(WatchSink* sink) {
+SendBudget::Account SendBudget::Open(WatchSink* sink, FeedShare* share) {
   const MutexLock lock(mutex_);
   const auto account = entries_.emplace(entries_.end());
   account->sink = sink;
+  account->share = share;
   return account;
 }
 
@@ -48,10 +49,19 @@ std::size_t SendBudget::LargestPieceOf(const WatchUpdate& update) {
 void SendBudget::SetUnsent(Account account, std::size_t bytes, std::size_t largest_bytes) {
   account->unsent_bytes.store(bytes, std::memory_order_relaxed);
   if (bytes > kEncodedAtOnceBytesMax) bytes = std::max(kEncodedPortionBytes, largest_bytes);
-  charged_bytes_ += bytes - std::exchange(account->charged_bytes, bytes);
+  const std::size_t before = std::exchange(account->charged_bytes, bytes);
+  charged_bytes_ += bytes - before;
+  if (account->share == nullptr) return;
+  FairShare& share = account->share->unsent;
+  bytes > before ? share.Add(bytes - before) : share.Subtract(before - bytes);
 }
 
-void SendBudget::DisconnectStalled(MonoTime now) {
+bool SendBudget::IsExhaustedFor(const FeedShare* share) const {
+  return charged_bytes() >= bytes_max_ ||
+         (share != nullptr && !share->unsent.HasRoom(0) && !Planted(Plant::kTenantTakesSendBudget));
+}
+
+void SendBudget::DisconnectStalled(MonoTime now, bool short_of_room) {
   const MutexLock lock(mutex_);
   if (now < next_review_) return;
   next_review_ = now + kStallReviewPeriod;
@@ -60,6 +70,7 @@ void SendBudget::DisconnectStalled(MonoTime now) {
     const std::uint64_t write = bytes == 0 ? 0 : entry.sink->WriteInFlight();
     if (std::exchange(entry.write, write) != write) entry.write_seen = now;
     if (write == 0 || now - entry.write_seen < kWriteTimeMin + bytes * kWriteTimePerByte) continue;
+    if (!short_of_room && !IsExhaustedFor(entry.share)) continue;
     entry.write_seen = now;
     entry.sink->Disconnect();
   }

@@ -2,6 +2,7 @@
 //
 // Changes are shared, but each stream encodes its own copy. So watchers wait while the budget is
 // used up, and the clients that do not read are then disconnected. They can resume without loss.
+// A tenant has used it up when its fair share is full.
 //
 // Any feed strand.
 #pragma once
@@ -13,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
+#include "node/feed/tenant_shares.h"
 #include "shard/api/feeds.h"
 
 namespace flotilla {
@@ -20,6 +22,7 @@ namespace flotilla {
 class SendBudget {
   struct Entry {
     WatchSink* sink = nullptr;
+    FeedShare* share = nullptr;
     // Only the stream's own strand uses it.
     std::size_t charged_bytes = 0;
     std::atomic<std::size_t> unsent_bytes = 0;
@@ -33,8 +36,8 @@ class SendBudget {
 
   explicit SendBudget(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // The sink must live until Close().
-  Account Open(WatchSink* sink);
+  // The sink and the share, which may be null, must live until Close().
+  Account Open(WatchSink* sink, FeedShare* share);
   void Close(Account account);
   // The bytes of the largest part of the update that a stream may encode as a whole.
   static std::size_t LargestPieceOf(const WatchUpdate& update);
@@ -42,9 +45,11 @@ class SendBudget {
   void SetUnsent(Account account, std::size_t bytes, std::size_t largest_bytes);
 
   std::size_t charged_bytes() const { return charged_bytes_.load(); }
-  bool exhausted() const { return charged_bytes() >= bytes_max_; }
-  // Call it often while watchers wait.
-  void DisconnectStalled(MonoTime now);
+  // `share` is null for the streams without a tenant.
+  bool IsExhaustedFor(const FeedShare* share) const;
+  // Call it often while watchers wait. Unless the whole budget is `short_of_room`, it spares all
+  // but the tenants whose shares are full.
+  void DisconnectStalled(MonoTime now, bool short_of_room);
 
  private:
   const std::size_t bytes_max_;

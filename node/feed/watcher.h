@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "node/feed/tenant_shares.h"
 #include "shard/api/feeds.h"
 
 namespace flotilla {
@@ -22,6 +23,8 @@ struct Watcher : std::enable_shared_from_this<Watcher> {
   WatchSpec spec;
   // Null once the watch has ended.
   Outlet* outlet = nullptr;
+  // Null without a tenant.
+  std::shared_ptr<FeedShare> share;
   // Whether it has been sent kCreated.
   bool created = false;
   // It waits for a timestamp, a read of its own or the SendBudget, and nothing else may advance it.

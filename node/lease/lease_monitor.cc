@@ -5,6 +5,7 @@
 #include <string>
 
 #include "base/planted.h"
+#include "base/task_status.h"
 #include "node/lease/watch_queue.h"
 #include "shard/wire/lease_rows.h"
 
@@ -218,6 +219,16 @@ Task<bool> LeaseMonitor::IsAvailable(LeaseId id) const {
   co_return rows.ok();
 }
 
+// A later lease with this id may have another account, but then the renewal's version differs too.
+Task<Status> LeaseMonitor::Expire(LeaseId id, Timestamp renewal, MonoTime deadline) const {
+  std::vector<std::string> keys{LeaseRowKey(id, LeaseRow::kState)};
+  CO_ASSIGN_OR_RETURN(const auto rows,
+                      co_await world_.store->Get(std::move(keys), Timestamp(), deadline));
+  const std::uint64_t account =
+      DecodeLeaseState(id, rows.front().value).value_or(LeaseInfo()).account;
+  co_return co_await world_.store->MarkEnding(id, account, LeaseRow::kRenewal, renewal, deadline);
+}
+
 Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   LeaseStore& store = *world_.store;
   const Duration left = timer.expiry - Now();
@@ -233,10 +244,7 @@ Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
     const Duration remaining = timer.excluded ? timer.period : left - left / (kDriftDivisor + 1);
     status = co_await store.RecordRemaining(id, timer.renewal, remaining, start + kMarkTimeout);
   } else {
-    if (timer.renewal) {
-      status =
-          co_await store.MarkEnding(id, LeaseRow::kRenewal, timer.renewal, start + kMarkTimeout);
-    }
+    if (timer.renewal) status = co_await Expire(id, timer.renewal, start + kMarkTimeout);
     if (timer.renewal && status.ok()) ++expired_;
     if (status.ok()) status = co_await store.DeleteKeys(id, start + kDeleteKeysTimeout);
   }

@@ -88,6 +88,7 @@ class LeaseMonitor {
   // Starts the actions that are due, and sets the strand's timer for the next one.
   void Run();
   Task<> Act(LeaseId id, Timer timer);
+  Task<Status> Expire(LeaseId id, Timestamp renewal, MonoTime deadline) const;
   // Whether a renewal could be served now.
   Task<bool> IsAvailable(LeaseId id) const;
 

@@ -1,5 +1,7 @@
 #include "node/lease/lease_store.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <chrono>
 #include <iterator>
@@ -9,11 +11,11 @@
 #include "base/planted.h"
 #include "base/task_status.h"
 #include "base/timestamp.h"
-#include "flotilla/internal/lease_rows.pb.h"
 #include "node/lease/bulk_deletion.h"
 #include "shard/directory/locate.h"
 #include "shard/request/answers.h"
 #include "shard/request/pending_batch.h"
+#include "shard/txn/lease_accounts.h"
 #include "shard/txn/lease_spans.h"
 #include "shard/wire/lease_rows.h"
 
@@ -34,21 +36,26 @@ constexpr std::size_t kListedKeysMax = 2'000'000;
 constexpr Duration kLeaseWritePauseMin = milliseconds(10);
 constexpr Duration kLeaseWritePauseMax = milliseconds(40);
 
-std::uint64_t InMilliseconds(Duration time) {
-  return static_cast<std::uint64_t>(std::chrono::ceil<milliseconds>(time).count());
-}
-
 WriteCall LeaseWrite(kv::KeyspaceId keyspace, std::vector<kv::WriteOp> ops) {
   return {.command = Bytes(kv::EncodeCommand({.keyspace = keyspace, .ops = std::move(ops)}))};
+}
+
+std::vector<std::string> StateAndRenewalKeys(const std::vector<LeaseId>& ids) {
+  std::vector<std::string> keys;
+  for (const LeaseId id : ids) {
+    keys.push_back(LeaseRowKey(id, LeaseRow::kState));
+    keys.push_back(LeaseRowKey(id, LeaseRow::kRenewal));
+  }
+  return keys;
 }
 
 // The lease that a state row describes, if it exists for the caller.
 std::optional<LeaseInfo> LeaseOf(LeaseId id, bool found, const std::string& state_row,
                                  const LeaseCaller& caller) {
-  internal::LeaseStateRow state;
-  if (!found || !state.ParseFromString(state_row)) return std::nullopt;
-  if (caller.owner && !state.owner().empty() && *caller.owner != state.owner()) return std::nullopt;
-  return LeaseInfo{.id = id, .ttl = milliseconds(state.ttl_ms()), .owner = state.owner()};
+  std::optional<LeaseInfo> lease = found ? DecodeLeaseState(id, state_row) : std::nullopt;
+  if (!lease || (caller.space && *caller.space != lease->space)) return std::nullopt;
+  if (caller.owner && !lease->owner.empty() && *caller.owner != lease->owner) return std::nullopt;
+  return lease;
 }
 
 Status NoSuchLease() { return GuardError(GuardFailure::kLeaseNotFound); }
@@ -88,21 +95,6 @@ OneShotTxn DeletionOf(kv::KeyspaceId leases, LeaseId id, Timestamp ended, const 
 Status ErrorAfterEffect(const Status& error) {
   const bool is_final = InfoOf(ReasonOf(error)).retry == Retry::kNever;
   return is_final || Planted(Plant::kEffectDenied) ? error : ErrorAfterLoss(error);
-}
-
-LeaseRenewal LeaseRenewal::Decode(const std::string& row) {
-  internal::LeaseRenewalRow message;
-  if (!message.ParseFromString(row)) return {};
-  LeaseRenewal renewal{milliseconds(message.remaining_ms())};
-  for (const std::uint64_t node : message.monitors()) renewal.monitors.emplace(node);
-  return renewal;
-}
-
-std::string LeaseRenewal::Encode() const {
-  internal::LeaseRenewalRow message;
-  message.set_remaining_ms(InMilliseconds(remaining));
-  for (const NodeId node : monitors) message.add_monitors(node.value());
-  return message.SerializeAsString();
 }
 
 Task<StatusOr<kv::KeyspaceId>> LeaseStore::FindKeyspace(MonoTime deadline) const {
@@ -166,11 +158,25 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   }
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindOrCreateKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();
-  internal::LeaseStateRow state;
-  state.set_ttl_ms(InMilliseconds(lease.ttl));
-  state.set_owner(lease.owner);
-  lease.remaining = lease.ttl = milliseconds(state.ttl_ms());
-  const std::string state_row = state.SerializeAsString();
+  lease.remaining = lease.ttl = std::chrono::ceil<milliseconds>(lease.ttl);
+  if (lease.quota == 0) co_return co_await WriteGrant(*keyspace, std::move(lease), deadline);
+  // The count may lack this node's earlier grants that are still in flight.
+  const std::uint64_t account = lease.account;
+  const std::uint64_t earlier = granting_[account]++;
+  const auto count = co_await CountLeasesOfAccount(world_.client, *keyspace, account, deadline);
+  StatusOr<LeaseInfo> granted =
+      Error(Reason::kLimitExceeded,
+            fmt::format("the keyspace has reached its quota of {} leases", lease.quota));
+  if (!count.ok()) granted = count.status();
+  if (count.ok() && *count + earlier < lease.quota)
+    granted = co_await WriteGrant(*keyspace, std::move(lease), deadline);
+  if (--granting_[account] == 0) granting_.erase(account);
+  co_return granted;
+}
+
+Task<StatusOr<LeaseInfo>> LeaseStore::WriteGrant(kv::KeyspaceId keyspace, LeaseInfo lease,
+                                                 MonoTime deadline) {
+  const std::string state_row = EncodeLeaseState(lease);
   const std::string renewal_row = LeaseRenewal{lease.ttl, world_.monitors->Monitors()}.Encode();
   const bool chosen = static_cast<bool>(lease.id);
   if (Status refused = CheckRevisionsVersion(*world_.client->image()); chosen && !refused.ok()) {
@@ -179,14 +185,15 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Grant(LeaseInfo lease, MonoTime deadline) 
   // No id is tried twice, so that a late attempt cannot revive a lease that has ended.
   for (bool in_doubt = false;;) {
     if (!chosen) lease.id = LeaseId(random_.Between(1, INT64_MAX));
-    GatewayCall call = LeaseWrite(
-        *keyspace, {{.key = LeaseRowKey(lease.id, LeaseRow::kState),
-                     .value = state_row,
-                     .condition = kv::ConditionKind::kAbsent},
-                    {.key = LeaseRowKey(lease.id, LeaseRow::kRenewal), .value = renewal_row},
-                    {.kind = kv::WriteKind::kDelete,
-                     .key = LeaseRowKey(lease.id, LeaseRow::kEnding),
-                     .condition = kv::ConditionKind::kAbsent}});
+    const LeaseKeys keys(lease.id, lease.account);
+    std::vector<kv::WriteOp> ops{
+        {.key = keys.state, .value = state_row, .condition = kv::ConditionKind::kAbsent},
+        {.key = keys.renewal, .value = renewal_row},
+        {.kind = kv::WriteKind::kDelete,
+         .key = keys.ending,
+         .condition = kv::ConditionKind::kAbsent}};
+    if (lease.account != 0) ops.push_back({.key = keys.account});
+    GatewayCall call = LeaseWrite(keyspace, std::move(ops));
     const GatewayAnswer answer = co_await world_.client->Call(std::move(call), deadline);
     if (answer.status.ok()) co_return lease;
     const Reason reason = ReasonOf(answer.status);
@@ -239,12 +246,7 @@ Task<StatusOr<std::vector<Duration>>> LeaseStore::KeepAlive(std::vector<LeaseId>
     return any_renewed ? ErrorAfterEffect(error) : error;
   };
   while (!open.empty()) {
-    std::vector<std::string> keys;
-    for (const LeaseId id : open) {
-      keys.push_back(LeaseRowKey(id, LeaseRow::kState));
-      keys.push_back(LeaseRowKey(id, LeaseRow::kRenewal));
-    }
-    const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
+    const auto rows = co_await Get(StateAndRenewalKeys(open), Timestamp(), caller.deadline);
     if (!rows.ok()) co_return failed(rows.status());
     std::vector<Renewing> live;
     for (auto row = rows->begin(); const LeaseId id : std::exchange(open, {})) {
@@ -295,7 +297,7 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
                                 LeaseRowKey(id, LeaseRow::kEnding)};
   const auto rows = co_await Get(std::move(keys), Timestamp(), caller.deadline);
   if (!rows.ok()) co_return rows.status();
-  const bool live = LeaseOf(id, rows->front().found, rows->front().value, caller).has_value();
+  const auto live = LeaseOf(id, rows->front().found, rows->front().value, caller);
   if (live && caller.may_delete) {
     const MonoTime begun = world_.client->Now();
     CO_ASSIGN_OR_RETURN(const LeaseInfo lease, co_await Inspect(id, /*with_keys=*/true, caller));
@@ -309,8 +311,8 @@ Task<Status> LeaseStore::Revoke(LeaseId id, LeaseCaller caller) {
     if (lease.keys.size() >= kBulkAttachments) caller.deadline += world_.client->Now() - begun;
   }
   if (live) {
-    const Status marked =
-        co_await MarkEnding(id, LeaseRow::kState, rows->front().version, caller.deadline);
+    const Status marked = co_await MarkEnding(id, live->account, LeaseRow::kState,
+                                              rows->front().version, caller.deadline);
     if (!marked.ok() && ReasonOf(marked) != Reason::kConditionFailed) co_return marked;
   }
   if (live || rows->back().found) {
@@ -330,19 +332,22 @@ Task<StatusOr<LeaseStore::Phase>> LeaseStore::PhaseOf(LeaseId id, MonoTime deadl
   co_return rows->back().found ? Phase::kEnding : Phase::kGone;
 }
 
-Task<Status> LeaseStore::MarkEnding(LeaseId id, LeaseRow row, Timestamp version,
-                                    MonoTime deadline) {
+Task<Status> LeaseStore::MarkEnding(LeaseId id, std::uint64_t account, LeaseRow row,
+                                    Timestamp version, MonoTime deadline) {
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(deadline);
   if (!keyspace.ok()) co_return keyspace.status();
   const bool any = Planted(Plant::kLeaseRenewalIgnored);
-  const LeaseRow other = row == LeaseRow::kState ? LeaseRow::kRenewal : LeaseRow::kState;
-  WriteCall write = LeaseWrite(
-      *keyspace, {{.kind = kv::WriteKind::kDelete,
-                   .key = LeaseRowKey(id, row),
-                   .condition = any ? kv::ConditionKind::kExists : kv::ConditionKind::kVersionIs,
-                   .condition_version = version},
-                  {.kind = kv::WriteKind::kDelete, .key = LeaseRowKey(id, other)},
-                  {.key = LeaseRowKey(id, LeaseRow::kEnding)}});
+  const LeaseKeys keys(id, account);
+  const bool by_state = row == LeaseRow::kState;
+  std::vector<kv::WriteOp> ops{
+      {.kind = kv::WriteKind::kDelete,
+       .key = by_state ? keys.state : keys.renewal,
+       .condition = any ? kv::ConditionKind::kExists : kv::ConditionKind::kVersionIs,
+       .condition_version = version},
+      {.kind = kv::WriteKind::kDelete, .key = by_state ? keys.renewal : keys.state},
+      {.key = keys.ending}};
+  if (account != 0) ops.push_back({.kind = kv::WriteKind::kDelete, .key = keys.account});
+  WriteCall write = LeaseWrite(*keyspace, std::move(ops));
   const GatewayAnswer answer = co_await WriteUntilKnown(std::move(write), deadline);
   co_return answer.status;
 }
@@ -508,11 +513,36 @@ Task<StatusOr<LeaseInfo>> LeaseStore::Inspect(LeaseId id, bool with_keys, LeaseC
   co_return info;
 }
 
+Task<StatusOr<LeasePage>> LeaseStore::ListSpace(kv::KeyspaceId keyspace, LeaseId after,
+                                                std::uint32_t limit, LeaseCaller caller) const {
+  // Each lease has two rows to read.
+  limit = std::min(limit, kv::kScanRowsDefault / 2);
+  CO_ASSIGN_OR_RETURN(const std::vector<LeaseId> ids,
+                      co_await ListLeasesOfAccount(world_.client, keyspace, caller.space->mask,
+                                                   after, limit, caller.deadline));
+  LeasePage listed{.next_after = ids.size() == limit ? ids.back() : LeaseId()};
+  if (ids.empty()) co_return listed;
+  CO_ASSIGN_OR_RETURN(const auto rows,
+                      co_await Get(StateAndRenewalKeys(ids), Timestamp(), caller.deadline));
+  std::vector<kv::GetResult> renewals;
+  for (std::size_t i = 0; i < ids.size(); ++i) {
+    std::optional<LeaseInfo> lease = LeaseOf(ids[i], rows[2 * i].found, rows[2 * i].value, caller);
+    if (!lease) continue;
+    listed.leases.push_back(*std::move(lease));
+    renewals.push_back(rows[2 * i + 1]);
+  }
+  CO_RETURN_IF_ERROR(
+      co_await EstimateRemaining(listed.leases, std::move(renewals), caller.deadline));
+  co_return listed;
+}
+
 Task<StatusOr<LeasePage>> LeaseStore::List(LeaseId after, std::uint32_t limit, LeaseCaller caller) {
   LeasePage listed;
   const StatusOr<kv::KeyspaceId> keyspace = co_await FindKeyspace(caller.deadline);
   if (ReasonOf(keyspace.status()) == Reason::kKeyspaceNotFound) co_return listed;
   if (!keyspace.ok()) co_return keyspace.status();
+  if (caller.space.value_or(LeaseSpace()))
+    co_return co_await ListSpace(*keyspace, after, limit, std::move(caller));
   kv::ScanRequest request{.keyspace = *keyspace,
                           .start = LeaseRowKey(after, LeaseRow::kEnding) + '\0',
                           .end = std::string(kLeaseRowsEnd)};

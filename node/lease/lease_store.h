@@ -16,6 +16,7 @@
 #include "base/random.h"
 #include "base/task.h"
 #include "kv/format/command.h"
+#include "node/lease/lease_values.h"
 #include "node/lease/monitor_calls.h"
 #include "shard/api/leases.h"
 #include "shard/api/transactions.h"
@@ -54,8 +55,9 @@ class LeaseStore {
   Task<Status> ReportEnded(LeaseId id, MonoTime deadline) const;
 
   // Ends the lease, but leaves its keys to DeleteKeys(). CONDITION_FAILED unless its state or
-  // renewal row, `row`, still has this version.
-  Task<Status> MarkEnding(LeaseId id, LeaseRow row, Timestamp version, MonoTime deadline);
+  // renewal row, `row`, still has this version. `account` is that of the lease with that row.
+  Task<Status> MarkEnding(LeaseId id, std::uint64_t account, LeaseRow row, Timestamp version,
+                          MonoTime deadline);
   // CONDITION_FAILED unless the renewal row still has the version `renewal`.
   Task<Status> RecordRemaining(LeaseId id, Timestamp renewal, Duration remaining,
                                MonoTime deadline);
@@ -79,6 +81,10 @@ class LeaseStore {
   // KEYSPACE_NOT_FOUND if no lease was ever granted.
   Task<StatusOr<kv::KeyspaceId>> FindKeyspace(MonoTime deadline) const;
   Task<StatusOr<kv::KeyspaceId>> FindOrCreateKeyspace(MonoTime deadline) const;
+  Task<StatusOr<LeaseInfo>> WriteGrant(kv::KeyspaceId keyspace, LeaseInfo lease, MonoTime deadline);
+  // List() for a tenant, which reads only its own leases.
+  Task<StatusOr<LeasePage>> ListSpace(kv::KeyspaceId keyspace, LeaseId after, std::uint32_t limit,
+                                      LeaseCaller caller) const;
   // Renews in memory the leases whose rows allow that, and returns the writes for the others.
   Task<std::map<LeaseId, WriteCall>> RenewInMemory(std::vector<Renewing> leases) const;
   // Sets `remaining` of each lease, from the renewal row at the same index and from its monitors.
@@ -97,20 +103,12 @@ class LeaseStore {
 
   const World world_;
   Random random_;
+  // The grants in flight that count against a quota, by account.
+  std::map<std::uint64_t, std::uint64_t> granting_;
 };
 
 // The error for a call that has failed after an earlier step may have taken effect. It is
 // OUTCOME_UNKNOWN in place of one that would promise that nothing has happened.
 Status ErrorAfterEffect(const Status& error);
-
-// What a renewal row says. See LeaseRenewalRow.
-struct LeaseRenewal {
-  // Zero if the row is malformed.
-  Duration remaining{0};
-  std::set<NodeId> monitors = {};
-
-  static LeaseRenewal Decode(const std::string& row);
-  std::string Encode() const;
-};
 
 }  // namespace flotilla

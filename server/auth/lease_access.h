@@ -18,6 +18,7 @@ inline LeaseCaller LeaseCallerOf(const Permit& permit, MonoTime deadline) {
   LeaseCaller caller{.deadline = deadline};
   if (permit.rights().admin()) return caller;
   caller.owner = LeaseOwnerOf(permit);
+  caller.space = LeaseSpace();
   caller.may_delete = [permit](std::string_view keyspace, std::string_view key) {
     if (permit.rights().Keys(keyspace, Permission::kWrite).Contains(key)) return absl::OkStatus();
     // The message must not name a key that the caller cannot read.

@@ -102,6 +102,8 @@ StatusOr<std::string> Console::Call(std::string_view action,
       world_.access->Identify(std::move(credentials), action);
   const auth::Permit permit = caller->permit();
   RETURN_IF_ERROR(permit.CountRequest());
+  if (!permit.rights().tenant().empty())
+    return permit.Deny("use the console: a tenant's users have only the etcd API");
   if (action == "/api/session") return DescribeSession(caller->identity().user, permit);
   if (action == "/api/cluster") return Diagnose(request, permit);
   const KeyBrowser browser(world_.node, permit, ShowsValues(permit),

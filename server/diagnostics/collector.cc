@@ -168,6 +168,7 @@ void Collector::Finish(Round& round) {
   nodes.reserve(round.responses.size());
   for (const internal::InspectionResponse& response : round.responses) nodes.push_back(&response);
   AddShardLoads(nodes, snapshot);
+  SumUses(*round.image, snapshot);
   // Rights that the node cannot confirm may have been revoked.
   const bool hidden = round.request.hide_keys() || round.permit.standing().stale;
   HideKeys(hidden ? nullptr : &round.permit.rights(), *round.image, snapshot);

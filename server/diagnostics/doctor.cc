@@ -14,6 +14,7 @@ std::vector<v1::Finding> Examine(const v1::ClusterSnapshot& snapshot,
   CheckAvailability(exam);
   CheckHosts(exam);
   CheckWorkload(exam);
+  CheckQuotas(exam);
   CheckMaintenance(exam, request.backup_age_max_seconds());
   return exam.TakeFindings();
 }

@@ -66,6 +66,7 @@ std::string KeyText(std::string_view keyspace, const std::string& key);
 void CheckAvailability(Examination& exam);
 void CheckHosts(Examination& exam);
 void CheckWorkload(Examination& exam);
+void CheckQuotas(Examination& exam);
 void CheckMaintenance(Examination& exam, std::uint64_t backup_age_max_seconds);
 
 }  // namespace flotilla::diagnostics

@@ -11,6 +11,7 @@ namespace flotilla::diagnostics {
 namespace {
 
 constexpr std::size_t kShardsPerSampleMax = 500;
+constexpr Duration kRefusalWindow = std::chrono::minutes(1);
 constexpr Duration kSyncWindow = std::chrono::seconds(10);
 
 // The counters of a replica start again when it is reopened.
@@ -39,6 +40,7 @@ void LoadRecorder::Record(Counters now) {
       entry.sample.add_latency_counts(now.requests.buckets[i] - before.requests.buckets[i]);
     }
     RateShards(before, now);
+    RateKeyspaces(before, now);
     for (const ShardRate& shard :
          std::span(busy_shards_).first(std::min(busy_shards_.size(), kShardsPerSampleMax))) {
       load.add_group_ids(shard.group.value());
@@ -48,6 +50,33 @@ void LoadRecorder::Record(Counters now) {
     if (std::ssize(entries_) > kHistoryLength / kSamplePeriod) entries_.pop_front();
   }
   last_ = std::move(now);
+}
+
+void LoadRecorder::RateKeyspaces(const Counters& before, const Counters& now) {
+  keyspace_rates_.clear();
+  if (std::ssize(refusals_) >= kRefusalWindow / kSamplePeriod) refusals_.pop_front();
+  refusals_.emplace_back();
+  for (const auto& [name, use] : now.uses) {
+    const auto found = before.uses.find(name);
+    const KeyspaceUse earlier = found != before.uses.end() ? found->second : KeyspaceUse();
+    if (use.requests != earlier.requests)
+      keyspace_rates_[name] = RateOf(earlier.requests, use.requests, now.at - before.at);
+    if (use.refused > earlier.refused) refusals_.back()[name] = use.refused - earlier.refused;
+  }
+}
+
+std::map<std::string, v1::KeyspaceUse> LoadRecorder::Uses() const {
+  std::map<std::string, v1::KeyspaceUse> uses;
+  if (!last_) return uses;
+  for (const auto& [name, use] : last_->uses) {
+    if (use.watches > 0) uses[name].set_watches(use.watches);
+  }
+  for (const auto& [name, rate] : keyspace_rates_) uses[name].set_requests_per_second(rate);
+  for (const auto& sample : refusals_) {
+    for (const auto& [name, count] : sample)
+      uses[name].set_recently_refused(uses[name].recently_refused() + count);
+  }
+  return uses;
 }
 
 void LoadRecorder::RateShards(const Counters& before, const Counters& now) {

@@ -11,6 +11,7 @@
 #include "server/diagnostics/history.h"
 #include "server/v1/codec/status_codec.h"
 #include "server/v1/codec/txn_codec.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -35,6 +36,15 @@ void SetUserKey(const std::string& encoded, const DirectoryImage& image, Message
   if (const KeyspaceDescriptor* const keyspace = image.Find(id)) out.set_keyspace(keyspace->name);
 }
 
+void AddStoredBytes(const DirectoryImage& image, const Inspector::Shard& led,
+                    std::map<std::string, v1::KeyspaceUse>& uses) {
+  const ShardDescriptor* const shard = image.Find(led.group);
+  const KeyspaceDescriptor* const keyspace = shard ? image.Find(shard->keyspace) : nullptr;
+  if (keyspace == nullptr || !IsMetered(*keyspace)) return;
+  v1::KeyspaceUse& use = uses[keyspace->name];
+  use.set_stored_bytes(use.stored_bytes() + led.bytes);
+}
+
 }  // namespace
 
 void NodeReporter::Start() {
@@ -51,7 +61,8 @@ void NodeReporter::Sample() {
                     .shards = {shards.begin(), shards.end()},
                     .cpu_seconds = MetricsPage::ReadProcess().cpu_seconds,
                     .syncs = log.syncs,
-                    .sync_time = log.sync_time_total});
+                    .sync_time = log.sync_time_total,
+                    .uses = world_.node->gateway().meters().Uses()});
   strand_->After(kSamplePeriod, [this] { Sample(); });
 }
 
@@ -102,7 +113,10 @@ void NodeReporter::AddShards(bool with_shards, internal::InspectionResponse& out
   const Inspector& inspector = world_.node->inspector();
   const NodeId self = world_.node->gateway().self();
   v1::NodeSnapshot& report = *out.mutable_report();
+  const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
+  std::map<std::string, v1::KeyspaceUse> uses = recorder_.Uses();
   for (const Inspector::Shard& shard : inspector.Shards()) {
+    if (shard.leads) AddStoredBytes(*image, shard, uses);
     report.set_replicas(report.replicas() + 1);
     report.set_leaders(report.leaders() + (shard.leads ? 1 : 0));
     report.set_write_stalled_replicas(report.write_stalled_replicas() +
@@ -114,7 +128,10 @@ void NodeReporter::AddShards(bool with_shards, internal::InspectionResponse& out
     load.set_bytes(shard.bytes);
     load.set_keys(shard.keys);
   }
-  const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
+  for (auto& [name, use] : uses) {
+    use.set_keyspace(name);
+    *report.add_uses() = std::move(use);
+  }
   for (const LoadRecorder::ShardRate& shard :
        FirstOf(recorder_.busy_shards(), kReportedHotKeysMax)) {
     const LoadMeter::TopKey top = inspector.TopKeyOf(shard.group);

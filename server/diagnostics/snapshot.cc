@@ -1,6 +1,7 @@
 #include "server/diagnostics/snapshot.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -9,6 +10,7 @@
 #include "kv/format/key_codec.h"
 #include "server/v1/codec/directory_codec.h"
 #include "server/v1/codec/redact.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla::diagnostics {
 namespace {
@@ -95,6 +97,35 @@ void AddShardLoads(std::span<const internal::InspectionResponse* const> nodes,
   for (v1::Shard& shard : *snapshot.mutable_shards()) {
     const auto load = loads.find(shard.group_id());
     if (load != loads.end() && load->second.leader_id() != 0) *shard.mutable_load() = load->second;
+  }
+}
+
+void SumUses(const DirectoryImage& image, v1::ClusterSnapshot& snapshot) {
+  std::map<std::string, v1::KeyspaceUse> sums;
+  for (const auto& [id, keyspace] : image.keyspaces()) {
+    if (IsMetered(keyspace) && !keyspace.dropping) sums[keyspace.name].set_tenant(false);
+  }
+  if (image.access() != nullptr) {
+    for (const internal::StoredRole& role : image.access()->roles()) {
+      if (role.tenant()) sums[role.name()].set_tenant(true);
+    }
+  }
+  for (v1::MemberSnapshot& member : *snapshot.mutable_members()) {
+    if (!member.has_report()) continue;
+    for (const v1::KeyspaceUse& use : member.report().uses()) {
+      const auto found = sums.find(use.keyspace());
+      if (found == sums.end()) continue;
+      v1::KeyspaceUse& sum = found->second;
+      sum.set_stored_bytes(sum.stored_bytes() + use.stored_bytes());
+      sum.set_requests_per_second(sum.requests_per_second() + use.requests_per_second());
+      sum.set_recently_refused(sum.recently_refused() + use.recently_refused());
+      sum.set_watches(sum.watches() + use.watches());
+    }
+    member.mutable_report()->clear_uses();
+  }
+  for (auto& [name, sum] : sums) {
+    sum.set_keyspace(name);
+    *snapshot.add_uses() = std::move(sum);
   }
 }
 

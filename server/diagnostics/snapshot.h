@@ -16,6 +16,9 @@ void AddDirectory(const DirectoryImage& image, v1::ClusterSnapshot& snapshot);
 void AddShardLoads(std::span<const internal::InspectionResponse* const> nodes,
                    v1::ClusterSnapshot& snapshot);
 
+// Moves the uses of the members' reports into the sums.
+void SumUses(const DirectoryImage& image, v1::ClusterSnapshot& snapshot);
+
 // Removes the keys that a monitor with `rights` may not read, or all keys if that is null, and
 // shortens the others. Findings quote keys, so this comes before the rules.
 void HideKeys(const auth::Rights* rights, const DirectoryImage& image,

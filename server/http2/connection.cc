@@ -25,10 +25,17 @@ Connection::Result operator|(Connection::Result a, Connection::Result b) {
   return a == kDone || b == kBlocked ? a : b;
 }
 
+// A password comes with each call, so only its host tells such a client apart.
+std::string BudgetNameOf(const RemoteClient& client) {
+  return client.certificate_name.empty() ? client.address.substr(0, client.address.rfind(':'))
+                                         : client.certificate_name;
+}
+
 }  // namespace
 
 Connection::Connection(World world, ClientSocket socket, std::string received)
-    : world_(std::move(world)),
+    : Holder(BudgetNameOf(socket.Identify())),
+      world_(std::move(world)),
       client_(socket.Identify()),
       socket_(std::move(socket)),
       received_(std::move(received)) {

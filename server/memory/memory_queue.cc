@@ -96,6 +96,7 @@ void MemoryQueue::EvictOverdue(MonoTime now) {
   std::vector<std::weak_ptr<Holder>> overdue;
   {
     const MutexLock lock(mutex_);
+    if (sending_bytes_ == 0) return;
     for (auto& [serial, entry] : entries_) {
       if (entry.bytes == 0 || entry.evict_at > now) continue;
       entry.evict_at = MonoTime::max();

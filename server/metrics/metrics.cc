@@ -16,6 +16,7 @@
 
 #include "base/timestamp.h"
 #include "server/metrics/families.h"
+#include "server/metrics/keyspace_metrics.h"
 
 namespace flotilla {
 namespace {
@@ -31,13 +32,7 @@ void AddBackups(Families& out, const NodeInfo& node) {
   out.Gauge("flotilla_backup_period_seconds", "Period of that continuous backup job",
             InSeconds(latest.every));
   double lost_ranges = 0;
-  for (const KeyspaceProtection& keyspace : node.keyspaces) {
-    lost_ranges += keyspace.lost_ranges;
-    out.Gauge("flotilla_keyspace_backup_age_seconds",
-              "Age of the keyspace's newest complete backup; -1 without one",
-              keyspace.backup_age ? InSeconds(*keyspace.backup_age) : -1,
-              {{"keyspace", keyspace.name}});
-  }
+  for (const KeyspaceProtection& keyspace : node.keyspaces) lost_ranges += keyspace.lost_ranges;
   out.Gauge("flotilla_ranges_lost", "Lost ranges that are not filled", lost_ranges);
 }
 
@@ -356,7 +351,7 @@ HttpServer::Page MetricsPage::Serve(Node& node,
                 "the node did not report its metrics within 2 s: it is overloaded, or its disk is "
                 "slow\n"};
   }
-  return {.type = "text/plain; version=0.0.4; charset=utf-8", .body = render(info.get())};
+  return {.type = kMetricsPageType, .body = render(info.get())};
 }
 
 MetricsPage::Process MetricsPage::ReadProcess() {
@@ -430,6 +425,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
       "Asynchronous writes lost in a failover and saved on this node (see `kvctl lost-writes`)",
       static_cast<double>(node.lost_writes.writes));
   AddBackups(out, node);
+  AddKeyspaceMetrics(out, node);
   AddSyncLatency(out, "flotilla_log_sync_duration_seconds", node.log);
   out.Counter("flotilla_logger_dropped_lines_total",
               "Log lines dropped because the output blocked or failed",

@@ -39,6 +39,8 @@ struct DataDisk {
   std::uint64_t reserve_bytes = 0;
 };
 
+inline constexpr char kMetricsPageType[] = "text/plain; version=0.0.4; charset=utf-8";
+
 class MetricsPage {
  public:
   // CPU seconds and resident bytes of this process.

@@ -60,10 +60,13 @@ inline constexpr ClusterVersion kSnapshotIndexVersion{18};
 inline constexpr ClusterVersion kRosterVersion{19};
 // Transactions delete large ranges with one intent in each shard.
 inline constexpr ClusterVersion kRangeIntentsVersion{20};
-inline constexpr ClusterVersion kNewestClusterVersion = kRangeIntentsVersion;
+// Tenants, and the quotas of keyspaces.
+inline constexpr ClusterVersion kTenantsVersion{21};
+inline constexpr ClusterVersion kNewestClusterVersion = kTenantsVersion;
 
 // The first release that supports `version`, which is at most kNewestClusterVersion.
 constexpr std::string_view FirstReleaseWith(ClusterVersion version) {
+  if (version >= kTenantsVersion) return "0.21.0";
   if (version >= kRangeIntentsVersion) return "0.20.0";
   if (version >= kRosterVersion) return "0.19.0";
   if (version >= kSnapshotIndexVersion) return "0.18.0";

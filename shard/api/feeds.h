@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/clock.h"
@@ -118,6 +119,8 @@ class WatchSink {
   virtual std::uint64_t WriteInFlight() { return 0; }
   // Closes the client's connection.
   virtual void Disconnect() {}
+  // The streams of a tenant get only a fair share of the node's memory and reads. It never changes.
+  virtual std::string_view tenant() const { return {}; }
 };
 
 // Watches that share a sink and its flow control. Destroying it ends them; the sink may still be

@@ -28,6 +28,7 @@
 #include "kv/types/request.h"
 #include "kv/types/txn_types.h"
 #include "shard/api/lock_request.h"
+#include "shard/api/quotas.h"
 #include "shard/api/write_guards.h"
 
 namespace flotilla {
@@ -231,6 +232,12 @@ class Gateway {
   virtual void RefreshKeyspaces(MonoTime deadline, UniqueFunction<void(Status)> done) {
     (void)deadline;
     done(absl::OkStatus());
+  }
+
+  // Front ends count their clients' requests there. Any thread.
+  virtual KeyspaceMeters& meters() const {
+    static auto* const none = new KeyspaceMeters();
+    return *none;
   }
 
   // This node; zero: it is of no cluster yet. Any thread.

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/function.h"
 #include "base/status.h"
+#include "shard/api/lease_space.h"
 #include "shard/api/write_guards.h"
 
 namespace flotilla {
@@ -44,6 +45,13 @@ struct LeaseInfo {
   // An estimate.
   Duration remaining{0};
   std::string owner = {};
+  // That of its tenant, if it has one.
+  LeaseSpace space = {};
+  // Leases of one account can be counted and listed without the others. Zero is none. See
+  // LeaseFor().
+  std::uint64_t account = 0;
+  // Only for Grant(): the most leases that the account may have, or zero.
+  std::uint32_t quota = 0;
   // Only from Inspect(), on request.
   std::vector<LeasedKey> keys = {};
 };
@@ -59,6 +67,8 @@ struct LeaseCaller {
   // If present, the leases of other owners do not exist for this call. A lease
   // without an owner exists for all.
   std::optional<std::string> owner = {};
+  // If present, neither do the leases of other spaces.
+  std::optional<LeaseSpace> space = {};
   // If set, Revoke() first passes it each attached key, and fails with its error.
   std::function<Status(std::string_view keyspace, std::string_view key)> may_delete = nullptr;
 };
@@ -78,8 +88,8 @@ class Leases {
 
   virtual ~Leases() = default;
 
-  // Takes the TTL, the owner and the id from `lease`, and chooses an id if that is zero.
-  // BAD_REQUEST if the TTL is out of bounds, and CONDITION_FAILED if the id is in use.
+  // Chooses an id if that of `lease` is zero. BAD_REQUEST if the TTL is out of bounds,
+  // CONDITION_FAILED if the id is in use, and LIMIT_EXCEEDED at the quota.
   virtual void Grant(LeaseInfo lease, MonoTime deadline, Done<LeaseInfo> done) = 0;
   // The TTL of each lease, or zero if it has ended. After OUTCOME_UNKNOWN, any of them may be
   // renewed.

@@ -86,6 +86,7 @@ class Editing {
           if (call.retention) keyspace.retention = *call.retention;
           if (call.replication) call.replication->ApplyTo(keyspace.replication);
           if (call.learners) keyspace.learners = *call.learners;
+          if (call.quota) call.quota->ApplyTo(keyspace.quota);
           if (!call.compact_to) return;
           const std::int64_t present = Revisions(keyspace.revision_origin).Of(now_);
           keyspace.compacted_revision =
@@ -132,6 +133,16 @@ class Editing {
     return WithJob(BeginRole(image_, call, kByHand, now_));
   }
   StatusOr<DirectoryEdit> operator()(const ChangeAccessCall& call) { return call.edit(image_); }
+  StatusOr<DirectoryEdit> operator()(const ChangeTenantCall& call) {
+    ASSIGN_OR_RETURN(DirectoryEdit edit, call.access.edit(image_));
+    ASSIGN_OR_RETURN(const DirectoryImage changed, WithEdit(image_, edit));
+    StatusOr<DirectoryEdit> more =
+        std::visit(Editing(changed, now_, answer_, dead_), call.keyspace);
+    if (ReasonOf(more.status()) == Reason::kKeyspaceNotFound) return edit;
+    RETURN_IF_ERROR(more.status());
+    edit.Add(*std::move(more));
+    return edit;
+  }
   StatusOr<DirectoryEdit> operator()(const PlanCall&) { return DirectoryEdit(); }
   StatusOr<DirectoryEdit> operator()(const SurveyCall&) { return DirectoryEdit(); }
 
@@ -159,6 +170,13 @@ void ReplicationChange::ApplyTo(ReplicationPolicy& policy) const {
   if (bytes) policy.lag_max.bytes = *bytes;
   if (entries) policy.lag_max.entries = *entries;
   if (refuse) policy.lag_max.refuse = *refuse;
+}
+
+void QuotaChange::ApplyTo(Quota& quota) const {
+  quota = {.bytes = bytes.value_or(quota.bytes),
+           .requests_per_second = requests_per_second.value_or(quota.requests_per_second),
+           .watches = watches.value_or(quota.watches),
+           .leases = leases.value_or(quota.leases)};
 }
 
 StatusOr<DirectoryEdit> EditFor(const DirectoryCall& call, const DirectoryImage& image,

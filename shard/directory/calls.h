@@ -36,6 +36,16 @@ struct ReplicationChange {
   void ApplyTo(ReplicationPolicy& policy) const;
 };
 
+// The limits that are present change.
+struct QuotaChange {
+  std::optional<std::uint64_t> bytes = {};
+  std::optional<std::uint32_t> requests_per_second = {};
+  std::optional<std::uint32_t> watches = {};
+  std::optional<std::uint32_t> leases = {};
+
+  void ApplyTo(Quota& quota) const;
+};
+
 // What is given changes. KEYSPACE_NOT_FOUND, BAD_REQUEST. The balancer follows.
 struct AlterKeyspaceCall {
   std::string name;
@@ -49,6 +59,8 @@ struct AlterKeyspaceCall {
   std::optional<std::int64_t> compact_to = {};
   // Forgets its lost ranges.
   bool accept_loss = false;
+  // The response waits for the other nodes.
+  std::optional<QuotaChange> quota = {};
 };
 
 // Of one shard, on top of what holds for it; none: it is as its keyspace has it. SHARD_NOT_FOUND;
@@ -125,10 +137,18 @@ struct ChangeAccessCall {
   std::function<StatusOr<DirectoryEdit>(const DirectoryImage&)> edit;
 };
 
+// Changes a tenant's role and users together with its keyspace. The response waits for the other
+// nodes.
+struct ChangeTenantCall {
+  ChangeAccessCall access;
+  // It sees the directory after `access`. The drop of a keyspace that is missing is no error.
+  std::variant<CreateKeyspaceCall, DropKeyspaceCall> keyspace;
+};
+
 using DirectoryCall =
     std::variant<CreateKeyspaceCall, AlterKeyspaceCall, DropKeyspaceCall, SplitCall, MergeCall,
                  MoveCall, CancelJobCall, SetNodeRoleCall, PlanCall, SurveyCall, SetReplicationCall,
-                 ChangeAccessCall, UndropKeyspaceCall>;
+                 ChangeAccessCall, UndropKeyspaceCall, ChangeTenantCall>;
 
 // A shard as its leader told of it.
 struct ShardSurvey {

@@ -12,13 +12,16 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
 #include "base/strong.h"
 #include "base/types.h"
 #include "kv/types/request.h"
+#include "shard/api/lease_space.h"
 #include "shard/api/members.h"
+#include "shard/api/quotas.h"
 #include "shard/api/replication_policy.h"
 
 namespace flotilla {
@@ -37,6 +40,14 @@ using Labels = std::map<std::string, std::string>;
 // ---- keyspaces ------------------------------------------------------------------------------
 
 enum class Partitioning : std::uint8_t { kRange = 1, kHash = 2 };
+
+// The size of a shard's present keys and values, as its leader has measured it.
+struct ShardUse {
+  Epoch epoch;
+  std::uint64_t bytes = 0;
+
+  bool operator==(const ShardUse&) const = default;
+};
 
 struct KeyspaceDescriptor {
   kv::KeyspaceId id{0};  // says the partitioning as well (kv::IsHashed)
@@ -72,6 +83,13 @@ struct KeyspaceDescriptor {
   // keyspace takes its name.
   Timestamp purge_at = {};
   bool replaced = false;
+  Quota quota = {};
+  // Only with a quota of bytes. It may name shards that were merged away (tenancy.h).
+  std::map<GroupId, ShardUse> used = {};
+  // Set if it was made for a tenant. It stays with the data, which has the stored ids.
+  LeaseSpace lease_space = {};
+  // The kind and the member of each alarm that a tenant has raised.
+  std::set<std::pair<std::uint32_t, std::uint64_t>> alarms = {};
 
   bool operator==(const KeyspaceDescriptor&) const = default;
 };

@@ -14,6 +14,7 @@
 #include "shard/directory/locate.h"
 #include "shard/directory/roster.h"
 #include "shard/directory/slots.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla {
 namespace {
@@ -240,7 +241,11 @@ StatusOr<DirectoryEdit> CreateKeyspace(const DirectoryImage& image, const Keyspa
     RETURN_IF_ERROR(CheckRevisionsVersion(image));
     keyspace.id = kv::KeyspaceId(keyspace.id.value() | kv::kRevisionsBit);
     keyspace.revision_origin = *spec.revision_origin;
+    keyspace.lease_space =
+        spec.lease_space.value_or(IsTenant(image, spec.name) ? NewLeaseSpace(image) : LeaseSpace());
   }
+  keyspace.quota = spec.quota;
+  RETURN_IF_ERROR(CheckQuota(image, keyspace.quota));
   RETURN_IF_ERROR(CheckReplicationOf(keyspace, keyspace.replication));
   ++counters.next_keyspace;
   ASSIGN_OR_RETURN(const std::vector<KeyRange> ranges,
@@ -294,6 +299,12 @@ StatusOr<DirectoryEdit> AlterKeyspace(const DirectoryImage& image, std::string_v
     return Error(Reason::kBadRequest, "only a keyspace with revisions can be compacted");
   }
   RETURN_IF_ERROR(CheckLearners(altered.learners));
+  RETURN_IF_ERROR(CheckQuota(image, altered.quota));
+  if (name == kLeaseKeyspaceName && !altered.quota.empty()) {
+    return Error(Reason::kBadRequest,
+                 "@leases cannot have a quota: limit the leases of the other keyspaces");
+  }
+  if (altered.quota.bytes == 0) altered.used.clear();
   RETURN_IF_ERROR(CheckReplicationOf(altered, altered.replication));
   DirectoryEdit edit;
   if (altered != *found) edit.put.emplace_back(std::move(altered));

@@ -43,6 +43,9 @@ struct KeyspaceSpec {
   bool system = false;
   // It has revisions from this origin on. A CreateKeyspaceCall replaces zero with the present.
   std::optional<Timestamp> revision_origin = {};
+  Quota quota = {};
+  // Absent: a keyspace with revisions gets a new space if a tenant has its name.
+  std::optional<LeaseSpace> lease_space = {};
 };
 
 // BAD_REQUEST unless users may give a keyspace this name.

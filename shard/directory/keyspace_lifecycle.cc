@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "base/revisions.h"
 #include "kv/format/key_codec.h"
 #include "shard/directory/job_edits.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla {
 namespace {
@@ -64,6 +66,20 @@ Status BeingRestored(const std::string& name) {
                            name));
 }
 
+// The keys of a retained keyspace keep their lease ids, so no other tenant may have those.
+Status CheckFitsTenant(const DirectoryImage& image, const KeyspaceDescriptor& keyspace) {
+  if (!IsTenant(image, keyspace.name)) return absl::OkStatus();
+  const KeyspaceDescriptor* const live = image.FindKeyspace(keyspace.name);
+  if (keyspace.lease_space &&
+      !IsLeaseSpaceInUse(image, keyspace.lease_space, live != nullptr ? live->id : keyspace.id)) {
+    return absl::OkStatus();
+  }
+  return Error(Reason::kBadRequest,
+               fmt::format("{} is a tenant, and that keyspace has no leases of its own: undrop it "
+                           "under another name, back it up, and restore that",
+                           keyspace.name));
+}
+
 }  // namespace
 
 KeyspaceDescriptor Opened(KeyspaceDescriptor keyspace, Timestamp now) {
@@ -87,6 +103,15 @@ bool IsBeingReplaced(const KeyspaceDescriptor& keyspace) {
 bool HasPendingReplacement(const DirectoryImage& image) {
   return std::ranges::any_of(image.keyspaces(),
                              [](const auto& one) { return IsBeingReplaced(one.second); });
+}
+
+bool HaveSameLifecycles(const DirectoryImage& a, const DirectoryImage& b) {
+  const auto lifecycle = [](const auto& entry) {
+    const KeyspaceDescriptor& one = entry.second;
+    return std::tie(one.id, one.name, one.dropping, one.restoring, one.replaced, one.created_at,
+                    one.restored_at, one.purge_at);
+  };
+  return std::ranges::equal(a.keyspaces(), b.keyspaces(), {}, lifecycle, lifecycle);
 }
 
 Status DroppedError(const DirectoryImage& image, kv::KeyspaceId keyspace) {
@@ -167,6 +192,7 @@ StatusOr<DirectoryEdit> BeginUndrop(const DirectoryImage& image, const UndropKey
   KeyspaceDescriptor keyspace = *found;
   keyspace.name = call.into.empty() ? BaseName(call.name) : call.into;
   RETURN_IF_ERROR(CheckReplaceable(image, keyspace.name, keyspace.id));
+  RETURN_IF_ERROR(CheckFitsTenant(image, keyspace));
   if (call.replace) keyspace.name = SuccessorName(keyspace.name);
   if (image.FindKeyspace(keyspace.name) != nullptr) {
     if (call.replace) return BeingRestored(keyspace.name);
@@ -199,6 +225,8 @@ StatusOr<DirectoryEdit> Publish(const DirectoryImage& image, KeyspaceDescriptor 
   // The revisions that clients see must not go back.
   if (kv::HasRevisions(live->id))
     keyspace.revision_origin = std::min(keyspace.revision_origin, live->revision_origin);
+  keyspace.quota = live->quota;
+  if (keyspace.quota.bytes == 0) keyspace.used.clear();
   keyspace.restoring = true;
   KeyspaceDescriptor replaced = *live;
   replaced.replaced = true;

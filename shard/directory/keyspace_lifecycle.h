@@ -33,6 +33,9 @@ bool IsRetained(const KeyspaceDescriptor& keyspace);
 // Its successor is complete, and waits for the name.
 bool IsBeingReplaced(const KeyspaceDescriptor& keyspace);
 bool HasPendingReplacement(const DirectoryImage& image);
+// Whether the same keyspaces have the same names and states. Their settings, compacted revisions
+// and use may differ: with many tenants, those change all the time.
+bool HaveSameLifecycles(const DirectoryImage& a, const DirectoryImage& b);
 // For a request that has resolved the name before the drop. It can be retried after a replacement.
 Status DroppedError(const DirectoryImage& image, kv::KeyspaceId keyspace);
 // Whether a keyspace of the kind of `successor` may take the place of the one with this name.

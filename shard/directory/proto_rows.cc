@@ -31,6 +31,13 @@ void StoreReplication(const ReplicationPolicy& policy, internal::RowReplication&
   out.set_refuse_at_bound(policy.lag_max.refuse);
 }
 
+void StoreQuota(const Quota& quota, internal::KeyspaceRow::Quota& out) {
+  out.set_bytes(quota.bytes);
+  out.set_requests_per_second(quota.requests_per_second);
+  out.set_watches(quota.watches);
+  out.set_leases(quota.leases);
+}
+
 void StoreArchiveJob(const ArchiveJob& job, internal::ArchiveJobRow& out) {
   out.set_archive_id(job.archive);
   out.set_location(job.location);
@@ -101,6 +108,13 @@ class ProtoRowReader {
   }
 
   KeyspaceDescriptor Read(const internal::KeyspaceRow& in) {
+    std::map<GroupId, ShardUse> used;
+    for (const internal::KeyspaceRow::ShardUse& use : in.used())
+      used[GroupId(use.group_id())] = {Epoch(use.epoch()), use.bytes()};
+    decltype(KeyspaceDescriptor::alarms) alarms;
+    for (const internal::RosterAlarm& one : in.alarms())
+      alarms.emplace(one.kind(), one.member_id());
+    const internal::KeyspaceRow::Quota& quota = in.quota();
     return {.id = kv::KeyspaceId(in.id()),
             .name = in.name(),
             .partitioning = ReadEnum(in.partitioning(), Partitioning::kHash),
@@ -118,7 +132,11 @@ class ProtoRowReader {
             .created_at = Timestamp(in.created_timestamp()),
             .restored_at = Timestamp(in.restored_timestamp()),
             .purge_at = Timestamp(in.purge_timestamp()),
-            .replaced = in.replaced()};
+            .replaced = in.replaced(),
+            .quota = {quota.bytes(), quota.requests_per_second(), quota.watches(), quota.leases()},
+            .used = std::move(used),
+            .lease_space = {in.lease_space()},
+            .alarms = std::move(alarms)};
   }
 
   ShardDescriptor Read(const internal::ShardRow& in) {
@@ -268,6 +286,19 @@ std::string EncodeProtoRow(const KeyspaceDescriptor& keyspace) {
   out.set_restored_timestamp(keyspace.restored_at.value());
   out.set_purge_timestamp(keyspace.purge_at.value());
   out.set_replaced(keyspace.replaced);
+  if (!keyspace.quota.empty()) StoreQuota(keyspace.quota, *out.mutable_quota());
+  for (const auto& [group, use] : keyspace.used) {
+    internal::KeyspaceRow::ShardUse& added = *out.add_used();
+    added.set_group_id(group.value());
+    added.set_epoch(use.epoch.value());
+    added.set_bytes(use.bytes);
+  }
+  out.set_lease_space(keyspace.lease_space.mask);
+  for (const auto& [kind, member] : keyspace.alarms) {
+    internal::RosterAlarm& added = *out.add_alarms();
+    added.set_kind(kind);
+    added.set_member_id(member);
+  }
   return SerializeStoredRow(row);
 }
 

@@ -116,6 +116,7 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   void BuildIndex();
   // While the node's disk is nearly full, writes are refused.
   void SetSpaceLimit(const SpaceLimit* limit) { write_path_.SetSpaceLimit(limit); }
+  ByteAllowance& allowance() { return write_path_.allowance(); }
 
   // How the group replicates while this node leads it, from the next write on. A change of
   // leadership resets it to kSync.

@@ -36,6 +36,7 @@
 #include "shard/routing/gathered_submits.h"
 #include "shard/routing/leader_announcer.h"
 #include "shard/routing/leader_cache.h"
+#include "shard/routing/local_meters.h"
 #include "shard/routing/retry_queue.h"
 #include "shard/routing/write_pacer.h"
 
@@ -80,6 +81,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
     submits_.Add(std::move(requests), std::move(sink));
   }
   NodeId self() const override { return NodeId(self_.load()); }
+  KeyspaceMeters& meters() const override { return meters_; }
   Timestamp Newest() const override;
   Timestamp CompleteUpTo(GroupId group) const override;
   std::optional<kv::KeyspaceId> FindKeyspace(std::string_view name) const override;
@@ -169,6 +171,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   const Refresh refresh_;
   std::atomic<std::uint64_t> self_{0};
 
+  mutable LocalMeters meters_{directory_, clock_};
   AdmissionControl admission_;
   AsOfGate as_of_gate_;
   Closer closer_;

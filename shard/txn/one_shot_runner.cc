@@ -66,9 +66,12 @@ void OneShotRunner::Written(const GatewayAnswer& answer) {
 }
 
 void OneShotRunner::Branched(const GatewayAnswer& answer) {
-  // A full disk refuses a put in either list, but a transaction may only delete.
+  // A full disk or quota refuses a put in either list, but a transaction may only delete.
   const Reason reason = ReasonOf(answer.status);
-  if (reason == Reason::kDiskFull || IsTooLargeForOneEntry(answer.status)) return Transact();
+  if (reason == Reason::kDiskFull || reason == Reason::kQuotaExceeded ||
+      IsTooLargeForOneEntry(answer.status)) {
+    return Transact();
+  }
   if (!answer.status.ok()) return Failed(answer.status);
   OneShotResult result = ResultOfBranches(plan_, std::get<kv::WriteResult>(answer.result));
   result.home = HomeOf(answer.origin);

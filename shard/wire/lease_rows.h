@@ -36,6 +36,34 @@ inline std::optional<std::pair<LeaseId, LeaseRow>> ParseLeaseRowKey(std::string_
   return std::pair(LeaseId(LoadOrdered64(&key[1])), static_cast<LeaseRow>(key.back()));
 }
 
+// The row that lists a live lease under its account. These sort after all other rows.
+inline std::string LeaseAccountKey(std::uint64_t account, LeaseId lease) {
+  std::string key = "n";
+  AppendOrdered64(key, account);
+  AppendOrdered64(key, lease.value());
+  return key;
+}
+inline std::string LeaseAccountEnd(std::uint64_t account) {
+  return LeaseAccountKey(account, LeaseId(UINT64_MAX)) + '\0';
+}
+inline LeaseId LeaseInAccountKey(std::string_view key) {
+  return key.size() == 17 ? LeaseId(LoadOrdered64(&key[9])) : LeaseId();
+}
+
+// The keys of the rows that a grant and the end of a lease write together.
+struct LeaseKeys {
+  LeaseKeys(LeaseId id, std::uint64_t account_number)
+      : state(LeaseRowKey(id, LeaseRow::kState)),
+        renewal(LeaseRowKey(id, LeaseRow::kRenewal)),
+        ending(LeaseRowKey(id, LeaseRow::kEnding)),
+        account(LeaseAccountKey(account_number, id)) {}
+
+  std::string state;
+  std::string renewal;
+  std::string ending;
+  std::string account;
+};
+
 // The bounds of the rows of a lease's spans.
 inline std::string LeaseSpansStart(LeaseId lease) { return LeaseRowKey(lease, LeaseRow{'p'}); }
 inline std::string LeaseSpansEnd(LeaseId lease) { return LeaseRowKey(lease, LeaseRow{'q'}); }

@@ -49,7 +49,10 @@ StatusOr<bool> ImportUser(const authpb::User& user, const std::vector<std::strin
     ASSIGN_OR_RETURN(*stored->mutable_password(), auth::AdoptBcryptHash(user.password()));
   }
   for (const std::string& role : user.roles()) {
-    if (IsKnownRole(roles, role)) RETURN_IF_ERROR(GrantRole(policy, user.name(), role));
+    if (!IsKnownRole(roles, role)) continue;
+    if (const auto* const own = auth::FindRole(policy, role); own != nullptr && own->tenant())
+      return Error(Reason::kBadRequest, "a tenant has the name of one of its roles");
+    RETURN_IF_ERROR(GrantRole(policy, user.name(), role));
   }
   return true;
 }
@@ -82,7 +85,13 @@ Status ImportRefusal(std::vector<std::string> refused) {
 
 archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) {
   archive::EtcdAccounts accounts{.enabled = policy.enabled()};
-  const std::vector<std::string> roles = RoleNames(policy);
+  // Tenants have nothing to do with this keyspace.
+  const auto is_tenant = [&](const std::string& name) {
+    const internal::StoredRole* const role = auth::FindRole(policy, name);
+    return role != nullptr && role->tenant();
+  };
+  std::vector<std::string> roles = RoleNames(policy);
+  std::erase_if(roles, is_tenant);
   for (const std::string& name : roles) {
     authpb::Role& role = accounts.roles.emplace_back();
     role.set_name(name);
@@ -92,6 +101,7 @@ archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) 
   }
   for (const std::string& name : UserNames(policy)) {
     const internal::StoredUser& stored = *FindUser(policy, name);
+    if (std::ranges::any_of(stored.roles(), is_tenant)) continue;
     authpb::User& user = accounts.users.emplace_back();
     user.set_name(name);
     user.set_password(auth::BcryptHashOf(stored.password()).value_or(""));

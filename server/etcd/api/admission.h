@@ -7,8 +7,8 @@
 
 namespace flotilla::etcd {
 
-// Sets the context's caller and permit. Any thread.
-Status Admit(Context& context, std::string_view keyspace);
+// Sets the context's caller, permit and tenant. Any thread.
+Status Admit(Context& context, std::string_view common_keyspace);
 // Whether that refusal may only come from an outdated copy of the users and roles.
 bool IsPremature(const Context& context, const Status& refusal);
 // After such a refusal, as during an election: waits until the copy is confirmed, and tries again.

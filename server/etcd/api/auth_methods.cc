@@ -135,7 +135,7 @@ Task<Status> AuthStatus(Context* context, pb::AuthStatusRequest* /*request*/,
   context->FillHeader(context->backend().known(), *response);
   response->set_enabled(AuthIsOn(*context));
   if (auth::AccessControl* const access = context->shared->access) {
-    response->set_authrevision(access->policy()->revision() + 1);
+    response->set_authrevision(context->tenant != nullptr ? 1 : access->policy()->revision() + 1);
   }
   co_return absl::OkStatus();
 }
@@ -222,9 +222,8 @@ Task<Status> RoleGet(Context* context, pb::AuthRoleGetRequest* request,
   const bool is_own =
       own != nullptr && std::ranges::count(accounts::RolesOf(*own), request->role()) > 0;
   CO_ASSIGN_OR_RETURN(const SharedPolicy policy, co_await ReadPolicy(context, response, is_own));
-  CO_ASSIGN_OR_RETURN(
-      auto permissions,
-      accounts::PermissionsOf(*policy, request->role(), context->backend().keyspace_name()));
+  CO_ASSIGN_OR_RETURN(auto permissions,
+                      accounts::PermissionsOf(*policy, request->role(), context->keyspace_name()));
   for (authpb::Permission& one : permissions) *response->add_perm() = std::move(one);
   co_return absl::OkStatus();
 }
@@ -271,7 +270,7 @@ Task<Status> RoleGrantPermission(Context* context, pb::AuthRoleGrantPermissionRe
   return ChangePolicy(context, request, response->mutable_header(), [=](auth::Policy& policy) {
     if (!request->has_perm()) return ErrorOf(Failure::kNoPermissionGiven);
     return accounts::GrantPermission(policy, request->name(), request->perm(),
-                                     context->backend().keyspace_name());
+                                     context->keyspace_name());
   });
 }
 
@@ -281,8 +280,7 @@ Task<Status> RoleRevokePermission(Context* context, pb::AuthRoleRevokePermission
     authpb::Permission keys;
     keys.set_key(request->key());
     keys.set_range_end(request->range_end());
-    return accounts::RevokePermission(policy, request->role(), keys,
-                                      context->backend().keyspace_name());
+    return accounts::RevokePermission(policy, request->role(), keys, context->keyspace_name());
   });
 }
 

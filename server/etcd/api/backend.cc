@@ -9,6 +9,7 @@
 #include "node/feed/watch_range.h"
 #include "server/etcd/api/errors.h"
 #include "shard/directory/roster.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -22,8 +23,12 @@ constexpr Duration kReplacementPollPeriod = std::chrono::milliseconds(10);
 // A group that has forgotten a session refuses writes that name an older timestamp.
 constexpr Duration kSessionTimestampAgeMax = std::chrono::seconds(5);
 
-Status WhyUnusable(const KeyspaceDescriptor* keyspace, const std::string& name) {
-  if (keyspace == nullptr) return ErrorOf(Failure::kTimedOut);
+Status WhyUnusable(const KeyspaceDescriptor* keyspace, const std::string& name, bool is_common) {
+  if (keyspace == nullptr && is_common) return ErrorOf(Failure::kTimedOut);
+  if (keyspace == nullptr || (!is_common && !keyspace->lease_space)) {
+    return ErrorOf(absl::StatusCode::kUnavailable,
+                   fmt::format("flotilla: tenant {} has no keyspace: see `kvctl doctor`", name));
+  }
   if (keyspace->dropping || keyspace->restoring) {
     return ErrorOf(absl::StatusCode::kUnavailable,
                    fmt::format("flotilla: keyspace {} is being {}: see `kvctl job list`", name,
@@ -39,17 +44,24 @@ Status WhyUnusable(const KeyspaceDescriptor* keyspace, const std::string& name) 
 
 }  // namespace
 
-std::optional<Keyspace> Backend::FindKeyspace() const {
+std::optional<Keyspace> Backend::FindKeyspace(const std::string& name) const {
   const std::shared_ptr<const DirectoryImage> image = client().image();
-  const KeyspaceDescriptor* const found = image->FindKeyspace(keyspace_name_);
-  if (found == nullptr || found->dropping || found->restoring || !kv::HasRevisions(found->id)) {
+  const KeyspaceDescriptor* const found = image->FindKeyspace(name);
+  if (found == nullptr || found->dropping || found->restoring || !kv::HasRevisions(found->id) ||
+      (!found->lease_space && name != keyspace_name_)) {
     return std::nullopt;
   }
   Keyspace keyspace{.id = found->id,
                     .revisions = Revisions(found->revision_origin),
+                    .leases = found->lease_space,
                     .compacted = found->compacted_revision,
                     .retention = found->retention,
-                    .restored = static_cast<bool>(found->restored_at)};
+                    .restored = static_cast<bool>(found->restored_at),
+                    .metered = IsMetered(*found),
+                    .full = IsAtByteQuota(*found)};
+  for (const auto& [kind, member] : found->alarms) {
+    if (kind <= pb::AlarmType_MAX) keyspace.alarms |= 1U << kind;
+  }
   // A recovery may have lost changes that clients have seen.
   if (const Timestamp recovered = image->recovery().recovered_at;
       recovered > found->revision_origin) {
@@ -58,18 +70,19 @@ std::optional<Keyspace> Backend::FindKeyspace() const {
   return keyspace;
 }
 
-Task<StatusOr<Keyspace>> Backend::OpenKeyspace(MonoTime deadline) {
+Task<StatusOr<Keyspace>> Backend::OpenKeyspace(std::string name, MonoTime deadline) {
   deadline = std::min(deadline, Deadline());
   CO_RETURN_IF_ERROR(co_await client().RefreshDirectory(deadline));
-  while (client().gateway()->AwaitsReplacement(keyspace_name_)) {
+  while (client().gateway()->AwaitsReplacement(name)) {
     const bool go_on = co_await SleepFor(kReplacementPollPeriod);
     if (!go_on || client().Now() >= deadline) co_return ErrorOf(Failure::kTimedOut);
   }
-  if (client().image()->FindKeyspace(keyspace_name_) == nullptr) {
+  const bool is_common = name == keyspace_name_;
+  if (is_common && client().image()->FindKeyspace(name) == nullptr) {
     CO_RETURN_IF_ERROR(co_await CreateKeyspace(deadline));
   }
-  if (const std::optional<Keyspace> keyspace = FindKeyspace()) co_return *keyspace;
-  co_return WhyUnusable(client().image()->FindKeyspace(keyspace_name_), keyspace_name_);
+  if (const std::optional<Keyspace> keyspace = FindKeyspace(name)) co_return *keyspace;
+  co_return WhyUnusable(client().image()->FindKeyspace(name), name, is_common);
 }
 
 Task<Status> Backend::CreateKeyspace(MonoTime deadline) {
@@ -120,6 +133,12 @@ Task<Timestamp> Backend::PresentIfQuorum() {
   }
   if (!now) known_->quorum_lost = true;
   co_return now;
+}
+
+Task<Timestamp> Backend::PresentIfQuick() const {
+  const StatusOr<Timestamp> now =
+      co_await client().FreshTimestamp(client().Now() + std::chrono::seconds(1));
+  co_return now.value_or(known());
 }
 
 Timestamp Backend::NewestLocal(kv::KeyspaceId keyspace) const {

@@ -1,4 +1,4 @@
-// Backend: a lane's access to the node: its keyspace, timestamps and exactly-once writes.
+// Backend: a lane's access to the node: keyspaces, timestamps and exactly-once writes.
 //
 // Lane's strand.
 #pragma once
@@ -12,11 +12,11 @@
 
 #include "base/mutex.h"
 #include "base/random.h"
-#include "base/revisions.h"
 #include "base/task.h"
 #include "etcd/server.pb.h"
 #include "kv/format/command.h"
 #include "node/node.h"
+#include "server/etcd/api/keyspace.h"
 #include "server/etcd/api/settings.h"
 #include "shard/local/local_client.h"
 #include "shard/local/session_writer.h"
@@ -27,17 +27,6 @@ namespace pb = etcdserverpb;
 
 // How long a request that can do without a quorum waits for one.
 inline constexpr Duration kQuorumPatience = std::chrono::milliseconds(750);
-
-// The keyspace, as this node's copy of the directory described it at some time.
-struct Keyspace {
-  kv::KeyspaceId id{0};
-  Revisions revisions{Timestamp()};
-  // The oldest revision that clients may name, or zero.
-  std::int64_t compacted = 0;
-  Duration retention{0};
-  // By a restore or an undrop.
-  bool restored = false;
-};
 
 // The newest timestamps that the lanes of a node have seen.
 struct KnownTime {
@@ -69,14 +58,15 @@ class Backend {
   Random& random() { return random_; }
   Node& node() const { return *node_; }
   const LocalClient& client() const { return node_->local_client(); }
-  const std::string& keyspace_name() const { return keyspace_name_; }
+  // That of the clients without a tenant.
+  const std::string& common_keyspace() const { return keyspace_name_; }
   // The deadline of a step that begins now.
   MonoTime Deadline() const { return client().Now() + timeout_; }
 
   // Nothing unless the keyspace exists and can be served.
-  std::optional<Keyspace> FindKeyspace() const;
-  // Sees every earlier change of the keyspace, and creates it if it does not exist.
-  Task<StatusOr<Keyspace>> OpenKeyspace(MonoTime deadline = MonoTime::max());
+  std::optional<Keyspace> FindKeyspace(const std::string& name) const;
+  // Sees every earlier change of the keyspace. It creates the common one if that does not exist.
+  Task<StatusOr<Keyspace>> OpenKeyspace(std::string name, MonoTime deadline = MonoTime::max());
 
   // A timestamp above that of every call that has ended, on any node.
   Task<StatusOr<Timestamp>> Present();
@@ -84,6 +74,9 @@ class Backend {
   Task<Timestamp> PresentWithin(Duration patience);
   // The same, but zero after kQuorumPatience. Only the first calls of an outage wait.
   Task<Timestamp> PresentIfQuorum();
+  // The same, but known() after a second. Status and alarms must also come from a node that has
+  // lost its cluster.
+  Task<Timestamp> PresentIfQuick() const;
   // The newest timestamp that this front end has seen.
   Timestamp known() const;
   // The same, or the newest that this node's replicas of the keyspace have reached.
@@ -100,7 +93,7 @@ class Backend {
 
   // Brings the next two up to date with this node's copy of the directory.
   void FollowRoster();
-  // Whether a client has raised the alarm.
+  // Whether a client without a tenant has raised the alarm.
   bool IsRaised(pb::AlarmType alarm) const { return (raised_alarms_ >> alarm & 1U) != 0; }
   void FillHeader(std::int64_t revision, pb::ResponseHeader& header) const;
 

@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 
+#include "base/fair_share.h"
 #include "base/mutex.h"
 #include "base/status.h"
 #include "base/task.h"
@@ -55,8 +56,20 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   // The memory of a large response. A unary call keeps it until it is destroyed.
   std::optional<MemoryQueue::Claim>& claim() { return claim_; }
   std::optional<MemoryQueue::Bypass>& bypass() { return bypass_; }
+  // A tenant's response is counted here instead, if it fits.
+  FairShare::Hold& share() { return share_; }
+  // Whether the response has memory beyond that of a small one.
+  bool has_reservation() const {
+    return claim_ || share_.amount() > kSmallResponseBytes * copies_of_response();
+  }
+  void ReleaseReservation() {
+    claim_.reset();
+    share_ = {};
+  }
 
   virtual auth::Credentials credentials() const = 0;
+  // Whether it takes one of the few connections of the JSON gateway.
+  virtual bool holds_connection() const { return false; }
   // How many times its size a response takes in memory while it is sent.
   virtual std::size_t copies_of_response() const { return 1; }
   // Encodes a part of the next response now, so that a large one is neither held twice nor encoded
@@ -82,6 +95,7 @@ class Call : public std::enable_shared_from_this<Call>, public MemoryQueue::Hold
   std::atomic<std::uint64_t> write_in_flight_ = 0;
   std::optional<MemoryQueue::Claim> claim_;
   std::optional<MemoryQueue::Bypass> bypass_;
+  FairShare::Hold share_;
   // It guards the fields below.
   mutable Mutex mutex_;
   std::unique_ptr<Message> request_;

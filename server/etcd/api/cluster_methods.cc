@@ -103,7 +103,7 @@ Task<Status> RaiseReplicasAtFive(Backend* backend) {
   if (std::ranges::count(members, false, &pb::Member::islearner) + 1 != kFive)
     co_return absl::OkStatus();
   for (const std::string& name :
-       {std::string("default"), backend->keyspace_name(), std::string(kLeaseKeyspaceName)}) {
+       {std::string("default"), backend->common_keyspace(), std::string(kLeaseKeyspaceName)}) {
     const KeyspaceDescriptor* const keyspace = image->FindKeyspace(name);
     if (keyspace == nullptr || keyspace->replicas != 3) continue;
     const DirectoryAnswer answer = co_await AwaitCallback<DirectoryAnswer>([&](auto done) {
@@ -252,6 +252,15 @@ Task<Status> MemberList(Context* context, pb::MemberListRequest* request,
     refreshed.IgnoreError();
   }
   ListMembersIn(backend, *response);
+  // A tenant learns only where it can connect.
+  if (context->tenant != nullptr) {
+    auto& members = *response->mutable_members();
+    const auto serves_nobody = [](const pb::Member& one) {
+      return one.clienturls().empty() || one.islearner();
+    };
+    members.erase(std::remove_if(members.begin(), members.end(), serves_nobody), members.end());
+    for (pb::Member& member : members) member.clear_peerurls();
+  }
   co_return response->members().empty() ? ErrorOf(Failure::kNoLeader) : Status();
 }
 

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "base/planted.h"
+
 namespace flotilla::etcd {
 namespace {
 
@@ -32,6 +34,11 @@ Task<Status> AwaitMemory(const Context* context, std::function<StatusOr<bool>()>
 
 }  // namespace
 
+bool Context::IsRaised(pb::AlarmType alarm) const {
+  const bool is_common = tenant == nullptr || Planted(Plant::kTenantAlarmsShared);
+  return (keyspace.alarms >> alarm & 1U) != 0 || (is_common && backend().IsRaised(alarm));
+}
+
 Task<StatusOr<Timestamp>> Context::BeginReading(bool may_be_stale) {
   serializable = may_be_stale;
   if (!serializable) {
@@ -48,7 +55,14 @@ StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
   if (total <= kTinyResponseBytes) return true;
   const std::size_t copies = call->copies_of_response();
   call->bypass().reset();
-  if (!call->claim() && total <= shared->pages->BypassBytesMax()) {
+  if (tenant != nullptr && !call->claim()) {
+    const std::size_t more = total * copies - std::min(total * copies, call->share().amount());
+    if (more == 0) return true;
+    if (tenant->response_bytes->HasRoom(more)) {
+      call->share() = {tenant->response_bytes, total * copies};
+      return true;
+    }
+  } else if (!call->claim() && total <= shared->pages->BypassBytesMax()) {
     call->bypass().emplace(shared->pages, total * copies);
     return true;
   }
@@ -66,18 +80,21 @@ StatusOr<bool> Context::TryReserve(std::size_t bytes, bool is_only_page) const {
     if (queue->IsQueueFull()) return ErrorOf(Failure::kTooManyRequests);
     claim.emplace(queue, call);
   }
-  return claim->TryGrow(total * copies, backend().client().Now());
+  if (!claim->TryGrow(total * copies, backend().client().Now())) return false;
+  call->share() = {};
+  return true;
 }
 
 Task<Status> Context::AwaitRoom(std::size_t bytes, bool is_only_page) const {
   return AwaitMemory(this, std::bind_front(&Context::TryReserve, this, bytes, is_only_page));
 }
 
-Task<Status> Context::AwaitTurn(MemoryQueue::Claim* claim) const {
-  return AwaitMemory(this, [this, claim, deadline = backend().Deadline()]() -> StatusOr<bool> {
+Task<Status> Context::AwaitTurn(MemoryQueue::Claim* claim, std::size_t weight,
+                                MonoTime deadline) const {
+  return AwaitMemory(this, [this, claim, weight, deadline]() -> StatusOr<bool> {
     const MonoTime now = backend().client().Now();
     if (now >= deadline) return ErrorOf(Failure::kTooManyRequests);
-    return claim->TryGrow(request_bytes, now);
+    return claim->TryGrow(weight, now);
   });
 }
 
@@ -89,8 +106,9 @@ Task<Status> Context::Pause(Duration time) const {
 Task<Status> Context::AwaitPermit() {
   for (Duration pause = kPermitPauseMin; !TryRenewPermit();
        pause = std::min(2 * pause, kPermitPauseMax)) {
-    if (permit.standing().account == nullptr) {
-      const Status refusal = permit.CheckCurrent();
+    if (permit.standing().account == nullptr || !HasSameTenant()) {
+      Status refusal = permit.CheckCurrent();
+      refusal.Update(ErrorOf(Failure::kPermissionDenied));
       if (!method->resumes) co_return refusal;
       // The client then logs in again, and learns from that whether it is locked out.
       co_return ErrorOf(absl::StatusCode::kUnavailable,
@@ -111,10 +129,15 @@ void Context::AuditChange(const Message& request, const Status& outcome) const {
                                     .request = &request});
 }
 
-void Context::Close() const {
+void Context::ReleaseRequest() {
+  shared->request_bytes -= std::exchange(request_bytes, 0);
+  holds = {};
+}
+
+void Context::Close() {
   if (caller != nullptr) caller->Close();
   --shared->open_calls;
-  shared->request_bytes -= request_bytes;
+  ReleaseRequest();
 }
 
 }  // namespace flotilla::etcd

@@ -1,10 +1,12 @@
 // Context: what the task of one call works with. Lane's strand.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "server/etcd/api/backend.h"
@@ -22,6 +24,10 @@ struct Context {
   std::shared_ptr<Call> call = nullptr;
   std::shared_ptr<auth::Caller> caller = nullptr;
   auth::Permit permit = {};
+  // Null for a client without one. It never changes once it is set.
+  std::shared_ptr<Tenant> tenant = nullptr;
+  // What the call takes of that tenant's shares.
+  std::array<FairShare::Hold, 3> holds = {};
   // Its id is zero if it does not exist, for a method that does not need it.
   Keyspace keyspace = {};
   // The memory of a call that does not last, without its response.
@@ -34,6 +40,18 @@ struct Context {
   std::optional<Timestamp> stale_since = {};
 
   Backend& backend() const { return *lane_backend; }
+  const std::string& keyspace_name() const {
+    return tenant != nullptr ? tenant->name : backend().common_keyspace();
+  }
+  // Whether the clients of this keyspace have raised the alarm.
+  bool IsRaised(pb::AlarmType alarm) const;
+  // Whether puts and grants get `database space exceeded`.
+  bool IsOutOfSpace() const { return keyspace.full || IsRaised(pb::NOSPACE); }
+  // Counts a request against the keyspace's quota: LIMIT_EXCEEDED.
+  Status CountRequest() const {
+    return keyspace.metered ? meters().CountRequest(keyspace.id) : Status();
+  }
+  KeyspaceMeters& meters() const { return backend().client().gateway()->meters(); }
   // The timestamp for a call that only reads.
   Task<StatusOr<Timestamp>> BeginReading(bool may_be_stale);
   // The revision to report for what was read at `at`.
@@ -46,13 +64,15 @@ struct Context {
   }
   Status Check(auth::Permission permission, const Span& span) const {
     if (!permit.enforced()) return absl::OkStatus();
-    return permit.CheckRange(permission, backend().keyspace_name(), span.start, span.end);
+    return permit.CheckRange(permission, keyspace_name(), span.start, span.end);
   }
   bool is_large() const { return request_bytes > (64 << 10); }
-  // Waits until the node has memory to run a large request.
-  Task<Status> AwaitTurn(MemoryQueue::Claim* claim) const;
-  // Takes the call out of the shared counts.
-  void Close() const;
+  // Waits until the claim has that weight. At the deadline it fails with `too many requests`.
+  Task<Status> AwaitTurn(MemoryQueue::Claim* claim, std::size_t weight, MonoTime deadline) const;
+  // Takes the call's memory out of the shared counts.
+  void ReleaseRequest();
+  // The same for the whole call.
+  void Close();
   // Whether the response may grow by `bytes` now. If not, AwaitRoom() must follow.
   StatusOr<bool> TryReserve(std::size_t bytes, bool is_only_page = false) const;
   Task<Status> AwaitRoom(std::size_t bytes, bool is_only_page = false) const;
@@ -63,7 +83,7 @@ struct Context {
   }
   void ReleaseResponses() {
     response_bytes = 0;
-    call->claim().reset();
+    call->ReleaseReservation();
     call->bypass().reset();
   }
   // For a call that lasts: takes the caller's present rights. If that fails, AwaitPermit() must
@@ -71,7 +91,12 @@ struct Context {
   bool TryRenewPermit() {
     permit = auth::PermitOf(caller);
     const auth::Standing& standing = permit.standing();
-    return !standing.enforced || (standing.account != nullptr && !standing.stale);
+    return HasSameTenant() && (!standing.enforced || (standing.account && !standing.stale));
+  }
+  // False once the caller's user has joined or left a tenant.
+  bool HasSameTenant() const {
+    const std::string& now = permit.rights().tenant();
+    return tenant != nullptr ? now == tenant->name : now.empty();
   }
   // The same, but it waits for as long as the node cannot confirm the rights.
   Task<Status> AwaitPermit();
@@ -81,11 +106,16 @@ struct Context {
   Status CheckAdministrator(std::string_view what) const {
     return permit.rights().admin() ? Status() : permit.Deny(what);
   }
+  // The same for what concerns only the keyspace, which a tenant may do too.
+  Status CheckOwner(std::string_view what) const {
+    return tenant != nullptr ? Status() : CheckAdministrator(what);
+  }
   // Writes a line to the audit log.
   void AuditChange(const Message& request, const Status& outcome) const;
   // Learns of all earlier compactions.
   Task<Status> RefreshKeyspace(MonoTime deadline = MonoTime::max()) {
-    CO_ASSIGN_OR_RETURN(const Keyspace now, co_await backend().OpenKeyspace(deadline));
+    CO_ASSIGN_OR_RETURN(const Keyspace now,
+                        co_await backend().OpenKeyspace(keyspace_name(), deadline));
     // One that was restored or undropped is compacted at its start.
     if (now.id != keyspace.id && !now.restored)
       co_return Error(Reason::kKeyspaceNotFound, "the keyspace was dropped");

@@ -84,6 +84,7 @@ std::optional<Failure> FailureOf(Reason reason) {
     case Reason::kRoleNotFound:
       return Failure::kRoleNotFound;
     case Reason::kDiskFull:
+    case Reason::kQuotaExceeded:
       return Failure::kNoSpace;
     case Reason::kOverloaded:
     case Reason::kLimitExceeded:

@@ -16,7 +16,6 @@ constexpr std::string_view kLaneNames[] = {"etcd calls", "etcd watches", "etcd l
 constexpr std::uint64_t kSmallCallsPerLane = 32;
 // What an open call takes besides its request, mostly in the transport.
 constexpr std::size_t kCallBytes = 16 << 10;
-constexpr std::int64_t kSmallRangeKeysMax = 16;
 
 CallClass ClassOf(const Invocation& invocation) {
   const Message* const type = invocation.method->request;
@@ -28,10 +27,7 @@ CallClass ClassOf(const Invocation& invocation) {
   }
   if (type != &pb::RangeRequest::default_instance()) return CallClass::kSmall;
   const auto* const range = static_cast<const pb::RangeRequest*>(invocation.request.get());
-  const bool small =
-      range != nullptr && (range->range_end().empty() || range->count_only() ||
-                           (range->limit() > 0 && range->limit() <= kSmallRangeKeysMax));
-  return small ? CallClass::kSmall : CallClass::kList;
+  return range != nullptr && ReturnsFewKeys(*range) ? CallClass::kSmall : CallClass::kList;
 }
 
 // A full node refuses lists first, and renewals and watches last.
@@ -40,18 +36,28 @@ std::size_t OpenCallsMaxFor(const MethodInfo& method, CallClass kind, std::size_
   return method.streams() ? calls_max + calls_max / 4 : calls_max;
 }
 
+// They are the lowest bounds that Start() applies to any call, so tenants never fill those.
+Tenants::Options TenantBounds(const Frontend::Options& options) {
+  return {.calls = options.calls_max - options.calls_max / 4,
+          .connections = kGatewayConnectionsMax,
+          .request_bytes = options.memory_bytes / 16,
+          .response_bytes = options.memory_bytes / 16};
+}
+
 }  // namespace
 
 Frontend::Frontend(Options options, World world)
     : options_(std::move(options)),
       world_(std::move(world)),
-      shared_(new SharedState{.settings = options_.settings,
-                              .access = world_.access,
-                              .passwords = world_.passwords,
-                              .on_authenticated = world_.on_authenticated,
-                              .metrics = world_.metrics,
-                              .memory_bytes = options_.memory_bytes,
-                              .pressure = options_.memory_pressure}) {
+      shared_(new SharedState{
+          .settings = options_.settings,
+          .access = world_.access,
+          .passwords = world_.passwords,
+          .on_authenticated = world_.on_authenticated,
+          .metrics = world_.metrics,
+          .memory_bytes = options_.memory_bytes,
+          .pressure = options_.memory_pressure,
+          .tenants = {TenantBounds(options_), &world_.node->local_client().clock()}}) {
   if (!options_.settings.scratch_directory.empty()) {
     shared_->file_strand = world_.executor->NewBlockingStrand("etcd snapshots");
   }
@@ -81,10 +87,20 @@ void Frontend::Start(Invocation invocation) {
   Status admitted = full ? ErrorOf(Failure::kTooManyRequests) : Admit(context, options_.keyspace);
   invocation.deferred = !full && IsPremature(context, admitted);
   if (invocation.deferred) admitted = absl::OkStatus();
+  // A flood of refused calls must not count against the others while it waits for its lanes.
+  if (!admitted.ok()) {
+    invocation.request = nullptr;
+    context.ReleaseRequest();
+  }
   const auto row = static_cast<std::size_t>(kind);
   const std::uint64_t turn = started_[row]++ / (kind == CallClass::kSmall ? kSmallCallsPerLane : 1);
   lanes_[row * options_.lanes + turn % options_.lanes]->Start(
       std::move(invocation), std::move(context), std::move(admitted));
+}
+
+std::string Frontend::TenantOf(auth::Credentials credentials) const {
+  if (world_.access == nullptr) return {};
+  return world_.access->Identify(std::move(credentials), "page")->permit().rights().tenant();
 }
 
 void Frontend::PublishMember() { lanes_.front()->PublishMember(); }

@@ -40,6 +40,7 @@ struct Invocation {
 class Frontend {
  public:
   struct Options {
+    // For the clients without a tenant.
     std::string keyspace = "etcd";
     // For each step of a call.
     Duration timeout = std::chrono::seconds(10);
@@ -72,6 +73,9 @@ class Frontend {
   CallStats& stats();
   MemberHealth& health();
   const Options& options() const { return options_; }
+
+  // Empty unless the credentials are those of a tenant's user.
+  std::string TenantOf(auth::Credentials credentials) const;
 
   // Leads to exactly one Call::End().
   void Start(Invocation invocation);

@@ -1,6 +1,7 @@
 #include <set>
 #include <utility>
 
+#include "base/planted.h"
 #include "server/etcd/api/members.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/range.h"
@@ -22,7 +23,7 @@ Task<Status> AwaitHealth(const Context* context) {
     co_return ErrorOf(absl::StatusCode::kUnavailable, "etcdserver: rpc not supported for learner");
   for (const MonoTime deadline = backend.Deadline();;) {
     const std::string failure =
-        context->shared->health.CheckCluster(backend.node(), backend.keyspace_name());
+        context->shared->health.CheckCluster(backend.node(), context->keyspace_name());
     if (failure.empty()) co_return absl::OkStatus();
     if (backend.client().Now() >= deadline)
       co_return ErrorOf(absl::StatusCode::kUnavailable, "flotilla: " + failure);
@@ -36,7 +37,8 @@ Task<Status> ServeRange(Context* context, const pb::RangeRequest* request,
   if (IsHealthProbe(*request)) CO_RETURN_IF_ERROR(co_await AwaitHealth(context));
   CO_RETURN_IF_ERROR(context->Check(auth::Permission::kRead, Span::Of(*request)));
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->BeginReading(request->serializable()));
-  if (!context->stale_since) context->shared->read_listeners.OnRead(request->key(), now);
+  if (!context->stale_since)
+    context->shared->read_listeners.OnRead(context->keyspace.id, request->key(), now);
   const Snapshot present(context, now);
   Task<Status> read = request->revision() > 0
                           ? ReadPastRange(context, now, request, response, delivery)
@@ -58,13 +60,12 @@ void AddLeases(const pb::TxnRequest& request, std::set<std::int64_t>& leases) {
 Task<Status> ServeTxn(Context* context, pb::TxnRequest* request, pb::TxnResponse* response,
                       Delivery deleted) {
   CO_RETURN_IF_ERROR(Validate(*request, context->shared->settings.limits));
-  CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->backend().keyspace_name()));
+  CO_RETURN_IF_ERROR(Authorize(*request, context->permit, context->keyspace_name()));
   std::set<std::int64_t> leases;
   if (ChecksLeaseKeys(*context)) AddLeases(*request, leases);
   for (const std::int64_t lease : leases)
     CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, lease, auth::Permission::kWrite));
-  if (context->backend().IsRaised(pb::NOSPACE) && MayPut(*request))
-    co_return ErrorOf(Failure::kNoSpace);
+  if (context->IsOutOfSpace() && MayPut(*request)) co_return ErrorOf(Failure::kNoSpace);
   TxnRunner runner(context, request, response, deleted);
   Status status = co_await runner.Run();
   co_return status;
@@ -93,7 +94,7 @@ Task<Status> Txn(Context* context, pb::TxnRequest* request, pb::TxnResponse* res
 }
 
 Task<Status> Put(Context* context, pb::PutRequest* request, pb::PutResponse* response) {
-  const std::int64_t lease = request->lease();
+  const LeaseId lease = context->keyspace.leases.ToStored(request->lease());
   pb::TxnRequest txn;
   txn.add_success()->mutable_request_put()->Swap(request);
   pb::TxnResponse result;
@@ -131,7 +132,9 @@ Task<Status> Compact(Context* context, pb::CompactionRequest* request,
   if (revision > context->keyspace.revisions.Of(now)) co_return ErrorOf(Failure::kFutureRevision);
   const DirectoryAnswer answer = co_await AwaitCallback<DirectoryAnswer>([&](auto done) {
     backend.node().ChangeDirectory(
-        AlterKeyspaceCall{.name = backend.keyspace_name(), .compact_to = revision},
+        AlterKeyspaceCall{.name = Planted(Plant::kTenantCompactsOthers) ? backend.common_keyspace()
+                                                                        : context->keyspace_name(),
+                          .compact_to = revision},
         backend.Deadline(), std::move(done));
   });
   context->AuditChange(*request, answer.status);

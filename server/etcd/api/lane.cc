@@ -12,6 +12,7 @@ namespace {
 constexpr Duration kLeaderPollPeriod = std::chrono::milliseconds(500);
 // An ordinary election ends no stream.
 constexpr int kPollsWithoutLeaderMax = 6;
+constexpr Duration kTenantChangePause = std::chrono::milliseconds(20);
 constexpr Duration kStartPollPeriod = std::chrono::milliseconds(50);
 
 // The Go client reopens a stream only after `Unavailable`, unless that is "no leader". It logs in
@@ -34,6 +35,19 @@ Status ErrorForClient(const Invocation& invocation, const Status& status, bool i
                  "flotilla: try again: " + std::string(MessageOf(error)));
 }
 
+void CountRefusal(const Context& context, const Status& status) {
+  if (!absl::IsResourceExhausted(status)) return;
+  if (const auto keyspace = context.backend().FindKeyspace(context.keyspace_name()))
+    context.meters().CountRefusal(keyspace->id);
+}
+
+// Renewals and revocations are free, so that a busy client neither loses its leases nor piles them
+// up. A stream of watches counts each watch instead.
+bool CountsAgainstRate(const MethodInfo& method) {
+  return method.kind >= MethodInfo::Kind::kUnary && method.http_path != "watch" &&
+         method.http_path != "lease/keepalive" && method.http_path != "lease/revoke";
+}
+
 }  // namespace
 
 Lane::Lane(std::string_view name, const Frontend::Options& options, const Frontend::World& world,
@@ -51,6 +65,7 @@ void Lane::Start(Invocation invocation, Context context, Status admitted) {
     if (scope_.stopping()) admitted = ErrorOf(Failure::kStopped);
     if (admitted.ok()) return scope_.Spawn(Serve(std::move(invocation), std::move(context)));
     context.Close();
+    CountRefusal(context, admitted);
     End(invocation, admitted, nullptr, Duration(0));
   });
 }
@@ -79,6 +94,7 @@ Task<> Lane::Serve(Invocation invocation, Context context) {
   const Status status = co_await Run(&invocation, &context, response.get());
   if (method.lasts()) lasting_.erase(serial);
   context.Close();
+  CountRefusal(context, status);
   const Duration took = backend_.client().Now() - begun;
   if (shared_->metrics != nullptr && method.metric) {
     shared_->metrics->Count(method.metric, WithReason(status), took);
@@ -97,17 +113,36 @@ Task<Status> Lane::Run(Invocation* invocation, Context* context, Message* respon
   }
   if (invocation->deferred) CO_RETURN_IF_ERROR(co_await AwaitAdmission(context));
   backend_.FollowRoster();
-  if (method.uses_data && backend_.IsRaised(pb::CORRUPT)) co_return ErrorOf(Failure::kCorrupt);
-  context->keyspace = backend_.FindKeyspace().value_or(Keyspace());
+  std::optional<MemoryQueue::Claim> turn;
+  const auto wanted =
+      context->tenant != nullptr ? TurnOf(method, invocation->request.get()) : std::nullopt;
+  if (method.uses_data || method.resumes) shared_->tenants.NoteCall(context->tenant.get());
+  context->keyspace = backend_.FindKeyspace(context->keyspace_name()).value_or(Keyspace());
+  if (method.uses_data && context->IsRaised(pb::CORRUPT)) co_return ErrorOf(Failure::kCorrupt);
+  if (CountsAgainstRate(method)) CO_RETURN_IF_ERROR(context->CountRequest());
+  if (wanted) {
+    turn.emplace(context->tenant->TurnsFor(wanted->work), context->call);
+    CO_RETURN_IF_ERROR(co_await context->AwaitTurn(&*turn, wanted->weight, backend_.Deadline()));
+    // The wait may have been long.
+    context->keyspace = backend_.FindKeyspace(context->keyspace_name()).value_or(Keyspace());
+    if (method.kind >= MethodInfo::Kind::kUnary) {
+      context->TryRenewPermit();
+      if (!context->HasSameTenant()) co_return ErrorOf(Failure::kPermissionDenied);
+    }
+  }
   if (!context->keyspace.id && method.kind >= MethodInfo::Kind::kUnary) {
-    CO_ASSIGN_OR_RETURN(context->keyspace, co_await backend_.OpenKeyspace());
+    CO_ASSIGN_OR_RETURN(context->keyspace,
+                        co_await backend_.OpenKeyspace(context->keyspace_name()));
   }
   std::optional<MemoryQueue::Claim> running;
   if (context->is_large()) {
     running.emplace(shared_->requests, context->call);
-    CO_RETURN_IF_ERROR(co_await context->AwaitTurn(&*running));
+    CO_RETURN_IF_ERROR(
+        co_await context->AwaitTurn(&*running, context->request_bytes, backend_.Deadline()));
   }
   Status status = co_await method.serve(context, invocation->request.get(), response);
+  // It leaves the directory to the edits of other nodes for a moment.
+  if (wanted && wanted->work == Work::kChange) co_await SleepFor(kTenantChangePause);
   co_return status;
 }
 

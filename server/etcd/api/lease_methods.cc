@@ -3,8 +3,10 @@
 #include <utility>
 #include <vector>
 
+#include "base/planted.h"
 #include "server/auth/lease_access.h"
 #include "server/etcd/api/methods.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -14,8 +16,8 @@ using std::chrono::seconds;
 // etcd raises a shorter TTL, and refuses a longer one.
 constexpr std::int64_t kEtcdTtlSecondsMin = 2;
 constexpr std::int64_t kEtcdTtlSecondsMax = 9'000'000'000;
-
-LeaseId LeaseOf(std::int64_t id) { return LeaseId(static_cast<std::uint64_t>(id)); }
+// Of one batch, which other tenants' renewals may have to wait for.
+constexpr std::size_t kTenantRenewalsMax = 512;
 
 bool HasEtcdRules(const Context& context) {
   return context.shared->access != nullptr && context.shared->access->options().etcd_rules;
@@ -24,7 +26,21 @@ bool HasEtcdRules(const Context& context) {
 LeaseCaller LeaseCallerOf(const Context& context) {
   LeaseCaller caller = auth::LeaseCallerOf(context.permit, context.backend().Deadline());
   if (HasEtcdRules(context)) caller.owner.reset();
+  // A tenant's users share its leases, and may write all its keys.
+  if (context.tenant != nullptr) caller = {.deadline = caller.deadline};
+  caller.space = context.keyspace.leases;
+  if (context.tenant != nullptr && Planted(Plant::kTenantSeesAllLeases)) caller.space.reset();
   return caller;
+}
+
+LeaseInfo NewLeaseOf(const Context& context) {
+  const std::shared_ptr<const DirectoryImage> image = context.backend().client().image();
+  const KeyspaceDescriptor* const keyspace = image->Find(context.keyspace.id);
+  LeaseInfo lease = keyspace != nullptr ? LeaseFor(*keyspace) : LeaseInfo();
+  lease.space = context.keyspace.leases;
+  if (lease.space) lease.account = lease.space.mask;
+  if (context.tenant == nullptr) lease.owner = auth::LeaseOwnerOf(context.permit);
+  return lease;
 }
 
 // The write has taken effect, so it must not fail for want of a timestamp.
@@ -48,19 +64,27 @@ struct RenewalBatch {
   std::vector<LeaseId> ids;
   StatusOr<std::vector<Duration>> ttls;
   std::atomic<bool> done{false};
+  // Only for a tenant. It ends with the renewals, however slowly the client reads their results.
+  std::optional<MemoryQueue::Claim> turn;
 };
 
-std::shared_ptr<RenewalBatch> StartRenewals(const Context& context, std::vector<LeaseId> ids) {
-  auto batch = std::make_shared<RenewalBatch>();
+Task<StatusOr<std::shared_ptr<RenewalBatch>>> StartRenewals(const Context* context,
+                                                            std::vector<LeaseId> ids) {
+  const auto batch = std::make_shared<RenewalBatch>();
   batch->ids = ids;
-  context.backend().node().leases().KeepAlive(
-      std::move(ids), LeaseCallerOf(context),
-      [batch, call = context.call](StatusOr<std::vector<Duration>> ttls) {
+  if (context->tenant != nullptr) {
+    batch->turn.emplace(context->tenant->TurnsFor(Work::kRenewal), context->call);
+    CO_RETURN_IF_ERROR(co_await context->AwaitTurn(&*batch->turn, ids.size(), MonoTime::max()));
+  }
+  context->backend().node().leases().KeepAlive(
+      std::move(ids), LeaseCallerOf(*context),
+      [batch, call = context->call](StatusOr<std::vector<Duration>> ttls) {
         batch->ttls = std::move(ttls);
+        batch->turn.reset();
         batch->done = true;
         call->Wake();
       });
-  return batch;
+  co_return batch;
 }
 
 Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch) {
@@ -69,7 +93,7 @@ Task<Status> SendRenewals(Context* context, std::shared_ptr<RenewalBatch> batch)
   pb::LeaseKeepAliveResponse response;
   context->FillHeader(now, response);
   for (std::size_t i = 0; i < batch->ids.size(); ++i) {
-    response.set_id(static_cast<std::int64_t>(batch->ids[i].value()));
+    response.set_id(context->keyspace.leases.FromStored(batch->ids[i]));
     response.set_ttl((*batch->ttls)[i] / seconds(1));
     CO_RETURN_IF_ERROR(co_await context->call->Send(&response));
   }
@@ -84,13 +108,13 @@ bool ChecksLeaseKeys(const Context& context) {
 
 Task<Status> CheckLeaseKeys(const Context* context, std::int64_t id, auth::Permission permission) {
   const Backend& backend = context->backend();
-  const auth::KeySet& allowed = context->permit.rights().Keys(backend.keyspace_name(), permission);
+  const auth::KeySet& allowed = context->permit.rights().Keys(context->keyspace_name(), permission);
   if (allowed.whole()) co_return absl::OkStatus();
   // The owner's requests need not list the keys.
   for (const bool with_keys : {false, true}) {
     const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
-      backend.node().leases().Inspect(LeaseOf(id), with_keys, {.deadline = backend.Deadline()},
-                                      std::move(done));
+      backend.node().leases().Inspect(context->keyspace.leases.ToStored(id), with_keys,
+                                      {.deadline = backend.Deadline()}, std::move(done));
     });
     if (ReasonOf(lease.status()) == Reason::kLeaseNotFound) break;
     CO_RETURN_IF_ERROR(lease.status());
@@ -108,20 +132,21 @@ Task<Status> LeaseGrant(Context* context, pb::LeaseGrantRequest* request,
   CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
   if (request->ttl() > kEtcdTtlSecondsMax) co_return ErrorOf(Failure::kLeaseTtlTooLarge);
   Backend& backend = context->backend();
-  if (backend.IsRaised(pb::NOSPACE)) co_return ErrorOf(Failure::kNoSpace);
+  if (context->IsOutOfSpace()) co_return ErrorOf(Failure::kNoSpace);
   const seconds ttl(
       std::clamp<std::int64_t>(request->ttl(), kEtcdTtlSecondsMin, kLeaseTtlMax / seconds(1)));
+  LeaseInfo wanted = NewLeaseOf(*context);
+  wanted.id = wanted.space.ToStored(request->id());
+  wanted.ttl = ttl;
   const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
-    backend.node().leases().Grant(
-        {.id = LeaseOf(request->id()), .ttl = ttl, .owner = auth::LeaseOwnerOf(context->permit)},
-        backend.Deadline(), std::move(done));
+    backend.node().leases().Grant(std::move(wanted), backend.Deadline(), std::move(done));
   });
   if (ReasonOf(lease.status()) == Reason::kConditionFailed)
     co_return ErrorOf(Failure::kLeaseExists);
   CO_RETURN_IF_ERROR(lease.status());
   const Timestamp now = co_await PresentOrKnown(&backend);
   context->FillHeader(now, *response);
-  response->set_id(static_cast<std::int64_t>(lease->id.value()));
+  response->set_id(lease->space.FromStored(lease->id));
   response->set_ttl(ttl.count());
   co_return absl::OkStatus();
 }
@@ -131,8 +156,8 @@ Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,
   CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
   Backend& backend = context->backend();
   const auto revoke = [&](auto done) {
-    backend.node().leases().Revoke(LeaseOf(request->id()), LeaseCallerOf(*context),
-                                   std::move(done));
+    backend.node().leases().Revoke(context->keyspace.leases.ToStored(request->id()),
+                                   LeaseCallerOf(*context), std::move(done));
   };
   CO_RETURN_IF_ERROR(co_await AwaitCallback<Status>(revoke));
   const Timestamp now = co_await PresentOrKnown(&backend);
@@ -143,26 +168,32 @@ Task<Status> LeaseRevoke(Context* context, pb::LeaseRevokeRequest* request,
 // The renewals that arrive during one batch form the next.
 Task<Status> LeaseKeepAlive(Context* context) {
   Call& call = *context->call;
+  const LeaseSpace leases = context->keyspace.leases;
   std::vector<LeaseId> queued;
   std::shared_ptr<RenewalBatch> batch;
   for (;;) {
     if (batch != nullptr && batch->done) {
       CO_RETURN_IF_ERROR(co_await SendRenewals(context, std::exchange(batch, nullptr)));
     }
-    while (queued.size() < kLeasesPerCallMax) {
+    while (queued.size() < (context->tenant != nullptr ? kTenantRenewalsMax : kLeasesPerCallMax)) {
       const std::unique_ptr<Message> request = call.TakeRequest();
       if (request == nullptr) break;
-      queued.push_back(LeaseOf(static_cast<pb::LeaseKeepAliveRequest&>(*request).id()));
+      queued.push_back(leases.ToStored(static_cast<pb::LeaseKeepAliveRequest&>(*request).id()));
     }
     if (batch == nullptr && !queued.empty()) {
       CO_RETURN_IF_ERROR(co_await context->AwaitPermit());
+      // A tenant that was dropped and created again has other leases.
+      if (const auto now = context->backend().FindKeyspace(context->keyspace_name());
+          now && now->leases != leases) {
+        co_return ErrorOf(Failure::kTimedOut);
+      }
       CO_RETURN_IF_ERROR(context->permit.CountRequest());
       CO_RETURN_IF_ERROR(auth::CheckMayChangeLeases(context->permit));
       for (std::size_t i = 0; ChecksLeaseKeys(*context) && i < queued.size(); ++i) {
-        const auto id = static_cast<std::int64_t>(queued[i].value());
+        const std::int64_t id = leases.FromStored(queued[i]);
         CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, id, auth::Permission::kWrite));
       }
-      batch = StartRenewals(*context, std::exchange(queued, {}));
+      CO_ASSIGN_OR_RETURN(batch, co_await StartRenewals(context, std::exchange(queued, {})));
     }
     if (batch == nullptr && call.requests_ended()) co_return absl::OkStatus();
     CO_RETURN_IF_ERROR(co_await call.Wait());
@@ -176,8 +207,8 @@ Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* reque
     CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, request->id(), auth::Permission::kRead));
   const Timestamp now = co_await RecentOf(context);
   const StatusOr<LeaseInfo> lease = co_await AwaitResult<LeaseInfo>([&](auto done) {
-    backend.node().leases().Inspect(LeaseOf(request->id()), request->keys(),
-                                    LeaseCallerOf(*context), std::move(done));
+    backend.node().leases().Inspect(context->keyspace.leases.ToStored(request->id()),
+                                    request->keys(), LeaseCallerOf(*context), std::move(done));
   });
   context->FillHeader(now, *response);
   response->set_id(request->id());
@@ -187,7 +218,7 @@ Task<Status> LeaseTimeToLive(Context* context, pb::LeaseTimeToLiveRequest* reque
   response->set_ttl(lease->remaining / seconds(1));
   response->set_grantedttl(lease->ttl / seconds(1));
   const auth::KeySet& readable =
-      context->permit.rights().Keys(backend.keyspace_name(), auth::Permission::kRead);
+      context->permit.rights().Keys(context->keyspace_name(), auth::Permission::kRead);
   for (const LeasedKey& one : lease->keys) {
     if (one.keyspace == context->keyspace.id && readable.Contains(one.key))
       response->add_keys(one.key);
@@ -208,7 +239,7 @@ Task<Status> LeaseLeases(Context* context, pb::LeaseLeasesRequest* /*request*/,
   for (;;) {
     CO_ASSIGN_OR_RETURN(const LeasePage page, co_await AwaitResult<LeasePage>(list));
     for (const LeaseInfo& lease : page.leases) {
-      const auto id = static_cast<std::int64_t>(lease.id.value());
+      const std::int64_t id = context->keyspace.leases.FromStored(lease.id);
       if (ChecksLeaseKeys(*context))
         CO_RETURN_IF_ERROR(co_await CheckLeaseKeys(context, id, auth::Permission::kRead));
       response->add_leases()->set_id(id);

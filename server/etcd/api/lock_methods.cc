@@ -69,7 +69,7 @@ Task<StatusOr<pb::TxnResponse>> WriteContender(Context* context, const LeaderKey
 
 // Returns the timestamp of the first change after `after`.
 Task<StatusOr<Timestamp>> AwaitChange(Context* context, Span span, Timestamp after) {
-  const auto inbox = std::make_shared<UpdateInbox>(context->call);
+  const auto inbox = std::make_shared<UpdateInbox>(*context);
   const std::unique_ptr<WatchStream> stream = context->backend().node().feeds().Open(inbox);
   stream->Add({{.range = {context->keyspace.id, span.start, span.end}, .after = after}});
   for (;;) {
@@ -86,14 +86,14 @@ Task<StatusOr<Timestamp>> AwaitChange(Context* context, Span span, Timestamp aft
 }
 
 // The result of a wait for a lock, which comes on any thread.
-struct Turn {
+struct LockTurn {
   StatusOr<AcquireResult> result;
   std::atomic<bool> done{false};
 };
 
 // Returns a timestamp at which the contender's key exists and is the oldest.
 Task<StatusOr<Timestamp>> AwaitTurn(Context* context, const LeaderKey* contender) {
-  const auto turn = std::make_shared<Turn>();
+  const auto turn = std::make_shared<LockTurn>();
   const NamedLocks::Interrupt interrupt = context->backend().node().named_locks().Acquire(
       {.lock = {context->keyspace.id, contender->name()}, .queued_key = contender->key()},
       [turn, call = context->call](StatusOr<AcquireResult> result) {

@@ -7,6 +7,7 @@
 
 #include "base/coding.h"
 #include "base/crc32c.h"
+#include "server/etcd/api/alarms.h"
 #include "server/etcd/api/members.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/range.h"
@@ -15,20 +16,12 @@
 namespace flotilla::etcd {
 namespace {
 
-// Status and alarms must also come from a node that has lost its cluster.
-constexpr Duration kStatusTimeout = std::chrono::seconds(1);
 // The node vacuums one shard at a time. Queued shards overlap the wait for their leaders.
 constexpr std::size_t kQueuedVacuums = 16;
 // For one shard, including its time in the queue.
 constexpr Duration kDefragmentTimeMax = std::chrono::hours(kQueuedVacuums);
 constexpr Duration kVacuumBusyPause = std::chrono::milliseconds(200);
 constexpr std::size_t kConcurrentTransfers = 16;
-
-Task<Timestamp> PresentIfQuick(const Backend* backend) {
-  const StatusOr<Timestamp> now =
-      co_await backend->client().FreshTimestamp(backend->client().Now() + kStatusTimeout);
-  co_return now.value_or(backend->known());
-}
 
 std::vector<GroupId> LocalShardsOf(const Context& context) {
   const Backend& backend = context.backend();
@@ -57,44 +50,6 @@ Task<Status> VacuumShard(Context* context, GroupId group) {
   }
 }
 
-// Responds with the alarm if that has changed anything, or if it is raised again.
-Task<Status> SetAlarm(Context* context, const pb::AlarmRequest* request,
-                      pb::AlarmResponse* response) {
-  CO_RETURN_IF_ERROR(context->CheckAdministrator("change alarms, which needs the role root"));
-  if (request->alarm() != pb::NOSPACE && request->alarm() != pb::CORRUPT)
-    co_return absl::OkStatus();
-  const bool raise = request->action() == pb::AlarmRequest::ACTIVATE;
-  bool was_raised = false;
-  const auto change = [&](internal::Roster& roster) {
-    auto& alarms = *roster.mutable_alarms();
-    const auto found = std::find_if(alarms.begin(), alarms.end(), [&](const auto& one) {
-      return one.member_id() == request->memberid() &&
-             std::cmp_equal(one.kind(), int{request->alarm()});
-    });
-    was_raised = was_raised || found != alarms.end();
-    if (raise && found == alarms.end()) {
-      internal::RosterAlarm& added = *alarms.Add();
-      added.set_member_id(request->memberid());
-      added.set_kind(request->alarm());
-    } else if (!raise && found != alarms.end()) {
-      alarms.erase(found);
-    }
-    return absl::OkStatus();
-  };
-  const auto edit = [&](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
-    if (!raise && image.roster() == nullptr) return DirectoryEdit();
-    return EditRoster(image, change);
-  };
-  Status changed = co_await context->backend().EditDirectory(edit);
-  context->AuditChange(*request, changed);
-  if (raise || was_raised) {
-    pb::AlarmMember& alarm = *response->add_alarms();
-    alarm.set_memberid(request->memberid());
-    alarm.set_alarm(request->alarm());
-  }
-  co_return changed;
-}
-
 // The checksum of the keys at one timestamp, as this node's replicas have them.
 Task<StatusOr<std::uint32_t>> HashKeys(Context* context, Timestamp at) {
   const Snapshot snapshot = Snapshot::OfPast(context, at);
@@ -106,7 +61,9 @@ Task<StatusOr<std::uint32_t>> HashKeys(Context* context, Timestamp at) {
       AppendPrefixed(head, row.key);
       for (const std::uint64_t number :
            {row.version.value(), row.metadata.created.value(), row.metadata.updates,
-            row.metadata.lease, std::uint64_t{row.value.size()}}) {
+            static_cast<std::uint64_t>(
+                context->keyspace.leases.FromStored(LeaseId(row.metadata.lease))),
+            std::uint64_t{row.value.size()}}) {
         AppendFixed64(head, number);
       }
       hash = ExtendCrc32c(ExtendCrc32c(hash, head), row.value);
@@ -126,46 +83,45 @@ Task<Status> Transfer(const Backend* backend, GroupId group, NodeId target) {
 
 }  // namespace
 
-Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response) {
-  const Timestamp now = co_await PresentIfQuick(&context->backend());
-  context->FillHeader(now, *response);
-  if (request->action() == pb::AlarmRequest::ACTIVATE ||
-      request->action() == pb::AlarmRequest::DEACTIVATE) {
-    Status set = co_await SetAlarm(context, request, response);
-    co_return set;
-  }
-  for (pb::AlarmMember& alarm : AlarmsOf(context->backend().node(), /*whole_cluster=*/true)) {
-    if (request->alarm() == pb::NONE || request->alarm() == alarm.alarm())
-      *response->add_alarms() = std::move(alarm);
-  }
-  co_return absl::OkStatus();
-}
-
 // The leader and the indexes are the directory's. The size is that of this node's replicas.
 Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
                           pb::StatusResponse* response) {
   Backend& backend = context->backend();
-  const NodeInfo info =
-      co_await AwaitCallback<NodeInfo>([&](auto done) { backend.node().Info(std::move(done)); });
-  const Timestamp now = co_await PresentIfQuick(&backend);
+  // Info() measures all replicas, and each node may have thousands of other tenants'.
+  NodeInfo info;
+  if (context->tenant == nullptr)
+    info =
+        co_await AwaitCallback<NodeInfo>([&](auto done) { backend.node().Info(std::move(done)); });
+  const Timestamp now = co_await backend.PresentIfQuick();
   context->FillHeader(now, *response);
   response->set_version(backend.settings().version);
   response->set_storageversion(backend.settings().cluster_version());
   response->set_raftterm(response->header().raft_term());
   const std::shared_ptr<const DirectoryImage> image = backend.client().image();
-  response->set_islearner(IsLearner(*image, info.node));
+  response->set_islearner(IsLearner(*image, backend.node().gateway().self()));
   for (const GroupInfo& group : info.groups) {
     if (group.group != kDirectoryGroup) continue;
     response->set_leader(MemberIdOf(*image, group.core.leader));
     response->set_raftindex(group.core.commit.value());
     response->set_raftappliedindex(group.applied.value());
   }
-  const StoredSize size = StoredSizeOf(info, *image, context->keyspace.id);
+  StoredSize size = StoredSizeOf(info, *image, context->keyspace.id);
+  if (context->tenant != nullptr) {
+    // The directory's indexes would count the changes of other tenants.
+    response->set_leader(MemberIdOf(*image, backend.node().inspector().DirectoryLeader()));
+    response->set_raftindex(static_cast<std::uint64_t>(response->header().revision()));
+    response->set_raftappliedindex(response->raftindex());
+    size = StoredSizeOf(backend.node().inspector(), *image, context->keyspace.id);
+  }
+  if (const KeyspaceDescriptor* const keyspace = image->Find(context->keyspace.id))
+    response->set_dbsizequota(static_cast<std::int64_t>(keyspace->quota.bytes));
   response->set_dbsize(size.total);
   response->set_dbsizeinuse(size.in_use);
   if (response->leader() == 0)
     response->add_errors(std::string(MessageOf(ErrorOf(Failure::kNoLeader))));
-  for (const pb::AlarmMember& alarm : AlarmsOf(backend.node(), /*whole_cluster=*/true)) {
+  for (const pb::AlarmMember& alarm :
+       AlarmsOf(backend.node(), context->keyspace_name(), context->tenant != nullptr,
+                /*whole_cluster=*/true)) {
     response->add_errors(
         fmt::format("memberID:{} alarm:{} ", alarm.memberid(), pb::AlarmType_Name(alarm.alarm())));
   }
@@ -175,15 +131,21 @@ Task<Status> MemberStatus(Context* context, pb::StatusRequest* /*request*/,
 // Vacuums this node's replicas, which go on serving meanwhile.
 Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
                         pb::DefragmentResponse* /*response*/) {
-  CO_RETURN_IF_ERROR(context->CheckAdministrator("defragment, which needs the role root"));
+  CO_RETURN_IF_ERROR(context->CheckOwner("defragment, which needs the role root"));
   context->AuditChange(*request, absl::OkStatus());
+  // The node vacuums for one caller after the other, so a tenant queues one shard at a time.
+  std::optional<MemoryQueue::Claim> turn;
+  if (context->tenant != nullptr) {
+    turn.emplace(context->tenant->TurnsFor(Work::kVacuum), context->call);
+    CO_RETURN_IF_ERROR(co_await context->AwaitTurn(&*turn, 1, MonoTime::max()));
+  }
   std::vector<Task<Status>> runs;
   for (const GroupId group : LocalShardsOf(*context)) runs.push_back(VacuumShard(context, group));
-  co_return co_await RunConcurrently(std::move(runs), kQueuedVacuums);
+  co_return co_await RunConcurrently(std::move(runs), turn ? 1 : kQueuedVacuums);
 }
 
 Task<Status> HashKV(Context* context, pb::HashKVRequest* request, pb::HashKVResponse* response) {
-  CO_RETURN_IF_ERROR(context->CheckAdministrator("compute hashes, which needs the role root"));
+  CO_RETURN_IF_ERROR(context->CheckOwner("compute hashes, which needs the role root"));
   CO_ASSIGN_OR_RETURN(const Timestamp now, co_await context->backend().Present());
   const std::int64_t revision =
       request->revision() > 0 ? request->revision() : context->RevisionOf(now);

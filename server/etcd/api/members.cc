@@ -100,36 +100,6 @@ std::vector<pb::Member> MembersOf(const Node& node, const DirectoryImage& image)
   return members;
 }
 
-std::vector<pb::AlarmMember> AlarmsOf(Node& node, bool whole_cluster) {
-  const std::shared_ptr<const DirectoryImage> image = node.DirectoryView();
-  const NodeId self = node.gateway().self();
-  std::set<std::pair<std::uint32_t, std::uint64_t>> found;
-  for (const internal::RosterAlarm& alarm : RosterOf(*image).alarms()) {
-    found.emplace(alarm.kind(), alarm.member_id());
-  }
-  if (node.DiskIsFull()) found.emplace(pb::NOSPACE, MemberIdOf(*image, self));
-  for (const auto& [id, record] : image->nodes()) {
-    const internal::RosterEntry* const entry =
-        whole_cluster ? FindRosterEntry(*image, id) : nullptr;
-    if (entry != nullptr && entry->disk_full() && id != self && !HasLeft(*image, record)) {
-      found.emplace(pb::NOSPACE, MemberIdOf(*image, id));
-    }
-  }
-  const NodeHealth health = node.Health();
-  for (const Problem& problem : health.problems) {
-    if (problem.kind == ProblemKind::kReplicaDiffers && (whole_cluster || problem.node == self)) {
-      found.emplace(pb::CORRUPT, MemberIdOf(*image, problem.node));
-    }
-  }
-  std::vector<pb::AlarmMember> alarms;
-  for (const auto& [kind, member] : found) {
-    pb::AlarmMember& alarm = alarms.emplace_back();
-    alarm.set_alarm(static_cast<pb::AlarmType>(kind));
-    alarm.set_memberid(member);
-  }
-  return alarms;
-}
-
 internal::RosterEntry& EntryOf(internal::Roster& roster, const DirectoryImage& image, NodeId node) {
   for (internal::RosterEntry& entry : *roster.mutable_entries()) {
     if (entry.node_id() == node.value()) return entry;

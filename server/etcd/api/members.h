@@ -1,4 +1,4 @@
-// etcd's members and alarms, as the directory's roster and the node's health give them.
+// etcd's members, as the directory's roster gives them.
 //
 // The members are the nodes that serve this API, and those that a client has announced. The
 // functions that take a Node may be called from any thread.
@@ -18,10 +18,6 @@ std::uint64_t MemberIdOf(const DirectoryImage& image, NodeId node);
 NodeId NodeOfMember(const DirectoryImage& image, std::uint64_t id);
 // In the order of their ids.
 std::vector<pb::Member> MembersOf(const Node& node, const DirectoryImage& image);
-
-// Those that clients have raised, and those that last as long as their causes. Of the latter, full
-// disks of other nodes count only with `whole_cluster`.
-std::vector<pb::AlarmMember> AlarmsOf(Node& node, bool whole_cluster);
 
 // The node's entry, which is added if it has none.
 internal::RosterEntry& EntryOf(internal::Roster& roster, const DirectoryImage& image, NodeId node);

@@ -65,13 +65,15 @@ Task<Status> MemberPromote(Context* context, pb::MemberPromoteRequest* request,
 // maintenance_methods.cc
 Task<Status> MemberStatus(Context* context, pb::StatusRequest* request,
                           pb::StatusResponse* response);
-Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response);
 Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
                         pb::DefragmentResponse* response);
 Task<Status> Hash(Context* context, pb::HashRequest* request, pb::HashResponse* response);
 Task<Status> HashKV(Context* context, pb::HashKVRequest* request, pb::HashKVResponse* response);
 Task<Status> MoveLeader(Context* context, pb::MoveLeaderRequest* request,
                         pb::MoveLeaderResponse* response);
+
+// alarms.cc
+Task<Status> Alarm(Context* context, pb::AlarmRequest* request, pb::AlarmResponse* response);
 
 // snapshot_method.cc
 Task<Status> SaveSnapshot(Context* context);

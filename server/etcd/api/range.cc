@@ -4,6 +4,8 @@
 #include <compare>
 #include <utility>
 
+#include "base/planted.h"
+
 namespace flotilla::etcd {
 namespace {
 
@@ -101,7 +103,7 @@ class RangeBuilder {
       response_.set_count(response_.count() + 1);
       if (!matters) continue;
       KeyValue& added = *response_.add_kvs();
-      ToKeyValue(std::move(row), context_.keyspace.revisions, added);
+      ToKeyValue(std::move(row), context_.keyspace, added);
       context_.response_bytes += MemoryOf(added);
       if (!PassesFilter(request_, added)) DropLast();
     }
@@ -172,7 +174,10 @@ Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request
   const bool paged = response->more() && builder->in_key_order() && !HasFilter(*request) &&
                      !snapshot->has_writes() && !snapshot->context().stale_since;
   auto& counts = snapshot->context().shared->remaining_counts;
-  const auto known = paged ? counts.Take({snapshot->at(), request->key(), rest.end}) : std::nullopt;
+  const kv::KeyspaceId keyspace =
+      Planted(Plant::kCountsCrossKeyspaces) ? kv::KeyspaceId() : snapshot->context().keyspace.id;
+  const auto known =
+      paged ? counts.Take({snapshot->at(), keyspace, request->key(), rest.end}) : std::nullopt;
   if (known) {
     response->set_count(*known);
   } else {
@@ -180,7 +185,7 @@ Task<Status> CountRest(const Snapshot* snapshot, const pb::RangeRequest* request
     response->set_count(response->count() + count);
   }
   if (!paged || snapshot->context().stale_since) co_return absl::OkStatus();
-  counts.Add({snapshot->at(), builder->last_key() + '\0', rest.end},
+  counts.Add({snapshot->at(), keyspace, builder->last_key() + '\0', rest.end},
              response->count() - builder->returned());
   co_return absl::OkStatus();
 }
@@ -195,7 +200,7 @@ Task<Status> ReadRange(const Snapshot* snapshot, const pb::RangeRequest* request
   snapshot->PrepareShards(*cursor);
   while (cursor && !request->count_only() && builder.wanted() > 0) {
     std::vector<kv::ScanRow> rows;
-    const bool is_large = snapshot->context().call->claim().has_value();
+    const bool is_large = snapshot->context().call->has_reservation();
     Task<Status> read =
         NextWithinMemory(snapshot, &cursor, keys_only, builder.wanted(), is_large, &rows);
     if (delivery == Delivery::kParts && !response->kvs().empty()) {

@@ -184,11 +184,18 @@ bool MayPut(const pb::TxnRequest& request) {
          std::ranges::any_of(request.failure(), puts);
 }
 
-void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out) {
+bool ReturnsFewKeys(const pb::RangeRequest& request) {
+  constexpr std::int64_t kFewKeysMax = 16;
+  return request.range_end().empty() || request.count_only() ||
+         (request.limit() > 0 && request.limit() <= kFewKeysMax);
+}
+
+void ToKeyValue(kv::ScanRow&& row, const Keyspace& keyspace, mvccpb::KeyValue& out) {
+  const Revisions& revisions = keyspace.revisions;
   out.set_create_revision(revisions.Of(row.metadata.CreatedOr(row.version)));
   out.set_mod_revision(revisions.Of(row.version));
   out.set_version(static_cast<std::int64_t>(row.metadata.updates + 1));
-  out.set_lease(static_cast<std::int64_t>(row.metadata.lease));
+  out.set_lease(keyspace.leases.FromStored(LeaseId(row.metadata.lease)));
   out.set_key(std::move(row.key));
   out.set_value(std::move(row.value));
 }

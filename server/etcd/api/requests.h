@@ -5,11 +5,11 @@
 #include <string>
 #include <string_view>
 
-#include "base/revisions.h"
 #include "base/status.h"
 #include "etcd/server.pb.h"
 #include "kv/types/request.h"
 #include "server/auth/caller.h"
+#include "server/etcd/api/keyspace.h"
 #include "server/etcd/api/settings.h"
 
 namespace flotilla::etcd {
@@ -46,8 +46,11 @@ Status Authorize(const pb::TxnRequest& request, const auth::Permit& permit,
 bool MayWrite(const pb::TxnRequest& request);
 bool MayPut(const pb::TxnRequest& request);
 
+// Whether its response is small, however many keys it passes over.
+bool ReturnsFewKeys(const pb::RangeRequest& request);
+
 // Moves the row's key and value.
-void ToKeyValue(kv::ScanRow&& row, const Revisions& revisions, mvccpb::KeyValue& out);
+void ToKeyValue(kv::ScanRow&& row, const Keyspace& keyspace, mvccpb::KeyValue& out);
 // A key that does not exist is an empty `found`.
 bool Holds(const pb::Compare& compare, const mvccpb::KeyValue& found);
 

@@ -12,6 +12,9 @@
 
 namespace flotilla::etcd {
 
+// Each connection of the JSON gateway has a thread.
+inline constexpr unsigned kGatewayConnectionsMax = 1024;
+
 // The defaults are etcd's.
 struct RequestLimits {
   std::size_t write_bytes = 1536 << 10;

@@ -20,6 +20,7 @@
 #include "server/etcd/api/call_stats.h"
 #include "server/etcd/api/member_health.h"
 #include "server/etcd/api/settings.h"
+#include "server/etcd/api/tenant.h"
 #include "server/memory/memory_queue.h"
 #include "server/metrics/request_metrics.h"
 
@@ -28,8 +29,8 @@ namespace flotilla::etcd {
 // The number of keys in the rest of recent paged ranges. Each page reports it.
 class RemainingCounts {
  public:
-  // A timestamp, a start and an end.
-  using Rest = std::tuple<Timestamp, std::string, std::string>;
+  // The strings are a start and an end.
+  using Rest = std::tuple<Timestamp, kv::KeyspaceId, std::string, std::string>;
 
   void Add(Rest rest, std::int64_t count) {
     constexpr std::size_t kCountsMax = 256;
@@ -54,19 +55,19 @@ class ReadListeners {
  public:
   // It runs on the reader's thread, under a lock.
   using Listener = std::function<void(Timestamp)>;
-  using Map = std::multimap<std::string, Listener, std::less<>>;
+  using Map = std::multimap<std::tuple<kv::KeyspaceId, std::string>, Listener, std::less<>>;
 
-  Map::iterator Add(std::string_view prefix, Listener listener) {
+  Map::iterator Add(kv::KeyspaceId keyspace, std::string_view prefix, Listener listener) {
     const MutexLock lock(mutex_);
-    return listeners_.emplace(WithoutSlash(prefix), std::move(listener));
+    return listeners_.emplace(Map::key_type(keyspace, WithoutSlash(prefix)), std::move(listener));
   }
   void Remove(Map::iterator listener) {
     const MutexLock lock(mutex_);
     listeners_.erase(listener);
   }
-  void OnRead(std::string_view key, Timestamp at) {
+  void OnRead(kv::KeyspaceId keyspace, std::string_view key, Timestamp at) {
     const MutexLock lock(mutex_);
-    const auto [first, last] = listeners_.equal_range(WithoutSlash(key));
+    const auto [first, last] = listeners_.equal_range(std::tuple(keyspace, WithoutSlash(key)));
     for (auto listener = first; listener != last; ++listener) listener->second(at);
   }
 
@@ -91,6 +92,7 @@ struct SharedState {
   // See Frontend::Options.
   std::size_t memory_bytes = 0;
   MemoryPressure pressure;
+  Tenants tenants;
   std::shared_ptr<MemoryQueue> responses =
       std::make_shared<MemoryQueue>(memory_bytes / 16, pressure);
   // For the responses of one page, which do not wait for the longer ones.
@@ -110,8 +112,10 @@ struct SharedState {
   std::atomic<std::size_t> waiting_strangers = 0;
   // Null without a scratch directory.
   std::unique_ptr<Strand> file_strand = nullptr;
-  // Those in progress.
+  // Those in progress, of the clients without a tenant. Those of tenants wait for a turn.
   std::atomic<int> snapshots = 0;
+  std::shared_ptr<MemoryQueue> snapshot_turns =
+      std::make_shared<MemoryQueue>(8, [] { return false; });
   // Whether the node has known a leader and the users since its start.
   std::atomic<bool> has_served = false;
   MemberHealth health = {};

@@ -13,7 +13,7 @@ namespace {
 
 // These functions return false if a command cannot express their argument.
 
-bool AddOperation(const pb::RequestOp& op, SingleWrite& write) {
+bool AddOperation(const pb::RequestOp& op, const Keyspace& keyspace, SingleWrite& write) {
   std::vector<kv::WriteOp>& ops = write.command.ops;
   if (op.has_request_range()) {
     if (op.request_range().revision() > 0) write.past_ranges.push_back(&op.request_range());
@@ -25,7 +25,7 @@ bool AddOperation(const pb::RequestOp& op, SingleWrite& write) {
     if (put.lease() != 0) {
       if (write.guards == nullptr) write.guards = std::make_shared<WriteGuards>();
       write.guards->leases.resize(ops.size());
-      write.guards->leases.emplace_back(static_cast<std::uint64_t>(put.lease()));
+      write.guards->leases.push_back(keyspace.leases.ToStored(put.lease()));
     }
     const bool keeps = put.ignore_value() || put.ignore_lease();
     ops.push_back({.key = put.key(),
@@ -65,8 +65,7 @@ bool SetCondition(const pb::Compare& compare, const Revisions& revisions, kv::Wr
          (equal || compare.result() == Compare::GREATER || compare.result() == Compare::NOT_EQUAL);
 }
 
-bool AddComparison(const pb::Compare& compare, const Revisions& revisions,
-                   kv::Predicate& predicate) {
+bool AddComparison(const pb::Compare& compare, const Keyspace& keyspace, kv::Predicate& predicate) {
   using Compare = pb::Compare;
   using kv::Comparison;
   using enum Comparison::Field;
@@ -85,7 +84,7 @@ bool AddComparison(const pb::Compare& compare, const Revisions& revisions,
     return true;
   };
   // Both are zero for a missing key, and have the same order for all others.
-  const auto timestamp_of = [&revisions](std::int64_t revision) {
+  const auto timestamp_of = [&revisions = keyspace.revisions](std::int64_t revision) {
     if (revision <= 0) return revision;
     return static_cast<std::int64_t>(
         std::clamp<std::uint64_t>(revisions.TimestampOf(revision).value(), 1, INT64_MAX));
@@ -101,13 +100,19 @@ bool AddComparison(const pb::Compare& compare, const Revisions& revisions,
     case Compare::VERSION:
       return set(kPuts, compare.version());
     case Compare::LEASE:
-      return set(kLease, compare.lease());
+      // A tenant's stored ids have its ids' signs, but not their order.
+      if (keyspace.leases && compare.lease() != 0 && compare.result() != Compare::EQUAL &&
+          compare.result() != Compare::NOT_EQUAL) {
+        return false;
+      }
+      return set(kLease,
+                 static_cast<std::int64_t>(keyspace.leases.ToStored(compare.lease()).value()));
     default:
       return false;
   }
 }
 
-bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revisions& revisions,
+bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Keyspace& keyspace,
                     SingleWrite& write) {
   kv::CommandView& command = write.command;
   const std::size_t number = command.predicates.size();
@@ -115,17 +120,17 @@ bool AddTransaction(const pb::TxnRequest& txn, kv::Branch parent, const Revision
   write.predicates.push_back(&txn);
   command.predicates.push_back({.branch = parent});
   for (const pb::Compare& compare : txn.compare()) {
-    if (!AddComparison(compare, revisions, command.predicates.back())) return false;
+    if (!AddComparison(compare, keyspace, command.predicates.back())) return false;
   }
   for (const bool passed : {true, false}) {
     const auto& list = passed ? txn.success() : txn.failure();
     const kv::Branch branch(number, passed);
     for (const pb::RequestOp& op : list) {
       if (op.has_request_txn()) {
-        if (!AddTransaction(op.request_txn(), branch, revisions, write)) return false;
+        if (!AddTransaction(op.request_txn(), branch, keyspace, write)) return false;
         continue;
       }
-      if (!AddOperation(op, write)) return false;
+      if (!AddOperation(op, keyspace, write)) return false;
       if (!op.has_request_range()) command.ops.back().branch = branch;
       if (const std::string* const key = KeyReadBy(op)) command.reads.push_back({branch, *key});
     }
@@ -268,8 +273,7 @@ bool SpareLaterPuts(SingleWrite& write, std::size_t predicates_max) {
 std::optional<SingleWrite> WithBranches(const pb::TxnRequest& request, const Keyspace& keyspace,
                                         const DirectoryImage& image) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
-  if (!AddTransaction(request, kv::Branch(), keyspace.revisions, write) ||
-      write.command.ops.empty()) {
+  if (!AddTransaction(request, kv::Branch(), keyspace, write) || write.command.ops.empty()) {
     return std::nullopt;
   }
   if (write.predicates.size() <= kv::kReportedPredicatesMax) return write;
@@ -338,7 +342,7 @@ std::optional<SingleWrite> AsDelegatedWrite(const pb::TxnRequest& request, const
 std::optional<SingleWrite> AsSingleWrite(const pb::TxnRequest& request, const Keyspace& keyspace) {
   SingleWrite write{.command = {.keyspace = keyspace.id}};
   for (const pb::RequestOp& op : request.success()) {
-    if (!AddOperation(op, write)) return std::nullopt;
+    if (!AddOperation(op, keyspace, write)) return std::nullopt;
   }
   std::vector<kv::WriteOp>& ops = write.command.ops;
   for (const pb::Compare& compare : request.compare()) {

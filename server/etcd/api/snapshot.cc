@@ -70,10 +70,11 @@ void Snapshot::PrepareShards(const Span& span) const {
 Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::Next(Cursor* cursor, bool keys_only,
                                                         std::int64_t rows) const {
   auto next = co_await TryNext(cursor, keys_only, rows);
-  if (ReasonOf(next.status()) != Reason::kBatchTooLarge || context_->call->claim()) co_return next;
+  if (ReasonOf(next.status()) != Reason::kBatchTooLarge || context_->call->has_reservation())
+    co_return next;
   CO_RETURN_IF_ERROR(co_await context_->AwaitRoom(kv::kScanBytesMax, /*is_only_page=*/true));
   next = co_await TryNext(cursor, keys_only, rows);
-  context_->call->claim().reset();
+  context_->call->ReleaseReservation();
   co_return next;
 }
 
@@ -82,7 +83,7 @@ Task<StatusOr<std::vector<kv::ScanRow>>> Snapshot::TryNext(Cursor* cursor, bool 
   Span span = *std::exchange(*cursor, std::nullopt);
   if (span.empty()) co_return std::vector<kv::ScanRow>();
   std::optional<UnreservedRead> unreserved;
-  if (!context_->call->claim()) unreserved.emplace(*context_->shared, span);
+  if (!context_->call->has_reservation()) unreserved.emplace(*context_->shared, span);
   const std::size_t bytes_max = unreserved ? unreserved->bytes_max() : kv::kBatchBytesMax;
   const std::int64_t limit = rows > 0 && rows < kv::kScanRowsMax ? rows : kv::kScanRowsMax;
   Task<StatusOr<kv::ScanPage>> read = span.is_key()
@@ -194,7 +195,7 @@ void Snapshot::Overlay(const Span& span, std::vector<kv::ScanRow>& rows) const {
   });
   for (auto put = puts_.lower_bound(span.start); put != puts_.end() && span.Contains(put->first);
        ++put) {
-    const auto lease = static_cast<std::uint64_t>(put->second.lease);
+    const std::uint64_t lease = put->second.lease.value();
     auto row = std::ranges::lower_bound(rows, put->first, {}, &kv::ScanRow::key);
     if (row != rows.end() && row->key == put->first) {
       row->metadata = row->metadata.OfNextPut(row->version, lease);

@@ -35,7 +35,7 @@ class Snapshot {
   void Provide(std::string_view key, kv::GetResult state) { provided_[key] = std::move(state); }
 
   // Later reads show these writes. Puts have the timestamp after at(). The views must stay valid.
-  void Put(std::string_view key, std::string_view value, std::int64_t lease) {
+  void Put(std::string_view key, std::string_view value, LeaseId lease) {
     puts_[key] = {value, lease};
   }
   void Delete(Span span);
@@ -59,7 +59,7 @@ class Snapshot {
  private:
   struct PendingPut {
     std::string_view value;
-    std::int64_t lease = 0;
+    LeaseId lease;
   };
 
   // Makes the call for a part of `span`, with the consistency and the timestamp that it is given.

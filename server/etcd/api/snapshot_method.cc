@@ -25,6 +25,11 @@ class SnapshotSaver {
   explicit SnapshotSaver(Context* context) : context_(context) {}
 
   Task<Status> Run() {
+    std::optional<MemoryQueue::Claim> turn;
+    if (context_->tenant != nullptr) {
+      turn.emplace(context_->shared->snapshot_turns, context_->call);
+      CO_RETURN_IF_ERROR(co_await context_->AwaitTurn(&*turn, 1, MonoTime::max()));
+    }
     CO_RETURN_IF_ERROR(co_await context_->RefreshKeyspace());
     CO_ASSIGN_OR_RETURN(at_, co_await context_->backend().Present());
     CO_RETURN_IF_ERROR(co_await Open());
@@ -44,7 +49,8 @@ class SnapshotSaver {
   Task<Status> CheckAllowed() {
     CO_RETURN_IF_ERROR(context_->call->aborted());
     CO_RETURN_IF_ERROR(co_await context_->AwaitPermit());
-    if (context_->permit.rights().backup()) co_return absl::OkStatus();
+    if (context_->tenant != nullptr || context_->permit.rights().backup())
+      co_return absl::OkStatus();
     co_return context_->permit.Deny("save a snapshot, which needs the backup permission");
   }
 
@@ -81,8 +87,8 @@ class SnapshotSaver {
         .directory = context_->shared->settings.scratch_directory,
         .revision = revisions.Of(at_),
         .revision_origin = revisions.TimestampOf(kFirstRevision)};
-    if (auth::AccessControl* const access = context_->shared->access) {
-      options.accounts = accounts::Export(*access->policy(), context_->backend().keyspace_name());
+    if (auth::AccessControl* const access = context_->shared->access; access && !context_->tenant) {
+      options.accounts = accounts::Export(*access->policy(), context_->keyspace_name());
     }
     return RunStep([options = std::move(options)](File& file) -> Status {
       ASSIGN_OR_RETURN(file.writer, archive::EtcdSnapshotWriter::Open(options));
@@ -94,8 +100,9 @@ class SnapshotSaver {
     Backend& backend = context_->backend();
     LeaseId after;
     const auto list = [&](auto done) {
-      backend.node().leases().List(after, kLeasesPerCallMax, {.deadline = backend.Deadline()},
-                                   std::move(done));
+      backend.node().leases().List(
+          after, kLeasesPerCallMax,
+          {.deadline = backend.Deadline(), .space = context_->keyspace.leases}, std::move(done));
     };
     do {
       CO_ASSIGN_OR_RETURN(LeasePage page, co_await AwaitResult<LeasePage>(list));
@@ -108,7 +115,7 @@ class SnapshotSaver {
   Task<Status> AddLeases(std::vector<LeaseInfo> page) {
     return RunStep([leases = std::move(page)](File& file) {
       for (const LeaseInfo& lease : leases) {
-        file.writer->AddLease(static_cast<std::int64_t>(lease.id.value()),
+        file.writer->AddLease(lease.space.FromStored(lease.id),
                               std::chrono::ceil<std::chrono::seconds>(lease.ttl).count());
       }
       return absl::OkStatus();
@@ -132,12 +139,12 @@ class SnapshotSaver {
   }
 
   Task<Status> AddKeys(std::vector<kv::ScanRow> page) {
-    return RunStep([rows = std::move(page), revisions = context_->keyspace.revisions,
+    return RunStep([rows = std::move(page), keyspace = context_->keyspace,
                     at_ms = MillisecondsOf(at_)](File& file) mutable -> Status {
       for (kv::ScanRow& row : rows) {
         const std::uint64_t expires_at_ms = row.expires_at_ms;
         mvccpb::KeyValue pair;
-        ToKeyValue(std::move(row), revisions, pair);
+        ToKeyValue(std::move(row), keyspace, pair);
         if (expires_at_ms != 0 && pair.lease() == 0) {
           const std::uint64_t left_ms = expires_at_ms - std::min(expires_at_ms, at_ms);
           pair.set_lease(file.writer->LeaseForTtl(static_cast<std::int64_t>(left_ms / 1000 + 1)));
@@ -197,9 +204,11 @@ Task<Status> SaveSnapshot(Context* context) {
       absl::StatusCode::kUnavailable,
       fmt::format("flotilla: this node is already saving {} snapshots: retry, or use another node",
                   kSavedSnapshotsMax));
-  if (++shared.snapshots <= kSavedSnapshotsMax) status = co_await saver.Run();
+  std::atomic<int>& running =
+      context->tenant != nullptr ? context->tenant->snapshots : shared.snapshots;
+  if (++running <= kSavedSnapshotsMax) status = co_await saver.Run();
   saver.Close();
-  --shared.snapshots;
+  --running;
   co_return status;
 }
 

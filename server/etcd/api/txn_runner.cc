@@ -29,7 +29,7 @@ Task<StatusOr<bool>> CheckComparison(const Snapshot* snapshot, const pb::Compare
     CO_ASSIGN_OR_RETURN(auto rows,
                         co_await snapshot->Next(&cursor, compare->target() != pb::Compare::VALUE));
     for (kv::ScanRow& row : rows) {
-      ToKeyValue(std::move(row), snapshot->context().keyspace.revisions, found);
+      ToKeyValue(std::move(row), snapshot->context().keyspace, found);
       if (!Holds(*compare, found)) co_return false;
     }
   }
@@ -57,7 +57,7 @@ void Declare(const pb::TxnRequest& request, const Keyspace& keyspace, TxnFootpri
       if (op.has_request_txn()) Declare(op.request_txn(), keyspace, footprint);
       name(op.request_range().revision());
       if (const std::int64_t lease = op.request_put().lease(); lease != 0) {
-        footprint.leases.emplace(static_cast<std::uint64_t>(lease));
+        footprint.leases.insert(keyspace.leases.ToStored(lease));
       }
     }
   }
@@ -83,12 +83,12 @@ Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
 
 }  // namespace
 
-Task<Status> CheckLeaseExists(Context* context, std::int64_t lease) {
-  if (lease == 0) co_return absl::OkStatus();
+Task<Status> CheckLeaseExists(Context* context, LeaseId lease) {
+  if (!lease) co_return absl::OkStatus();
   const Backend& backend = context->backend();
   const StatusOr<LeaseInfo> info = co_await AwaitResult<LeaseInfo>([&](auto done) {
-    backend.node().leases().Inspect(LeaseId(static_cast<std::uint64_t>(lease)), /*with_keys=*/false,
-                                    {.deadline = backend.Deadline()}, std::move(done));
+    backend.node().leases().Inspect(lease, /*with_keys=*/false, {.deadline = backend.Deadline()},
+                                    std::move(done));
   });
   co_return info.status();
 }
@@ -101,9 +101,9 @@ const std::string& TxnRunner::Step::value() const {
   return request->request_put().ignore_value() ? kept.value : request->request_put().value();
 }
 
-std::int64_t TxnRunner::Step::lease() const {
+LeaseId TxnRunner::Step::lease(const Keyspace& keyspace) const {
   const pb::PutRequest& put = request->request_put();
-  return put.ignore_lease() ? static_cast<std::int64_t>(kept.metadata.lease) : put.lease();
+  return put.ignore_lease() ? LeaseId(kept.metadata.lease) : keyspace.leases.ToStored(put.lease());
 }
 
 Task<Status> TxnRunner::Run() {
@@ -356,7 +356,7 @@ Task<Status> TxnRunner::Prepare(const Snapshot* snapshot) {
 
 Task<Status> TxnRunner::CheckLeases(std::size_t steps) {
   for (std::size_t i = 0; i < steps; ++i) {
-    CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, steps_[i].lease()));
+    CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, steps_[i].lease(context_->keyspace)));
   }
   co_return absl::OkStatus();
 }
@@ -369,11 +369,11 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
   for (Step& step : steps_) {
     if (step.request->has_request_put()) {
       const std::string& key = step.request->request_put().key();
-      snapshot.Put(key, {}, 0);
+      snapshot.Put(key, {}, {});
       mutations.push_back({.keyspace = keyspace,
                            .key = key,
                            .value = step.value(),
-                           .lease = LeaseId(static_cast<std::uint64_t>(step.lease()))});
+                           .lease = step.lease(context_->keyspace)});
     }
     if (!step.request->has_request_delete_range()) continue;
     const Span span = Span::Of(step.request->request_delete_range());
@@ -381,7 +381,7 @@ Task<StatusOr<std::vector<TxnMutation>>> TxnRunner::Mutations(const Snapshot* ba
     for (const Step& earlier : std::span(steps_.data(), &step)) {
       const pb::PutRequest& put = earlier.request->request_put();
       if (put.lease() != 0 && span.Contains(put.key()))
-        CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, put.lease()));
+        CO_RETURN_IF_ERROR(co_await CheckLeaseExists(context_, earlier.lease(context_->keyspace)));
     }
     if (bulk_ != Bulk::kNo && !span.is_key()) {
       std::erase_if(mutations, [&](const TxnMutation& one) { return span.Contains(one.key); });
@@ -497,7 +497,7 @@ Task<Status> TxnRunner::Respond(Outcome outcome) {
         CO_ASSIGN_OR_RETURN(auto rows, co_await snapshot.Next(&key, /*keys_only=*/false));
         if (!rows.empty()) step.kept = std::move(rows.front());
       }
-      snapshot.Put(op.request_put().key(), step.value(), step.lease());
+      snapshot.Put(op.request_put().key(), step.value(), step.lease(context_->keyspace));
       changed = true;
       header = put->mutable_header();
     } else {

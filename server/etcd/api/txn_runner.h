@@ -49,7 +49,7 @@ class TxnRunner {
 
     bool keeps() const;
     const std::string& value() const;
-    std::int64_t lease() const;
+    LeaseId lease(const Keyspace& keyspace) const;
   };
   struct Outcome {
     Timestamp at;
@@ -112,6 +112,6 @@ class TxnRunner {
 };
 
 // LEASE_NOT_FOUND, unless the id is zero or names a lease of any owner.
-Task<Status> CheckLeaseExists(Context* context, std::int64_t lease);
+Task<Status> CheckLeaseExists(Context* context, LeaseId lease);
 
 }  // namespace flotilla::etcd

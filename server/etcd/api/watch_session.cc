@@ -8,19 +8,17 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <span>
 #include <utility>
 #include <vector>
 
 #include "base/planted.h"
 #include "base/raise.h"
+#include "server/etcd/api/active_watch.h"
 #include "server/etcd/api/methods.h"
 #include "server/etcd/api/update_inbox.h"
 
 namespace flotilla::etcd {
 namespace {
-
-using Changes = std::span<const std::shared_ptr<const kv::Change>>;
 
 constexpr std::int64_t kNoWatchId = -1;
 // Some clients never cancel a compacted watch.
@@ -37,57 +35,6 @@ constexpr Duration kHoldBackMax = std::chrono::seconds(4);
 // clients hold much memory.
 constexpr std::size_t kEventBatchBytes = 512 << 10;
 constexpr std::size_t kEventBatchBytesMin = 16 << 10;
-
-struct ActiveWatch {
-  pb::WatchCreateRequest request;
-  // The first revision that it reports.
-  std::int64_t start = 0;
-  // It has had all events up to here.
-  Timestamp sent = {};
-  // It is to be told when it has reached this timestamp, unless that is zero. Readers on other
-  // lanes raise it.
-  std::atomic<std::uint64_t> awaited = 0;
-  std::optional<ReadListeners::Map::iterator> listener = {};
-
-  bool Reports(const kv::Change& change, std::int64_t revision) const {
-    const int filter = change.kind == kv::ChangeKind::kPut ? pb::WatchCreateRequest::NOPUT
-                                                           : pb::WatchCreateRequest::NODELETE;
-    return revision >= start &&
-           std::count(request.filters().begin(), request.filters().end(), filter) == 0;
-  }
-  std::size_t BytesOf(const kv::Change& change) const {
-    return change.bytes() - (request.prev_kv() ? 0 : change.previous_value.size());
-  }
-  std::size_t BytesOfFirstRevision(Changes changes) const {
-    std::size_t bytes = 0;
-    for (const auto& change : changes) {
-      if (change->timestamp != changes.front()->timestamp) break;
-      bytes += BytesOf(*change);
-    }
-    return bytes;
-  }
-};
-
-void ToEvent(const kv::Change& change, bool with_previous, const Revisions& revisions,
-             mvccpb::Event& event) {
-  if (change.kind == kv::ChangeKind::kPut) {
-    ToKeyValue({.key = change.key,
-                .value = change.value,
-                .version = change.timestamp,
-                .metadata = change.metadata},
-               revisions, *event.mutable_kv());
-  } else {
-    event.set_type(mvccpb::Event::DELETE);
-    event.mutable_kv()->set_key(change.key);
-    event.mutable_kv()->set_mod_revision(revisions.Of(change.timestamp));
-  }
-  if (!with_previous || !change.previous_version) return;
-  ToKeyValue({.key = change.key,
-              .value = change.previous_value,
-              .version = change.previous_version,
-              .metadata = change.previous_metadata},
-             revisions, *event.mutable_prev_kv());
-}
 
 void EncodeEventsEarly(Call& call, pb::WatchResponse& response) {
   pb::WatchResponse part;
@@ -111,7 +58,7 @@ class WatchSession {
  public:
   explicit WatchSession(Context* context)
       : context_(context),
-        inbox_(std::make_shared<UpdateInbox>(context->call)),
+        inbox_(std::make_shared<UpdateInbox>(*context)),
         stream_(context->backend().node().feeds().Open(inbox_)) {}
   WatchSession(const WatchSession&) = delete;
   WatchSession& operator=(const WatchSession&) = delete;
@@ -130,7 +77,7 @@ class WatchSession {
   Task<StatusOr<Timestamp>> TryPresent(bool refresh, Duration patience);
   // For a watch that was created in an outage, and whose start has proved to be in the future.
   Task<Status> Resubscribe(std::uint64_t serial);
-  Status CheckCreation(const pb::WatchCreateRequest& request) const;
+  StatusOr<KeyspaceMeters::WatchSlot> CheckCreation(const pb::WatchCreateRequest& request) const;
   void Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_outage);
   // With the reason of `error` unless that is OK.
   Task<Status> Cancel(std::uint64_t serial, Status error, std::int64_t compacted = 0);
@@ -218,13 +165,17 @@ Task<Status> WatchSession::Handle(std::unique_ptr<Message> message) {
   co_return absl::OkStatus();
 }
 
-Status WatchSession::CheckCreation(const pb::WatchCreateRequest& request) const {
+StatusOr<KeyspaceMeters::WatchSlot> WatchSession::CheckCreation(
+    const pb::WatchCreateRequest& request) const {
   constexpr auto kCode = absl::StatusCode::kInvalidArgument;
   RETURN_IF_ERROR(CheckKeySizes(request.key(), request.range_end()));
   if (Span::Of(request).empty()) return ErrorOf(kCode, "mvcc: watcher range is empty");
   RETURN_IF_ERROR(context_->Check(auth::Permission::kRead, Span::Of(request)));
-  if (request.watch_id() == 0 || !IsTaken(request.watch_id())) return absl::OkStatus();
-  return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
+  if (request.watch_id() != 0 && IsTaken(request.watch_id()))
+    return ErrorOf(kCode, "mvcc: duplicate watch ID provided on the WatchStream");
+  auto slot = context_->meters().OpenWatch(context_->keyspace.id);
+  if (!slot.ok()) context_->meters().CountRefusal(context_->keyspace.id);
+  return slot;
 }
 
 Task<StatusOr<Timestamp>> WatchSession::TryPresent(bool refresh, Duration patience) {
@@ -274,9 +225,12 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   while (ReasonOf(context_->permit.CountRequest()) == Reason::kLimitExceeded) {
     CO_RETURN_IF_ERROR(co_await context_->Pause(kRateLimitPause));
   }
+  while (!context_->CountRequest().ok())
+    CO_RETURN_IF_ERROR(co_await context_->Pause(kRateLimitPause));
   if (request->key().empty()) request->set_key(std::string(1, '\0'));
   const std::int64_t start = request->start_revision();
-  const Keyspace local = context_->backend().FindKeyspace().value_or(Keyspace());
+  const Keyspace local =
+      context_->backend().FindKeyspace(context_->keyspace_name()).value_or(Keyspace());
   const bool replaced = local.id != context_->keyspace.id;
   CO_ASSIGN_OR_RETURN(Timestamp now, co_await PresentUnlessOutage(start != 0 || replaced));
   const bool in_outage = !now;
@@ -291,7 +245,8 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   pb::WatchResponse response;
   context_->FillHeader(now, response);
   response.set_created(true);
-  const Status refused = CheckCreation(*request);
+  StatusOr<KeyspaceMeters::WatchSlot> slot = CheckCreation(*request);
+  const Status refused = slot.status();
   if (!refused.ok()) {
     request->set_watch_id(kNoWatchId);
     response.set_canceled(true);
@@ -307,6 +262,7 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   const std::uint64_t serial = serials_[request->watch_id()] = next_serial_++;
   ActiveWatch& watch = watches_[serial];
   watch.request = std::move(*request);
+  watch.slot = *std::move(slot);
   watch.start = start != 0 ? start : revisions().Of(now) + 1;
   if (watch.start < context_->keyspace.compacted) {
     const std::int64_t compacted = std::max<std::int64_t>(context_->keyspace.compacted, 1);
@@ -337,8 +293,8 @@ void WatchSession::Subscribe(std::uint64_t serial, ActiveWatch& watch, bool in_o
                  .outlasts_outages = true,
                  .in_outage = in_outage}});
   if (!notified || span.is_key()) return;
-  watch.listener =
-      context_->shared->read_listeners.Add(span.start, [this, serial, &watch](Timestamp read) {
+  watch.listener = context_->shared->read_listeners.Add(
+      context_->keyspace.id, span.start, [this, serial, &watch](Timestamp read) {
         Raise(watch.awaited, read.value());
         stream_->RequestCheckpoint({serial}, read);
       });
@@ -468,7 +424,7 @@ Task<Status> WatchSession::SendEvents(const ActiveWatch* watch, Changes changes)
       encoded = bytes;
     }
     if (!continues) context_->FillHeader(change->timestamp, response);
-    ToEvent(*change, watch->request.prev_kv(), revisions(), *response.add_events());
+    ToEvent(*change, watch->request.prev_kv(), context_->keyspace, *response.add_events());
     bytes += size;
   }
   if (!response.events().empty()) CO_RETURN_IF_ERROR(co_await SendBatch(&response, bytes));

@@ -67,6 +67,7 @@ class HttpCall final : public Call {
 
   auth::Credentials credentials() const override { return credentials_; }
   void Evict() override { ShutDownConnectionWith(credentials_.address); }
+  bool holds_connection() const override { return true; }
   // The conversion holds the message, its encoding, and copies of the text with base64.
   std::size_t copies_of_response() const override { return 6; }
   void End(const Status& status, Message* response) override {

@@ -21,7 +21,6 @@
 namespace flotilla::etcd {
 namespace {
 
-constexpr unsigned kGatewayConnectionsMax = 1024;
 constexpr unsigned kGatewayIdleSeconds = 120;
 // A body that is too long is discarded for this much more, because most clients read no response
 // until they have sent everything.
@@ -234,11 +233,14 @@ MHD_Result JsonGateway::Exchange::Route(std::string_view verb, std::string_view 
     return refuse(refusal->code, refusal->text);
   if (verb == MHD_HTTP_METHOD_OPTIONS && !Header(MHD_HTTP_HEADER_ORIGIN).empty())
     return Respond(MHD_HTTP_OK, "", kPlainTextType);
-  if (auto page = gateway_.probes_->Serve(path, QueryOf(connection_))) {
+  const MethodInfo* const method = MethodAt(path);
+  if (method == nullptr) {
+    const std::string tenant =
+        gateway_.frontend_->TenantOf(ClientWith(Header(MHD_HTTP_HEADER_AUTHORIZATION)).credentials);
+    auto page = gateway_.probes_->Serve(path, QueryOf(connection_), tenant);
+    if (!page) return refuse(MHD_HTTP_NOT_FOUND, "Not Found\n");
     return Respond(static_cast<unsigned>(page->code), std::move(page->body), page->type.c_str());
   }
-  const MethodInfo* const method = MethodAt(path);
-  if (method == nullptr) return refuse(MHD_HTTP_NOT_FOUND, "Not Found\n");
   if (verb == MHD_HTTP_METHOD_GET &&
       absl::EqualsIgnoreCase(Header(MHD_HTTP_HEADER_UPGRADE), "websocket"))
     return ServeWebSocket(*method);

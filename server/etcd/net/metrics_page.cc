@@ -79,6 +79,23 @@ void AddPeers(Families& out, const NodeInfo& info, const DirectoryImage& image) 
   }
 }
 
+// A `quota` of zero is left out.
+void AddSize(Families& out, const StoredSize& size, std::uint64_t quota) {
+  out.Gauge("etcd_mvcc_db_total_size_in_bytes", "Size of this node's replicas of the keyspace",
+            static_cast<double>(size.total));
+  out.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same, without what a vacuum would free",
+            static_cast<double>(size.in_use));
+  if (quota == 0) return;
+  out.Gauge("etcd_server_quota_backend_bytes",
+            "The keyspace's quota, or else the size at which the disk would reach its reserve",
+            static_cast<double>(quota));
+}
+
+void AddWatchers(Families& out, std::uint64_t watches) {
+  out.Gauge("etcd_debugging_mvcc_watcher_total", "Watches that this node serves",
+            static_cast<double>(watches));
+}
+
 }  // namespace
 
 void EtcdMetricsPage::AddConsensus(Families& out, const NodeInfo& info,
@@ -95,8 +112,6 @@ void EtcdMetricsPage::AddConsensus(Families& out, const NodeInfo& info,
   const std::uint64_t term = directory.term.value();
   if (std::uint64_t none = 0; directory.leader) first_term_.compare_exchange_strong(none, term);
   const std::uint64_t first = first_term_;
-  out.Gauge("etcd_server_has_leader", "1 if the directory has a leader",
-            node_->HasLeader() ? 1 : 0);
   out.Gauge("etcd_server_is_leader", "1 if this node leads the directory",
             directory.role == raft::Role::kLeader ? 1 : 0);
   out.Gauge("etcd_server_is_learner", "1 until this node is promoted",
@@ -118,31 +133,44 @@ void EtcdMetricsPage::AddSizes(Families& out, const NodeInfo& info,
   const KeyspaceDescriptor* const keyspace = image.FindKeyspace(frontend_->options().keyspace);
   const StoredSize size =
       keyspace == nullptr ? StoredSize{1, 1} : StoredSizeOf(info, image, keyspace->id);
-  out.Gauge("etcd_mvcc_db_total_size_in_bytes", "Size of this node's replicas of the keyspace",
-            static_cast<double>(size.total));
-  out.Gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "The same, without what a vacuum would free",
-            static_cast<double>(size.in_use));
   std::error_code error;
   const std::uintmax_t available = std::filesystem::space(disk_.directory, error).available;
-  if (error) return;
-  out.Gauge("etcd_server_quota_backend_bytes", "The size at which the disk would reach its reserve",
-            static_cast<double>(size.total) +
-                static_cast<double>(available - std::min(available, disk_.reserve_bytes)));
+  std::uint64_t quota = error ? 0
+                              : static_cast<std::uint64_t>(size.total) + available -
+                                    std::min(available, disk_.reserve_bytes);
+  if (keyspace != nullptr && keyspace->quota.bytes != 0) quota = keyspace->quota.bytes;
+  AddSize(out, size, quota);
 }
 
-std::string EtcdMetricsPage::Render(const NodeInfo& info) {
-  const std::shared_ptr<const DirectoryImage> image = node_->DirectoryView();
+void EtcdMetricsPage::AddIdentity(Families& out, const DirectoryImage& image) const {
   const Settings& settings = frontend_->options().settings;
   const std::string cluster_version = settings.cluster_version();
-  Families out;
   out.Gauge("etcd_server_id", "Always 1; the label has the member's id", 1,
-            {{"server_id", fmt::format("{:x}", MemberIdOf(*image, info.node))}});
+            {{"server_id", fmt::format("{:x}", MemberIdOf(image, node_->gateway().self()))}});
   out.Gauge("etcd_server_version", "Always 1; the label has the reported version", 1,
             {{"server_version", settings.version}});
   out.Gauge("etcd_cluster_version", "Always 1; the label has the reported version", 1,
             {{"cluster_version", cluster_version.substr(0, cluster_version.rfind('.'))}});
-  out.Gauge("etcd_debugging_mvcc_watcher_total", "Watches that this node serves",
-            static_cast<double>(info.feeds.watches));
+  out.Gauge("etcd_server_has_leader", "1 if the directory has a leader",
+            node_->HasLeader() ? 1 : 0);
+}
+
+std::string EtcdMetricsPage::RenderForTenant(const std::string& tenant) const {
+  const std::shared_ptr<const DirectoryImage> image = node_->DirectoryView();
+  Families out;
+  AddIdentity(out, *image);
+  if (const KeyspaceDescriptor* const keyspace = image->FindKeyspace(tenant)) {
+    AddSize(out, StoredSizeOf(node_->inspector(), *image, keyspace->id), keyspace->quota.bytes);
+    AddWatchers(out, node_->gateway().meters().Uses()[tenant].watches);
+  }
+  return out.Text();
+}
+
+std::string EtcdMetricsPage::Render(const NodeInfo& info) {
+  const std::shared_ptr<const DirectoryImage> image = node_->DirectoryView();
+  Families out;
+  AddIdentity(out, *image);
+  AddWatchers(out, info.feeds.watches);
   AddConsensus(out, info, *image);
   AddSizes(out, info, *image);
   AddSyncLatency(out, "etcd_disk_wal_fsync_duration_seconds", info.log);

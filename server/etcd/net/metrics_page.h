@@ -20,8 +20,11 @@ class EtcdMetricsPage {
       : frontend_(frontend), node_(node), disk_(std::move(disk)) {}
 
   std::string Render(const NodeInfo& info);
+  // Only what no other tenant can affect.
+  std::string RenderForTenant(const std::string& tenant) const;
 
  private:
+  void AddIdentity(Families& out, const DirectoryImage& image) const;
   void AddConsensus(Families& out, const NodeInfo& info, const DirectoryImage& image);
   void AddSizes(Families& out, const NodeInfo& info, const DirectoryImage& image) const;
 

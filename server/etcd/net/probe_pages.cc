@@ -29,7 +29,8 @@ bool HasArgument(const ProbePages::Query& query, std::string_view name, std::str
 
 }  // namespace
 
-std::optional<HttpServer::Page> ProbePages::Serve(std::string_view path, const Query& query) {
+std::optional<HttpServer::Page> ProbePages::Serve(std::string_view path, const Query& query,
+                                                  const std::string& tenant) {
   if (path == "/version") {
     const Settings& settings = world_.frontend->options().settings;
     return HttpServer::Page{
@@ -37,20 +38,26 @@ std::optional<HttpServer::Page> ProbePages::Serve(std::string_view path, const Q
         .body = fmt::format(R"({{"etcdserver":"{0}","etcdcluster":"{1}","storage":"{1}"}})",
                             settings.version, settings.cluster_version())};
   }
-  if (path == "/health") return Health(query);
+  if (path == "/health") return Health(query, tenant);
+  if (path == "/metrics" && !tenant.empty())
+    return HttpServer::Page{.type = kMetricsPageType, .body = metrics_.RenderForTenant(tenant)};
   if (path == "/metrics") {
     return MetricsPage::Serve(*world_.node, std::bind_front(&EtcdMetricsPage::Render, &metrics_));
   }
   for (const std::string_view root : {"/livez", "/readyz"}) {
     if (path.starts_with(root))
-      return RunChecks(root == "/readyz", path.substr(root.size()), query);
+      return RunChecks(root == "/readyz", path.substr(root.size()), query, tenant);
   }
   return std::nullopt;
 }
 
-HttpServer::Page ProbePages::Health(const Query& query) const {
+std::vector<pb::AlarmMember> ProbePages::Alarms(const std::string& tenant) const {
+  return AlarmsOf(*world_.node, KeyspaceOf(tenant), !tenant.empty(), /*whole_cluster=*/false);
+}
+
+HttpServer::Page ProbePages::Health(const Query& query, const std::string& tenant) const {
   std::string reason;
-  for (const pb::AlarmMember& alarm : AlarmsOf(*world_.node, /*whole_cluster=*/false)) {
+  for (const pb::AlarmMember& alarm : Alarms(tenant)) {
     const std::string& name = pb::AlarmType_Name(alarm.alarm());
     if (reason.empty() && !HasArgument(query, "exclude", name)) reason = "ALARM " + name;
   }
@@ -58,9 +65,9 @@ HttpServer::Page ProbePages::Health(const Query& query) const {
   if (reason.empty() && !serializable && !world_.node->HasLeader()) reason = "RAFT NO LEADER";
   if (reason.empty()) {
     Frontend& frontend = *world_.frontend;
-    std::string failure = Check(serializable ? kSerializableRead : kLinearizableRead);
+    std::string failure = Check(serializable ? kSerializableRead : kLinearizableRead, tenant);
     if (failure.empty() && !serializable)
-      failure = frontend.health().CheckCluster(*world_.node, frontend.options().keyspace);
+      failure = frontend.health().CheckCluster(*world_.node, KeyspaceOf(tenant));
     if (!failure.empty()) reason = "RANGE ERROR:" + failure;
   }
   return {.code = reason.empty() ? 200 : 503,
@@ -69,14 +76,15 @@ HttpServer::Page ProbePages::Health(const Query& query) const {
 }
 
 std::optional<HttpServer::Page> ProbePages::RunChecks(bool readiness, std::string_view path,
-                                                      const Query& query) const {
+                                                      const Query& query,
+                                                      const std::string& tenant) const {
   std::string report;
   bool failed = false;
   for (const std::string_view name : kReadinessChecks) {
     const bool chosen =
         path.empty() ? !HasArgument(query, "exclude", name) : path == fmt::format("/{}", name);
     if (!chosen || (!readiness && name != kSerializableRead)) continue;
-    const std::string failure = Check(name);
+    const std::string failure = Check(name, tenant);
     failed = failed || !failure.empty();
     report += failure.empty() ? fmt::format("[+]{} ok\n", name)
                               : fmt::format("[-]{} failed: {}\n", name, failure);
@@ -88,7 +96,7 @@ std::optional<HttpServer::Page> ProbePages::RunChecks(bool readiness, std::strin
 }
 
 // A full node stays ready, because it serves the deletions that make room.
-std::string ProbePages::Check(std::string_view name) const {
+std::string ProbePages::Check(std::string_view name, const std::string& tenant) const {
   Node& node = *world_.node;
   if (name == kLinearizableRead) {
     if (!world_.healthy()) return "the node cannot reach a quorum";
@@ -103,7 +111,7 @@ std::string ProbePages::Check(std::string_view name) const {
                : "the node serves no calls";
   }
   if (name == kDataCorruption) {
-    const auto alarms = AlarmsOf(node, /*whole_cluster=*/false);
+    const auto alarms = Alarms(tenant);
     return std::ranges::count(alarms, pb::CORRUPT, &pb::AlarmMember::alarm) > 0
                ? "alarm activated: CORRUPT"
                : "";

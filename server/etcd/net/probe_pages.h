@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "server/etcd/api/alarms.h"
 #include "server/etcd/net/metrics_page.h"
 
 namespace flotilla::etcd {
@@ -29,16 +30,21 @@ class ProbePages {
   explicit ProbePages(World world)
       : world_(std::move(world)), metrics_(world_.frontend, world_.node, world_.disk) {}
 
-  // Nothing if it has no such page.
-  std::optional<HttpServer::Page> Serve(std::string_view path, const Query& query);
+  // Nothing if it has no such page. A `tenant` gets its own alarms and metrics.
+  std::optional<HttpServer::Page> Serve(std::string_view path, const Query& query,
+                                        const std::string& tenant);
 
  private:
-  HttpServer::Page Health(const Query& query) const;
+  HttpServer::Page Health(const Query& query, const std::string& tenant) const;
   // `path` is empty for all checks, and otherwise a slash and the name of one.
   std::optional<HttpServer::Page> RunChecks(bool readiness, std::string_view path,
-                                            const Query& query) const;
+                                            const Query& query, const std::string& tenant) const;
   // Why it fails, or nothing.
-  std::string Check(std::string_view name) const;
+  std::string Check(std::string_view name, const std::string& tenant) const;
+  const std::string& KeyspaceOf(const std::string& tenant) const {
+    return tenant.empty() ? world_.frontend->options().keyspace : tenant;
+  }
+  std::vector<etcdserverpb::AlarmMember> Alarms(const std::string& tenant) const;
 
   const World world_;
   EtcdMetricsPage metrics_;

@@ -139,6 +139,7 @@ Status List(const v1::ListRolesRequest& request, const auth::Policy& policy,
     if (!wanted(role.name())) continue;
     v1::RoleInfo& out = *response.add_roles();
     out.set_name(role.name());
+    out.set_tenant(role.tenant());
     for (const internal::StoredGrant& grant : role.grants()) {
       v1::Grant& added = *out.add_grants();
       added.set_permission(static_cast<v1::Permission>(grant.permission()));

@@ -23,7 +23,7 @@ template <class Request>
 Status DecodeHead(const Request& request, KeyspaceNames& names, kv::CommandView& command,
                   GatewayRequest& call) {
   const v1::RequestHeader& header = request.header();
-  ASSIGN_OR_RETURN(command.keyspace, names.Find(header.keyspace()));
+  ASSIGN_OR_RETURN(command.keyspace, names.Admit(header.keyspace()));
   command.session = {.client = ClientId(header.client_id()),
                      .sequence = header.sequence(),
                      .acknowledged_below = header.acknowledged_below(),
@@ -181,7 +181,7 @@ ScanToken TokenOf(const v1::ScanRequest& request, kv::KeyspaceId keyspace) {
 
 Status DecodeRequest(v1::GetRequest& request, KeyspaceNames& names, GatewayRequest& call) {
   GetCall get;
-  ASSIGN_OR_RETURN(get.keyspace, names.Find(request.header().keyspace()));
+  ASSIGN_OR_RETURN(get.keyspace, names.Admit(request.header().keyspace()));
   RETURN_IF_ERROR(CheckReadKey(request.key()));
   RETURN_IF_ERROR(DecodeConsistency(request, call, get.consistency, get.as_of));
   get.key = std::move(*request.mutable_key());
@@ -191,7 +191,7 @@ Status DecodeRequest(v1::GetRequest& request, KeyspaceNames& names, GatewayReque
 
 Status DecodeRequest(v1::HistoryRequest& request, KeyspaceNames& names, GatewayRequest& call) {
   HistoryCall history;
-  ASSIGN_OR_RETURN(history.request.keyspace, names.Find(request.header().keyspace()));
+  ASSIGN_OR_RETURN(history.request.keyspace, names.Admit(request.header().keyspace()));
   RETURN_IF_ERROR(CheckReadKey(request.key()));
   RETURN_IF_ERROR(DecodeSession(request.header(), call));
   if (request.consistency() == v1::CONSISTENCY_EVENTUAL) {
@@ -217,7 +217,7 @@ Status DecodeRequest(v1::HistoryRequest& request, KeyspaceNames& names, GatewayR
 
 Status DecodeRequest(v1::BatchGetRequest& request, KeyspaceNames& names, GatewayRequest& call) {
   BatchGetCall get;
-  ASSIGN_OR_RETURN(get.keyspace, names.Find(request.header().keyspace()));
+  ASSIGN_OR_RETURN(get.keyspace, names.Admit(request.header().keyspace()));
   RETURN_IF_ERROR(CheckReadKeys(request.keys()));
   RETURN_IF_ERROR(DecodeConsistency(request, call, get.consistency, get.as_of));
   get.keys.assign(std::make_move_iterator(request.mutable_keys()->begin()),
@@ -289,7 +289,11 @@ Status DecodeRequest(v1::BatchRequest& request, KeyspaceNames& names, GatewayReq
 
 Status DecodeRequest(v1::ScanRequest& request, KeyspaceNames& names, GatewayRequest& call) {
   ScanCall scan;
-  ASSIGN_OR_RETURN(scan.request.keyspace, names.Find(request.header().keyspace()));
+  // A scan that has begun is not cut short.
+  const std::string& keyspace = request.header().keyspace();
+  ASSIGN_OR_RETURN(scan.request.keyspace, request.continuation_token().empty()
+                                              ? names.Admit(keyspace)
+                                              : names.Find(keyspace));
   RETURN_IF_ERROR(DecodeBounds(request));
   RETURN_IF_ERROR(DecodeConsistency(request, call, scan.consistency, scan.request.as_of));
   // The smaller of the two, where 0 says nothing.
@@ -303,7 +307,7 @@ Status DecodeRequest(v1::ScanRequest& request, KeyspaceNames& names, GatewayRequ
 
 Status DecodeRequest(v1::AggregateRequest& request, KeyspaceNames& names, GatewayRequest& call) {
   AggregateCall aggregate;
-  ASSIGN_OR_RETURN(aggregate.request.keyspace, names.Find(request.header().keyspace()));
+  ASSIGN_OR_RETURN(aggregate.request.keyspace, names.Admit(request.header().keyspace()));
   RETURN_IF_ERROR(DecodeBounds(request));
   RETURN_IF_ERROR(DecodeConsistency(request, call, aggregate.consistency, aggregate.request.as_of));
   RETURN_IF_ERROR(DecodeFilter(request, aggregate.request));

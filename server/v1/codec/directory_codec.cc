@@ -8,6 +8,7 @@
 #include "kv/format/slots.h"
 #include "server/v1/codec/replication_codec.h"
 #include "shard/directory/protection.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla {
 namespace {
@@ -31,6 +32,22 @@ Labels DecodeLabels(const Map& in) {
 template <class List>
 std::vector<std::string> DecodeNames(const List& in) {
   return {in.begin(), in.end()};
+}
+
+QuotaChange DecodeQuota(const v1::Quota& in) {
+  QuotaChange change;
+  if (in.has_bytes()) change.bytes = in.bytes();
+  if (in.has_requests_per_second()) change.requests_per_second = in.requests_per_second();
+  if (in.has_watches()) change.watches = in.watches();
+  if (in.has_leases()) change.leases = in.leases();
+  return change;
+}
+
+void EncodeQuota(const Quota& quota, v1::Quota& out) {
+  out.set_bytes(quota.bytes);
+  out.set_requests_per_second(quota.requests_per_second);
+  out.set_watches(quota.watches);
+  out.set_leases(quota.leases);
 }
 
 std::uint32_t SlotAt(std::string_view bound) {
@@ -81,6 +98,9 @@ void Encode(const KeyspaceDescriptor& keyspace, v1::Keyspace& out) {
   out.set_learners(keyspace.learners);
   out.set_revision_origin(keyspace.revision_origin.value());
   out.set_compacted_revision(keyspace.compacted_revision);
+  if (!keyspace.quota.empty()) EncodeQuota(keyspace.quota, *out.mutable_quota());
+  out.set_used_bytes(UsedBytes(keyspace));
+  out.set_own_leases(static_cast<bool>(keyspace.lease_space));
 }
 
 void Encode(const ShardDescriptor& shard, v1::Shard& out) {
@@ -225,6 +245,7 @@ StatusOr<CreateKeyspaceCall> Decode(const v1::CreateKeyspaceRequest& request,
     replication.ApplyTo(spec.replication);
   }
   spec.learners = request.learners();
+  DecodeQuota(request.quota()).ApplyTo(spec.quota);
   const bool for_etcd = spec.name == "etcd" && spec.partitioning == Partitioning::kRange &&
                         !spec.replication.asynchronous() &&
                         image.cluster_version() >= kRevisionsVersion;
@@ -256,12 +277,12 @@ StatusOr<AlterKeyspaceCall> Decode(const v1::AlterKeyspaceRequest& request) {
   if (request.has_learners()) call.learners = request.learners();
   if (request.compact()) call.compact_to = INT64_MAX;
   call.accept_loss = request.accept_loss();
+  if (request.has_quota()) call.quota = DecodeQuota(request.quota());
   if (!call.replicas && !call.apart && !call.require && !call.retention && !call.replication &&
-      !call.learners && !call.compact_to && !call.accept_loss) {
-    return Error(
-        Reason::kBadRequest,
-        "the request changes nothing: set replicas, learners, apart, require, retention or "
-        "replication");
+      !call.learners && !call.compact_to && !call.accept_loss && !call.quota) {
+    return Error(Reason::kBadRequest,
+                 "the request changes nothing: set replicas, learners, apart, require, retention, "
+                 "replication or quota");
   }
   return call;
 }

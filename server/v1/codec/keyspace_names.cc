@@ -39,4 +39,15 @@ StatusOr<kv::KeyspaceId> KeyspaceNames::Find(const std::string& name) {
                    ": create it, or run `kvctl keyspace list` to see the keyspaces");
 }
 
+StatusOr<kv::KeyspaceId> KeyspaceNames::Admit(const std::string& name) {
+  ASSIGN_OR_RETURN(const kv::KeyspaceId id, Find(name));
+  if (id == unmetered_) return id;
+  KeyspaceMeters& meters = gateway_->meters();
+  if (!meters.IsMetered(id)) return unmetered_ = id;
+  const Status counted = meters.CountRequest(id);
+  if (counted.ok()) return id;
+  meters.CountRefusal(id);
+  return counted;
+}
+
 }  // namespace flotilla

@@ -19,11 +19,15 @@ class KeyspaceNames {
 
   // KEYSPACE_NOT_FOUND, unless this node's copy of the directory has it.
   StatusOr<kv::KeyspaceId> Find(const std::string& name);
+  // The same, and it counts one request against the keyspace's quota: LIMIT_EXCEEDED.
+  StatusOr<kv::KeyspaceId> Admit(const std::string& name);
 
  private:
   const Gateway* const gateway_;
   std::string name_;  // the last one
   kv::KeyspaceId id_{0};
+  // It is known to need no counting.
+  kv::KeyspaceId unmetered_{0};
 };
 
 inline const Status& StatusOf(const Status& status) { return status; }

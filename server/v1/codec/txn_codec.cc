@@ -193,7 +193,7 @@ const std::string* NameOf(const v1::ExecuteOperation& one) {
 
 StatusOr<DecodedBegin> Decode(const v1::TxnBegin& begin, KeyspaceNames& names) {
   DecodedBegin out;
-  ASSIGN_OR_RETURN(out.keyspace, names.Find(begin.keyspace()));
+  ASSIGN_OR_RETURN(out.keyspace, names.Admit(begin.keyspace()));
   ASSIGN_OR_RETURN(out.options.isolation, DecodeIsolation(begin.isolation()));
   out.options.read_only = begin.read_only();
   out.options.read_timestamp = Timestamp(begin.read_timestamp());
@@ -279,7 +279,7 @@ Status CheckSavepoint(const std::string& name) {
 StatusOr<OneShotTxn> Decode(v1::ExecuteRequest& request, KeyspaceNames& names) {
   OneShotTxn out;
   const auto name_of = [](const auto& item) { return NameOf(item); };
-  ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(request.keyspace()));
+  ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Admit(request.keyspace()));
   if (request.has_fence()) {
     ASSIGN_OR_RETURN(out.fence, DecodeFence(request.fence(), names));
   }

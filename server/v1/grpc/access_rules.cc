@@ -94,6 +94,9 @@ constexpr AccessRule kAccessRules[] = {
     {"Auth.CreateRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
     {"Auth.AlterRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
     {"Auth.DeleteRole", Need::kSecurityAdmin, AccessRule::Kind::kChange},
+    {"Auth.ListTenants", Need::kMonitor},
+    {"Auth.CreateTenant", Need::kSecurityAdmin, AccessRule::Kind::kChange},
+    {"Auth.DropTenant", Need::kSecurityAdmin, AccessRule::Kind::kChange},
     {"Auth.ImportEtcdUsers", Need::kEtcdSecurityAdmin, AccessRule::Kind::kChange},
 };
 
@@ -122,8 +125,9 @@ bool Satisfies(const auth::Rights& rights, Need need) {
     case Need::kAccount:
       return true;
     case Need::kAnyRight:
-      return rights.monitor() || rights.HasAny(auth::Permission::kRead) ||
-             rights.HasAny(auth::Permission::kWrite);
+      return rights.tenant().empty() &&
+             (rights.monitor() || rights.HasAny(auth::Permission::kRead) ||
+              rights.HasAny(auth::Permission::kWrite));
     case Need::kAdminGrant:
       return rights.HasAny(auth::Permission::kAdmin);
     case Need::kMonitorOrAdminGrant:

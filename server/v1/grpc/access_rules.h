@@ -18,7 +18,8 @@ enum class Need : std::uint8_t {
   kNothing,
   // Valid credentials, even while authentication is off.
   kAccount,
-  // Any grant or built-in role.
+  // Any grant or built-in role, but no tenant's. This API shows the cluster, and has no fair
+  // shares.
   kAnyRight,
   // Admin permission on any keys.
   kAdminGrant,

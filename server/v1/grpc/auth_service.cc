@@ -10,6 +10,7 @@
 #include "server/v1/codec/auth_codec.h"
 #include "server/v1/codec/directory_codec.h"
 #include "server/v1/codec/replication_codec.h"
+#include "server/v1/codec/tenant_codec.h"
 
 namespace flotilla {
 namespace {
@@ -142,6 +143,68 @@ class AuthService final : public v1::Auth::CallbackService {
     return ListFromPolicy(context, request, response);
   }
 
+  Reactor* CreateTenant(Context* context, const v1::CreateTenantRequest* request,
+                        v1::CreateTenantResponse* response) override {
+    GuardedCall* const call = gate_.Begin(context, request);
+    const std::string& name = request->keyspace().name();
+    if (call->Refuse(auth::CheckNotNodeName(options_.node_names, name))) return call;
+    ChangeAccessCall access = AccessCall(
+        call, [&name](auth::Policy& policy) { return auth::CreateTenant(policy, name); });
+    DirectoryCall change;
+    if (request->adopt()) {
+      change =
+          ChangeAccessCall{[&name, access](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+            ASSIGN_OR_RETURN(DirectoryEdit edit, access.edit(image));
+            RETURN_IF_ERROR(CheckAdoptable(image, name));
+            return edit;
+          }};
+    } else {
+      StatusOr<CreateKeyspaceCall> create =
+          DecodeTenantKeyspace(request->keyspace(), *node_->DirectoryView());
+      if (call->Refuse(create.status())) return call;
+      change = ChangeTenantCall{std::move(access), *std::move(create)};
+    }
+    node_->ChangeDirectory(std::move(change), Deadline(*context),
+                           [this, call, &name, response](const DirectoryAnswer& answer) {
+                             Encode(answer.unsettled, *response->mutable_unsettled());
+                             v1::ListTenantsResponse listed;
+                             if (answer.status.ok() &&
+                                 flotilla::ListTenants(*node_->DirectoryView(), name, listed).ok())
+                               response->mutable_tenant()->Swap(listed.mutable_tenants(0));
+                             response->mutable_etcd_urls()->Swap(listed.mutable_etcd_urls());
+                             call->End(answer.status);
+                           });
+    return call;
+  }
+  Reactor* ListTenants(Context* context, const v1::ListTenantsRequest* request,
+                       v1::ListTenantsResponse* response) override {
+    GuardedCall* const call = gate_.Begin(context, request);
+    if (call->refused()) return call;
+    node_->RefreshDirectory(Deadline(*context), [=, this](const Status& refreshed) {
+      call->End(refreshed.ok()
+                    ? flotilla::ListTenants(*node_->DirectoryView(), request->name(), *response)
+                    : refreshed);
+    });
+    return call;
+  }
+  Reactor* DropTenant(Context* context, const v1::DropTenantRequest* request,
+                      v1::DropTenantResponse* response) override {
+    GuardedCall* const call = gate_.Begin(context, request);
+    if (call->refused()) return call;
+    const auto remove = [request](auth::Policy& policy) {
+      return auth::DeleteTenant(policy, request->name());
+    };
+    node_->ChangeDirectory(
+        ChangeTenantCall{AccessCall(call, remove),
+                         DropKeyspaceCall{.name = request->name(), .retain = !request->purge()}},
+        Deadline(*context), [call, response](const DirectoryAnswer& answer) {
+          response->set_job_id(answer.job.value());
+          Encode(answer.unsettled, *response->mutable_unsettled());
+          call->End(answer.status);
+        });
+    return call;
+  }
+
  private:
   static auth::Passwords::Attempt AttemptOf(const GuardedCall& call, const std::string& user,
                                             const std::string& password) {
@@ -153,11 +216,9 @@ class AuthService final : public v1::Auth::CallbackService {
     return DeadlineOf(context, control_->clock(), options_.default_timeout);
   }
 
-  template <class Response>
-  void Change(GuardedCall* call, MonoTime deadline, Response* response, auth::PolicyChange change,
-              bool dry_run = false) {
-    auto edit = [call, change = std::move(change), dry_run, seed = control_->NewSeed()](
-                    const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
+  ChangeAccessCall AccessCall(GuardedCall* call, auth::PolicyChange change, bool dry_run = false) {
+    return {[call, change = std::move(change), dry_run,
+             seed = control_->NewSeed()](const DirectoryImage& image) -> StatusOr<DirectoryEdit> {
       // The edit may have waited for the directory, and its caller been removed meanwhile.
       const auth::Standing now = call->admission().caller->permit().standing();
       if (now.enforced || call->permit().enforced()) {
@@ -167,8 +228,13 @@ class AuthService final : public v1::Auth::CallbackService {
       }
       StatusOr<DirectoryEdit> made = auth::EditPolicy(image, change, seed);
       return dry_run && made.ok() ? DirectoryEdit() : made;
-    };
-    node_->ChangeDirectory(ChangeAccessCall{std::move(edit)}, deadline,
+    }};
+  }
+
+  template <class Response>
+  void Change(GuardedCall* call, MonoTime deadline, Response* response, auth::PolicyChange change,
+              bool dry_run = false) {
+    node_->ChangeDirectory(AccessCall(call, std::move(change), dry_run), deadline,
                            [call, response](const DirectoryAnswer& answer) {
                              Encode(answer.unsettled, *response->mutable_unsettled());
                              call->End(answer.status);

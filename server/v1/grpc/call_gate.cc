@@ -25,6 +25,8 @@ Status CheckNeed(const auth::Permit& permit, std::string_view method, Need need)
   if (need == Need::kNothing) return absl::OkStatus();
   const bool anonymous = permit.enforced() && permit.standing().account == nullptr;
   if (!anonymous && Satisfies(permit.rights(), need)) return absl::OkStatus();
+  if (!permit.rights().tenant().empty())
+    return permit.Deny(fmt::format("call {}: a tenant's users have only the etcd API", method));
   return permit.Deny(fmt::format("call {}, which needs {}", method, Describe(need)));
 }
 

@@ -59,6 +59,22 @@ Status CheckKeyspaceAdmin(const GuardedCall& call, const std::string& keyspace) 
   return call.permit().CheckRange(auth::Permission::kAdmin, BaseName(keyspace), "", "");
 }
 
+// Otherwise the administrator of a keyspace could lift its own quota.
+template <class Request>
+Status CheckKeyspaceSettings(const GuardedCall& call, const Request& request) {
+  RETURN_IF_ERROR(CheckKeyspaceAdmin(call, request.name()));
+  return !request.has_quota() || call.permit().rights().admin()
+             ? absl::OkStatus()
+             : call.permit().Deny("set a quota, which needs the role admin");
+}
+
+void AddListedKeyspace(const KeyspaceDescriptor& keyspace, const DirectoryImage& image,
+                       const GuardedCall& call, v1::ListKeyspacesResponse& response) {
+  v1::Keyspace& out = *response.add_keyspaces();
+  EncodeWithCount(keyspace, image, out);
+  if (call.permit().rights().admin()) out.set_lease_id_mask(keyspace.lease_space.mask);
+}
+
 std::string ShardPageToken(const ShardDescriptor& resume, const auth::Rights& rights) {
   return rights.ReadsEverything() ? EncodePageToken(kShardsListing, resume.start)
                                   : EncodePageToken(kRedactedShardsListing, RowKey(resume.group));
@@ -248,14 +264,14 @@ grpc::ServerUnaryReactor* DirectoryService::ListKeyspaces(grpc::CallbackServerCo
         if (!request->name().empty()) {
           RETURN_IF_ERROR(reactor->permit().CheckSees(request->name()));
           ASSIGN_OR_RETURN(const KeyspaceDescriptor* one, FindKeyspace(image, request->name()));
-          EncodeWithCount(*one, image, *response->add_keyspaces());
+          AddListedKeyspace(*one, image, *reactor, *response);
           return absl::OkStatus();
         }
         for (const auto& [id, keyspace] : image.keyspaces()) {
           if (!reactor->permit().rights().Sees(BaseName(keyspace.name)) ||
               IsRetained(keyspace) != request->dropped())
             continue;
-          EncodeWithCount(keyspace, image, *response->add_keyspaces());
+          AddListedKeyspace(keyspace, image, *reactor, *response);
         }
         return absl::OkStatus();
       });
@@ -265,7 +281,7 @@ grpc::ServerUnaryReactor* DirectoryService::CreateKeyspace(grpc::CallbackServerC
                                                            const v1::CreateKeyspaceRequest* request,
                                                            v1::CreateKeyspaceResponse* response) {
   GuardedCall* const reactor = gate_.Begin(context, request);
-  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())))
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceSettings(*reactor, *request)))
     return reactor;
   return Change(
       reactor, context,
@@ -284,7 +300,7 @@ grpc::ServerUnaryReactor* DirectoryService::AlterKeyspace(grpc::CallbackServerCo
                                                           const v1::AlterKeyspaceRequest* request,
                                                           v1::AlterKeyspaceResponse* response) {
   GuardedCall* const reactor = gate_.Begin(context, request);
-  if (reactor->refused() || reactor->Refuse(CheckKeyspaceAdmin(*reactor, request->name())))
+  if (reactor->refused() || reactor->Refuse(CheckKeyspaceSettings(*reactor, *request)))
     return reactor;
   return Change(
       reactor, context,

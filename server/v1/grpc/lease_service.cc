@@ -9,8 +9,10 @@
 
 #include "server/auth/lease_access.h"
 #include "server/v1/codec/decode_parts.h"
+#include "server/v1/codec/keyspace_names.h"
 #include "server/v1/codec/replication_codec.h"
 #include "server/v1/grpc/rpc.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla {
 namespace {
@@ -42,13 +44,17 @@ class LeaseService final : public v1::Leases::CallbackService {
                                   v1::GrantLeaseResponse* response) override {
     GuardedCall* const call = world_.gate.Begin(context, request);
     if (!Admit(*call, /*writes=*/true)) return call;
-    leases().Grant({.id = LeaseId(request->lease_id()),
-                    .ttl = DecodeDuration(request->ttl()).value_or(Duration(0)),
-                    .owner = request->shared() ? "" : auth::LeaseOwnerOf(call->permit())},
-                   CallerOf(*context, *call).deadline,
-                   EndWithResult<LeaseInfo>(call, [response](const LeaseInfo& lease) {
-                     EncodeLease(lease, *response->mutable_lease());
-                   }));
+    const MonoTime deadline = CallerOf(*context, *call).deadline;
+    DecodeOrRefresh(
+        world_.node->gateway(), deadline,
+        [=, this] { return DecodeGrant(*request, call->permit()); },
+        [=, this](StatusOr<LeaseInfo> wanted) {
+          if (call->Refuse(wanted.status())) return;
+          leases().Grant(*std::move(wanted), deadline,
+                         EndWithResult<LeaseInfo>(call, [response](const LeaseInfo& lease) {
+                           EncodeLease(lease, *response->mutable_lease());
+                         }));
+        });
     return call;
   }
 
@@ -106,14 +112,54 @@ class LeaseService final : public v1::Leases::CallbackService {
       for (const LeaseInfo& lease : page.leases) EncodeLease(lease, *response->add_leases());
       response->set_next_after(page.next_after.value());
     };
-    leases().List(LeaseId(request->after()),
-                  request->limit() == 0 ? kListedLeasesDefault : request->limit(),
-                  CallerOf(*context, *call), EndWithResult<LeasePage>(call, encode));
+    const LeaseCaller caller = CallerOf(*context, *call);
+    const auto decode = [=, this]() -> StatusOr<LeaseCaller> {
+      LeaseCaller confined = caller;
+      if (request->tenant().empty()) return confined;
+      ASSIGN_OR_RETURN(confined.space, SpaceOfTenant(request->tenant(), call->permit()));
+      return confined;
+    };
+    DecodeOrRefresh(world_.node->gateway(), caller.deadline, decode,
+                    [=, this](StatusOr<LeaseCaller> confined) {
+                      if (call->Refuse(confined.status())) return;
+                      leases().List(LeaseId(request->after()),
+                                    request->limit() == 0 ? kListedLeasesDefault : request->limit(),
+                                    *std::move(confined), EndWithResult<LeasePage>(call, encode));
+                    });
     return call;
   }
 
  private:
   Leases& leases() const { return world_.node->leases(); }
+
+  StatusOr<LeaseSpace> SpaceOfTenant(const std::string& name, const auth::Permit& permit) const {
+    if (!permit.rights().admin())
+      return permit.Deny("use a tenant's leases, which needs the role admin");
+    const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
+    const KeyspaceDescriptor* const keyspace = image->FindKeyspace(name);
+    if (keyspace != nullptr && keyspace->lease_space) return keyspace->lease_space;
+    return Error(Reason::kKeyspaceNotFound, "no tenant has that keyspace: see `kvctl tenant list`");
+  }
+
+  // A client needs no keyspace for a lease. So one that is missing, or hidden from it, has no
+  // quota.
+  StatusOr<LeaseInfo> DecodeGrant(const v1::GrantLeaseRequest& request,
+                                  const auth::Permit& permit) const {
+    const std::shared_ptr<const DirectoryImage> image = world_.node->DirectoryView();
+    const KeyspaceDescriptor* const keyspace =
+        request.keyspace().empty() ? image->FindDefault() : image->FindKeyspace(request.keyspace());
+    const bool counts = keyspace != nullptr && permit.rights().Sees(keyspace->name) &&
+                        (!keyspace->lease_space || request.for_tenant());
+    LeaseInfo lease = counts ? LeaseFor(*keyspace) : LeaseInfo();
+    if (request.for_tenant()) {
+      ASSIGN_OR_RETURN(lease.space, SpaceOfTenant(request.keyspace(), permit));
+      lease.account = lease.space.mask;
+    }
+    lease.id = LeaseId(request.lease_id());
+    lease.ttl = DecodeDuration(request.ttl()).value_or(Duration(0));
+    if (!request.shared() && !request.for_tenant()) lease.owner = auth::LeaseOwnerOf(permit);
+    return lease;
+  }
 
   // Returns false if it has ended the call.
   static bool Admit(GuardedCall& call, bool writes) {

@@ -78,12 +78,18 @@ Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
     RETURN_IF_ERROR(permit.CheckRange(auth::Permission::kRead, create.keyspace(), create.start(),
                                       create.end()));
   }
-  ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Find(create.keyspace()));
+  ASSIGN_OR_RETURN(const kv::KeyspaceId keyspace, names.Admit(create.keyspace()));
   const ClusterId cluster = world_.cluster_id();
   RETURN_IF_ERROR(CheckWatchOrigin(create, cluster, keyspace));
   if (parts_ >= kStreamPartsMax) {
     return Error(Reason::kOverloaded,
                  "a stream carries at most 1,000,000 watches: open another stream");
+  }
+  KeyspaceMeters& meters = world_.gateway->meters();
+  StatusOr<KeyspaceMeters::WatchSlot> slot = meters.OpenWatch(keyspace);
+  if (!slot.ok()) {
+    meters.CountRefusal(keyspace);
+    return slot.status();
   }
   ASSIGN_OR_RETURN(std::vector<WatchSpec> parts, DecodeWatch(create, keyspace, *world_.feeds));
   const auto count = static_cast<std::uint32_t>(parts.size());
@@ -95,7 +101,8 @@ Status WatchSession::Create(v1::WatchCreate& create, const auth::Permit& permit,
               .parts = count,
               .previous_values = create.previous_values(),
               .starting = starts_now ? count : 1,
-              .created = std::make_unique<v1::WatchCreated>()};
+              .created = std::make_unique<v1::WatchCreated>(),
+              .slot = *std::move(slot)};
   for (const WatchSpec& part : parts) {
     EncodeWatchPart(part, WatchOrigin(cluster, keyspace), *watch.created->add_parts());
   }
@@ -226,6 +233,7 @@ void WatchSession::Close() {
   wire_ = nullptr;
   backlog_ = {};
   request_done_ = nullptr;
+  watches_.clear();
   stream_ = nullptr;
 }
 

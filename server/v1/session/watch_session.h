@@ -78,6 +78,7 @@ class WatchSession final : public WatchSink, public std::enable_shared_from_this
     std::uint32_t starting = 0;
     // Null once it has been sent.
     std::unique_ptr<v1::WatchCreated> created;
+    KeyspaceMeters::WatchSlot slot;
   };
   // By the Feeds id of the first part. Those of the others follow it.
   using Watches = std::map<std::uint64_t, Watch>;

@@ -64,6 +64,15 @@ void WritePath::Add(Ticket write) {
     AnswerCollector answers;
     return queue_.Fail(write, DiskFullError(), answers);
   }
+  if (allowance_.limited() && leadership_.core_leads() && AddsData(write.command()) &&
+      !allowance_.Take(leadership_.id(), write.command().size())) {
+    AnswerCollector answers;
+    return queue_.Fail(write,
+                       Error(Reason::kQuotaExceeded,
+                             "the keyspace has reached its quota of bytes: delete keys, or raise "
+                             "it with `kvctl keyspace alter --quota-bytes`"),
+                       answers);
+  }
   queue_.Add(std::move(write));
 }
 

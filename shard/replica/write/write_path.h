@@ -5,8 +5,8 @@
 // decides whether a timestamp is safe to use; this class decides whether it is worth trying, and
 // talks to the oracle. If that is slow to respond, later writes send pipelined requests.
 //
-// SetSpaceLimit() may be called from any thread. FinishRequest() and Propose() are steps of
-// TimestampSequencer::Run(), on the raft strand.
+// SetSpaceLimit() and allowance() may be called from any thread. FinishRequest() and Propose() are
+// steps of TimestampSequencer::Run(), on the raft strand.
 #pragma once
 
 #include <atomic>
@@ -23,6 +23,7 @@
 #include "shard/replica/state/replica_inbox.h"
 #include "shard/replica/time/timestamp_sequencer.h"
 #include "shard/replica/time/ttl_ticker.h"
+#include "shard/replica/write/byte_allowance.h"
 #include "shard/replica/write/proposal_queue.h"
 
 namespace flotilla {
@@ -50,10 +51,11 @@ class WritePath {
             TimestampSequencer& sequencer, ProposalQueue& queue, TtlTicker& ttl,
             const GroupLocks& locks, const Clock& clock);
 
-  // Queues a write, or refuses it for lack of space.
+  // Queues a write, or refuses it for lack of space or of quota.
   void Add(Ticket write);
   // Null while there is enough space. The limit must outlive the last call of Add().
   void SetSpaceLimit(const SpaceLimit* limit) { space_limit_.store(limit); }
+  ByteAllowance& allowance() { return allowance_; }
 
   // Uses the grant, if one has arrived. An asynchronous leader stops waiting for a slow oracle.
   void FinishRequest(const std::optional<TimestampSequencer::Grant>& grant);
@@ -104,6 +106,7 @@ class WritePath {
   std::vector<std::shared_ptr<PipelinedRequest>> pipelined_;
 
   std::atomic<const SpaceLimit*> space_limit_{nullptr};
+  ByteAllowance allowance_;
 };
 
 }  // namespace flotilla

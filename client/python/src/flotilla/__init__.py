@@ -28,14 +28,15 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      LimitExceededError, LockLostError, LockTimeoutError, MembershipRefusedError,
                      NoQuorumError, NodeNotFoundError, NodeStoppingError, NotFoundError,
                      NotLeaderError, NotReadyError, OutcomeUnknownError, OverloadedError,
-                     PermissionDeniedError, RequestCancelledError, ResourceExhaustedError, Retry,
+                     PermissionDeniedError, QuotaExceededError, RequestCancelledError,
+                     ResourceExhaustedError, Retry,
                      RoleExistsError, RoleNotFoundError, SessionExpiredError, ShardBusyError,
                      ShardNotFoundError, TimestampTooOldError, TxnAbortedError, TxnConflictError,
                      TxnNotFoundError, UnauthenticatedError, UnavailableError, UnimplementedError,
                      UnreachableError, UserExistsError, UserNotFoundError, ValueTooLargeError,
                      VersionMismatchError, WrongClusterError, WrongShardError)
 
-__version__ = "0.20.0"
+__version__ = "0.21.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncHeldLock", "AsyncLease", "AsyncLockObserver",
@@ -52,7 +53,7 @@ __all__ = [
     "LeaseNotFoundError", "LeasedKey", "LimitExceededError", "Lock", "LockInfo", "LockLostError",
     "LockObserver", "LockTimeoutError", "MembershipRefusedError", "NoQuorumError",
     "NodeNotFoundError", "NodeStoppingError", "NotFoundError", "NotLeaderError", "NotReadyError",
-    "OutcomeUnknownError", "OverloadedError", "PermissionDeniedError", "Put",
+    "OutcomeUnknownError", "OverloadedError", "PermissionDeniedError", "Put", "QuotaExceededError",
     "RequestCancelledError", "ResourceExhaustedError", "Retry", "RoleExistsError",
     "RoleNotFoundError", "Savepoint", "SessionExpiredError", "ShardBusyError", "ShardNotFoundError",
     "Status", "TimestampTooOldError", "Tls", "Transaction", "TxnAbortedError", "TxnConflictError",

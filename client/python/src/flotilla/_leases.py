@@ -35,9 +35,9 @@ _ATTEMPT_TIMEOUT = 1 / 5
 _FAILURE_PAUSE = 1 / 20
 
 
-def _ttl_fields(ttl: Duration) -> Fields:
+def _grant_fields(core: Core, ttl: Duration) -> Fields:
     milliseconds = round(encode.seconds("ttl", ttl, TTL_MIN, TTL_MAX) * 1000)
-    return {"ttl": encode.duration("ttl", milliseconds / 1000)}
+    return {"ttl": encode.duration("ttl", milliseconds / 1000), "keyspace": core.keyspace}
 
 
 def _timed(core: Core, attempt: Attempt, method: str, fields: Fields) -> Op[tuple[float, Message]]:
@@ -54,7 +54,8 @@ def _ttls_ms(response: Message, count: int) -> list[int]:
 
 def grant_lease(core: Core, ttl: Duration, *, timeout: Duration | None = None) -> Op[LeaseInfo]:
     """Grants a lease of 1 s to 100 years that only keep_alive() renews; see also lease()."""
-    response = yield from core.unary("Leases", "Grant", _ttl_fields(ttl), core.deadline(timeout))
+    response = yield from core.unary("Leases", "Grant", _grant_fields(core, ttl),
+                                     core.deadline(timeout))
     return decode.lease(response.lease)
 
 
@@ -119,7 +120,7 @@ def lease(core: Core, ttl: Duration = 10, *, timeout: Duration | None = None) ->
     The renewals end when the lease is revoked or lost, or the client is closed. The end of a `with`
     block revokes it, or lets it expire if the cluster cannot be reached.
     """
-    fields = _ttl_fields(ttl)
+    fields = _grant_fields(core, ttl)
     deadline = core.deadline(timeout)
     while True:
         sent_at, response = yield from core.retry(

@@ -155,6 +155,12 @@ class DiskFullError(ResourceExhaustedError):
     reason = "DISK_FULL"
 
 
+class QuotaExceededError(ResourceExhaustedError):
+    """The keyspace has reached its quota of bytes. Reads and deletions still work."""
+
+    reason = "QUOTA_EXCEEDED"
+
+
 class LagBoundReachedError(ResourceExhaustedError):
     """The followers of an asynchronously replicated shard are too far behind."""
 

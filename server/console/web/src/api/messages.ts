@@ -34,6 +34,16 @@ export interface Snapshot {
   shards?: Shard[];
   jobs?: Job[];
   backups?: Backup[];
+  uses?: KeyspaceUse[];
+}
+
+export interface KeyspaceUse {
+  keyspace: string;
+  tenant?: boolean;
+  stored_bytes?: Int64;
+  requests_per_second?: number;
+  recently_refused?: Int64;
+  watches?: Int64;
 }
 
 export interface Member {
@@ -72,6 +82,8 @@ export interface Keyspace {
   shards?: number;
   last_backup_timestamp?: Int64;
   lost_ranges?: number;
+  quota?: { bytes?: Int64 };
+  used_bytes?: Int64;
 }
 
 export interface Shard {

@@ -8,6 +8,7 @@ import { Nodes } from "../pages/nodes";
 import { Overview } from "../pages/overview";
 import type { PageProps } from "../pages/props";
 import { Shards } from "../pages/shards";
+import { Tenants } from "../pages/tenants";
 import { Transactions } from "../pages/transactions";
 
 export interface Page {
@@ -31,5 +32,6 @@ export function pagesFor(session: Session): [Page, ...Page[]] {
     { name: "jobs", title: "Jobs", View: Jobs },
     { name: "backups", title: "Backups", View: Backups },
     KEYS,
+    { name: "tenants", title: "Tenants", View: Tenants },
   ];
 }
