@@ -157,6 +157,7 @@ std::unique_ptr<CLI::App> BuildApp(Session& session) {
   AddAuthCommands(*app, session);
   AddUserCommands(*app, session);
   AddRoleCommands(*app, session);
+  AddTenantCommands(*app, session);
   AddRecoverCommand(*app, session);
   AddUpgradeCommands(*app, session);
   AddMemberCommands(*app, session);

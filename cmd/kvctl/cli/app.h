@@ -43,6 +43,7 @@ void AddCertCommands(CLI::App& app, Session& session);        // cert
 void AddAuthCommands(CLI::App& app, Session& session);        // auth
 void AddUserCommands(CLI::App& app, Session& session);        // user
 void AddRoleCommands(CLI::App& app, Session& session);        // role
+void AddTenantCommands(CLI::App& app, Session& session);      // tenant
 void AddRecoverCommand(CLI::App& app, Session& session);      // recover
 void AddUpgradeCommands(CLI::App& app, Session& session);     // upgrade
 void AddMemberCommands(CLI::App& app, Session& session);      // member, leader, snapshot

@@ -60,6 +60,8 @@ std::string HintFor(const Status& status) {
       return "retry shortly, with fewer concurrent requests";
     case Reason::kDiskFull:
       return "free space on the node's disk, or add a node";
+    case Reason::kQuotaExceeded:
+      return "`kvctl keyspace show` has the quota and its use";
     case Reason::kLagBoundReached:
       return "retry when the followers have caught up; `kvctl group list` shows their lag";
     case Reason::kConditionFailed: {

@@ -26,7 +26,7 @@ std::vector<HelpTopic> HelpTopics() {
       {"Transaction and coordination commands", {"txn", "watch", "lease", "lock", "elect"}},
       {"Keyspace and shard commands", {"keyspace", "shard", "group", "replica"}},
       {"Cluster commands", {"status", "doctor", "member", "leader", "node", "job"}},
-      {"Security commands", {"cert", "auth", "user", "role"}},
+      {"Security commands", {"cert", "auth", "user", "role", "tenant"}},
       {"Maintenance commands",
        {"backup", "restore", "recover", "upgrade", "vacuum", "verify", "lost-writes"}},
       {"Tool commands", {"shell", "bench", "debug", "completion", "version", "help"}},

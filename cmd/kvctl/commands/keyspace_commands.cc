@@ -8,6 +8,7 @@
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cluster/jobs.h"
 #include "cmd/kvctl/cluster/names.h"
+#include "cmd/kvctl/cluster/quotas.h"
 #include "cmd/kvctl/cluster/replication.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/table.h"
@@ -36,6 +37,7 @@ struct KeyspaceFlags {
   std::vector<std::string> require;
   std::string retention;
   ReplicationFlags replication;
+  QuotaFlags quota;
   std::uint32_t learners = 0;
   bool revisions = false;
   bool accept_loss = false;
@@ -104,7 +106,9 @@ JsonObject ToJson(const v1::Keyspace& keyspace) {
       .Bool("restoring", keyspace.restoring())
       .Bool("revisions", keyspace.revision_origin() != 0)
       .Number64("compacted_revision", static_cast<std::uint64_t>(keyspace.compacted_revision()))
-      .Number64("purge_timestamp", keyspace.purge_timestamp());
+      .Number64("purge_timestamp", keyspace.purge_timestamp())
+      .Raw("quota", QuotaJson(keyspace.quota()).str())
+      .Number64("used_bytes", keyspace.used_bytes());
 }
 
 void ShowAll(Session& session, const v1::ListKeyspacesResponse& found) {
@@ -173,8 +177,17 @@ Status ShowKeyspace(Session& session, const std::string& name) {
     const std::int64_t compacted = keyspace.compacted_revision();
     table.Add({"revisions", compacted == 0 ? "yes" : fmt::format("compacted at {}", compacted)});
   }
+  AddQuotaRows(keyspace, table);
   session.Print(table.Render(session.Color()));
   return absl::OkStatus();
+}
+
+// An older release ignores the field.
+void WarnIfQuotaIgnored(Session& session, const QuotaFlags& flags, const v1::Keyspace& keyspace) {
+  const v1::Quota wanted = QuotaOf(flags);
+  if (!keyspace.has_quota() &&
+      (wanted.bytes() || wanted.requests_per_second() || wanted.watches() || wanted.leases()))
+    session.Warn("the keyspace has no quota, because the cluster runs an older release");
 }
 
 Status CreateKeyspace(Session& session, const KeyspaceFlags& flags) {
@@ -198,8 +211,10 @@ Status CreateKeyspace(Session& session, const KeyspaceFlags& flags) {
   }
   request.set_learners(flags.learners);
   if (flags.revisions) request.set_revisions(true);
+  if (flags.quota.given()) *request.mutable_quota() = QuotaOf(flags.quota);
   const auto created = admin->Directory(&Stub::CreateKeyspace, request);
   RETURN_IF_ERROR(created.status());
+  WarnIfQuotaIgnored(session, flags.quota, created->keyspace());
   if (flags.revisions && created->keyspace().revision_origin() == 0) {
     session.Warn("the keyspace has no revisions, because the cluster runs an older release");
   }
@@ -234,9 +249,11 @@ Status AlterKeyspace(Session& session, const KeyspaceFlags& flags, const CLI::Ap
   }
   if (given.count("--learners") > 0) request.set_learners(flags.learners);
   request.set_accept_loss(flags.accept_loss);
+  if (flags.quota.given()) *request.mutable_quota() = QuotaOf(flags.quota);
   ASSIGN_OR_RETURN(const v1::AlterKeyspaceResponse altered,
                    admin->Directory(&Stub::AlterKeyspace, request));
   NoteUnsettled(session, altered.unsettled());
+  WarnIfQuotaIgnored(session, flags.quota, altered.keyspace());
   Report(session, ToJson(altered.keyspace()),
          fmt::format("altered {}; {}", flags.name,
                      session.ForPeople() ? "the balancer moves replicas in the background if needed"
@@ -297,6 +314,7 @@ void AddPolicy(CLI::App& command, KeyspaceFlags& flags, bool is_new) {
       ->default_str(is_new ? "sync" : "")
       ->check(CLI::IsMember({"sync", "async"}));
   AddLagFlags(command, flags.replication, is_new);
+  AddQuotaFlags(command, flags.quota);
 }
 
 }  // namespace

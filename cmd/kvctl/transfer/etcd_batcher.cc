@@ -56,7 +56,7 @@ Status EtcdBatcher::Flush() {
     EtcdChange& change = entry.second;
     if (change.value) {
       batch.PutWithLease(std::move(change.key), *std::move(change.value),
-                         static_cast<std::uint64_t>(change.lease));
+                         space_.ToStored(change.lease).value());
     } else {
       batch.Delete(std::move(change.key));
     }

@@ -18,6 +18,7 @@
 
 #include "base/status.h"
 #include "client/options.h"
+#include "shard/api/lease_space.h"
 
 namespace flotilla::kvctl {
 
@@ -39,7 +40,8 @@ class EtcdBatcher {
  public:
   using Write = std::function<Status(const client::WriteBatch&)>;
 
-  explicit EtcdBatcher(Write write) : write_(std::move(write)) {}
+  explicit EtcdBatcher(Write write, LeaseSpace space = {})
+      : write_(std::move(write)), space_(space) {}
 
   // Moves the changes into one batch, or into several if they exceed the limits of a write.
   Status AddTogether(std::span<EtcdChange> changes);
@@ -51,6 +53,7 @@ class EtcdBatcher {
                  std::size_t bytes_max) const;
 
   const Write write_;
+  const LeaseSpace space_;
   std::map<std::string, EtcdChange> pending_;
   std::size_t bytes_ = 0;
   std::set<std::int64_t> leases_;

@@ -163,7 +163,7 @@ class EtcdImport {
     RETURN_IF_ERROR(keyspace.Prepare());
     ASSIGN_OR_RETURN(const auto destination, client::Client::Create(options_));
     ASSIGN_OR_RETURN(const auto native_leases, client::Leases::Create(options_));
-    EtcdLeases leases(*source_, *native_leases, options_, flags_.replace);
+    EtcdLeases leases(*source_, *native_leases, options_, keyspace.lease_space(), flags_.replace);
     writing_ = true;
     ASSIGN_OR_RETURN(result_, MigrateEtcd(session_, *source_, *destination, leases,
                                           flags_.follow ? etcd_ : nullptr));

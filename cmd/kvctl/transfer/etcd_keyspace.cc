@@ -60,6 +60,8 @@ Status EtcdKeyspace::CheckUsable(const v1::Keyspace& keyspace) {
                              "from `kvctl keyspace create --revisions`",
                              name()));
   }
+  if (keyspace.own_leases() && keyspace.lease_id_mask() == 0)
+    return Error(Reason::kPermissionDenied, "an import into a tenant needs the role admin");
   if (replace_) return absl::OkStatus();
   ASSIGN_OR_RETURN(const auto client, client::Client::Create(options_));
   client::Scanner scanner = client->Scan({.keys_only = true, .limit = 1});
@@ -101,6 +103,7 @@ Status EtcdKeyspace::CopySettings(const v1::Keyspace& keyspace) {
   *create_.mutable_apart() = keyspace.apart();
   *create_.mutable_require() = keyspace.require();
   *create_.mutable_retention() = keyspace.retention();
+  if (keyspace.has_quota()) *create_.mutable_quota() = keyspace.quota();
   if (keyspace.shards_min() <= 1) return absl::OkStatus();
   // It was split when it was created.
   v1::ListShardsRequest request;

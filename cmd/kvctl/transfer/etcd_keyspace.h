@@ -13,6 +13,7 @@
 #include "cmd/kvctl/cli/session.h"
 #include "cmd/kvctl/transfer/etcd_data.h"
 #include "flotilla/v1/directory.pb.h"
+#include "shard/api/lease_space.h"
 
 namespace flotilla::kvctl {
 
@@ -36,6 +37,7 @@ class EtcdKeyspace {
 
   // These describe the state at the last of those calls.
   bool exists() const { return found_.has_value(); }
+  LeaseSpace lease_space() const { return {found_ ? found_->lease_id_mask() : 0}; }
   bool is_too_low() const { return exists() && revision_ <= floor_; }
   // If the keyspace is missing, it is about the first revision that it would have.
   std::int64_t revision() const { return revision_; }

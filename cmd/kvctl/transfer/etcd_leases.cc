@@ -21,11 +21,12 @@ constexpr int kCopyRenewalsPerCall = 1'000;
 }  // namespace
 
 EtcdLeases::EtcdLeases(EtcdData& source, client::Leases& destination,
-                       const client::ClientOptions& options, bool replace)
+                       const client::ClientOptions& options, LeaseSpace space, bool replace)
     : source_(source),
       destination_(destination),
       endpoints_(options, std::make_shared<client::GrpcWorld>(options),
                  client::EndpointRotation::Nodes::kMembers),
+      space_(space),
       replace_(replace),
       renewer_({.name = "renewer", .threads_at_first = 1, .threads_max = 1}) {
   renewer_.Add([this] {
@@ -77,7 +78,7 @@ Status EtcdLeases::Copy(std::int64_t id) {
   const bool ended = granted.count() <= 0;
   const auto longest = std::chrono::floor<std::chrono::seconds>(kLeaseTtlMax);
   const auto ttl = ended ? kStandInTtl : std::min(granted, longest);
-  const auto present = destination_.Inspect(static_cast<std::uint64_t>(id));
+  const auto present = destination_.Inspect(IdOfCopy(id));
   if (ReasonOf(present.status()) == Reason::kLeaseNotFound) return Grant(id, ttl);
   RETURN_IF_ERROR(present.status());
   if (present->owner.empty() && (ended || present->ttl == ttl)) {
@@ -102,9 +103,11 @@ Status EtcdLeases::Copy(std::int64_t id) {
 
 Status EtcdLeases::Grant(std::int64_t id, std::chrono::seconds ttl) {
   v1::GrantLeaseRequest request;
-  request.set_lease_id(static_cast<std::uint64_t>(id));
+  request.set_lease_id(IdOfCopy(id));
   request.mutable_ttl()->set_seconds(ttl.count());
   request.set_shared(true);
+  request.set_keyspace(endpoints_.options().keyspace);
+  request.set_for_tenant(static_cast<bool>(space_));
   v1::GrantLeaseResponse response;
   const MonoTime sent = client::MonotonicNow();
   const Status status =
@@ -126,7 +129,7 @@ Status EtcdLeases::Revoke(std::int64_t id) {
     const MutexLock lock(mutex_);
     copies_.erase(id);
   }
-  const Status status = destination_.Revoke(static_cast<std::uint64_t>(id));
+  const Status status = destination_.Revoke(IdOfCopy(id));
   return ReasonOf(status) == Reason::kLeaseNotFound ? absl::OkStatus() : status;
 }
 
@@ -137,7 +140,7 @@ Status EtcdLeases::RenewDue(MonoTime due_by) {
     for (int count = 0; const auto& [id, renewal] : copies_) {
       if (renewal.due > due_by) continue;
       if (count++ % kCopyRenewalsPerCall == 0) requests.emplace_back();
-      requests.back().add_lease_ids(static_cast<std::uint64_t>(id));
+      requests.back().add_lease_ids(IdOfCopy(id));
     }
   }
   for (const v1::KeepAliveRequest& request : requests) {
@@ -148,7 +151,7 @@ Status EtcdLeases::RenewDue(MonoTime due_by) {
     RETURN_IF_ERROR(endpoints_.Call(plan, {"/flotilla.v1.Leases/KeepAlive", &request, &response}));
     const MutexLock lock(mutex_);
     for (int i = 0; i < std::min(request.lease_ids_size(), response.ttl_ms_size()); ++i) {
-      const auto copy = copies_.find(static_cast<std::int64_t>(request.lease_ids(i)));
+      const auto copy = copies_.find(space_.FromStored(LeaseId(request.lease_ids(i))));
       if (copy == copies_.end()) continue;
       copy->second.due = sent + copy->second.interval;
       if (response.ttl_ms(i) != 0) continue;
@@ -168,21 +171,27 @@ Status EtcdLeases::CheckAlive() const {
 StatusOr<std::map<std::string, std::int64_t>> EtcdLeases::ReadAttachments() {
   Mutex mutex;
   std::map<std::string, std::int64_t> attachments;
-  client::LeasePage page;
+  v1::ListLeasesRequest request;
+  if (space_) request.set_tenant(endpoints_.options().keyspace);
   do {
-    ASSIGN_OR_RETURN(page, destination_.List(page.next_after));
-    RETURN_IF_ERROR(InParallel(page.leases.size(), [&](std::size_t i) -> Status {
-      auto lease = destination_.Inspect(page.leases[i].id, /*with_keys=*/true);
-      if (ReasonOf(lease.status()) == Reason::kLeaseNotFound) return absl::OkStatus();
-      if (!lease.ok()) return lease.status();
-      const MutexLock lock(mutex);
-      for (client::LeasedKey& key : lease->keys) {
-        if (key.keyspace != endpoints_.options().keyspace) continue;
-        attachments[std::move(key.key)] = static_cast<std::int64_t>(lease->id);
-      }
-      return absl::OkStatus();
-    }));
-  } while (page.next_after != 0);
+    v1::ListLeasesResponse page;
+    RETURN_IF_ERROR(
+        endpoints_.Call(endpoints_.DefaultPlan(), {"/flotilla.v1.Leases/List", &request, &page}));
+    request.set_after(page.next_after());
+    RETURN_IF_ERROR(
+        InParallel(static_cast<std::size_t>(page.leases_size()), [&](std::size_t i) -> Status {
+          auto lease =
+              destination_.Inspect(page.leases(static_cast<int>(i)).lease_id(), /*with_keys=*/true);
+          if (ReasonOf(lease.status()) == Reason::kLeaseNotFound) return absl::OkStatus();
+          if (!lease.ok()) return lease.status();
+          const MutexLock lock(mutex);
+          for (client::LeasedKey& key : lease->keys) {
+            if (key.keyspace != endpoints_.options().keyspace) continue;
+            attachments[std::move(key.key)] = space_.FromStored(LeaseId(lease->id));
+          }
+          return absl::OkStatus();
+        }));
+  } while (request.after() != 0);
   return attachments;
 }
 

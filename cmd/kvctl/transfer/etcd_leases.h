@@ -18,6 +18,7 @@
 #include "client/internal/transport/endpoint_rotation.h"
 #include "client/leases.h"
 #include "cmd/kvctl/transfer/etcd_data.h"
+#include "shard/api/lease_space.h"
 
 namespace flotilla::kvctl {
 
@@ -25,10 +26,11 @@ class EtcdLeases {
  public:
   using Ids = std::vector<std::int64_t>;
 
-  // `source` and `destination` must outlive it. `options` are those of `destination`. With
-  // `replace`, a different lease that has the id of one of etcd's may be revoked.
+  // `source` and `destination` must outlive it. `options` are those of `destination`. `space`
+  // is that of their keyspace. With `replace`, a different lease that has the id of one of etcd's
+  // may be revoked.
   EtcdLeases(EtcdData& source, client::Leases& destination, const client::ClientOptions& options,
-             bool replace);
+             LeaseSpace space, bool replace);
   ~EtcdLeases();
 
   // Compares each lease of etcd with its copy, and grants those that are missing or differ.
@@ -47,6 +49,7 @@ class EtcdLeases {
   // The lease of each leased key of the destination keyspace, whether or not it is a copy.
   StatusOr<std::map<std::string, std::int64_t>> ReadAttachments();
   std::size_t size() const;
+  LeaseSpace space() const { return space_; }
 
  private:
   struct Renewal {
@@ -57,6 +60,7 @@ class EtcdLeases {
   Status Copy(std::int64_t id);
   Status Grant(std::int64_t id, std::chrono::seconds ttl);
   Status Revoke(std::int64_t id);
+  std::uint64_t IdOfCopy(std::int64_t id) const { return space_.ToStored(id).value(); }
   bool HasCopy(std::int64_t id) const;
   Status RenewDue(MonoTime due_by);
 
@@ -64,6 +68,7 @@ class EtcdLeases {
   client::Leases& destination_;
   // For the requests that client::Leases does not offer.
   client::EndpointRotation endpoints_;
+  const LeaseSpace space_;
   const bool replace_;
   mutable Mutex mutex_;
   std::map<std::int64_t, Renewal> copies_ ABSL_GUARDED_BY(mutex_);

@@ -60,7 +60,8 @@ Status CheckEtcdLimits(const mvccpb::KeyValue& pair) {
 
 EtcdBatcher EtcdMirror::NewBatcher() {
   return EtcdBatcher(
-      [this](const client::WriteBatch& batch) { return destination_.Write(batch).status(); });
+      [this](const client::WriteBatch& batch) { return destination_.Write(batch).status(); },
+      leases_.space());
 }
 
 StatusOr<EtcdCounts> EtcdMirror::Synchronize(std::int64_t revision, const Progress& progress) {
