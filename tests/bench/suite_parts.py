@@ -17,6 +17,7 @@ from suite_feeds import leases, watches
 from suite_nodes import nodes, nodes_kube, nodes_txn
 from suite_run import FIXED_PLACEMENT
 from suite_security import security
+from suite_tenants import tenants_flood, tenants_idle
 from vacuum import Overwrites
 
 KEYS = 100_000
@@ -155,7 +156,7 @@ def growth(run):
 PARTS = {part.__name__: part for part in (
     disk, sustained, light, shards, stream, calls, builds, python, nodes, nodes_txn, nodes_kube,
     ycsb, values, latency, growth, watches, leases, etcd_hot, etcd_spanning, etcd_kube,
-    etcd_large, security)}
+    etcd_large, security, tenants_idle, tenants_flood)}
 # The parts that are subclasses of nodes.Measurement.
 MEASUREMENTS = {"contention": Contention, "replicas": Replicas, "modes": Modes, "groups": Groups,
                 "moves": Shards, "vacuum": Overwrites}

@@ -61,9 +61,13 @@ set_tests_properties(cluster_ops_etcd_auth_test cluster_ops_etcd_differential_te
                      cluster_ops_etcd_command_test cluster_ops_etcd_size_test
                      cluster_ops_etcd_web_socket_test cluster_ops_etcd_http2_test
                      cluster_ops_etcd_users_move_test cluster_ops_etcd_grpc_test
+                     cluster_ops_tenant_test cluster_ops_tenant_isolation_test
+                     cluster_ops_tenant_quota_test cluster_ops_tenant_flood_test
+                     cluster_ops_tenant_differential_test
                      PROPERTIES LABELS "cluster;debian")
 # It fills a node with hundreds of megabytes many times.
 set_tests_properties(cluster_ops_etcd_memory_test PROPERTIES TIMEOUT 1200)
 # These assert on elapsed time, with too little margin for other clusters beside them.
 set_tests_properties(cluster_test nodes_test faults_test cluster_ops_time_test
-                     cluster_ops_cold_data_test cluster_ops_lease_test PROPERTIES RUN_SERIAL ON)
+                     cluster_ops_cold_data_test cluster_ops_lease_test cluster_ops_tenant_flood_test
+                     PROPERTIES RUN_SERIAL ON)

@@ -62,6 +62,7 @@ class Access(BrowserTest):
         for page in PAGES:
             self.browser.go(page)
             self.assertNotIn("payroll", self.browser.driver.page_source)
+        self.browser.go("keys")
         self.browser.wait_text("main", "You may not read any keys")
 
     def test_an_open_console_follows_changes_of_its_user(self):

@@ -12,7 +12,8 @@ from selenium.webdriver.chrome.service import Service
 
 # The pages in the order of the navigation, with their titles.
 PAGES = {"overview": "Overview", "nodes": "Nodes", "shards": "Shards", "load": "Heat map",
-         "transactions": "Transactions", "jobs": "Jobs", "backups": "Backups", "keys": "Keys"}
+         "transactions": "Transactions", "jobs": "Jobs", "backups": "Backups", "keys": "Keys",
+         "tenants": "Tenants"}
 
 FLAGS = ("--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync",
          "--disable-background-networking", "--disable-component-update", "--no-proxy-server",

@@ -145,6 +145,15 @@ class Pages(BrowserTest):
         for text in ("nightly", "default", "done", " s ago"):
             self.browser.wait_text(card("Backups"), text)
 
+    def test_a_keyspace_at_its_quota_is_marked(self):
+        self.cluster.kvctl("keyspace", "create", "tight", "--quota-bytes", "1KiB")
+        self.addCleanup(self.cluster.kvctl, "keyspace", "drop", "tight", "--yes", "--purge")
+        self.cluster.kvctl("--keyspace", "tight", "put", "k", "v" * 2047)
+        self.browser.go("tenants")
+        self.browser.wait_text(card("Tenants"), "has no tenants")
+        self.browser.wait("the row", lambda: [["tight", "full", "2 KiB", "1 KiB"]] == [
+            row[:4] for row in self.browser.rows("Other keyspaces with a quota")])
+
 
 if __name__ == "__main__":
     harness.start()

@@ -45,6 +45,7 @@ flotilla_library(flotilla_sim_lib PRECOMPILED node
     faults/drills.cc
     checks/etcd_history.cc
     loads/etcd_load.cc
+    loads/tenant_load.cc
     loads/feed_client.cc
     loads/feed_load.cc
     checks/feed_mirror.cc

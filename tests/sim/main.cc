@@ -162,6 +162,8 @@ int main(int argc, char** argv) {
       "removals, {} alarms\n",
       rare.etcd_requests, rare.etcd_progress, rare.etcd_hashes, rare.learners, rare.promotions,
       rare.etcd_removals, rare.etcd_alarms);
+  fmt::print("{} requests of tenants, {} times over a quota and back\n", rare.tenant_requests,
+             rare.quota_cycles);
   const double seconds_run = static_cast<double>(virtual_time.count()) / 1e9;
   fmt::print("{:.0f} virtual seconds, {:.0f} per second of CPU\n", seconds_run,
              seconds_run / CpuSeconds());

@@ -45,6 +45,8 @@ RareEvents& RareEvents::operator+=(const RareEvents& other) {
   promotions += other.promotions;
   etcd_removals += other.etcd_removals;
   etcd_alarms += other.etcd_alarms;
+  tenant_requests += other.tenant_requests;
+  quota_cycles += other.quota_cycles;
   return *this;
 }
 

@@ -202,6 +202,7 @@ class Simulation {
   bool switches() const { return options_.seed % 9 == 0; }
   bool backs_up() const { return options_.seed % 4 == 1; }
   bool verifies() const { return options_.seed % 7 < 4; }
+  bool has_tenants() const { return options_.seed % 11 < 2; }
   bool manages_etcd() const { return options_.seed % 10 == 7 || options_.seed % 5 == 4; }
 
   // A last backup and restore run beside the workloads, and leave no job behind.
@@ -262,6 +263,7 @@ class Simulation {
                                 .crowded = options_.seed % 5 == 2});
     coordination_.locks.Start(keyspaces, drift_ppm_max);
     if (climate_.sharded) coordination_.etcd.Start(/*hashes=*/manages_etcd());
+    if (climate_.sharded && has_tenants()) coordination_.tenants.Start();
   }
 
   // What is there before anything goes wrong.

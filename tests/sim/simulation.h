@@ -70,6 +70,8 @@ struct RareEvents {
   std::uint64_t promotions = 0;     // of such learners
   std::uint64_t etcd_removals = 0;  // of started members, acknowledged by etcd's API
   std::uint64_t etcd_alarms = 0;    // raised, listed and disarmed
+  std::uint64_t tenant_requests = 0;
+  std::uint64_t quota_cycles = 0;  // from a refusal to the next put that succeeds
 
   RareEvents& operator+=(const RareEvents& other);
 };

@@ -186,6 +186,9 @@ WATCH_OUTCOMES = ("events", "cancellations", "compacted", "fragments",
 
 
 class DifferentialTest(unittest.TestCase):
+    SCENARIOS = scenarios.ALL
+    ERRORS = ERRORS
+
     @classmethod
     def setUpClass(cls):
         cleanup = cls.addClassCleanup
@@ -208,7 +211,7 @@ class DifferentialTest(unittest.TestCase):
         for seed in SEEDS:
             with self.subTest(seed=seed), self.mirror() as mirror:
                 Generator(mirror, seed).run(STEPS)
-        for scenario in scenarios.ALL:
+        for scenario in self.SCENARIOS:
             with self.subTest(scenario.__name__), self.mirror() as mirror:
                 scenario(mirror)
         compared = sum(n for (kind, _), n in self.seen.items() if kind in ("grpc", "gateway"))
@@ -219,7 +222,7 @@ class DifferentialTest(unittest.TestCase):
             self.check_coverage()
 
     def check_coverage(self):
-        wanted = [*itertools.product(("grpc", "gateway"), METHODS + ERRORS),
+        wanted = [*itertools.product(("grpc", "gateway"), METHODS + self.ERRORS),
                   *(("watch", outcome) for outcome in WATCH_OUTCOMES)]
         if not SUBJECT_IS_ETCD:
             # A difference that no longer occurs must leave the table.

@@ -320,7 +320,7 @@ class Examples(KvctlCluster):
     MANUAL_PLACEMENT = ("member", "replica", "group", "leader", "shard", "job", "vacuum")
     SECURITY = ("auth", "user", "role")
     SEPARATE = (*MANUAL_PLACEMENT, *SECURITY, "", "txn", "keyspace", "node", "lost-writes",
-                "recover")
+                "recover", "tenant")
 
     def run_examples(self, names, real=None, **env):
         for name in names:
@@ -342,6 +342,11 @@ class Examples(KvctlCluster):
     def test_security(self):
         certs = self.form_with_tls()
         self.run_examples(commands_of(*self.SECURITY), KVCTL_TLS_DIR=str(certs))
+
+    def test_tenants(self):
+        certs = self.form_with_tls()
+        self.kvctl("--tls-dir", certs, "auth", "enable")
+        self.run_examples(commands_of("tenant"), KVCTL_TLS_DIR=str(certs))
 
     def test_manual_placement(self):
         self.FLAGS = ("--balance", "false")  # The balancer would undo the examples.

@@ -6,6 +6,7 @@ namespace flotilla::http2 {
 namespace {
 
 struct CountingHolder final : BufferBudget::Holder {
+  using Holder::Holder;
   void OnOverBudget() override { ++warnings; }
   int warnings = 0;
 };
@@ -25,6 +26,19 @@ TEST(BufferBudget, OnlyTheLargestHolderGivesWay) {
   EXPECT_FALSE(budget.MustShed(hoarder, 0));
   EXPECT_FALSE(budget.MustShed(newcomer, 5 << 20));
   EXPECT_EQ(newcomer.warnings, 0);
+}
+
+TEST(BufferBudget, TheClientWithTheMostGivesWay) {
+  BufferBudget budget(10 << 20, [] { return false; });
+  CountingHolder first("flood");
+  CountingHolder second("flood");
+  CountingHolder other("quiet");
+  EXPECT_FALSE(budget.MustShed(first, 3 << 20));
+  EXPECT_FALSE(budget.MustShed(second, 4 << 20));
+  EXPECT_FALSE(budget.MustShed(other, 5 << 20));
+  EXPECT_EQ(second.warnings, 1);
+  EXPECT_FALSE(budget.MustShed(second, 0));
+  EXPECT_TRUE(budget.MustShed(other, 8 << 20));
 }
 
 }  // namespace

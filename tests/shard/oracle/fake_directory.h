@@ -82,7 +82,7 @@ class FakeDirectory {
 
   SetClock clock;
   std::optional<std::chrono::microseconds> others_wall;
-  int asked = 0;  // what time it is
+  int asked = 0;       // what time it is
   Duration waited{0};  // by timers, which fire at once and move the clock
   bool at_once = true;
   bool leads = true;

@@ -1,4 +1,5 @@
-// CoordinationLoads: the loads of watches, leases, locks and etcd, which a scenario runs together.
+// CoordinationLoads: the loads of watches, leases, locks, etcd and tenants, which a scenario runs
+// together.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +9,7 @@
 #include "tests/sim/loads/feed_load.h"
 #include "tests/sim/loads/lease_load.h"
 #include "tests/sim/loads/lock_load.h"
+#include "tests/sim/loads/tenant_load.h"
 #include "tests/sim/simulation.h"
 
 namespace flotilla::sim {
@@ -18,23 +20,29 @@ struct CoordinationLoads {
       : feeds(loop, cluster, seed + 11),
         leases(loop, cluster, seed + 12),
         locks(loop, cluster, seed + 13),
-        etcd(loop, cluster, seed + 14) {}
+        etcd(loop, cluster, seed + 14),
+        tenants(loop, cluster, seed + 15) {}
 
   void End() {
     feeds.End();
     leases.End();
     locks.End();
     etcd.End();
+    tenants.End();
   }
-  bool idle() const { return feeds.idle() && leases.idle() && locks.idle() && etcd.idle(); }
+  bool idle() const {
+    return feeds.idle() && leases.idle() && locks.idle() && etcd.idle() && tenants.idle();
+  }
 
   const std::string& failure() const {
     if (!feeds.failure().empty()) return feeds.failure();
     if (!etcd.failure().empty()) return etcd.failure();
+    if (!tenants.failure().empty()) return tenants.failure();
     return leases.failure().empty() ? locks.failure() : leases.failure();
   }
   std::string Describe() const {
-    return feeds.Describe() + leases.Describe() + locks.Describe() + etcd.Describe();
+    return feeds.Describe() + leases.Describe() + locks.Describe() + etcd.Describe() +
+           tenants.Describe();
   }
 
   void Count(RareEvents& rare) const {
@@ -48,12 +56,15 @@ struct CoordinationLoads {
     rare.etcd_requests = etcd.requests();
     rare.etcd_progress = etcd.progress_responses();
     rare.etcd_hashes = etcd.compared_hashes();
+    rare.tenant_requests = tenants.requests();
+    rare.quota_cycles = tenants.quota_cycles();
   }
 
   FeedLoad feeds;
   LeaseLoad leases;
   LockLoad locks;
   EtcdLoad etcd;
+  TenantLoad tenants;
 };
 
 }  // namespace flotilla::sim

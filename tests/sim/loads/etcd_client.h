@@ -4,11 +4,11 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 
-#include "server/etcd/api/frontend.h"
-#include "tests/sim/world/sim_cluster.h"
+#include "tests/sim/loads/etcd_frontends.h"
 
 namespace flotilla::sim {
 
@@ -21,19 +21,20 @@ class EtcdCall final : public etcd::Call {
     return copy;
   }
 
-  // The node must run, and gets a front end if it has none. `request` is null for a stream. The
-  // call ends with ABORTED if the node does.
+  // The node must run. `request` is null for a stream. The call ends with ABORTED if the node does.
+  // It has the certificate of `user`, unless that is empty.
   static std::shared_ptr<EtcdCall> Start(SimCluster& cluster, int node, std::string_view path,
                                          const etcd::Message* request = nullptr,
-                                         bool require_leader = false) {
-    std::shared_ptr<void>& frontend = cluster.frontend(node);
-    if (frontend == nullptr) frontend = NewFrontend(cluster, node);
+                                         bool require_leader = false,
+                                         const std::string& user = "") {
+    EtcdFrontends& frontends = EtcdFrontends::Of(cluster, node);
+    etcd::Frontend& frontend = user.empty() ? frontends.Open() : frontends.Secured();
     auto call = std::make_shared<EtcdCall>();
+    call->user_ = user;
     call->node_end_ = cluster.BeforeEnd(
         node, [raw = call.get()] { raw->End(absl::AbortedError("the node has ended"), nullptr); });
-    static_cast<etcd::Frontend*>(frontend.get())
-        ->Start({etcd::FindMethod(path), call, request != nullptr ? Copy(*request) : nullptr,
-                 require_leader});
+    frontend.Start({etcd::FindMethod(path), call, request != nullptr ? Copy(*request) : nullptr,
+                    require_leader});
     return call;
   }
 
@@ -60,7 +61,9 @@ class EtcdCall final : public etcd::Call {
     if (auto done = std::exchange(client_, std::nullopt)) (*done)(true);
   }
 
-  auth::Credentials credentials() const override { return {}; }
+  auth::Credentials credentials() const override {
+    return {.tls = !user_.empty(), .common_name = user_};
+  }
   void End(const Status& status, etcd::Message* response) override {
     if (end_) return;
     end_ = status;
@@ -68,21 +71,6 @@ class EtcdCall final : public etcd::Call {
   }
 
  private:
-  static std::shared_ptr<etcd::Frontend> NewFrontend(SimCluster& cluster, int node) {
-    etcd::Frontend::Options options{.timeout = cluster.etcd_timeout(), .lanes = 2};
-    options.settings.member = {.address = SimCluster::AddressOf(node),
-                               .peer_url = SimCluster::UrlOf(node),
-                               .client_urls = {SimCluster::UrlOf(node)}};
-    // The workload has few keys. These nodes use range intents anyway, and resolve one key a step.
-    if (node % 2 == 1) options.settings.bulk_deletions = {.keys_min = 1, .step_bytes = 1};
-    auto frontend = std::make_shared<etcd::Frontend>(
-        std::move(options), etcd::Frontend::World{.executor = cluster.process(node),
-                                                  .node = cluster.node(node),
-                                                  .seed = cluster.life(node)});
-    if (cluster.etcd_members()) frontend->PublishMember();
-    return frontend;
-  }
-
   void BeginRead() override {
     wants_request_ = requests_.empty();
     if (wants_request_) return;
@@ -94,6 +82,7 @@ class EtcdCall final : public etcd::Call {
     Notify();
   }
 
+  std::string user_;
   std::deque<std::unique_ptr<etcd::Message>> requests_;
   bool wants_request_ = false;
   std::unique_ptr<etcd::Message> response_;
@@ -105,8 +94,8 @@ class EtcdCall final : public etcd::Call {
 // A call with one response. The node must run.
 template <class Response>
 Task<StatusOr<Response>> InvokeEtcd(SimCluster* cluster, int node, const char* path,
-                                    const etcd::Message* request) {
-  const auto call = EtcdCall::Start(*cluster, node, path, request);
+                                    const etcd::Message* request, std::string user = "") {
+  const auto call = EtcdCall::Start(*cluster, node, path, request, /*require_leader=*/false, user);
   co_await call->Changed();
   if (std::optional<Response> response = call->Take<Response>()) co_return *std::move(response);
   co_return call->end().value_or(Status());

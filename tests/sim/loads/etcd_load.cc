@@ -28,16 +28,21 @@ std::int64_t OldestPosition(const std::vector<EtcdHistory::Watch*>& watches) {
 
 }  // namespace
 
-EtcdLoad::EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed)
-    : caller_(loop, cluster, kEtcdProcess, seed) {}
+EtcdLoad::EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed, std::string tenant,
+                   ProcessId number)
+    : tenant_(std::move(tenant)), caller_(loop, cluster, kEtcdProcess + number, seed) {}
+
+// Only compaction releases its history, even if the clocks jump.
+KeyspaceSpec EtcdLoad::SpecOf(std::string keyspace) {
+  return {.name = std::move(keyspace),
+          .retention = std::chrono::years(50),
+          .split_keys = {EtcdKey(kEtcdKeys / 2)},
+          .revision_origin = Timestamp()};
+}
 
 Task<> EtcdLoad::Run() {
-  // Only compaction releases its history, even if the clocks jump.
-  const KeyspaceSpec spec{.name = "etcd",
-                          .retention = std::chrono::years(50),
-                          .split_keys = {EtcdKey(kEtcdKeys / 2)},
-                          .revision_origin = Timestamp()};
-  for (;; co_await SleepFor(kEtcdPause)) {
+  const KeyspaceSpec spec = SpecOf("etcd");
+  for (; tenant_.empty(); co_await SleepFor(kEtcdPause)) {
     const NodeCaller::Target target = co_await caller_.AnyNode();
     const Status created = co_await caller_.Call<Status>(
         target, [&](Node& node, MonoTime deadline, NodeCaller::Reply<Status> reply) {
@@ -65,7 +70,7 @@ Task<StatusOr<Response>> EtcdLoad::Invoke(const char* path, const etcd::Message*
                                           std::optional<NodeCaller::Target> target) {
   if (!target) target = co_await caller_.AnyNode();
   StatusOr<Response> response =
-      co_await InvokeEtcd<Response>(&caller_.cluster(), target->node, path, request);
+      co_await InvokeEtcd<Response>(&caller_.cluster(), target->node, path, request, tenant_);
   if (response.ok()) co_return response;
   const Status error = response.status();
   last_error_ = fmt::format("{}: {}", path, MessageOf(error));
@@ -208,7 +213,7 @@ void EtcdLoad::AddOperation(std::size_t key, std::size_t end, epb::RequestOp& op
   if (dice < 11) {
     epb::PutRequest& put = *op.mutable_request_put();
     put.set_key(EtcdKey(key));
-    put.set_value(std::to_string(next_value_++));
+    put.set_value(tenant_ + std::to_string(next_value_++));
     put.set_prev_kv(random.Chance(0.3));
     put.set_ignore_lease(dice == 0);
     if (dice <= kEtcdLeases) put.set_lease(static_cast<std::int64_t>(dice));
@@ -241,8 +246,8 @@ Task<> EtcdLoad::RunStreams(Watches watches, const std::int64_t* until) {
 Task<> EtcdLoad::RunStream(const Watches* watches, const std::int64_t* until) {
   Random& random = caller_.random();
   const NodeCaller::Target target = co_await caller_.AnyNode();
-  const auto call =
-      EtcdCall::Start(caller_.cluster(), target.node, "watch", nullptr, random.Chance(0.5));
+  const auto call = EtcdCall::Start(caller_.cluster(), target.node, "watch", nullptr,
+                                    random.Chance(0.5), tenant_);
   epb::WatchRequest progress;
   progress.mutable_progress_request();
   for (const EtcdHistory::Watch* watch : *watches) {

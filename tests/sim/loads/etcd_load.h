@@ -17,7 +17,12 @@ namespace flotilla::sim {
 
 class EtcdLoad {
  public:
-  EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed);
+  // The clients are those of `tenant`, unless that is empty. It must exist at the start. Each load
+  // needs a `number` of its own.
+  EtcdLoad(EventLoop* loop, SimCluster* cluster, std::uint64_t seed, std::string tenant = "",
+           ProcessId number = 0);
+
+  static KeyspaceSpec SpecOf(std::string keyspace);
 
   // It waits for the cluster version that it needs. With `hashes`, the clients also call HashKV.
   void Start(bool hashes = false) {
@@ -63,6 +68,7 @@ class EtcdLoad {
   void OnWatchResponse(const Watches& watches, const etcdserverpb::WatchResponse& response,
                        std::size_t& created);
 
+  const std::string tenant_;
   EtcdHistory history_;
   // The largest revision that a client was told.
   std::int64_t floor_ = 0;

@@ -11,6 +11,7 @@ import http.client
 import itertools
 import json
 import queue
+import ssl
 import tempfile
 
 import grpc
@@ -106,9 +107,10 @@ class GrpcCall:
 class HttpCall:
     """A call to the gateway. Its responses also hold the HTTP status and the content type."""
 
-    def __init__(self, endpoint, method, verb, path, body):
+    def __init__(self, endpoint, tls, method, verb, path, body):
         self.method = method
-        self.connection = http.client.HTTPConnection(endpoint, timeout=TIMEOUT_S)
+        self.connection = (http.client.HTTPSConnection(endpoint, context=tls, timeout=TIMEOUT_S)
+                           if tls else http.client.HTTPConnection(endpoint, timeout=TIMEOUT_S))
         # A server may refuse a large body before it has read all of it.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             self.connection.request(verb, path, body)
@@ -129,21 +131,28 @@ class HttpCall:
 
 
 class Client:
-    """Sends each call to the next endpoint in turn."""
+    """Sends each call to the next endpoint in turn. `files` are the paths of the authority, the key
+    and the certificate for TLS. `table` takes the place of methods()."""
 
-    def __init__(self, endpoints, is_etcd):
+    def __init__(self, endpoints, is_etcd, files=None, table=None):
         self.endpoints = endpoints
         self.is_etcd = is_etcd
+        self.table = table or methods()
         options = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)]
-        self.channels = [grpc.insecure_channel(endpoint, options) for endpoint in endpoints]
+        self.tls = files and ssl.create_default_context(cafile=files[0])
+        if files:
+            self.tls.load_cert_chain(files[2], files[1])
+            credentials = grpc.ssl_channel_credentials(*(path.read_bytes() for path in files))
+        self.channels = [grpc.secure_channel(endpoint, credentials, options) if files
+                         else grpc.insecure_channel(endpoint, options) for endpoint in endpoints]
         self.turns = itertools.cycle(range(len(endpoints)))
 
     def stream(self, name, timeout_s=STREAM_TIMEOUT_S):
-        return GrpcCall(self.channels[next(self.turns)], methods()[name], timeout_s)
+        return GrpcCall(self.channels[next(self.turns)], self.table[name], timeout_s)
 
     def start(self, name, request, gateway=False, verb="POST", path=None):
         """Starts a call of one request. A string is sent to the gateway as it is."""
-        method = methods()[name]
+        method = self.table[name]
         if not gateway:
             call = self.stream(name, TIMEOUT_S)
             call.send(request)
@@ -151,7 +160,7 @@ class Client:
             return call
         if not isinstance(request, str):
             request = json.dumps(to_json(method.request(**request)))
-        return HttpCall(self.endpoints[next(self.turns)], method, verb,
+        return HttpCall(self.endpoints[next(self.turns)], self.tls, method, verb,
                         path or method.http_paths[0], request)
 
     def call(self, name, request, **options):
