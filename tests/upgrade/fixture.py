@@ -11,7 +11,7 @@ from etcd_json import Gateway
 
 ARCHIVE = "data.tar.xz"
 EXPECTED = "expected.json"
-NEWEST_CLUSTER_VERSION = 20
+NEWEST_CLUSTER_VERSION = 21
 # Values above this size appear in expected.json as a hash.
 LITERAL_BYTES_MAX = 64
 

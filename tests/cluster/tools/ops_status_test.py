@@ -61,12 +61,12 @@ class Status(Reporting):
         self.form(1)
         self.healthy_status()
         node = self.nodes[0]
-        self.assertRegex(self.kvctl("status").stdout, r"cluster version 20; flotilla \S+ on n1")
+        self.assertRegex(self.kvctl("status").stdout, r"cluster version 21; flotilla \S+ on n1")
         status = self.json("status")
-        self.assertEqual(status["cluster_version"], 20)
-        self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 20")
-        self.assertEqual(node.metric("flotilla_cluster_version"), 20)
-        self.assertEqual(self.kvctl("upgrade", "finalize").stdout, "cluster version 20\n")
+        self.assertEqual(status["cluster_version"], 21)
+        self.assertRegex(node.log(), r"release \S+ which supports .*; cluster version 21")
+        self.assertEqual(node.metric("flotilla_cluster_version"), 21)
+        self.assertEqual(self.kvctl("upgrade", "finalize").stdout, "cluster version 21\n")
         rules = (harness.REPOSITORY / "deploy/prometheus/alerts.yml").read_text()
         page = fetch(f"http://{node.http}/metrics", timeout=10)[1]
         for metric in set(re.findall(r"flotilla_\w+", rules)):
