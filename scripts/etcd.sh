@@ -59,7 +59,7 @@ install_helm() {
 
 # kubernetes [--etcd] [TEST...]: each TEST goes to the programs that define its class.
 kubernetes() {
-  local programs=(tests/etcd/{kubernetes,kubeadm,kubernetes_move}_test.py)
+  local programs=(tests/etcd/{kubernetes,kubeadm,kubernetes_move,kubernetes_tenants}_test.py)
   local options=() names=() word program chosen status=0
   for word in "$@"; do
     if [[ $word == -* ]]; then
@@ -70,7 +70,8 @@ kubernetes() {
       usage_error "there is no test $word in ${programs[*]}"
     fi
   done
-  install_packages openssl iproute2 curl python3-yaml
+  install_packages openssl iproute2 curl python3-yaml python3-grpcio python3-etcd3 golang-go \
+    golang-etcd-server-dev
   install_kubernetes
   install_packages python3 etcd-server etcd-client
   [[ " $* " == *' --etcd '* ]] || build_programs

@@ -32,7 +32,8 @@ def idle_cost(pids: list[int]) -> tuple[float, float]:
 
 def start_etcd(stack: contextlib.ExitStack, *flags: str) -> list[etcd_rig.Etcd]:
     directory = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-    return etcd_rig.start_etcd_cluster(stack.callback, directory, 3, ("--log-level", "error", *flags))
+    return etcd_rig.start_etcd_cluster(stack.callback, directory, 3,
+                                       ("--log-level", "error", *flags))
 
 
 def tenants_idle(run):
@@ -44,7 +45,8 @@ def tenants_idle(run):
         for number in range(count):
             cluster.change("CreateTenant", keyspace={"name": f"t{number}"})
             cluster.root.call("KV.Put", header={"keyspace": f"t{number}"}, key=b"k", value=b"v")
-        run.table.add("time to create a tenant and its key, ms", 1000 * (time.monotonic() - begun) / count)
+        run.table.add("time to create a tenant and its key, ms",
+                      1000 * (time.monotonic() - begun) / count)
         members = start_etcd(stack)
         time.sleep(IDLE_SECONDS)
         for _ in run.rounds:

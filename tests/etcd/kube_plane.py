@@ -120,9 +120,10 @@ class ControlPlane:
         return store.Background(self.add_cleanup, self.directory, command, self.env)
 
     def start_api_server(self, urls, event_ttl_seconds, compaction_seconds=COMPACTION_SECONDS,
-                         start_seconds=120):
+                         start_seconds=120, flags=()):
         server = self.start(
-            "kube-apiserver", f"--etcd-servers={','.join(urls)}", f"--secure-port={self.port}",
+            "kube-apiserver", *([f"--etcd-servers={','.join(urls)}"] if urls else []), *flags,
+            f"--secure-port={self.port}",
             f"--etcd-compaction-interval={compaction_seconds}s",
             f"--event-ttl={event_ttl_seconds}s",
             # Lists and watches of secrets go straight to the store.

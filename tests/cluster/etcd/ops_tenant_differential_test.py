@@ -15,7 +15,8 @@ from etcd_differential import client, generator, scenarios
 
 
 def disturb(neighbor, stopping):
-    for number, lease, key in zip(itertools.count(), itertools.cycle(generator.LEASES), itertools.cycle(generator.KEYS)):
+    for number, lease, key in zip(itertools.count(), itertools.cycle(generator.LEASES),
+                                  itertools.cycle(generator.KEYS)):
         if stopping.wait(0.03):
             return
         neighbor.require("LeaseGrant", {"ID": lease, "TTL": 600})
@@ -34,7 +35,8 @@ def maintenance(mirror):
 
 class DifferentialTest(plain.DifferentialTest):
     # Authentication is off in the reference.
-    SCENARIOS = [one for one in scenarios.ALL if one is not scenarios.administration] + [maintenance]
+    SCENARIOS = [*(one for one in scenarios.ALL if one is not scenarios.administration),
+                 maintenance]
     ERRORS = tuple(error for error in plain.ERRORS if "authentication" not in error)
     test_tampered_responses_are_noticed = None
 

@@ -20,7 +20,8 @@ class Floods(unittest.TestCase):
         loads = {}
         for name in "quiet", mode:
             self.cluster.kvctl("tenant", "create", f"{mode}-{name}")
-            self.addCleanup(self.cluster.kvctl, "tenant", "drop", f"{mode}-{name}", "--yes", "--purge")
+            self.addCleanup(self.cluster.kvctl, "tenant", "drop", f"{mode}-{name}", "--yes",
+                            "--purge")
             loads[name] = tenant_rig.Load(self.addCleanup, name,
                                           *self.cluster.load_options(f"{mode}-{name}"))
         time.sleep(FLOOD_SECONDS)

@@ -95,7 +95,8 @@ class Quotas(unittest.TestCase):
         for _ in range(50):
             self.assertEqual(client.require("LeaseKeepAlive", {"ID": 1})["TTL"], 600)
         wait_for("a put", lambda: "error" not in client.call("Put", {"key": b"k"}), 2)
-        wait_for("the doctor", lambda: "hasty: " in str(self.cluster.findings().get("quota_refusals")))
+        wait_for("the doctor",
+                 lambda: "hasty: " in str(self.cluster.findings().get("quota_refusals")))
 
     def test_watches(self):
         self.cluster.tenant("watchful", "--quota-watches", "3")
@@ -107,11 +108,13 @@ class Quotas(unittest.TestCase):
 
             self.assertEqual([create() for _ in range(3)], [None] * 3)
             self.assertIn(TOO_MANY, create())
-            wait_for("the count", lambda: self.cluster.json("tenant", "show", "watchful")["watches"] == "3")
+            wait_for("the count",
+                     lambda: self.cluster.json("tenant", "show", "watchful")["watches"] == "3")
             stream.send({"cancel_request": {"watch_id": 1}})
             self.assertTrue(stream.receive()["canceled"])
             self.assertIsNone(create())
-        wait_for("the slots", lambda: "cancel_reason" not in client.call("Watch", {"create_request": ALL_KEYS}))
+        wait_for("the slots",
+                 lambda: "cancel_reason" not in client.call("Watch", {"create_request": ALL_KEYS}))
 
     def test_leases(self):
         client = self.cluster.tenant("leasing", "--quota-leases", "3")
@@ -119,15 +122,16 @@ class Quotas(unittest.TestCase):
             client.require("LeaseGrant", {"ID": lease, "TTL": ttl})
         self.assertEqual(client.call("LeaseGrant", {"TTL": 60}).get("error"), TOO_MANY)
         self.neighbor.require("LeaseGrant", {"TTL": 60})
-        wait_for("an expiry", lambda: "error" not in client.call("LeaseGrant", {"ID": 4, "TTL": 60}))
+        wait_for("an expiry",
+                 lambda: "error" not in client.call("LeaseGrant", {"ID": 4, "TTL": 60}))
         client.require("LeaseRevoke", {"ID": 1})
         client.require("LeaseGrant", {"ID": 5, "TTL": 60})
         self.assertEqual(leases(client), [2, 4, 5])
 
     def test_a_keyspace_of_the_native_api(self):
         cluster, root = self.cluster, self.cluster.root
-        cluster.kvctl("keyspace", "create", "native", "--quota-bytes", "100KB", "--quota-leases", "1",
-                      "--quota-watches", "1")
+        cluster.kvctl("keyspace", "create", "native", "--quota-bytes", "100KB",
+                      "--quota-leases", "1", "--quota-watches", "1")
         header = {"keyspace": "native"}
 
         def write(number):
@@ -155,7 +159,8 @@ class Quotas(unittest.TestCase):
         self.assertIn("quota of 1 watches", str(next(stream)))
 
         cluster.kvctl("keyspace", "alter", "native", "--quota-rate", "5")
-        outcomes = {auth_rig.outcome(root.call, "KV.Get", header=header, key=b"0") for _ in range(50)}
+        outcomes = {auth_rig.outcome(root.call, "KV.Get", header=header, key=b"0")
+                    for _ in range(50)}
         self.assertEqual(outcomes, {auth_rig.OK, "LIMIT_EXCEEDED"})
         self.assertEqual(cluster.json("keyspace", "show", "native")["quota"], {
             "bytes": "100000", "requests_per_second": "5", "watches": "1", "leases": "1"})

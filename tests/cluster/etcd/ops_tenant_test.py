@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A tenant's life as its operator sees it: creation, import, backup, restore, export and removal."""
+"""A tenant as its operator sees it: creation, import, backup, restore, export and removal."""
 
 import contextlib
 import json
@@ -65,7 +65,8 @@ class Life(unittest.TestCase):
         etcd = etcd_rig.Etcd(directory)
         self.addCleanup(etcd.end)
         if snapshot:
-            harness.run("etcdctl", "snapshot", "restore", snapshot, "--data-dir", directory / "data",
+            harness.run("etcdctl", "snapshot", "restore", snapshot,
+                        "--data-dir", directory / "data",
                         "--name", etcd.name, "--initial-cluster", f"{etcd.name}=http://{etcd.peer}",
                         "--initial-advertise-peer-urls", f"http://{etcd.peer}")
         etcd.start()
@@ -73,11 +74,13 @@ class Life(unittest.TestCase):
         return self.enterContext(contextlib.closing(client))
 
     def test_the_printed_flags_lead_to_the_tenant(self):
-        flags = dict(line.split("=") for line in self.kvctl("tenant", "create", "new").stdout.split())
+        printed = self.kvctl("tenant", "create", "new").stdout
+        flags = dict(line.split("=") for line in printed.split())
         self.assertCountEqual(flags["--etcd-servers"].split(","),
                               [f"https://{endpoint}" for endpoint in self.cluster.etcd_endpoints])
-        harness.run("etcdctl", "--endpoints", flags["--etcd-servers"], "--cacert", flags["--etcd-cafile"],
-                    "--cert", flags["--etcd-certfile"], "--key", flags["--etcd-keyfile"], "put", "k", "v")
+        harness.run("etcdctl", "--endpoints", flags["--etcd-servers"],
+                    "--cacert", flags["--etcd-cafile"], "--cert", flags["--etcd-certfile"],
+                    "--key", flags["--etcd-keyfile"], "put", "k", "v")
         self.assertEqual(self.kvctl("--keyspace", "new", "get", "k").stdout.strip(), "v")
         self.assertEqual(contents(self.cluster.client("root")), {})
         shown = self.cluster.json("tenant", "show", "new")
@@ -199,14 +202,16 @@ class Life(unittest.TestCase):
 class Open(unittest.TestCase):
     def test_the_keyspace_of_an_open_cluster_becomes_a_tenants(self):
         cluster = tenant_rig.start_cluster(self.addCleanup, 1, enable=False)
-        self.assertIn("kvctl auth enable", cluster.kvctl("tenant", "create", "t", check=False).stderr)
+        self.assertIn("kvctl auth enable",
+                      cluster.kvctl("tenant", "create", "t", check=False).stderr)
         common = cluster.client("root")
         common.require("LeaseGrant", {"ID": 1, "TTL": 600})
         put(common, b"k", lease=1)
         cluster.enable()
         client = cluster.tenant("t")
         cluster.etcdctl("root", "snapshot", "save", cluster.directory / "common.db")
-        cluster.kvctl("--keyspace", "t", "import", "--from-etcd-snapshot", cluster.directory / "common.db")
+        cluster.kvctl("--keyspace", "t", "import", "--from-etcd-snapshot",
+                      cluster.directory / "common.db")
         common.require("LeaseRevoke", {"ID": 1})
         cluster.nodes[0].end()
         cluster.start(cluster.nodes[0])

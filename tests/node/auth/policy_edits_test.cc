@@ -138,6 +138,32 @@ TEST(PolicyEdits, RangesAndPrefixesShareOneLimit) {
   }
 }
 
+TEST(PolicyEdits, ATenantsRoleGoesOnlyWithAllItsUsers) {
+  Policy policy;
+  for (const char* name : {"", "Blue", "_a", "a/b", "etcd", "ca"})
+    EXPECT_EQ(ReasonOf(CreateTenant(policy, name)), Reason::kBadRequest) << name;
+  ASSERT_TRUE(CreateTenant(policy, "blue").ok());
+  PutUser(policy, "second", {"blue"});
+  PutRole(policy, "plain");
+  PutUser(policy, "other", {"plain"});
+  EXPECT_EQ(ReasonOf(EditRole(policy, "blue").status()), Reason::kBadRequest);
+  EXPECT_EQ(ReasonOf(DeleteRole(policy, "blue")), Reason::kBadRequest);
+  EXPECT_EQ(ReasonOf(DeleteTenant(policy, "plain")), Reason::kRoleNotFound);
+  ASSERT_TRUE(DeleteTenant(policy, "blue").ok());
+  EXPECT_EQ(FindUser(policy, "blue"), nullptr);
+  EXPECT_EQ(FindUser(policy, "second"), nullptr);
+  EXPECT_NE(FindUser(policy, "other"), nullptr);
+}
+
+TEST(PolicyEdits, AddMissingLetsNoUserIntoATenantThatHasItsRolesName) {
+  Policy backup;
+  PutRole(backup, "blue");
+  PutUser(backup, "stranger", {"blue"});
+  Policy policy;
+  ASSERT_TRUE(CreateTenant(policy, "blue").ok());
+  EXPECT_EQ(ReasonOf(AddMissing(policy, backup).status()), Reason::kBadRequest);
+}
+
 TEST(PolicyEdits, AddMissingKeepsWhatTheClusterHas) {
   Policy backup;
   backup.set_enabled(true);

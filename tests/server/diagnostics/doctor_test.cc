@@ -162,6 +162,27 @@ TEST_F(Doctor, KeysAreEscapedAndStayOutOfCommands) {
   EXPECT_EQ(finding.command(), "kvctl group show 2");
 }
 
+TEST_F(Doctor, AQuotaIsNearFromFourFifthsOn) {
+  v1::Keyspace& keyspace = *snapshot().mutable_keyspaces(0);
+  Merge("quota { bytes: 1000 } used_bytes: 799", keyspace);
+  EXPECT_THAT(Rules(), IsEmpty());
+  keyspace.set_used_bytes(800);
+  EXPECT_THAT(Rules(), ElementsAre("quota_near"));
+  keyspace.set_used_bytes(1000);
+  EXPECT_THAT(Rules(), ElementsAre("quota_full"));
+}
+
+TEST_F(Doctor, ManyTenantsGiveOneFindingThatStartsWithTheWorst) {
+  for (int i = 1; i <= 1000; ++i) {
+    v1::KeyspaceUse& use = *snapshot().add_uses();
+    use.set_keyspace("t" + std::to_string(i));
+    use.set_tenant(true);
+    use.set_recently_refused(i);
+  }
+  ASSERT_THAT(Rules(), ElementsAre("tenant_without_keyspace", "quota_refusals"));
+  EXPECT_EQ(Examine(snapshot())[1].command(), "kvctl tenant show t1000");
+}
+
 TEST_F(Doctor, ManyShardsGiveOneShortFinding) {
   for (int i = 0; i < 1000; ++i) Merge("keyspace_id: 1 voters: [1, 2]", *snapshot().add_shards());
   ASSERT_THAT(Rules(), ElementsAre("under_replicated"));
