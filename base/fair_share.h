@@ -49,6 +49,7 @@ class FairShare {
 
   explicit FairShare(std::shared_ptr<Pool> pool) : pool_(std::move(pool)) {}
 
+  std::size_t used() const { return used_; }
   bool HasRoom(std::size_t more) const { return used_ + pool_->used + 2 * more <= pool_->capacity; }
   void Add(std::size_t amount) {
     used_ += amount;

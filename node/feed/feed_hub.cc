@@ -30,6 +30,8 @@ constexpr std::uint64_t kStartAheadMsMax = 5'000;
 constexpr std::uint64_t kBulkAfterMs = 5'000;
 constexpr int kWatcherReadsMax = 16;
 constexpr std::size_t kOversizedPageBytes = 512 << 10;
+// A tenant's pages count against its share only once they are read.
+constexpr std::uint64_t kTenantPageBytes = 512 << 10;
 
 // Live events up to this size on one stream never wait for the SendBudget.
 constexpr std::size_t kUrgentEventBytesMax = 16 << 10;
@@ -485,6 +487,7 @@ Task<Status> FeedHub::ReadMissedChanges(std::shared_ptr<Watcher> watcher) {
   request.previous_values = watcher->spec.previous_values;
   request.bulk = MillisecondsOf(request.after) + kBulkAfterMs < MillisecondsOf(request.as_of);
   request.page_bytes = std::min(options_.catch_up_page_bytes, ShareOfMemory());
+  if (watcher->share) request.page_bytes = std::min(request.page_bytes, kTenantPageBytes);
   // A lost read stalls the watch until its timeout, so that grows only for reads that need it.
   const Duration timeout = std::clamp(2 * watcher->last_read, kChangesTimeout, kCatchUpTimeoutMax);
   const MonoTime began = client_->Now();

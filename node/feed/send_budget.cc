@@ -12,6 +12,8 @@ namespace {
 // The front ends encode more than this in portions, or count it as a large response.
 constexpr std::size_t kEncodedAtOnceBytesMax = 2 << 20;
 constexpr std::size_t kEncodedPortionBytes = 256 << 10;
+// On a large node, merely filling a whole share would keep the feed strands busy for seconds.
+constexpr std::size_t kTenantUnsentBytesMax = 32 << 20;
 constexpr Duration kStallReviewPeriod = std::chrono::milliseconds(100);
 // One write may take this long, and as long again as the unsent bytes take at 10 MB/s.
 constexpr Duration kWriteTimeMin = std::chrono::seconds(1);
@@ -47,18 +49,20 @@ std::size_t SendBudget::LargestPieceOf(const WatchUpdate& update) {
 }
 
 void SendBudget::SetUnsent(Account account, std::size_t bytes, std::size_t largest_bytes) {
-  account->unsent_bytes.store(bytes, std::memory_order_relaxed);
+  const std::size_t before = account->unsent_bytes.exchange(bytes, std::memory_order_relaxed);
+  // A tenant also pays for the changes that are not encoded yet, because it keeps them in memory.
+  if (account->share != nullptr) {
+    FairShare& share = account->share->unsent;
+    bytes > before ? share.Add(bytes - before) : share.Subtract(before - bytes);
+  }
   if (bytes > kEncodedAtOnceBytesMax) bytes = std::max(kEncodedPortionBytes, largest_bytes);
-  const std::size_t before = std::exchange(account->charged_bytes, bytes);
-  charged_bytes_ += bytes - before;
-  if (account->share == nullptr) return;
-  FairShare& share = account->share->unsent;
-  bytes > before ? share.Add(bytes - before) : share.Subtract(before - bytes);
+  charged_bytes_ += bytes - std::exchange(account->charged_bytes, bytes);
 }
 
 bool SendBudget::IsExhaustedFor(const FeedShare* share) const {
-  return charged_bytes() >= bytes_max_ ||
-         (share != nullptr && !share->unsent.HasRoom(0) && !Planted(Plant::kTenantTakesSendBudget));
+  if (charged_bytes() >= bytes_max_) return true;
+  if (share == nullptr || Planted(Plant::kTenantTakesSendBudget)) return false;
+  return !share->unsent.HasRoom(0) || share->unsent.used() >= kTenantUnsentBytesMax;
 }
 
 void SendBudget::DisconnectStalled(MonoTime now, bool short_of_room) {
