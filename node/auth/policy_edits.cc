@@ -156,9 +156,9 @@ Status CheckTenants(const DirectoryImage& image, const Policy& policy) {
   if (std::ranges::none_of(policy.roles(), &StoredRole::tenant)) return absl::OkStatus();
   RETURN_IF_ERROR(CheckTenantsVersion(image));
   if (!policy.enabled()) {
-    return RefuseEdit(
-        "tenants need authentication: run `kvctl auth enable` first, and drop all tenants before "
-        "you turn it off");
+    const bool was_on = image.access() != nullptr && image.access()->enabled();
+    return RefuseEdit(was_on ? "tenants need authentication: drop all tenants first"
+                             : "tenants need authentication: run `kvctl auth enable` first");
   }
   for (const StoredUser& user : policy.users()) {
     for (const std::string& name : user.roles()) {

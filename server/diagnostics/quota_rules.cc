@@ -1,5 +1,6 @@
 // The rules about quotas and tenants. Each makes one finding, however many keyspaces it concerns.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <map>
@@ -96,9 +97,25 @@ void CheckTenantKeyspaces(Examination& exam) {
        .command = "kvctl keyspace list --dropped"});
 }
 
+void CheckTenantAlarms(Examination& exam) {
+  std::vector<std::string> evidence;
+  for (const v1::Keyspace& keyspace : exam.snapshot().keyspaces()) {
+    if (keyspace.alarms().empty() || keyspace.dropping()) continue;
+    evidence.push_back(
+        fmt::format("{} has raised {}", keyspace.name(), fmt::join(keyspace.alarms(), " and ")));
+  }
+  exam.Report({.rule = "tenant_alarm",
+               .summary = fmt::format("alarms stop requests of {}",
+                                      Counted(std::ssize(evidence), "tenant")),
+               .evidence = evidence,
+               .advice = "Run `etcdctl alarm disarm` with the certificate of one of its users.",
+               .command = "kvctl tenant list"});
+}
+
 }  // namespace
 
 void CheckQuotas(Examination& exam) {
+  CheckTenantAlarms(exam);
   CheckTenantKeyspaces(exam);
   CheckByteQuotas(exam, /*full=*/true);
   CheckByteQuotas(exam, /*full=*/false);

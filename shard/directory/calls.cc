@@ -140,6 +140,12 @@ class Editing {
         std::visit(Editing(changed, now_, answer_, dead_), call.keyspace);
     if (ReasonOf(more.status()) == Reason::kKeyspaceNotFound) return edit;
     RETURN_IF_ERROR(more.status());
+    const auto* const drop = std::get_if<DropKeyspaceCall>(&call.keyspace);
+    if (drop != nullptr && !drop->retain) {
+      // Restores have left earlier copies of the tenant's data.
+      ASSIGN_OR_RETURN(const DirectoryImage dropped, WithEdit(changed, *more));
+      more->Add(EndRetention(dropped, drop->name, now_));
+    }
     edit.Add(*std::move(more));
     return edit;
   }

@@ -166,6 +166,17 @@ StatusOr<DirectoryEdit> FinishDrop(const DirectoryImage& image, kv::KeyspaceId k
   return edit;
 }
 
+DirectoryEdit EndRetention(const DirectoryImage& image, const std::string& name, Timestamp now) {
+  DirectoryEdit edit;
+  for (const KeyspaceDescriptor* const keyspace : RetainedKeyspaces(image)) {
+    if (BaseName(keyspace->name) != name) continue;
+    KeyspaceDescriptor due = *keyspace;
+    due.purge_at = now;
+    edit.put.emplace_back(std::move(due));
+  }
+  return edit;
+}
+
 DirectoryEdit BeginPurge(const DirectoryImage& image, Timestamp now) {
   std::vector<const KeyspaceDescriptor*> all = RetainedKeyspaces(image);
   if (all.empty() || all.front()->purge_at > now) {

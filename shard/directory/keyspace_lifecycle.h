@@ -47,6 +47,8 @@ StatusOr<DirectoryEdit> BeginDrop(const DirectoryImage& image, const DropKeyspac
 // If the keyspace is replaced, the oracle must have issued `now` after its shards were sealed.
 StatusOr<DirectoryEdit> FinishDrop(const DirectoryImage& image, kv::KeyspaceId keyspace,
                                    Timestamp now);
+// Makes all retained keyspaces that had this name due for their purge.
+DirectoryEdit EndRetention(const DirectoryImage& image, const std::string& name, Timestamp now);
 // Empty unless a retained keyspace is due.
 DirectoryEdit BeginPurge(const DirectoryImage& image, Timestamp now);
 

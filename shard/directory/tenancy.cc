@@ -33,6 +33,12 @@ bool IsTenant(const DirectoryImage& image, std::string_view name) {
   return found != roles.end() && found->name() == name && found->tenant();
 }
 
+bool HasTenantKeyspace(const DirectoryImage& image, std::string_view name) {
+  const KeyspaceDescriptor* const keyspace = image.FindKeyspace(name);
+  return keyspace != nullptr && keyspace->lease_space &&
+         (!keyspace->dropping || keyspace->replaced);
+}
+
 LeaseSpace NewLeaseSpace(const DirectoryImage& image, std::uint64_t seed) {
   const std::string source =
       fmt::format("{} {} {}", image.counters().next_keyspace.value(), image.version().value(),

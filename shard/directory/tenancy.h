@@ -17,6 +17,8 @@ Status CheckQuota(const DirectoryImage& image, const Quota& quota);
 
 // Whether a tenant has this name. Its keyspace need not exist.
 bool IsTenant(const DirectoryImage& image, std::string_view name);
+// Whether a keyspace that was made for a tenant has this name. It may be in a replacement.
+bool HasTenantKeyspace(const DirectoryImage& image, std::string_view name);
 // For the next keyspace that is created. It derives from the policy's secret, and from `seed`.
 LeaseSpace NewLeaseSpace(const DirectoryImage& image, std::uint64_t seed = 0);
 // Whether a keyspace other than `except` has the space. Dropped ones count only `with_dropped`.

@@ -136,6 +136,7 @@ std::string StateOfTenant(const v1::TenantInfo& tenant) {
   const v1::Keyspace& keyspace = tenant.keyspace();
   if (!keyspace.own_leases()) return "no keyspace";
   if (keyspace.restoring()) return "restoring";
+  if (!keyspace.alarms().empty()) return "alarm";
   return keyspace.quota().bytes() != 0 && keyspace.used_bytes() >= keyspace.quota().bytes()
              ? "full"
              : "open";
@@ -145,6 +146,7 @@ JsonObject TenantJson(const v1::TenantInfo& tenant, const v1::KeyspaceUse& use) 
   return JsonObject()
       .Text("name", tenant.name())
       .Text("state", StateOfTenant(tenant))
+      .Raw("alarms", JsonTexts(tenant.keyspace().alarms()))
       .Raw("users", JsonTexts(tenant.users()))
       .Raw("quota", QuotaJson(tenant.keyspace().quota()).str())
       .Number64("used_bytes", tenant.keyspace().used_bytes())
@@ -192,6 +194,8 @@ Status ShowTenant(Session& session, const TenantFlags& flags) {
   Table table({"field", "value"});
   table.Add({"name", tenant.name()});
   table.Add({"state", StateOfTenant(tenant)});
+  if (const auto& alarms = tenant.keyspace().alarms(); !alarms.empty())
+    table.Add({"alarms", fmt::format("{}", fmt::join(alarms, ", "))});
   table.Add({"users", fmt::format("{}", fmt::join(tenant.users(), ", "))});
   AddQuotaRows(tenant.keyspace(), table);
   table.Add({"stored", HumanBytes(use.stored_bytes())});
@@ -258,7 +262,11 @@ void AddTenantCommands(CLI::App& app, Session& session) {
   command->add_flag(
       "--adopt", flags->adopt,
       "Take the existing keyspace of that name, which was undropped or restored from a tenant's.");
-  command->callback([=, &session] { run(CreateTenant(session, *flags)); });
+  command->callback([=, &session] {
+    const Status status = CreateTenant(session, *flags);
+    if (ReasonOf(status) != Reason::kKeyspaceExists) return run(status);
+    session.Fail(status, "add --adopt if it was a tenant's, or choose another name");
+  });
 
   command = AddCommand(*tenant, "list", "List the tenants with their use.",
                        {{"", "kvctl tenant list -o table"}});
@@ -276,7 +284,8 @@ void AddTenantCommands(CLI::App& app, Session& session) {
                  {{"", "kvctl tenant drop blue --yes"}});
   AddAccountName(*command, "NAME", "tenant", flags->name)->required();
   command->add_flag("--yes", flags->yes, "Confirm the deletion. Nothing is deleted without this.");
-  command->add_flag("--purge", flags->purge, "Delete the data now.");
+  command->add_flag("--purge", flags->purge,
+                    "Delete the data now, with all dropped or replaced keyspaces of that name.");
   AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(DropTenant(session, *flags)); });
 }

@@ -26,6 +26,8 @@ constexpr std::uint64_t kShownViolationsMax = 20;
 std::string EtcdImportHint(const Status& error) {
   const Reason reason = ReasonOf(error);
   if (reason == Reason::kBackupDamaged) return "copy the file again, or use another snapshot";
+  if (reason == Reason::kQuotaExceeded)
+    return "first raise the quota with `kvctl keyspace alter NAME --quota-bytes SIZE`";
   if (!IsEtcdError(error)) return reason == Reason::kConditionFailed ? "" : HintFor(error);
   switch (reason) {
     case Reason::kUnauthenticated:
@@ -80,8 +82,13 @@ class EtcdImport {
     EtcdKeyspace keyspace(session_, *admin_, options_, *source_, source_origin_, flags_.replace);
     RETURN_IF_ERROR(keyspace.Check());
     // A file is cheap to read twice, so it is checked before the first change.
-    if (dry_run_ || flags_.snapshot) RETURN_IF_ERROR(Survey(keyspace));
+    if (dry_run_ || flags_.snapshot) {
+      RETURN_IF_ERROR(Survey(keyspace));
+      RETURN_IF_ERROR(CheckFitsQuota(keyspace));
+    }
     if (!dry_run_ && violations_ == 0) RETURN_IF_ERROR(Migrate(keyspace));
+    if (const Status fits = CheckFitsQuota(keyspace); !fits.ok())
+      session_.Warn(fmt::format("{}, so it refuses further puts", MessageOf(fits)));
     if (dry_run_ || violations_ == 0) Report();
     if (violations_ == 0) return absl::OkStatus();
     return Error(Reason::kLimitExceeded,
@@ -156,6 +163,14 @@ class EtcdImport {
     if (etcd_ == nullptr || status.node().cluster_id() != etcd_->cluster_id())
       return absl::OkStatus();
     return Error(Reason::kBadRequest, "--from-etcd names the destination cluster itself");
+  }
+
+  Status CheckFitsQuota(const EtcdKeyspace& keyspace) const {
+    if (keyspace.quota_bytes() == 0 || result_.counts.bytes < keyspace.quota_bytes()) return {};
+    return Error(Reason::kQuotaExceeded,
+                 fmt::format("the source has {}, and keyspace {} a quota of {}",
+                             HumanBytes(result_.counts.bytes), keyspace_,
+                             HumanBytes(keyspace.quota_bytes())));
   }
 
   Status Migrate(EtcdKeyspace& keyspace) {

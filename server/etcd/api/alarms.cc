@@ -103,7 +103,11 @@ std::vector<pb::AlarmMember> AlarmsOf(Node& node, std::string_view keyspace, boo
   AlarmSet found;
   if (const KeyspaceDescriptor* const own = image->FindKeyspace(keyspace)) {
     found = own->alarms;
-    if (IsAtByteQuota(*own)) found.emplace(pb::NOSPACE, MemberIdOf(*image, node.gateway().self()));
+    // It concerns all members. Every node names the same one.
+    const auto first = std::ranges::find_if(
+        image->nodes(), [&](const auto& one) { return !HasLeft(*image, one.second); });
+    if (IsAtByteQuota(*own) && first != image->nodes().end())
+      found.emplace(pb::NOSPACE, MemberIdOf(*image, first->first));
   }
   if (!tenant) AddClusterAlarms(node, *image, whole_cluster, found);
   std::vector<pb::AlarmMember> alarms;

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "server/etcd/api/member_health.h"
 #include "server/etcd/api/members.h"
+#include "shard/directory/tenancy.h"
 
 namespace flotilla::etcd {
 namespace {
@@ -100,6 +101,8 @@ std::string ProbePages::Check(std::string_view name, const std::string& tenant) 
   Node& node = *world_.node;
   if (name == kLinearizableRead) {
     if (!world_.healthy()) return "the node cannot reach a quorum";
+    if (!tenant.empty() && !HasTenantKeyspace(*node.DirectoryView(), tenant))
+      return "the tenant has no keyspace";
     return world_.frontend->health().CheckCaughtUp(node);
   }
   if (name == kSerializableRead) {

@@ -101,6 +101,11 @@ void Encode(const KeyspaceDescriptor& keyspace, v1::Keyspace& out) {
   if (!keyspace.quota.empty()) EncodeQuota(keyspace.quota, *out.mutable_quota());
   out.set_used_bytes(UsedBytes(keyspace));
   out.set_own_leases(static_cast<bool>(keyspace.lease_space));
+  // By etcd's numbers.
+  for (const auto& [kind, name] : {std::pair(1U, "NOSPACE"), std::pair(2U, "CORRUPT")}) {
+    const auto first = keyspace.alarms.lower_bound({kind, 0});
+    if (first != keyspace.alarms.end() && first->first == kind) out.add_alarms(name);
+  }
 }
 
 void Encode(const ShardDescriptor& shard, v1::Shard& out) {

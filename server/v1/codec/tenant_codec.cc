@@ -29,14 +29,15 @@ Status CheckAdoptable(const DirectoryImage& image, const std::string& name) {
   const KeyspaceDescriptor* const keyspace = image.FindKeyspace(name);
   if (keyspace == nullptr || keyspace->dropping) {
     return Error(Reason::kKeyspaceNotFound,
-                 fmt::format("there is no keyspace {} to adopt: see `kvctl keyspace list`", name));
+                 fmt::format("there is no keyspace {} to adopt: undrop or restore it first", name));
   }
   if (keyspace->lease_space && !IsLeaseSpaceInUse(image, keyspace->lease_space, keyspace->id))
     return absl::OkStatus();
-  return Error(Reason::kBadRequest,
-               fmt::format("keyspace {0} has no leases of its own: back it up, drop it, create the "
-                           "tenant, and run `kvctl restore --keyspace {0} --replace`",
-                           name));
+  return Error(
+      Reason::kBadRequest,
+      fmt::format("keyspace {} has no leases of its own, so it cannot be a tenant's: create "
+                  "a tenant with another name, and copy the keys into it",
+                  name));
 }
 
 Status ListTenants(const DirectoryImage& image, const std::string& name,

@@ -47,6 +47,7 @@ class Quotas(unittest.TestCase):
         self.assertTrue(1.95 * MIB < self.fill(client, 8192, 1) < 2.3 * MIB)
         for _ in self.cluster.nodes:
             wait_for("the alarm", lambda: "alarms" in client.require("Alarm", {}))
+        self.assertEqual(len({str(client.require("Alarm", {})["alarms"]) for _ in range(6)}), 1)
         for method, request in (("Put", {"key": b"k"}), ("LeaseGrant", {"TTL": 5}),
                                 ("Txn", {"success": [{"request_put": {"key": b"k"}}]})):
             wait_for(f"a refusal of {method}", lambda method=method, request=request: client.call(

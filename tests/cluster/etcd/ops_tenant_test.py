@@ -3,6 +3,7 @@
 
 import contextlib
 import json
+import os
 import pathlib
 import tempfile
 import threading
@@ -60,6 +61,13 @@ class Life(unittest.TestCase):
         self.assertNotEqual(result.returncode, 0, arguments)
         return result.stderr
 
+    def statuses_of_health(self, user):
+        authority, key, certificate = self.cluster.files(user)
+        return [harness.run("curl", "--silent", "--noproxy", "*", "--output", os.devnull,
+                            "--write-out", "%{http_code}", "--cacert", authority, "--key", key,
+                            "--cert", certificate, f"https://{self.cluster.nodes[0].etcd}/{path}")
+                for path in ("health", "readyz", "livez")]
+
     def start_etcd(self, snapshot=None):
         directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         etcd = etcd_rig.Etcd(directory)
@@ -103,7 +111,7 @@ class Life(unittest.TestCase):
         self.kvctl("keyspace", "create", "taken")
         for text, *arguments in (
                 ("already exists", "tenant", "create", "neighbor"),
-                ("exists", "tenant", "create", "taken"),
+                ("--adopt", "tenant", "create", "taken"),
                 ("no leases of its own", "tenant", "create", "taken", "--adopt"),
                 ("no keyspace absent", "tenant", "create", "absent", "--adopt"),
                 ("reserved", "tenant", "create", "etcd"),
@@ -140,9 +148,30 @@ class Life(unittest.TestCase):
         self.kvctl("keyspace", "drop", "back", "--yes", "--purge")
         self.assertIn("tenant back has no keyspace", client.call("Put", {"key": b"k"})["error"])
         self.assertIn("tenant_without_keyspace", self.cluster.findings())
+        self.assertEqual(self.statuses_of_health("back"), ["503", "503", "200"])
         self.kvctl("tenant", "drop", "back", "--yes")
         self.kvctl("tenant", "create", "back")
         self.assertEqual((contents(client), leases(client)), ({}, []))
+
+    def test_a_purge_leaves_no_copy_that_a_restore_has_replaced(self):
+        put(self.cluster.tenant("purged"), b"secret")
+        backup = (self.cluster.directory / "purged", "--keyspace", "purged")
+        self.kvctl("backup", "create", *backup)
+        self.kvctl("restore", *backup, "--replace")
+        self.assertIn("purged@", self.kvctl("keyspace", "list", "--dropped").stdout)
+        self.kvctl("tenant", "drop", "purged", "--yes", "--purge")
+        wait_for("the purge",
+                 lambda: "purged@" not in self.kvctl("keyspace", "list", "--dropped").stdout, 15)
+
+    def test_the_operator_sees_a_tenants_alarm(self):
+        client = self.cluster.tenant("alarmed")
+        client.require("Alarm", {"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": 1})
+        shown = self.cluster.json("tenant", "show", "alarmed")
+        self.assertEqual((shown["state"], shown["alarms"]), ("alarm", ["CORRUPT"]))
+        self.assertEqual(self.cluster.findings()["tenant_alarm"]["evidence"],
+                         ["alarmed has raised CORRUPT"])
+        self.cluster.etcdctl("alarmed", "alarm", "disarm")
+        self.assertEqual(self.cluster.json("tenant", "show", "alarmed")["state"], "open")
 
     def test_import_and_export(self):
         source = self.start_etcd()
@@ -152,6 +181,10 @@ class Life(unittest.TestCase):
         put(source, b"leased", lease=1)
         snapshot = self.cluster.directory / "source.db"
         harness.run("etcdctl", "--endpoints", source.endpoints[0], "snapshot", "save", snapshot)
+        tiny = self.cluster.tenant("tiny", "--quota-bytes", "10")
+        self.assertIn("first raise the quota", self.refusal(
+            "--keyspace", "tiny", "import", "--from-etcd-snapshot", snapshot))
+        self.assertEqual(contents(tiny), {})
         for name, *origin in (("live", "--from-etcd", source.endpoints[0]),
                               ("saved", "--from-etcd-snapshot", snapshot)):
             client = self.cluster.tenant(name)

@@ -84,6 +84,7 @@ export interface Keyspace {
   lost_ranges?: number;
   quota?: { bytes?: Int64 };
   used_bytes?: Int64;
+  alarms?: string[];
 }
 
 export interface Shard {

@@ -15,6 +15,7 @@ const shareOf = (row: Row) => (usedOf(row) ?? 0) / (quotaOf(row) ?? 1);
 
 function statusOf(row: Row): Status {
   if (!row.settings) return { tone: "critical", label: "no keyspace" };
+  if (row.settings.alarms?.length) return { tone: "warning", label: "alarm" };
   if (shareOf(row) >= 1) return { tone: "warning", label: "full" };
   return row.recently_refused
     ? { tone: "warning", label: "limited" }
