@@ -57,8 +57,7 @@ void AddBackupAges(Families& out, const NodeInfo& node) {
   for (const KeyspaceProtection& one : node.keyspaces) {
     if (one.tenant) shown.push_back(&one);
   }
-  out.Gauge("flotilla_tenants", "Keyspaces that were made for tenants",
-            static_cast<double>(shown.size()));
+  out.Gauge("flotilla_tenants", "Keyspaces of tenants", static_cast<double>(shown.size()));
   KeepHighest(shown, [](const auto& one) { return one.backup_age.value_or(Duration::max()); });
   for (const KeyspaceProtection& one : node.keyspaces) {
     if (!one.tenant) shown.push_back(&one);

@@ -108,8 +108,7 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   out.Gauge("flotilla_vacuum_dead_bytes",
             "Uncompressed size of the keys and values of superseded versions", dead_bytes);
   out.Gauge("flotilla_vacuum_due_versions",
-            "Superseded versions and tombstones that neither retention nor a reader still needs",
-            due);
+            "Old versions and tombstones that the vacuum may remove", due);
   out.Counter("flotilla_vacuum_runs_total", "Finished vacuum runs, summed over all groups",
               counts.vacuums);
   out.Gauge("flotilla_vacuum_running", "Vacuum runs in progress", running);
@@ -216,8 +215,7 @@ void AddHealth(Families& out, const NodeHealth& health) {
         health.under_replicated_shards);
   gauge("flotilla_shards_degraded", "Under-replicated shards that need repair",
         health.degraded_shards);
-  gauge("flotilla_replicas_stalled",
-        "Replicas on this node, and followers of groups that it leads, that make no progress",
+  gauge("flotilla_replicas_stalled", "Stalled replicas on this node, or of groups that it leads",
         count(ProblemKind::kReplicaStalled));
   gauge("flotilla_identity_conflicts",
         "Members for which this node refused a copied data directory within the last minute",
@@ -235,7 +233,7 @@ void AddVerification(Families& out, const NodeInfo& node) {
   out.Counter("flotilla_verify_checks_total", "Comparisons of replicas that this node coordinated",
               static_cast<double>(node.verify.checks));
   out.Counter("flotilla_verify_incomplete_checks_total",
-              "Comparisons that this node coordinated and that left a replica unchecked",
+              "Comparisons led by this node that left a replica unchecked",
               static_cast<double>(node.verify.incomplete_checks));
   out.Counter("flotilla_verify_read_bytes_total", "Bytes that this node has read for comparisons",
               static_cast<double>(node.verify.bytes_read));

@@ -63,7 +63,7 @@ class Pages(BrowserTest):
                 self.assertEqual(browser.texts("[role=alert]"), [])
         browser.press("t")
         browser.driver.refresh()
-        browser.wait_page("keys")
+        browser.wait_page(PAGES[-1])
         wait_theme("dark")
 
     def test_nodes_are_grouped_by_zone(self):

@@ -41,7 +41,7 @@ class ProbePages {
                                             const Query& query, const std::string& tenant) const;
   // Why it fails, or nothing.
   std::string Check(std::string_view name, const std::string& tenant) const;
-  const std::string& KeyspaceOf(const std::string& tenant) const {
+  std::string KeyspaceOf(const std::string& tenant) const {
     return tenant.empty() ? world_.frontend->options().keyspace : tenant;
   }
   std::vector<etcdserverpb::AlarmMember> Alarms(const std::string& tenant) const;

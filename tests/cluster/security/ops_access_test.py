@@ -154,7 +154,7 @@ class DenyByDefault(AccessCase):
         monitor = anybody | listings | {"Cluster/Status", "Cluster/VacuumStatus", "KV/Batch",
                                         "Cluster/GetUpgradeStatus", "Transactions/List",
                                         "KV/BatchGet", "Diagnostics/Diagnose",
-                                        "Diagnostics/DescribeNode"}
+                                        "Diagnostics/DescribeNode", "Auth/ListTenants"}
         reads = {"KV/Get", "KV/Scan", "KV/Aggregate", "KV/History", "Directory/LocateKey",
                  "Locks/Describe"}
         for user, expected in (("editor", anybody | leasing), ("watcher", monitor),

@@ -59,12 +59,8 @@ class LocalReads : public Shards {
     const auto response = Next<etcd::pb::WatchResponse>(watch);
     return response.events().empty() ? "(none)" : response.events(0).kv().value();
   }
-  void StartFrontend(int node, const etcd::Frontend::Options& options) {
-    sim::SimCluster& cluster = world_.cluster();
-    cluster.frontend(node) = std::make_shared<etcd::Frontend>(
-        options,
-        etcd::Frontend::World{
-            .executor = cluster.process(node), .node = cluster.node(node), .seed = node + 1u});
+  void ConfigureFrontend(int node, const etcd::Frontend::Options& options) {
+    sim::EtcdFrontends::Of(world_.cluster(), node).options() = options;
   }
   // The follower still gets heartbeats.
   void WithholdEntries() {
@@ -105,7 +101,7 @@ TEST_F(LocalReads, AListAsksItsShardsTogether) {
   Make({.name = "wide",
         .split_keys = {"b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"},
         .revision_origin = Timestamp()});
-  StartFrontend(follower_, {.keyspace = "wide"});
+  ConfigureFrontend(follower_, {.keyspace = "wide"});
   constexpr Duration kRoundTrip = std::chrono::milliseconds(40);
   world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip / 2});
   world_.RunFor(std::chrono::seconds(5));
@@ -119,7 +115,7 @@ TEST_F(LocalReads, DistantListsAndContendedCommitsAcrossShardsHaveNoLongTail) {
   constexpr Duration kRoundTrip = std::chrono::milliseconds(150);
   world_.network().SetWeather({.latency_min = kRoundTrip / 2, .latency_max = kRoundTrip * 11 / 20});
   world_.RunFor(std::chrono::seconds(10));
-  for (int node = 0; node < 3; ++node) StartFrontend(node, {});
+  for (int node = 0; node < 3; ++node) ConfigureFrontend(node, {});
   etcd::pb::RangeRequest all;
   all.set_key("a");
   all.set_range_end("zz");
@@ -332,7 +328,7 @@ TEST_F(LocalReads, ADeletionBeforeNestedPutsIsOneWriteWithTheNetEffect) {
 
 TEST_F(LocalReads, AFullNodeRefusesListsFirstAndWatchesLast) {
   sim::SimCluster& cluster = world_.cluster();
-  StartFrontend(follower_, {.calls_max = 4});
+  ConfigureFrontend(follower_, {.calls_max = 4});
   const auto admits = [&](const char* range_end) {
     etcd::pb::RangeRequest request;
     request.set_key("a");

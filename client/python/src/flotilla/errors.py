@@ -159,6 +159,7 @@ class QuotaExceededError(ResourceExhaustedError):
     """The keyspace has reached its quota of bytes. Reads and deletions still work."""
 
     reason = "QUOTA_EXCEEDED"
+    retry = Retry.NEVER
 
 
 class LagBoundReachedError(ResourceExhaustedError):
