@@ -5,6 +5,7 @@ usage: pages_test.py BIN_DIRECTORY [TEST...]
 """
 
 import gzip
+import time
 import unittest
 import urllib.request
 
@@ -63,7 +64,7 @@ class Pages(BrowserTest):
                 self.assertEqual(browser.texts("[role=alert]"), [])
         browser.press("t")
         browser.driver.refresh()
-        browser.wait_page(PAGES[-1])
+        browser.wait_page("tenants")
         wait_theme("dark")
 
     def test_nodes_are_grouped_by_zone(self):
@@ -77,6 +78,16 @@ class Pages(BrowserTest):
         self.browser.press("/", "n", Keys.ENTER)
         self.browser.wait("one shard", lambda: (
             [row[2] for row in self.browser.rows("Shards")] == ["n → t"]))
+
+    def test_the_heat_map_has_the_load_from_before_it_was_opened(self):
+        scenes.create_ranges(self.cluster, "burst", ())
+        self.cluster.kvctl("--keyspace", "burst", "bench", "--outstanding", "1", "--keys", "10",
+                           "--duration", "3s")
+        time.sleep(8)  # The console fetches the last three samples of 2 s again.
+        self.browser.driver.refresh()
+        self.browser.wait_text(".verdict", "1 more node may be lost")
+        self.browser.go("load?keyspace=burst")
+        self.browser.wait_text(f"{card('Hottest ranges')} tbody", "burst", seconds=10)
 
     def test_a_hot_range_shows_within_10_s(self):
         browser = self.browser

@@ -12,7 +12,7 @@ export function mergeHistory(known: Sample[], { history = [], snapshot }: Diagno
     const old = byTime.get(sample.time_ms);
     const { group_ids, group_rates } = old?.group_ids && !sample.group_ids ? old : sample;
     const figures = old && Number(sample.time_ms) <= finalMs ? old : sample;
-    byTime.set(sample.time_ms, { group_ids, group_rates, ...figures });
+    byTime.set(sample.time_ms, { ...figures, group_ids, group_rates });
   }
   const ageMs = (sample: Sample) => Number(snapshot.time_ms) - Number(sample.time_ms);
   return [...byTime.values()]
