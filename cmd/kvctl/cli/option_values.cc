@@ -92,6 +92,14 @@ std::string TimestampValue(const std::string& text) {
   return std::to_string(ValueOrThrow(ParseTimestamp(text)).value());
 }
 
+std::string LeaseIdValue(const std::string& text) {
+  // With the prefix too, ParseUnsigned() accepts nothing but hexadecimal digits.
+  const std::uint64_t id =
+      ParseUnsigned(text).value_or(ParseUnsigned("0x" + std::string(TrimSpace(text))).value_or(0));
+  if (id == 0) throw CLI::ValidationError("expected an ID from `kvctl lease grant`");
+  return std::to_string(id);
+}
+
 void NormalizeValues(CLI::Option& option) {
   const std::string type = option.get_type_name();
   if (type.starts_with("UINT") || type.starts_with("INT")) {

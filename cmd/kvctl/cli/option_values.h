@@ -13,6 +13,8 @@ namespace flotilla::kvctl {
 // then converts, or throws CLI::ValidationError.
 std::string SizeValue(const std::string& text);
 std::string TimestampValue(const std::string& text);
+// Also reads hexadecimal without a prefix, as etcdctl and the keys of locks show it.
+std::string LeaseIdValue(const std::string& text);
 
 // Makes `option` read integers in decimal, and choices in either case. Other options are unchanged.
 void NormalizeValues(CLI::Option& option);

@@ -7,16 +7,15 @@
 
 #include "base/units.h"
 #include "cmd/kvctl/cli/command.h"
+#include "cmd/kvctl/cli/option_values.h"
 
 namespace flotilla::kvctl {
 
 void AddLeaseOption(CLI::App& command, std::uint64_t& lease_id) {
   AddOption(command, "--lease ID", lease_id,
             "Attach the key to this lease, so that it is deleted when the lease ends.")
-      ->check([](const std::string& given) {
-        return ParseUnsigned(given).value_or(0) == 0 ? "expected an ID from `kvctl lease grant`"
-                                                     : "";
-      });
+      ->type_name("ID")
+      ->transform(LeaseIdValue);
 }
 
 void AddFenceOption(CLI::App& command, std::optional<client::Fence>& fence) {

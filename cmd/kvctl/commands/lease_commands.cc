@@ -4,6 +4,7 @@
 
 #include "client/leases.h"
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cli/option_values.h"
 #include "cmd/kvctl/cli/stop_on_interrupt.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/output/json.h"
@@ -150,6 +151,8 @@ void AddLeaseCommands(CLI::App& app, Session& session) {
   };
   const auto add_id = [&flags](CLI::App* command) {
     command->add_option("LEASE", flags->id, "The lease's ID, from `kvctl lease grant`.")
+        ->type_name("ID")
+        ->transform(LeaseIdValue)
         ->required();
   };
   CLI::App* const lease = AddCommand(

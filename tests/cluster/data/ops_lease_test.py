@@ -7,6 +7,7 @@ usage: ops_lease_test.py BIN_DIRECTORY [TEST...]
 import itertools
 import json
 import pathlib
+import re
 import signal
 import subprocess
 import unittest
@@ -79,7 +80,10 @@ class OneNode(unittest.TestCase):
         lease = self.grant("1h")
         self.kvctl("put", "r/a", "1", "--lease", lease)
         self.kvctl("cas", "r/b", "2", "--if-absent", "--lease", lease)
-        shown = self.cluster.json("lease", "show", lease)
+        # Without a letter, it would be decimal.
+        hexadecimal = re.sub(r"^(?=\d+$)", "0x", f"{int(lease):016x}")
+        self.kvctl("put", "r/a", "1", "--lease", hexadecimal)
+        shown = self.cluster.json("lease", "show", hexadecimal)
         self.assertEqual((shown["lease_id"], shown["ttl_ms"]), (lease, "3600000"))
         self.assertEqual([one["key_text"] for one in shown["keys"]], ["r/a", "r/b"])
         for output in ("json", "plain", "table"):
