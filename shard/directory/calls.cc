@@ -122,6 +122,15 @@ class Editing {
     }
     return edit;
   }
+  StatusOr<DirectoryEdit> operator()(const UnpinCall& call) {
+    const ShardDescriptor* const found = image_.Find(call.group);
+    if (found == nullptr)
+      return Error(Reason::kShardNotFound, fmt::format("there is no shard {}", call.group.value()));
+    if (!found->pinned) return DirectoryEdit();
+    ShardDescriptor shard = *found;
+    shard.pinned = false;
+    return DirectoryEdit{.put = {std::move(shard)}, .erase = {}};
+  }
   StatusOr<DirectoryEdit> operator()(const SetReplicationCall& call) {
     return SetReplication(image_, call);
   }

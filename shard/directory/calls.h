@@ -110,6 +110,11 @@ struct MoveCall {
   bool placed = false;
 };
 
+// A shard that is not pinned is left as it is. SHARD_NOT_FOUND.
+struct UnpinCall {
+  GroupId group;
+};
+
 // A job that has ended is left as it is. JOB_NOT_FOUND.
 struct CancelJobCall {
   JobId job;
@@ -148,7 +153,7 @@ struct ChangeTenantCall {
 using DirectoryCall =
     std::variant<CreateKeyspaceCall, AlterKeyspaceCall, DropKeyspaceCall, SplitCall, MergeCall,
                  MoveCall, CancelJobCall, SetNodeRoleCall, PlanCall, SurveyCall, SetReplicationCall,
-                 ChangeAccessCall, UndropKeyspaceCall, ChangeTenantCall>;
+                 ChangeAccessCall, UndropKeyspaceCall, ChangeTenantCall, UnpinCall>;
 
 // A shard as its leader told of it.
 struct ShardSurvey {

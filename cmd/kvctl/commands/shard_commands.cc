@@ -208,6 +208,16 @@ Status Move(Session& session, const ShardFlags& flags) {
   return Begun(session, begun.job_id(), flags.wait);
 }
 
+Status Unpin(Session& session, std::uint64_t shard) {
+  ASSIGN_OR_RETURN(auto* const admin, session.Admin());
+  v1::UnpinShardRequest request;
+  request.set_group_id(shard);
+  RETURN_IF_ERROR(admin->Directory(&Stub::UnpinShard, request).status());
+  Report(session, JsonObject().Number64("group_id", shard),
+         fmt::format("unpinned shard {}", shard));
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void AddShardCommands(CLI::App& app, Session& session) {
@@ -266,6 +276,9 @@ void AddShardCommands(CLI::App& app, Session& session) {
             "The node that receives the replica. Without it, a replica is only removed.");
   AddNoWaitFlag(*command, flags->wait);
   command->callback([=, &session] { run(Move(session, *flags)); });
+  command = add("unpin", "Let the balancer move a shard again whose voters were placed by hand.",
+                {{"", "kvctl shard unpin 3"}});
+  command->callback([=, &session] { run(Unpin(session, flags->shard)); });
 }
 
 }  // namespace flotilla::kvctl

@@ -71,6 +71,7 @@ constexpr AccessRule kAccessRules[] = {
     {"Directory.SplitShard", Need::kAdmin, AccessRule::Kind::kChange},
     {"Directory.MergeShards", Need::kAdmin, AccessRule::Kind::kChange},
     {"Directory.MoveReplica", Need::kAdmin, AccessRule::Kind::kChange},
+    {"Directory.UnpinShard", Need::kAdmin, AccessRule::Kind::kChange},
     {"Directory.ListJobs", Need::kMonitorOrAdminGrant},
     {"Directory.WatchJobs", Need::kMonitorOrAdminGrant},
     {"Directory.CancelJob", Need::kBackup, AccessRule::Kind::kChange},

@@ -435,6 +435,17 @@ grpc::ServerUnaryReactor* DirectoryService::MergeShards(grpc::CallbackServerCont
       [response](const DirectoryAnswer& answer) { response->set_job_id(answer.job.value()); });
 }
 
+grpc::ServerUnaryReactor* DirectoryService::UnpinShard(grpc::CallbackServerContext* context,
+                                                       const v1::UnpinShardRequest* request,
+                                                       v1::UnpinShardResponse* /*response*/) {
+  return Change(
+      gate_.Begin(context, request), context,
+      [request](const DirectoryImage&) -> StatusOr<DirectoryCall> {
+        return UnpinCall{.group = GroupId(request->group_id())};
+      },
+      [](const DirectoryAnswer&) {});
+}
+
 grpc::ServerUnaryReactor* DirectoryService::MoveReplica(grpc::CallbackServerContext* context,
                                                         const v1::MoveReplicaRequest* request,
                                                         v1::JobResponse* response) {

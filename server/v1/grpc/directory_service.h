@@ -51,6 +51,9 @@ class DirectoryService final : public v1::Directory::CallbackService {
   grpc::ServerUnaryReactor* MergeShards(grpc::CallbackServerContext* context,
                                         const v1::MergeShardsRequest* request,
                                         v1::JobResponse* response) override;
+  grpc::ServerUnaryReactor* UnpinShard(grpc::CallbackServerContext* context,
+                                       const v1::UnpinShardRequest* request,
+                                       v1::UnpinShardResponse* response) override;
   grpc::ServerUnaryReactor* MoveReplica(grpc::CallbackServerContext* context,
                                         const v1::MoveReplicaRequest* request,
                                         v1::JobResponse* response) override;

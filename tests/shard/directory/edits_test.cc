@@ -412,6 +412,15 @@ TEST_F(ReplicationEdits, BothHalvesOfASplitKeepItAndTheLeftOfAMerge) {
 
 // ---- learners ---------------------------------------------------------------------------------
 
+TEST_F(ReplicationEdits, AShardThatWasMovedByHandCanBeUnpinned) {
+  const GroupId group = TheShard(kDefault).group;
+  Call(MoveCall{.group = group, .from = NodeId(3)});
+  ASSERT_TRUE(TheShard(kDefault).pinned);
+  Call(UnpinCall{.group = group});
+  EXPECT_FALSE(TheShard(kDefault).pinned);
+  EXPECT_EQ(Refusal(UnpinCall{.group = GroupId(99)}), Reason::kShardNotFound);
+}
+
 TEST_F(ReplicationEdits, ALearnerMovesAsOneAndPinsNothing) {
   const GroupId group = TheShard(kDefault).group;
   ShardDescriptor shard = TheShard(kDefault);
