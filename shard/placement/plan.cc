@@ -95,7 +95,7 @@ std::string ActionText(const Action& action) {
 
 std::string PlanText(const Plan& plan, std::size_t later_max) {
   std::string out;
-  if (plan.Settled()) out += "nothing to do\n";
+  if (plan.Settled() && plan.obstacles.empty()) out += "nothing to do\n";
   std::vector<Line> lines;
   for (const Action& action : plan.actions) {
     lines.push_back({PurposeText(action.purpose), ActionText(action), action.reason});

@@ -42,12 +42,13 @@ void DrainReplica(Draft& draft, ShardState& shard, NodeId from) {
     return;
   }
   if (!to) {
-    draft.Obstruct(fmt::format("cannot move off {}: no other node {}is alive, active and has room",
-                               NodeText(from),
-                               shard.keyspace->require.empty()
-                                   ? ""
-                                   : "with " + LabelsText(shard.keyspace->require) + " "),
-                   shard.group());
+    draft.Obstruct(
+        fmt::format(
+            "cannot move off {}: no node {}that lacks the shard is alive, active and has room",
+            NodeText(from),
+            shard.keyspace->require.empty() ? ""
+                                            : "with " + LabelsText(shard.keyspace->require) + " "),
+        shard.group());
     return;
   }
   draft.Move(shard, from, to, {Purpose::kDrain, LeavingText(draft, from)});

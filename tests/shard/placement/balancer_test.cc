@@ -36,8 +36,10 @@ TEST(BalancerDrain, SaysWhyANodeCannotBeEmptied) {
   world.SetRole(NodeId(1), NodeRole::kDraining);
   world.SettleWell();
   EXPECT_EQ(world.Leaders().count(NodeId(1)), 0u) << "leaderships go even so";
-  EXPECT_THAT(PlanText(world.Make()),
-              HasSubstr("3 shards (such as 100): cannot move off node 1: no other node is alive"));
+  EXPECT_THAT(
+      PlanText(world.Make()),
+      HasSubstr(
+          "3 shards (such as 100): cannot move off node 1: no node that lacks the shard is alive"));
 }
 
 // It does not come back, so that nothing is gained by waiting.

@@ -16,6 +16,12 @@ Action Move(std::uint64_t group, std::uint64_t from, std::uint64_t to) {
 
 TEST(PlanText, SaysThatThereIsNothingToDo) { EXPECT_EQ(PlanText({}), "nothing to do\n"); }
 
+TEST(PlanText, DoesNotSayThatWhenSomethingCannotBeDone) {
+  Plan plan;
+  plan.obstacles.emplace_back().text = "no node has room";
+  EXPECT_EQ(PlanText(plan), "cannot (1):\n  no node has room\n");
+}
+
 TEST(PlanText, HasALineWithItsReasonForEachActionAndEachObstacle) {
   Plan plan;
   plan.actions.push_back(Move(12, 3, 5));
