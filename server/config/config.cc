@@ -192,6 +192,10 @@ class Loader {
         config.diagnostics.warnings.push_back(fmt::format("{}: {}", Where(option.name), *warning));
       }
     }
+    if (config.threads > 1024) {
+      config.diagnostics.warnings.push_back(fmt::format(
+          "{}: more threads than CPUs only cost memory: 0 uses one for each", Where("threads")));
+    }
     if (config.advertise.empty()) DeriveAdvertise(config);
     // Without the file's values, complaints about missing ones would hide the real cause.
     if (file_unread_) return config;

@@ -321,7 +321,8 @@ std::vector<ConfigOption> StorageTopic() {
        "the memory.",
        Switch(&Config::storage, &StorageConfig::direct_reads)},
       {"write-buffer", "SIZE", "auto",
-       "Maximum total size of the memtables of all replicas. auto is 64MiB for each thread and at "
+       "Maximum total size of the memtables of all replicas. auto or 0 is 64MiB for each thread "
+       "and at "
        "least 256MiB, as far as memory allows.",
        SizeOrAuto(&Config::storage, &StorageConfig::write_buffer)},
       {"memtable", "SIZE", "32MiB",

@@ -59,8 +59,10 @@ NodeOptions ToNodeOptions(const Config& config, const HostLimits& host, std::uin
   options.log.stamp_file = StampHostFile;
   options.capacity = CapacityOfHost(host.memory_bytes);
   FitToMemory(host.memory_bytes, options);
-  options.write_buffer_bytes = config.storage.write_buffer.value_or(
-      AutoWriteBuffer(threads, host.memory_bytes, options.block_cache_bytes));
+  options.write_buffer_bytes = config.storage.write_buffer.value_or(0);
+  if (options.write_buffer_bytes == 0)
+    options.write_buffer_bytes =
+        AutoWriteBuffer(threads, host.memory_bytes, options.block_cache_bytes);
   return options;
 }
 

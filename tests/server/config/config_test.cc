@@ -8,6 +8,7 @@
 #include <fstream>
 
 #include "server/config/config_options.h"
+#include "server/config/node_options.h"
 
 namespace flotilla {
 namespace {
@@ -182,6 +183,19 @@ TEST_F(ConfigTest, BadValuesNameWhereTheyStandAndWhatIsAccepted) {
           AllOf(StartsWith("--log-format: "), HasSubstr("neither text nor json")),
           AllOf(StartsWith("--leases: "), HasSubstr("neither true nor false")),
           AllOf(StartsWith("--memtable: "), HasSubstr("is not a size"))));
+}
+
+TEST_F(ConfigTest, AWriteBufferOfZeroIsAutomatic) {
+  const auto bytes = [this](const char* value) {
+    const Config config = Load({"--bootstrap-expect=1", "--write-buffer", value}).config;
+    return ToNodeOptions(config, LimitsFor(config), /*threads=*/2).write_buffer_bytes;
+  };
+  EXPECT_EQ(bytes("0"), bytes("auto"));
+}
+
+TEST_F(ConfigTest, FarTooManyThreadsGetAWarning) {
+  EXPECT_THAT(Load({"--bootstrap-expect=1", "--threads", "100000"}).config.diagnostics.warnings,
+              ElementsAre(StartsWith("--threads: ")));
 }
 
 TEST_F(ConfigTest, AMemtableOfNoSizeIsRefused) {
