@@ -54,6 +54,7 @@ def all_checks(root: Path) -> list[Check]:
     return [
         dev("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
         dev("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
+        dev("soak"),
         dev("beside-etcd"), dev("beside-split", "beside-etcd", "--split"),
         dev("etcd-clients"), dev("etcd-sizes"), dev("kubernetes"), dev("helm"),
         dev("optimized", "optimize", "--test"), dev("package-check"), dev("cluster-test"),

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# ./dev upgrade-check: builds the earlier releases and upgrades from each. Sourced by ./dev.
+# ./dev upgrade-check and ./dev soak, which build earlier releases and upgrade from them. Sourced by
+# ./dev.
 
 # The oldest and the newest release. docs/upgrades.md has the commits of the others.
 earlier_releases=(68d4c9f 7cc27e5)
@@ -40,4 +41,17 @@ upgrade_check() {
     build_release "$commit" "${DEV_CACHE:?}/releases/$commit"
     "${check[@]}" --old-bin "$DEV_CACHE/releases/$commit/bin"
   done
+}
+
+# soak [--old-bin DIR] [OPTION...]
+soak() {
+  local commit=${earlier_releases[-1]} check=(tests/soak/soak.py build/bin)
+  setup
+  "${check[@]}" "$@" --check-options
+  [[ " $* " != *' --help '* && " $* " != *' -h '* ]] || return 0
+  install_packages openssl
+  install_kubernetes
+  build_quietly kvd kvctl bank lists disk_faults
+  [[ $* == *--old-bin* ]] || build_release "$commit" "${DEV_CACHE:?}/releases/$commit"
+  exec "${check[@]}" --old-bin "$DEV_CACHE/releases/$commit/bin" "$@"
 }

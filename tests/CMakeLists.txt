@@ -37,7 +37,7 @@ endfunction()
 
 # Each folder below adds its own tests.
 foreach(folder base raft kv archive shard node server client cmd sim scale cluster bench fuzz
-               corruption scripts upgrade install python stubs console beside)
+               corruption scripts upgrade install python stubs console beside soak)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

@@ -396,11 +396,12 @@ class Writer:
 class Load:
     """A program of checked transactions (client_load.h), under way."""
 
-    def __init__(self, name, endpoints, keyspace, scale=1, stderr=None):
+    def __init__(self, name, endpoints, keyspace, scale=1, stderr=None, env=None):
         self.name = name
         self.process = subprocess.Popen(
             [program(f"../tests/{name}"), endpoints, keyspace, str(scale)],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True)
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, text=True,
+            env={**os.environ, **(env or {})})
 
     def counts(self):
         self.process.stdin.write("\n")

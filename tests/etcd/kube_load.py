@@ -81,8 +81,9 @@ class Worker(threading.Thread):
 class Writer(Worker):
     """Creates, updates and deletes its own objects. `history` has the events that it caused."""
 
-    def __init__(self, plane, resource, identity):
+    def __init__(self, plane, resource, identity, pause):
         super().__init__(plane, resource)
+        self.pause = pause
         self.identity = identity
         self.objects = collections.deque()
         self.acknowledged_version = 0
@@ -105,7 +106,7 @@ class Writer(Worker):
 
     def work(self):
         for number in itertools.count():
-            if self.stopping.wait(0.05):  # limits the rate
+            if self.stopping.wait(self.pause):  # limits the rate
                 return
             self.write("ADDED", "POST", {**TYPES.get(self.resource, {}), "metadata": {
                 "name": f"{self.identity}-{number}",
@@ -179,11 +180,11 @@ class Watcher(Worker):
 class Load:
     """Two writers, a lister and a watcher of one resource."""
 
-    def __init__(self, plane, resource, name):
+    def __init__(self, plane, resource, name, pause=0.05):
         self.api = plane.api
         self.resource = resource
         self.watcher = Watcher(plane, resource)
-        self.writers = [Writer(plane, resource, f"{name}{number}") for number in range(2)]
+        self.writers = [Writer(plane, resource, f"{name}{number}", pause) for number in range(2)]
         self.lister = Lister(plane, resource, self.writers)
         self.clients = [*self.writers, self.lister]
         for client in self.clients:

@@ -52,7 +52,7 @@ class Bank final : public ClientLoad {
 
  private:
   void Transfer(Random random) {
-    while (!stopped()) {
+    while (PauseAndContinue()) {
       const InFlight in_flight(*this);
       const auto from = static_cast<int>(random.Below(accounts_));
       const auto to = static_cast<int>((from + 1 + random.Below(accounts_ - 1)) % accounts_);
@@ -86,7 +86,7 @@ class Bank final : public ClientLoad {
 
   // By a scan, or account by account, as of one moment; sometimes again as of the same.
   void Check(Random random) {
-    while (!stopped()) {
+    while (PauseAndContinue()) {
       TransactOptions options;
       options.transaction.read_only = random.Chance(0.7);
       std::int64_t total = 0;

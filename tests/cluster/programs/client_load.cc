@@ -6,11 +6,26 @@
 
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <iostream>
 #include <thread>
 #include <vector>
 
 namespace flotilla::client {
+namespace {
+
+std::string Variable(const char* name) {
+  const char* const value = std::getenv(name);
+  return value != nullptr ? value : "";
+}
+
+}  // namespace
+
+bool ClientLoad::PauseAndContinue() const {
+  if (int pause_ms = 0; absl::SimpleAtoi(Variable("LOAD_PAUSE_MS"), &pause_ms))
+    std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms));
+  return !stopped();
+}
 
 std::string ClientLoad::wrong() const {
   std::lock_guard lock(mutex_);
@@ -54,6 +69,11 @@ int RunLoad(int argc, char** argv,
   options.endpoints = absl::StrSplit(argv[1], ',');
   options.keyspace = argv[2];
   options.timeout = std::chrono::seconds(30);
+  if (const std::string directory = Variable("LOAD_TLS_DIR"); !directory.empty()) {
+    auto tls = Tls::Open(TlsFiles::InDirectory(directory, Variable("LOAD_USER")));
+    if (!tls.ok()) return 2;
+    options.tls = *std::move(tls);
+  }
   auto client = Client::Create(options);
   if (!client.ok()) return 2;
   const std::unique_ptr<ClientLoad> load = make(client->get(), scale);

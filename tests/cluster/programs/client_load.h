@@ -5,6 +5,9 @@
 //
 // For every line of input it prints a line of counts. It exits with 1, and says why, when something
 // was wrong.
+//
+// With LOAD_TLS_DIR, it connects with the certificate of LOAD_USER from that directory.
+// LOAD_PAUSE_MS slows down the programs that call PauseAndContinue().
 #pragma once
 
 #include <atomic>
@@ -44,6 +47,9 @@ class ClientLoad {
   std::string Progress() const;
 
  protected:
+  // False once the load has stopped.
+  bool PauseAndContinue() const;
+
   // Keeps a transaction out of Progress()'s ended ones until the end of the scope.
   class InFlight {
    public:

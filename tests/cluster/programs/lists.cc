@@ -119,7 +119,7 @@ class Lists final : public ClientLoad {
 
   int threads() const override { return kThreads * scale_; }
   void Work(int, Random random) override {
-    while (!stopped()) {
+    while (PauseAndContinue()) {
       const std::shared_ptr<Era> era = Current();
       const InFlight in_flight(*this);
       ListTxn run;
