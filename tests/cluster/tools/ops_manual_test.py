@@ -223,10 +223,10 @@ class References(harness.Cluster):
         self.assertEqual([f"{page.relative_to(REPOSITORY)}: {link}"
                           for page in pages for link in broken_links(page)], [])
 
-    def test_the_readme_lists_every_page(self):
-        rows = re.findall(r"^\|.*", (REPOSITORY / "README.md").read_text(), re.M)
-        listed = re.findall(r"\]\(docs/([^)]+)\)", "\n".join(rows))
-        self.assertEqual(sorted(listed), [page.name for page in DOCS])
+    def test_the_index_lists_every_page(self):
+        rows = re.findall(r"^\|.*", (REPOSITORY / "docs/README.md").read_text(), re.M)
+        listed = re.findall(r"\]\(([^)]+)\)", "\n".join(rows))
+        self.assertEqual(sorted([*listed, "README.md"]), [page.name for page in DOCS])
 
     def test_the_monitoring_page_has_real_metrics_and_every_alert(self):
         text = (REPOSITORY / "docs/monitoring.md").read_text()
