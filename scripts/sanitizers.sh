@@ -24,6 +24,8 @@ threaded_clusters+='|cluster_ops_etcd_list_test|cluster_ops_etcd_memory_test'
 threaded_clusters+='|cluster_ops_many_calls_test|cluster_ops_etcd_web_socket_test'
 threaded_clusters+='|cluster_ops_etcd_grpc_test|cluster_ops_etcd_stop_test'
 threaded_clusters+='|cluster_ops_request_floods_test|cluster_ops_etcd_http2_test'
+threaded_clusters+='|cluster_ops_tenant_test|cluster_ops_tenant_isolation_test'
+threaded_clusters+='|cluster_ops_tenant_quota_test'
 
 # The programs that ./dev test runs under ASan, beside the simulator. The fuzz targets run their
 # stored corpora.
