@@ -348,6 +348,8 @@ class Loss(Release):
 
         self.kubectl("delete", "pod", "flotilla-1")
         self.wait_alive(0, 1, 2)
+        self.wait_for("the balancer to count the node as dead", lambda: "has been dead for" in (
+            self.kvctl("node", "decommission", self.members()[self.address(3)], "--dry-run")))
         self.upgrade("replicas=3")
         self.wait_healthy(3)
 

@@ -41,7 +41,9 @@ done <<<"$nodes"
 for member in "${surplus[@]}"; do
   id=${member% *}
   plan=$(kvctl node decommission "$id" --dry-run -o plain)
-  [[ $'\n'$plan != *$'\ncannot ('* ]] || fail "the replicas of node $member fit nowhere else: $plan"
+  # The plan also lists the wait before a dead node is replaced, which does not delay its removal.
+  obstacles=$(sed -e '/^cannot (/,$!d' -e '/^cannot (/d' -e '/ has been dead for /d' <<<"$plan")
+  [[ -z $obstacles ]] || fail "the replicas of node $member fit nowhere else: $plan"
 done
 
 # Removing the nodes that are down first keeps the largest margin for the quorums.
