@@ -59,7 +59,7 @@ Task<Status> BackupDriver::RunForClient() {
   Status status = co_await world_.cluster->Refresh(operation_.get());
   status.Update(CheckBackupVersion(*world_.cluster->image()));
   if (!status.ok()) co_return status;
-  const archive::Marker fresh{world_.cluster->RandomId(), world_.cluster_id.value()};
+  const archive::Marker fresh{world_.cluster->RandomId(), world_.cluster_id().value()};
   const StatusOr<archive::Marker> marker =
       co_await archive::ClaimLocation(operation_->store(), fresh);
   if (!marker.ok()) co_return marker.status();

@@ -1,6 +1,7 @@
 // BackupDriver: runs a backup job on this node: one backup, or one every period. Backup strand.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -20,7 +21,8 @@ class BackupDriver {
     ChunkUploader* uploader = nullptr;
     BackupOptions options;
     NodeId self;
-    ClusterId cluster_id;
+    // It is zero until the node has joined, so call it only after reading the directory.
+    std::function<ClusterId()> cluster_id;
   };
   BackupDriver(const World& world, std::shared_ptr<BackupOperation> operation,
                BackupRequest request);

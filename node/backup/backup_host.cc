@@ -90,7 +90,7 @@ Task<Status> BackupHost::RunBackup(OperationPtr operation, BackupRequest request
                        .uploader = &uploader_,
                        .options = options_,
                        .self = world_.client->self(),
-                       .cluster_id = world_.cluster_id()},
+                       .cluster_id = world_.cluster_id},
                       std::move(operation), std::move(request));
   Task<Status> run = scheduled ? driver.RunScheduled() : driver.RunForClient();
   const Status status = co_await std::move(run);
@@ -107,7 +107,7 @@ Task<Status> BackupHost::RunRestore(OperationPtr operation, RestoreRequest reque
                           .leases = world_.leases(),
                           .create_keyspace = world_.create_keyspace,
                           .options = options_,
-                          .cluster_id = world_.cluster_id()},
+                          .cluster_id = world_.cluster_id},
                          operation, request);
     const Status status = co_await driver.Run();
     if (!driver.more_losses()) co_return status;

@@ -187,7 +187,7 @@ StatusOr<Timestamp> RestoreDriver::PlanFilling(const DirectoryImage& image) {
     return Error(Reason::kBadRequest,
                  "--lost fills live keyspaces: leave out --into and --ignore-placement");
   }
-  if (catalog_.marker.cluster != world_.cluster_id.value()) {
+  if (catalog_.marker.cluster != world_.cluster_id().value()) {
     return Error(Reason::kWrongCluster, "the location has backups of another cluster");
   }
   ASSIGN_OR_RETURN(lost_at_, NewestLoss(image, request_.keyspace));
@@ -292,7 +292,7 @@ Task<Status> RestoreDriver::PrepareDefault() {
 
 bool RestoreDriver::IsSideCopy() const {
   return !request_.into.empty() && request_.into != request_.keyspace &&
-         catalog_.marker.cluster == world_.cluster_id.value();
+         catalog_.marker.cluster == world_.cluster_id().value();
 }
 
 void RestoreDriver::Adapt(const Pass& pass, kv::BlockRow& row) {

@@ -7,6 +7,7 @@
 // Backup strand.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -25,7 +26,8 @@ class RestoreDriver {
     Leases* leases = nullptr;
     KeyspaceCreator create_keyspace;
     BackupOptions options;
-    ClusterId cluster_id;
+    // It is zero until the node has joined, so call it only after reading the directory.
+    std::function<ClusterId()> cluster_id;
   };
   RestoreDriver(World world, std::shared_ptr<BackupOperation> operation, RestoreRequest request);
 

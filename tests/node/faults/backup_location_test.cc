@@ -201,5 +201,17 @@ TEST_F(BackupLocationTest, APruneRemovesNothingInFavourOfADamagedBackup) {
   EXPECT_TRUE(world_.objects() == location);
 }
 
+TEST(BackupLocation, ABackupThatBeginsBeforeTheClusterClaimsItForThatCluster) {
+  BackupWorld world(BackupWorld::NotStarted{});
+  ASSERT_TRUE(world.cluster().Start(0));
+  const auto early = world.StartBackup();
+  world.RunFor(std::chrono::milliseconds(100));
+  ASSERT_TRUE(world.cluster().Start(1) && world.cluster().Start(2));
+  ASSERT_EQ(world.End(early), absl::OkStatus());
+  const auto rows = world.Fill(3);
+  world.BackUp();
+  EXPECT_EQ(world.Restored(), rows);
+}
+
 }  // namespace
 }  // namespace flotilla

@@ -27,6 +27,8 @@ class BackupWorld : public NodeWorld {
   // Chunks have 512 bytes, and each run is merged in a pass of its own.
   explicit BackupWorld(int nodes = 3, bool old = false, NodeOptions options = WithoutBalancer())
       : NodeWorld(std::move(options), nodes, 0, old) {}
+  struct NotStarted {};
+  explicit BackupWorld(NotStarted) : NodeWorld(WithoutBalancer(), 3, 0, false, /*start=*/false) {}
 
   struct Run {
     BackupProgress progress;
