@@ -93,7 +93,8 @@ rocksdb::ColumnFamilyOptions CommonOptions(const StoreOptions& options,
   family.memtable_factory = std::make_shared<MemtableFactory>();
   if (options.inline_background_work) {
     // RocksDB's measure of a memtable is not deterministic, so Engine::NoteWritten() flushes first.
-    family.write_buffer_size = 64 * options.memtable_bytes;
+    // It also checks for room, so no single write may reach RocksDB's limit.
+    family.write_buffer_size = std::max<std::size_t>(64 * options.memtable_bytes, 256 << 20);
     family.max_write_buffer_number = kWriteBuffers;
   } else {
     family.write_buffer_size = options.memtable_bytes;

@@ -53,6 +53,23 @@ TEST_F(EngineLifecycle, InlineWorkFlushesAFullMemtable) {
   EXPECT_EQ(parts_.engine.flushes().durable(), raft::Index(2));
 }
 
+TEST_F(EngineLifecycle, InlineWorkStartsNoFlushThatDoesNotFit) {
+  disk_.files->SetCapacity(disk_.files->used_bytes() + (20 << 10));
+  const std::uint64_t calls = disk_.files->calls();
+  rocksdb::WriteBatch batch;
+  for (std::size_t key = 0; key < parts_.options.memtable_bytes / 8; ++key) {
+    ASSERT_TRUE(batch
+                    .Put(parts_.engine.strand_database().meta(), std::to_string(key),
+                         std::string(1024, 'v'))
+                    .ok());
+  }
+  for (int write = 0; write < 2; ++write) {
+    ASSERT_TRUE(parts_.engine.strand_database().Write(batch).ok());
+    parts_.engine.RunBackgroundWork();
+  }
+  EXPECT_EQ(disk_.files->calls(), calls);
+}
+
 TEST_F(EngineLifecycle, ACheckpointHoldsOnlyTheFlushedState) {
   parts_.Write("a", "flushed");
   ASSERT_TRUE(parts_.engine.TryFlush().ok());
