@@ -71,7 +71,10 @@ Status EndpointRotation::Run(const Plan& plan, const Try& attempt) {
       unreachable.clear();
     }
     // A missing quorum explains more than the timeouts and the dead nodes that come with it.
-    if (ReasonOf(cause) != Reason::kNoQuorum) cause = status;
+    // A refusal explains more than an attempt that the request's deadline has cut short.
+    const bool cut_short = reason == Reason::kDeadlineExceeded && deadline == plan.deadline &&
+                           !cause.ok() && ReasonOf(cause) != Reason::kUnreachable;
+    if (ReasonOf(cause) != Reason::kNoQuorum && !cut_short) cause = status;
     if (!plan.wait_for_ready && unreachable.size() >= known) return cause;
 
     // Every endpoint is tried before the back-off begins to grow.
