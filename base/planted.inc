@@ -467,5 +467,7 @@ FLOTILLA_PLANT(kTenantTakesAllCalls, "tenant-takes-all-calls",
                "one tenant's calls may fill the node's bounds on open calls")
 FLOTILLA_PLANT(kTenantTakesSendBudget, "tenant-takes-send-budget",
                "one tenant's slow watches may use up the budget for unsent events")
+FLOTILLA_PLANT(kQuotaRefusesDeletions, "quota-refuses-deletions",
+               "a keyspace at its quota of bytes refuses deletions too")
 FLOTILLA_PLANT(kQuotaKeepsOldUse, "quota-keeps-old-use",
                "a keyspace at its quota of bytes is not measured again after deletions")

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/planted.h"
+#include "kv/format/combined_writes.h"
 #include "kv/format/command.h"
 #include "kv/format/txn_command.h"
 #include "shard/oracle/timestamp_oracle.h"
@@ -29,8 +31,15 @@ constexpr Duration kOracleProbeWithin = std::chrono::seconds(1);
 // The next probe must have failed before the last failure is forgotten.
 static_assert(2 * kOracleProbeWithin <= OracleLead::kSilence);
 
+bool Puts(const kv::TxnPrepare& prepare, const kv::TxnWrite& write) {
+  if (prepare.combined == 0) return !write.deletes;
+  return std::ranges::count(kv::DecodeCombinedWrites(write.value), kv::CombinedWrite::Kind::kPut,
+                            &kv::CombinedWrite::kind) > 0;
+}
+
 // Deletions, and the steps that finish a transaction, are how space gets freed.
 bool AddsData(std::string_view encoded) {
+  if (Planted(Plant::kQuotaRefusesDeletions)) return true;
   if (!kv::IsTxnCommand(encoded)) {
     kv::CommandView command;
     return !kv::DecodeCommand(encoded, command).ok() ||
@@ -39,7 +48,8 @@ bool AddsData(std::string_view encoded) {
   kv::TxnCommand command;
   if (kv::IsIngestCommand(encoded) || !kv::DecodeTxnCommand(encoded, command).ok()) return true;
   const auto* const prepare = std::get_if<kv::TxnPrepare>(&command.step);
-  return prepare != nullptr && !std::ranges::all_of(prepare->writes, &kv::TxnWrite::deletes);
+  const auto puts = [prepare](const kv::TxnWrite& write) { return Puts(*prepare, write); };
+  return prepare != nullptr && std::ranges::any_of(prepare->writes, puts);
 }
 
 }  // namespace

@@ -88,6 +88,22 @@ TEST_F(Combining, EachRequestHasItsOwnTimestampAndSeesTheEarlierOnes) {
   EXPECT_EQ(ReadAt("a", at + 2) + ReadAt("z", at + 2), "(none)first");
 }
 
+TEST_F(Combining, DeletionsShareACommitAtTheQuota) {
+  PutPlain("large", std::string(10'000, 'v'));
+  ASSERT_TRUE(world_.Change(0, AlterKeyspaceCall{.name = "t", .quota = QuotaChange{.bytes = 1000}})
+                  .status.ok());
+  world_.RunFor(std::chrono::seconds(3));
+  ASSERT_EQ(ErrorOf(Send({{.key = "a", .value = "v"}})), Reason::kQuotaExceeded);
+  const std::vector<kv::WriteOp> ops{{.kind = kv::WriteKind::kDelete, .key = "a"},
+                                     {.kind = kv::WriteKind::kDelete, .key = "z"}};
+  const Txn holder = Hold("a");
+  const auto first = Send(ops);
+  world_.RunFor(std::chrono::milliseconds(100));
+  const auto second = Send(ops);
+  holder->RollBack();
+  EXPECT_EQ(CommitOf(first) + 1, CommitOf(second));
+}
+
 TEST_F(Combining, AWriteThatIsSentAgainTakesEffectOnce) {
   const std::vector<kv::WriteOp> ops{{.key = "a", .value = "1"}, {.key = "z", .value = "1"}};
   const Txn holder = FormQueue();

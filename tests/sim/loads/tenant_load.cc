@@ -18,6 +18,8 @@ constexpr std::uint64_t kLimitedValueBytes = 1000;
 // They reach the quota with their keys.
 constexpr std::uint64_t kLimitedValues = 4;
 constexpr std::int64_t kLeaseIdsOfEtcdLoad = 10;
+// How long nodes may take to notice that a disk has room again.
+constexpr Duration kRoomNoticedWithin = std::chrono::seconds(5);
 
 }  // namespace
 
@@ -125,12 +127,19 @@ Task<Status> TenantLoad::PutForQuota(std::uint64_t key) {
   co_return response.status();
 }
 
+// etcd's API has one error for a quota and for a full disk.
+bool TenantLoad::IsRefusedByQuota(const Status& status, MonoTime sent) {
+  return status == ErrorOf(etcd::Failure::kNoSpace) &&
+         caller_.cluster().HasHadRoomSince(sent - kRoomNoticedWithin);
+}
+
 // A node may report the previous cycle's refusal for a while, so only the first has a lower bound.
 Task<> TenantLoad::CycleQuota() {
   for (std::uint64_t key = 0;; ++key) {
+    const MonoTime sent = caller_.now();
     const Status put = co_await PutForQuota(key % (2 * kLimitedValues));
     if (put != ErrorOf(etcd::Failure::kNoSpace)) continue;
-    if (quota_cycles_ == 0 && key < kLimitedValues)
+    if (quota_cycles_ == 0 && key < kLimitedValues && IsRefusedByQuota(put, sent))
       caller_.Fail(fmt::format("a tenant is refused after {} of {} puts", key, kLimitedValues));
     break;
   }
@@ -138,9 +147,10 @@ Task<> TenantLoad::CycleQuota() {
   removal.set_key("0");
   removal.set_range_end(":");
   for (bool writes = false; !writes;) {
+    const MonoTime sent = caller_.now();
     const auto deleted = co_await Invoke<etcdserverpb::DeleteRangeResponse>(
         kLimitedTenant, "kv/deleterange", &removal);
-    if (deleted.status() == ErrorOf(etcd::Failure::kNoSpace))
+    if (IsRefusedByQuota(deleted.status(), sent))
       caller_.Fail("a tenant at its quota cannot delete");
     const Status put = co_await PutForQuota(0);
     writes = put.ok();

@@ -42,6 +42,7 @@ class TenantLoad {
   Task<StatusOr<Response>> Invoke(std::string tenant, const char* path,
                                   const etcd::Message* request);
   Task<> CheckLeases();
+  bool IsRefusedByQuota(const Status& status, MonoTime sent);
   Task<> CycleQuota();
   Task<Status> PutForQuota(std::uint64_t key);
 

@@ -35,7 +35,8 @@ Duration CostOf(DiskOperation operation, std::uint64_t bytes, Duration sync) {
 
 SimCluster::SimCluster(const Options& options, EventLoop* loop, SimNetwork* network)
     : options_(options), loop_(loop), network_(network), random_(options.seed) {
-  members_.resize(static_cast<std::size_t>(options_.founders + options_.spares));
+  const int machines = options_.founders + options_.spares;
+  members_.resize(static_cast<std::size_t>(machines));
   for (Member& member : members_) {
     member.sync_time = std::make_shared<Duration>(kSyncTime);
     GiveDisk(member);
@@ -307,8 +308,13 @@ void SimCluster::SetWallOffset(int node, std::chrono::microseconds offset) {
 
 void SimCluster::SetRoom(int node, std::optional<std::uint64_t> bytes) {
   Member& member = members_[Slot(node)];
+  if (member.short_of_room) room_restored_at_ = loop_->now();
   member.short_of_room = bytes.has_value();
   member.disk->SetCapacity(bytes ? member.disk->used_bytes() + *bytes : UINT64_MAX);
+}
+
+bool SimCluster::HasHadRoomSince(MonoTime since) const {
+  return room_restored_at_ < since && std::ranges::none_of(members_, &Member::short_of_room);
 }
 
 bool SimCluster::troubled(int node) const {

@@ -126,6 +126,8 @@ class SimCluster {
   void SetFeedOptions(const FeedOptions& options) { options_.feeds = options; }
   // Room for so many bytes more; nothing: as much as anybody may want.
   void SetRoom(int node, std::optional<std::uint64_t> bytes);
+  // Whether no disk has had a limit at any time from `since` on.
+  bool HasHadRoomSince(MonoTime since) const;
   // Whether the disk has been short of room, or made a call fail, since the process started.
   bool troubled(int node) const;
 
@@ -190,6 +192,7 @@ class SimCluster {
   std::uint64_t next_life_ = 1;
   int stopped_themselves_ = 0;
   bool clocks_sane_ = false;
+  MonoTime room_restored_at_ = MonoTime::min();
   VerifyOptions verify_{.page_bytes = 256};
   std::function<void(int node, NodeOptions& options)> configure_;
   std::string failure_;
