@@ -94,10 +94,10 @@ std::string TimestampValue(const std::string& text) {
 
 std::string LeaseIdValue(const std::string& text) {
   // With the prefix too, ParseUnsigned() accepts nothing but hexadecimal digits.
-  const std::uint64_t id =
-      ParseUnsigned(text).value_or(ParseUnsigned("0x" + std::string(TrimSpace(text))).value_or(0));
-  if (id == 0) throw CLI::ValidationError("expected an ID from `kvctl lease grant`");
-  return std::to_string(id);
+  StatusOr<std::uint64_t> id = ParseUnsigned(text);
+  if (!id.ok()) id = ParseUnsigned("0x" + std::string(TrimSpace(text)));
+  if (!id.ok()) throw CLI::ValidationError(kNoLeaseId);
+  return std::to_string(*id);
 }
 
 void NormalizeValues(CLI::Option& option) {

@@ -15,6 +15,7 @@ std::string SizeValue(const std::string& text);
 std::string TimestampValue(const std::string& text);
 // Also reads hexadecimal without a prefix, as etcdctl and the keys of locks show it.
 std::string LeaseIdValue(const std::string& text);
+inline constexpr char kNoLeaseId[] = "expected an ID from `kvctl lease grant`";
 
 // Makes `option` read integers in decimal, and choices in either case. Other options are unchanged.
 void NormalizeValues(CLI::Option& option);

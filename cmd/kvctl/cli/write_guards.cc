@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "base/units.h"
 #include "cmd/kvctl/cli/command.h"
 #include "cmd/kvctl/cli/option_values.h"
 
@@ -15,7 +14,8 @@ void AddLeaseOption(CLI::App& command, std::uint64_t& lease_id) {
   AddOption(command, "--lease ID", lease_id,
             "Attach the key to this lease, so that it is deleted when the lease ends.")
       ->type_name("ID")
-      ->transform(LeaseIdValue);
+      ->transform(LeaseIdValue)
+      ->check([](const std::string& id) { return id == "0" ? kNoLeaseId : ""; });
 }
 
 void AddFenceOption(CLI::App& command, std::optional<client::Fence>& fence) {
