@@ -14,7 +14,7 @@ namespace flotilla {
 
 struct FeedShare {
   const std::string tenant;
-  // Of the SendBudget, and of the memory for the watchers themselves.
+  // The tenant's shares of the SendBudget, and of the memory for the watchers themselves.
   FairShare unsent;
   FairShare watchers;
 };

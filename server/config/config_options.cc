@@ -322,8 +322,7 @@ std::vector<ConfigOption> StorageTopic() {
        Switch(&Config::storage, &StorageConfig::direct_reads)},
       {"write-buffer", "SIZE", "auto",
        "Maximum total size of the memtables of all replicas. auto or 0 is 64MiB for each thread "
-       "and at "
-       "least 256MiB, as far as memory allows.",
+       "and at least 256MiB, as far as memory allows.",
        SizeOrAuto(&Config::storage, &StorageConfig::write_buffer)},
       {"memtable", "SIZE", "32MiB",
        "Size of one memtable. The default is capped at 1/32 of memory.",

@@ -48,7 +48,7 @@ class KeyspaceMeters {
   virtual StatusOr<WatchSlot> OpenWatch(kv::KeyspaceId /*keyspace*/) { return WatchSlot(); }
   // For a request that was refused for lack of a quota or of room.
   virtual void CountRefusal(kv::KeyspaceId /*keyspace*/) {}
-  // Of the metered keyspaces that have been used, by name.
+  // The use of each metered keyspace that has had any, by name.
   virtual std::map<std::string, KeyspaceUse> Uses() const { return {}; }
 };
 

@@ -19,10 +19,7 @@ StatusOr<DirectoryEdit> SetReplication(const DirectoryImage& image,
     return Error(Reason::kBadRequest, "the directory group always replicates synchronously");
   }
   const ShardDescriptor* known = image.Find(call.group);
-  if (known == nullptr) {
-    return Error(Reason::kShardNotFound,
-                 fmt::format("there is no shard {}: see `kvctl shard list`", call.group.value()));
-  }
+  if (known == nullptr) return NoSuchShard(call.group);
   // The merged shard goes by the left one's.
   const JobRecord* job = JobAbout(image, call.group);
   if (job != nullptr && job->kind == JobKind::kMerge) {
@@ -124,8 +121,7 @@ class Editing {
   }
   StatusOr<DirectoryEdit> operator()(const UnpinCall& call) {
     const ShardDescriptor* const found = image_.Find(call.group);
-    if (found == nullptr)
-      return Error(Reason::kShardNotFound, fmt::format("there is no shard {}", call.group.value()));
+    if (found == nullptr) return NoSuchShard(call.group);
     if (!found->pinned) return DirectoryEdit();
     ShardDescriptor shard = *found;
     shard.pinned = false;

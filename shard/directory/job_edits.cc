@@ -19,10 +19,7 @@ constexpr std::size_t kEndedJobsMax = 200;
 
 StatusOr<const ShardDescriptor*> FreeShard(const DirectoryImage& image, GroupId group) {
   const ShardDescriptor* shard = image.Find(group);
-  if (shard == nullptr) {
-    return Error(Reason::kShardNotFound,
-                 fmt::format("there is no shard {}: see `kvctl shard list`", group.value()));
-  }
+  if (shard == nullptr) return NoSuchShard(group);
   if (const JobRecord* job = JobAbout(image, group)) {
     return Error(
         Reason::kShardBusy,
@@ -115,6 +112,11 @@ DirectoryEdit ForceRole(const DirectoryImage& image, NodeId node, NodeRole role)
 }
 
 }  // namespace
+
+Status NoSuchShard(GroupId group) {
+  return Error(Reason::kShardNotFound,
+               fmt::format("there is no shard {}: see `kvctl shard list`", group.value()));
+}
 
 bool Ended(const JobRecord& job) {
   return job.state != JobState::kRunning && job.state != JobState::kCancelling;

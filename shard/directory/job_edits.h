@@ -16,6 +16,7 @@ namespace flotilla {
 
 // The job that runs and takes in the shard, in whatever part; null: none does.
 const JobRecord* JobAbout(const DirectoryImage& image, GroupId group);
+Status NoSuchShard(GroupId group);
 bool Ended(const JobRecord& job);
 
 // Each gives the job the next free id; errors as in directory/calls.h. `now`: of the wall clock.
