@@ -37,6 +37,7 @@ var (
 	authority   = flag.String("ca", "", "connect with TLS, and trust the certificates in this file")
 	certificate = flag.String("cert", "", "the client's certificate")
 	privateKey  = flag.String("key", "", "its key")
+	atLeast     = flag.Int("at-least", 0, "go on until so many requests of the flood have succeeded")
 
 	// It ends with the standard input.
 	running, stop = context.WithCancel(context.Background())
@@ -78,6 +79,12 @@ func record(kind string, start time.Time, err error) {
 	} else if kind != "flood" || running.Err() == nil {
 		failed[kind+": "+err.Error()]++
 	}
+}
+
+func successes(kind string) int {
+	mutex.Lock()
+	defer mutex.Unlock()
+	return len(took[kind])
 }
 
 // Each of `count` workers sends one request after the other, with no pause even after an error.
@@ -231,6 +238,9 @@ func main() {
 	}
 	fmt.Println("ready")
 	must(io.Copy(io.Discard, os.Stdin))
+	for *mode != "quiet" && successes("flood") < *atLeast {
+		time.Sleep(quietPeriod)
+	}
 	stop()
 	workers.Wait()
 	drain()

@@ -98,7 +98,9 @@ class Tenants(unittest.TestCase):
 
     def flood(self, mode):
         self.cluster.kvctl("tenant", "create", mode)
-        load = tenant_rig.Load(self.addCleanup, mode, *self.cluster.load_options(mode))
+        # On a slow machine the flood lasts longer.
+        load = tenant_rig.Load(self.addCleanup, mode, "-at-least", "21",
+                               *self.cluster.load_options(mode))
         time.sleep(FLOOD_SECONDS)
         self.assertGreater(load.finish()["flood"]["count"], 20)
         self.cluster.kvctl("tenant", "drop", mode, "--yes", "--purge")

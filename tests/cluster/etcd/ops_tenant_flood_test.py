@@ -22,10 +22,11 @@ class Floods(unittest.TestCase):
             self.cluster.kvctl("tenant", "create", f"{mode}-{name}")
             self.addCleanup(self.cluster.kvctl, "tenant", "drop", f"{mode}-{name}", "--yes",
                             "--purge")
-            loads[name] = tenant_rig.Load(self.addCleanup, name,
+            loads[name] = tenant_rig.Load(self.addCleanup, name, "-at-least", "21",
                                           *self.cluster.load_options(f"{mode}-{name}"))
         time.sleep(FLOOD_SECONDS)
-        quiet, flood = loads["quiet"].finish(), loads[mode].finish()
+        # On a slow machine the flood lasts longer.
+        flood, quiet = loads[mode].finish(), loads["quiet"].finish()
         print(mode, quiet, flood)
         self.assertEqual(quiet["failed"], {})
         self.assertEqual(quiet["event"]["count"], quiet["put"]["count"])
