@@ -72,6 +72,11 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
   if (reason == Reason::kUnreachable && message.find("wrong version number") != std::string::npos) {
     return Error(reason, fmt::format("no connection to {}: the node does not use TLS", address));
   }
+  if (reason == Reason::kUnreachable && message.find("http1.x server") != std::string::npos) {
+    return Error(reason, fmt::format("no connection to {}: that is an HTTP port; use the address "
+                                     "of the node's --listen",
+                                     address));
+  }
   if (reason == Reason::kUnreachable) {
     return Error(reason, fmt::format("no connection to {}: {}", address, SystemError(message)));
   }

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/incoming/decompress.h"
+#include "server/net/refused_call.h"
 
 namespace flotilla {
 namespace {
@@ -104,6 +105,11 @@ StandardServices::StandardServices(grpc::ServerBuilder& outer,
 grpc::ServerGenericBidiReactor* StandardServices::CreateReactor(
     grpc::GenericCallbackServerContext* context) {
   const std::string& method = context->method();
+  if (method.starts_with("/etcdserverpb.")) {
+    return new RefusedCall({grpc::StatusCode::UNIMPLEMENTED,
+                            "flotilla: this port has the native API; for etcd's, use the address "
+                            "of the node's --etcd-listen"});
+  }
   if (!StandardServer::Serves(method)) return CallbackGenericService::CreateReactor(context);
   if (method == StandardServer::kHealthWatchPath) return new WatchRelay(&inner_, method);
   return new MessageRelay(&inner_, method);

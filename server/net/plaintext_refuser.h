@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "server/net/connection_acceptor.h"
+#include "server/net/refused_call.h"
 
 namespace flotilla {
 
@@ -32,17 +33,11 @@ class PlaintextRefuser {
  private:
   static constexpr int kIdleMs = 1000;
 
-  class Refusal final : public grpc::ServerGenericBidiReactor {
-   public:
-    explicit Refusal(const grpc::Status& status) { Finish(status); }
-    void OnDone() override { delete this; }
-  };
-
   class Service final : public grpc::CallbackGenericService {
    public:
     explicit Service(grpc::Status refusal) : refusal_(std::move(refusal)) {}
     grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext*) override {
-      return new Refusal(refusal_);
+      return new RefusedCall(refusal_);
     }
 
    private:

@@ -42,6 +42,16 @@ class Messages(harness.Cluster):
                                 capture_output=True, timeout=60)
         self.assertEqual((result.stdout, result.stderr), ("ok\nkvctl\n", ""))
 
+    def test_a_client_at_the_wrong_port_is_told_the_right_one(self):
+        self.form(1)
+        node = self.nodes[0]
+        result = harness.run(harness.program("kvctl"), "--endpoints", node.http, "get", "a",
+                             check=False)
+        self.assertRegex(result.stderr, "HTTP port.*--listen")
+        result = subprocess.run(["etcdctl", "--endpoints", node.address, "get", "a"], text=True,
+                                capture_output=True, timeout=60)
+        self.assertIn("--etcd-listen", result.stderr)
+
     def test_recovery_explains_its_figures(self):
         self.form(1)
         self.nodes[0].end()
