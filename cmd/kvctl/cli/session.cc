@@ -236,7 +236,9 @@ bool Session::Color() const {
 
 void Session::Print(std::string_view text) {
   // Output after a failed write would hide the gap.
-  if (std::ferror(out_) == 0) std::fwrite(text.data(), 1, text.size(), out_);
+  if (std::ferror(out_) != 0) return;
+  std::fwrite(text.data(), 1, text.size(), out_);
+  if (std::ferror(out_) != 0) output_error_ = errno;
 }
 
 void Session::PrintLine(std::string_view text) {
@@ -244,14 +246,17 @@ void Session::PrintLine(std::string_view text) {
   Print("\n");
 }
 
-bool Session::Flush() { return std::fflush(out_) == 0 && std::ferror(out_) == 0; }
+bool Session::Flush() {
+  if (std::fflush(out_) != 0) output_error_ = errno;
+  return std::ferror(out_) == 0;
+}
 
 std::string Session::Show(std::string_view bytes) const {
   return flags.hex ? ToHex(bytes) : Escape(bytes);
 }
 
 void Session::Note(std::string_view text) {
-  std::fflush(out_);
+  Flush();
   fmt::print(err_, "{}\n", text);
 }
 
@@ -271,11 +276,10 @@ void Session::Detail(std::string_view text) {
 }
 
 int Session::Finish() {
-  const int error = std::fflush(out_) != 0 ? errno : 0;
-  if (exit_code != kDone || std::ferror(out_) == 0) return exit_code;
+  if (Flush() || exit_code != kDone) return exit_code;
   return Fail(kFailed,
-              fmt::format("the output could not be written{}{}", error == 0 ? "" : ": ",
-                          error == 0 ? "" : std::strerror(error)),
+              fmt::format("the output could not be written{}{}", output_error_ == 0 ? "" : ": ",
+                          output_error_ == 0 ? "" : std::strerror(output_error_)),
               "the output is incomplete: free disk space, or write it elsewhere");
 }
 

@@ -144,6 +144,7 @@ class Session {
 
   std::FILE* const out_;
   std::FILE* const err_;
+  int output_error_ = 0;    // The errno of the last write to out_ that failed.
   std::string client_key_;  // the flags that client_ and admin_ were made with
   std::unique_ptr<client::Client> client_;
   std::unique_ptr<client::Admin> admin_;

@@ -88,7 +88,15 @@ Status KeepLeaseAlive(Session& session, const LeaseFlags& flags) {
 
 Status RevokeLease(Session& session, const LeaseFlags& flags) {
   ASSIGN_OR_RETURN(const auto leases, LeasesOf(session));
-  RETURN_IF_ERROR(leases->Revoke(flags.id));
+  const Status revoked = leases->Revoke(flags.id);
+  if (ReasonOf(revoked) == Reason::kLeaseNotFound) {
+    session.Fail(Error(Reason::kLeaseNotFound,
+                       "there is nothing to revoke: the lease has expired, was revoked, never "
+                       "existed, or belongs to another user"),
+                 "`kvctl lease list` shows the leases");
+    return absl::OkStatus();
+  }
+  RETURN_IF_ERROR(revoked);
   Report(session, JsonObject().Number64("lease_id", flags.id).Bool("revoked", true), "ok");
   return absl::OkStatus();
 }

@@ -93,6 +93,13 @@ Status PromoteMember(Session& session, const std::string& name) {
   return absl::OkStatus();
 }
 
+bool IsStranger(client::Admin& admin, std::uint64_t node) {
+  if (node == 0) return false;
+  const StatusOr<v1::ListNodesResponse> members = admin.ListNodes();
+  return members.ok() &&
+         std::ranges::count(members->nodes(), node, &v1::MemberStatus::node_id) == 0;
+}
+
 Status TransferLeadership(Session& session, std::uint64_t group, const std::string& name) {
   if (group == 0) {
     // It is no longer group 2 if the keyspace was replaced.
@@ -108,9 +115,15 @@ Status TransferLeadership(Session& session, std::uint64_t group, const std::stri
     request.set_node_id(node);
   }
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
-  ASSIGN_OR_RETURN(const v1::TransferLeadershipResponse now, admin->TransferLeadership(request));
-  Report(session, JsonObject().Number64("leader_id", now.leader_id()),
-         fmt::format("n{} leads group {}", now.leader_id(), group));
+  const StatusOr<v1::TransferLeadershipResponse> now = admin->TransferLeadership(request);
+  if (ReasonOf(now.status()) == Reason::kMembershipRefused &&
+      IsStranger(*admin, request.node_id())) {
+    return Error(Reason::kMembershipRefused,
+                 fmt::format("there is no node {}: see `kvctl member list`", request.node_id()));
+  }
+  RETURN_IF_ERROR(now.status());
+  Report(session, JsonObject().Number64("leader_id", now->leader_id()),
+         fmt::format("n{} leads group {}", now->leader_id(), group));
   return absl::OkStatus();
 }
 

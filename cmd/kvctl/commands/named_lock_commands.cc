@@ -60,12 +60,14 @@ void SuperviseCommand(Session& session, ChildProcess& child, const LockRunFlags&
     session.exit_code = *exit_code;
     return;
   }
-  session.Fail(Error(Reason::kLockLost,
-                     fmt::format("the lock {} was lost: {}", flags.name, MessageOf(held))),
-               exit_code ? fmt::format("the command ended with code {}, but another may have held "
-                                       "the lock meanwhile",
-                                       *exit_code)
-                         : "the command was terminated; a longer --ttl tolerates longer outages");
+  session.Fail(
+      Error(Reason::kLockLost,
+            fmt::format("the lock {} was lost: {}", flags.name, MessageOf(held))),
+      exit_code
+          ? fmt::format("the command ended with code {}, but another may have held "
+                        "the lock meanwhile",
+                        *exit_code)
+          : "the command was terminated; if an outage ended the lease, choose a longer --ttl");
 }
 
 Status RunUnderLock(Session& session, const LockRunFlags& flags) {

@@ -45,12 +45,25 @@ class Messages(harness.Cluster):
     def test_a_client_at_the_wrong_port_is_told_the_right_one(self):
         self.form(1)
         node = self.nodes[0]
-        result = harness.run(harness.program("kvctl"), "--endpoints", node.http, "get", "a",
-                             check=False)
+        result = self.kvctl("get", "a", endpoints=[node.http], check=False)
         self.assertRegex(result.stderr, "HTTP port.*--listen")
         result = subprocess.run(["etcdctl", "--endpoints", node.address, "get", "a"], text=True,
                                 capture_output=True, timeout=60)
         self.assertIn("--etcd-listen", result.stderr)
+
+    def test_errors_name_their_cause(self):
+        self.form(1)
+        self.kvctl("put", "large", "x" * 100_000)
+        with open("/dev/full", "w") as full:
+            result = subprocess.run(
+                [harness.program("kvctl"), "--endpoints", self.endpoints(), "get", "large"],
+                stdout=full, stderr=subprocess.PIPE, text=True, timeout=60)
+        self.assertIn("could not be written: No space left on device", result.stderr)
+        lease = self.kvctl("lease", "grant", "1m").stdout.strip()
+        self.kvctl("lease", "revoke", lease)
+        self.assertIn("nothing to revoke", self.kvctl("lease", "revoke", lease, check=False).stderr)
+        result = self.kvctl("leader", "transfer", "n9", check=False)
+        self.assertIn("there is no node 9", result.stderr)
 
     def test_recovery_explains_its_figures(self):
         self.form(1)
