@@ -92,6 +92,7 @@ void CheckEndpoints(Session& session, v1::DiagnoseResponse& diagnosis) {
 }
 
 Status RunDoctor(Session& session, const std::optional<std::string>& backup_age) {
+  if (session.flags.keyspace_given) session.Warn("the doctor checks all keyspaces, not only one");
   v1::DiagnoseRequest request;
   if (backup_age) {
     ASSIGN_OR_RETURN(const Duration age, DurationOption("--backup-age", *backup_age));

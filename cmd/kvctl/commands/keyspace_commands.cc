@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <utility>
+
 #include "archive/catalog.h"
 #include "base/text_input.h"
 #include "base/units.h"
@@ -190,6 +192,15 @@ void WarnIfQuotaIgnored(Session& session, const QuotaFlags& flags, const v1::Key
     session.Warn("the keyspace has no quota, because the cluster runs an older release");
 }
 
+// `replicas` is zero unless the user has asked for a number.
+void WarnIfTooFewNodes(Session& session, client::Admin& admin, std::uint32_t replicas) {
+  if (replicas <= 1) return;
+  const StatusOr<v1::ListNodesResponse> members = admin.ListNodes();
+  if (!members.ok() || std::cmp_less_equal(replicas, members->nodes_size())) return;
+  session.Warn(fmt::format("each shard has only {} of its {} replicas until more nodes join",
+                           members->nodes_size(), replicas));
+}
+
 Status CreateKeyspace(Session& session, const KeyspaceFlags& flags) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   v1::CreateKeyspaceRequest request;
@@ -215,6 +226,7 @@ Status CreateKeyspace(Session& session, const KeyspaceFlags& flags) {
   const auto created = admin->Directory(&Stub::CreateKeyspace, request);
   RETURN_IF_ERROR(created.status());
   WarnIfQuotaIgnored(session, flags.quota, created->keyspace());
+  WarnIfTooFewNodes(session, *admin, flags.replicas);
   if (flags.revisions && created->keyspace().revision_origin() == 0) {
     session.Warn("the keyspace has no revisions, because the cluster runs an older release");
   }
@@ -252,6 +264,7 @@ Status AlterKeyspace(Session& session, const KeyspaceFlags& flags, const CLI::Ap
   if (flags.quota.given()) *request.mutable_quota() = QuotaOf(flags.quota);
   ASSIGN_OR_RETURN(const v1::AlterKeyspaceResponse altered,
                    admin->Directory(&Stub::AlterKeyspace, request));
+  WarnIfTooFewNodes(session, *admin, request.replicas());
   NoteUnsettled(session, altered.unsettled());
   WarnIfQuotaIgnored(session, flags.quota, altered.keyspace());
   Report(session, ToJson(altered.keyspace()),
@@ -273,7 +286,7 @@ Status DropKeyspace(Session& session, const KeyspaceFlags& flags) {
   request.set_name(flags.name);
   ASSIGN_OR_RETURN(const v1::DropKeyspaceResponse dropped,
                    admin->Directory(&Stub::DropKeyspace, request));
-  return Begun(session, dropped.job_id(), flags.wait);
+  return Begun(session, dropped.job_id(), flags.wait, "dropped keyspace " + flags.name);
 }
 
 Status UndropKeyspace(Session& session, const KeyspaceFlags& flags) {
@@ -284,7 +297,7 @@ Status UndropKeyspace(Session& session, const KeyspaceFlags& flags) {
   request.set_replace(flags.replace);
   ASSIGN_OR_RETURN(const v1::UndropKeyspaceResponse begun,
                    admin->Directory(&Stub::UndropKeyspace, request));
-  return Begun(session, begun.job_id(), flags.wait);
+  return Begun(session, begun.job_id(), flags.wait, "brought back keyspace " + flags.name);
 }
 
 // Only a new keyspace has defaults: `alter` leaves a setting that is not given unchanged.

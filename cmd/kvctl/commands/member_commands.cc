@@ -102,10 +102,11 @@ bool IsStranger(client::Admin& admin, std::uint64_t node) {
 
 Status TransferLeadership(Session& session, std::uint64_t group, const std::string& name) {
   if (group == 0) {
-    // It is no longer group 2 if the keyspace was replaced.
-    v1::ListShardsRequest of_default;
-    of_default.set_keyspace("default");
-    const StatusOr<std::vector<v1::Shard>> shards = FetchShards(session, of_default);
+    const bool of_default = session.flags.keyspace.empty();
+    v1::ListShardsRequest listing;
+    listing.set_keyspace(of_default ? "default" : session.flags.keyspace);
+    const StatusOr<std::vector<v1::Shard>> shards = FetchShards(session, listing);
+    if (!shards.ok() && !of_default) return shards.status();
     group = shards.ok() && !shards->empty() ? shards->front().group_id() : kFirstDataGroup.value();
   }
   v1::TransferLeadershipRequest request;
@@ -177,14 +178,8 @@ void AddMemberCommands(CLI::App& app, Session& session) {
   command->add_option("NODE", *node,
                       "The new leader's ID or address. The default is the most up-to-date voter.");
   AddOption(*command, "--group GROUP", *group, "The group's ID. Group 1 is the directory.")
-      ->default_str("the first shard of the default keyspace");
-  command->callback([=, &session] {
-    if (session.flags.keyspace_given && command->count("--group") == 0) {
-      session.Warn(
-          "--keyspace does not choose the group: pass --group with an ID from `kvctl shard list`");
-    }
-    run(TransferLeadership(session, *group, *node));
-  });
+      ->default_str("the first shard of --keyspace");
+  command->callback([=, &session] { run(TransferLeadership(session, *group, *node)); });
 }
 
 }  // namespace flotilla::kvctl

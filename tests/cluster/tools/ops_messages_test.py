@@ -65,6 +65,22 @@ class Messages(harness.Cluster):
         result = self.kvctl("leader", "transfer", "n9", check=False)
         self.assertIn("there is no node 9", result.stderr)
 
+    def test_commands_attend_to_the_keyspace_that_was_named(self):
+        self.form(2)
+        self.assertEqual(self.kvctl("keyspace", "create", "pair", "--replicas", "2").stderr, "")
+        self.assertIn("only 2 of its 5 replicas",
+                      self.kvctl("keyspace", "create", "five", "--replicas", "5").stderr)
+        in_pair = ("--keyspace", "pair")
+        self.kvctl(*in_pair, "put", "k", "v")
+        group = self.json(*in_pair, "shard", "list")["shards"][0]["group_id"]
+        wait_for("a transfer", lambda: self.kvctl(
+            *in_pair, "leader", "transfer", check=False).stdout.endswith(f"group {group}\n"), 20)
+        self.assertEqual(
+            self.kvctl("--keyspace", "none", "leader", "transfer", check=False).returncode, 3)
+        self.assertIn("all keyspaces", self.kvctl(*in_pair, "doctor", check=False).stderr)
+        for command in ("drop", "pair", "--yes"), ("undrop", "pair"):
+            self.assertIn("keyspace pair", self.kvctl("keyspace", *command, "-o", "table").stdout)
+
     def test_recovery_explains_its_figures(self):
         self.form(1)
         self.nodes[0].end()
