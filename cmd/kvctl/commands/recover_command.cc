@@ -12,6 +12,7 @@
 #include "base/timestamp.h"
 #include "base/units.h"
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cli/interruption_notice.h"
 #include "cmd/kvctl/cli/option_values.h"
 #include "cmd/kvctl/cluster/shards.h"
 #include "cmd/kvctl/output/json.h"
@@ -59,6 +60,9 @@ StatusOr<v1::RecoverRequest> RecoverRequestOf(const RecoverFlags& flags) {
 StatusOr<v1::RecoverResponse> AskSurvivor(Session& session, const v1::RecoverRequest& request) {
   ASSIGN_OR_RETURN(const Duration timeout, session.Timeout());
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
+  const InterruptionNotice notice(
+      request.dry_run() ? "interrupted; nothing has changed\n"
+                        : "interrupted; the recovery may be incomplete: run the command again\n");
   const std::vector<StatusOr<v1::StatusResponse>> statuses = admin->StatusOf(admin->endpoints());
   std::vector<std::string> live;
   for (std::size_t i = 0; i < statuses.size(); ++i) {

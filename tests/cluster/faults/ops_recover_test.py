@@ -6,6 +6,8 @@ usage: ops_recover_test.py BIN_DIRECTORY [TEST...]
 
 import json
 import signal
+import socket
+import subprocess
 import unittest
 
 import harness
@@ -166,6 +168,18 @@ class Recover(harness.Cluster):
             self.assertIn("everything", self.recover([node], "--yes").stdout)
         self.kvctl("restore", backups, "--lost")
         self.assertEqual(self.rows(keyspace="solo"), expected)
+
+    def test_an_interruption_says_what_to_do(self):
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        silent.settimeout(30)
+        command = self.enterContext(subprocess.Popen(
+            [harness.program("kvctl"), "--endpoints", f"127.0.0.1:{silent.getsockname()[1]}",
+             "--timeout", "30s", "recover", "--dead", "2", "--yes"],
+            stderr=subprocess.PIPE, text=True))
+        self.enterContext(silent.accept()[0])
+        command.send_signal(signal.SIGINT)
+        self.assertIn("run the command again", command.communicate(timeout=30)[1])
+        self.assertEqual(command.returncode, -signal.SIGINT)
 
     def test_mistakes_change_nothing(self):
         self.form(3)
