@@ -78,6 +78,11 @@ ChildProcess::ChildProcess() : own_group_(!InTerminalForeground()) {
 }
 
 ChildProcess::~ChildProcess() {
+  if (guard_ > 0) {
+    kill(guard_, SIGKILL);
+    waitpid(guard_, nullptr, 0);
+    close(guard_pipe_);
+  }
   for (const auto& [signal, action] : previous_actions_) sigaction(signal, &action, nullptr);
   child_signal_pipe = -1;
   close(pipe_[0]);
@@ -116,8 +121,26 @@ int ChildProcess::Start(std::vector<std::string> command,
   close(error_pipe[1]);
   if (pid_ > 0 && read(error_pipe[0], &error, sizeof error) > 0) waitpid(pid_, nullptr, 0);
   close(error_pipe[0]);
+  if (error == 0 && own_group_) StartGuard();
   pthread_sigmask(SIG_SETMASK, &previous_mask, nullptr);
   return error;
+}
+
+// The kernel can signal only the command itself when kvctl dies, and not the command's children.
+void ChildProcess::StartGuard() {
+  int ends[2] = {-1, -1};
+  if (pipe2(ends, O_CLOEXEC) != 0) return;
+  guard_ = fork();
+  if (guard_ == 0) {
+    setpgid(0, 0);
+    close(ends[1]);
+    char byte = 0;
+    if (read(ends[0], &byte, 1) == 0) Send(SIGTERM);
+    _exit(0);
+  }
+  close(ends[0]);
+  guard_pipe_ = ends[1];
+  if (guard_ < 0) close(guard_pipe_);
 }
 
 std::optional<int> ChildProcess::Wait(const std::stop_token& stop) {

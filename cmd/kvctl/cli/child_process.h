@@ -28,7 +28,7 @@ class ChildProcess {
   ChildProcess& operator=(const ChildProcess&) = delete;
 
   // Starts `command` with `variables` added to its environment. Returns 0, or an errno value. The
-  // command gets SIGTERM if kvctl dies.
+  // command gets SIGTERM if kvctl dies, and so does its own process group.
   int Start(std::vector<std::string> command, const std::map<std::string, std::string>& variables);
   // Returns the command's exit code, or 128 plus the signal that has ended it. Returns nothing if
   // `stop` is triggered while the command runs.
@@ -37,6 +37,8 @@ class ChildProcess {
   void Terminate(Duration grace);
 
  private:
+  // Forks a process that signals the command's group when kvctl dies. All signals must be blocked.
+  void StartGuard();
   void Send(int signal) const;
   // Waits for up to `timeout_ms` (-1: no limit) for signals, and passes them on.
   void ForwardSignals(int timeout_ms) const;
@@ -47,6 +49,8 @@ class ChildProcess {
   int pipe_[2] = {-1, -1};  // The signal handler writes one byte per signal.
   std::map<int, struct sigaction> previous_actions_;
   pid_t pid_ = -1;
+  pid_t guard_ = -1;
+  int guard_pipe_ = -1;  // The guard waits until this is closed.
   std::optional<int> exit_code_;
 };
 

@@ -207,6 +207,13 @@ class OneNode(unittest.TestCase):
         self.assertEqual(successor.end(signal.SIGINT), 0)
         self.assertEqual(contenders(self.cluster, "a b:c"), [])
 
+    def test_the_commands_children_end_with_a_killed_holder(self):
+        holder = self.background("lock", "run", "killed", "--", "sh", "-c",
+                                 "sleep 60 & sleep 0.5; echo $!; wait")
+        grandchild = holder.lines()[0]
+        holder.end(signal.SIGKILL)
+        wait_for("the end of the command's child", lambda: not is_running(grandchild), seconds=10)
+
     def test_a_holder_that_was_paused_blames_no_node(self):
         holder = self.background("elect", "paused", "--ttl", "3s")
         holder.lines()
