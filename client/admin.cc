@@ -163,7 +163,8 @@ Status Admin::Each(
                         reason == Reason::kNotLeader;
     const bool reached = reason != Reason::kUnreachable || !status.error_details().empty();
     const bool late = reason == Reason::kDeadlineExceeded && status.error_details().empty();
-    if (IsChange(request) && (late || (!reached && HasLeft(*context)))) perhaps = true;
+    const bool broke_off = reason == Reason::kInternal || reason == Reason::kCancelled;
+    if (IsChange(request) && (late || broke_off || (!reached && HasLeft(*context)))) perhaps = true;
     errors += (errors.empty() ? "" : "; ") + std::string(MessageOf(error));
     if (reached && !refers) {
       result = error;

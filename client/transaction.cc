@@ -32,11 +32,6 @@ Status NoSavepoint(const std::string& name) {
                            name));
 }
 
-Status Unfit() {
-  return Error(Reason::kInternal,
-               "the node's response does not match the request: upgrade the client or the server");
-}
-
 }  // namespace
 
 // Outlives the handle while calls are on their way.
@@ -94,7 +89,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
       if (decode(*got, result)) {
         done(std::move(result));
       } else {
-        done(Unfit());
+        done(UnfitResponse());
       }
     };
     calls.push_back(std::move(call));
@@ -170,8 +165,8 @@ class Transaction::State : public std::enable_shared_from_this<State> {
     call->request.mutable_commit();
     call->deadline = std::min(deadline_, transactor_->Now() + transactor_->options().timeout);
     call->perhaps = wrote;
-    call->done = [self = shared_from_this(), done = std::move(done)](const Status& status,
-                                                                     v1::TxnResponse* got) mutable {
+    call->done = [self = shared_from_this(), wrote, done = std::move(done)](
+                     const Status& status, v1::TxnResponse* got) mutable {
       if (status.ok() && got->has_committed()) {
         const Timestamp at(got->committed().timestamp());
         self->transactor_->session().Saw(at);
@@ -179,7 +174,7 @@ class Transaction::State : public std::enable_shared_from_this<State> {
         return;
       }
       if (NeverTaken(status)) self->SendRollBack();
-      done(status.ok() ? Unfit() : self->Explain(status));
+      done(status.ok() ? FinalError(UnfitResponse(), wrote) : self->Explain(status));
     };
     calls.push_back(std::move(call));
     transactor_->Send(seat_, std::move(calls), admission);

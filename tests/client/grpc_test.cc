@@ -160,6 +160,32 @@ TEST(AdminOverGrpc, AnEndpointThatIsPoweredOffIsPassedOverAndHasMadeNoChange) {
   close(silent);
 }
 
+TEST(AdminOverGrpc, AChangeThatBreaksOffIsInDoubt) {
+  struct Failing final : v1::Cluster::Service {
+    grpc::Status AddReplica(grpc::ServerContext*, const v1::AddReplicaRequest*,
+                            v1::AddReplicaResponse*) override {
+      return {code, "broken"};
+    }
+    grpc::Status ListNodes(grpc::ServerContext*, const v1::ListNodesRequest*,
+                           v1::ListNodesResponse*) override {
+      return {code, "broken"};
+    }
+    std::atomic<grpc::StatusCode> code;
+  } service;
+  int port = 0;
+  const auto server = grpc::ServerBuilder()
+                          .AddListeningPort("127.0.0.1:0", grpc::InsecureServerCredentials(), &port)
+                          .RegisterService(&service)
+                          .BuildAndStart();
+  Admin admin({"127.0.0.1:" + std::to_string(port)}, std::chrono::seconds(10));
+  for (const auto& [code, reason] : {std::pair(grpc::StatusCode::INTERNAL, Reason::kInternal),
+                                     std::pair(grpc::StatusCode::CANCELLED, Reason::kCancelled)}) {
+    service.code = code;
+    EXPECT_EQ(ReasonOf(admin.AddReplica({}).status()), Reason::kOutcomeUnknown);
+    EXPECT_EQ(ReasonOf(admin.ListNodes().status()), reason);
+  }
+}
+
 TEST(ClientOverGrpc, DestroyingTheClientEndsItsCalls) {
   MemoryServer server;
   auto client = NewClient(server);

@@ -227,6 +227,19 @@ TEST_F(TransactionTest, WhenTheStreamBreaksACommitThatLeftIsUnknownAndNothingEls
   EXPECT_EQ(streams(), 1u);
 }
 
+TEST_F(TransactionTest, AMalformedResponseLeavesACommitInDoubt) {
+  const auto txn = client_->Begin();
+  ASSERT_TRUE(txn->Put("a", "1").ok());
+  Result<Timestamp> done;
+  txn->CommitAsync(done.Into());
+  FakeTxnStream& stream = Accepted();
+  v1::TransactResponse responses = Answers(stream.batches[0]);
+  responses.mutable_responses()->rbegin()->mutable_done();
+  stream.Respond(responses);
+  ASSERT_TRUE(done.done());
+  EXPECT_EQ(ReasonOf(done.answer().status()), Reason::kOutcomeUnknown);
+}
+
 TEST_F(TransactionTest, OneThatIsDroppedIsRolledBackIfItHasBegun) {
   client_->Begin()->Put("a", "1").IgnoreError();
   EXPECT_EQ(streams(), 0u);

@@ -49,6 +49,11 @@ Status FinalError(const Status& error, bool perhaps) {
       MetadataOf(error));
 }
 
+Status UnfitResponse() {
+  return Error(Reason::kInternal,
+               "the node's response does not match the request: upgrade the client or the server");
+}
+
 bool MayRunAgain(const Status& error) {
   switch (InfoOf(ReasonOf(error)).retry) {
     case Retry::kSafe:

@@ -31,6 +31,9 @@ Judgement JudgeFailure(const Status& error, bool is_write, std::uint32_t redirec
 // error is then reported as OUTCOME_UNKNOWN, unless it settles the question.
 Status FinalError(const Status& error, bool perhaps);
 
+// The error for a response of another kind than its request asks for.
+Status UnfitResponse();
+
 // Whether a transaction that ended so surely had no effect, and may succeed when it is run again.
 bool MayRunAgain(const Status& error);
 

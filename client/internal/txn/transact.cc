@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/internal/policy/attempts.h"
+#include "client/internal/policy/retry.h"
 #include "client/internal/wire/wire.h"
 
 namespace flotilla::client {
@@ -149,14 +150,10 @@ void StartExecute(std::shared_ptr<Transactor> transactor, const std::string& cli
     *call->request.mutable_execute() = request;
     call->deadline = deadline;
     call->perhaps = writes;
-    call->done = [transactor, ended = std::move(ended)](const Status& status,
-                                                        v1::TxnResponse* got) mutable {
+    call->done = [transactor, writes, ended = std::move(ended)](const Status& status,
+                                                                v1::TxnResponse* got) mutable {
       if (!status.ok()) return ended(status);
-      if (!got->has_executed()) {
-        return ended(Error(
-            Reason::kInternal,
-            "the node's response does not match the request: upgrade the client or the server"));
-      }
+      if (!got->has_executed()) return ended(FinalError(UnfitResponse(), writes));
       v1::ExecuteResponse& executed = *got->mutable_executed();
       transactor->session().Saw(Timestamp(executed.timestamp()));
       ended(OneShotResult{.succeeded = executed.succeeded(),
