@@ -65,7 +65,7 @@ std::shared_ptr<grpc::Channel> Admin::ChannelTo(const std::string& address, Dura
   return NewChannel(address, watch, tls_.get(), login_.get());
 }
 
-bool Admin::RefusedToken(const grpc::Status& status) {
+bool Admin::RefusedToken(const grpc::Status& status) const {
   if (!login_ || status.error_code() != grpc::StatusCode::UNAUTHENTICATED) return false;
   login_->DiscardToken();
   return true;
@@ -73,8 +73,12 @@ bool Admin::RefusedToken(const grpc::Status& status) {
 
 Admin::Stubs& Admin::StubsFor(const std::string& address) {
   std::lock_guard lock(mutex_);
-  Stubs& stubs = stubs_[address];
-  if (!stubs.cluster) {
+  std::list<Stubs>& all = stubs_[address];
+  // A channel keeps its first certificate, with which it may be unable to connect again.
+  if (tls_) tls_->Reload().IgnoreError();
+  if (all.empty() || (tls_ && all.back().material != tls_->material())) {
+    Stubs& stubs = all.emplace_back();
+    if (tls_) stubs.material = tls_->material();
     const auto channel = ChannelTo(address, std::clamp(timeout_, kWatchMin, kWatchMax));
     stubs.auth = std::make_unique<v1::Auth::Stub>(channel);
     stubs.cluster = std::make_unique<v1::Cluster::Stub>(channel);
@@ -83,7 +87,7 @@ Admin::Stubs& Admin::StubsFor(const std::string& address) {
     stubs.transactions = std::make_unique<v1::Transactions::Stub>(channel);
     stubs.channel = channel;
   }
-  return stubs;
+  return all.back();
 }
 
 std::vector<StatusOr<v1::StatusResponse>> Admin::StatusOf(

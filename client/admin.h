@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -106,6 +107,8 @@ class Admin {
   // timeout; tried at another endpoint as long as none has answered.
   Status WatchJobs(const v1::WatchJobsRequest& request,
                    const std::function<bool(const v1::WatchJobsResponse&)>& news);
+  // Discards the token if the node has refused it. Returns whether a second attempt may succeed.
+  bool RefusedToken(const grpc::Status& status) const;
 
  private:
   struct Stubs {
@@ -114,7 +117,8 @@ class Admin {
     std::unique_ptr<v1::Directory::Stub> directory;
     std::unique_ptr<v1::KV::Stub> kv;
     std::unique_ptr<v1::Transactions::Stub> transactions;
-    std::shared_ptr<grpc::Channel> channel;  // theirs
+    std::shared_ptr<grpc::Channel> channel;       // theirs
+    std::shared_ptr<const TlsMaterial> material;  // What the channel was made with.
   };
 
   Stubs& StubsFor(const std::string& address);
@@ -141,8 +145,6 @@ class Admin {
   // False: it is still being connected to when a call's time is over, as where a machine is powered
   // off. The end of a call would not tell that from one that has left and is not answered.
   bool Connects(const std::string& address);
-  // Discards the token if the node has refused it. Returns whether a second attempt may succeed.
-  bool RefusedToken(const grpc::Status& status);
   // One attempt per endpoint, for as long as none can be reached. `request`: its message's name.
   Status Each(const std::string& request,
               const std::function<grpc::Status(const std::string&, grpc::ClientContext&)>& attempt);
@@ -164,7 +166,8 @@ class Admin {
   const std::shared_ptr<Tls> tls_;
   const std::shared_ptr<Login> login_;
   std::mutex mutex_;
-  std::map<std::string, Stubs> stubs_;  // guarded by mutex_
+  // The last ones are current. Calls may still use those from before a renewal of the certificate.
+  std::map<std::string, std::list<Stubs>> stubs_;  // guarded by mutex_
 };
 
 }  // namespace flotilla::client

@@ -27,11 +27,15 @@ StatusOr<Response> CallDiagnostics(
   ASSIGN_OR_RETURN(Duration timeout, session.Timeout());
   timeout = std::max(timeout, kDiagnosisTimeoutMin);
   v1::Diagnostics::Stub stub(admin->ChannelTo(address, timeout));
-  grpc::ClientContext context;
-  context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
-                                    gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
   Response response;
-  const grpc::Status status = (stub.*method)(&context, request, &response);
+  const auto call = [&] {
+    grpc::ClientContext context;
+    context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
+                                      gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
+    return (stub.*method)(&context, request, &response);
+  };
+  grpc::Status status = call();
+  if (admin->RefusedToken(status)) status = call();
   if (status.ok()) return response;
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED && status.error_message().empty()) {
     return Error(

@@ -207,6 +207,19 @@ class Operator(AuthCase):
         # Counting is a new call, which an open stream cannot carry.
         self.assertEqual([tell("count"), tell("put k w")], ["1", "ok"])
 
+    def test_the_doctor_in_a_shell_replaces_a_refused_token(self):
+        cluster.add_user("olga", password=PASSWORD)
+        cluster.kvctl("user", "grant", "olga", "monitor")
+        shell = self.enterContext(subprocess.Popen(
+            cluster.shell("--tls-dir", cluster.certs, "--user", "olga", "--password-file",
+                          self.file("olga", PASSWORD)),
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
+        self.addCleanup(shell.kill)
+        print("member list", file=shell.stdin, flush=True)
+        self.assertIn("voter", shell.stdout.readline())
+        cluster.kvctl("user", "passwd", "olga", env={"KVCTL_NEW_PASSWORD": PASSWORD})
+        self.assertIn('"findings"', shell.communicate("doctor -o json\n", timeout=60)[0])
+
     def test_failed_logins_are_throttled(self):
         for name in ("judy", "ken"):
             cluster.add_user(name, roles=["backup"], password=PASSWORD)

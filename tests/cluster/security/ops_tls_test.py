@@ -163,6 +163,20 @@ class Procedures(TlsCase):
         self.wait_ready(self.nodes[:2])
         self.check_writers(writer)
 
+    def test_a_shell_administers_with_its_renewed_certificate(self):
+        self.form(1)
+        shell = self.enterContext(subprocess.Popen(
+            self.shell(*self.client), stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, text=True))
+        self.addCleanup(shell.kill)
+        print("member list", file=shell.stdin, flush=True)
+        self.assertIn("voter", shell.stdout.readline())
+        self.nodes[0].end()
+        shutil.copytree(self.create("new"), self.certs, dirs_exist_ok=True)
+        self.start(self.nodes[0])
+        self.wait_ready()
+        self.assertIn("voter", shell.communicate("member list\n", timeout=60)[0])
+
     def test_a_plaintext_cluster_moves_to_tls_node_by_node(self):
         self.FLAGS = ()
         self.form(3)
