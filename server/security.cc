@@ -9,6 +9,7 @@
 
 #include "node/auth/policy_edits.h"
 #include "server/auth/http_access.h"
+#include "server/metrics/families.h"
 
 namespace flotilla {
 namespace {
@@ -79,6 +80,17 @@ Security::Security(const Config& config, World world)
                 .store_seed = std::bind_front(StorePolicySeed, world_.node)}),
       passwords_(&control_, world_.executor, config.access.token_lifetime),
       pending_(config.access.unauthenticated_connections) {}
+
+std::string Security::RenderMetrics() {
+  const auth::AuditLog::Counts counts = audit_.counts();
+  if (!control_.policy()->enabled() && counts.denials + counts.failed_logins == 0) return "";
+  Families out;
+  out.Counter("flotilla_auth_denials_total", "Requests refused for their credentials or rights",
+              static_cast<double>(counts.denials));
+  out.Counter("flotilla_auth_failed_logins_total", "Logins that were refused",
+              static_cast<double>(counts.failed_logins));
+  return out.Text();
+}
 
 Status Security::OpenAuditLog() {
   return audit_file_ ? audit_file_->OpenFile(audit_path_) : absl::OkStatus();

@@ -46,6 +46,8 @@ class Security {
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
   static auth::Credentials CredentialsOf(const HttpServer::Request& request);
   Status AdmitHttp(const HttpServer::Request& request);
+  // Its part of the metrics page, which is empty until authentication has been on.
+  std::string RenderMetrics();
 
  private:
   const World world_;

@@ -50,6 +50,7 @@
 #include "server/v1/grpc/transactions_service.h"
 #include "server/v1/grpc/verify_service.h"
 #include "server/v1/grpc/watch_service.h"
+#include "shard/local/local_client.h"
 
 namespace flotilla {
 namespace {
@@ -372,7 +373,8 @@ void Server::Parts::MakeDiagnostics() {
 
 std::string Server::Parts::RenderMetrics(const NodeInfo& info) {
   return MetricsPage::Render(metrics, info, {config.data_dir, config.storage.disk_reserve},
-                             &lasting, log_queue->dropped(), tls->expiry());
+                             &lasting, log_queue->dropped(), tls->expiry()) +
+         security->RenderMetrics();
 }
 
 Status Server::Parts::OpenEtcd(const HostLimits& host) {

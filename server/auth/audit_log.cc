@@ -24,7 +24,8 @@ std::string AuditText(std::string_view text) {
 
 void RemoveSecrets(AuditJson& root) {
   if (!root.is_object()) return;
-  root.erase("password");
+  // Its absence means that a password is removed.
+  if (root.contains("password")) root["password"] = "(hidden)";
   root.erase("current_password");
   root.erase("hashedPassword");
   root.erase("user_records");
@@ -66,14 +67,15 @@ std::string AsciiLine(const AuditJson& json) {
 
 void AuditLog::Record(const AuditEvent& event) {
   const bool change = event.kind == AuditEvent::Kind::kChange;
+  const bool login = event.kind == AuditEvent::Kind::kLogin;
   if (!change && !event.outcome.ok()) {
     const MutexLock lock(mutex_);
+    ++(login ? counts_.failed_logins : counts_.denials);
     if (!refusals_.Take(std::string(event.user) + " " + HostPart(event.address), clock_->Now())) {
       ++suppressed_;
       return;
     }
   }
-  const bool login = event.kind == AuditEvent::Kind::kLogin;
   AuditJson line = BeginAuditLine(*clock_, change ? "change" : login ? "login" : "denial");
   line["user"] = AuditText(event.user);
   line["address"] = event.address;
@@ -84,6 +86,11 @@ void AuditLog::Record(const AuditEvent& event) {
   if (event.key) line["key"] = AuditText(*event.key);
   if (event.request != nullptr) line["request"] = RequestJson(*event.request);
   write_(AsciiLine(line), change);
+}
+
+AuditLog::Counts AuditLog::counts() {
+  const MutexLock lock(mutex_);
+  return counts_;
 }
 
 void AuditLog::ReportSuppressed() {

@@ -50,6 +50,13 @@ class AuditLog {
   // Logs how many events were left out since the last call, if any.
   void ReportSuppressed();
 
+  // They include the events that were left out of the log.
+  struct Counts {
+    std::uint64_t denials = 0;
+    std::uint64_t failed_logins = 0;
+  };
+  Counts counts();
+
  private:
   const Clock* const clock_;
   const Write write_;
@@ -57,6 +64,7 @@ class AuditLog {
   // By user and host, so that a flood of refusals hides no other client's.
   KeyedBuckets refusals_ ABSL_GUARDED_BY(mutex_){{.per_second = 20, .burst = 200}};
   std::uint64_t suppressed_ ABSL_GUARDED_BY(mutex_) = 0;
+  Counts counts_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace flotilla::auth

@@ -27,7 +27,7 @@ PasswordSource CurrentPassword(const GlobalFlags& flags) {
 }  // namespace
 
 StatusOr<Duration> DurationOption(std::string_view option, std::string_view text) {
-  const StatusOr<Duration> duration = ParseDuration(text);
+  StatusOr<Duration> duration = ParseDuration(text);
   if (!duration.ok()) return Annotate(duration.status(), option);
   if (*duration < std::chrono::milliseconds(1)) {
     return Error(Reason::kBadRequest,

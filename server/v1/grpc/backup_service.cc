@@ -72,7 +72,8 @@ class BackupStream final : public RequestStream<v1::BackupNodeMessage>,
     // The first message may come long after the stream was admitted.
     const auth::Permit permit = auth::PermitOf(admission_.caller);
     if (!Satisfies(permit.rights(), restores ? Need::kAdmin : Need::kBackup)) {
-      return permit.Deny(restores ? "restore, which needs the role admin" : "take backups");
+      return permit.Deny(restores ? "restore, which needs the role admin" : "take backups", {}, {},
+                         restores ? "restore" : "backup");
     }
     if (incoming_.restore().users() && admission_.caller != nullptr) {
       // Like every change of users, it needs an administrator even while authentication is off.

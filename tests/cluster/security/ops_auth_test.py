@@ -286,12 +286,28 @@ class Audit(AuthCase):
                        {**denial, "action": "Auth.DeleteUser"}, {**denial, "action": "/metrics"},
                        {**denial, "action": "KV.History", "user": "", "outcome": UNAUTHENTICATED},
                        {**change, "action": "Auth.SetAuthEnabled", "request": {"enabled": True}},
-                       {**change, "request": {"name": "mia", "roles": ["mia"]}},
+                       {**change, "request": {"name": "mia",
+                                              "password": "(hidden)", "roles": ["mia"]}},
                        {**change, "action": "Directory.CreateKeyspace"},
                        {**change, "action": "Backups.Run"}):
             line = cluster.wait_for_audit(**fields)
             self.assertRegex(line["address"], r"^127\.0\.0\.1:\d+$")
             self.assertRegex(line["time"], r"^\d{4}-\d\d-\d\dT[\d:.]+Z$")
+
+    def test_refusals_are_counted_and_a_denied_restore_is_named(self):
+        def counts():
+            page = cluster.https("/metrics", "root")[1]
+            return [int(re.search(rf"^flotilla_auth_{name}_total (\d+)", page, re.M)[1])
+                    for name in ("denials", "failed_logins")]
+
+        cluster.add_user("pia", password=PASSWORD)
+        cluster.kvctl("user", "grant", "pia", "backup")
+        pia = cluster.connect(token=cluster.login("pia", PASSWORD))
+        denials, failed_logins = counts()
+        self.assertEqual(outcome(pia.call, "Backups.Run", restore={"keyspace": "default"}), DENIED)
+        outcome(cluster.login, "pia", OTHER_PASSWORD)
+        self.assertEqual(counts(), [denials + 1, failed_logins + 1])
+        cluster.wait_for_audit(event="denial", user="pia", permission="restore")
 
     def test_no_secret_and_no_value_is_logged(self):
         value = b"confidential-value"

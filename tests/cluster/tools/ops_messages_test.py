@@ -75,8 +75,8 @@ class Messages(harness.Cluster):
         group = self.json(*in_pair, "shard", "list")["shards"][0]["group_id"]
         wait_for("a transfer", lambda: self.kvctl(
             *in_pair, "leader", "transfer", check=False).stdout.endswith(f"group {group}\n"), 20)
-        self.assertEqual(
-            self.kvctl("--keyspace", "none", "leader", "transfer", check=False).returncode, 3)
+        self.assertIn("kvctl keyspace list",
+                      self.kvctl("--keyspace", "none", "leader", "transfer", check=False).stderr)
         self.assertIn("all keyspaces", self.kvctl(*in_pair, "doctor", check=False).stderr)
         for command in ("drop", "pair", "--yes"), ("undrop", "pair"):
             self.assertIn("keyspace pair", self.kvctl("keyspace", *command, "-o", "table").stdout)

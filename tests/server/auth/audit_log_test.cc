@@ -84,6 +84,8 @@ TEST_F(AuditLines, HaveNoPasswords) {
   request.set_name("alice");
   request.set_password("secret");
   request.set_current_password("secret");
+  EXPECT_EQ(Logged(request).dump(), R"json({"name":"alice","password":"(hidden)"})json");
+  request.clear_password();
   EXPECT_EQ(Logged(request).dump(), R"({"name":"alice"})");
 }
 
