@@ -175,7 +175,7 @@ class Keys(ClientTest):
         self.assertIsNone(client.get("a"))
         with self.assertRaises(flotilla.ConsistencyUnavailableError):
             client.get("a", keyspace=name, consistency=Consistency.LINEARIZABLE)
-        client.drop_keyspace(name)
+        self.assertIs(client.drop_keyspace(name), True)
         self.assertRaises(flotilla.KeyspaceNotFoundError, client.put, "a", "v", keyspace=name)
         self.assertRaises(flotilla.KeyspaceNotFoundError, client.drop_keyspace, "missing")
         status = client.status()

@@ -266,6 +266,10 @@ class Mistakes(TlsCase):
         wait_for("the renewal",
                  lambda: self.kvctl("put", "k", "v", check=False).returncode == 0, 10)
 
+    def test_python_warns_of_a_missing_certificate(self):
+        with self.assertWarnsRegex(UserWarning, "no alice.crt"):
+            flotilla.Tls.from_directory(self.certs, "alice")
+
     def test_tls_to_a_plaintext_node_is_explained(self):
         self.FLAGS = ()
         self.form(1)

@@ -340,10 +340,11 @@ def list_keyspaces(core: Core, *, timeout: Duration | None = None) -> Op[list[Ke
 
 
 def drop_keyspace(core: Core, name: str, *, purge: bool = False,
-                  timeout: Duration | None = None) -> Op[None]:
+                  timeout: Duration | None = None) -> Op[bool]:
     """Drops a keyspace with all its data. Raises KeyspaceNotFoundError.
 
-    Waits until its name is free again. If `timeout` passes first, the drop continues by itself.
+    Returns True once its name is free again, or False if `timeout` passes first. The drop then
+    continues by itself.
     Without `purge`, the data stays on disk for 24 hours, for `kvctl keyspace undrop`.
     """
     deadline = core.deadline(timeout)
@@ -355,8 +356,9 @@ def drop_keyspace(core: Core, name: str, *, purge: bool = False,
         while time.monotonic() < deadline:
             listed = yield from core.unary("Directory", "ListKeyspaces", {}, deadline)
             if not any(one.name == name and one.dropping for one in listed.keyspaces):
-                return
+                return True
             yield Wait(_DROP_POLL_SECONDS)
+    return False
 
 
 def status(core: Core, *, timeout: Duration | None = None) -> Op[Status]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import pathlib
 import ssl
+import warnings
 from typing import Any, Union
 
 import grpc  # type: ignore
@@ -36,9 +37,15 @@ class Tls:
 
     @classmethod
     def from_directory(cls, directory: Path, user: str = "root") -> Tls:
-        """Uses the files that `kvctl cert create` makes, and the user's only if they exist."""
+        """Uses the files that `kvctl cert create` makes, and the user's only if they exist.
+
+        Warns if another user than the default was named and has no certificate there.
+        """
         folder = pathlib.Path(directory)
         if not (folder / f"{user}.crt").exists():
+            if user != "root":
+                warnings.warn(f"{folder} has no {user}.crt, so the client presents no certificate",
+                              stacklevel=2)
             return cls(folder / "ca.crt")
         return cls(folder / "ca.crt", folder / f"{user}.crt", folder / f"{user}.key")
 
