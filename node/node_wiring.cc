@@ -99,6 +99,7 @@ void NodeImpl::MakeVerification() {
             .calls = core_->calls(),
             .directory = core_->directory()->copy(),
             .replicas = core_->replicas(),
+            .data = core_->storage()->data(),
             .logger = core_->world().logger,
             .seed = core_->world().seed + 1,
             .self = [this] { return core_->self(); }});

@@ -45,9 +45,7 @@ Status FromRocks(const rocksdb::Status& status, std::string_view where) {
   }
   // A file that another one names is part of the data.
   if (status.IsCorruption() || status.IsPathNotFound()) {
-    return Error(Reason::kDataDamaged, what +
-                                           "; remove this node from the cluster, empty its data "
-                                           "directory and let it join again");
+    return Error(Reason::kDataDamaged, what + std::string(kReplaceNodeAdvice));
   }
   const bool cancelled = status.IsShutdownInProgress() || status.IsColumnFamilyDropped() ||
                          status.IsManualCompactionPaused();

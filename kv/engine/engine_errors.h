@@ -10,6 +10,10 @@
 
 namespace flotilla::kv {
 
+// Ends the message of a DATA_DAMAGED error.
+inline constexpr std::string_view kReplaceNodeAdvice =
+    "; remove this node from the cluster, empty its data directory and let it join again";
+
 // Converts a RocksDB status. The message names `where` and says what to do.
 //
 //   DISK_FULL     no space, or the disk quota is used up

@@ -1,5 +1,7 @@
 #include "kv/store/capture_table.h"
 
+#include <absl/strings/str_replace.h>
+
 #include <string>
 #include <utility>
 #include <variant>
@@ -7,6 +9,7 @@
 #include "base/coding.h"
 #include "base/planted.h"
 #include "base/stable_hash.h"
+#include "kv/engine/engine_errors.h"
 #include "kv/format/control.h"
 #include "kv/mvcc/digest.h"
 
@@ -97,7 +100,12 @@ StatusOr<DigestPage> CaptureTable::Digest(CaptureId id, const DigestRequest& req
   rocksdb::Status read = rows.status();
   if (read.ok() && view->index) read = view->index->heads->status();
   if (read.ok() && view->index) read = view->index->logs->status();
-  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, engine_.path())));
+  if (const Status failed = engine_.LocateCorruption(FromRocks(read, engine_.path()));
+      !failed.ok()) {
+    // The node is running, so it is enough to replace this replica.
+    return Error(ReasonOf(failed), absl::StrReplaceAll(std::string(MessageOf(failed)),
+                                                       {{std::string(kReplaceNodeAdvice), ""}}));
+  }
   if (!page.ok()) return Annotate(page.status(), engine_.path());
   return page;
 }

@@ -133,7 +133,6 @@ StatusOr<StepResponse> CaptureService::Digest(Replica& replica, kv::CaptureId id
 void CaptureService::Remember(GroupId group, const Request::Finish& step) {
   const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
   if (!replica || step.findings().empty()) return;
-  world_.on_checked(group);
   for (const Request::Finish::Finding& finding : step.findings()) {
     const NodeId node(finding.node_id());
     if (!replica->HasMember(node)) continue;
@@ -145,6 +144,7 @@ void CaptureService::Remember(GroupId group, const Request::Finish& step) {
                           node.value());
     }
   }
+  world_.on_checked(group);
 }
 
 void CaptureService::ReleaseIfExpired(Key key) {

@@ -59,8 +59,13 @@ VerifyHost::VerifyHost(const Options& options, World world)
                 .on_checked =
                     [this](GroupId group) {
                       if (schedule_) schedule_->NoteChecked(group, Now());
+                      UpdateFindings();
                     }}),
       scope_(strand_.get()) {
+  if (const Status loaded = findings_.Load(world_.data->files(), world_.data->path());
+      !loaded.ok()) {
+    world_.logger->warn("{}: run `kvctl verify` to find bad replicas again", MessageOf(loaded));
+  }
   if (options_.interval > Duration(0)) schedule_.emplace(options_.interval, world_.clock->Now());
   world_.calls->Handle(raft::PeerMethod::kVerify, [this](NodeId, std::uint64_t, Bytes body,
                                                          raft::PeerCalls::Reply reply) {
@@ -156,7 +161,7 @@ Task<> VerifyHost::RunCheck(ReplicaCheck::Options options, Flag interrupted,
 }
 
 void VerifyHost::Poll() {
-  const bool has_findings = !findings_.empty();
+  const bool has_findings = findings_.needs_upkeep();
   if (!has_findings && options_.interval == Duration(0)) return;
   const Duration period =
       has_findings ? std::chrono::seconds(1) : std::min(options_.interval / 16, kSchedulePollMax);
@@ -164,12 +169,24 @@ void VerifyHost::Poll() {
   if (last_poll_ != MonoTime() && now < last_poll_ + period) return;
   last_poll_ = now;
   strand_->Post([this] {
-    findings_.Prune([this](GroupId group, NodeId node) {
-      const std::shared_ptr<Replica> replica = world_.replicas->Find(group);
-      return replica && replica->HasMember(node);
-    });
+    UpdateFindings();
     StartDueCheck();
   });
+}
+
+void VerifyHost::UpdateFindings() {
+  if (scope_.stopping()) return;
+  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+  findings_.Prune([&](GroupId group, NodeId node) {
+    if (const std::shared_ptr<Replica> replica = world_.replicas->Find(group))
+      return replica->HasMember(node);
+    // Replicas are closed while the node starts or stops.
+    const ShardDescriptor* const shard = image->Find(group);
+    return group == kDirectoryGroup || image->shards().empty() ||
+           (shard != nullptr && shard->Has(node) && shard->Has(world_.self()));
+  });
+  // The next poll tries again.
+  findings_.Store(world_.data->files(), world_.data->path()).IgnoreError();
 }
 
 void VerifyHost::StartDueCheck() {

@@ -22,6 +22,7 @@
 #include "node/verify/findings.h"
 #include "node/verify/schedule.h"
 #include "raft/peer_calls.h"
+#include "shard/datadir/data_directory.h"
 #include "shard/directory/directory.h"
 
 namespace flotilla {
@@ -36,6 +37,7 @@ class VerifyHost final : public Verification {
     raft::PeerCalls* calls = nullptr;
     const Directory* directory = nullptr;
     const ReplicaRegistry* replicas = nullptr;
+    const DataDirectory* data = nullptr;
     std::shared_ptr<spdlog::logger> logger;
     std::uint64_t seed = 0;
     std::function<NodeId()> self;
@@ -60,6 +62,7 @@ class VerifyHost final : public Verification {
   // The members to begin with, or why the check is refused.
   StatusOr<std::set<NodeId>> Admit(const VerifyRequest& request) const;
   Task<> RunCheck(ReplicaCheck::Options options, Flag interrupted, VerifyObserver observer);
+  void UpdateFindings();
   void StartDueCheck();
   void Send(NodeId node, const ReplicaCheck::Request& request, Duration timeout,
             CaptureService::Done done);

@@ -2,12 +2,14 @@
 //
 //   IDENTITY            who the directory belongs to (shard/datadir/identity.h)
 //   INCARNATION         its starts, and those of its peers (shard/peers/incarnation_file.h)
-//   LEASE_PROMISE       how long its votes may be bound by a leader lease
-//   (shard/datadir/lease_promise.h) LOCK                held while a node runs on it wal/ the
-//   node's log; may be a mount point or a symbolic link wal/OWNER           whose log it is
-//   (shard/datadir/log_owner.h) wal/LOCK            held while a node uses the log groups/<id>/ one
-//   group's state machine; incoming/ inside receives snapshots lost-writes/        what
-//   asynchronous leaders here had and lost (shard/lost_writes/lost_writes.h)
+//   LEASE_PROMISE       how long a leader lease may bind its votes (lease_promise.h)
+//   FINDINGS            the replicas that checks have found bad (node/verify/findings.h)
+//   LOCK                held while a node runs on it
+//   wal/                the node's log; may be a mount point or a symbolic link
+//   wal/OWNER           whose log it is (shard/datadir/log_owner.h)
+//   wal/LOCK            held while a node uses the log
+//   groups/<id>/        one group's state machine; incoming/ inside receives snapshots
+//   lost-writes/        the writes that asynchronous leaders here have lost (shard/lost_writes/)
 #pragma once
 
 #include <memory>

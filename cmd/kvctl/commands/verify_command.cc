@@ -85,8 +85,24 @@ class VerifyRun {
       return Error(Reason::kShardNotFound, fmt::format("keyspace {} has no shard {}",
                                                        session_.flags.keyspace, flags_.shard));
     }
+    // A shard that was merged away is checked as part of its neighbor.
+    std::erase_if(checked_, [&](const VerifiedShard& one) {
+      return OutcomeOf(one) == VerifyOutcome::kIncomplete &&
+             std::ranges::count(shards, one.report.group_id(), &v1::Shard::group_id) == 0;
+    });
     std::erase_if(shards, [&](const v1::Shard& shard) { return seen_.contains(BoundsOf(shard)); });
     return shards;
+  }
+
+  // A shard is checked again if its bounds have changed. A difference is never forgotten.
+  void Record(VerifiedShard shard) {
+    const auto earlier = std::ranges::find(checked_, shard.report.group_id(),
+                                           [](const auto& one) { return one.report.group_id(); });
+    if (earlier == checked_.end()) {
+      checked_.push_back(std::move(shard));
+    } else if (OutcomeOf(*earlier) != VerifyOutcome::kDiffers) {
+      *earlier = std::move(shard);
+    }
   }
 
   // Tries each endpoint once, beginning with the one that worked last.
@@ -123,7 +139,7 @@ class VerifyRun {
     const grpc::Status ended = stream->Finish();
     if (last.has_report()) {
       seen_.insert(BoundsOf(shard));
-      checked_.push_back(
+      Record(
           {.keyspace = shard.keyspace(), .bytes_read = last.bytes_read(), .report = last.report()});
       return absl::OkStatus();
     }

@@ -145,6 +145,19 @@ class Manual(VerifyCase):
         self.wait_until_healthy()
         self.assertEqual(set(self.rows().values()), {"v"})
 
+    def test_shards_that_merge_during_a_check_are_listed_once(self):
+        self.form(1)
+        self.fill("default", 50, "x" * 100_000)
+        self.kvctl("shard", "split", "2", "--at", "key0045")
+        with subprocess.Popen([harness.program("kvctl"), "--endpoints", self.endpoints(), "verify",
+                               "--keyspace", "default", "--rate", "1MiB"],
+                              stdout=subprocess.PIPE, text=True) as slow:
+            wait_for("a capture", lambda: self.nodes[0].metric("flotilla_verify_captures") == 1)
+            self.kvctl("shard", "merge", "2")
+            listed = slow.communicate(timeout=60)[0]
+        self.assertRegex(listed, r"\A2\tdefault\t\d+\tn1\tequal\t.*\n\Z")
+        self.assertEqual(slow.returncode, 0)
+
     def test_an_index_that_contradicts_its_versions(self):
         self.form(1)
         self.kvctl("keyspace", "create", "objects", "--revisions")
@@ -180,7 +193,9 @@ class Automatic(VerifyCase):
         problem = "the replica of shard 2 on node 2 is corrupt"
         self.assertIn(problem, self.kvctl("status", check=False).stdout)
         wait_for("the log line", lambda: problem in witness.log())
-        self.assertRegex(self.verify(code=DIFFERS).stdout, rf"n2\tcorrupt\t.*{table.name}")
+        report = self.verify(code=DIFFERS).stdout
+        self.assertRegex(report, rf"n2\tcorrupt\t.*{table.name}")
+        self.assertNotIn("empty its data directory", report)
 
         node.end()
         self.kvctl("member", "remove", "2")

@@ -434,6 +434,20 @@ TEST(Verify, TheAutomaticCheckReportsAReplicaUntilItIsReplaced) {
   EXPECT_GT(quiesced, 80);
 }
 
+TEST(Verify, AFindingOutlastsTheRestartOfAllNodesUntilItIsCleared) {
+  VerifyWorld world;
+  world.Fill(20);
+  world.AlterValue(3, 4);
+  EXPECT_THAT(Verdicts(world.Check()), ElementsAre(kEqual, kEqual, kDiffers));
+  for (const std::uint64_t id : {1, 2, 3}) world.Restart(id);
+  for (const std::uint64_t id : {1, 2, 3}) EXPECT_THAT(world.Reported(id), ElementsAre(3));
+  world.RunJob(MoveCall{.group = kFirstDataGroup, .from = NodeId(3)});
+  world.RunFor(seconds(3));
+  world.RunJob(MoveCall{.group = kFirstDataGroup, .to = NodeId(3)});
+  for (const std::uint64_t id : {1, 2, 3}) world.Restart(id);
+  for (const std::uint64_t id : {1, 2, 3}) EXPECT_THAT(world.Reported(id), ElementsAre());
+}
+
 TEST(Verify, NeedsTheUpgradeToBeFinalized) {
   VerifyWorld world(seconds(2), /*old=*/true);
   for (const std::uint64_t id : {1, 2, 3}) {
