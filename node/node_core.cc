@@ -156,6 +156,14 @@ void NodeCore::WithAdmission(UniqueFunction<void(const Status&)> start) {
   });
 }
 
+void NodeCore::ExecuteAdmin(AdminRequest request, MonoTime deadline, Admin::Done done) {
+  if (lifecycle_.state() != NodeState::kLeft)
+    return admin_->Execute(std::move(request), deadline, std::move(done));
+  AdminResult refusal;
+  refusal.status = LeftError();
+  done(std::move(refusal));
+}
+
 void NodeCore::RunAdmitted(Task<Status> task, UniqueFunction<void(Status)> done) {
   WithAdmission(
       [this, task = std::move(task), done = std::move(done)](const Status& admitted) mutable {

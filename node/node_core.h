@@ -50,6 +50,9 @@ class NodeCore {
   void WithAdmission(UniqueFunction<void(const Status&)> start);
   // Runs `task` on the control strand if it is admitted, and passes on its result.
   void RunAdmitted(Task<Status> task, UniqueFunction<void(Status)> done);
+  // Runs a client's request. A node that has left the cluster refuses it, because it would wait for
+  // a leader that it cannot reach.
+  void ExecuteAdmin(AdminRequest request, MonoTime deadline, Admin::Done done);
   // See Node::RefreshDirectory().
   void RefreshDirectory(MonoTime deadline, UniqueFunction<void(Status)> done) {
     RunAdmitted(editor_->Refresh(deadline), std::move(done));

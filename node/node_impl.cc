@@ -309,15 +309,14 @@ void NodeImpl::AddReplica(GroupId group, const std::string& address, bool promot
       return;
     }
   }
-  core_->admin()->Execute(std::move(request), deadline,
-                          WithValue(std::move(done), &AdminResult::node));
+  core_->ExecuteAdmin(std::move(request), deadline, WithValue(std::move(done), &AdminResult::node));
 }
 
 void NodeImpl::RemoveReplica(GroupId group, NodeId node, MonoTime deadline,
                              UniqueFunction<void(Status)> done) {
   if (group) {
-    core_->admin()->Execute(AdminRequestFor(AdminVerb::kRemove, group, node), deadline,
-                            WithStatusOnly(std::move(done)));
+    core_->ExecuteAdmin(AdminRequestFor(AdminVerb::kRemove, group, node), deadline,
+                        WithStatusOnly(std::move(done)));
     return;
   }
   management_->Decommission(node, deadline, std::move(done));
@@ -325,15 +324,14 @@ void NodeImpl::RemoveReplica(GroupId group, NodeId node, MonoTime deadline,
 
 void NodeImpl::PromoteReplica(GroupId group, NodeId node, MonoTime deadline,
                               UniqueFunction<void(Status)> done) {
-  core_->admin()->Execute(
-      AdminRequestFor(AdminVerb::kPromote, group ? group : kDirectoryGroup, node), deadline,
-      WithStatusOnly(std::move(done)));
+  core_->ExecuteAdmin(AdminRequestFor(AdminVerb::kPromote, group ? group : kDirectoryGroup, node),
+                      deadline, WithStatusOnly(std::move(done)));
 }
 
 void NodeImpl::TransferLeadership(GroupId group, NodeId target, MonoTime deadline,
                                   UniqueFunction<void(StatusOr<NodeId>)> done) {
-  core_->admin()->Execute(AdminRequestFor(AdminVerb::kTransfer, OrFirstDataGroup(group), target),
-                          deadline, WithValue(std::move(done), &AdminResult::node));
+  core_->ExecuteAdmin(AdminRequestFor(AdminVerb::kTransfer, OrFirstDataGroup(group), target),
+                      deadline, WithValue(std::move(done), &AdminResult::node));
 }
 
 void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
@@ -341,14 +339,14 @@ void NodeImpl::TriggerSnapshot(GroupId group, NodeId node, MonoTime deadline,
   const auto taken = [](const AdminResult& result) {
     return SnapshotTaken{.index = result.index, .bytes = result.bytes};
   };
-  core_->admin()->Execute(AdminRequestFor(AdminVerb::kSnapshot, OrFirstDataGroup(group), node),
-                          deadline, WithValue(std::move(done), taken));
+  core_->ExecuteAdmin(AdminRequestFor(AdminVerb::kSnapshot, OrFirstDataGroup(group), node),
+                      deadline, WithValue(std::move(done), taken));
 }
 
 void NodeImpl::ListMembers(MonoTime deadline,
                            UniqueFunction<void(StatusOr<std::vector<MemberInfo>>)> done) {
-  core_->admin()->Execute(AdminRequestFor(AdminVerb::kListMembers, kDirectoryGroup), deadline,
-                          WithValue(std::move(done), &AdminResult::members));
+  core_->ExecuteAdmin(AdminRequestFor(AdminVerb::kListMembers, kDirectoryGroup), deadline,
+                      WithValue(std::move(done), &AdminResult::members));
 }
 
 }  // namespace flotilla

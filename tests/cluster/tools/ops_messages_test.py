@@ -81,6 +81,15 @@ class Messages(harness.Cluster):
         for command in ("drop", "pair", "--yes"), ("undrop", "pair"):
             self.assertIn("keyspace pair", self.kvctl("keyspace", *command, "-o", "table").stdout)
 
+    def test_a_removed_node_sends_kvctl_on_to_the_others(self):
+        self.form(4)
+        removed = self.nodes[3]
+        self.kvctl("member", "remove", removed.address)
+        wait_for("the node to notice", lambda: "is no longer a member" in removed.log())
+        nodes = [removed, *self.others(removed)]
+        self.assertEqual(len(self.json("member", "list", nodes=nodes)["members"]), 3)
+        self.assertEqual(self.kvctl("status", nodes=nodes, check=False).stderr, "")
+
     def test_recovery_explains_its_figures(self):
         self.form(1)
         self.nodes[0].end()
