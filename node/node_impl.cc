@@ -110,7 +110,13 @@ void NodeImpl::Stop(Duration grace, Closure done) {
 
 void NodeImpl::Drain(Duration grace, Closure done) {
   const MonoTime deadline = core_->world().clock->Now() + grace;
-  Closure stop = [this, done = std::move(done)]() mutable { StopParts(std::move(done)); };
+  Closure stop = [this, deadline, done = std::move(done)]() mutable {
+    // A write may be waiting for a lock, or for a leader without a quorum.
+    constexpr Duration kForwardedWritesTimeout = std::chrono::seconds(1);
+    core_->router()->Drain(
+        std::min(deadline, core_->world().clock->Now() + kForwardedWritesTimeout),
+        [this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+  };
   Closure await_commits = [this, grace, deadline, stop = std::move(stop)]() mutable {
     core_->txns()->AwaitCommits(hosting_->ticker()->tick(), deadline - grace / 3, deadline,
                                 std::move(stop));

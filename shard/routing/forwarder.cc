@@ -172,6 +172,16 @@ void Forwarder::RepeatOverdue(NodeId node) {
   if (!recovered) strand_->After(kRepeatCheckPeriod, [this, node] { RepeatOverdue(node); });
 }
 
+bool Forwarder::HasUnrepeatableWrites() {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(in_flight_, [](const auto& message) {
+    return std::ranges::any_of(message.second.tickets, [](const Ticket& ticket) {
+      return ticket.batch && !ticket.batch->Answered(ticket.slot) &&
+             !IsIdempotent(ticket.request());
+    });
+  });
+}
+
 void Forwarder::OnReconnected(NodeId node) {
   Recall([&](const Message& message) { return message.to == node; }, /*idempotent_only=*/true);
 }

@@ -48,6 +48,9 @@ class Forwarder {
   // only a parked request learns of a lost quorum.
   void OnNewLeader(GroupId group, NodeId leader) ABSL_LOCKS_EXCLUDED(mutex_);
 
+  // Whether a write that is not idempotent awaits its response.
+  bool HasUnrepeatableWrites() ABSL_LOCKS_EXCLUDED(mutex_);
+
   // Drops the messages whose requests all have a response from elsewhere, such as their deadline.
   void DropAnswered() ABSL_LOCKS_EXCLUDED(mutex_);
   // Drops all requests without responding to them.

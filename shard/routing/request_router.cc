@@ -465,6 +465,15 @@ void RequestRouter::SetPeers(std::set<NodeId> peers) {
   }
 }
 
+void RequestRouter::Drain(MonoTime deadline, Closure done) {
+  constexpr Duration kPollPeriod = std::chrono::milliseconds(5);
+  admission_.Stop();
+  if (!forwarder_.HasUnrepeatableWrites() || clock_->Now() >= deadline) return done();
+  strand_->After(kPollPeriod, [this, deadline, done = std::move(done)]() mutable {
+    Drain(deadline, std::move(done));
+  });
+}
+
 void RequestRouter::Stop() {
   admission_.Stop();
   closer_.Stop();

@@ -122,6 +122,9 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
 
   // While the node is out of the cluster, new and parked requests are referred to other nodes.
   void SetLeft(bool left) { admission_.SetLeft(left); }
+  // Refuses new requests, and waits for the forwarded writes that a client could not retry safely.
+  // It and `done` run on the router's strand.
+  void Drain(MonoTime deadline, Closure done);
   // Refuses new requests and responds to all that are in flight.
   void Stop();
 
