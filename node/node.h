@@ -249,6 +249,8 @@ class Node {
   virtual bool DiskIsFull() const { return false; }
   // The owner may lower its capacity while memory is short.
   virtual std::shared_ptr<rocksdb::Cache> block_cache() const { return nullptr; }
+  // Whether the group's replica on this node is open and knows its leader.
+  virtual bool KnowsLeaderOf(GroupId group) const = 0;
   // Zero until the node belongs to a cluster.
   virtual ClusterId cluster_id() const = 0;
   virtual NodeId node_id() const { return {}; }

@@ -70,6 +70,9 @@ class NodeImpl final : public Node, private ReplicaHost {
     return state() == NodeState::kSlowDisk && !hosting_->tolerates_slow_disk();
   }
   bool HasLeader() const override;
+  bool KnowsLeaderOf(GroupId group) const override {
+    return static_cast<bool>(core_->replicas()->LeaderOf(group));
+  }
   bool DiskIsFull() const override { return hosting_->space_is_low(); }
   std::shared_ptr<rocksdb::Cache> block_cache() const override {
     return core_->storage()->resources()->block_cache;

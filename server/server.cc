@@ -419,7 +419,8 @@ Status Server::Parts::StartHttp() {
                       : "not a member of a cluster, or the directory has no leader\n";
     } else if (const std::string lack =
                    new_member ? new_member->Check(*node->DirectoryView(), node->node_id(),
-                                                  node->local_client().Now())
+                                                  node->local_client().Now(),
+                                                  std::bind_front(&Node::KnowsLeaderOf, node.get()))
                               : "";
                !lack.empty()) {
       page.body = lack + "\n";

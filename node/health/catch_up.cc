@@ -35,15 +35,21 @@ ReplicaBacklog BacklogOf(const DirectoryImage& image, NodeId node) {
   return backlog;
 }
 
-std::string CatchUpCheck::Check(const DirectoryImage& image, NodeId self, MonoTime now) {
+std::string CatchUpCheck::Check(const DirectoryImage& image, NodeId self, MonoTime now,
+                                const std::function<bool(GroupId)>& has_leader) {
   if (caught_up_ || IsLearner(image, self)) return "";
   const ReplicaBacklog backlog = BacklogOf(image, self);
   if (backlog == ReplicaBacklog::kCopying || last_copying_.load() == MonoTime())
     last_copying_ = now;
+  const bool led = std::ranges::all_of(image.shards(), [&](const auto& one) {
+    return !one.second.voters.contains(self) || has_leader(one.first);
+  });
   // The balancer may be off, or have no place for a replica.
-  if (backlog == ReplicaBacklog::kNone || now > last_copying_.load() + kCopyStallTimeout)
+  if ((backlog == ReplicaBacklog::kNone && led) || now > last_copying_.load() + kCopyStallTimeout)
     caught_up_ = true;
-  return caught_up_ ? "" : "the node is still receiving its replicas";
+  if (caught_up_) return "";
+  return backlog == ReplicaBacklog::kNone ? "a shard on the node has no leader yet"
+                                          : "the node is still receiving its replicas";
 }
 
 }  // namespace flotilla

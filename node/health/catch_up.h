@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <string>
 
 #include "base/clock.h"
@@ -19,8 +20,10 @@ ReplicaBacklog BacklogOf(const DirectoryImage& image, NodeId node);
 
 class CatchUpCheck {
  public:
-  // Says what the node lacks. Empty once it has caught up, or the copying has stalled.
-  std::string Check(const DirectoryImage& image, NodeId self, MonoTime now);
+  // Says what the node lacks. Empty once it has caught up and knows a leader for each shard that it
+  // votes in, or once that has stalled.
+  std::string Check(const DirectoryImage& image, NodeId self, MonoTime now,
+                    const std::function<bool(GroupId)>& has_leader);
 
  private:
   std::atomic<bool> caught_up_ = false;

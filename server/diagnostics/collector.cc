@@ -149,7 +149,11 @@ void Collector::Ask(const std::shared_ptr<Round>& round, const Bytes& body,
           InSeconds(std::chrono::microseconds(response.wall_us()) - sent - round_trip / 2));
       round->Add(std::move(response), *member);
     } else {
-      member->set_older_release(ReasonOf(reply.status()) == Reason::kUnimplemented);
+      // Release 0.1.0 ignores a call that it does not know, so only gossip shows that it runs.
+      const bool may_be_first_release =
+          round->snapshot.cluster_version() == 1 && member->liveness() == v1::LIVENESS_ALIVE;
+      member->set_older_release(ReasonOf(reply.status()) == Reason::kUnimplemented ||
+                                may_be_first_release);
       member->set_error(reply.ok() ? "its report is malformed"
                                    : std::string(MessageOf(reply.status())));
     }

@@ -131,6 +131,7 @@ class FakeNode final : public Node {
   Transactions& transactions() override { return transactions_; }
   std::vector<LockInfo> Locks(std::size_t) const override { return {}; }
   std::vector<FoundDeadlock> Deadlocks() const override { return deadlocks; }
+  bool KnowsLeaderOf(GroupId) const override { return true; }
   bool Ready() const override { return true; }
   NodeState state() const override { return NodeState::kServing; }
   ClusterId cluster_id() const override { return ClusterId(1); }

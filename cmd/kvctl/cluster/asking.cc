@@ -5,7 +5,9 @@
 
 #include <algorithm>
 
+#include "base/clock.h"
 #include "client/errors.h"
+#include "cmd/kvctl/cli/interrupt.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/cluster/replication.h"
 
@@ -56,6 +58,17 @@ StatusOr<std::set<std::string>> AnsweringNodes(Session& session) {
     }
   }
   return addresses;
+}
+
+bool AwaitCluster(Session& session, Duration time,
+                  const std::function<bool(const ClusterView&)>& holds) {
+  const RealClock clock;
+  Interrupt interrupt;
+  for (const MonoTime end = clock.Now() + time;;) {
+    const StatusOr<ClusterView> view = AskEveryNode(session);
+    if (view.ok() && holds(*view)) return true;
+    if (clock.Now() >= end || interrupt.WaitFor(std::chrono::milliseconds(100))) return false;
+  }
 }
 
 std::string RoleName(v1::Role role) { return Lower(v1::Role_Name(role), "ROLE_"); }

@@ -2,6 +2,7 @@
 // its part in a group is shown.
 #pragma once
 
+#include <functional>
 #include <set>
 #include <string>
 
@@ -20,6 +21,10 @@ StatusOr<ClusterView> AskEveryNode(Session& session, Duration timeout_max = kSta
 
 // Addresses of the nodes that answer; says which do not.
 StatusOr<std::set<std::string>> AnsweringNodes(Session& session);
+
+// Returns whether `holds` became true of the cluster within the time. An interrupt ends the wait.
+bool AwaitCluster(Session& session, Duration time,
+                  const std::function<bool(const ClusterView&)>& holds);
 
 // "leader", "follower".
 std::string RoleName(v1::Role role);

@@ -44,6 +44,15 @@ const StatusLine* LeaderOf(const std::vector<StatusLine>& lines, std::uint64_t g
   return leader;
 }
 
+// Whether the directory lists the address as a learner that has acknowledged nothing.
+bool IsNewLearner(const std::vector<StatusLine>& lines, const std::string& address) {
+  const StatusLine* const leader = LeaderOf(lines, kDirectoryGroup.value());
+  return leader != nullptr && !HasLeft(leader->node) &&
+         std::ranges::any_of(leader->group.members(), [&](const v1::MemberStatus& member) {
+           return member.address() == address && !member.voter() && member.match_index() == 0;
+         });
+}
+
 // Adds what the nodes report, each problem once although several nodes may see it.
 void AddReportedProblems(ClusterView& view) {
   const std::vector<NodeSummary> nodes = NodesOf(view);
@@ -65,7 +74,13 @@ void AddReportedProblems(ClusterView& view) {
       if (seen.emplace(problem.kind(), problem.group_id(), std::min(problem.node_id(), other_end),
                        std::max(problem.node_id(), other_end))
               .second) {
-        view.problems.push_back(problem.message());
+        const StatusLine* const leader = LeaderOf(view.lines, problem.group_id());
+        const bool disputed = problem.kind() == v1::PROBLEM_KIND_SHARD_UNAVAILABLE &&
+                              leader != nullptr && leader->node_id != node.first->node_id;
+        view.problems.push_back(
+            !disputed ? problem.message()
+                      : fmt::format("{} (as node {} sees it; node {} reports that it leads)",
+                                    problem.message(), node.first->node_id, leader->node_id));
       }
     }
   }
@@ -90,6 +105,10 @@ void FindProblems(ClusterView& view, const std::map<std::string, std::uint64_t>&
     }
     if (line.node.state() == v1::NODE_STATE_SLOW_DISK) {
       view.problems.push_back(name + ": its disk does not answer; it gives its leaderships away");
+    } else if (line.node_id == 0 && IsNewLearner(view.lines, line.address)) {
+      view.problems.push_back(
+          fmt::format("{0} is not serving: it is joining as node {1}; if that lasts, see its log",
+                      name, members.at(line.address)));
     } else if (line.node_id == 0 && members.contains(line.address)) {
       view.problems.push_back(fmt::format(
           "{0} is not serving: it has lost the data of node {1}, and joins as a new node after "

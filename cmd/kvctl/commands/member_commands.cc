@@ -6,6 +6,7 @@
 #include "base/address.h"
 #include "base/types.h"
 #include "cmd/kvctl/cli/app.h"
+#include "cmd/kvctl/cluster/asking.h"
 #include "cmd/kvctl/cluster/names.h"
 #include "cmd/kvctl/cluster/shards.h"
 #include "cmd/kvctl/output/json.h"
@@ -17,6 +18,8 @@ namespace {
 
 // Until a node's replicas have found other places.
 constexpr Duration kEmptyingTimeout = std::chrono::minutes(1);
+// A node without a cluster asks its --join addresses more often than this.
+constexpr Duration kJoiningTime = std::chrono::seconds(5);
 
 Status ListMembers(Session& session) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
@@ -66,6 +69,15 @@ Status AddMember(Session& session, const std::string& address, bool learner) {
   Report(session, JsonObject().Number64("node_id", added.node_id()),
          fmt::format("added n{}{}", added.node_id(),
                      learner ? "; `kvctl member promote` lets it vote on the directory" : ""));
+  const auto has_joined = [&](const ClusterView& view) {
+    return std::ranges::any_of(
+        view.lines, [&](const StatusLine& line) { return line.node.node_id() == added.node_id(); });
+  };
+  if (!AwaitCluster(session, kJoiningTime, has_joined)) {
+    session.Warn(fmt::format(
+        "n{} has not joined yet: it must reach one of its --join addresses; see its log",
+        added.node_id()));
+  }
   return absl::OkStatus();
 }
 

@@ -14,6 +14,7 @@
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cli/interruption_notice.h"
 #include "cmd/kvctl/cli/option_values.h"
+#include "cmd/kvctl/cluster/asking.h"
 #include "cmd/kvctl/cluster/shards.h"
 #include "cmd/kvctl/output/json.h"
 #include "cmd/kvctl/output/table.h"
@@ -184,6 +185,11 @@ void ExplainRecovery(Session& session, const v1::RecoverResponse& report, bool d
         "keyspace {} is asynchronous: writes that a dead leader had not replicated are lost",
         name));
   }
+  if (!report.shards().empty()) {
+    session.Warn(
+        "a transaction across shards that committed after these times may be half applied, even if "
+        "it is not listed: check the invariants of your data");
+  }
   if (report.shards().empty() && !report.has_directory()) {
     session.Note("no shard has lost its majority");
   }
@@ -211,6 +217,15 @@ void ExplainRecovery(Session& session, const v1::RecoverResponse& report, bool d
                   lost == 1 ? "it" : "them"));
 }
 
+bool AllShardsAreAvailable(const ClusterView& view) {
+  return std::ranges::none_of(NodesOf(view), [](const NodeSummary& node) {
+    return std::ranges::any_of(node.first->node.problems(), [](const v1::Problem& problem) {
+      return problem.kind() == v1::PROBLEM_KIND_SHARD_UNAVAILABLE ||
+             problem.kind() == v1::PROBLEM_KIND_PEER_UNREACHABLE;
+    });
+  });
+}
+
 void RunRecover(Session& session, const RecoverFlags& flags) {
   const StatusOr<v1::RecoverRequest> request = RecoverRequestOf(flags);
   const StatusOr<v1::RecoverResponse> report =
@@ -232,6 +247,9 @@ void RunRecover(Session& session, const RecoverFlags& flags) {
       PrintRecovery(session, *report);
     }
     ExplainRecovery(session, *report, flags.dry_run);
+    // Nodes judge their health only about once a second.
+    if (!flags.dry_run && session.Flush())
+      AwaitCluster(session, std::chrono::seconds(10), AllShardsAreAvailable);
   }
 }
 

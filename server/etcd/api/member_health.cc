@@ -6,7 +6,8 @@
 
 namespace flotilla::etcd {
 std::string MemberHealth::CheckCaughtUp(Node& node) {
-  return catch_up_.Check(*node.DirectoryView(), node.gateway().self(), node.local_client().Now());
+  return catch_up_.Check(*node.DirectoryView(), node.gateway().self(), node.local_client().Now(),
+                         std::bind_front(&Node::KnowsLeaderOf, &node));
 }
 
 std::string MemberHealth::CheckCluster(Node& node, std::string_view keyspace) {

@@ -30,7 +30,6 @@ class Messages(harness.Cluster):
 
     def test_under_replication_is_reworded_only_for_people(self):
         self.form(1)
-        self.kvctl("put", "a", "b")  # waits for the shard's first leader
         self.assertIn("1 of 3 replicas; full replication needs more nodes",
                       self.kvctl("status", "-o", "table").stdout)
         for output in ("plain", "json"):
@@ -89,6 +88,33 @@ class Messages(harness.Cluster):
         nodes = [removed, *self.others(removed)]
         self.assertEqual(len(self.json("member", "list", nodes=nodes)["members"]), 3)
         self.assertEqual(self.kvctl("status", nodes=nodes, check=False).stderr, "")
+
+    def test_member_add_warns_about_a_node_that_cannot_join(self):
+        self.form(1)
+        *ports, unused = harness.free_ports(3)
+        stray = harness.Node(self.directory, 2, ports)
+        self.nodes.append(stray)
+        stray.start([f"127.0.0.1:{unused}"], 0)
+        wait_for("the node", lambda: harness.fetch(f"http://{stray.http}/healthz")[0] == 200)
+        added = self.kvctl("member", "add", stray.address, "--learner", nodes=self.nodes[:1])
+        self.assertIn("n2 has not joined yet", added.stderr)
+        self.assertIn("it is joining as node 2", self.kvctl("status", check=False).stdout)
+
+    def test_status_agrees_with_a_recovery_that_has_just_ended(self):
+        self.form(3)
+        self.kvctl("put", "a", "b")
+        survivor, *dead = self.nodes
+        for node in dead:
+            node.end()
+        wait_for("the lost quorum", lambda: "has no quorum" in survivor.log())
+        recovered = self.kvctl("recover", "--dead", self.endpoints(dead), "--yes", nodes=[survivor])
+        self.assertIn("may be half applied", recovered.stderr)
+        self.assertEqual(self.json("status", nodes=[survivor])["problems"], [])
+
+    def test_a_new_node_is_ready_only_once_its_shards_have_leaders(self):
+        self.form(3)
+        for node in self.nodes:
+            self.assertEqual(node.metric("flotilla_groups_without_leader"), 0)
 
     def test_recovery_explains_its_figures(self):
         self.form(1)

@@ -89,6 +89,29 @@ NodeAnswer WithGroups(NodeAnswer answer, const std::vector<std::uint64_t>& group
   return answer;
 }
 
+TEST(KvctlHealth, ALostQuorumThatALeaderContradictsIsAttributed) {
+  NodeAnswer cut_off = Up(3, v1::ROLE_FOLLOWER, 3, 100);
+  v1::Problem& problem = *cut_off.status->mutable_node()->add_problems();
+  problem.set_kind(v1::PROBLEM_KIND_SHARD_UNAVAILABLE);
+  problem.set_group_id(2);
+  problem.set_message("no quorum");
+  EXPECT_EQ(
+      ViewOf({Up(1, v1::ROLE_LEADER, 3, 100), cut_off}).problems,
+      std::vector<std::string>{"no quorum (as node 3 sees it; node 1 reports that it leads)"});
+  EXPECT_EQ(ViewOf({cut_off}).problems.back(), "no quorum");
+}
+
+TEST(KvctlHealth, AJoiningNodeIsNotTakenForAWipedOne) {
+  NodeAnswer leader = Up(1, v1::ROLE_LEADER, 3, 100);
+  v1::GroupStatus& directory = *leader.status->mutable_groups(0);
+  directory.set_group_id(1);
+  const NodeAnswer empty{AddressOf(3), v1::StatusResponse()};
+  EXPECT_TRUE(ViewOf({leader, empty}).problems.at(0).starts_with("h:3 is not serving: it is join"));
+  directory.mutable_members(2)->set_match_index(90);
+  EXPECT_TRUE(
+      ViewOf({leader, empty}).problems.at(0).starts_with("h:3 is not serving: it has lost"));
+}
+
 TEST(KvctlHealth, ANodeIsOneLineHoweverManyGroupsItHas) {
   NodeAnswer follower = WithGroups(Up(2, v1::ROLE_FOLLOWER, 3, 100), {1, 3, 4});
   follower.status->mutable_groups(2)->set_applied_index(93);
