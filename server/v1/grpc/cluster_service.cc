@@ -14,6 +14,7 @@
 #include "server/v1/codec/status_codec.h"
 #include "server/v1/codec/vacuum_codec.h"
 #include "server/v1/grpc/client_addresses.h"
+#include "server/v1/grpc/paging.h"
 #include "server/v1/grpc/rpc.h"
 
 namespace flotilla {
@@ -93,7 +94,7 @@ grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* co
                                                  v1::StatusResponse* response) {
   GuardedCall* const reactor = gate_.Begin(context, request);
   if (reactor->refused()) return reactor;
-  node_->Info([this, response, reactor](const NodeInfo& info) {
+  node_->Info([this, request, response, reactor](const NodeInfo& info) {
     v1::NodeStatus& node = *response->mutable_node();
     node.set_node_id(info.node.value());
     node.set_cluster_id(info.cluster.value());
@@ -124,7 +125,8 @@ grpc::ServerUnaryReactor* ClusterService::Status(grpc::CallbackServerContext* co
     limits.set_value_bytes_max(kv::kValueBytesMax);
     limits.set_batch_bytes_max(kv::kBatchBytesMax);
     limits.set_message_bytes_max(raft::kPeerMessageBytesMax);
-    reactor->End(absl::OkStatus());
+    reactor->End(KeepPage(WholeListing::kGroups, *request, *response, *response->mutable_groups(),
+                          &v1::GroupStatus::group_id));
   });
   return reactor;
 }
@@ -288,9 +290,10 @@ grpc::ServerUnaryReactor* ClusterService::VacuumStatus(grpc::CallbackServerConte
                                                        v1::VacuumStatusResponse* response) {
   GuardedCall* const reactor = gate_.Begin(context, request);
   if (reactor->refused()) return reactor;
-  node_->Info([this, response, reactor](const NodeInfo& info) {
+  node_->Info([this, request, response, reactor](const NodeInfo& info) {
     EncodeVacuums(info, *node_->DirectoryView(), *response);
-    reactor->End(absl::OkStatus());
+    reactor->End(KeepPage(WholeListing::kVacuums, *request, *response, *response->mutable_groups(),
+                          &v1::GroupVacuum::group_id));
   });
   return reactor;
 }

@@ -17,6 +17,7 @@
 #include "server/v1/codec/replication_codec.h"
 #include "server/v1/grpc/client_addresses.h"
 #include "server/v1/grpc/directory_stream.h"
+#include "server/v1/grpc/paging.h"
 #include "server/v1/grpc/response_budget.h"
 #include "server/v1/grpc/rpc.h"
 #include "shard/directory/keyspace_lifecycle.h"
@@ -127,6 +128,15 @@ void EncodeNamed(const ShardDescriptor& shard, const DirectoryImage& image, v1::
   if (const KeyspaceDescriptor* keyspace = image.Find(shard.keyspace)) {
     out.set_keyspace(keyspace->name);
   }
+}
+
+void TakePageOfChange(v1::WatchDirectoryResponse& rest, v1::WatchDirectoryResponse& page) {
+  ResponseBudget budget;
+  MoveRows(*rest.mutable_keyspaces(), *page.mutable_keyspaces(), budget);
+  MoveRows(*rest.mutable_shards(), *page.mutable_shards(), budget);
+  rest.set_more(!rest.keyspaces().empty() || !rest.shards().empty());
+  page.set_more(rest.more());
+  page.set_version(rest.version());
 }
 
 Status Locate(const DirectoryImage& image, const v1::LocateKeyRequest& request,
@@ -273,7 +283,8 @@ grpc::ServerUnaryReactor* DirectoryService::ListKeyspaces(grpc::CallbackServerCo
             continue;
           AddListedKeyspace(keyspace, image, *reactor, *response);
         }
-        return absl::OkStatus();
+        return KeepPage(WholeListing::kKeyspaces, *request, *response,
+                        *response->mutable_keyspaces(), &v1::Keyspace::id);
       });
 }
 
@@ -524,14 +535,20 @@ grpc::ServerWriteReactor<v1::WatchJobsResponse>* DirectoryService::WatchJobs(
 }
 
 grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDirectory(
-    grpc::CallbackServerContext* context, const v1::WatchDirectoryRequest*) {
+    grpc::CallbackServerContext* context, const v1::WatchDirectoryRequest* request) {
   auto told = std::make_shared<View>();
+  // Null unless the stream is paged.
+  const auto rest = request->paged() ? std::make_shared<v1::WatchDirectoryResponse>() : nullptr;
   CallAdmission admission = gate_.AdmitStream<v1::WatchDirectoryRequest>(*context);
   const std::shared_ptr<auth::Caller> caller = admission.caller;
   return DirectoryStream<v1::WatchDirectoryResponse>::Start(
       std::move(admission), node_, strand_.get(), DeadlineOf(*context),
-      [told, caller, node = node_](const View& image,
-                                   v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
+      [told, rest, caller, node = node_](const View& image,
+                                         v1::WatchDirectoryResponse& out) -> StatusOr<StreamStep> {
+        if (rest != nullptr && rest->more()) {
+          TakePageOfChange(*rest, out);
+          return StreamStep::kSend;
+        }
         const auth::Permit permit = auth::PermitOf(caller);
         // The user may now see other keyspaces and shards than it was told.
         if (*told != nullptr && (*told)->access() != image->access()) *told = nullptr;
@@ -539,7 +556,14 @@ grpc::ServerWriteReactor<v1::WatchDirectoryResponse>* DirectoryService::WatchDir
         Redact(permit.rights(), *image, out);
         UseClientAddresses(*node, *out.mutable_nodes());
         *told = image;
-        return HasRows(out) ? StreamStep::kSend : StreamStep::kWait;
+        if (!HasRows(out)) return StreamStep::kWait;
+        if (rest != nullptr) {
+          rest->set_version(out.version());
+          rest->mutable_keyspaces()->Swap(out.mutable_keyspaces());
+          rest->mutable_shards()->Swap(out.mutable_shards());
+          TakePageOfChange(*rest, out);
+        }
+        return StreamStep::kSend;
       });
 }
 

@@ -432,6 +432,17 @@ class Requests(Base):
         self.assertEqual(sorted(node.address for node in nodes),
                          sorted(node.address for node in self.harness.nodes))
 
+    def test_the_status_of_groups_is_paged_on_request(self):
+        for call, request in [(self.follower.admin.Status, admin.StatusRequest),
+                              (self.follower.admin.VacuumStatus, admin.VacuumStatusRequest)]:
+            listed, token = [], ""
+            whole = sorted(group.group_id for group in call(request()).groups)
+            for _ in whole:
+                page = call(request(page_size=1, page_token=token))
+                listed += [group.group_id for group in page.groups]
+                token = page.next_page_token
+            self.assertEqual((listed, token), (whole, ""))
+
     def test_reflection_describes_the_services(self):
         stub = reflection_grpc.ServerReflectionStub(self.follower.channel)
         answers = list(stub.ServerReflectionInfo(iter([

@@ -97,6 +97,42 @@ TEST_F(DirectoryServiceTest, KeyspacesAreListedWithTheirShards) {
   EXPECT_EQ(Call(&Stub::ListKeyspaces, *stub_, request, &one), Reason::kKeyspaceNotFound);
 }
 
+TEST_F(DirectoryServiceTest, KeyspacesArePagedOnRequest) {
+  for (const char* const name : {"c", "a", "b"}) Create({.name = name});
+  v1::ListKeyspacesRequest request;
+  request.set_page_size(3);
+  v1::ListKeyspacesResponse page;
+  ASSERT_EQ(Call(&Stub::ListKeyspaces, *stub_, request, &page), Reason::kNone);
+  EXPECT_EQ(page.keyspaces_size(), 3);
+  request.set_page_token(page.next_page_token());
+  ASSERT_EQ(Call(&Stub::ListKeyspaces, *stub_, request, &page), Reason::kNone);
+  ASSERT_EQ(page.keyspaces_size(), 1);
+  EXPECT_EQ(page.keyspaces(0).name(), "b");
+  EXPECT_EQ(page.next_page_token(), "");
+  request.set_page_token("edited");
+  EXPECT_EQ(Call(&Stub::ListKeyspaces, *stub_, request, &page), Reason::kBadToken);
+}
+
+TEST_F(DirectoryServiceTest, APagedWatchFitsTheDefaultMessageLimit) {
+  KeyspaceSpec spec{.name = "wide"};
+  for (int i = 100; i < 300; ++i) spec.split_keys.push_back(std::to_string(i).append(16'000, 'k'));
+  Create(spec);
+  v1::WatchDirectoryRequest request;
+  request.set_paged(true);
+  grpc::ClientContext context;
+  const auto reader = stub_->WatchDirectory(&context, request);
+  v1::WatchDirectoryResponse page;
+  int shards = 0;
+  do {
+    ASSERT_TRUE(reader->Read(&page));
+    EXPECT_LT(page.ByteSizeLong(), 4u << 20);
+    EXPECT_EQ(page.whole(), shards == 0);
+    shards += page.shards_size();
+  } while (page.more());
+  EXPECT_EQ(shards, 202);
+  context.TryCancel();
+}
+
 TEST_F(DirectoryServiceTest, WithoutADirectoryNothingIsMadeUp) {
   node_.refreshed = Error(Reason::kNoQuorum, "the directory has no leader");
   v1::ListKeyspacesResponse keyspaces;
