@@ -91,7 +91,7 @@ if(FLOTILLA_PROGRAMS)
     flotilla/internal/*.proto)
   list(REMOVE_ITEM internal_messages flotilla/internal/error_info.proto flotilla/internal/peer.proto)
   flotilla_generate(internal_sources
-    MESSAGES google/rpc/error_details.proto ${internal_messages}
+    MESSAGES google/rpc/error_details.proto grpc/health/v1/health.proto ${internal_messages}
     SERVICES flotilla/internal/peer.proto)
   flotilla_join_generated(internal_sources internal_messages "/flotilla/internal/[a-z0-9_]+[.]pb[.]cc$")
   flotilla_generated_library(flotilla_proto SOURCES ${internal_sources} DEPS flotilla_api)

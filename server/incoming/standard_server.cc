@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "grpc/health/v1/health.pb.h"
+
 namespace flotilla {
 namespace {
 
@@ -17,6 +19,8 @@ StandardServer::StandardServer(const std::vector<std::string>& listed)
 
 std::unique_ptr<grpc::Server> StandardServer::Start(const std::vector<std::string>& listed) {
   grpc::EnableDefaultHealthCheckService(true);
+  // This links the descriptor that reflection serves.
+  grpc::health::v1::HealthCheckRequest::descriptor();
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
   builder.SetResourceQuota(grpc::ResourceQuota().SetMaxThreads(kReflectionThreadsMax));

@@ -194,9 +194,9 @@ class Caller:
                                        found.files.file)
                        for service in file.service if f"{file.package}.{service.name}" == name
                        for method in service.method]
-            if not methods and name != "grpc.health.v1.Health":
+            if not methods:
                 raise AssertionError(f"reflection does not describe {name}")
-            paths += [f"/{name}/{method}" for method in methods or ("Check", "Watch")]
+            paths += [f"/{name}/{method}" for method in methods]
         return paths
 
 
