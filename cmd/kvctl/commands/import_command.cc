@@ -116,8 +116,10 @@ class Importer {
 
   // A file can be checked without a cluster, so only a missing keyspace is a mistake.
   Status CheckKeyspace() {
-    ASSIGN_OR_RETURN(auto* const client, session_.Client());
-    const Status read = client->Get("kvctl-import").status();
+    ASSIGN_OR_RETURN(auto* const admin, session_.Admin());
+    v1::ListKeyspacesRequest request;
+    request.set_name(session_.flags.keyspace.empty() ? "default" : session_.flags.keyspace);
+    const Status read = admin->Directory(&v1::Directory::Stub::ListKeyspaces, request).status();
     if (ReasonOf(read) == Reason::kKeyspaceNotFound) {
       mistakes_.push_back(read);
     } else if (!read.ok()) {

@@ -21,6 +21,7 @@ struct RoleFlags {
   std::optional<std::string> prefix;
   std::optional<std::string> from;
   std::optional<std::string> to;
+  bool own = false;
 };
 
 template <class Request>
@@ -80,11 +81,22 @@ Status SetGrant(Session& session, const RoleFlags& flags, bool granted) {
   return absl::OkStatus();
 }
 
-Status ListRoles(Session& session, const RoleFlags& flags) {
+StatusOr<v1::ListRolesResponse> FetchRoles(Session& session, const RoleFlags& flags) {
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
-  ASSIGN_OR_RETURN(
-      const v1::ListRolesResponse listing,
-      admin->Auth(&v1::Auth::Stub::ListRoles, NamingRole<v1::ListRolesRequest>(flags)));
+  if (!flags.own)
+    return admin->Auth(&v1::Auth::Stub::ListRoles, NamingRole<v1::ListRolesRequest>(flags));
+  ASSIGN_OR_RETURN(const v1::AuthStatus status, admin->Auth(&v1::Auth::Stub::GetAuthStatus, {}));
+  if (!status.has_user())
+    return Error(Reason::kUnauthenticated, "--own needs a user's certificate or password");
+  if (status.roles().empty() && !status.user().roles().empty())
+    return Error(Reason::kVersionMismatch, "the node runs a release that does not support --own");
+  v1::ListRolesResponse listing;
+  *listing.mutable_roles() = status.roles();
+  return listing;
+}
+
+Status ListRoles(Session& session, const RoleFlags& flags) {
+  ASSIGN_OR_RETURN(const v1::ListRolesResponse listing, FetchRoles(session, flags));
   const Format format = session.FormatFor(true);
   Table table({"role", "permission", "keyspace", "prefix"});
   const auto add_row = [&](const std::vector<std::string>& row) {
@@ -162,11 +174,12 @@ void AddRoleCommands(CLI::App& app, Session& session) {
     run(ChangeAccess(session, &v1::Auth::Stub::CreateRole,
                      NamingRole<v1::CreateRoleRequest>(*flags), "added role " + flags->name));
   });
-  add("list", "List the grants of all roles, or of one.", "kvctl role list")
-      ->callback([=, &session] { run(ListRoles(session, *flags)); });
-  CLI::App* command =
-      add("grant", "Give a role a permission on a keyspace, a prefix or a range of keys.",
-          "kvctl role grant shop read default --prefix orders/");
+  CLI::App* command = add("list", "List the grants of all roles, or of one.", "kvctl role list");
+  command->add_flag("--own", flags->own, "List only your own roles. Every user may do that.")
+      ->excludes("ROLE");
+  command->callback([=, &session] { run(ListRoles(session, *flags)); });
+  command = add("grant", "Give a role a permission on a keyspace, a prefix or a range of keys.",
+                "kvctl role grant shop read default --prefix orders/");
   AddGrantArguments(*command, *flags);
   command->callback([=, &session] { run(SetGrant(session, *flags, true)); });
   command = add("revoke", "Remove a grant, named as it was given.",

@@ -54,6 +54,14 @@ class AuthService final : public v1::Auth::CallbackService {
     response->set_enabled(standing.enforced);
     response->set_tls_required(options_.tls_required);
     if (standing.account) Encode(standing.account->user, *response->mutable_user());
+    for (const std::string& name : response->user().roles()) {
+      v1::ListRolesRequest one;
+      one.set_name(name);
+      v1::ListRolesResponse listed;
+      // The role may have just been deleted.
+      List(one, *control_->policy(), listed).IgnoreError();
+      response->mutable_roles()->MergeFrom(listed.roles());
+    }
     call->End(control_->known() ? absl::OkStatus() : control_->StandingOf({}).refusal);
     return call;
   }

@@ -338,6 +338,16 @@ class Audit(AuthCase):
             for form in (secret, raw.hex(), base64.b64encode(raw).decode().rstrip("=")):
                 self.assertFalse(form in logs, f"{secret} is logged as {form}")
 
+    def test_a_user_lists_its_own_grants_and_checks_an_import(self):
+        cluster.add_user("ola", ("PERMISSION_WRITE", "default", b"ola/"))
+        own = cluster.kvctl("--user", "ola", "role", "list", "--own", "-o", "plain")
+        self.assertEqual(own.stdout, "ola\twrite\tdefault\tola/\n")
+        self.refusal(NOT_ALLOWED, "--user", "ola", "role", "list")
+        self.refusal(USAGE, "--user", "ola", "role", "list", "--own", "admin")
+        checked = cluster.kvctl("--user", "ola", "import", "--dry-run",
+                                stdin="key,value\nola/a,b\n")
+        self.assertEqual(checked.stderr, "")
+
     def test_keys_and_names_forge_no_line_and_carry_no_escape_code(self):
         text = 'x\n{"event":"forged"}\r\n\x1b[31m\x07\x7f\u009b\u2028"\\'
         cluster.add_user("oscar", (READ, "default", text.encode() + b"/"))
