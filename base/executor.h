@@ -92,6 +92,8 @@ class Executor {
   // The same for short work that waits for reads from a disk. It has threads of its own, so it
   // holds up no strand and no other closure.
   virtual void PostDiskRead(Closure closure) { Post(std::move(closure)); }
+  // How many closures those threads have been given; 0 if there are no such threads.
+  virtual std::uint64_t disk_read_jobs() const { return 0; }
 
   // The same for long work that may wait for a disk: its threads leave the processor to all others
   // that want it, but for a thirtieth of a core. While the process is busy it is also held back

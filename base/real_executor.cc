@@ -483,7 +483,10 @@ std::unique_ptr<Strand> RealExecutor::NewThreadStrand(std::string_view name) {
 
 void RealExecutor::Post(Closure closure) { pool_->Add(std::move(closure)); }
 
-void RealExecutor::PostDiskRead(Closure closure) { disk_read_pool_->Add(std::move(closure)); }
+void RealExecutor::PostDiskRead(Closure closure) {
+  ++disk_read_jobs_;
+  disk_read_pool_->Add(std::move(closure));
+}
 
 void RealExecutor::PostLong(Duration patience, Closure closure) {
   Closure work = [this, closure = std::move(closure)]() mutable {

@@ -36,6 +36,7 @@ class RealExecutor final : public Executor {
   // So many of these run at one time, or four times `threads` if that is more.
   static constexpr std::size_t kDiskReadThreads = 16;
   void PostDiskRead(Closure closure) override;
+  std::uint64_t disk_read_jobs() const override { return disk_read_jobs_.load(); }
   void PostLong(Duration patience, Closure closure) override;
   void PostScan(bool urgent, Closure closure) override;
 
@@ -56,6 +57,7 @@ class RealExecutor final : public Executor {
   std::shared_ptr<ThreadPool> pool_;
   std::shared_ptr<ThreadPool> blocking_pool_;
   std::shared_ptr<ThreadPool> disk_read_pool_;
+  std::atomic<std::uint64_t> disk_read_jobs_{0};
   std::shared_ptr<ThreadPool> scan_pool_;
   std::shared_ptr<ThreadPool> long_pool_;
   std::unique_ptr<LongWorkPace> long_pace_;

@@ -210,6 +210,8 @@ struct NodeInfo {
   FeedStats feeds;
   LeaseStats leases;
   std::map<NodeId, PeerTraffic> peers;
+  std::uint64_t block_cache_used_bytes = 0;
+  std::uint64_t disk_read_jobs = 0;
 };
 
 class Node {

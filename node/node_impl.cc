@@ -1,5 +1,6 @@
 #include "node/node_impl.h"
 
+#include <rocksdb/cache.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
@@ -229,6 +230,8 @@ NodeInfo NodeImpl::InfoWithoutGroups() {
   info.feeds = coordination_->feeds().stats();
   info.leases = coordination_->leases().stats();
   info.peers = core_->peer_transport()->Traffic();
+  if (const auto cache = block_cache()) info.block_cache_used_bytes = cache->GetUsage();
+  info.disk_read_jobs = core_->world().executor->disk_read_jobs();
   info.keyspaces =
       ProtectionOf(*core_->directory()->image(), core_->oracle()->store_clock().WallNow());
   info.metered = MeteredIn(*core_->directory()->image(), core_->router()->meters());

@@ -94,19 +94,15 @@ void AddSums(Families& out, const std::vector<GroupInfo>& groups,
   out.Gauge("flotilla_groups_follower_lag_bytes_max",
             "Largest follower lag of the led groups, in bytes", static_cast<double>(worst.bytes));
   out.Gauge("flotilla_groups_follower_lag_seconds_max",
-            "Age of the oldest entry that a follower of a led group has not acknowledged",
-            InSeconds(worst.time));
+            "Largest follower lag of the led groups, in seconds", InSeconds(worst.time));
   out.Counter("flotilla_groups_applied_commands_total", "Commands applied by all groups",
               counts.commands);
-  out.Counter("flotilla_kv_write_stalls_total",
-              "Times that RocksDB began to delay or stop the writes of a group",
+  out.Counter("flotilla_kv_write_stalls_total", "Times that RocksDB began to stall writes",
               counts.write_stalls);
   out.Gauge("flotilla_kv_write_stalled_groups",
             "Groups whose writes RocksDB is delaying or stopping", stalled);
-  out.Gauge("flotilla_vacuum_dead_versions",
-            "Estimated superseded versions in the data files of all groups", dead);
-  out.Gauge("flotilla_vacuum_dead_bytes",
-            "Uncompressed size of the keys and values of superseded versions", dead_bytes);
+  out.Gauge("flotilla_vacuum_dead_versions", "Estimated superseded versions on disk", dead);
+  out.Gauge("flotilla_vacuum_dead_bytes", "Uncompressed size of superseded versions", dead_bytes);
   out.Gauge("flotilla_vacuum_due_versions",
             "Old versions and tombstones that the vacuum may remove", due);
   out.Counter("flotilla_vacuum_runs_total", "Finished vacuum runs, summed over all groups",
@@ -130,7 +126,7 @@ void AddReader(Families& out, const NodeInfo& node) {
     age = static_cast<double>(now_ms - std::min(now_ms, reads_at_ms)) / 1000;
   }
   out.Gauge("flotilla_vacuum_oldest_reader_age_seconds",
-            "Age of the oldest known transaction's read timestamp; 0 without one", age);
+            "Age of the oldest transaction; 0 without one", age);
   out.Gauge("flotilla_vacuum_oldest_reader_node",
             "Id of the oldest transaction's coordinator; 0 without one",
             node.oldest_reader ? static_cast<double>(node.oldest_reader->node.value()) : 0);
@@ -161,10 +157,10 @@ void AddGroup(Families& out, const GroupInfo& group) {
   out.Counter("flotilla_kv_applied_commands_total", "Commands applied",
               static_cast<double>(group.counts.applied_commands), labels);
   out.Counter("flotilla_raft_implausible_messages_total",
-              "Raft messages dropped because they violate the protocol",
+              "Raft messages that violated the protocol",
               static_cast<double>(group.core.messages_dropped), labels);
   out.Counter("flotilla_raft_follower_rollbacks_total",
-              "Times that a follower was found to have lost acknowledged entries",
+              "Times that a follower lost acknowledged entries",
               static_cast<double>(group.core.follower_rollbacks), labels);
   out.Counter("flotilla_kv_versions_collected_total", "Old versions collected",
               static_cast<double>(group.counts.versions_collected), labels);
@@ -181,8 +177,7 @@ void AddGroup(Families& out, const GroupInfo& group) {
     of_follower.push_back({"follower", std::to_string(member.node.value())});
     out.Gauge("flotilla_raft_follower_lag_bytes", "Follower lag in bytes",
               static_cast<double>(member.lag->bytes), of_follower);
-    out.Gauge("flotilla_raft_follower_lag_seconds",
-              "Age of the oldest entry that the follower has not acknowledged",
+    out.Gauge("flotilla_raft_follower_lag_seconds", "Follower lag in seconds",
               InSeconds(member.lag->time), of_follower);
   }
 }
@@ -190,7 +185,7 @@ void AddGroup(Families& out, const GroupInfo& group) {
 void AddVersions(Families& out, const NodeInfo& node) {
   out.Gauge("flotilla_build_info", "Always 1; the label names the release of the binary", 1,
             {{"version", node.binary_version}});
-  out.Gauge("flotilla_cluster_version", "The active cluster version; 0 until the node is a member",
+  out.Gauge("flotilla_cluster_version", "The active cluster version; 0 before joining",
             node.cluster_version.value());
   out.Gauge("flotilla_cluster_version_supported_max",
             "The newest cluster version that the binary supports", kNewestClusterVersion.value());
@@ -204,8 +199,7 @@ void AddHealth(Families& out, const NodeHealth& health) {
     return health.counts[static_cast<std::size_t>(kind)];
   };
   gauge("flotilla_peers", "Other members of the cluster", health.peers);
-  gauge("flotilla_peers_live", "Other members that this node reaches, directly or through a relay",
-        health.live_peers);
+  gauge("flotilla_peers_live", "Members reached directly or through a relay", health.live_peers);
   gauge("flotilla_links_broken", "Running peers that this node cannot reach directly",
         count(ProblemKind::kLinkBroken));
   gauge("flotilla_shards_unavailable", "Groups with a replica on this node that cannot commit",
@@ -217,27 +211,24 @@ void AddHealth(Families& out, const NodeHealth& health) {
         health.degraded_shards);
   gauge("flotilla_replicas_stalled", "Stalled replicas on this node, or of groups that it leads",
         count(ProblemKind::kReplicaStalled));
-  gauge("flotilla_identity_conflicts",
-        "Members for which this node refused a copied data directory within the last minute",
+  gauge("flotilla_identity_conflicts", "Members whose copy was refused in the last minute",
         count(ProblemKind::kDuplicateIdentity));
-  out.Counter("flotilla_identity_refusals_total",
-              "Copies of members' data directories that this node has refused",
+  out.Counter("flotilla_identity_refusals_total", "Refused copies of members' data directories",
               static_cast<double>(health.identity_refusals));
 }
 
 void AddVerification(Families& out, const NodeInfo& node) {
   const auto differing = static_cast<std::size_t>(ProblemKind::kReplicaDiffers);
-  out.Gauge("flotilla_verify_differing_replicas",
-            "Replicas of this node's groups last found different or corrupt",
+  out.Gauge("flotilla_verify_differing_replicas", "Replicas found different or corrupt",
             static_cast<double>(node.health.counts[differing]));
   out.Counter("flotilla_verify_checks_total", "Comparisons of replicas that this node coordinated",
               static_cast<double>(node.verify.checks));
   out.Counter("flotilla_verify_incomplete_checks_total",
-              "Comparisons led by this node that left a replica unchecked",
+              "Comparisons that left a replica unchecked",
               static_cast<double>(node.verify.incomplete_checks));
   out.Counter("flotilla_verify_read_bytes_total", "Bytes that this node has read for comparisons",
               static_cast<double>(node.verify.bytes_read));
-  out.Gauge("flotilla_verify_captures", "Views of replicas that this node holds for comparisons",
+  out.Gauge("flotilla_verify_captures", "Views of replicas held for comparisons",
             static_cast<double>(node.verify.captures));
 }
 
@@ -270,6 +261,17 @@ void AddLeases(Families& out, const LeaseStats& leases) {
               static_cast<double>(leases.renewed));
   out.Counter("flotilla_leases_expired_total", "Leases that this node has expired",
               static_cast<double>(leases.expired));
+}
+
+void AddPeerTraffic(Families& out, const NodeInfo& node) {
+  double messages = 0;
+  double sent_bytes = 0;
+  for (const auto& [peer, traffic] : node.peers) {
+    messages += static_cast<double>(traffic.sent_messages);
+    sent_bytes += static_cast<double>(traffic.sent_bytes);
+  }
+  out.Counter("flotilla_peer_messages_total", "Messages sent to other nodes", messages);
+  out.Counter("flotilla_peer_sent_bytes_total", "Bytes sent to other nodes", sent_bytes);
 }
 
 // When this process began, in seconds since the epoch.
@@ -333,8 +335,7 @@ void AddProcess(Families& out) {
             static_cast<double>(process.resident_bytes));
   // Once: what the system makes of it moves a little with the clock.
   static const double start_seconds = StartSeconds();
-  out.Gauge("process_start_time_seconds",
-            "Start time of the process, in seconds since the Unix epoch", start_seconds);
+  out.Gauge("process_start_time_seconds", "Start of the process, in Unix time", start_seconds);
   AddDescriptors(out);
 }
 
@@ -386,17 +387,16 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
                   static_cast<double>(count), std::move(labels));
     }
     const std::vector<std::uint64_t> counts(one.buckets.begin(), one.buckets.end());
-    out.Histogram("flotilla_request_duration_seconds",
-                  "Time from the arrival of a request to its response", RequestMetrics::kBounds,
-                  counts, static_cast<double>(one.nanoseconds.load()) / 1e9, method);
+    out.Histogram("flotilla_request_duration_seconds", "Time from a request to its response",
+                  RequestMetrics::kBounds, counts,
+                  static_cast<double>(one.nanoseconds.load()) / 1e9, method);
   }
   for (const Reason reason : kAllReasons) {
     out.Counter("flotilla_errors_total", "Failed requests by error reason",
                 static_cast<double>(requests.errors_[static_cast<std::size_t>(reason)].load()),
                 {{"reason", std::string(InfoOf(reason).name)}});
   }
-  out.Counter("flotilla_pipelined_requests_total",
-              "Requests received on streams, including those in transactions",
+  out.Counter("flotilla_pipelined_requests_total", "Requests on streams, also in transactions",
               static_cast<double>(requests.pipelined_.load()));
   out.Gauge("flotilla_node_id", "This node's id; 0 until it is a member",
             static_cast<double>(node.node.value()));
@@ -410,26 +410,24 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
               static_cast<double>(node.log.appended_bytes));
   out.Counter("flotilla_log_entries_total", "Entries written to the write-ahead log",
               static_cast<double>(node.log.entries));
-  double messages = 0;
-  for (const auto& [peer, traffic] : node.peers)
-    messages += static_cast<double>(traffic.sent_messages);
-  out.Counter("flotilla_peer_messages_total", "Messages sent to other nodes", messages);
+  AddPeerTraffic(out, node);
+  out.Gauge("flotilla_block_cache_used_bytes", "Bytes in the block cache",
+            static_cast<double>(node.block_cache_used_bytes));
+  out.Counter("flotilla_disk_read_jobs_total", "Batches of reads that missed the caches",
+              static_cast<double>(node.disk_read_jobs));
   out.Counter("flotilla_log_syncs_total", "Syncs of the write-ahead log",
               static_cast<double>(node.log.syncs));
   out.Counter("flotilla_log_sync_seconds_total", "Time spent syncing the write-ahead log",
               InSeconds(node.log.sync_time_total));
-  out.Gauge(
-      "flotilla_lost_writes",
-      "Asynchronous writes lost in a failover and saved on this node (see `kvctl lost-writes`)",
-      static_cast<double>(node.lost_writes.writes));
+  out.Gauge("flotilla_lost_writes", "Lost asynchronous writes saved on this node",
+            static_cast<double>(node.lost_writes.writes));
   AddBackups(out, node);
   AddKeyspaceMetrics(out, node);
   AddSyncLatency(out, "flotilla_log_sync_duration_seconds", node.log);
-  out.Counter("flotilla_logger_dropped_lines_total",
-              "Log lines dropped because the output blocked or failed",
+  out.Counter("flotilla_logger_dropped_lines_total", "Log lines that could not be written",
               static_cast<double>(dropped_log_lines));
   out.Gauge("flotilla_tls_expiry_timestamp_seconds",
-            "When the node's certificate or one of its authorities expires; 0 without TLS",
+            "First expiry in the node's certificates; 0 without TLS",
             static_cast<double>(tls_expiry));
   AddVersions(out, node);
   AddHealth(out, node.health);

@@ -228,6 +228,18 @@ TEST(MetricsPage, AThousandGroupsAreSummedAndNotListed) {
   EXPECT_EQ(text.find("group=\"17\""), std::string::npos);
 }
 
+TEST(MetricsPage, CachesAndPeerTrafficAreShown) {
+  NodeInfo node;
+  node.block_cache_used_bytes = 7;
+  node.disk_read_jobs = 8;
+  node.peers[NodeId(2)].sent_bytes = 4;
+  node.peers[NodeId(3)].sent_bytes = 5;
+  const Page page(MetricsPage::Render(RequestMetrics(), node));
+  EXPECT_EQ(page.Value("flotilla_block_cache_used_bytes"), 7);
+  EXPECT_EQ(page.Value("flotilla_disk_read_jobs_total"), 8);
+  EXPECT_EQ(page.Value("flotilla_peer_sent_bytes_total"), 9);
+}
+
 TEST(MetricsPage, RequestsAreCountedByMethodAndResult) {
   RequestMetrics metrics;
   metrics.Count(Method::kPut, absl::OkStatus(), microseconds(300));
