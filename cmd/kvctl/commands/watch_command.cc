@@ -2,7 +2,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
+#include "base/timestamp.h"
 #include "client/watch.h"
 #include "cmd/kvctl/cli/app.h"
 #include "cmd/kvctl/cli/option_values.h"
@@ -145,6 +147,23 @@ void PrintWatchBatch(WatchPrinter& printer, const client::WatchBatch& batch, boo
   if (checkpoints && (!batch.snapshot || batch.snapshot_complete)) printer.PrintCheckpoint(batch);
 }
 
+// Warns once each time a part falls behind the newest one. `lagging` has the parts that have.
+void WarnOfLaggingParts(Session& session, const std::vector<client::WatchPart>& parts,
+                        std::set<std::size_t>& lagging) {
+  constexpr std::uint64_t kLagMsMax = 5000;
+  const Timestamp newest =
+      std::ranges::max_element(parts, {}, &client::WatchPart::checkpoint)->checkpoint;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (MillisecondsOf(newest) - MillisecondsOf(parts[i].checkpoint) <= kLagMsMax) {
+      lagging.erase(i);
+    } else if (!parts[i].snapshot_from && lagging.insert(i).second) {
+      session.Warn(fmt::format(
+          "part {} is more than 5 s behind the others; if it does not catch up, see `kvctl status`",
+          i));
+    }
+  }
+}
+
 std::string ResumeAdvice(const std::vector<client::WatchPart>& parts, bool snapshot) {
   if (std::ranges::any_of(parts, [](const auto& part) { return part.snapshot_from.has_value(); })) {
     return "the snapshot is incomplete: run the command again";
@@ -170,6 +189,8 @@ Status WatchKeys(Session& session, const WatchFlags& flags) {
   session.Detail(fmt::format("watching after {}", watch.position().front().checkpoint.value()));
 
   WatchPrinter printer(session, flags);
+  std::set<std::size_t> lagging;
+  std::uint64_t checked_second = 0;
   // Session::Finish() reports output that could not be written.
   for (std::uint64_t left = flags.count == 0 ? UINT64_MAX : flags.count;
        session.Flush() && left > 0;) {
@@ -180,6 +201,11 @@ Status WatchKeys(Session& session, const WatchFlags& flags) {
       break;
     }
     PrintWatchBatch(printer, *batch, flags.checkpoints, left);
+    if (const std::uint64_t second = MillisecondsOf(batch->checkpoint) / 1000;
+        second > checked_second) {
+      checked_second = second;
+      WarnOfLaggingParts(session, watch.position(), lagging);
+    }
   }
   return absl::OkStatus();
 }

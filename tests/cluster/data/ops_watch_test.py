@@ -165,6 +165,20 @@ class OneNode(unittest.TestCase):
 class Failover(harness.Cluster):
     FLAGS = harness.TOLERATE_SLOW_DISK
 
+    def test_a_part_whose_shard_is_down_is_reported(self):
+        self.form(3)
+        self.kvctl("keyspace", "create", "lone", "--replicas", "1", "--partitioning", "hash",
+                   "--shards", "3")
+        watcher = Watcher(self, self, "--keyspace", "lone", "--per-shard", nodes=self.nodes[:1])
+        self.nodes[2].end()
+
+        def is_reported():
+            self.kvctl("timestamp", nodes=self.nodes[:1], check=False)
+            return "is more than 5 s behind the others" in watcher.err.read_text()
+
+        wait_for("the warning", is_reported, pause=0.5)
+        self.assertEqual(watcher.err.read_text().count("behind the others"), 1)
+
     def test_a_watch_continues_through_a_split_a_paused_node_and_a_killed_node(self):
         self.form(3)
         watcher = Watcher(self, self, "--prefix", "w/")
