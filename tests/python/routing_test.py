@@ -153,6 +153,24 @@ class Routing(ClientTest):
 class AsyncRouting(Routing):
     make = async_client
 
+    def test_calls_that_are_cancelled_early_leave_a_frozen_endpoint(self):
+        first, second, _ = self.cluster.nodes
+        self.lead(self.keyspace, second)
+        client = self.connect([first.address, second.address], stall_timeout=1,
+                              route_to_leaders=False)
+        client.put("k", "v")
+
+        def get_in_time():
+            with contextlib.suppress(asyncio.TimeoutError):
+                return run(asyncio.wait_for(client.target.get("k"), 0.4))
+
+        first.send(signal.SIGSTOP)
+        try:
+            harness.wait_for("a get to succeed", get_in_time, 30)
+        finally:
+            first.send(signal.SIGCONT)
+        self.cluster.healthy_status()
+
     def test_calls_that_are_cancelled_early_also_leave_a_frozen_leader(self):
         first, second, _ = self.cluster.nodes
         self.lead(self.keyspace, second)

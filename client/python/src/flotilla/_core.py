@@ -399,12 +399,16 @@ class Core:
             if node_id and connection.address != endpoints.preferred():
                 patience *= _LEADER_SHARE
             node_id = 0
-            attempt = Attempt(connection, min(deadline, time.monotonic() + attempt_timeout),
+            started = time.monotonic()
+            attempt = Attempt(connection, min(deadline, started + attempt_timeout),
                               patience if repeatable else None)
             try:
                 if not anonymous:
                     yield from self._greet(attempt, 2 * patience)
                 return (yield from send(attempt))
+            except GeneratorExit:
+                self._abandoned(connection, started)
+                raise
             except NoResponse as failure:
                 error, in_doubt = failure.error, failure.sent
                 silences[connection.address] += 1
@@ -570,6 +574,13 @@ class Core:
     def stalled(self, connection: Connection) -> NoResponse:
         self.endpoints.avoid(connection, reconnect=True, penalty=self.stall_timeout)
         return NoResponse(errors.UnreachableError(f"{connection.address} does not respond"))
+
+    def _abandoned(self, connection: Connection, started: float) -> None:
+        """Notices a frozen node although the application cancels each call before its probes."""
+        if connection.heard_at < started:
+            connection.abandoned_since = min(connection.abandoned_since, started)
+            if time.monotonic() - connection.abandoned_since > 2 * self.stall_timeout:
+                self.stalled(connection)
 
     def _timed_out(self, connection: Connection) -> NoResponse:
         # One short timeout says little about the connection, but a series of them does.

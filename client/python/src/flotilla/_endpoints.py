@@ -51,6 +51,7 @@ class Connection:
         self.served_at = -math.inf  # When the last one arrived that was more than a greeting.
         self.silent_since: float | None = None  # The first timeout since `heard_at`.
         self.routed_since = math.inf  # When the first request since `heard_at` was routed here.
+        self.abandoned_since = math.inf  # When the first cancelled attempt since `heard_at` began.
         self.denied = False  # Whether the node has refused the credentials since `heard_at`.
         self.users = 0  # Guarded by the lock of Endpoints.
 
@@ -59,7 +60,7 @@ class Connection:
         if served:
             self.served_at = self.heard_at
         self.silent_since = None
-        self.routed_since = math.inf
+        self.routed_since = self.abandoned_since = math.inf
         self.denied = False
 
     def close(self) -> None:
