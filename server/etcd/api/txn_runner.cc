@@ -71,6 +71,15 @@ bool IsSerializable(const pb::TxnRequest& request) {
          std::ranges::all_of(request.failure(), allows);
 }
 
+// Most errors would tell the client that nothing was written.
+Status ErrorAfterCommit(const Status& cause) {
+  // etcd, too, gives this code for a response that is too large to send. Clients do not retry it.
+  if (IsEtcdError(cause) && absl::IsResourceExhausted(cause) && !MayPass(cause)) {
+    return ErrorOf(cause.code(), std::string(cause.message()) + "; the transaction was committed");
+  }
+  return ErrorOf(Failure::kTimedOut);
+}
+
 Task<Status> ReadPrevious(const Snapshot* snapshot, const pb::PutRequest* put,
                           pb::PutResponse* response) {
   pb::RangeRequest request;
@@ -128,8 +137,7 @@ Task<Status> TxnRunner::Run() {
   }
   if (bulk_ != Bulk::kNo) co_await AwaitResolution(outcome->at);
   const Status responded = co_await Respond(*outcome);
-  // Any other error would tell the client that nothing was written.
-  co_return responded.ok() || !outcome->committed ? responded : ErrorOf(Failure::kTimedOut);
+  co_return responded.ok() || !outcome->committed ? responded : ErrorAfterCommit(responded);
 }
 
 Task<StatusOr<std::optional<TxnRunner::Outcome>>> TxnRunner::TrySingleWrite() {

@@ -161,6 +161,10 @@ class OneNode(Memory):
         self.fill(14_000)
         self.assertIn("3/8 of the node's --memory",
                       self.kv.Range.future(pb.RangeRequest(**ALL), timeout=60).details())
+        txn = pb.TxnRequest(success=[{"request_put": {"key": b"written"}}, {"request_range": ALL}])
+        self.assertIn("the transaction was committed",
+                      self.kv.Txn.future(txn, timeout=60).details())
+        self.assertEqual(self.kv.DeleteRange(pb.DeleteRangeRequest(key=b"written")).deleted, 1)
         with_values, without = self.watch(0, prev_kv=True), self.watch(0)
         self.kv.DeleteRange(pb.DeleteRangeRequest(**ALL), timeout=60)
         self.assertTrue(next(with_values).canceled)
