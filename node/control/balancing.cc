@@ -111,12 +111,15 @@ Task<> Balancing::Start(Action action) {
   begun.status().IgnoreError();
 }
 
-std::string Balancing::Dry(NodeId draining) const {
+void Balancing::Dry(NodeId draining, UniqueFunction<void(std::string)> done) const {
   ClusterView view = View();
   for (NodeView& node : view.nodes) {
     if (node.record.node == draining) node.record.role = NodeRole::kDraining;
   }
-  return PlanText(MakePlan(view, options_));
+  world_.planner->Post(
+      [view = std::move(view), options = options_, done = std::move(done)]() mutable {
+        done(PlanText(MakePlan(view, options)));
+      });
 }
 
 }  // namespace flotilla

@@ -42,8 +42,9 @@ class Balancing {
   // A plan, and its first steps. Does nothing while an earlier call is under way.
   void Look();
 
-  // What would be done now, and why; `draining`: as if that node were to be emptied.
-  std::string Dry(NodeId draining) const;
+  // What would be done now, and why; `draining`: as if that node were to be emptied. `done` runs
+  // on the planner's strand.
+  void Dry(NodeId draining, UniqueFunction<void(std::string)> done) const;
 
  private:
   ClusterView View() const;

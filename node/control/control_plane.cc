@@ -79,7 +79,9 @@ void ControlPlane::HandlePeerCalls() {
         std::uint64_t draining = 0;
         if (!Reader(body.view()).Fixed64(draining)) return;
         world_.scope->strand().Post([this, draining, reply = std::move(reply)]() mutable {
-          reply(Bytes(balancing_.Dry(NodeId(draining))));
+          balancing_.Dry(NodeId(draining), [reply = std::move(reply)](std::string plan) mutable {
+            reply(Bytes(std::move(plan)));
+          });
         });
       });
 }
@@ -151,9 +153,11 @@ void ControlPlane::Survey(MonoTime deadline, Done done) {
 
 void ControlPlane::Plan(const PlanCall& call, MonoTime deadline, Done done) {
   if (leads()) {
-    DirectoryAnswer answer;
-    answer.text = balancing_.Dry(call.node);
-    done(std::move(answer));
+    balancing_.Dry(call.node, [done = std::move(done)](std::string plan) mutable {
+      DirectoryAnswer answer;
+      answer.text = std::move(plan);
+      done(std::move(answer));
+    });
     return;
   }
   std::string draining;
