@@ -37,8 +37,6 @@ set_target_properties(kvd kvctl PROPERTIES INSTALL_RPATH_USE_LINK_PATH ON)
 install(TARGETS kvd kvctl RUNTIME COMPONENT runtime)
 install(FILES flotilla.sysusers
   DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
-install(FILES ${PROJECT_SOURCE_DIR}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
-install(DIRECTORY ${PROJECT_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT runtime)
 install(FILES prometheus/alerts.yml prometheus/grafana-dashboard.json
   DESTINATION ${CMAKE_INSTALL_DATADIR}/flotilla COMPONENT runtime)
 configure_file(InstallGenerated.cmake.in InstallGenerated.cmake @ONLY)

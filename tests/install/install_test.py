@@ -6,6 +6,7 @@ usage: install_test.py BIN_DIRECTORY
 import functools
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -56,6 +57,11 @@ class Installation(harness.Cluster):
         self.assertEqual([name for name in files if "google" in name or "internal/" in name], [])
         self.assertEqual((unpacked / "usr/lib/systemd/system/flotilla.service").read_text(),
                          (REPOSITORY / "deploy/flotilla.service").read_text())
+        pages = list((installed / "usr/share/doc").rglob("*.md"))
+        self.assertGreater(len(pages), 40)
+        self.assertEqual([(page.name, link) for page in pages
+                          for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text())
+                          if not (page.parent / link).exists()], [])
         self.assertIn("libedit2", run("dpkg-deb", "--field", packages[0], "Depends"))
 
     def test_another_prefix_gets_its_own_paths_and_keeps_an_edited_configuration(self):
