@@ -116,6 +116,10 @@ class Messages(harness.Cluster):
         for node in self.nodes:
             self.assertEqual(node.metric("flotilla_groups_without_leader"), 0)
 
+    def test_lease_zero_is_a_missing_lease_and_no_usage_error(self):
+        self.form(1)
+        self.assertNotIn(self.kvctl("lease", "show", "0", check=False).returncode, (0, 2))
+
     def test_recovery_explains_its_figures(self):
         self.form(1)
         self.nodes[0].end()
