@@ -14,18 +14,8 @@ namespace {
 
 using std::chrono::seconds;
 
-// A lease lasts this part longer, for a clock that runs fast.
-constexpr int kDriftDivisor = 50;
-// How often the remaining time of a long lease is recorded, so that restarts do not prolong it.
-constexpr Duration kRecordEvery = seconds(60);
-// How long a lease that is due or ending is left to another node.
-constexpr Duration kStandbyDelay = seconds(1);
 // A watch that is silent for this long shows an outage.
 constexpr Duration kOutageAfter = seconds(2);
-// This much of each outage counts nevertheless, so that frequent ones keep no lease for ever.
-constexpr Duration kCountedPerOutage = std::chrono::milliseconds(500);
-// After the first outage since a renewal, the holder has at least this long to reconnect.
-constexpr Duration kOutageGrace = seconds(3);
 constexpr Duration kAvailableWithin = std::chrono::milliseconds(500);
 // Without leases the watch is closed after this long, and the first lease is polled for.
 constexpr Duration kIdleAfter = seconds(3);
@@ -51,7 +41,7 @@ Task<> LeaseMonitor::Follow(kv::KeyspaceId leases) {
     bool idle = false;
     if (timers_.empty()) idle = co_await HasNoLeases(leases);
     if (!idle) co_await Watch(leases);
-    const bool go_on = co_await SleepFor(timers_.empty() ? kIdlePollPeriod : kStandbyDelay);
+    const bool go_on = co_await SleepFor(timers_.empty() ? kIdlePollPeriod : Timer::kStandbyDelay);
     if (!go_on) break;
   }
   timers_.clear();
@@ -106,21 +96,11 @@ void LeaseMonitor::OnUpdate() {
   const Duration silence = now - std::exchange(last_update_, now);
   if (silence < kOutageAfter) return;
   for (const auto& [id, stored] : timers_) {
-    // Renewals in memory go on while disks stall.
-    const Duration lost = std::min(silence - kCountedPerOutage, now - stored.started);
     if (!stored.renewal) continue;
     Timer timer = stored;
-    timer.expiry += lost;
-    timer.due += lost;
-    timer.deferred = false;
-    if (timer.expiry < now + kOutageGrace && !timer.had_grace) GiveGrace(timer, now);
+    timer.EndOutage(silence, now);
     Set(id, timer);
   }
-}
-
-void LeaseMonitor::GiveGrace(Timer& timer, MonoTime now) {
-  timer.expiry = timer.due = now + kOutageGrace;
-  timer.had_grace = true;
 }
 
 void LeaseMonitor::OnChange(const kv::Change& change, bool live) {
@@ -131,7 +111,7 @@ void LeaseMonitor::OnChange(const kv::Change& change, bool live) {
   if (change.kind != kv::ChangeKind::kPut) return Erase(id);
   const MonoTime now = Now();
   if (kind == LeaseRow::kEnding) {
-    return Set(id, {.renewal = {}, .expiry = now, .due = now + kStandbyDelay});
+    return Set(id, {.renewal = {}, .expiry = now, .due = now + Timer::kStandbyDelay});
   }
   // A new snapshot repeats what is known.
   const auto known = timers_.find(id);
@@ -147,11 +127,7 @@ void LeaseMonitor::OnChange(const kv::Change& change, bool live) {
 }
 
 void LeaseMonitor::Restart(LeaseId id, Timer timer) {
-  timer.started = Now();
-  timer.expiry = timer.started + timer.period + timer.period / kDriftDivisor;
-  timer.due = timer.period > 2 * kRecordEvery ? timer.started + kRecordEvery : timer.expiry;
-  if (timer.excluded) timer.due += 2 * kStandbyDelay;
-  timer.deferred = timer.had_grace = false;
+  timer.Restart(Now());
   Set(id, timer);
 }
 
@@ -163,8 +139,7 @@ MonitorCalls::Response LeaseMonitor::Serve(const MonitorCalls::Request& request)
     if (found == timers_.end() || found->second.renewal != Timestamp(lease.renewal())) continue;
     const Timer& timer = found->second;
     if (request.renew() && timer.renewable) Restart(found->first, timer);
-    const Duration left =
-        std::max(timer.expiry - timer.period / kDriftDivisor - Now(), Duration(0));
+    const Duration left = timer.Remaining(Now());
     result.set_remaining_ms(static_cast<std::uint64_t>(left / std::chrono::milliseconds(1)));
     result.set_renewable(timer.renewable);
   }
@@ -198,7 +173,7 @@ void LeaseMonitor::Run() {
     }
     Timer timer = timers_.at(id);
     if (world_.duty() != Duty::kActive && !std::exchange(timer.deferred, true)) {
-      timer.due = now + kStandbyDelay;
+      timer.due = now + Timer::kStandbyDelay;
       Set(id, timer);
       continue;
     }
@@ -239,9 +214,10 @@ Task<> LeaseMonitor::Act(LeaseId id, Timer timer) {
   const MonoTime start = world_.client->Now();
   Status status;
   if (!available) {
-    GiveGrace(timer, Now());
+    timer.GiveGrace(Now());
   } else if (left > Duration(0) || timer.excluded) {
-    const Duration remaining = timer.excluded ? timer.period : left - left / (kDriftDivisor + 1);
+    const Duration remaining =
+        timer.excluded ? timer.period : left - left / (Timer::kDriftDivisor + 1);
     status = co_await store.RecordRemaining(id, timer.renewal, remaining, start + kMarkTimeout);
   } else {
     if (timer.renewal) status = co_await Expire(id, timer.renewal, start + kMarkTimeout);

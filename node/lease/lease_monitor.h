@@ -21,6 +21,7 @@
 
 #include "base/task.h"
 #include "node/lease/lease_store.h"
+#include "node/lease/lease_timer.h"
 #include "shard/api/feeds.h"
 
 namespace flotilla {
@@ -52,24 +53,7 @@ class LeaseMonitor {
   std::uint64_t expired() const { return expired_.load(); }
 
  private:
-  struct Timer {
-    // The version of the renewal row; zero if the lease is ending.
-    Timestamp renewal;
-    MonoTime expiry;
-    // When to act next.
-    MonoTime due;
-    // A standby monitor has left the leader its time.
-    bool deferred = false;
-    // An outage has already given the holder time to reconnect since this renewal.
-    bool had_grace = false;
-    // What the row grants, and when this monitor last began to count that down.
-    Duration period{0};
-    MonoTime started = {};
-    // See LeaseTimersResponse.
-    bool renewable = false;
-    // The row names only other monitors, so this one misses renewals and must not end the lease.
-    bool excluded = false;
-  };
+  using Timer = LeaseTimer;
 
   MonoTime Now() const;
   Task<> Follow(kv::KeyspaceId leases);
@@ -79,7 +63,6 @@ class LeaseMonitor {
   Task<bool> HasNoLeases(kv::KeyspaceId leases) const;
   // Notes an update of the watch, and postpones all timers if it ends an outage.
   void OnUpdate();
-  static void GiveGrace(Timer& timer, MonoTime now);
   // `live` means that it is not from a snapshot.
   void OnChange(const kv::Change& change, bool live);
   void Restart(LeaseId id, Timer timer);

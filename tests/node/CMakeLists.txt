@@ -1,5 +1,5 @@
 # The folders mirror those of node/. Their tests need no whole node.
-flotilla_sources(sources FOLDERS control feed health recovery wire_v1)
+flotilla_sources(sources FOLDERS backup control feed health lease recovery upgrade verify wire_v1)
 flotilla_test(node_parts_test PRECOMPILED node_tests
   SOURCES ${sources}
   DEPS flotilla_node flotilla_kv_testing flotilla_sim_executor flotilla_sim_fs

@@ -13,8 +13,6 @@
 
 #include "kv/format/txn_rows.h"
 #include "node/verify/capture_service.h"
-#include "node/verify/comparison.h"
-#include "node/verify/schedule.h"
 #include "shard/directory/job_edits.h"
 #include "tests/kv/closed_replica.h"
 #include "tests/node/system/node_world.h"
@@ -463,45 +461,6 @@ TEST(Verify, NeedsTheUpgradeToBeFinalized) {
   world.RunFor(seconds(8));
   EXPECT_GT(world.Sum(&VerifyStats::checks), 0);
   EXPECT_THAT(Verdicts(world.Check()), ElementsAre(kEqual, kEqual, kEqual));
-}
-
-TEST(ReplicaComparison, BoundsTheRangesAndStillCoversEveryKey) {
-  const NodeId bad(2);
-  ReplicaComparison comparison({NodeId(1), bad, NodeId(3)});
-  for (int key = 0; key < 100; ++key) {
-    comparison.Compare(StatePart::kKeys, Stored(key),
-                       {{NodeId(1), 0}, {bad, key % 2}, {NodeId(3), 0}});
-  }
-  comparison.Exclude(bad, Error(Reason::kUnreachable, "down"));
-  const ReplicaReport report = comparison.Reports()[1];
-  EXPECT_EQ(report.verdict, kDiffers);
-  ASSERT_EQ(report.differences.size(), ReplicaComparison::kRangesMax);
-  EXPECT_EQ(report.differences.front(), Keys(1, 1, 1));
-  EXPECT_EQ(report.differences.back(), Keys(31, 99, 35));
-}
-
-TEST(ReplicaComparison, AGroupOfOneIsEqualAndASurvivorIsNot) {
-  EXPECT_THAT(Verdicts(ReplicaComparison({NodeId(1)}).Reports()), ElementsAre(kEqual));
-  ReplicaComparison two({NodeId(1), NodeId(2)});
-  two.Exclude(NodeId(2), Error(Reason::kDataDamaged, "bad block"));
-  EXPECT_THAT(Verdicts(two.Reports()), ElementsAre(kNotChecked, kCorrupt));
-}
-
-TEST(VerifySchedule, AGroupStaysDueUntilSomeNodeHasCheckedIt) {
-  const GroupId group(5);
-  const auto at = [](int minute) {
-    const std::chrono::minutes time(minute);
-    return VerifySchedule::Time{MonoTime(time), std::chrono::hours(500'000) + time};
-  };
-  VerifySchedule schedule(std::chrono::minutes(160), MonoTime());
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(0)), std::nullopt);
-  EXPECT_EQ(schedule.TakeDue({{group, false}}, at(160)), std::nullopt);
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(161)), group);
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(170)), std::nullopt);
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(171)), group);
-  schedule.NoteChecked(group, at(200));
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(200)), std::nullopt);
-  EXPECT_EQ(schedule.TakeDue({{group, true}}, at(360)), group);
 }
 
 }  // namespace
