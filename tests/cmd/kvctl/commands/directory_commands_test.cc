@@ -161,6 +161,7 @@ TEST_F(KvctlDirectory, AKeyspaceIsCreatedAsTheFlagsSay) {
               ElementsAre("CreateKeyspaceRequest name: \"users\" partitioning: PARTITIONING_HASH "
                           "replicas: 5 apart: \"zone\" require { key: \"disk\" value: \"ssd\" } "
                           "retention { seconds: 7200 } shards: 8",
+                          "ListNodesRequest ",
                           "CreateKeyspaceRequest name: \"words\" partitioning: PARTITIONING_RANGE "
                           "split_keys: \"g\" split_keys: \"p\"",
                           "CreateKeyspaceRequest name: \"bytes\" partitioning: PARTITIONING_RANGE "
@@ -176,7 +177,7 @@ TEST_F(KvctlDirectory, OnlyWhatIsGivenIsAltered) {
   EXPECT_EQ(Run({"keyspace", "alter", "users", "--apart", "none", "--require", "none"}).exit_code,
             0);
   EXPECT_THAT(server_.asked,
-              ElementsAre("AlterKeyspaceRequest name: \"users\" replicas: 3",
+              ElementsAre("AlterKeyspaceRequest name: \"users\" replicas: 3", "ListNodesRequest ",
                           "AlterKeyspaceRequest name: \"users\" apart { } require { }"));
 }
 
@@ -506,7 +507,8 @@ TEST_F(KvctlDirectory, AnyGroupsLeadershipIsHandedOver) {
 
 TEST_F(KvctlDirectory, ATransferNamesTheGroupThatItMoves) {
   EXPECT_THAT(Run({"leader", "transfer", "--group", "0"}).out, HasSubstr(" leads group 2"));
-  EXPECT_THAT(Run({"leader", "transfer", "--keyspace", "users"}).err, HasSubstr("pass --group"));
+  EXPECT_EQ(Run({"leader", "transfer", "--keyspace", "users"}).err, "");
+  EXPECT_THAT(server_.asked, ::testing::Contains("ListShardsRequest keyspace: \"users\""));
   EXPECT_EQ(Run({"leader", "transfer", "--keyspace", "users", "--group", "7"}).err, "");
 }
 
