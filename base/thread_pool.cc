@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <sys/resource.h>
 
+#include <algorithm>
 #include <system_error>
 #include <utility>
 
@@ -27,6 +28,7 @@ void ThreadPool::Stop() {
     const std::lock_guard lock(mutex_);
     stopped_ = true;
     threads.swap(threads_);
+    if (retired_.joinable()) threads.push_back(std::move(retired_));
   }
   wake_.notify_all();
   for (std::thread& thread : threads) thread.join();
@@ -42,6 +44,31 @@ void ThreadPool::AddThread() {
     if (options_.niceness != 0) setpriority(PRIO_PROCESS, 0, options_.niceness);
     Work();
   });
+  threads_wanted_ = std::max(threads_wanted_, threads_.size());
+}
+
+std::size_t ThreadPool::threads() {
+  const std::lock_guard lock(mutex_);
+  return threads_.size();
+}
+
+bool ThreadPool::HasSurplus() {
+  const std::size_t threads_min = std::max<std::size_t>(options_.threads_at_first, 1);
+  if (stopped_ || threads_.size() <= threads_min) return false;
+  if (const auto now = std::chrono::steady_clock::now();
+      now - period_begun_ >= options_.shrink_period) {
+    period_begun_ = now;
+    threads_wanted_ = std::exchange(busy_max_, 0);
+  }
+  return threads_.size() > std::max(threads_wanted_, busy_max_);
+}
+
+void ThreadPool::Retire(std::unique_lock<std::mutex> lock) {
+  const auto self = std::ranges::find(threads_, std::this_thread::get_id(), &std::thread::get_id);
+  std::thread earlier = std::exchange(retired_, std::move(*self));
+  threads_.erase(self);
+  lock.unlock();
+  if (earlier.joinable()) earlier.join();
 }
 
 void ThreadPool::Push(Item item, bool urgent) {
@@ -70,6 +97,7 @@ void ThreadPool::Work() {
   current = this;
   std::unique_lock lock(mutex_);
   while (true) {
+    if (items_.empty() && HasSurplus()) return Retire(std::move(lock));
     while (items_.empty() && !stopped_) {
       ++idle_;
       wake_.wait(lock);
@@ -79,6 +107,7 @@ void ThreadPool::Work() {
     Item item = std::move(items_.front());
     items_.pop_front();
     if (urgent_ > 0) --urgent_;
+    busy_max_ = std::max(busy_max_, threads_.size() - idle_);
     lock.unlock();
     bool more = false;
     if (item.job) {

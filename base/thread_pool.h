@@ -1,8 +1,10 @@
 // ThreadPool: runs jobs in the order of their arrival, on a bounded number of threads.
 //
-// Threads are added while all are busy, and then stay. Any thread.
+// Threads are added while all are busy. Those that were not needed for a while end after their next
+// job, so an idle pool has no timer. Any thread.
 #pragma once
 
+#include <chrono>
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
@@ -27,6 +29,8 @@ class ThreadPool {
     std::size_t threads_at_first = 0;
     std::size_t threads_max = 0;
     int niceness = 0;
+    // The pool shrinks to the most threads that were busy at once in a period of this length.
+    std::chrono::milliseconds shrink_period = std::chrono::seconds(10);
   };
 
   // Work that runs in turns.
@@ -47,6 +51,8 @@ class ThreadPool {
   // Joins the threads, and destroys what has not run. Call it before the destructor.
   void Stop();
 
+  std::size_t threads();
+
  private:
   struct Item {
     std::shared_ptr<Job> job;
@@ -57,6 +63,9 @@ class ThreadPool {
   void AddThread();
   void Push(Item item, bool urgent = false);
   void Work();
+  // With the lock held, on a thread of the pool that has nothing to do.
+  bool HasSurplus();
+  void Retire(std::unique_lock<std::mutex> lock);
 
   // The pool that this thread belongs to.
   static thread_local ThreadPool* current;
@@ -70,6 +79,12 @@ class ThreadPool {
   std::size_t idle_ = 0;
   bool stopped_ = false;
   std::vector<std::thread> threads_;
+  // The thread that has retired last. It joins the one before it.
+  std::thread retired_;
+  std::size_t threads_wanted_ = 0;
+  // The most threads that were busy at once since `period_begun_`.
+  std::size_t busy_max_ = 0;
+  std::chrono::steady_clock::time_point period_begun_ = std::chrono::steady_clock::now();
 };
 
 }  // namespace flotilla

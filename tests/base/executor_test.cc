@@ -90,6 +90,22 @@ TEST(ThreadPool, UrgentWorkGoesFirstAndInOrder) {
   EXPECT_EQ(order, "abc");
 }
 
+TEST(ThreadPool, ShrinksAfterABurstAndGrowsAgain) {
+  ThreadPool pool(
+      {.name = "test", .threads_max = 8, .shrink_period = std::chrono::milliseconds(5)});
+  const auto run_together = [&pool](std::ptrdiff_t jobs) {
+    const auto all = std::make_shared<std::latch>(jobs + 1);
+    for (std::ptrdiff_t i = 0; i < jobs; ++i) pool.Add([all] { all->arrive_and_wait(); });
+    all->arrive_and_wait();
+  };
+  for (int round = 0; round < 2; ++round) {
+    run_together(8);
+    for (int i = 0; i < 1'000'000 && pool.threads() > 3; ++i) run_together(1);
+    EXPECT_LE(pool.threads(), 3u);
+  }
+  pool.Stop();
+}
+
 TEST(CpuMeter, EstimatesShortTurnsAndLeavesOutNestedOnes) {
   const auto work_for = [](int us) {
     const Duration end = ReadCpuClock(CLOCK_THREAD_CPUTIME_ID) + std::chrono::microseconds(us);
