@@ -77,7 +77,7 @@ class Soak(tenant_rig.TenantCluster):
             self.assertEqual(node.process.returncode, 0, node.log()[-2000:])
             node.kvd = None
             # Small bounds are reached early, so that later growth is a leak.
-            node.flags += ["--memory", "1GiB", "--wal-segment", "4MiB"]
+            node.flags += ["--memory", "1GiB", "--wal-segment", "4MiB", "--wal-max", "32MiB"]
             self.restart(node)
         self.kvctl("upgrade", "finalize")
 
