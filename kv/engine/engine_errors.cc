@@ -30,7 +30,8 @@ bool IsShortage(const rocksdb::Status& status) {
                           LacksQuota(status));
 }
 
-Status FromRocks(const rocksdb::Status& status, std::string_view where) {
+Status FromRocks(const rocksdb::Status& status, std::string_view where,
+                 std::string_view damage_advice) {
   if (status.ok()) return absl::OkStatus();
   if (status.IsIncomplete() && MemoryOnlyReads::Active()) return NotInMemory();
   const std::string what = fmt::format("{}: {}", where, status.ToString());
@@ -45,7 +46,7 @@ Status FromRocks(const rocksdb::Status& status, std::string_view where) {
   }
   // A file that another one names is part of the data.
   if (status.IsCorruption() || status.IsPathNotFound()) {
-    return Error(Reason::kDataDamaged, what + std::string(kReplaceNodeAdvice));
+    return Error(Reason::kDataDamaged, what + std::string(damage_advice));
   }
   const bool cancelled = status.IsShutdownInProgress() || status.IsColumnFamilyDropped() ||
                          status.IsManualCompactionPaused();

@@ -21,7 +21,8 @@ inline constexpr std::string_view kReplaceNodeAdvice =
 //   NOT_READY     the work was cancelled because the database closes, or RocksDB is busy
 //   DATA_DAMAGED  corruption, or a missing file
 //   INTERNAL      any other failure, such as an I/O error
-Status FromRocks(const rocksdb::Status& status, std::string_view where);
+Status FromRocks(const rocksdb::Status& status, std::string_view where,
+                 std::string_view damage_advice = kReplaceNodeAdvice);
 
 // Whether the operating system refused a resource that can become available again: disk space,
 // quota, file descriptors or kernel memory.

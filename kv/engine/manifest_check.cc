@@ -24,11 +24,7 @@ constexpr std::size_t kBlockBytes = 32 << 10;
 constexpr std::size_t kHeaderBytes = 7;
 
 Status Damaged(std::string_view what) {
-  return Error(
-      Reason::kDataDamaged,
-      fmt::format("{}; remove this node from the cluster, empty its data directory and let "
-                  "it join again",
-                  what));
+  return Error(Reason::kDataDamaged, fmt::format("{}{}", what, kReplaceNodeAdvice));
 }
 
 std::size_t LengthAt(std::string_view data, std::size_t offset) {

@@ -1,7 +1,5 @@
 #include "kv/store/capture_table.h"
 
-#include <absl/strings/str_replace.h>
-
 #include <string>
 #include <utility>
 #include <variant>
@@ -100,12 +98,8 @@ StatusOr<DigestPage> CaptureTable::Digest(CaptureId id, const DigestRequest& req
   rocksdb::Status read = rows.status();
   if (read.ok() && view->index) read = view->index->heads->status();
   if (read.ok() && view->index) read = view->index->logs->status();
-  if (const Status failed = engine_.LocateCorruption(FromRocks(read, engine_.path()));
-      !failed.ok()) {
-    // The node is running, so it is enough to replace this replica.
-    return Error(ReasonOf(failed), absl::StrReplaceAll(std::string(MessageOf(failed)),
-                                                       {{std::string(kReplaceNodeAdvice), ""}}));
-  }
+  // The verifier advises replacing only this replica.
+  RETURN_IF_ERROR(engine_.LocateCorruption(FromRocks(read, engine_.path(), /*damage_advice=*/"")));
   if (!page.ok()) return Annotate(page.status(), engine_.path());
   return page;
 }
