@@ -16,6 +16,7 @@
 #include "base/crc32c.h"
 #include "kv/engine/damage.h"
 #include "kv/engine/database.h"
+#include "kv/engine/engine_errors.h"
 
 namespace flotilla::kv {
 namespace {

@@ -165,11 +165,15 @@ Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) 
   }
   if (!begun.ok()) co_return begun;
   for (;;) {
-    if (!world_.addresses->MemberIds().contains(node)) co_return absl::OkStatus();
+    const bool is_member = world_.addresses->MemberIds().contains(node);
     // A removed node gets no more entries of the directory, and may learn it from its peers only.
-    if (node == world_.identity->node() && world_.addresses->has_left()) co_return absl::OkStatus();
+    if (node == world_.identity->node() && (!is_member || world_.addresses->has_left())) {
+      co_return absl::OkStatus();
+    }
     const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
     const JobRecord* job = DrainOf(*image, node);
+    // Listings show the node until its job has ended, which takes one more write.
+    if (!is_member && job == nullptr) co_return absl::OkStatus();
     const NodeRecord* known = image->Find(node);
     const bool leaves = known != nullptr && known->role == NodeRole::kDecommissioned;
     if (job == nullptr && !leaves) {
@@ -178,7 +182,7 @@ Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) 
           fmt::format("node {} remains a member: its removal was cancelled", node.value()));
     }
     if (world_.clock->Now() + kDecommissionPollPeriod >= deadline) {
-      co_return StillDrainingError(node, job);
+      co_return is_member ? StillDrainingError(node, job) : absl::OkStatus();
     }
     const bool running = co_await SleepFor(kDecommissionPollPeriod);
     if (!running) co_return StoppingError();

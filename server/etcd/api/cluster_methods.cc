@@ -7,7 +7,6 @@
 #include "base/address.h"
 #include "server/etcd/api/members.h"
 #include "server/etcd/api/methods.h"
-#include "shard/directory/job_edits.h"
 #include "shard/placement/cluster_view.h"
 
 namespace flotilla::etcd {
@@ -183,14 +182,6 @@ Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
     backend->node().RemoveReplica(GroupId(), node, backend->client().Now() + kRemovalTimeMax,
                                   std::move(done));
   });
-  // The member is listed until the job of its removal has ended, which takes one more write.
-  const MonoTime listed_until = backend->client().Now() + kQuorumPatience;
-  while (removed.ok() && node != backend->client().self() &&
-         DrainOf(*backend->client().image(), node) != nullptr &&
-         backend->client().Now() < listed_until) {
-    const bool go_on = co_await SleepFor(kBacklogPollPeriod);
-    if (!go_on) break;
-  }
   co_return ReasonOf(removed) == Reason::kMembershipRefused ? ErrorOf(Failure::kTooFewMembers)
                                                             : removed;
 }
