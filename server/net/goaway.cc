@@ -12,7 +12,7 @@
 namespace flotilla {
 
 // grpc_core::Server::SendGoaways(), for which there is no public function. A grpc_server is an
-// object of that class.
+// object of that class, in gRPC 1.51 as in 1.83.
 [[gnu::weak]] void GrpcSendGoaways(grpc_server* server) asm("_ZN9grpc_core6Server11SendGoawaysEv");
 
 namespace {
@@ -21,8 +21,7 @@ constexpr Duration kDisconnectTime = std::chrono::seconds(1);
 constexpr int kDisconnectPolls = 20;
 
 bool SendGoaways(grpc::Server& server) {
-  // The internals are tested with Debian 12's release only.
-  if (GrpcSendGoaways == nullptr || !grpc::Version().starts_with("1.51.")) return false;
+  if (GrpcSendGoaways == nullptr) return false;
   const auto sent = std::make_shared<std::promise<void>>();
   // It needs an execution context, which the callback of an alarm has.
   grpc::Alarm alarm;
