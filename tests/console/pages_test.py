@@ -5,6 +5,7 @@ usage: pages_test.py BIN_DIRECTORY [TEST...]
 """
 
 import gzip
+import subprocess
 import time
 import unittest
 import urllib.request
@@ -18,6 +19,8 @@ PAINTED_ROWS = """
     const canvas = document.querySelector(".heat canvas");
     const row = y => canvas.getContext("2d").getImageData(0, y, canvas.width, 1).data;
     return [...Array(canvas.height).keys()].filter(y => row(y).some(byte => byte));"""
+SCROLLING = """return [...document.querySelectorAll("html, .placement, .hottest .scroll")]
+    .filter(box => box.scrollWidth > box.clientWidth).map(box => box.className);"""
 
 
 class Pages(BrowserTest):
@@ -66,6 +69,24 @@ class Pages(BrowserTest):
         browser.driver.refresh()
         browser.wait_page("tenants")
         wait_theme("dark")
+
+    def test_only_wide_tables_scroll_sideways(self):
+        browser = self.browser
+        self.addCleanup(browser.resize, 1360, 860)
+        key = "a/long/key" * 10
+
+        def key_is_hot():
+            subprocess.run(self.cluster.shell("--keyspace", "shop"), input=f"get {key}\n" * 200,
+                           text=True, capture_output=True, timeout=60)
+            return key in str(browser.rows("Hottest keys"))
+
+        for width in (400, 1360):
+            browser.resize(width, 860)
+            for page in PAGES:
+                browser.go(page)
+                if page == "load":
+                    browser.wait("the hot key", key_is_hot)
+                self.assertEqual(browser.run(SCROLLING), [], f"{page} at {width} px")
 
     def test_nodes_are_grouped_by_zone(self):
         self.browser.go("nodes")

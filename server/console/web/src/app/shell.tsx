@@ -70,14 +70,14 @@ export function Shell({ session, reloadSession, toggleTheme }: Props) {
           <h1>{page.title}</h1>
           <span role="status">{status && <Badge {...status} />}</span>
           {cluster && page.View && (
-            <>
-              <span class="quiet updated">
+            <div class="updated">
+              <span class="quiet">
                 From node {cluster.snapshot.collector_id} at {clock(cluster.snapshot.time_ms)} UTC
               </span>
               <button onClick={() => setPaused(!paused)}>
                 {paused ? "Resume" : "Pause"} <kbd aria-hidden="true">p</kbd>
               </button>
-            </>
+            </div>
           )}
         </header>
         {page.View && error && <Failure message={outage(polled)} />}

@@ -55,7 +55,7 @@ export function Load({ cluster: { snapshot, shards, history }, query }: PageProp
       <Card title="Load by key range" aside={`${plural(rows.length, "shard")} in key order`}>
         {rows.length > 0 ? <HeatMap rows={rows} slots={slots} /> : <Empty>No shards.</Empty>}
       </Card>
-      <div class="columns">
+      <div class="columns hottest">
         <Card title="Hottest ranges" aside="requests/s">
           <Table
             columns={RANGES}
