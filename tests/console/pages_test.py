@@ -76,8 +76,8 @@ class Pages(BrowserTest):
         key = "a/long/key" * 10
 
         def key_is_hot():
-            subprocess.run(self.cluster.shell("--keyspace", "shop"), input=f"get {key}\n" * 200,
-                           text=True, capture_output=True, timeout=60)
+            subprocess.run(self.cluster.shell("--keyspace", "shop"), input=f"put {key} v\n" * 99,
+                           text=True, capture_output=True, timeout=60, check=True)
             return key in str(browser.rows("Hottest keys"))
 
         for width in (400, 1360):
