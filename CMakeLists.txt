@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(flotilla VERSION 0.21.0 LANGUAGES CXX)
+project(flotilla VERSION 1.0.0 LANGUAGES CXX)
 
 # Inside another project (FetchContent, add_subdirectory), only flotilla::client is built.
 option(FLOTILLA_PROGRAMS "Build kvd and kvctl, not only the client library" ${PROJECT_IS_TOP_LEVEL})

@@ -36,7 +36,7 @@ from .errors import (AbortedError, BackupBusyError, BackupDamagedError, BackupNo
                      UnreachableError, UserExistsError, UserNotFoundError, ValueTooLargeError,
                      VersionMismatchError, WrongClusterError, WrongShardError)
 
-__version__ = "0.21.0"
+__version__ = "1.0.0"
 
 __all__ = [
     "AbortedError", "Aggregate", "AsyncClient", "AsyncHeldLock", "AsyncLease", "AsyncLockObserver",
