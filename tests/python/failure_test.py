@@ -215,6 +215,40 @@ class AsyncDeadEndpoints(DeadEndpoints):
     make = async_client
 
 
+class SlowProbes(Proxied):
+    """A timeout that ends during a probe says little about the node."""
+
+    def test_short_timeouts_do_not_make_a_node_unreachable(self):
+        other = Proxy(self.cluster.endpoints())
+        self.addCleanup(other.close)
+        client = self.connect([self.proxy.address, other.address], stall_timeout=60)
+        client.put("k", "v")
+        self.proxy.hold["get"] = 1
+        self.proxy.hold["Pipeline"] = other.hold["Pipeline"] = 10
+        # The request itself, the probe of a new connection, and that of the first one.
+        for _ in range(3):
+            self.assertRaises(flotilla.DeadlineExceededError, client.get, "k", timeout=0.05)
+        self.proxy.hold.clear()
+        other.hold.clear()
+        self.assertEqual(client.get("k").value, b"v")
+
+    def test_a_lasting_silence_does(self):
+        client = self.connect(self.proxy.address, stall_timeout=0.5)
+        client.put("k", "v")
+        self.proxy.hold.update(get=1, Pipeline=100)
+        errors = []
+        for _ in range(14):
+            with self.assertRaises(flotilla.UnavailableError) as caught:
+                client.get("k", timeout=0.1)
+            errors.append(type(caught.exception))
+        # Also after the client has replaced the connection.
+        self.assertEqual(set(errors[7:]), {flotilla.UnreachableError})
+
+
+class AsyncSlowProbes(SlowProbes):
+    make = async_client
+
+
 class Failover(unittest.TestCase):
     """Threads on a Client and tasks on an AsyncClient, which both talk to the leader at first."""
 

@@ -430,12 +430,15 @@ class Core:
         connection = attempt.connection
         # A request that cannot be resent deserves more recent evidence.
         max_age = self.stall_timeout if attempt.stall_timeout is None else 60
+        started = time.monotonic()
         if connection.silent_since is not None or connection.denied \
-                or time.monotonic() - connection.heard_at > max_age:
+                or started - connection.heard_at > max_age:
             try:
                 yield from self._check_alive(connection, timeout, attempt.deadline)
             except NoResponse as failure:
-                if isinstance(failure.error, errors.DeadlineExceededError):
+                # A timeout can also be too short for a healthy node.
+                if isinstance(failure.error, errors.DeadlineExceededError) \
+                        and self.endpoints.add_silence(started) >= self.stall_timeout:
                     failure.error = errors.UnreachableError(failure.error.message)
                 failure.sent = False
                 raise

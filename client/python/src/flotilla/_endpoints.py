@@ -85,6 +85,8 @@ class Endpoints:
         self._retired: set[Connection] = set()  # Replaced, but other calls still use them.
         self._working: dict[int, Connection] = {}  # By node id.
         self._cluster_id = 0
+        self._silence = math.inf  # How long probes have waited since the last response.
+        self._silence_until = -math.inf  # When the last of those waits ended.
         self._closed = False
 
     def acquire(self, node_id: int = 0, address: str = "") -> Connection | None:
@@ -127,6 +129,23 @@ class Endpoints:
                 self._working[node_id] = connection
             return True
 
+    def add_silence(self, since: float) -> float:
+        """Records that a probe has waited in vain from `since` until now.
+
+        Returns how long probes have waited since any node responded, or infinity if none ever has.
+        """
+        with self._lock:
+            for connection in self._current.values():
+                self._end_silence(connection)
+            now = time.monotonic()
+            self._silence += now - max(since, self._silence_until)
+            self._silence_until = now
+            return self._silence
+
+    def _end_silence(self, connection: Connection) -> None:
+        if connection.heard_at > self._silence_until:
+            self._silence, self._silence_until = 0, connection.heard_at
+
     def _stop_routing_to(self, connection: Connection) -> None:
         if self._working.get(connection.node_id) is connection:
             del self._working[connection.node_id]
@@ -154,6 +173,7 @@ class Endpoints:
             if is_endpoint:
                 self._failed_at[connection.address] = time.monotonic() + penalty
             if reconnect or not is_endpoint:
+                self._end_silence(connection)
                 self._retired.add(self._current.pop(connection.address))
 
     def close(self) -> None:
