@@ -2,7 +2,7 @@
 # ./dev optimize and ./dev train: the kvd of the packages. Sourced by ./dev and by the Dockerfile.
 #
 # Debian builds RocksDB, gRPC and protobuf with assertions. These commands compile the same versions
-# again, with Flotilla's code, under ThinLTO and a profile. docs/performance.md has the gain.
+# again, with Flotilla's code, under ThinLTO and a profile. docs/development.md has the gain.
 
 optimized_profile=scripts/libraries/kvd.profdata.xz
 optimized_sources=$PWD/build/library-sources

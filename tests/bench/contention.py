@@ -30,17 +30,18 @@ class Contention(Measurement):
         found = self.load("scan", self.args.keys)
         alone, beside = found["puts_alone"], found["puts_beside_scans"]
         self.note("puts a second, alone", f"{alone:,}")
-        self.note(f"rows a second, of scans of {self.args.keys:,}", f"{found['rows_per_s']:,}")
+        self.note(f"rows/s of a scan of {self.args.keys:,} keys beside puts",
+                  f"{found['rows_per_s']:,}")
         slower = 1 - beside / alone
-        self.bound("puts a second, beside the scans", f"{beside:,}: {slower * 100:.1f} % less",
-                   f"{SLOWER_MAX * 100:.0f} % less", slower < SLOWER_MAX)  # fmt: skip
+        self.bound("loss of put throughput beside that scan", f"{slower * 100:.1f} %",
+                   f"{SLOWER_MAX * 100:.0f} %", slower < SLOWER_MAX)  # fmt: skip
 
     def hot(self):
         found = self.load("hot", self.args.hot_keys)
         share = found["hot"] / found["uncontended"]
         self.note("transactions a second, uncontended", f"{found['uncontended']:,}")
-        self.bound("transactions a second, zipf 0.99", f"{found['hot']:,}: {share:.2f} of that",
-                   f"{HOT_MIN}", share > HOT_MIN)  # fmt: skip
-        self.bound("the longest of them", f"{found['longest_ms']:,} ms", f"{LONGEST_MS:,} ms",
-                   found["longest_ms"] < LONGEST_MS)  # fmt: skip
+        self.bound("pessimistic transactions on Zipf keys, relative to uniform ones",
+                   f"{share:.2f}", f"{HOT_MIN}", share > HOT_MIN)  # fmt: skip
+        self.bound("longest transaction on Zipf keys", f"{found['longest_ms']:,} ms",
+                   f"{LONGEST_MS:,} ms", found["longest_ms"] < LONGEST_MS)  # fmt: skip
         self.note("times that one was run, at most", f"{found['most_attempts']}")

@@ -90,7 +90,7 @@ class Groups(Measurement):
         began = time.monotonic()
         self.cluster.start_all()
         wait_for("leaders", self.all_led)
-        self.note("cold start of all nodes, until all groups are led",
+        self.note("cold start of all nodes, until all shards have leaders",
                   f"{time.monotonic() - began:.1f} s", "30 s")  # fmt: skip
 
     def fail_over(self, what, strike, undo):
@@ -101,7 +101,7 @@ class Groups(Measurement):
         began = time.monotonic()
         strike(victim)
         wait_for("leaders", lambda: self.all_led(others))
-        self.note(f"{what} of the node that leads {max(led)}, until all groups are led",
+        self.note(f"{what} of the node that leads {max(led)} shards, until all have leaders",
                   f"{time.monotonic() - began:.1f} s", "5 s")  # fmt: skip
         undo(victim)
 

@@ -54,7 +54,7 @@ class Modes(Load):
         p50 = {name: statistics.median(row["p50_us"] for row in found) for name, found in rows.items()}
         share = p50["ahead"] / p50["waits"]
         self.note("median of a put, synchronous", f"{p50['waits']:,.0f} us")
-        self.bound("median of a put, asynchronous", f"{p50['ahead']:,.0f} us: {share:.2f} of that",
+        self.bound("latency of an asynchronous put, relative to a synchronous one", f"{share:.2f}",
                    f"{LATENCY_MAX}", share < LATENCY_MAX)  # fmt: skip
 
     def alone(self):
@@ -89,7 +89,7 @@ class Modes(Load):
                     while self.accepted(store, request):
                         pass
                     late.append((time.monotonic() - began) * 1000 - LAG_MS)
-        self.bound(f"first refusal, after {LAG_MS} ms without followers",
+        self.bound(f"first refused write at a lag bound of {LAG_MS} ms",
                    f"{min(late):.0f} to {max(late):.0f} ms later", f"{LATE_MS} ms", max(late) < LATE_MS)  # fmt: skip
 
     @staticmethod

@@ -37,7 +37,7 @@ class Replicas(Load):
 
     def spread(self):
         self.create("spread", 2)
-        names = {"get": "linearizable", "stale_get": "eventual", "session_get": "of a session"}
+        names = {"get": "linearizable", "stale_get": "eventual", "session_get": "session"}
         rows = self.load("spread", names)
         leader = self.cluster.nodes.index(self.leader("spread"))
         idle = self.idle()
@@ -46,7 +46,7 @@ class Replicas(Load):
             others = self.beyond(idle, row)
             leaders = others.pop(leader)
             what = f"CPU per read, {names[row['op']]}"
-            value = f"leader {leaders:.2f} us, others {', '.join(f'{one:.2f}' for one in others)}"
+            value = f"leader {leaders:.2f} µs, others {', '.join(f'{one:.2f}' for one in others)}"
             if row["op"] == "get":
                 self.note(what, value)
             else:
@@ -61,6 +61,5 @@ class Replicas(Load):
         rates = {row["op"]: row["ops_per_s"] for row in rows}
         share = rates["any_get"] / rates["get"]
         self.note("linearizable reads a second, of the leader", f"{rates['get']:,.0f}")
-        self.bound("linearizable reads a second, of followers",
-                   f"{rates['any_get']:,.0f}: {share:.2f} of that", f"{NEWEST_MIN}",
-                   share > NEWEST_MIN)  # fmt: skip
+        self.bound("linearizable reads of followers, relative to the leader's", f"{share:.2f}",
+                   f"{NEWEST_MIN}", share > NEWEST_MIN)  # fmt: skip

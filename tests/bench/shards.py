@@ -181,7 +181,7 @@ class Shards(Measurement):
         failed = load.wait(timeout=seconds + 60) != 0
         puts = Puts.read(path, seconds)
         outlasted = f", {ended_s - seconds:.0f} s longer than the load" if ended_s > seconds else ""
-        self.note(f"{name}: it took", f"{ended_s - began_s:.2f} s{outlasted}")
+        self.note(f"{name}: duration", f"{ended_s - began_s:.2f} s{outlasted}")
         self.note(f"{name}: puts that failed", "some" if failed else "none", "none")
         self.note(f"{name}: longest wait of a put before", f"{puts.longest_ms(WARM_UP_S, began_s):.0f} ms")
         picture = Picture(f"{name} of a shard of {self.args.gib:g} GiB under load",
@@ -216,5 +216,5 @@ class Shards(Measurement):
         act = lambda: self.cluster.kvctl("shard", "move", str(shard["group_id"]), "--from",
                                          f"n{leaving}", "--to", f"n{to}", timeout=PATIENCE_S)
         puts, began, ended = self.under_load("move", act, self.args.move_seconds, None)
-        self.note("move: puts a second before, during, after", dip(puts, began, ended), "30 % less")
+        self.note("move: puts/s before, during and after", dip(puts, began, ended), "30 % less")
         self.note("move: longest wait of a put", f"{puts.longest_ms(began, ended + 2):.0f} ms")

@@ -6,7 +6,7 @@ import pathlib
 import sys
 
 from servers import WORK
-from suite_parts import MEASUREMENTS, PARTS
+from suite_parts import ALL_PARTS, MEASUREMENTS, PARTS
 from suite_run import Run
 
 
@@ -60,19 +60,18 @@ def main():
     parser.add_argument("--pictures", type=pathlib.Path, default=WORK, metavar="DIR",
                         help="where the plots go; default: build/bench, with the data and logs")
     args = parser.parse_args()
-    parts = PARTS | {name: part.measure for name, part in MEASUREMENTS.items()}
-    if unknown := set(args.parts) - set(parts):
-        parser.error(f"there is no part {min(unknown)}; choose from {', '.join(parts)}")
+    if unknown := set(args.parts) - set(ALL_PARTS):
+        parser.error(f"there is no part {min(unknown)}; choose from {', '.join(ALL_PARTS)}")
     try:
-        settings = parse_settings(args.set, args.parts or parts)
+        settings = parse_settings(args.set, args.parts or ALL_PARTS)
     except ValueError as error:
         parser.error(f"--set: {error}")
     pictures = args.pictures.resolve()
     if pictures != WORK and not pictures.is_dir():
         parser.error(f"{pictures} is not a directory")
     run = Run(args.rounds, args.seconds, args.scale, args.kvd, settings)
-    for name in args.parts or parts:
-        parts[name](run)
+    for name in args.parts or ALL_PARTS:
+        ALL_PARTS[name](run)
     print(f"\n{run.table.markdown()}")
     for name, picture in run.pictures.items():
         (pictures / name).write_text(picture)

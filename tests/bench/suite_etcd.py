@@ -59,14 +59,28 @@ def start_both(bench, split_at=None, **data):
     return systems
 
 
+def etcd_basics(run):
+    """Gets and puts of etcd's Go client."""
+    keys = run.scaled(100_000)
+    with run.servers() as bench:
+        systems = start_both(bench, keys=keys)
+        for op, _ in itertools.product(("get", "put"), run.rounds):
+            ours, etcd = (one.measure(op, keys=keys, seconds=run.seconds) for one in systems)
+            run.table.add(f"{op}s/s, etcd's Go client", ours["per_s"], "etcd", etcd["per_s"])
+            run.table.add(f"server CPU per {op}, etcd's Go client, µs",
+                          ours["cpu_us"] / ours["requests"], "etcd",
+                          etcd["cpu_us"] / etcd["requests"])
+
+
 def compare_hot(run, cases, clients, split_at=None):
+    where = "across shards" if split_at else "on one key"
     with run.servers() as bench:
         systems = start_both(bench, split_at, keys=run.scaled(1_000))
         for _, (name, options), workers in itertools.product(run.rounds, cases.items(), clients):
             ours, etcd = (one.measure("hot", workers=workers, seconds=run.seconds, **options)
                           for one in systems)
-            run.table.add(f"{name}, {workers} clients: transactions/s", ours["per_s"], "etcd",
-                          etcd["per_s"], "1")
+            run.table.add(f"transactions/s {where}, {name}, {workers} clients", ours["per_s"],
+                          "etcd", etcd["per_s"], "1")
 
 
 def etcd_hot(run):
@@ -92,12 +106,13 @@ def etcd_kube(run):
         systems = start_both(bench, workers=32, **data)
         bench.settle()
         for _ in run.rounds:
-            for case, rate, shared in (("a prefix each", 300, False), ("of all keys", 30, True)):
+            for case, rate, shared in (("a prefix for each watcher", 300, False),
+                                       ("all keys for each watcher", 30, True)):
                 ours, etcd = (one.measure("update", rate=rate, shared=shared,
                                           seconds=3 * run.seconds, **data) for one in systems)
                 for what, field, aim in (("p50", "p50_us", ""), ("p99", "p99_us", "1"),
                                          ("p99 to the event", "event_p99_us", "")):
-                    run.table.add(f"{rate} updates/s, watchers {case}: {what}, µs", ours[field],
+                    run.table.add(f"{what} of {rate} updates a second, {case}, µs", ours[field],
                                   "etcd", etcd[field], aim)
 
 
@@ -115,7 +130,7 @@ def etcd_large(run):
             p99.append([system.measure("update", rate=300, seconds=3 * run.seconds,
                                        **data)["p99_us"] for _ in run.rounds])
         for large in p99[1]:
-            run.table.add(f"p99 with {filled:,} objects, µs", large, "a tenth of them",
+            run.table.add(f"p99 of updates with {filled:,} objects, µs", large, "a tenth of them",
                           statistics.median(p99[0]), "2")
         run.table.add("peak memory of a node, MiB", bench.resident_mib("VmHWM"), aim="2,048")
         for _ in run.rounds:

@@ -83,7 +83,8 @@ def leases(run):
         bench.flotilla()
         result = measure("leases", bench.endpoints(), "--count", count,
                          "--seconds", max(35, 75 * run.scale))
-        run.table.add(f"leases alive of {count:,}", bench.nodes[0].metric("flotilla_leases"))
+        run.table.add(f"leases of 30 s that stay alive, of {count:,}",
+                      bench.nodes[0].metric("flotilla_leases"))
         run.table.add("renewals of those", result["renewed"])
         run.table.add("renewals that came too late", result["lost"])
         run.table.add("memory of a node with them, MiB", bench.resident_mib())

@@ -1,5 +1,6 @@
 """The parts of `./dev bench suite`. docs/performance.md describes their methods."""
 
+import itertools
 import statistics
 
 import curve
@@ -12,7 +13,7 @@ from servers import WORK
 from shards import Shards
 from suite_builds import builds
 from suite_calls import calls, python
-from suite_etcd import etcd_hot, etcd_kube, etcd_large, etcd_spanning
+from suite_etcd import etcd_basics, etcd_hot, etcd_kube, etcd_large, etcd_spanning
 from suite_feeds import leases, watches
 from suite_nodes import nodes, nodes_kube, nodes_txn
 from suite_run import FIXED_PLACEMENT
@@ -23,6 +24,22 @@ from vacuum import Overwrites
 KEYS = 100_000
 LARGE_KEYS = 5_000_000
 CACHE_BYTES = 256 << 20
+
+
+def basics(run):
+    """Requests on single keys, as plain calls and through the C++ client, beside etcd."""
+    both = {"one call each": "unary", "C++ client": "batch"}
+    cases = {"put": ("puts/s", both), "get": ("gets/s", both), "cas": ("swaps/s", both),
+             "scan100": ("scans/s of 100 rows", both),
+             "txn": ("transactions/s", {"a read and a write": "batch"}),
+             "txn_one": ("transactions/s", {"two writes in one shard": "batch"}),
+             "txn_two": ("transactions/s", {"two writes in two shards": "batch"})}
+    with run.servers(*FIXED_PLACEMENT) as bench:
+        flotilla, etcd = (one.having(run.scaled(KEYS)) for one in (bench.flotilla(), bench.etcd()))
+        for (op, (name, apis)), _ in itertools.product(cases.items(), run.rounds):
+            theirs = etcd.rate(op)
+            for how, api in apis.items():
+                run.table.add(f"{name}, {how}", flotilla.rate(op, api=api), "etcd", theirs)
 
 
 def disk(run):
@@ -51,10 +68,10 @@ def sustained(run):
         row = large.measure("put", seconds=seconds)
         run.table.add(f"puts/s for {seconds} s, {keys:,} keys", row["ops_per_s"],
                       f"{run.scaled(KEYS):,} keys", reference, "0.75")
-        run.table.add("puts/s in the slowest second of that", row["ops_per_s_min"],
+        run.table.add("puts/s in the slowest second of those", row["ops_per_s_min"],
                       "the mean", row["ops_per_s"])
-        run.table.add("longest put of that, ms", row["max_us"] / 1000)
-        run.table.add("peak memory of a node in that, MiB", bench.resident_mib("VmHWM"))
+        run.table.add("longest of those puts, ms", row["max_us"] / 1000)
+        run.table.add("peak memory of a node meanwhile, MiB", bench.resident_mib("VmHWM"))
 
 
 def light(run):
@@ -103,7 +120,7 @@ def ycsb(run):
         for _ in run.rounds:
             for letter in "abcdef":
                 ours, theirs = (one.rate(f"ycsb_{letter}") for one in (flotilla, etcd))
-                run.table.add(f"YCSB {letter.upper()}, operations/s", ours, "etcd", theirs)
+                run.table.add(f"operations/s, YCSB {letter.upper()}", ours, "etcd", theirs)
 
 
 def values(run):
@@ -154,9 +171,10 @@ def growth(run):
 
 
 PARTS = {part.__name__: part for part in (
-    disk, sustained, light, shards, stream, calls, builds, python, nodes, nodes_txn, nodes_kube,
-    ycsb, values, latency, growth, watches, leases, etcd_hot, etcd_spanning, etcd_kube,
-    etcd_large, security, tenants_idle, tenants_flood)}
+    basics, disk, sustained, light, shards, stream, calls, builds, python, nodes, nodes_txn,
+    nodes_kube, ycsb, values, latency, growth, watches, leases, etcd_basics, etcd_hot,
+    etcd_spanning, etcd_kube, etcd_large, security, tenants_idle, tenants_flood)}
 # The parts that are subclasses of nodes.Measurement.
 MEASUREMENTS = {"contention": Contention, "replicas": Replicas, "modes": Modes, "groups": Groups,
                 "moves": Shards, "vacuum": Overwrites}
+ALL_PARTS = PARTS | {name: part.measure for name, part in MEASUREMENTS.items()}

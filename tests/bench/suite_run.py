@@ -1,6 +1,7 @@
 """The tools of the suite's parts: loads on fresh clusters, and a table of medians."""
 
 import contextlib
+import dataclasses
 import json
 import statistics
 import tempfile
@@ -13,37 +14,61 @@ from servers import Servers, harness
 FIXED_PLACEMENT = ("--balance", "false")
 
 
+@dataclasses.dataclass(frozen=True)
+class Row:
+    """`ratios` are those of the rounds to `against`, in ascending order."""
+
+    case: str
+    measured: str
+    against: str = ""
+    reference: str = ""
+    ratios: tuple[float, ...] = ()
+    aim: str = ""
+
+    def ratio(self):
+        if not self.ratios:
+            return ""
+        return (f"{statistics.median(self.ratios):.2f} "
+                f"({self.ratios[0]:.2f} to {self.ratios[-1]:.2f})")
+
+
+def markdown(header, rows):
+    return "\n".join(f"| {' | '.join(cells)} |" for cells in (header, ["---"] * len(header), *rows))
+
+
 class Table:
     """Collects one sample of each row in each round."""
 
     def __init__(self):
-        self.rows = {}
+        self.samples = {}
         self.notes = []
         self.missed = []
 
     def add(self, case, measured, against="", reference=None, aim=""):
-        self.rows.setdefault((case, against, aim), []).append((measured, reference))
+        self.samples.setdefault((case, against, aim), []).append((measured, reference))
         beside = f"; {against}: {number(reference)}" if against else ""
         print(f"{case}: {number(measured)}{beside}", flush=True)
 
     def note(self, case, text, bound="", kept=True):
         """Adds a row that is measured once."""
-        self.notes.append(f"| {case} | {text} |  |  | {bound} |")
+        self.notes.append(Row(case, text, aim=bound))
         if not kept:
             self.missed.append(case)
         print(f"{case}: {text}", flush=True)
 
-    def markdown(self):
-        lines = ["| case | Flotilla | reference | ratio (range) | aim |", "| --- " * 5 + "|"]
-        for (case, against, aim), samples in self.rows.items():
+    def rows(self):
+        for (case, against, aim), samples in self.samples.items():
             measured, references = zip(*samples)
-            cells = [case, number(statistics.median(measured)), "", "", aim]
-            if against:
-                ratios = sorted(ours / theirs for ours, theirs in samples)
-                cells[2] = f"{against}: {number(statistics.median(references))}"
-                cells[3] = f"{statistics.median(ratios):.2f} ({ratios[0]:.2f} to {ratios[-1]:.2f})"
-            lines.append("| " + " | ".join(cells) + " |")
-        return "\n".join(lines + self.notes)
+            row = Row(case, number(statistics.median(measured)), against, aim=aim)
+            yield row if not against else dataclasses.replace(
+                row, reference=number(statistics.median(references)),
+                ratios=tuple(sorted(ours / theirs for ours, theirs in samples)))
+        yield from self.notes
+
+    def markdown(self):
+        return markdown(("case", "Flotilla", "reference", "ratio (range)", "aim"), (
+            (row.case, row.measured, row.against and f"{row.against}: {row.reference}",
+             row.ratio(), row.aim) for row in self.rows()))
 
 
 def number(value):

@@ -9,7 +9,9 @@ import time
 from servers import PROGRAMS, etcd_rig, harness
 
 TENANTS = 1000
-FLOODS = ("lists", "writes", "watches", "small", "leases")
+FLOODS = {"lists": "64 lists of 10 MB at a time", "writes": "64 puts of 1 MiB at a time",
+          "watches": "1,000 watches that do not read", "small": "2,000 small puts at a time",
+          "leases": "500 grants of leases at a time"}
 IDLE_SECONDS = 30
 
 
@@ -71,8 +73,9 @@ def quiet_report(rig, seconds: float, quiet: list, flood: list | None = None) ->
 def tenants_flood(run):
     """A quiet tenant's latency beside a flood, and the same for two prefixes of one etcd."""
     rig, seconds = load_rig(), 4 * run.seconds
-    for mode in FLOODS:
+    for mode, flood_name in FLOODS.items():
         for _ in run.rounds:
+            put_p99 = {}
             for system in "Flotilla", "etcd":
                 with contextlib.ExitStack() as stack:
                     if system == "etcd":
@@ -92,3 +95,6 @@ def tenants_flood(run):
                                   beside[kind]["p99_ms"], "alone", alone[kind]["p99_ms"], "2")
                 run.table.add(f"{system}, flood of {mode}: quiet requests that fail",
                               sum(beside["failed"].values()))
+                put_p99[system] = beside["put"]["p99_ms"]
+            run.table.add(f"p99 of a quiet put beside {flood_name}, ms", put_p99["Flotilla"],
+                          "etcd", put_p99["etcd"])

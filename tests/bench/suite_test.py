@@ -7,9 +7,12 @@ import unittest
 import xml.etree.ElementTree
 
 import curve
+import page
 from kube import largest
+from page_tables import LOSSES, SETUP, TABLES, Source
 from suite import parse_settings
-from suite_run import Table
+from suite_parts import ALL_PARTS
+from suite_run import Row, Table
 
 
 class Reports(unittest.TestCase):
@@ -47,6 +50,36 @@ class Reports(unittest.TestCase):
         heights = [float(point.split(",")[1]) for points in lines for point in points]
         self.assertEqual(min(heights), heights[1])
         self.assertTrue(all(0 < height < curve.HEIGHT for height in heights))
+
+
+class Page(unittest.TestCase):
+    def test_a_case_that_etcd_wins_is_shown_once_even_if_it_is_not_selected(self):
+        rows = [Row("puts/s", "9", "etcd", "3", (3,)), Row("gets/s", "1", "etcd", "2", (0.5,)),
+                Row("CPU per put at 3,000/s", "1", "etcd", "2", (0.5,)),
+                Row("p99, ms", "4", "etcd", "2", (0.9, 2, 3))]
+        tables = page.make_tables({"keys": {Source("basics", "/s"): rows}})
+        self.assertEqual(tables["keys"].splitlines()[2:], [
+            "| puts/s | 9 | 3 | 3.00 (3.00 to 3.00) |",
+            "| CPU per put at 3,000/s | 1 | 2 | 0.50 (0.50 to 0.50) |"])
+        self.assertEqual(tables[LOSSES].splitlines()[2:], [
+            "| gets/s | 1 | 2 | 0.50 (0.50 to 0.50) |",
+            "| p99, ms | 4 | 2 | 2.00 (0.90 to 3.00) |"])
+
+    def test_a_reference_that_is_flotilla_gives_no_second_figure(self):
+        self.assertIn("| 5 | one shard | 0.50",
+                      page.render([Row("puts/s", "5", "one shard", "10", (0.5,))]))
+
+    def test_a_pattern_without_rows_is_an_error(self):
+        self.assertRaises(ValueError, page.make_tables,
+                          {"keys": {Source("basics", "renamed"): [Row("puts/s", "1")]}})
+
+    def test_the_pages_have_a_place_for_every_table_and_keep_their_text(self):
+        text = "".join(one.read_text() for one in page.PAGES)
+        self.assertEqual(set(page.BLOCK.findall(text)), {*TABLES, LOSSES, SETUP})
+        filled = page.fill(text, dict.fromkeys((*TABLES, LOSSES, SETUP), "\\1 new"))
+        self.assertEqual(page.BLOCK.sub("", filled), page.BLOCK.sub("", text))
+        self.assertLessEqual({one.part for table in TABLES.values() for one in table},
+                             set(ALL_PARTS))
 
 
 if __name__ == "__main__":

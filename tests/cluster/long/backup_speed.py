@@ -1,5 +1,6 @@
 """`./dev backup-check --speed`: backup, restore and import, each beside a reference in the same
-round. docs/performance.md describes the method."""
+round. Backup and restore of one shard are compared with `tar | zstd` of a replica's tables, their
+memory with that for a quarter of the data, and an import with `kvctl bench` on as many keys."""
 
 import dataclasses
 import json
