@@ -106,6 +106,12 @@ Members ControlPlane::CommittedMembers() const {
   return DecodeMembers(directory->store().mark().configuration.context).value_or(Members());
 }
 
+std::set<NodeId> ControlPlane::CommittedVoters() const {
+  const std::shared_ptr<Replica> directory = world_.replicas->Find(kDirectoryGroup);
+  if (!directory) return {};
+  return directory->store().mark().configuration.voters;
+}
+
 void ControlPlane::NoteRemovals() {
   if (recording_removals_ || world_.paused() || world_.scope->stopping()) return;
   Members members = CommittedMembers();

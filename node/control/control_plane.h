@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 
 #include "base/clock.h"
 #include "base/task.h"
@@ -69,6 +70,8 @@ class ControlPlane {
 
   // The cluster's members as of the last entry that this node has applied to the directory.
   Members CommittedMembers() const;
+  // Those of them that vote on the directory.
+  std::set<NodeId> CommittedVoters() const;
 
   // The load of all shards, and the balancer's plan, as the directory's leader has them.
   void Survey(MonoTime deadline, Done done);

@@ -1,5 +1,6 @@
 #include "node/control/directory_service.h"
 
+#include <fmt/ranges.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
@@ -7,6 +8,7 @@
 #include <optional>
 #include <utility>
 #include <variant>
+#include <vector>
 
 #include "base/timestamp.h"
 #include "node/control/cluster_watch.h"
@@ -18,6 +20,8 @@ namespace flotilla {
 namespace {
 
 constexpr Duration kDecommissionPollPeriod = std::chrono::milliseconds(20);
+// Gossip needs this long to hear of a node that has just started, or to clear a false suspicion.
+constexpr Duration kVoterWaitMax = std::chrono::seconds(2);
 
 // The shards whose replication policy the call sets, if any.
 std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
@@ -84,6 +88,16 @@ Task<> DirectoryCallService::Execute(DirectoryCall call, MonoTime deadline,
     world_.control_plane->Survey(deadline, std::move(done));
     co_return;
   }
+  if (const auto* set = std::get_if<SetNodeRoleCall>(&call);
+      set != nullptr && set->role == NodeRole::kDecommissioned) {
+    const Status safe = co_await AwaitQuorumWithout(set->node, deadline);
+    if (!safe.ok()) {
+      DirectoryAnswer refusal;
+      refusal.status = safe;
+      done(std::move(refusal));
+      co_return;
+    }
+  }
   StatusOr<Timestamp> present = Timestamp();
   if (NeedsTimestamp(call)) {
     present =
@@ -135,6 +149,40 @@ Task<AdminResult> DirectoryCallService::AskRegistry(AdminVerb verb, NodeId node,
   co_return result;
 }
 
+Status DirectoryCallService::CheckQuorumWithout(NodeId node) const {
+  const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
+  const NodeRecord* known = image->Find(node);
+  const bool has_begun = known != nullptr && known->role == NodeRole::kDecommissioned;
+  std::set<NodeId> voters = world_.control_plane->CommittedVoters();
+  if (has_begun || voters.erase(node) == 0) return absl::OkStatus();
+  const std::shared_ptr<const gossip::GossipView> gossip = world_.gossip->View();
+  std::vector<std::uint64_t> down;
+  for (const NodeId voter : voters) {
+    const gossip::Member* member = gossip->Find(voter);
+    if (member == nullptr || member->standing.state != gossip::MemberState::kAlive) {
+      down.push_back(voter.value());
+    }
+  }
+  if (down.empty() || 2 * down.size() < voters.size()) return absl::OkStatus();
+  return Error(Reason::kMembershipRefused,
+               fmt::format("node {} is needed for a quorum while n{} {} down: start or remove {} "
+                           "first",
+                           node.value(), fmt::join(down, ", n"), down.size() == 1 ? "is" : "are",
+                           down.size() == 1 ? "that node" : "those nodes"),
+               {{kDownVotersKey, fmt::to_string(fmt::join(down, ","))}});
+}
+
+Task<Status> DirectoryCallService::AwaitQuorumWithout(NodeId node, MonoTime deadline) {
+  const MonoTime now = world_.clock->Now();
+  const MonoTime end = now + std::min<Duration>(kVoterWaitMax, (deadline - now) / 2);
+  for (;;) {
+    const Status safe = CheckQuorumWithout(node);
+    if (safe.ok() || world_.clock->Now() >= end) co_return safe;
+    const bool running = co_await SleepFor(kDecommissionPollPeriod);
+    if (!running) co_return StoppingError();
+  }
+}
+
 Task<Status> DirectoryCallService::BeginDecommission(NodeId node, MonoTime deadline) {
   for (;;) {
     DirectoryEditor::Change change = [&](const DirectoryImage& image) {
@@ -157,6 +205,8 @@ Task<Status> DirectoryCallService::BeginDecommission(NodeId node, MonoTime deadl
 }
 
 Task<Status> DirectoryCallService::Decommission(NodeId node, MonoTime deadline) {
+  const Status safe = co_await AwaitQuorumWithout(node, deadline);
+  if (!safe.ok()) co_return safe;
   const Status begun = co_await BeginDecommission(node, deadline);
   if (ReasonOf(begun) == Reason::kNodeNotFound) {
     // The registry tells a node that was removed earlier from one that never existed.

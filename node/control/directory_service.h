@@ -56,6 +56,11 @@ class DirectoryCallService {
                                    DirectoryAnswer& answer, Timestamp present = {}) const;
 
  private:
+  // MEMBERSHIP_REFUSED if the directory's other voters that are up would be no quorum. Such a
+  // removal would wait, and take effect when the others return. One that has begun passes.
+  Status CheckQuorumWithout(NodeId node) const;
+  // The same, but it waits briefly for the check to pass.
+  Task<Status> AwaitQuorumWithout(NodeId node, MonoTime deadline);
   // Starts the job that removes the node. NODE_NOT_FOUND if it is no member and has no record.
   Task<Status> BeginDecommission(NodeId node, MonoTime deadline);
   Task<AdminResult> AskRegistry(AdminVerb verb, NodeId node, MonoTime deadline);

@@ -127,6 +127,8 @@ struct SetNodeRoleCall {
   NodeId node;
   NodeRole role = NodeRole::kActive;
 };
+// In the metadata of MEMBERSHIP_REFUSED, if the node cannot leave because other voters are down.
+inline constexpr char kDownVotersKey[] = "down_voters";
 
 // What the balancer would do, and why, as text. With `node`: as if that were draining.
 struct PlanCall {

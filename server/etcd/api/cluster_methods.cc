@@ -153,17 +153,6 @@ Task<StatusOr<std::vector<MemberInfo>>> ListDirectoryMembers(Backend* backend) {
   co_return members;
 }
 
-// Such a removal would wait for the members that are down, and take effect when they return.
-Task<Status> CheckQuorumWithout(Backend* backend, NodeId node) {
-  CO_ASSIGN_OR_RETURN(std::vector<MemberInfo> others, co_await ListDirectoryMembers(backend));
-  std::erase_if(others, [](const MemberInfo& one) { return !one.voter; });
-  const bool votes = std::erase_if(others, [&](const auto& one) { return one.node == node; }) > 0;
-  const auto is_up = [&](const MemberInfo& one) { return IsUp(backend->node(), one.node); };
-  if (!votes || others.empty() || 2 * std::ranges::count_if(others, is_up) > std::ssize(others))
-    co_return absl::OkStatus();
-  co_return ErrorOf(absl::StatusCode::kUnavailable, "etcdserver: unhealthy cluster");
-}
-
 Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
   if (IsUnstarted(*backend->client().image(), id)) {
     const auto forget = [id](const DirectoryImage&, internal::Roster& roster) {
@@ -177,13 +166,14 @@ Task<Status> RemoveMember(Backend* backend, std::uint64_t id) {
   }
   const NodeId node = NodeOfMember(*backend->client().image(), id);
   if (!node) co_return ErrorOf(Failure::kMemberNotFound);
-  CO_RETURN_IF_ERROR(co_await CheckQuorumWithout(backend, node));
   const Status removed = co_await AwaitCallback<Status>([&](auto done) {
     backend->node().RemoveReplica(GroupId(), node, backend->client().Now() + kRemovalTimeMax,
                                   std::move(done));
   });
-  co_return ReasonOf(removed) == Reason::kMembershipRefused ? ErrorOf(Failure::kTooFewMembers)
-                                                            : removed;
+  if (ReasonOf(removed) != Reason::kMembershipRefused) co_return removed;
+  co_return MetadataOf(removed).contains(kDownVotersKey)
+      ? ErrorOf(absl::StatusCode::kUnavailable, "etcdserver: unhealthy cluster")
+      : ErrorOf(Failure::kTooFewMembers);
 }
 
 // A running node keeps its address until it is restarted at the new one.

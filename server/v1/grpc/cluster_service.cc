@@ -234,8 +234,10 @@ grpc::ServerUnaryReactor* ClusterService::RemoveReplica(grpc::CallbackServerCont
   GuardedCall* const reactor = gate_.Begin(context, request);
   if (reactor->refused()) return reactor;
   if (!Knows(request->group_id(), reactor)) return reactor;
-  node_->RemoveReplica(GroupId(request->group_id()), NodeId(request->node_id()),
-                       DeadlineOf(*context, *clock_, options_.default_timeout),
+  // The caller must still be waiting when the node reports that a removal goes on.
+  MonoTime deadline = DeadlineOf(*context, *clock_, options_.default_timeout);
+  deadline -= std::min<Duration>(std::chrono::seconds(1), (deadline - clock_->Now()) / 10);
+  node_->RemoveReplica(GroupId(request->group_id()), NodeId(request->node_id()), deadline,
                        [reactor](const flotilla::Status& status) { reactor->End(status); });
   return reactor;
 }

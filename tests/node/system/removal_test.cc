@@ -61,6 +61,27 @@ TEST(Removal, AnIdThatWasNeverGivenIsRefusedAndStaysUsable) {
       cluster.world.Await([&] { return RoleOf(cluster.world, kFourth) == NodeRole::kActive; }));
 }
 
+TEST(Removal, AVoterThatTheQuorumNeedsIsRefusedAndStaysWhenTheOtherReturns) {
+  Cluster cluster(3);
+  NodeWorld& world = cluster.world;
+  const NodeId healthy = world.IdentityOf(1);
+  const NodeId down = world.IdentityOf(2);
+  world.cluster().Kill(2);
+  world.RunFor(seconds(5));
+
+  const SetNodeRoleCall decommission{.node = healthy, .role = NodeRole::kDecommissioned};
+  for (const Status& refused :
+       {cluster.Remove(0, healthy), cluster.Change(0, decommission).status}) {
+    EXPECT_EQ(ReasonOf(refused), Reason::kMembershipRefused) << refused;
+    EXPECT_EQ(MetadataOf(refused)[kDownVotersKey], std::to_string(down.value()));
+  }
+  ASSERT_TRUE(world.cluster().Start(2));
+  world.RunFor(seconds(20));
+  EXPECT_EQ(RoleOf(world, healthy), NodeRole::kActive);
+  EXPECT_EQ(cluster.Registered(0).size(), 3u);
+  EXPECT_TRUE(cluster.Remove(0, healthy).ok());
+}
+
 // Removing the replica of the directory takes a node out of the cluster without a drain.
 TEST(Removal, AMoveEndsWhenItsTargetIsRemovedFromTheDirectorysGroup) {
   ClusterWithLearners cluster(1, WithoutBalancer());
