@@ -25,6 +25,7 @@ constexpr std::uint64_t kShownViolationsMax = 20;
 
 std::string EtcdImportHint(const Status& error) {
   const Reason reason = ReasonOf(error);
+  if (MessageOf(error).find("decompress it first") != std::string_view::npos) return "";
   if (reason == Reason::kBackupDamaged) return "copy the file again, or use another snapshot";
   if (reason == Reason::kQuotaExceeded)
     return "first raise the quota with `kvctl keyspace alter NAME --quota-bytes SIZE`";
@@ -73,6 +74,7 @@ class EtcdImport {
     }
     RETURN_IF_ERROR(flags_.snapshot ? OpenSnapshot() : OpenEtcd());
     ASSIGN_OR_RETURN(result_.source_revision, source_->Revision());
+    if (etcd_ != nullptr) RETURN_IF_ERROR(etcd_->CheckEndpoints());
     ASSIGN_OR_RETURN(admin_, session_.Admin());
     ASSIGN_OR_RETURN(options_, session_.ClientOptions());
     options_.keyspace = keyspace_;

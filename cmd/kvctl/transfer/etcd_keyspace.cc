@@ -83,6 +83,8 @@ Status EtcdKeyspace::Prepare() {
     if (found_) {
       if (attempt == 0) RETURN_IF_ERROR(CopySettings(*found_));
       RETURN_IF_ERROR(Drop(found_->id()));
+    } else if (attempt == 0) {
+      session_.Note(fmt::format("there is no keyspace {}: creating it", name()));
     }
     const Status created = Create();
     if (ReasonOf(created) != Reason::kKeyspaceExists) RETURN_IF_ERROR(created);
@@ -117,7 +119,8 @@ Status EtcdKeyspace::CopySettings(const v1::Keyspace& keyspace) {
 
 Status EtcdKeyspace::Drop(std::uint32_t id) {
   session_.Note(fmt::format(
-      "keyspace {} is at revision {}, below the source's {}: dropping it and creating it again",
+      "keyspace {} is at revision {}, but must continue above {}: dropping it and creating it "
+      "again with the same settings",
       name(), revision_, floor_));
   v1::DropKeyspaceRequest drop;
   drop.set_name(name());

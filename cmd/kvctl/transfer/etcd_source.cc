@@ -17,6 +17,8 @@ namespace {
 
 // etcd closes a connection that pings more often than every 5 s.
 constexpr Duration kEtcdPingAfter = std::chrono::seconds(10);
+// An endpoint that is slower is checked when the import fails over to it.
+constexpr Duration kEtcdEndpointCheckTime = std::chrono::seconds(2);
 constexpr char kEtcdErrorContext[] = "reading etcd";
 
 StatusOr<std::string> SystemAuthorities() {
@@ -162,6 +164,27 @@ Status EtcdSource::CheckCluster(const etcdserverpb::ResponseHeader& header,
   return Error(Reason::kWrongCluster,
                fmt::format("{} belongs to cluster {:x}, but the import began with cluster {:x}",
                            endpoint.address, id, known));
+}
+
+Status EtcdSource::CheckEndpoints() {
+  const std::vector<std::string>& addresses = endpoints_.options().endpoints;
+  if (addresses.size() == 1) return absl::OkStatus();
+  etcdserverpb::RangeRequest request;
+  request.set_key(kEtcdUnbounded);
+  request.set_serializable(true);
+  request.set_count_only(true);
+  for (std::size_t index = 0; index < addresses.size(); ++index) {
+    const EtcdEndpoint endpoint{index, addresses[index], world_->ChannelTo(addresses[index])};
+    const MonoTime deadline = client::MonotonicNow() + kEtcdEndpointCheckTime;
+    if (!options_.user.empty() && !LogIn(endpoint, deadline).ok()) continue;
+    grpc::ClientContext context;
+    AddMetadata(context);
+    etcdserverpb::RangeResponse response;
+    if (!CallEtcdOnce(endpoint, deadline, context, "KV/Range", request, response).ok()) continue;
+    const Status same = CheckCluster(response.header(), endpoint);
+    if (!same.ok()) return Annotate(same, kEtcdErrorContext);
+  }
+  return absl::OkStatus();
 }
 
 StatusOr<std::int64_t> EtcdSource::Revision() {

@@ -50,6 +50,8 @@ class EtcdSource final : public EtcdData {
 
   // 0 before the first response.
   std::uint64_t cluster_id() const { return cluster_id_; }
+  // WRONG_CLUSTER if the endpoints that respond belong to different clusters.
+  Status CheckEndpoints();
   StatusOr<etcdserverpb::RangeResponse> Range(const etcdserverpb::RangeRequest& request);
 
   // A linearizable read.

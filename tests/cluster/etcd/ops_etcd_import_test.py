@@ -243,6 +243,8 @@ class Import(unittest.TestCase):
             self.refused(2, "excludes", *flags)
         self.assertEqual(self.cluster.kvctl("import", "--replace", check=False).returncode, 2)
         other = etcd_rig.start_flotilla(self.addCleanup, count=1, split_at=["m"])
+        self.refused(8, "belongs to cluster", "--replace",
+                     source=f"{self.etcd.address},{other.etcd_endpoints[0]}")
         moved = self.imported("--keyspace", "new", source=other.etcd_endpoints[0])
         self.assertGreater(int(moved["revision"]), int(moved["source_revision"]))
 
