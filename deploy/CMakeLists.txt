@@ -1,5 +1,5 @@
-# What `cmake --install` installs. The component `runtime` is the Debian package flotilla, and
-# `development` is libflotilla-dev.
+# What `cmake --install` installs. The component `runtime` is the Debian package flotilla,
+# `development` is libflotilla-dev, and `python` is python3-flotilla.
 
 include(CMakePackageConfigHelpers)
 
@@ -37,7 +37,11 @@ set_target_properties(kvd kvctl PROPERTIES INSTALL_RPATH_USE_LINK_PATH ON)
 install(TARGETS kvd kvctl RUNTIME COMPONENT runtime)
 install(FILES flotilla.sysusers
   DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
-install(FILES prometheus/alerts.yml prometheus/grafana-dashboard.json
+install(FILES prometheus/alerts.yml prometheus/grafana-dashboard.json prometheus/prometheus.yml
   DESTINATION ${CMAKE_INSTALL_DATADIR}/flotilla COMPONENT runtime)
+# Only Debian's Python looks there, so it is installed only on request.
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/client/python/src/flotilla
+  DESTINATION lib/python3/dist-packages COMPONENT python EXCLUDE_FROM_ALL
+  PATTERN __pycache__ EXCLUDE)
 configure_file(InstallGenerated.cmake.in InstallGenerated.cmake @ONLY)
 install(SCRIPT ${CMAKE_CURRENT_BINARY_DIR}/InstallGenerated.cmake COMPONENT runtime)

@@ -126,6 +126,12 @@ def check_library(tree):
            tree.shell(with_dev_node("/project/build/app 127.0.0.1:7101")), manual.OUTPUT)
 
 
+def check_python_client(tree):
+    tree.install("/packages/python3-flotilla_*.deb")
+    program = "import flotilla; print(flotilla.Client('127.0.0.1:7101').increment('visits'))"
+    expect("the Python client runs", tree.shell(with_dev_node(f'python3 -c "{program}"')), "1\n")
+
+
 def run_checks(make_tree, *checks):
     """`make_tree` takes a new path. Exits at the first failure."""
     with tempfile.TemporaryDirectory(prefix="flotilla-tree-") as directory:
@@ -141,7 +147,8 @@ def run_checks(make_tree, *checks):
 def main():
     print("creating a bare Debian 12 tree", flush=True)
     run_checks(lambda root: Tree(root, pathlib.Path(sys.argv[1])),
-               check_programs, check_service, check_library, check_tarball_service)
+               check_programs, check_service, check_library, check_python_client,
+               check_tarball_service)
 
 
 if __name__ == "__main__":

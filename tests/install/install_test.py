@@ -41,9 +41,10 @@ class Installation(harness.Cluster):
     def test_the_packages_hold_what_cmake_installs(self):
         installed, unpacked = self.directory / "installed", self.directory / "unpacked"
         self.install("/usr", destination=installed)
+        self.install("/usr", "--component", "python", destination=installed)
         packages = run(REPOSITORY / "deploy/debian/build-packages", build_directory(),
                        self.directory).split()
-        self.assertEqual(len(packages), 2)
+        self.assertEqual(len(packages), 3)
         for package in packages:
             run("dpkg-deb", "--extract", package, unpacked)
         files = files_in(installed)
@@ -51,6 +52,7 @@ class Installation(harness.Cluster):
         self.assertLessEqual({
             "etc/flotilla/flotilla.toml", "usr/bin/kvctl", "usr/bin/kvd",
             "usr/include/flotilla/client/client.h", "usr/include/flotilla/v1/kv.proto",
+            "usr/lib/python3/dist-packages/flotilla/__init__.py",
             "usr/lib/systemd/system/flotilla.service",
             "usr/share/bash-completion/completions/kvctl", "usr/share/man/man1/kvctl.1",
             "usr/share/man/man1/kvd.1", "usr/share/zsh/vendor-completions/_kvctl"}, files)
