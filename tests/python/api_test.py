@@ -458,12 +458,16 @@ class Asyncio(ClientTest):
         with self.assertRaisesRegex(RuntimeError, "another event loop"):
             asyncio.run(self.client.target.get("k"))
 
-    def test_the_blocking_client_refuses_a_coroutine_function(self):
-        async def body(txn):
+    def test_the_blocking_client_refuses_a_function_whose_body_would_not_run(self):
+        async def coroutine(txn):
             await txn.put("k", "v")
 
+        def generator(txn):
+            yield txn.put("k", "v")
+
         with flotilla.Client(self.cluster.endpoints()) as client:
-            self.assertRaises(TypeError, client.transact, body)
+            for body in coroutine, generator:
+                self.assertRaises(TypeError, client.transact, body)
 
 
 class Programs(ClientTest):

@@ -247,6 +247,24 @@ class Once(ClientTest):
         with concurrent.futures.ThreadPoolExecutor(4) as pool:
             list(pool.map(check, programs))
 
+    def test_the_recipes_candidate_campaigns_again_after_losing_its_lease(self):
+        recipe = {"flotilla": flotilla}
+        text = (REPOSITORY / "docs/recipes.md").read_text()
+        exec(re.search(r"def campaign.*?\n\n", text, re.S)[0], recipe)
+        stop = threading.Event()
+        with (flotilla.Client(self.cluster.endpoints(), keyspace=self.keyspace) as client,
+              concurrent.futures.ThreadPoolExecutor(1) as pool):
+            def holder():
+                return client.describe_lock("scheduler").holder
+
+            campaign = pool.submit(recipe["campaign"], client, "ada", stop)
+            try:
+                client.revoke_lease(harness.wait_for("a leader", holder).lease_id)
+                harness.wait_for("a leader again", holder)
+            finally:
+                stop.set()
+            campaign.result()
+
 
 class Mirror:
     """A copy of a keyspace. Each event must continue its key's history, and its part's order."""

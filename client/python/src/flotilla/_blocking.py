@@ -404,6 +404,8 @@ class Client(BaseClient[Transaction]):
                 if inspect.iscoroutine(result):
                     result.close()
                     raise TypeError("the function is a coroutine function; use AsyncClient")
+                if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+                    raise TypeError("the function is a generator, so its body would not run")
                 transaction._run(state.finish())
                 return result
             except BaseException as error:
