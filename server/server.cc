@@ -195,7 +195,9 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
   // From here on the destructor takes everything down in order.
   std::unique_ptr<Server> server(new Server(std::move(parts)));
   Parts& all = *server->parts_;
-  ASSIGN_OR_RETURN(all.node, Node::Open(options, world));
+  StatusOr<std::unique_ptr<Node>> node = Node::Open(options, world);
+  if (!node.ok()) return WithOwnershipAdvice(node.status(), config.data_dir);
+  all.node = *std::move(node);
   if (all.node->node_id() == NodeId()) all.new_member.emplace();
   all.security = std::make_unique<Security>(config, Security::World{.executor = world.executor,
                                                                     .clock = world.clock,
@@ -209,7 +211,9 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
         "authentication is on, but this node accepts plaintext, so a client could impersonate a "
         "node: restart it with --tls-dir and without --tls-mode");
   }
-  if (all.security->AdmitsAnonymousTls()) {
+  // A node that has yet to join does not know whether the cluster has authentication on.
+  const bool will_join = all.new_member && config.bootstrap_expect == 0;
+  if (!will_join && all.security->AdmitsAnonymousTls()) {
     all.logger->warn(
         "TLS is on, but clients need neither a certificate nor a user, so any client has full "
         "access: add --tls-client-auth require, or turn authentication on");

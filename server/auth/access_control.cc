@@ -121,7 +121,9 @@ Caller::Identity AccessControl::IdentityOfToken(const std::string& token, bool e
 std::shared_ptr<Caller> AccessControl::Identify(Credentials credentials, std::string_view action) {
   Caller::Identity identity;
   if (!AcceptsCredentials(credentials.tls)) {
-    identity.refusal = NotAuthenticated("this needs credentials, which are accepted only over TLS");
+    identity.refusal = NotAuthenticated(
+        "this needs credentials, which are accepted only over TLS, or by nodes that run with "
+        "--auth-rules etcd");
   } else if (credentials.token) {
     identity = IdentityOfToken(*credentials.token, credentials.extends_token);
   } else if (!credentials.common_name.empty() && options_.certificates_name_users) {

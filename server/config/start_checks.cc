@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdint>
+#include <cstring>
 #include <vector>
 
 #include "server/net/listening_sockets.h"
@@ -99,6 +101,16 @@ std::optional<std::string> IgnoredBootstrapWarning(rocksdb::FileSystem& files,
       "empty data directory will join it. Clusters cannot be merged: if other nodes have also run "
       "alone, stop them and empty their data directories, which deletes their keys",
       config.bootstrap_expect, config.data_dir);
+}
+
+Status WithOwnershipAdvice(const Status& status, const std::string& directory) {
+  // RocksDB gives the cause only as text. Errors about the directory itself have the remedy.
+  const std::string_view message = MessageOf(status);
+  if (!message.ends_with(std::strerror(EACCES))) return status;
+  return Error(ReasonOf(status),
+               fmt::format("{}: make uid {} the owner of everything in {} (`chown -R`); another "
+                           "user may have run kvd there",
+                           message, geteuid(), directory));
 }
 
 }  // namespace flotilla

@@ -38,4 +38,7 @@ Status CheckDevStart(rocksdb::FileSystem& files, const Config& config);
 std::optional<std::string> IgnoredBootstrapWarning(rocksdb::FileSystem& files,
                                                    const Config& config);
 
+// Adds the remedy to an error of Node::Open() that comes from the permissions of a file.
+Status WithOwnershipAdvice(const Status& status, const std::string& directory);
+
 }  // namespace flotilla

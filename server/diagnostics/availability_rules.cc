@@ -73,8 +73,9 @@ void CheckMember(Examination& exam, const v1::MemberSnapshot& member, bool has_d
        .evidence = std::move(evidence),
        .advice =
            has_directory
-               ? "Read its log and start it again. If it is gone for good, add a node with `kvd "
-                 "--join` unless there is a spare one, and see where its replicas would go."
+               ? "Read its log and start it again. If it runs already, `kvctl status` says what is "
+                 "wrong with it. If it is gone for good, add a node with `kvd --join` unless there "
+                 "is a spare one, and see where its replicas would go."
                : "Read its log and start it again.",
        .command = has_directory ? fmt::format("kvctl node decommission {} --dry-run", id)
                                 : "kvctl status"});
@@ -160,8 +161,9 @@ void CheckReplication(Examination& exam) {
       {.rule = "under_replicated",
        .summary = fmt::format("too few replicas of {}", Counted(std::ssize(evidence), "shard")),
        .evidence = evidence,
-       .advice = "The next failure can stop a shard, and no node can take a replica. Add a node "
-                 "with `kvd --join`, or lower the keyspace's --replicas.",
+       .advice = "The next failure can stop a shard, and fewer than three nodes can hold it; two "
+                 "voters would survive no failure either. Add a node with `kvd --join`, or lower "
+                 "the keyspace's --replicas.",
        .command = "kvctl status"});
 }
 

@@ -23,6 +23,8 @@ constexpr Duration kPromiseFor = std::chrono::seconds(4);
 constexpr int kRoundsBetweenWords = 50;
 constexpr std::size_t kRumouredMax = 100;
 constexpr int kAttemptsBeforeFounding = 3;
+constexpr char kNoClusterAdvice[] =
+    "; no member has responded there, and a new cluster needs --bootstrap-expect";
 
 }  // namespace
 
@@ -63,7 +65,8 @@ void Formation::Round() {
   if (++rounds_ % kRoundsBetweenWords == 0) {
     world_.logger->info(
         "not a member of a cluster yet: {}",
-        joining_ ? fmt::format("requesting to join through {}", fmt::join(Others(), ", "))
+        joining_ ? fmt::format("requesting to join through {}{}", fmt::join(Others(), ", "),
+                               found_cluster_ ? "" : kNoClusterAdvice)
                  : fmt::format("discovered {} of {} bootstrap nodes", seen_.size() + 1,
                                options_.expect));
   }
@@ -102,6 +105,7 @@ void Formation::OnAnswer(const std::string& address, const Hello& hello) {
     return;
   }
   seen_.erase(hello.uuid);
+  found_cluster_ = true;
   const StatusOr<Founding> founding = DecodeFounding(hello.founding);
   if (founding.ok() && founding->members.FindUuid(options_.uuid) != nullptr) {
     FoundHere(*founding, [](const Status&) {});

@@ -98,6 +98,7 @@ class Formation : public std::enable_shared_from_this<Formation> {
   Random random_;
   bool ended_ = false;
   bool joining_ = false;
+  bool found_cluster_ = false;
   bool join_asked_ = false;
   // Refused: asked again later, and said once.
   MonoTime join_not_before_{};

@@ -75,7 +75,12 @@ std::string UnknownCommand(const CLI::App& parent, const std::string& word) {
       !advice.empty() && parent.get_parent() == nullptr) {
     return fmt::format("unknown command '{}'; {}", word, advice);
   }
-  return fmt::format("unknown command '{}'{}", word, Meant(Nearest(word, SubcommandsOf(parent))));
+  const std::string nearest = Nearest(word, SubcommandsOf(parent));
+  if (nearest.empty() && PathOf(&parent) == "kvctl lock") {
+    return fmt::format("unknown command '{}'; to take a lock, use `kvctl lock run NAME -- COMMAND`",
+                       word);
+  }
+  return fmt::format("unknown command '{}'{}", word, Meant(nearest));
 }
 
 std::string Explain(const CLI::App& app, const CLI::ParseError& error) {

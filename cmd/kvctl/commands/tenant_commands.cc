@@ -98,6 +98,11 @@ Status CreateTenant(Session& session, const TenantFlags& flags) {
   const bool issued = IssueTenantCertificate(session, flags.name, files, lifetime);
   if (created.etcd_urls().empty())
     session.Warn("no node serves the etcd API: start them with --etcd-listen");
+  if (!created.etcd_urls().empty() && created.etcd_urls(0).starts_with("http://")) {
+    session.Warn(
+        "the etcd port has no TLS, so the tenant's clients need a password, and an API server "
+        "cannot use it");
+  }
   const std::vector<std::string> arguments = ApiServerFlags(created.etcd_urls(), files);
   if (session.FormatFor(false) == Format::kJson) {
     session.PrintLine(JsonObject()

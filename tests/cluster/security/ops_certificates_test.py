@@ -128,6 +128,14 @@ class Closed(Case):
             harness.program("kvd"), "--dev", "--check-config", *self.files("--tls", "ca", "node"),
             "--tls-client-names", "root", check=False, stderr=subprocess.STDOUT))
 
+    def test_a_node_that_has_yet_to_join_does_not_claim_that_the_cluster_is_open(self):
+        *ports, unused = harness.free_ports(3)
+        node = harness.Node(self.directory, 1, ports, self.files("--tls", "ca", "node"))
+        self.nodes = [node]
+        node.start([f"127.0.0.1:{unused}"], 0)
+        wait_for("the node", lambda: "listening on" in node.log())
+        self.assertNotIn("any client has full access", node.log())
+
     def test_tls_alone_is_reported_and_web_pages_are_refused(self):
         self.serve("--etcd-cors", "https://own.example")
         self.assertIn("any client has full access", self.node.log())

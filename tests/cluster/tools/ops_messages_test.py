@@ -4,6 +4,7 @@
 usage: ops_messages_test.py BIN_DIRECTORY [TEST...]
 """
 
+import ctypes
 import subprocess
 import unittest
 
@@ -88,6 +89,42 @@ class Messages(harness.Cluster):
         nodes = [removed, *self.others(removed)]
         self.assertEqual(len(self.json("member", "list", nodes=nodes)["members"]), 3)
         self.assertEqual(self.kvctl("status", nodes=nodes, check=False).stderr, "")
+
+    def test_removing_the_wrong_node_is_refused_while_another_is_down(self):
+        self.form(3)
+        first, healthy, lost = self.nodes
+        wait_for("gossip", lambda: self.kvctl("node", "list").stdout.count("alive") == 3)
+        lost.end()
+        wait_for("the node to be missed", lambda: "is down or unreachable" in first.log())
+        for command in ("member", "remove"), ("node", "decommission"):
+            result = self.kvctl(*command, healthy.address, nodes=[first], check=False)
+            self.assertEqual(result.returncode, 1)
+            self.assertRegex(result.stderr, r"is needed for a quorum while n\d is down")
+        self.kvctl("member", "remove", lost.address, nodes=[first])
+        self.assertCountEqual(
+            [one["address"] for one in self.json("member", "list", nodes=[first])["members"]],
+            [first.address, healthy.address])
+
+    def test_nodes_that_all_wait_to_join_name_the_missing_option(self):
+        self.nodes = [harness.Node(self.directory, n, harness.free_ports(2)) for n in (1, 2)]
+        for node in self.nodes:
+            node.start([one.address for one in self.nodes], 0)
+        wait_for("the advice",
+                 lambda: "a new cluster needs --bootstrap-expect" in self.nodes[0].log())
+
+    def test_a_data_file_that_cannot_be_read_comes_with_the_remedy(self):
+        def obey_permissions():
+            drop_from_bounding_set, dac_override, dac_read_search = 24, 1, 2
+            for capability in dac_override, dac_read_search:
+                ctypes.CDLL(None).prctl(drop_from_bounding_set, capability, 0, 0, 0)
+
+        self.form(1)
+        node, = self.nodes
+        node.end()
+        (node.data / "wal/OWNER").chmod(0)
+        node.start(self.join, 1, before=obey_permissions)
+        self.assertNotEqual(node.process.wait(30), 0)
+        self.assertRegex(node.log(), "Permission denied: make uid .* the owner")
 
     def test_member_add_warns_about_a_node_that_cannot_join(self):
         self.form(1)

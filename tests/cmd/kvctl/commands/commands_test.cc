@@ -128,6 +128,7 @@ TEST_F(KvctlCommands, HabitsFromEtcdctlGetAdvice) {
       {{"endpoint", "status"}, "use `kvctl status`"},
       {{"endpoint", "health", "--cluster"}, "use `kvctl status`"},
       {{"health"}, "use `kvctl status`"},
+      {{"lock", "scheduler"}, "use `kvctl lock run NAME"},
       {{"put", "k", "v", "watch"}, "unexpected argument 'watch'"}};
   for (const auto& [words, advice] : cases) {
     const Outcome outcome = Run(words);
