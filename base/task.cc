@@ -1,13 +1,24 @@
 #include "base/task.h"
 
 namespace flotilla {
+namespace {
+
+thread_local std::coroutine_handle<> next_task;
+
+}  // namespace
+
+void task_internal::Resume(std::coroutine_handle<> task) {
+  for (; task; task = std::exchange(next_task, nullptr)) task.resume();
+}
+
+void task_internal::HandOver(std::coroutine_handle<> task) { next_task = task; }
 
 std::coroutine_handle<> task_internal::PromiseBase::Ended::Next(PromiseBase& ended) {
   if (ended.continuation) return ended.continuation;
   // In a closure of its own: this one still runs on the task's frame.
   TaskScope* const scope = ended.scope;
   scope->strand_->Post([scope, id = ended.id] { scope->Ended(id); });
-  return std::noop_coroutine();
+  return nullptr;
 }
 
 TaskScope::~TaskScope() {
@@ -23,7 +34,7 @@ void TaskScope::Spawn(Task<> task) {
   handle.promise().scope = this;
   handle.promise().id = id;
   tasks_.emplace(id, std::move(task));
-  strand_->Post([handle] { handle.resume(); });
+  strand_->Post([handle] { task_internal::Resume(handle); });
 }
 
 void TaskScope::Stop(Closure done) {
@@ -33,7 +44,7 @@ void TaskScope::Stop(Closure done) {
   for (task_internal::Sleep* const sleep : std::exchange(sleeps_, {})) {
     sleep->listed_ = false;
     CHECK(strand_->Cancel(sleep->timer_));
-    strand_->Post([waiting = sleep->waiting_] { waiting.resume(); });
+    strand_->Post([waiting = sleep->waiting_] { task_internal::Resume(waiting); });
   }
   if (tasks_.empty()) {
     joined_ = true;
@@ -66,7 +77,7 @@ bool Sleep::Begin(TaskScope* scope, std::coroutine_handle<> waiting) {
   timer_ = scope->strand_->After(time_, [this] {
     scope_->sleeps_.erase(place_);
     listed_ = false;
-    waiting_.resume();
+    Resume(waiting_);
   });
   return true;
 }

@@ -53,6 +53,13 @@ class Task;
 
 namespace task_internal {
 
+// Runs `task`, and then each task that the previous one has passed to HandOver(). Returning a
+// handle from await_suspend() would do the same, but GCC makes that a tail call only when it
+// optimizes.
+void Resume(std::coroutine_handle<> task);
+// For await_suspend(): `task` runs next on this thread.
+void HandOver(std::coroutine_handle<> task);
+
 struct PromiseBase {
   std::coroutine_handle<> continuation;  // who awaits this task; none: the scope
   TaskScope* scope = nullptr;
@@ -62,8 +69,8 @@ struct PromiseBase {
   struct Ended {
     bool await_ready() noexcept { return false; }
     template <class Promise>
-    std::coroutine_handle<> await_suspend(std::coroutine_handle<Promise> ended) noexcept {
-      return Next(ended.promise());
+    void await_suspend(std::coroutine_handle<Promise> ended) noexcept {
+      HandOver(Next(ended.promise()));
     }
     void await_resume() noexcept {}
     static std::coroutine_handle<> Next(PromiseBase& ended);
@@ -99,10 +106,10 @@ struct TaskAwaiter {
 
   bool await_ready() { return false; }
   template <class Waiting>
-  std::coroutine_handle<> await_suspend(std::coroutine_handle<Waiting> waiting) {
+  void await_suspend(std::coroutine_handle<Waiting> waiting) {
     task.promise().continuation = waiting;
     task.promise().scope = waiting.promise().scope;
-    return task;
+    HandOver(task);
   }
   T await_resume() { return task.promise().Take(); }
 };
@@ -252,9 +259,7 @@ class Completion {
     std::lock_guard lock(state->mutex);
     if (state->strand == nullptr) return;
     state->value.emplace(std::move(value));
-    state->strand->Post([state] {
-      if (state->waiting) state->waiting.resume();
-    });
+    state->strand->Post([state] { task_internal::Resume(state->waiting); });
   }
 
  private:
