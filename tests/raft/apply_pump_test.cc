@@ -143,7 +143,7 @@ TEST_F(ApplyPumpTest, NothingOvertakesWhatIsUnderWay) {
   std::latch go_on(1);
   machine.at_once = false;
   machine.before_apply = [&] {
-    entered.count_down();
+    if (!entered.try_wait()) entered.count_down();
     go_on.wait();
   };
   Enqueue(1);
