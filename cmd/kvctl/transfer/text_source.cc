@@ -29,7 +29,9 @@ constexpr std::pair<std::string_view, std::string_view> kBinarySignatures[] = {
     {"\xd0\xcf\x11\xe0", kSaveAsCsv},
     {"\x1f\x8b", kDecompress},
     {"\x28\xb5\x2f\xfd", kDecompress},
-    {"\xfd\x37zX", kDecompress}};
+    {"\xfd\x37zX", kDecompress},
+    {{"\0\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0\xed\xda\x0c\xed", 20},
+     "is an etcd snapshot: pass it with --from-etcd-snapshot"}};
 
 }  // namespace
 

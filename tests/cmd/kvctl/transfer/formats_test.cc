@@ -218,6 +218,8 @@ TEST(KvctlTransfer, NamesTheLineOfAMistake) {
       {"[\r\n\r\n{\"key\":\"a\"}]", "f:3: the row has no value"},
       {R"({"header":{"cluster_id":1},"kvs":[])", "f:1: the input ends within its JSON"},
       {"PK\x03\x04", "f is a workbook"},
+      {std::string("\0\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0\xed\xda\x0c\xed", 20),
+       "f is an etcd snapshot"},
   };
   for (const auto& [file, expected] : cases) {
     EXPECT_EQ(ParseFileText(file).error.substr(0, expected.size()), expected);
