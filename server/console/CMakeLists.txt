@@ -1,14 +1,16 @@
 # Bundles web/ into a source file that defines Assets(). All of npm's files stay in the build folder.
-option(FLOTILLA_CONSOLE "Build the web console into kvd; needs Node.js 18 and npm" ON)
+option(FLOTILLA_CONSOLE "Build the web console into kvd; needs Node.js 26 and npm" ON)
 
 set(web ${CMAKE_CURRENT_SOURCE_DIR}/web)
 if(FLOTILLA_CONSOLE)
   find_program(FLOTILLA_NODE NAMES node nodejs)
   find_program(FLOTILLA_NPM npm)
-  if(NOT FLOTILLA_NODE OR NOT FLOTILLA_NPM)
+  execute_process(COMMAND ${FLOTILLA_NODE} --print process.versions.node
+    OUTPUT_VARIABLE node_version OUTPUT_STRIP_TRAILING_WHITESPACE)
+  if(NOT node_version VERSION_GREATER_EQUAL 26 OR NOT FLOTILLA_NPM)
     message(FATAL_ERROR
-      "The web console needs Node.js 18 or newer and npm to build. Install them (`./dev setup` "
-      "does on Debian), or pass -DFLOTILLA_CONSOLE=OFF to build kvd without the console.")
+      "The web console needs Node.js 26 or newer and npm to build. Install them (see "
+      "docs/install.md), or pass -DFLOTILLA_CONSOLE=OFF to build kvd without the console.")
   endif()
 
   set(manifests ${web}/package.json ${web}/package-lock.json)
@@ -40,6 +42,5 @@ endif()
 
 add_library(flotilla_console_assets STATIC ${generated})
 target_include_directories(flotilla_console_assets PRIVATE ${PROJECT_SOURCE_DIR})
-target_compile_features(flotilla_console_assets PRIVATE cxx_std_20)
 set_target_properties(flotilla_console_assets PROPERTIES
   POSITION_INDEPENDENT_CODE ON EXPORT_COMPILE_COMMANDS OFF)

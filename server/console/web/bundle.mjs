@@ -4,7 +4,6 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
 const LIBRARIES = ["preact", "uplot"];
@@ -15,7 +14,7 @@ const ASSETS = [
   ["/icon.svg", "icon.svg", "image/svg+xml"],
 ];
 
-const sources = fileURLToPath(new URL("src", import.meta.url));
+const sources = join(import.meta.dirname, "src");
 const folder = resolve(process.argv[2]);
 const packages = join(folder, "node_modules");
 const dist = join(folder, "dist");

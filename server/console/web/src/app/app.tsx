@@ -1,5 +1,5 @@
 // Loads the session, and shows the login form or the console.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { ACCESS_CHANGED, get, hasToken, type Session } from "../api/http";
 import { useRequest } from "../api/use_request";
 import { Failure, Loading } from "../widgets/basics";
@@ -27,9 +27,10 @@ function useSession() {
   }, [error]);
 
   // The session outlasts an outage of the node, but not a logout.
-  const last = useRef(data);
-  if (data || error?.status === 401) last.current = data;
-  const session = last.current?.byToken === hasToken() ? last.current.session : undefined;
+  const [previous, setPrevious] = useState(data);
+  const last = data || error?.status === 401 ? data : previous;
+  if (last !== previous) setPrevious(last);
+  const session = last?.byToken === hasToken() ? last.session : undefined;
   return { session, error, reload };
 }
 

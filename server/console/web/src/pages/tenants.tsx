@@ -50,9 +50,10 @@ const nameOf = (row: Row) => row.keyspace;
 
 export function Tenants({ cluster: { snapshot } }: PageProps) {
   const keyspaces = new Map(snapshot.keyspaces?.map((one) => [one.name, one]));
-  const rows = (snapshot.uses ?? []).map(
-    (use): Row => ({ ...use, settings: keyspaces.get(use.keyspace) }),
-  );
+  const rows = (snapshot.uses ?? []).map((use): Row => ({
+    ...use,
+    settings: keyspaces.get(use.keyspace),
+  }));
   const tenants = rows.filter((row) => row.tenant);
   const others = rows.filter((row) => !row.tenant);
   return (

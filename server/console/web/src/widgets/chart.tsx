@@ -68,7 +68,7 @@ export function Chart(props: Props) {
   const { title, series, slots, format } = props;
   const theme = useContext(Theme);
   const element = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plotRef = useRef<uPlot>(null);
   const [cursor, setCursor] = useState<number | undefined>(undefined);
 
   useLayoutEffect(() => {
@@ -78,7 +78,7 @@ export function Chart(props: Props) {
     const created = new uPlot({ ...options(props), ...size(), hooks }, undefined, parent);
     const observer = new ResizeObserver(() => created.setSize(size()));
     observer.observe(parent);
-    plot.current = created;
+    plotRef.current = created;
     return () => {
       observer.disconnect();
       created.destroy();
@@ -86,7 +86,7 @@ export function Chart(props: Props) {
   }, [theme]);
 
   useLayoutEffect(() => {
-    plot.current?.setData([
+    plotRef.current?.setData([
       slots.map((slot) => slot.timeMs),
       ...series.map(({ read }) => slots.map(({ sample }) => (sample && read(sample)) ?? null)),
     ]);
@@ -96,7 +96,7 @@ export function Chart(props: Props) {
     const step = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
     const target = step && slots[(cursor ?? slots.length - 1) + step];
     if (target)
-      plot.current?.setCursor({ left: plot.current.valToPos(target.timeMs, "x"), top: 0 });
+      plotRef.current?.setCursor({ left: plotRef.current.valToPos(target.timeMs, "x"), top: 0 });
   }
 
   const slot = slots.at(cursor ?? -1);
@@ -123,7 +123,7 @@ export function Chart(props: Props) {
         aria-label={`${title}. The arrow keys move through time.`}
         tabIndex={0}
         onKeyDown={moveCursor}
-        onBlur={() => plot.current?.setCursor({ left: -10, top: -10 })}
+        onBlur={() => plotRef.current?.setCursor({ left: -10, top: -10 })}
       />
     </Card>
   );

@@ -9,19 +9,19 @@ interface Props {
 }
 
 export function SearchField({ label, value, placeholder, onSearch }: Props) {
-  const input = useRef<HTMLInputElement>(null);
+  const inputRef = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
-    input.current!.value = value;
+    inputRef.current!.value = value;
   }, [value]);
   function submit(event: Event) {
     event.preventDefault();
-    onSearch(input.current!.value);
+    onSearch(inputRef.current!.value);
   }
   return (
     <form role="search" onSubmit={submit}>
       <label>
         {label}
-        <input ref={input} type="search" placeholder={placeholder} spellcheck={false} />
+        <input ref={inputRef} type="search" placeholder={placeholder} spellcheck={false} />
       </label>
       <button>Search</button>
     </form>

@@ -1,0 +1,2 @@
+// The bundler handles style sheets.
+declare module "*.css";
