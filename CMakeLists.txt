@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(flotilla VERSION 1.0.0 LANGUAGES CXX)
 
 # Inside another project (FetchContent, add_subdirectory), only flotilla::client is built.
@@ -8,15 +8,13 @@ include(CMakeDependentOption)
 cmake_dependent_option(FLOTILLA_TESTS "Build the tests, the simulator and the benchmark"
   ${PROJECT_IS_TOP_LEVEL} FLOTILLA_PROGRAMS OFF)
 
-# g++ 12, Debian 12's default, destroys some temporaries of co_await expressions twice. The client
-# library has no coroutines.
-if(FLOTILLA_PROGRAMS
-   AND (NOT CMAKE_CXX_COMPILER_ID STREQUAL "Clang" OR CMAKE_CXX_COMPILER_VERSION VERSION_LESS 19))
+# Debian 12's own GCC, version 12, destroys some temporaries of co_await expressions twice.
+if(NOT (CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 16)
+   AND NOT (CMAKE_CXX_COMPILER_ID STREQUAL "Clang"
+            AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 22))
   message(FATAL_ERROR
-    "Flotilla builds with clang 19 or newer; this is ${CMAKE_CXX_COMPILER_ID} "
-    "${CMAKE_CXX_COMPILER_VERSION} (${CMAKE_CXX_COMPILER}). g++ 12 miscompiles coroutines. "
-    "Run `./dev build`, or configure with `cmake --preset release`. To build only the client "
-    "library with this compiler, pass -DFLOTILLA_PROGRAMS=OFF.")
+    "Flotilla needs GCC 16 or newer, or Clang 22 or newer; this is ${CMAKE_CXX_COMPILER_ID} "
+    "${CMAKE_CXX_COMPILER_VERSION} (${CMAKE_CXX_COMPILER}). See docs/install.md.")
 endif()
 
 list(APPEND CMAKE_MODULE_PATH ${PROJECT_SOURCE_DIR}/scripts/cmake)

@@ -35,6 +35,14 @@ endif()
 # Programs that were linked against libraries outside the system's directories keep finding them.
 set_target_properties(kvd kvctl PROPERTIES INSTALL_RPATH_USE_LINK_PATH ON)
 install(TARGETS kvd kvctl RUNTIME COMPONENT runtime)
+if(FLOTILLA_STATIC_LIBRARIES)
+  # Debian 12's libstdc++ is older than the compiler's. Linking it statically would put two into the
+  # process, because Debian's shared libraries load one too.
+  execute_process(COMMAND g++ -print-file-name=libstdc++.so
+    OUTPUT_VARIABLE libstdcxx OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  file(REAL_PATH ${libstdcxx} libstdcxx)
+  install(FILES ${libstdcxx} DESTINATION lib/flotilla RENAME libstdc++.so.6 COMPONENT runtime)
+endif()
 install(FILES flotilla.sysusers
   DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
 install(FILES prometheus/alerts.yml prometheus/grafana-dashboard.json prometheus/prometheus.yml

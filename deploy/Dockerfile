@@ -1,6 +1,8 @@
 # The image of kvd and kvctl: Debian 12 with the package that `./dev package` builds.
 # Build it in the repository: docker build -t flotilla -f deploy/Dockerfile .
 # `./dev image` can also make it from a package that is already built.
+FROM mambaorg/micromamba:2 AS micromamba
+
 FROM debian:bookworm-slim AS build
 WORKDIR /src
 # This layer depends on one file only, so that it outlives changes to the code.
@@ -8,6 +10,14 @@ COPY scripts/setup.sh scripts/
 RUN bash -c 'source scripts/setup.sh \
     && install_packages "${program_packages[@]}" "${packaging_packages[@]}" \
         "${optimizing_packages[@]}"'
+# micromamba and npm also trust the authorities in deploy/ca-bundle.crt, if that file exists, as a
+# proxy with its own authority needs. The image does not get them. COPY needs one file that exists.
+COPY scripts/install-toolchain deploy/ca-bundle.cr[t] /toolchain/
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+ENV NODE_EXTRA_CA_CERTS=/toolchain/authorities.crt
+RUN cat /etc/ssl/certs/ca-certificates.crt $(ls /toolchain/ca-bundle.crt 2>/dev/null) \
+        >"$NODE_EXTRA_CA_CERTS" \
+    && MAMBA_SSL_VERIFY=$NODE_EXTRA_CA_CERTS /toolchain/install-toolchain
 COPY CMakeLists.txt CMakePresets.json ./
 COPY scripts/cmake scripts/cmake
 COPY base base
@@ -20,22 +30,13 @@ COPY node node
 COPY server server
 COPY client client
 COPY cmd cmd
-# npm also trusts the authorities in deploy/ca-bundle.crt, if that file exists, as a proxy with its
-# own authority needs. The image does not get them. COPY needs one file that exists.
-COPY CMakePresets.json deploy/ca-bundle.cr[t] /authorities/
-RUN if [ -f /authorities/ca-bundle.crt ]; then \
-        export NODE_EXTRA_CA_CERTS=/authorities/ca-bundle.crt; \
-    fi \
-    && cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
+RUN cmake --preset release -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
     && cmake --build build --target kvd kvctl
 # With `false`, the image gets the kvd above, which takes a third of the time to build.
 ARG OPTIMIZE=true
 COPY scripts/optimized.sh scripts/
 COPY scripts/libraries scripts/libraries
-RUN if [ -f /authorities/ca-bundle.crt ]; then \
-        export NODE_EXTRA_CA_CERTS=/authorities/ca-bundle.crt; \
-    fi \
-    && if [ "$OPTIMIZE" != false ]; then \
+RUN if [ "$OPTIMIZE" != false ]; then \
         bash -euo pipefail -c 'source scripts/setup.sh; source scripts/optimized.sh; optimize'; \
     fi
 COPY README.md ./

@@ -19,6 +19,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from clang_tools import CLANG, standard_library_flag
 from new_files import ROOT, git
 
 Node = dict[str, Any]
@@ -65,7 +66,8 @@ def members(node: Node, scope: str) -> Iterator[str]:
 
 def declarations(root: Path, headers: Sequence[str], namespace: str, build: Path) -> list[str]:
     dump = subprocess.run(
-        ["clang++-19", "-std=c++20", "-fsyntax-only", f"-I{root}", f"-I{build}/proto",
+        [CLANG, standard_library_flag(), "-std=c++20", "-fsyntax-only", "-Wno-cpp", f"-I{root}",
+         f"-I{build}/proto",
          "-Xclang", "-ast-dump=json", "-Xclang", f"-ast-dump-filter={namespace}", "-xc++", "-"],
         input="".join(f'#include "{name}"\n' for name in headers), text=True, check=True,
         cwd=root, stdout=subprocess.PIPE).stdout
@@ -84,10 +86,15 @@ def public_interface(root: Path, build: Path) -> list[str]:
     return list(dict.fromkeys(lines))
 
 
+def normalized(line: str) -> str:
+    """Clang 19, which recorded some releases, qualifies the class of a member pointer."""
+    return re.sub(r"\(flotilla::(?=[\w:]+::\*\))", "(", line)
+
+
 def breaking_changes(released: Sequence[str], current: Sequence[str]) -> Iterator[str]:
-    places = {line: place for place, line in enumerate(current)}
+    places = {normalized(line): place for place, line in enumerate(current)}
     last_field: dict[str, int] = {}
-    for line in released:
+    for line in map(normalized, released):
         if line not in places:
             yield f"`{line}` was removed or changed"
         elif line.startswith("field "):

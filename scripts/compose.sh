@@ -28,6 +28,17 @@ base_image() {
   rm -rf "$root"
 }
 
+# The image that the build takes micromamba from. Without a registry, it gets this machine's.
+micromamba_image() {
+  local name=mambaorg/micromamba:2
+  docker image inspect $name >/dev/null 2>&1 && return 0
+  docker pull -q $name 2>/dev/null && return 0
+  require_micromamba 'building the image without a registry' || return
+  echo "the registry does not answer: making $name from this machine's micromamba"
+  tar -C "$(dirname "$(command -v micromamba)")" -ch --transform 's,^,bin/,' micromamba |
+    docker import - $name >/dev/null
+}
+
 # Prints the path of Compose 2, which Debian 12 does not have, from conda-forge.
 compose_v2() {
   local environment=$PWD/build/compose
@@ -45,6 +56,7 @@ compose_check() {
   program=$(compose_v2) # first, so that a missing micromamba is reported before the long steps
   docker_ready
   base_image
+  micromamba_image
   provide_ca_bundle
   echo "the first run builds the image, which takes minutes"
   docker build -q -t flotilla-prometheus deploy/prometheus >/dev/null

@@ -28,7 +28,7 @@ etcd_sizes() {
 etcd_clients() {
   install_packages golang-go golang-etcd-server-dev golang-github-stretchr-testify-dev \
     golang-golang-x-sync-dev patroni python3-etcd postgresql-15
-  command -v npm >/dev/null || install_packages nodejs npm
+  require_toolchain
   mkdir -p build/tools/etcd3
   cp tests/etcd/node/package{,-lock}.json build/tools/etcd3
   npm ci --prefix build/tools/etcd3 --prefer-offline --ignore-scripts --no-audit >/dev/null

@@ -47,6 +47,7 @@ image() {
   if [[ -n $package ]]; then
     image_from_package "$package" "$tag"
   else
+    micromamba_image
     provide_ca_bundle "$bundle"
     docker build -t "$tag" --build-arg "OPTIMIZE=${FLOTILLA_OPTIMIZE:-true}" -f deploy/Dockerfile .
   fi

@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from clang_tools import CLANG_FORMAT
 from new_files import ROOT, Language, language_of, new_project_files
 from tidy import Tidy
 
@@ -64,7 +65,7 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
     console = [CONSOLE] if CONSOLE in names else []
     tools = [
         ("clang-format", written_in(Language.CPP),
-         command("clang-format-19", "--dry-run", "-Werror")),
+         command(CLANG_FORMAT, "--dry-run", "-Werror")),
         ("flake8", python, command(DEBIAN_PYTHON, "-m", "flake8")),
         ("mypy", [name for name in python if not name.startswith("tests/")],
          command(DEBIAN_PYTHON, "-m", "mypy", "--strict", "--scripts-are-modules",
@@ -73,9 +74,9 @@ def lint(root: Path, build: Path, names: Sequence[str]) -> list[str]:
         ("gofmt", written_in(Language.GO), gofmt),
         # Debian 12's ESLint cannot parse current JavaScript.
         ("oxlint", written_in(Language.JAVASCRIPT) + console,
-         command(*NPX, "oxlint@1.14.0", "--deny-warnings", "--format=unix", "--react-plugin",
+         command(*NPX, "oxlint@1.101.0", "--deny-warnings", "--format=unix", "--react-plugin",
                  "--deny=react/no-danger", "--allow=exhaustive-deps")),
-        ("prettier", console, command(*NPX, "prettier@3.6.2", "--log-level=warn", "--check")),
+        ("prettier", console, command(*NPX, "prettier@3.10.3", "--log-level=warn", "--check")),
         ("tsc", console, lambda _: check_types(root / CONSOLE)),
         ("clang-tidy", written_in(Language.CPP), tidy),
     ]

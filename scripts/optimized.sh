@@ -3,6 +3,8 @@
 #
 # Debian builds RocksDB, gRPC and protobuf with assertions. These commands compile the same versions
 # again, with Flotilla's code, under ThinLTO and a profile. docs/development.md has the gain.
+#
+# Clang compiles this build, because its profile is one file that outlasts changes to the sources.
 
 optimized_profile=scripts/libraries/kvd.profdata.xz
 optimized_sources=$PWD/build/library-sources
@@ -39,18 +41,18 @@ fetch_library_sources() {
 build_with_libraries() {
   local libraries=$PWD/build/$1/libraries
   cmake -S scripts/libraries -B "$libraries" -G Ninja --log-level=ERROR -Wno-dev \
-    -DSOURCES="$optimized_sources" -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_COMPILER=clang-19 \
-    -DCMAKE_CXX_COMPILER=clang++-19 -DCMAKE_C_FLAGS="$2" -DCMAKE_CXX_FLAGS="$2" \
-    -DCMAKE_EXE_LINKER_FLAGS=-fuse-ld=lld >/dev/null
+    -DSOURCES="$optimized_sources" -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS="$2" \
+    -DCMAKE_CXX_FLAGS="$2" --toolchain "$PWD/scripts/cmake/ClangToolchain.cmake" >/dev/null
   cmake --build "$libraries"
-  cmake --preset release -B "build/$1" -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
+  cmake --preset clang -B "build/$1" -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
     -DFLOTILLA_WERROR=OFF -DCMAKE_CXX_FLAGS="$2" -DFLOTILLA_ARCHIVE_DIRECTORY="$libraries/lib" \
-    -DCMAKE_EXE_LINKER_FLAGS="-fuse-ld=lld -Wl,--thinlto-cache-dir=$PWD/build/$1/lto" >/dev/null
+    -DCMAKE_EXE_LINKER_FLAGS="-Wl,--thinlto-cache-dir=$PWD/build/$1/lto" >/dev/null
   cmake --build "build/$1" --target kvd
 }
 
 # Builds build/optimized/bin/kvd. A function that has changed since the training gets no profile.
 optimize() {
+  require_toolchain
   # shellcheck disable=SC2154  # The lists are in scripts/setup.sh.
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${optimizing_packages[@]}"
   # New sources empty the build directory, so they come before the profile.
@@ -80,7 +82,7 @@ train() {
   tests/bench/kube.py rows mix --system Flotilla --rounds 1 --seconds 1 --objects 1000 \
     --period 10 --steps 1
   # A function that never ran is left out. It is then optimized as usual, and not for size.
-  llvm-profdata-19 merge --sparse "$counts"/*.profraw -o "$counts/kvd.profdata"
+  llvm-profdata-22 merge --sparse "$counts"/*.profraw -o "$counts/kvd.profdata"
   xz -9 -c "$counts/kvd.profdata" >"$optimized_profile"
 }
 

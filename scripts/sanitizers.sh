@@ -100,7 +100,7 @@ sanitizer_runs() {
   local place result=0
   place=$(mktemp -d)
   echo 'int main() {}' >"$place/probe.cc"
-  "${CXX:-clang++-19}" -fsanitize="$1" "$place/probe.cc" -o "$place/probe" && "$place/probe" ||
+  "${CXX:-clang++-22}" -fsanitize="$1" "$place/probe.cc" -o "$place/probe" && "$place/probe" ||
     result=1
   rm -r "$place"
   return "$result"

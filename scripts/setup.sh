@@ -2,24 +2,22 @@
 
 # What it takes to build kvd and kvctl, and to start them with `./dev up`.
 program_packages=(
-  clang-19 lld-19 cmake ninja-build ccache pkg-config curl
+  libc6-dev lld ninja-build ccache pkg-config curl
   libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc librocksdb-dev
   libsnappy-dev libbz2-dev liblz4-dev libzstd-dev zlib1g-dev
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev
   libmicrohttpd-dev libssl-dev libisal-dev libxxhash-dev libedit-dev libjemalloc-dev
   libcrypt-dev libnghttp2-dev libyaml-cpp-dev
-  libcurl4-openssl-dev libpugixml-dev nlohmann-json3-dev
+  libcurl4-openssl-dev libpugixml-dev nlohmann-json3-dev ca-certificates
 )
-# The web console is bundled with Node.js. Debian's packages conflict with one from another source.
-command -v npm >/dev/null || program_packages+=(nodejs npm ca-certificates)
 # What `./dev package` adds.
 packaging_packages=(dpkg-dev python3)
 # What the optimized kvd adds.
-optimizing_packages=(llvm-19 xz-utils patch libprotoc-dev libc-ares-dev libre2-dev)
+optimizing_packages=(clang-22 lld-22 llvm-22 xz-utils patch libprotoc-dev libc-ares-dev libre2-dev)
 # What the tests and the linters add.
 test_packages=(
-  libclang-rt-19-dev clang-tidy-22 clang-format-19 llvm-19 g++ git procps iproute2 nftables
-  ca-certificates openssl libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
+  clang-22 lld-22 llvm-22 libclang-rt-22-dev clang-tidy-22 clang-format-22 git procps iproute2
+  nftables openssl libgtest-dev libgmock-dev libbenchmark-dev librapidcheck-dev python3-grpcio
   python3-protobuf python3-pip python3-setuptools python3-venv python3-wheel systemd flake8 mypy
   shellcheck zsh fish groff-base chromium chromium-driver python3-selenium fonts-liberation
 )
@@ -54,6 +52,25 @@ install_packages() {
   return 1
 }
 
+# has_version LEAST COMMAND...: whether the first version that COMMAND prints is LEAST or newer.
+has_version() {
+  local found
+  found=$("${@:2}" 2>/dev/null | grep -m 1 -oE '[0-9]+(\.[0-9]+)+') || return 1
+  printf '%s\n' "$1" "$found" | sort --version-sort --check=quiet
+}
+
+# Debian 12's own versions of these are too old.
+require_toolchain() {
+  local missing=()
+  has_version 16 g++ -dumpfullversion || missing+=('GCC 16')
+  has_version 4.4 cmake --version || missing+=('CMake 4.4')
+  has_version 26 node --version || missing+=('Node.js 26')
+  ((${#missing[@]})) || return 0
+  printf 'error: the build needs %s or newer on the PATH\n' "${missing[@]}" >&2
+  echo "hint:  scripts/install-toolchain installs all that it needs; see docs/install.md" >&2
+  return 1
+}
+
 # require_micromamba WHAT: fails, saying that WHAT needs it, unless micromamba is on the PATH.
 require_micromamba() {
   command -v micromamba >/dev/null && return 0
@@ -75,6 +92,7 @@ install_s3_server() {
 }
 
 setup() {
+  require_toolchain || return
   install_packages "${program_packages[@]}" "${packaging_packages[@]}" "${test_packages[@]}"
   # The build and the other tests work without it.
   install_s3_server ||

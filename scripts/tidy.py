@@ -20,11 +20,15 @@ from collections.abc import Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from clang_tools import CLANG, CLANG_TIDY, standard_library_flag
 from new_files import ROOT, source_files
 
 INCLUDE = re.compile(r'^#include "([^"]+)"', re.M)
 COMPILE_ERROR = re.compile(r"^.*\[clang-diagnostic-error]", re.M)
-CLANG_TIDY = "clang-tidy-22"
+# The compiler's flags that Clang needs to parse a source.
+PARSER_FLAG = re.compile(r"-(D(?!SPDLOG_NO_EXCEPTIONS)|I|isystem|std=)")
+# GCC has no such analysis.
+WARNINGS = ("-Wno-everything", "-Wthread-safety")
 # Each group of folders is checked as one batch, and so are the other sources and the other tests.
 # The harnesses of tests/raft/core and tests/raft/log define the same name.
 BATCHES = (("cmd",), ("node", "shard"), ("server",), ("tests/node", "tests/sim"),
@@ -40,14 +44,13 @@ def read_flags(root: Path, build: Path) -> dict[Path, tuple[str, ...]]:
     """Returns the compiler flags of each source, including the sources inside batches."""
     flags: dict[Path, tuple[str, ...]] = {}
     for entry in json.loads((build / "compile_commands.json").read_text()):
-        command = re.sub(r" -Xclang \S+", "", entry["command"])
         # One word for each flag, so that the flags of several targets can be merged.
-        words = shlex.split(command.replace(" -isystem ", " -isystem"))
-        compiler = next(i for i, word in enumerate(words) if "clang++" in word)
+        words = shlex.split(entry["command"].replace(" -isystem ", " -isystem"))
+        wanted = (standard_library_flag(), *filter(PARSER_FLAG.match, words))
         unit = Path(entry["file"])
         sources = INCLUDE.findall(unit.read_text()) if unit.parent.name == "batches" else [unit]
         for source in sources:
-            flags.setdefault((root / source).resolve(), tuple(words[compiler + 1:words.index("-o")]))
+            flags.setdefault((root / source).resolve(), wanted)
     if root / MODEL_SOURCE not in flags:
         sys.exit(f"error: {build} was configured for another checkout than {root}")
     return flags
@@ -136,8 +139,8 @@ class Tidy:
     def compile_headers_alone(self) -> bool:
         """Prints the errors of headers that need another include before them."""
         def errors_of(header: Path) -> str:
-            return errors(["clang++-19", *self._flags_of(header), "-fsyntax-only", "-x",
-                           "c++-header", "-Wno-pragma-once-outside-header", str(header)])
+            return errors([CLANG, *self._flags_of(header), *WARNINGS, "-fsyntax-only",
+                           "-x", "c++-header", str(header)])
 
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
             found = "".join(pool.map(errors_of, sorted(self._headers)))
@@ -176,7 +179,7 @@ class Tidy:
             findings = relocate(errors(
                 [CLANG_TIDY, "--quiet", f"--config-file={self._root / '.clang-tidy'}",
                  f"--header-filter=^({header_filter or '-'})$", joined.name,
-                 "--", *flags, "-w"]), joined.name, texts)
+                 "--", *flags, *WARNINGS]), joined.name, texts)
         if not findings:
             for digest in digests:
                 (self._stamps / digest).touch()

@@ -14,6 +14,8 @@ build_release() {
     echo "hint:  run \`git fetch --unshallow\`, or pass --old-bin DIR with its kvd and kvctl" >&2
     return 1
   fi
+  # Their presets name this compiler.
+  install_packages clang-19 lld-19
   echo "building $commit in $directory"
   mkdir -p "$directory/source"
   git archive "$commit" | tar -x -C "$directory/source"

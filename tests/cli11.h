@@ -22,6 +22,13 @@
 #include <tuple>
 #include <vector>
 
+#ifdef __clang__
 #pragma clang optimize off
 #include <CLI/CLI.hpp>
 #pragma clang optimize on
+#else
+#pragma GCC push_options
+#pragma GCC optimize("O0")
+#include <CLI/CLI.hpp>
+#pragma GCC pop_options
+#endif

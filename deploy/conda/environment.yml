@@ -6,11 +6,11 @@ channels:
   - nodefaults
 dependencies:
   # Toolchain
-  - clangxx_linux-64 >=19
-  - cmake >=3.25
+  - cmake >=4.4
+  - gxx_linux-64 >=16
   - lld
   - ninja
-  - nodejs >=18
+  - nodejs >=26
   - pkgconf
   - python >=3.11
   # The client library

@@ -46,14 +46,14 @@ struct RequestEncoder {
   void operator()(const GetCall& call) const {
     Head(RequestKind::kGet, call.keyspace, call.consistency, call.as_of);
     AppendPrefixed(out, call.key);
-    ReadBy(call.reader);
+    AppendReader(call.reader);
   }
   void operator()(const BatchGetCall& call) const {
     Head(RequestKind::kBatchGet, call.keyspace, call.consistency, call.as_of);
     AppendVarint(out, call.keys.size());
     for (const std::string& key : call.keys) AppendPrefixed(out, key);
     Lock(call.lock);
-    ReadBy(call.reader);
+    AppendReader(call.reader);
   }
   void operator()(const ScanCall& call) const {
     Head(RequestKind::kScan, call.request.keyspace, call.consistency, call.request.as_of);
@@ -66,7 +66,7 @@ struct RequestEncoder {
     AppendVarint(out, call.request.first_slot);
     AppendVarint(out, call.request.past_last_slot);
     Lock(call.lock);
-    ReadBy(call.reader);
+    AppendReader(call.reader);
   }
   void operator()(const AggregateCall& call) const {
     const kv::AggregateRequest& request = call.request;
@@ -103,7 +103,7 @@ struct RequestEncoder {
   }
 
  private:
-  void ReadBy(const LockOwner& reader) const {
+  void AppendReader(const LockOwner& reader) const {
     AppendByte(out, reader.txn ? 1 : 0);
     if (reader.txn) AppendLockOwner(out, reader);
   }

@@ -9,10 +9,15 @@
 #
 # Nothing in shard/ and node/ catches an exception, so one ends the process. The kind `shard`
 # therefore leaves out the code that would unwind the stack, which saves a fifth of the compile time.
-# It would also ignore a `catch`, which scripts/check.py refuses there.
+# scripts/check.py refuses a `catch` there.
 #
 # Sources still include what they use. The debug preset builds without, and `./dev check` compiles
 # each header alone.
+
+set(flotilla_no_unwinding -fno-exceptions -DSPDLOG_NO_EXCEPTIONS)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
+  set(flotilla_no_unwinding -fignore-exceptions)
+endif()
 
 # flotilla_precompile(KIND HEADERS ... DEPS ...)
 function(flotilla_precompile kind)
@@ -23,13 +28,17 @@ function(flotilla_precompile kind)
   target_link_libraries(${name} PRIVATE flotilla_flags flotilla_grpc fmt::fmt ${arg_DEPS})
   list(TRANSFORM arg_HEADERS REPLACE "(.+)" "<\\1>")
   target_precompile_headers(${name} PRIVATE ${arg_HEADERS})
-  target_compile_options(${name} PRIVATE "SHELL:-Xclang -fno-pch-timestamp")
+  target_compile_options(${name} PRIVATE
+    "$<$<CXX_COMPILER_ID:Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 endfunction()
 
 function(flotilla_use_precompiled name kind)
   target_precompile_headers(${name} REUSE_FROM flotilla_precompiled_${kind})
+  # GCC refuses a precompiled header that was made with other macros.
+  target_compile_definitions(${name} PRIVATE
+    $<TARGET_PROPERTY:flotilla_precompiled_${kind},COMPILE_DEFINITIONS>)
   if(kind STREQUAL "shard")
-    target_compile_options(${name} PRIVATE -fignore-exceptions)
+    target_compile_options(${name} PRIVATE ${flotilla_no_unwinding})
   endif()
 endfunction()
 
@@ -48,12 +57,14 @@ set_target_properties(flotilla_precompiled_client PROPERTIES POSITION_INDEPENDEN
 list(APPEND libraries spdlog/logger.h rocksdb/db.h rocksdb/file_system.h)
 set(node_headers base/task.h node/node.h flotilla/v1/cluster.pb.h flotilla/v1/directory.pb.h
   flotilla/v1/kv.pb.h flotilla/v1/transactions.pb.h)
-flotilla_precompile(product HEADERS ${libraries} DEPS spdlog::spdlog)
+set(product_libraries spdlog::spdlog flotilla_program_flags)
+flotilla_precompile(product HEADERS ${libraries} DEPS ${product_libraries})
 flotilla_precompile(shard
   HEADERS ${libraries} base/task.h shard/replica/replica.h shard/routing/request_router.h
-  DEPS spdlog::spdlog flotilla_proto)
-target_compile_options(flotilla_precompiled_shard PRIVATE -fignore-exceptions)
-flotilla_precompile(node HEADERS ${libraries} ${node_headers} DEPS spdlog::spdlog flotilla_proto)
+  DEPS ${product_libraries} flotilla_proto)
+target_compile_options(flotilla_precompiled_shard PRIVATE ${flotilla_no_unwinding})
+flotilla_precompile(node
+  HEADERS ${libraries} ${node_headers} DEPS ${product_libraries} flotilla_proto)
 if(FLOTILLA_TESTS)
   set(test_libraries spdlog::spdlog flotilla_test_flags GTest::gmock)
   flotilla_precompile(tests HEADERS ${libraries} gmock/gmock.h DEPS ${test_libraries})

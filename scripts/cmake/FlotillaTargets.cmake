@@ -8,7 +8,7 @@
 # Each also takes BATCHES, as in FlotillaBatches.cmake. All but the client libraries take
 # PRECOMPILED KIND, as in FlotillaPrecompiled.cmake.
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
@@ -25,22 +25,43 @@ target_include_directories(flotilla_flags INTERFACE ${PROJECT_SOURCE_DIR})
 if(FLOTILLA_PROGRAMS)
   # CHECK is on in every build; what libraries assert in their headers, in all but this one.
   set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
-  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -gline-tables-only -DNDEBUG")
+  set(CMAKE_CXX_FLAGS_RELWITHDEBINFO "-O2 -g1 -DNDEBUG")
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
   target_compile_options(flotilla_flags INTERFACE
     -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
-    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -Wshadow -Wthread-safety
-    -fno-omit-frame-pointer -pthread)
-  add_link_options(-fuse-ld=lld LINKER:--as-needed)
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -fno-omit-frame-pointer -pthread
+    -Wno-cpp)  # Debian's Abseil includes <ciso646>, which has a #warning.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    target_compile_options(flotilla_flags INTERFACE
+      -Wno-missing-field-initializers  # for designated initializers
+      -Wno-subobject-linkage           # GCC takes the sources of a batch for headers.
+      -Wno-dangling-else               # for GoogleTest's macros
+      # After inlining, these report paths in Abseil and libstdc++ that cannot be taken.
+      -Wno-array-bounds -Wno-maybe-uninitialized)
+  else()
+    # scripts/tidy.py checks these too.
+    target_compile_options(flotilla_flags INTERFACE -Wshadow -Wthread-safety)
+  endif()
+  set(CMAKE_LINKER_TYPE LLD)
+  add_link_options(LINKER:--as-needed)
 endif()
 if(FLOTILLA_SANITIZE)
-  set(CMAKE_CXX_FLAGS_RELEASE "-O1 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
-  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -gline-tables-only -D_GLIBCXX_ASSERTIONS")
+  set(CMAKE_CXX_FLAGS_RELEASE "-O1 -g1 -D_GLIBCXX_ASSERTIONS")
+  set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g1 -D_GLIBCXX_ASSERTIONS")
   add_compile_options(-fsanitize=${FLOTILLA_SANITIZE} -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${FLOTILLA_SANITIZE})
 endif()
 if(FLOTILLA_FUZZ)
   add_compile_options(-fsanitize=fuzzer-no-link)
+endif()
+
+# GCC takes half the time at -O1. The client libraries, which are shipped as built, stay at -O2.
+option(FLOTILLA_QUICK_BUILD "With GCC, compile all but the client libraries with -O1" OFF)
+add_library(flotilla_program_flags INTERFACE)
+target_link_libraries(flotilla_program_flags INTERFACE flotilla_flags)
+if(FLOTILLA_QUICK_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  target_compile_options(flotilla_flags INTERFACE --param=ggc-min-heapsize=524288)
+  target_compile_options(flotilla_program_flags INTERFACE $<$<CONFIG:Release,RelWithDebInfo>:-O1>)
 endif()
 
 # It takes longer to optimize the code of a test than to run it as it is. Only a test program's own
@@ -73,7 +94,7 @@ function(flotilla_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "PRECOMPILED" "SOURCES;DEPS;BATCHES")
   flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
   add_library(${name} STATIC ${sources})
-  target_link_libraries(${name} PUBLIC flotilla_flags ${arg_DEPS})
+  target_link_libraries(${name} PUBLIC flotilla_flags ${arg_DEPS} PRIVATE flotilla_program_flags)
   flotilla_use_precompiled(${name} ${arg_PRECOMPILED} product)
 endfunction()
 
@@ -83,6 +104,7 @@ function(flotilla_client_library name)
   flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC ${arg_DEPS} PRIVATE $<BUILD_INTERFACE:flotilla_flags>)
+  # Programs that were written for C++20 keep compiling against the public headers.
   target_compile_features(${name} PUBLIC cxx_std_20)
   set_target_properties(${name} PROPERTIES POSITION_INDEPENDENT_CODE ON)
   if(FLOTILLA_PROGRAMS)
@@ -94,7 +116,7 @@ function(flotilla_binary name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "PRECOMPILED" "SOURCES;DEPS;BATCHES")
   flotilla_batch(sources ${name} SOURCES ${arg_SOURCES} BATCHES ${arg_BATCHES})
   add_executable(${name} ${sources})
-  target_link_libraries(${name} PRIVATE flotilla_flags ${arg_DEPS} flotilla_core)
+  target_link_libraries(${name} PRIVATE flotilla_program_flags ${arg_DEPS} flotilla_core)
   flotilla_use_precompiled(${name} ${arg_PRECOMPILED} product)
 endfunction()
 
@@ -106,6 +128,7 @@ function(flotilla_test name)
     flotilla_flags ${arg_DEPS} flotilla_core GTest::gmock GTest::gtest_main)
   if(name IN_LIST FLOTILLA_OPTIMIZED_TESTS AND NOT FLOTILLA_SANITIZE)
     # A precompiled header fits one optimization level only.
+    target_link_libraries(${name} PRIVATE flotilla_program_flags)
     flotilla_use_precompiled(${name} product)
   else()
     target_link_libraries(${name} PRIVATE flotilla_test_flags)

@@ -2,13 +2,15 @@
 #
 # The archives replace Debian's at link time. Flotilla still compiles against the installed headers,
 # so no option here may change what a public header declares.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(flotilla_libraries LANGUAGES C CXX)
 
 set(SOURCES "" CACHE PATH "The directory that has rocksdb, grpc and protobuf")
 set(CMAKE_ARCHIVE_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
 set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_POLICY_DEFAULT_CMP0077 NEW)
+set(CMAKE_POLICY_VERSION_MINIMUM 3.10)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_C_FLAGS_RELEASE "-O2 -DNDEBUG -w -fno-omit-frame-pointer")
 set(CMAKE_CXX_FLAGS_RELEASE
   "${CMAKE_C_FLAGS_RELEASE} -Wno-missing-template-arg-list-after-template-kw")

@@ -442,7 +442,7 @@ std::string MetricsPage::Render(const RequestMetrics& requests, const NodeInfo& 
   for (const GroupInfo& group : node.groups) shown.push_back(&group);
   std::sort(shown.begin(), shown.end(),
             [](const GroupInfo* a, const GroupInfo* b) { return a->group < b->group; });
-  shown.resize(std::min(shown.size(), kGroupsShown));
+  if (shown.size() > kGroupsShown) shown.erase(shown.begin() + kGroupsShown, shown.end());
   for (const GroupInfo* group : shown) AddGroup(out, *group);
   AddProcess(out);
   return out.Text();

@@ -2,11 +2,13 @@
 
 usage: bare_system_check.py PACKAGE_DIRECTORY
 
-Needs root. Only apt sees the network; the nodes run in a network namespace of their own.
+Needs root and micromamba. Only the installers see the network; the nodes run in a network namespace
+of their own.
 """
 
 import contextlib
 import functools
+import os
 import pathlib
 import shutil
 import signal
@@ -19,6 +21,7 @@ import manual
 from harness import wait_for
 
 run = functools.partial(harness.run, stdin=subprocess.DEVNULL, timeout=1800)
+HOST_AUTHORITIES = os.environ.get("SSL_CERT_FILE", "/etc/ssl/certs/ca-certificates.crt")
 
 
 def expect(what, found, wanted):
@@ -38,6 +41,12 @@ class Tree:
     def install(self, packages):
         run(*self.nspawn, "sh", "-ec",
             f"apt-get update -qq; apt-get install -y --no-install-recommends {packages}")
+
+    def install_toolchain(self):
+        for program in (shutil.which("micromamba"), harness.REPOSITORY / "scripts/install-toolchain"):
+            shutil.copy(program, self.root / "usr/local/bin")
+        shutil.copy(HOST_AUTHORITIES, self.root / "authorities.crt")
+        run(*self.nspawn, "--setenv=MAMBA_SSL_VERIFY=/authorities.crt", "install-toolchain")
 
     def shell(self, script):
         """Runs the script without a network, and ends whatever it leaves running."""
@@ -119,7 +128,8 @@ def check_tarball_service(tree):
 
 
 def check_library(tree):
-    tree.install("/packages/libflotilla-dev_*.deb cmake g++ make")
+    tree.install("/packages/libflotilla-dev_*.deb libc6-dev make")
+    tree.install_toolchain()
     manual.write_project(tree.root / "project", manual.FIND_PACKAGE)
     tree.shell("cmake -S /project -B /project/build; cmake --build /project/build")
     expect("the manual's C++ program builds and runs",
@@ -147,7 +157,7 @@ def run_checks(make_tree, *checks):
 def main():
     print("creating a bare Debian 12 tree", flush=True)
     run_checks(lambda root: Tree(root, pathlib.Path(sys.argv[1])),
-               check_programs, check_service, check_library, check_python_client,
+               check_programs, check_service, check_python_client, check_library,
                check_tarball_service)
 
 

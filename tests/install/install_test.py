@@ -65,6 +65,9 @@ class Installation(harness.Cluster):
                           for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text())
                           if not (page.parent / link).exists()], [])
         self.assertIn("libedit2", run("dpkg-deb", "--field", packages[0], "Depends"))
+        for program in ("kvd", "kvctl"):
+            self.assertIn(f"{unpacked}/usr/bin/../lib/flotilla/libstdc++.so.6",
+                          run("ldd", unpacked / "usr/bin" / program))
 
     def test_another_prefix_gets_its_own_paths_and_keeps_an_edited_configuration(self):
         prefix = self.directory / "opt"
@@ -92,7 +95,7 @@ class Installation(harness.Cluster):
                     for entry in json.loads((build / "compile_commands.json").read_text())
                     if entry["file"] == str(project / "main.cc"))
         flags = [word for word in command if word.startswith(("-W", "-f", "-O", "-g", "-std"))]
-        self.assertEqual(flags, ["-std=gnu++20"])
+        self.assertEqual(flags, [])
         self.assertNotRegex((build / "build.ninja").read_text(), "rocksdb|gtest|spdlog|isal")
 
         self.form(1)

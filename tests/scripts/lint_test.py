@@ -26,7 +26,7 @@ class Lint(ScratchTest):
         self.write("build/build.ninja", "build build.ninja: phony\n")
         self.write("build/compile_commands.json", json.dumps([
             {"file": str(self.root / name),
-             "command": f"clang++-19 -I{self.root} -std=c++20 -o kv.dir/batch.o -c {name}"}
+             "command": f"g++ -I{self.root} -std=c++23 -o kv.dir/batch.o -c {name}"}
             for name in (tidy.MODEL_SOURCE, "kv/a.cc", "kv/b.cc")]))
 
     def failures(self, files):
@@ -57,6 +57,12 @@ class Lint(ScratchTest):
                    "export const  a = <p dangerouslySetInnerHTML={{ __html: 1 }} />;\n")
         self.assertEqual(lint.lint(self.root, self.root / "build", [lint.CONSOLE]),
                          ["oxlint", "prettier", "tsc"])
+
+    def test_a_guarded_field_needs_its_lock(self):
+        text = ('struct [[clang::capability("mutex")]] Lock {};\nLock lock;\n'
+                'int count __attribute__((guarded_by(lock)));\nvoid Add() { ++count; }\n')
+        self.assertEqual(self.failures({"kv/a.cc": text}), ["clang-tidy"])
+        self.assertIn("thread-safety", self.output)
 
     def test_tests_need_no_type_annotations(self):
         self.assertEqual(self.failures({"tests/a.py": UNTYPED}), [])

@@ -10,6 +10,7 @@ from scratch import ScratchTest
 # CMake prints the profile that its flags name.
 TOOLS = r"""
 install_packages() { :; }
+require_toolchain() { :; }
 dpkg-query() { echo "rocksdb=$VERSION"; }
 apt-get() { echo 'deb-src mirror bookworm main'; }
 dpkg-source() { :; }

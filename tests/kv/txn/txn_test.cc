@@ -97,8 +97,8 @@ class Txn {
     for (const std::string& key : checks_) prepare.checks.push_back({.key = key});
     for (const auto& [start, end] : ranges_) prepare.ranges.push_back({.start = start, .end = end});
     if (next_part_ == 0 && !one_phase) {
-      prepare.parts =
-          parts_.empty() ? std::vector<TxnPart>{{.first = anchor_, .last = anchor_}} : parts_;
+      prepare.parts = parts_;
+      if (parts_.empty()) prepare.parts.push_back({.first = anchor_, .last = anchor_});
     }
     const std::string_view key = !writes_.empty()   ? std::string_view(writes_.front().key)
                                  : !checks_.empty() ? std::string_view(checks_.front())
