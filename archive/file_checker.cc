@@ -77,7 +77,7 @@ Task<Status> FileChecker::CompareWithListing(std::vector<const Chunk*> chunks,
     CO_ASSIGN_OR_RETURN(const auto manifests, co_await ListObjects(store_, kManifestFolder));
     const ObjectInfo* const newest = FindListed(manifests, ManifestName(std::ranges::max(backups)));
     if (newest != nullptr) complete_ms = newest->modified_ms;
-    files.insert(files.end(), manifests.begin(), manifests.end());
+    files.append_range(manifests);
     std::ranges::sort(files, {}, &ObjectInfo::name);
   }
   const auto is_overwritten = [&](const ObjectInfo& file) {

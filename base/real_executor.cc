@@ -91,7 +91,7 @@ class RealExecutor::Queue : public ThreadPool::Job, public std::enable_shared_fr
       }
     }
     outer_ = std::exchange(current_, this);
-    for (const CpuMeter::Turn metered(cpu_); Closure & closure : turn) {
+    for (const CpuMeter::Turn metered(cpu_); Closure& closure : turn) {
       std::exchange(closure, nullptr)();
     }
     current_ = outer_;

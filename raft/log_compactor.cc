@@ -16,7 +16,7 @@ constexpr int kLateVoterPolls = 150;
 // True if the node's WAL is over its limit and this group holds the oldest part of it.
 bool UnderWalPressure(Log& log, GroupId group) {
   const std::vector<GroupId> groups = log.Pressure();
-  return std::ranges::find(groups, group) != groups.end();
+  return std::ranges::contains(groups, group);
 }
 
 // The log cannot be truncated beyond the base of asynchronous replication, however much is flushed.

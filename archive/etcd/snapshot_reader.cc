@@ -152,7 +152,7 @@ StatusOr<EtcdSnapshot> ReadEtcdSnapshot(std::string_view file, HashCheck check) 
   ASSIGN_OR_RETURN(const auto buckets, ReadBolt(file, visit));
   for (const std::string_view name :
        {etcd_format::kKeyBucket, etcd_format::kLeaseBucket, etcd_format::kMetaBucket}) {
-    if (std::ranges::find(buckets, name) != buckets.end()) continue;
+    if (std::ranges::contains(buckets, name)) continue;
     return Error(Reason::kBackupDamaged,
                  fmt::format("the file is not an etcd snapshot: it has no bucket \"{}\"", name));
   }

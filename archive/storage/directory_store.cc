@@ -128,7 +128,7 @@ bool LooksLikeUrl(std::string_view path) {
 StatusOr<std::shared_ptr<archive::ObjectStore>> OpenDirectoryStore(const std::string& path,
                                                                    Executor* executor) {
   // The message does not quote the URL, which might contain a secret.
-  if (path.empty() || path.find('\0') != std::string::npos || LooksLikeUrl(path)) {
+  if (path.empty() || path.contains('\0') || LooksLikeUrl(path)) {
     return Error(Reason::kBadRequest,
                  "a backup location must be the path of a directory or s3://BUCKET/PREFIX; other "
                  "URL schemes are not supported");

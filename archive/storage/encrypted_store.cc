@@ -64,7 +64,7 @@ StatusOr<Bytes> Decrypt(const BackupKey& key, const std::string& name, std::stri
     return Bytes(std::move(object.erase(0, kSealHeadBytes)));
   }
   // Every command first reads the marker, which is the only object outside a folder.
-  const bool is_marker = name.find('/') == std::string::npos;
+  const bool is_marker = !name.contains('/');
   if (is_marker && !sealed) {
     return Error(Reason::kBadRequest,
                  "the location is not encrypted: leave out --key-file, or choose a new location");

@@ -14,8 +14,7 @@ namespace flotilla::storage {
 
 Status CheckObjectName(std::string_view name) {
   const std::string enclosed = fmt::format("/{}/", name);
-  if (IsAlphanumericOr(name, "._-/") && enclosed.find("//") == std::string::npos &&
-      enclosed.find("/.") == std::string::npos) {
+  if (IsAlphanumericOr(name, "._-/") && !enclosed.contains("//") && !enclosed.contains("/.")) {
     return {};
   }
   return Error(Reason::kBadRequest,
@@ -48,7 +47,7 @@ Status StoreCancelled(std::string_view where) {
 std::string PercentEncode(std::string_view text, std::string_view keep) {
   std::string encoded;
   for (const char c : text) {
-    if (IsAlphanumericOr({&c, 1}, "-._~") || keep.find(c) != std::string_view::npos) {
+    if (IsAlphanumericOr({&c, 1}, "-._~") || keep.contains(c)) {
       encoded += c;
     } else {
       encoded += fmt::format("%{:02X}", static_cast<unsigned char>(c));
@@ -74,9 +73,8 @@ std::string FormDecode(std::string_view text) {
 }
 
 bool IsAlphanumericOr(std::string_view text, std::string_view others) {
-  return std::ranges::all_of(text, [others](char c) {
-    return absl::ascii_isalnum(c) || others.find(c) != std::string_view::npos;
-  });
+  return std::ranges::all_of(
+      text, [others](char c) { return absl::ascii_isalnum(c) || others.contains(c); });
 }
 
 std::string Printable(std::string_view text) {

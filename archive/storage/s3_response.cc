@@ -56,8 +56,8 @@ Diagnosis DiagnoseTransport(CURLcode result) {
 
 // `region` is the bucket's region if the server has named another than the request's.
 Diagnosis DiagnoseServer(long status, std::string_view code, std::string_view region) {
-  if (status == 507 || code.find("QuotaExceeded") != std::string_view::npos ||
-      code == "XMinioStorageFull" || code == "InsufficientCapacity") {
+  if (status == 507 || code.contains("QuotaExceeded") || code == "XMinioStorageFull" ||
+      code == "InsufficientCapacity") {
     return {"free some space or raise the bucket's quota", {}, Reason::kDestinationFull};
   }
   if ((status >= 500 && status != 501) || status == 429 || status == 408 || code == "SlowDown" ||

@@ -36,15 +36,15 @@ std::vector<std::string> NonEmptyParts(std::string_view text, char separator) {
 }
 
 Status CheckBucket(std::string_view bucket) {
-  if (bucket.find('@') != std::string_view::npos) return SecretInUrl();
-  if (bucket.find(':') != std::string_view::npos) {
+  if (bucket.contains('@')) return SecretInUrl();
+  if (bucket.contains(':')) {
     return BadUrl(
         "the bucket must follow s3://, without credentials or a port; name a server with "
         "?endpoint=https://HOST:PORT");
   }
   if (bucket.size() >= 3 && bucket.size() <= 63 && IsAlphanumericOr(bucket, ".-") &&
       ToLowerAscii(bucket) == bucket && absl::ascii_isalnum(bucket.front()) &&
-      absl::ascii_isalnum(bucket.back()) && bucket.find("..") == std::string_view::npos) {
+      absl::ascii_isalnum(bucket.back()) && !bucket.contains("..")) {
     return {};
   }
   return BadUrl(
@@ -57,7 +57,7 @@ StatusOr<std::string> ParsePrefix(std::string_view path) {
     return BadUrl("the prefix contains a control character");
   }
   for (const std::string_view parameter : {"&endpoint=", "&region="}) {
-    if (path.find(parameter) != std::string_view::npos) {
+    if (path.contains(parameter)) {
       return BadUrl("the first parameter must follow '?', not '&'");
     }
   }
@@ -78,7 +78,7 @@ Status ParseParameters(std::string_view query, S3Url& url) {
     const std::string name = ToLowerAscii(parameter.substr(0, equals));
     if (name != "endpoint" && name != "region") {
       for (const std::string_view word : {"key", "secret", "token", "password", "credential"}) {
-        if (name.find(word) != std::string::npos) return SecretInUrl();
+        if (name.contains(word)) return SecretInUrl();
       }
       return BadUrl("unknown parameter; only endpoint and region are allowed");
     }
@@ -91,7 +91,7 @@ Status ParseParameters(std::string_view query, S3Url& url) {
 }
 
 StatusOr<std::string> NormalizeEndpoint(std::string endpoint, std::string_view source) {
-  if (endpoint.find('@') != std::string::npos) return SecretInUrl();
+  if (endpoint.contains('@')) return SecretInUrl();
   const std::size_t scheme_end = endpoint.find("://");
   const std::string scheme = ToLowerAscii(endpoint.substr(0, scheme_end));
   const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
@@ -137,7 +137,7 @@ std::string S3Url::BucketUrl() const {
   const bool is_aws = (host.starts_with("s3.") || host.starts_with("s3-")) &&
                       (host.ends_with(".amazonaws.com") || host.ends_with(".amazonaws.com.cn"));
   // The wildcard certificate of AWS does not cover a bucket name with dots.
-  if (is_aws && bucket.find('.') == std::string::npos) {
+  if (is_aws && !bucket.contains('.')) {
     return fmt::format("{}{}.{}", endpoint.substr(0, host_start), bucket, host);
   }
   return fmt::format("{}/{}", endpoint, bucket);

@@ -12,7 +12,7 @@ namespace {
 
 // RocksDB keeps no errno, only its text. It sometimes wraps that in a corruption status.
 bool Mentions(const rocksdb::Status& status, std::string_view text) {
-  return status.ToString().find(text) != std::string::npos;
+  return status.ToString().contains(text);
 }
 
 bool LacksDescriptors(const rocksdb::Status& status) {

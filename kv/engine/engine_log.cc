@@ -19,8 +19,8 @@ constexpr std::size_t kEngineLineBytesMax = 1024;
 bool IsRoutine(std::string_view message) {
   constexpr std::array<std::string_view, 4> kRoutine{"OPTIONS-", "Unable to persist options",
                                                      "Shutdown in progress", "Database shutdown"};
-  return std::ranges::any_of(
-      kRoutine, [&](std::string_view part) { return message.find(part) != std::string::npos; });
+  return std::ranges::any_of(kRoutine,
+                             [&](std::string_view part) { return message.contains(part); });
 }
 
 class RocksLogger final : public rocksdb::Logger {

@@ -16,8 +16,7 @@ inline constexpr std::size_t kAccountNameBytesMax = 256;
 
 inline bool IsNameOf(std::string_view name, std::size_t bytes_max, std::string_view punctuation) {
   const auto allowed = [&](char letter) {
-    return absl::ascii_isalnum(static_cast<unsigned char>(letter)) ||
-           punctuation.find(letter) != std::string_view::npos;
+    return absl::ascii_isalnum(static_cast<unsigned char>(letter)) || punctuation.contains(letter);
   };
   return !name.empty() && name.size() <= bytes_max && name.find_first_of("-. ") != 0 &&
          name.back() != ' ' && std::ranges::all_of(name, allowed);

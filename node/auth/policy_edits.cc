@@ -53,7 +53,7 @@ bool EraseByName(RepeatedPtrField<Entry>& entries, std::string_view name) {
 }
 
 bool IsBuiltInRole(std::string_view name) {
-  return std::ranges::count(kBuiltInRoles, name, &BuiltInRole::name) > 0;
+  return std::ranges::contains(kBuiltInRoles, name, &BuiltInRole::name);
 }
 
 Status RefuseEdit(std::string_view message) { return Error(Reason::kBadRequest, message); }
@@ -336,7 +336,7 @@ Status DeleteTenant(Policy& policy, const std::string& name) {
   EraseByName(*policy.mutable_roles(), name);
   RepeatedPtrField<StoredUser>& users = *policy.mutable_users();
   const auto has_role = [&](const StoredUser& user) {
-    return std::ranges::count(user.roles(), name) > 0;
+    return std::ranges::contains(user.roles(), name);
   };
   users.erase(std::remove_if(users.begin(), users.end(), has_role), users.end());
   return absl::OkStatus();

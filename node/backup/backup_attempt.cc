@@ -26,7 +26,7 @@ constexpr std::uint64_t kThrottledChunkBytesMin = 64 << 10;
 
 bool IsBackedUp(const KeyspaceDescriptor& keyspace, const std::vector<std::string>& names) {
   return !keyspace.dropping && !keyspace.restoring && keyspace.name != kLeaseKeyspaceName &&
-         (names.empty() || std::ranges::find(names, keyspace.name) != names.end());
+         (names.empty() || std::ranges::contains(names, keyspace.name));
 }
 
 static_assert(kLeaseKeyspaceName == archive::kLeasesEntry);

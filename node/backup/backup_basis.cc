@@ -46,7 +46,7 @@ BackupBasis::BackupBasis(const archive::Catalog& catalog, const std::vector<std:
     NoteNames(*last->second);
   for (const auto& [name, last] : catalog.NewestOfEachKeyspace()) {
     if (name != archive::kLeasesEntry && !keyspaces.empty() &&
-        std::ranges::count(keyspaces, name) == 0)
+        !std::ranges::contains(keyspaces, name))
       continue;
     const archive::ManifestKeyspace& entry = *archive::FindEntry(*catalog.backups.at(last), name);
     BackupChain& chain =

@@ -69,7 +69,7 @@ Timestamp StartOfCoverage(const DirectoryImage& image, const KeyspaceDescriptor&
     if (job.kind == JobKind::kDropKeyspace && chain == nullptr) start = job.updated;
     // Clients have not seen the keyspace while it was being filled.
     if (job.kind == JobKind::kRestore && !job.archive->lost_at &&
-        std::ranges::count(job.archive->keyspaces, keyspace.name) > 0) {
+        std::ranges::contains(job.archive->keyspaces, keyspace.name)) {
       start = job.state == JobState::kDone ? job.updated : timestamp;
     }
   }

@@ -67,7 +67,7 @@ Task<Status> EmptyDefault(ClusterAccess* cluster, BackupOperation* operation, Jo
 }  // namespace
 
 bool NamesDefault(const std::vector<std::string>& names) {
-  return std::ranges::find(names, "default") != names.end();
+  return std::ranges::contains(names, "default");
 }
 
 Task<Status> CheckDefaultIsEmpty(ClusterAccess* cluster, BackupOperation* operation) {

@@ -193,7 +193,7 @@ Task<Status> DirectoryCallService::BeginDecommission(NodeId node, MonoTime deadl
     if (ReasonOf(begun.status()) != Reason::kNodeNotFound) co_return begun.status();
     const AdminResult listed = co_await AskRegistry(AdminVerb::kListMembers, {}, deadline);
     if (!listed.status.ok()) co_return listed.status;
-    if (std::ranges::count(listed.members, node, &MemberInfo::node) == 0) co_return begun.status();
+    if (!std::ranges::contains(listed.members, node, &MemberInfo::node)) co_return begun.status();
     // This node has not applied the admission yet.
     if (world_.clock->Now() + kDecommissionPollPeriod >= deadline) {
       co_return Error(Reason::kDeadlineExceeded,

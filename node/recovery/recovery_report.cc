@@ -90,7 +90,7 @@ void ReportPlan(const ReplicaSurvey& survey, const DirectoryImage& image, const 
     const std::string& keyspace = image.Find(shard.keyspace)->name;
     if (image.ReplicationOf(known->group).mode == ReplicationMode::kAsync &&
         !std::ranges::includes(survey.survivors, shard.voters) &&
-        std::ranges::count(report.async_keyspaces(), keyspace) == 0) {
+        !std::ranges::contains(report.async_keyspaces(), keyspace)) {
       report.add_async_keyspaces(keyspace);
     }
   }

@@ -11,8 +11,8 @@ namespace flotilla::raft {
 inline std::string TlsCauseOf(const grpc::Status& status) {
   const std::string message = status.error_message();
   // OpenSSL's words for a plaintext response to a TLS handshake.
-  if (message.find("wrong version number") != std::string::npos) return "the node does not use TLS";
-  if (message.find("TLS") == std::string::npos) return "";
+  if (message.contains("wrong version number")) return "the node does not use TLS";
+  if (!message.contains("TLS")) return "";
   const std::size_t colon = message.rfind(": ");
   return colon == std::string::npos ? message : message.substr(colon + 2);
 }

@@ -34,7 +34,7 @@ void RemoveSecrets(AuditJson& root) {
   // A user may have put credentials into the query or before the host.
   std::string url = location->value("url", "");
   url = url.substr(0, url.find('?'));
-  *location = url.find('@') == std::string::npos ? url : "(hidden)";
+  *location = url.contains('@') ? "(hidden)" : url;
 }
 
 AuditJson RequestJson(const google::protobuf::Message& request) {

@@ -54,7 +54,7 @@ std::optional<std::string> Scrypt(std::string_view password, std::string salt,
 std::optional<std::string> Bcrypt(std::string_view password, const std::string& setting) {
   constexpr std::size_t kPrefixBytes = sizeof kBcryptPrefix - 1;
   const std::string phrase(password.substr(0, kBcryptPasswordBytesMax));
-  if (phrase.find('\0') != std::string::npos) return std::nullopt;
+  if (phrase.contains('\0')) return std::nullopt;
   const auto state = std::make_unique<crypt_data>();
   const char* const text =
       crypt_rn(phrase.c_str(), (kBcryptPrefix + setting.substr(kPrefixBytes)).c_str(), state.get(),

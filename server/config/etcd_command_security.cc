@@ -54,7 +54,7 @@ bool TranslateEtcdAllowedNames(EtcdTranslation& translation, const std::string& 
     settings.Refuse(hosts_flag, "excludes a list of common names: remove one of the two");
   }
   const std::string& flag = items.empty() ? hosts_flag : names_flag;
-  items.insert(items.end(), hosts.begin(), hosts.end());
+  items.append_range(hosts);
   for (std::string& item : items) {
     // etcd compares these literally, and kvd would read them as patterns that admit more.
     if (item.starts_with('*') || item.starts_with("host:")) {

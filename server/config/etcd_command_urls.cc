@@ -58,7 +58,7 @@ EtcdUrls TakeEtcdUrls(EtcdSettings& settings, const std::string& flag, EtcdUrls 
   for (const std::string& item : settings.TakeList(flag)) {
     if (const StatusOr<EtcdUrl> url = ParseEtcdUrl(item); !url.ok()) {
       settings.Refuse(flag, MessageOf(url.status()));
-    } else if (std::ranges::find(urls, *url) == urls.end()) {
+    } else if (!std::ranges::contains(urls, *url)) {
       urls.push_back(*url);
     }
   }
@@ -144,7 +144,7 @@ void CheckEtcdInitialCluster(EtcdSettings& settings, const EtcdUrlsByMember& mem
   const auto self = members.find(name);
   if (self == members.end()) {
     refuse(fmt::format("has no member `{0}`: add {0}={1}, or correct --name", name, own.Text()));
-  } else if (std::ranges::find(self->second, own) == self->second.end()) {
+  } else if (!std::ranges::contains(self->second, own)) {
     refuse(fmt::format("gives `{}` the URL {}, but --{} is {}: make them equal", name,
                        JoinEtcdUrls(self->second), kEtcdAdvertisePeers, own.Text()));
   }

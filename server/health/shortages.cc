@@ -11,7 +11,7 @@ namespace {
 bool IsEligible(const LiveNode& live, const v1::Keyspace& keyspace, const v1::Shard& shard) {
   if (live.descriptor == nullptr || live.descriptor->role() != v1::NODE_ROLE_ACTIVE) return false;
   const v1::NodeDescriptor& node = *live.descriptor;
-  if (std::ranges::find(shard.voters(), node.node_id()) != shard.voters().end()) return true;
+  if (std::ranges::contains(shard.voters(), node.node_id())) return true;
   for (const auto& [label, value] : keyspace.require()) {
     const auto found = node.labels().find(label);
     if (found == node.labels().end() || found->second != value) return false;

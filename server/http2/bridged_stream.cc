@@ -113,7 +113,7 @@ Bridge::BridgedStream::BridgedStream(Place place, const Fields& request, Bridge*
   for (auto [name, value] : request) {
     if (name == ":authority") name = "host";
     if (!name.starts_with(':') && name != "content-length" &&
-        std::ranges::count(kHopHeaders, name) == 0) {
+        !std::ranges::contains(kHopHeaders, name)) {
       headers_ += fmt::format("{}: {}\r\n", name, value);
     }
   }
@@ -231,7 +231,7 @@ void Bridge::BridgedStream::BeginResponse() {
     const std::size_t colon = line.find(':');
     line.replace(0, colon, ToLowerAscii(line.substr(0, colon)));
     const std::string_view name = std::string_view(line).substr(0, colon);
-    if (std::ranges::count(kHopHeaders, name) == 0)
+    if (!std::ranges::contains(kHopHeaders, name))
       fields.push_back({name, TrimSpace(std::string_view(line).substr(colon + 1))});
   }
   responding_ = true;

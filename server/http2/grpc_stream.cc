@@ -33,8 +33,7 @@ MonoTime DeadlineAfter(std::string_view timeout, MonoTime now) {
   std::uint32_t count = 0;
   const char* const end = timeout.data() + timeout.size();
   const auto [unit, error] = std::from_chars(timeout.data(), end, count);
-  if (error != std::errc() || unit + 1 != end || kUnits.find(*unit) == std::string_view::npos)
-    return MonoTime::max();
+  if (error != std::errc() || unit + 1 != end || !kUnits.contains(*unit)) return MonoTime::max();
   const std::chrono::duration<double> time(
       std::min(count * kSeconds.at(kUnits.find(*unit)), kSecondsMax));
   return now + std::chrono::duration_cast<Duration>(time);

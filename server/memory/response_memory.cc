@@ -117,7 +117,7 @@ std::shared_ptr<AnswerSink> ResponseMemory::LimitFirstAttempts(
       queue_->IsExhausted() ? 0 : std::min(queue_->bytes_max() / 8, kFirstLimitMax);
   const std::size_t least =
       std::max(queue_->BypassBytesMax() / requests.size(), kUnmeteredBytesMin);
-  for (std::size_t place = open.fetch_add(requests.size()); GatewayRequest & one : requests) {
+  for (std::size_t place = open.fetch_add(requests.size()); GatewayRequest& one : requests) {
     if (WriteCommandOf(one) != nullptr) continue;
     const std::size_t crowded = std::max(queue_->bytes_max() / ++place, kTinyResponseBytes);
     one.answer_bytes_max =

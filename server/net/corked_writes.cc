@@ -26,8 +26,7 @@ CorkedWrites::~CorkedWrites() {
 int CorkedWrites::FlagsFor(int descriptor) {
   if (current_cork == nullptr) return 0;
   auto& descriptors = current_cork->descriptors_;
-  if (std::ranges::find(descriptors, descriptor) == descriptors.end())
-    descriptors.push_back(descriptor);
+  if (!std::ranges::contains(descriptors, descriptor)) descriptors.push_back(descriptor);
   return MSG_MORE;
 }
 

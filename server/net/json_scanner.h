@@ -21,7 +21,7 @@ class JsonScanner {
         escaped_ = !escaped_ && letter == '\\';
       } else if (letter == '{' || letter == '}') {
         depth_ += letter == '{' ? 1 : -1;
-      } else if (kSpace.find(letter) != std::string_view::npos) {
+      } else if (kSpace.contains(letter)) {
         continue;
       } else {
         in_string_ = letter == '"';

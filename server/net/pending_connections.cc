@@ -60,7 +60,7 @@ std::string SocketAddressOf(int descriptor, decltype(&getpeername) get_name) {
   std::string_view host = name;
   constexpr std::string_view kMappedV4 = "::ffff:";
   if (host.starts_with(kMappedV4)) host.remove_prefix(kMappedV4.size());
-  if (host.find(':') == std::string_view::npos) return fmt::format("{}:{}", host, port);
+  if (!host.contains(':')) return fmt::format("{}:{}", host, port);
   return fmt::format("[{}]:{}", host, port);
 }
 

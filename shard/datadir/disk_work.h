@@ -22,7 +22,7 @@ inline void RunOnDisk(Strand* disk, Strand* home, UniqueFunction<Status()> work,
 inline constexpr std::string_view kOutOfDescriptors = "no file descriptor is free";
 
 inline bool IsOutOfDescriptors(const Status& status) {
-  return MessageOf(status).find(kOutOfDescriptors) != std::string_view::npos;
+  return MessageOf(status).contains(kOutOfDescriptors);
 }
 
 }  // namespace flotilla

@@ -13,7 +13,7 @@ Timestamp LastBackupOf(const DirectoryImage& image, const KeyspaceDescriptor& ke
   for (const auto& [id, job] : image.jobs()) {
     if (job.kind != JobKind::kBackup) continue;
     const std::vector<std::string>& names = job.archive->keyspaces;
-    if (names.empty() || std::ranges::count(names, keyspace.name) > 0)
+    if (names.empty() || std::ranges::contains(names, keyspace.name))
       last = std::max(last, job.archive->timestamp);
   }
   return last > std::max(keyspace.created_at, keyspace.restored_at) ? last : Timestamp();

@@ -293,7 +293,7 @@ std::string IdentityGuard::Judge(const Introduction& peer) {
     case Descent::kOlder:
       reason = "it is an older copy: the node has been started since the copy was made";
       // The network may deliver an introduction of a process that has long ended.
-      if (std::ranges::count(contact.ancestors, incarnation, &Lineage::Start::incarnation) != 0) {
+      if (std::ranges::contains(contact.ancestors, incarnation, &Lineage::Start::incarnation)) {
         return reason;
       }
       break;

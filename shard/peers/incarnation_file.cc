@@ -72,7 +72,7 @@ Status StoreIncarnations(rocksdb::FileSystem& files, const std::string& director
 
 Status RefusedDirectoryError(const std::string& directory, NodeId node,
                              const std::string& refusal) {
-  if (refusal.find(kFencedRefusal) != std::string::npos) {
+  if (refusal.contains(kFencedRefusal)) {
     return Error(Reason::kIdentityConflict,
                  fmt::format("node {} cannot return: {}. To use this machine again, empty {} and "
                              "start kvd as a new node",

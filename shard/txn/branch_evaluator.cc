@@ -13,7 +13,7 @@ Task<Status> BranchEvaluator::Run() {
   CO_RETURN_IF_ERROR(co_await ChooseBranches());
   CO_RETURN_IF_ERROR(co_await ReadBranches());
   std::erase_if(command_->ops, [this](const kv::WriteOp& op) { return !taken_[op.branch.code()]; });
-  for (std::size_t kept_bytes = 0; kv::WriteOp & op : command_->ops) {
+  for (std::size_t kept_bytes = 0; kv::WriteOp& op : command_->ops) {
     if (!op.keeps_value && !op.keeps_lease) continue;
     CO_ASSIGN_OR_RETURN(kv::GetResult previous, co_await Get(op.key));
     if (op.keeps_lease) op.lease = previous.metadata.lease;

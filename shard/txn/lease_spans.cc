@@ -81,7 +81,7 @@ Task<Status> LeaseSpans::Seal(Timestamp ended) const {
     }
     const std::vector<GatewayAnswer> answers =
         co_await client_->CallAll(std::move(calls), deadline_);
-    for (auto next = answers.begin(); LeaseSpan & span : std::exchange(open, {})) {
+    for (auto next = answers.begin(); LeaseSpan& span : std::exchange(open, {})) {
       const GatewayAnswer& answer = *next++;
       if (TxnCalls::IsDropped(answer.status)) continue;
       if (!answer.status.ok()) co_return answer.status;
@@ -102,7 +102,7 @@ Task<StatusOr<std::vector<Attachment>>> LeaseSpans::ListKeys(std::size_t limit,
     }
     const std::vector<GatewayAnswer> answers =
         co_await client_->CallAll(std::move(calls), deadline);
-    for (auto next = answers.begin(); LeaseSpan & span : std::exchange(open, {})) {
+    for (auto next = answers.begin(); LeaseSpan& span : std::exchange(open, {})) {
       const GatewayAnswer& answer = *next++;
       if (TxnCalls::IsDropped(answer.status)) continue;
       if (!answer.status.ok()) co_return answer.status;

@@ -8,7 +8,7 @@ namespace flotilla::client {
 
 EndpointList::EndpointList(const std::vector<std::string>& configured) {
   for (const std::string& address : configured) {
-    if (std::ranges::find(entries_, address, &Entry::address) != entries_.end()) continue;
+    if (std::ranges::contains(entries_, address, &Entry::address)) continue;
     entries_.push_back({.address = address, .configured = true});
   }
 }
@@ -39,11 +39,10 @@ void EndpointList::SetMembers(const std::vector<std::string>& addresses) {
   const std::string kept = current();
   std::erase_if(entries_, [&](const Entry& entry) {
     return !entry.configured && entry.address != kept &&
-           std::ranges::find(addresses, entry.address) == addresses.end();
+           !std::ranges::contains(addresses, entry.address);
   });
   for (const std::string& address : addresses) {
-    if (address.empty() || std::ranges::find(entries_, address, &Entry::address) != entries_.end())
-      continue;
+    if (address.empty() || std::ranges::contains(entries_, address, &Entry::address)) continue;
     entries_.push_back({.address = address, .failures = 1});
   }
   current_ = std::ranges::find(entries_, kept, &Entry::address) - entries_.begin();

@@ -103,7 +103,7 @@ StatusOr<std::vector<std::string>> CreateCertificates(const CertificateOrder& or
 StatusOr<std::vector<std::string>> CreateUserCertificate(const CertificateOrder& order,
                                                          const std::string& user) {
   RETURN_IF_ERROR(auth::CheckName("user", user));
-  if (user.size() > ub_common_name || user.find('/') != std::string::npos) {
+  if (user.size() > ub_common_name || user.contains('/')) {
     return Error(Reason::kBadRequest,
                  "the user name of a certificate has at most 64 characters, and no `/`");
   }

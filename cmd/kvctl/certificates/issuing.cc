@@ -41,10 +41,9 @@ StatusOr<std::string> AlternativeName(std::string host) {
       absl::StrSplit(host.starts_with("*.") ? host.substr(2) : host, '.');
   const bool numeric = host.find_first_not_of("0123456789.") == std::string::npos;
   if (numeric || host.size() > kHostNameBytesMax || !std::ranges::all_of(labels, IsDnsLabel)) {
-    return Error(
-        Reason::kBadRequest,
-        fmt::format("--hosts: `{}` is neither a host name nor an IP address{}", Escape(host),
-                    host.find(':') == std::string::npos ? "" : "; leave out the port"));
+    return Error(Reason::kBadRequest,
+                 fmt::format("--hosts: `{}` is neither a host name nor an IP address{}",
+                             Escape(host), host.contains(':') ? "; leave out the port" : ""));
   }
   return "DNS:" + host;
 }

@@ -46,7 +46,7 @@ std::string DiagnosisJson(const v1::DiagnoseResponse& diagnosis) {
 
 // The node has escaped the keys, but the error of a job may quote any text.
 std::string OnOneLine(const std::string& text) {
-  return IsPrintable(text) && text.find('\n') == std::string::npos ? text : Escape(text);
+  return IsPrintable(text) && !text.contains('\n') ? text : Escape(text);
 }
 
 void PrintFinding(Session& session, const v1::Finding& finding) {

@@ -88,7 +88,7 @@ class VerifyRun {
     // A shard that was merged away is checked as part of its neighbor.
     std::erase_if(checked_, [&](const VerifiedShard& one) {
       return OutcomeOf(one) == VerifyOutcome::kIncomplete &&
-             std::ranges::count(shards, one.report.group_id(), &v1::Shard::group_id) == 0;
+             !std::ranges::contains(shards, one.report.group_id(), &v1::Shard::group_id);
     });
     std::erase_if(shards, [&](const v1::Shard& shard) { return seen_.contains(BoundsOf(shard)); });
     return shards;

@@ -232,7 +232,7 @@ class CsvReader final : public RecordReader {
         if (ignored.size() < 200) {
           ignored += fmt::format("{}`{}`", ignored.empty() ? "" : ", ", ExcerptOf(cell.text));
         }
-      } else if (std::find(columns_.begin(), columns_.end(), field) != columns_.end()) {
+      } else if (std::ranges::contains(columns_, field)) {
         return Mistake(fmt::format("the header has two columns `{}`", ExcerptOf(cell.text)));
       }
       columns_.push_back(field);
@@ -307,8 +307,8 @@ class CsvReader final : public RecordReader {
   // Removes the apostrophe of an export. In another file, it may be part of the data.
   void Unprotect(std::string& cell, bool quoted) {
     if (!cell.starts_with('\'') || !NeedsApostrophe(cell)) return;
-    const bool exported = std::ranges::count(header_, "key_base64") > 0 &&
-                          std::ranges::count(header_, "value_base64") > 0;
+    const bool exported = std::ranges::contains(header_, "key_base64") &&
+                          std::ranges::contains(header_, "value_base64");
     const bool enclosed = cell.ends_with('\'') && !cell.starts_with("''");
     if (enclosed && !exported) return;
     RemoveApostrophe(cell);

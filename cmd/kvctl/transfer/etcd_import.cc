@@ -25,7 +25,7 @@ constexpr std::uint64_t kShownViolationsMax = 20;
 
 std::string EtcdImportHint(const Status& error) {
   const Reason reason = ReasonOf(error);
-  if (MessageOf(error).find("decompress it first") != std::string_view::npos) return "";
+  if (MessageOf(error).contains("decompress it first")) return "";
   if (reason == Reason::kBackupDamaged) return "copy the file again, or use another snapshot";
   if (reason == Reason::kQuotaExceeded)
     return "first raise the quota with `kvctl keyspace alter NAME --quota-bytes SIZE`";

@@ -40,7 +40,7 @@ Status FromEtcdStatus(const grpc::Status& status, const std::string& address) {
       {"not supported for learner", Reason::kNotReady},
       {"no leader", Reason::kNoQuorum}};
   for (const auto& [text, reason] : kReasons) {
-    if (status.error_message().find(text) == std::string::npos) continue;
+    if (!status.error_message().contains(text)) continue;
     return Error(reason, fmt::format("{}: {}", address, status.error_message()));
   }
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {

@@ -141,7 +141,7 @@ class JsonRowParser {
   StatusOr<RecordFields> FieldsOf(std::string_view row, bool from_etcd) {
     if (std::optional<RecordFields> fields = ParseFlatJsonRow(row)) return *std::move(fields);
     // The library would take a NUL for the end of the line.
-    if (row.find('\0') != row.npos) {
+    if (row.contains('\0')) {
       return Error(Reason::kBadRequest, "invalid JSON: the line contains a NUL byte");
     }
     JsonLineHandler handler(row);

@@ -22,9 +22,9 @@ bool JsonSplitter::Recognizes(std::string_view start) {
   // A row of JSON Lines may begin with a field of such a name too.
   const std::string_view head = std::string_view(compact).substr(0, compact.find(R"("key)"));
   const bool has_header = head.find(R"("header":{)") < head.find(R"("cluster_id":)") &&
-                          head.find(R"("cluster_id":)") != head.npos;
+                          head.contains(R"("cluster_id":)");
   return head.starts_with('{') && StartsWithResponseMember(head.substr(1)) &&
-         (head.find(R"("kvs":[{)") != head.npos || (head.size() == compact.size() && has_header));
+         (head.contains(R"("kvs":[{)") || (head.size() == compact.size() && has_header));
 }
 
 bool JsonSplitter::HasInput() {

@@ -94,7 +94,7 @@ bool HidesFormula(std::string_view cell) {
 }
 
 bool LooksRounded(std::string_view cell) {
-  return cell.size() <= 24 && cell.find("E+") != cell.npos && ResemblesNumberOrDate(cell);
+  return cell.size() <= 24 && cell.contains("E+") && ResemblesNumberOrDate(cell);
 }
 
 }  // namespace flotilla::kvctl

@@ -24,7 +24,7 @@ std::string_view WithoutPrefix(std::string_view text, std::string_view prefix) {
 
 bool IsReservedRole(std::string_view name) {
   return name == kRootRole ||
-         std::ranges::count(auth::kBuiltInRoles, name, &auth::BuiltInRole::name) > 0;
+         std::ranges::contains(auth::kBuiltInRoles, name, &auth::BuiltInRole::name);
 }
 
 // The role that holds the permissions. For `root` it only records that a client has added it.
@@ -46,7 +46,7 @@ std::string ShownRoleOf(const std::string& stored) {
 }
 
 bool HasRootEntry(const Policy& policy) {
-  return std::ranges::count(policy.users(), auth::kRootUser, &StoredUser::name) > 0;
+  return std::ranges::contains(policy.users(), auth::kRootUser, &StoredUser::name);
 }
 
 // etcd has no empty key, so its first key stands for the start of the keyspace.

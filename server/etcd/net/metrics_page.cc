@@ -46,7 +46,7 @@ void AddCalls(Families& out, CallStats& stats) {
       out.Counter("grpc_server_handled_total", "Calls that have ended, by their code",
                   ValueOf(calls.handled.at(code)), std::move(with_code));
     }
-    if (std::ranges::count(kProposingPaths, method.http_path) > 0)
+    if (std::ranges::contains(kProposingPaths, method.http_path))
       failed += ValueOf(calls.handled[kUnavailableCode]);
     if (calls.started == 0) continue;
     const std::vector<std::uint64_t> counts(calls.latencies.begin(), calls.latencies.end());

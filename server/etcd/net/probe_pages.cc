@@ -92,7 +92,7 @@ std::optional<HttpServer::Page> ProbePages::RunChecks(bool readiness, std::strin
   }
   if (report.empty() && !path.empty()) return std::nullopt;
   if (failed) return HttpServer::Page{.code = 503, .body = report + "\n"};
-  const bool verbose = std::ranges::count(query, "verbose", &Query::value_type::first) > 0;
+  const bool verbose = std::ranges::contains(query, "verbose", &Query::value_type::first);
   return HttpServer::Page{.body = (verbose ? report : "") + "ok\n"};
 }
 
@@ -115,7 +115,7 @@ std::string ProbePages::Check(std::string_view name, const std::string& tenant) 
   }
   if (name == kDataCorruption) {
     const auto alarms = Alarms(tenant);
-    return std::ranges::count(alarms, pb::CORRUPT, &pb::AlarmMember::alarm) > 0
+    return std::ranges::contains(alarms, pb::CORRUPT, &pb::AlarmMember::alarm)
                ? "alarm activated: CORRUPT"
                : "";
   }

@@ -65,7 +65,7 @@ Status ReplicaProvisioner::Recover(raft::LogRecovery recovery) {
   }
   // The log keeps the vote of a group that was removed from this node.
   std::erase_if(recovery.groups, [&](const auto& one) {
-    return one.second.only_hard_state() && std::ranges::find(on_disk, one.first) == on_disk.end();
+    return one.second.only_hard_state() && !std::ranges::contains(on_disk, one.first);
   });
   RETURN_IF_ERROR(world_.opener->OpenAll(recovery.groups, deferred_));
   const Identity identity = world_.identity->Get();

@@ -43,7 +43,7 @@ bool AddsData(std::string_view encoded) {
   if (!kv::IsTxnCommand(encoded)) {
     kv::CommandView command;
     return !kv::DecodeCommand(encoded, command).ok() ||
-           std::ranges::count(command.ops, kv::WriteKind::kPut, &kv::WriteOp::kind) > 0;
+           std::ranges::contains(command.ops, kv::WriteKind::kPut, &kv::WriteOp::kind);
   }
   kv::TxnCommand command;
   if (kv::IsIngestCommand(encoded) || !kv::DecodeTxnCommand(encoded, command).ok()) return true;

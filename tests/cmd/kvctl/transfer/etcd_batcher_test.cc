@@ -38,10 +38,10 @@ TEST(EtcdBatcher, SeparatesOnlyTheCreationsOfOneQueue) {
 
 TEST(EtcdBatcher, SplitsARevisionOnlyAtTheLimitsOfAWrite) {
   std::vector<EtcdChange> changes(5'000);
-  for (int i = 0; EtcdChange & change : changes) change = {.key = std::to_string(++i), .value = ""};
+  for (int i = 0; EtcdChange& change : changes) change = {.key = std::to_string(++i), .value = ""};
   EXPECT_EQ(BatchSizesOf({{EtcdChange{.key = "k"}}, changes}), (EtcdBatchSizes{1, 5'000}));
   changes.resize(128);
-  for (int i = 0; EtcdChange & change : changes) change.lease = ++i;
+  for (int i = 0; EtcdChange& change : changes) change.lease = ++i;
   EXPECT_EQ(BatchSizesOf({changes}), (EtcdBatchSizes{100, 28}));
 }
 
