@@ -43,7 +43,8 @@ class Tree:
             f"apt-get update -qq; apt-get install -y --no-install-recommends {packages}")
 
     def install_toolchain(self):
-        for program in (shutil.which("micromamba"), harness.REPOSITORY / "scripts/install-toolchain"):
+        installer = harness.REPOSITORY / "scripts/install-toolchain"
+        for program in (shutil.which("micromamba"), installer):
             shutil.copy(program, self.root / "usr/local/bin")
         shutil.copy(HOST_AUTHORITIES, self.root / "authorities.crt")
         run(*self.nspawn, "--setenv=MAMBA_SSL_VERIFY=/authorities.crt", "install-toolchain")
