@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the suite, and rewrites the tables of docs/performance.md and README.md.
+"""Runs the suite, writes docs/performance.md from page.md.in, and rewrites the README's table.
 
 The pages change only when every part has a result for the same kvd, etcd and CPU. Results are kept
 in build/bench-page, so an interrupted run resumes.
@@ -20,7 +20,9 @@ from servers import PROGRAMS, WORK, etcd_rig, harness
 from suite_parts import ALL_PARTS
 from suite_run import Row, Run, markdown
 
-PAGES = [harness.REPOSITORY / name for name in ("docs/performance.md", "README.md")]
+# Each page, and the file that has its text.
+PAGES = {harness.REPOSITORY / page: harness.REPOSITORY / text for page, text in (
+    ("docs/performance.md", "tests/bench/page.md.in"), ("README.md", "README.md"))}
 BLOCK = re.compile(r"<!-- generated: ([\w-]+) -->\n.*?<!-- end -->", re.S)
 # Other references are Flotilla itself. Their figures would be further ones for the same operation.
 OTHER_SYSTEMS = re.compile("etcd|db_bench")
@@ -102,8 +104,8 @@ def main() -> None:
     blocks = {SETUP: setup} | make_tables({
         name: {source: measure(source, directory, trial) for source in sources}
         for name, sources in TABLES.items()})
-    for page in PAGES:
-        text = fill(page.read_text(), blocks)
+    for page, template in PAGES.items():
+        text = fill(template.read_text(), blocks)
         if trial:
             print(text)
         else:

@@ -74,7 +74,7 @@ class Page(unittest.TestCase):
                           {"keys": {Source("basics", "renamed"): [Row("puts/s", "1")]}})
 
     def test_the_pages_have_a_place_for_every_table_and_keep_their_text(self):
-        text = "".join(one.read_text() for one in page.PAGES)
+        text = "".join(one.read_text() for one in page.PAGES.values())
         self.assertEqual(set(page.BLOCK.findall(text)), {*TABLES, LOSSES, SETUP})
         filled = page.fill(text, dict.fromkeys((*TABLES, LOSSES, SETUP), "\\1 new"))
         self.assertEqual(page.BLOCK.sub("", filled), page.BLOCK.sub("", text))
