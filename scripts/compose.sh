@@ -24,6 +24,10 @@ base_image() {
   local root
   root=$(mktemp -d)
   debootstrap --variant=minbase bookworm "$root" >/dev/null
+  # Like the real image, it gets the security archive, which has Clang 22.
+  # shellcheck disable=SC2016  # APT expands these.
+  apt-get indextargets --no-release-info --format 'deb $(REPO_URI) $(RELEASE) main' |
+    grep ' bookworm-security ' | sort -u >>"$root/etc/apt/sources.list"
   tar -C "$root" -c . | docker import - debian:bookworm-slim >/dev/null
   rm -rf "$root"
 }

@@ -2,7 +2,7 @@
 
 # What it takes to build kvd and kvctl, and to start them with `./dev up`.
 program_packages=(
-  libc6-dev lld ninja-build ccache pkg-config curl
+  binutils libc6-dev lld ninja-build ccache pkg-config curl
   libgrpc++-dev libprotobuf-dev protobuf-compiler protobuf-compiler-grpc librocksdb-dev
   libsnappy-dev libbz2-dev liblz4-dev libzstd-dev zlib1g-dev
   libabsl-dev libfmt-dev libspdlog-dev libcli11-dev libtomlplusplus-dev prometheus-cpp-dev

@@ -129,7 +129,7 @@ def check_tarball_service(tree):
 
 
 def check_library(tree):
-    tree.install("/packages/libflotilla-dev_*.deb libc6-dev make")
+    tree.install("/packages/libflotilla-dev_*.deb binutils libc6-dev make")
     tree.install_toolchain()
     manual.write_project(tree.root / "project", manual.FIND_PACKAGE)
     tree.shell("cmake -S /project -B /project/build; cmake --build /project/build")
