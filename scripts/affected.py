@@ -81,7 +81,7 @@ class Project:
             listing = folder / "CTestTestfile.cmake"
             text = listing.read_text() if listing.exists() else ""
             todo += [folder / name for name in re.findall(r'^subdirs\("(.*)"\)', text, re.M)]
-            for name, words in re.findall(r'^add_test\((?:\[=\[)?([^ \]]+)\S* (.*)\)$', text, re.M):
+            for name, words in re.findall(r'^add_test\("([^"]+)" (.*)\)$', text, re.M):
                 commands[name] = re.findall(r'"([^"]*)"', words)
         return commands
 
