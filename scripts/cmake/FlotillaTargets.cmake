@@ -107,8 +107,13 @@ function(flotilla_client_library name)
   # Programs that were written for C++20 keep compiling against the public headers.
   target_compile_features(${name} PUBLIC cxx_std_20)
   set_target_properties(${name} PROPERTIES POSITION_INDEPENDENT_CODE ON)
+  # Debian's Abseil includes <ciso646>, whose #warning would fail a user's build with -Werror. With
+  # its include guard defined, that header is empty.
   if(FLOTILLA_PROGRAMS)
+    target_compile_definitions(${name} INTERFACE $<INSTALL_INTERFACE:_GLIBCXX_CISO646>)
     flotilla_use_precompiled(${name} client)
+  else()
+    target_compile_definitions(${name} PUBLIC _GLIBCXX_CISO646)
   endif()
 endfunction()
 

@@ -95,7 +95,8 @@ class Installation(harness.Cluster):
                     for entry in json.loads((build / "compile_commands.json").read_text())
                     if entry["file"] == str(project / "main.cc"))
         flags = [word for word in command if word.startswith(("-W", "-f", "-O", "-g", "-std"))]
-        self.assertEqual(flags, [])
+        # CMake itself scans every C++20 source for modules.
+        self.assertEqual([one for one in flags if not one.startswith(("-fmodule", "-fdeps"))], [])
         self.assertNotRegex((build / "build.ninja").read_text(), "rocksdb|gtest|spdlog|isal")
 
         self.form(1)
