@@ -38,10 +38,12 @@ install(TARGETS kvd kvctl RUNTIME COMPONENT runtime)
 if(FLOTILLA_STATIC_LIBRARIES)
   # Debian 12's libstdc++ is older than the compiler's. Linking it statically would put two into the
   # process, because Debian's shared libraries load one too.
-  execute_process(COMMAND g++ -print-file-name=libstdc++.so
-    OUTPUT_VARIABLE libstdcxx OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
-  file(REAL_PATH ${libstdcxx} libstdcxx)
-  install(FILES ${libstdcxx} DESTINATION lib/flotilla RENAME libstdc++.so.6 COMPONENT runtime)
+  foreach(name libstdc++.so.6 libgcc_s.so.1)
+    execute_process(COMMAND g++ -print-file-name=${name}
+      OUTPUT_VARIABLE library OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    file(REAL_PATH ${library} library)
+    install(FILES ${library} DESTINATION lib/flotilla RENAME ${name} COMPONENT runtime)
+  endforeach()
 endif()
 install(FILES flotilla.sysusers
   DESTINATION lib/sysusers.d RENAME flotilla.conf COMPONENT runtime)
