@@ -39,7 +39,7 @@ if(FLOTILLA_PROGRAMS)
       # After inlining, these report paths in Abseil and libstdc++ that cannot be taken.
       -Wno-array-bounds -Wno-maybe-uninitialized)
   else()
-    # scripts/tidy.py checks these too.
+    # scripts/tidy.py checks the locks too.
     target_compile_options(flotilla_flags INTERFACE -Wshadow -Wthread-safety)
   endif()
   set(CMAKE_LINKER_TYPE LLD)
