@@ -96,7 +96,9 @@ class Installation(harness.Cluster):
                     if entry["file"] == str(project / "main.cc"))
         flags = [word for word in command if word.startswith(("-W", "-f", "-O", "-g", "-std"))]
         # CMake itself scans every C++20 source for modules.
-        self.assertEqual([one for one in flags if not one.startswith(("-fmodule", "-fdeps"))], [])
+        self.assertEqual(flags, [
+            "-fmodules-ts", "-fmodule-mapper=CMakeFiles/app.dir/main.cc.o.modmap",
+            "-fdeps-format=p1689r5"])
         self.assertNotRegex((build / "build.ninja").read_text(), "rocksdb|gtest|spdlog|isal")
 
         self.form(1)
