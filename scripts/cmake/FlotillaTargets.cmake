@@ -19,6 +19,11 @@ option(FLOTILLA_WERROR "Treat warnings as errors" OFF)
 option(FLOTILLA_FUZZ "Build the libFuzzer targets" OFF)
 set(FLOTILLA_SANITIZE "" CACHE STRING "Sanitizers, as -fsanitize= takes them")
 
+# Debian's Abseil includes <ciso646>, whose #warning fails a build with -Werror, here and in users'
+# projects. With its include guard defined, that header is empty.
+set(flotilla_abseil_definition _GLIBCXX_CISO646)
+add_compile_definitions(${flotilla_abseil_definition})
+
 add_library(flotilla_flags INTERFACE)
 target_include_directories(flotilla_flags INTERFACE ${PROJECT_SOURCE_DIR})
 # A build of the client library alone keeps the flags and the linker of whoever builds it.
@@ -29,8 +34,7 @@ if(FLOTILLA_PROGRAMS)
   set(CMAKE_CXX_FLAGS_DEBUG "-O0 -g")
   target_compile_options(flotilla_flags INTERFACE
     -Wall -Wextra -Wpedantic $<$<BOOL:${FLOTILLA_WERROR}>:-Werror> -Wno-unused-parameter
-    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -fno-omit-frame-pointer -pthread
-    -Wno-cpp)  # Debian's Abseil includes <ciso646>, which has a #warning.
+    -Wnon-virtual-dtor -Woverloaded-virtual -Wimplicit-fallthrough -fno-omit-frame-pointer -pthread)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     target_compile_options(flotilla_flags INTERFACE
       -Wno-missing-field-initializers  # for designated initializers
@@ -107,13 +111,9 @@ function(flotilla_client_library name)
   # Programs that were written for C++20 keep compiling against the public headers.
   target_compile_features(${name} PUBLIC cxx_std_20)
   set_target_properties(${name} PROPERTIES POSITION_INDEPENDENT_CODE ON)
-  # Debian's Abseil includes <ciso646>, whose #warning would fail a user's build with -Werror. With
-  # its include guard defined, that header is empty.
+  target_compile_definitions(${name} INTERFACE ${flotilla_abseil_definition})
   if(FLOTILLA_PROGRAMS)
-    target_compile_definitions(${name} INTERFACE $<INSTALL_INTERFACE:_GLIBCXX_CISO646>)
     flotilla_use_precompiled(${name} client)
-  else()
-    target_compile_definitions(${name} PUBLIC _GLIBCXX_CISO646)
   endif()
 endfunction()
 
