@@ -77,6 +77,12 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
                                      "of the node's --listen",
                                      address));
   }
+  // The words of Go's gRPC server.
+  if (reason == Reason::kUnimplemented && message.starts_with("unknown service flotilla.")) {
+    return Error(reason, fmt::format("{} is not a Flotilla node, and may be etcd; use the address "
+                                     "of a node's --listen",
+                                     address));
+  }
   if (reason == Reason::kUnreachable) {
     return Error(reason, fmt::format("no connection to {}: {}", address, SystemError(message)));
   }

@@ -51,6 +51,12 @@ TEST(ClientErrors, FailedConnectionNamesAddressAndSystemError) {
   EXPECT_EQ(MessageOf(error), "no connection to 127.0.0.1:9: Connection refused");
 }
 
+TEST(ClientErrors, AServerWithoutTheApiIsNamed) {
+  const Status error = FromGrpc(12, "unknown service flotilla.v1.KV", "", "a:2379");
+  EXPECT_EQ(ReasonOf(error), Reason::kUnimplemented);
+  EXPECT_TRUE(MessageOf(error).starts_with("a:2379 is not a Flotilla node")) << error;
+}
+
 TEST(ClientErrors, GarbageInDetailsIsIgnored) {
   EXPECT_EQ(ReasonOf(FromGrpc(5, "hm", "\xff\xff garbage", "a:1")), Reason::kInternal);
   EXPECT_EQ(ReasonOf(FromGrpc(12, "hm", "", "a:1")), Reason::kUnimplemented);
