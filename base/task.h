@@ -23,7 +23,8 @@
 // runs there; during one, anything may.
 //
 // Rules of the house:
-// - A co_await stands alone or is the whole right-hand side.
+// - A co_await stands alone or is the whole right-hand side. Its operand has no `?:`, `&&` or `||`:
+//   GCC 16 evaluates the temporaries of the branch that is not taken. scripts/check.py checks that.
 // - Parameters are values or pointers to what outlives the task, never references; arguments are
 //   named locals, moved in. A lambda that captures is never itself a coroutine.
 // - After each await look again at what may have changed: terms, epochs, whether to stop.

@@ -12,7 +12,10 @@ import sys
 import tempfile
 
 import structure
-from typing import Callable
+from typing import Callable, Iterator
+
+COMMENT_OR_LITERAL = re.compile(r"""//.*|"(?:[^"\\\n]|\\.)*"|(?<!\w)'(?:[^'\\]|\\.)'""")
+LAMBDA_HEAD = re.compile(r"(\]|\)|mutable|\) -> [^(){}]+) $")
 
 # What each folder may include of the others (and of itself).
 ALLOWED = {
@@ -200,6 +203,25 @@ def check_connections(root: pathlib.Path, report: Callable[[str], None]) -> None
                        "or the login")
 
 
+def awaited_operands(text: str) -> Iterator[tuple[int, str]]:
+    """Yields the line and the operand of each co_await, without the bodies of its lambdas."""
+    code = COMMENT_OR_LITERAL.sub("", text)
+    for start in re.finditer(r"(?<!operator )\bco_await\b", code):
+        operand = ""
+        # For each open bracket, whether it begins the body of a lambda.
+        brackets: list[bool] = []
+        for letter in code[start.end():]:
+            if letter in ";)" and not brackets:
+                break
+            if letter in "({":
+                brackets.append(letter == "{" and bool(LAMBDA_HEAD.search(operand)))
+            if not any(brackets):
+                operand += letter
+            if letter in ")}":
+                brackets.pop()
+        yield code.count("\n", 0, start.start()) + 1, operand
+
+
 def check(root):
     violations = []
     report = violations.append
@@ -213,6 +235,9 @@ def check(root):
         if lines > LINES_MAX:
             report(f"{name}: {lines} lines; at most {LINES_MAX}")
         check_includes(name, text, report)
+        for number, operand in awaited_operands(text):
+            if re.search(r"\s(\?|&&|\|\|)\s", operand):
+                report(f"{name}:{number}: GCC 16 miscompiles a condition in the operand of co_await")
         in_product = name.split("/")[0] in ALLOWED
         if in_product:
             product[name] = text
@@ -277,6 +302,8 @@ def self_test():
             "shard/api/i.h": '#include "flotilla/v1/kv.pb.h"\n#include "shard/txn/registry.h"\n',
             "kv/f.cc": "db.NewIterator(options);\n",
             "node/k.cc": "try { Do(); } catch (...) {}\n",
+            "node/l.cc": "co_await Sleep(a ? b : c);\nx = co_await Ask({.a = b && c});\n"
+                         "if (a || b) co_await Call([&](auto&& done) { done(a ? b : c); });\n",
             "kv/h.cc": "std::aligned_alloc(8, 8);\n",
             "kv/g.cc": "if (Planted(Plant::kUnknown)) return;\n",
             "base/planted.inc": 'FLOTILLA_PLANT(kUnused, "unused", "")\n',
@@ -310,6 +337,7 @@ def self_test():
                          "no test provokes C_SORTED", "PROMISED is returned by now",
                          "rows are gone through by", "has no kUnknown", "kUnused is planted nowhere"):
             assert expected in found, expected
+        assert re.findall(r"node/l.cc:(\d): GCC 16", found) == ["1", "2"], found
         for lost in ("Suite.Two", "Suite.test_four"):
             assert f"has no test {lost}" in found, found
         for there in ("Suite.One", "Suite.test_three"):

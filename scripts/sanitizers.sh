@@ -114,7 +114,17 @@ build_and_simulate_asan_share() {
   # long seeds would run last, and leave cores unused.
   compile build/asan-share -j $(($(nproc) + 4)) --target flotilla_sim "${asan_share[@]}"
   sanitizer_options
-  python3 scripts/sim.py build/asan-share/bin/flotilla_sim --seeds 1..4 --virtual-seconds 5
+  short_seeds build/asan-share | tee build/asan-share/seeds.log
+}
+
+# short_seeds BUILD_DIRECTORY
+short_seeds() { python3 scripts/sim.py "$1/bin/flotilla_sim" --seeds 1..4 --virtual-seconds 5; }
+
+# Clang compiles the packaged kvd, and GCC the one that most tests run. A difference between their
+# traces shows a compiler's bug, or code that depends on the order of evaluation.
+compare_compilers() {
+  short_seeds build | grep '^seed ' | sort >build/seeds.log
+  grep '^seed ' build/asan-share/seeds.log | sort | diff build/seeds.log -
 }
 
 run_asan_share() {

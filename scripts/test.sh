@@ -92,6 +92,7 @@ run_tests() {
     stage 'process tests' run_ctest -R "$chosen_tests" -L '^cluster$' -j "$process_test_jobs"
   join_background_stages
   ((!asan)) || stage 'ASan tests' run_asan_share
+  ((!asan)) || stage 'same traces' compare_compilers
   stage skips python3 scripts/skips.py "$reports" "${strict[@]}"
   # shellcheck disable=SC2154  # scripts/stages.sh counts them.
   ((quick || failed_stages)) || record_tested_commit "$commit"

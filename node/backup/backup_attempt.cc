@@ -333,7 +333,8 @@ Task<Status> BackupAttempt::Finish(BackupBasis* basis) {
   CO_RETURN_IF_ERROR(
       co_await archive::PutObject(store, archive::ManifestName(timestamp_), std::move(manifest)));
   // The backup is complete, and files that stay do no harm.
-  const Status cleaned = co_await CleanUp(progress_files_ > 0 || !basis->progress().empty());
+  const bool has_progress = progress_files_ > 0 || !basis->progress().empty();
+  const Status cleaned = co_await CleanUp(has_progress);
   cleaned.IgnoreError();
   basis->Add(manifest_);
   co_return absl::OkStatus();

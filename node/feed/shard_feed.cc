@@ -163,7 +163,8 @@ Task<> ShardFeed::Close([[maybe_unused]] std::shared_ptr<ShardFeed> self) {
     if (retired_) break;
     if (tail_blocked_ && read) StartTail();
     if (wanted_ <= resolved_) break;
-    const bool go_on = co_await SleepFor(read ? kClosingPause : kFeedRetryPause);
+    const Duration pause = read ? kClosingPause : kFeedRetryPause;
+    const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
   }
   closing_ = false;

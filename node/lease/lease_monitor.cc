@@ -41,7 +41,8 @@ Task<> LeaseMonitor::Follow(kv::KeyspaceId leases) {
     bool idle = false;
     if (timers_.empty()) idle = co_await HasNoLeases(leases);
     if (!idle) co_await Watch(leases);
-    const bool go_on = co_await SleepFor(timers_.empty() ? kIdlePollPeriod : Timer::kStandbyDelay);
+    const Duration pause = timers_.empty() ? kIdlePollPeriod : Timer::kStandbyDelay;
+    const bool go_on = co_await SleepFor(pause);
     if (!go_on) break;
   }
   timers_.clear();

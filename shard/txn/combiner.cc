@@ -309,9 +309,9 @@ Task<StatusOr<bool>> Combiner::AwaitLocks(Queue* queue, OrderedLocks* locks, Que
       first.footprint().delegation == TxnFootprint::Delegation::kReceived && !queue->locks_in_order;
   const TimerId stall =
       shared ? 0 : world_.strand->After(ContentionPeriod(), [this, queue] { MarkStalled(queue); });
-  const Status locked = co_await locks->Acquire(
-      std::move(awaited), parallel ? LockPatience::kWaitForIntents : LockPatience::kWait,
-      shared ? SharedWaitDeadline(*queue, first.deadline) : deadline);
+  const LockPatience patience = parallel ? LockPatience::kWaitForIntents : LockPatience::kWait;
+  const MonoTime wait_end = shared ? SharedWaitDeadline(*queue, first.deadline) : deadline;
+  const Status locked = co_await locks->Acquire(std::move(awaited), patience, wait_end);
   world_.strand->Cancel(stall);
   if (parallel && ReasonOf(locked) == Reason::kLockTimeout) {
     queue->locks_in_order = true;

@@ -132,9 +132,9 @@ Task<StatusOr<Timestamp>> Contend(Context* context, LeaderKey* contender,
   }
   contender->set_key(fmt::format("{}/{:x}", contender->name(), contender->lease()));
   const std::string no_value;
-  CO_ASSIGN_OR_RETURN(
-      const pb::TxnResponse entered,
-      co_await WriteContender(context, contender, value != nullptr ? value : &no_value));
+  const std::string* const written = value != nullptr ? value : &no_value;
+  CO_ASSIGN_OR_RETURN(const pb::TxnResponse entered,
+                      co_await WriteContender(context, contender, written));
   contender->set_rev(entered.header().revision());
   for (const mvccpb::KeyValue& queued : entered.responses(0).response_range().kvs()) {
     contender->set_rev(queued.create_revision());

@@ -141,7 +141,8 @@ Task<Status> Defragment(Context* context, pb::DefragmentRequest* request,
   }
   std::vector<Task<Status>> runs;
   for (const GroupId group : LocalShardsOf(*context)) runs.push_back(VacuumShard(context, group));
-  co_return co_await RunConcurrently(std::move(runs), turn ? 1 : kQueuedVacuums);
+  const std::size_t at_once = turn ? 1 : kQueuedVacuums;
+  co_return co_await RunConcurrently(std::move(runs), at_once);
 }
 
 Task<Status> HashKV(Context* context, pb::HashKVRequest* request, pb::HashKVResponse* response) {

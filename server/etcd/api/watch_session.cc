@@ -232,7 +232,8 @@ Task<Status> WatchSession::Create(pb::WatchCreateRequest* request) {
   const Keyspace local =
       context_->backend().FindKeyspace(context_->keyspace_name()).value_or(Keyspace());
   const bool replaced = local.id != context_->keyspace.id;
-  CO_ASSIGN_OR_RETURN(Timestamp now, co_await PresentUnlessOutage(start != 0 || replaced));
+  const bool refresh = start != 0 || replaced;
+  CO_ASSIGN_OR_RETURN(Timestamp now, co_await PresentUnlessOutage(refresh));
   const bool in_outage = !now;
   if (in_outage) {
     if (replaced) co_return ErrorOf(Failure::kNoLeader);

@@ -60,7 +60,9 @@ Task<> VerifyWatch::RunWrites(bool ttls) {
 
 Task<> VerifyWatch::RunChecks() {
   for (;;) {
-    co_await SleepFor(ended_ ? kVerifyPoll : std::chrono::milliseconds(random_.Between(1, 2'000)));
+    const Duration pause =
+        ended_ ? kVerifyPoll : std::chrono::milliseconds(random_.Between(1, 2'000));
+    co_await SleepFor(pause);
     const std::optional<int> node = AnyNode();
     if (!node) continue;
     for (const Problem& problem : cluster_->node(*node)->Health().problems) {

@@ -181,7 +181,8 @@ Task<> FeedLoad::Follow(FeedClient* client) {
     // CheckStart() needs to write right after a watch was created. After End(), the consumer must
     // keep up: a small window admits one page for each poll, and a snapshot may have hundreds.
     const bool starting = client->connected() && !mirrors.front().start();
-    co_await SleepFor(caller_.UpTo(starting || ended_ ? kFeedPollMax / 10 : kFeedPollMax));
+    const Duration poll_max = starting || ended_ ? kFeedPollMax / 10 : kFeedPollMax;
+    co_await SleepFor(caller_.UpTo(poll_max));
     Receive(*client);
     if (!slow || ended_ || caller_.now() >= consume_at) {
       client->Consume();
@@ -193,7 +194,8 @@ Task<> FeedLoad::Follow(FeedClient* client) {
     }
     if (!client->connected() || (!ended_ && random.Chance(0.008))) {
       client->Disconnect();
-      co_await SleepFor(caller_.UpTo(!ended_ && random.Chance(0.4) ? kOfflineMax : kFeedRetryMax));
+      const Duration pause_max = !ended_ && random.Chance(0.4) ? kOfflineMax : kFeedRetryMax;
+      co_await SleepFor(caller_.UpTo(pause_max));
       const NodeCaller::Target target = co_await caller_.AnyNode();
       resumptions_ += mirrors.front().start() ? 1 : 0;
       client->Connect(target);

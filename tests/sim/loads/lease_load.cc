@@ -56,7 +56,8 @@ Task<> LeaseLoad::RunClient() {
     }
     co_await Use(&round);
     const bool revokes = random.Chance(0.5);
-    co_await (revokes ? Revoke(&round) : LetExpire(&round));
+    Task<> ending = revokes ? Revoke(&round) : LetExpire(&round);
+    co_await std::move(ending);
     co_await CheckDeletion(&round);
     ++(revokes ? revoked_ : expired_);
   }

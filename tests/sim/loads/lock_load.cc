@@ -59,7 +59,8 @@ Task<> LockLoad::RunClient() {
 Task<> LockLoad::RunRenewals(std::shared_ptr<Contender> contender) {
   CheckedLease& lease = contender->lease;
   for (bool renewed = true;;) {
-    co_await SleepFor(lease.ttl() / (renewed ? 2 : 10));
+    const Duration pause = lease.ttl() / (renewed ? 2 : 10);
+    co_await SleepFor(pause);
     if (!contender->renews || lease.ended()) break;
     renewed = co_await lease.Renew();
   }
@@ -156,8 +157,8 @@ Task<> LockLoad::Write(std::shared_ptr<Contender> contender, bool last) {
     caller_.Spawn(Release(contender, caller_.UpTo(kLockRaceWithin)));
     co_await SleepFor(caller_.UpTo(kLockRaceWithin));
   }
-  const StatusOr<Timestamp> commit =
-      co_await (open ? caller_.Commit(*std::move(open)) : caller_.Write(std::move(put), fence));
+  auto write = open ? caller_.Commit(*std::move(open)) : caller_.Write(std::move(put), fence);
+  const StatusOr<Timestamp> commit = co_await std::move(write);
   caller_.CheckStatus("a fenced write", commit.status());
   if (ReasonOf(commit.status()) == Reason::kLockLost) {
     ++fenced_off_;
