@@ -59,6 +59,10 @@ if(FLOTILLA_SANITIZE STREQUAL "thread")
   add_library(flotilla_tsan_grpc OBJECT ${PROJECT_SOURCE_DIR}/scripts/tsan_grpc.cc)
   target_link_libraries(flotilla_grpc INTERFACE
     "$<BUILD_INTERFACE:$<TARGET_OBJECTS:flotilla_tsan_grpc>>" absl::synchronization)
+  add_library(flotilla_tsan_libstdcxx OBJECT ${PROJECT_SOURCE_DIR}/scripts/tsan_libstdcxx.cc)
+  set_target_properties(flotilla_tsan_libstdcxx PROPERTIES POSITION_INDEPENDENT_CODE ON)
+  target_link_libraries(flotilla_flags INTERFACE $<TARGET_OBJECTS:flotilla_tsan_libstdcxx>)
+  add_link_options(LINKER:--wrap=_ZNSt8__detail11__wait_implEPKvRNS_16__wait_args_baseE)
 endif()
 
 if(FLOTILLA_PROGRAMS)
