@@ -73,39 +73,42 @@ SnapshotTransfer::~SnapshotTransfer() = default;
 
 void SnapshotTransfer::Send(GroupId group, NodeId to, const SnapshotInfo& snapshot,
                             std::function<bool()> wanted, UniqueFunction<void(Status)> done) {
-  strand_->Post([this, group, to, snapshot, wanted = std::move(wanted),
-                 done = std::move(done)]() mutable {
-    if (sending_.stopping()) {
-      done(Error(Reason::kNodeStopping, "the node is stopping"));
-      return;
-    }
-    // One that was refused as damaged is not sent once more for nothing.
-    if (damaged_.contains(group)) {
-      if (const std::string damage = FindDamage(snapshot.directory); !damage.empty()) {
-        done(Error(Reason::kDataDamaged, damage));
-        return;
-      }
-    }
-    logger_->info("group {}: sending a snapshot at index {} to node {} ({} files)", group.value(),
-                  snapshot.mark.index.value(), to.value(), snapshot.files.size());
-    const OutgoingSnapshot::Options outgoing_options{
-        .id = options_.seed + next_outgoing_++,
-        .group = group,
-        .to = to,
-        .part_bytes = options_.part_bytes,
-        .part_timeout = options_.part_timeout,
-        .attempts_max = options_.attempts_max,
-        .direct_io = options_.direct_io,
-        .bytes_per_second_max = options_.bytes_per_second_max,
-        .wanted = std::move(wanted)};
-    auto outgoing = std::make_unique<OutgoingSnapshot>(outgoing_options, snapshot, files_, clock_,
-                                                       calls_, &sent_);
-    sending_.Spawn(
-        Carry(std::move(outgoing), [this, group, done = std::move(done)](Status status) mutable {
-          NoteSent(group, status);
-          done(std::move(status));
-        }));
-  });
+  strand_->Post(
+      [this, group, to, snapshot, wanted = std::move(wanted), done = std::move(done)]() mutable {
+        if (sending_.stopping()) {
+          done(Error(Reason::kNodeStopping, "the node is stopping"));
+          return;
+        }
+        // One that was refused as damaged is not sent once more for nothing.
+        if (damaged_.contains(group)) {
+          if (const std::string damage = FindDamage(snapshot.directory); !damage.empty()) {
+            done(Error(Reason::kDataDamaged, damage));
+            return;
+          }
+        }
+        std::uint64_t bytes = 0;
+        for (const SnapshotFile& file : snapshot.files) bytes += file.bytes;
+        logger_->info("group {}: sending a snapshot at index {} to node {} ({} files, {} KiB)",
+                      group.value(), snapshot.mark.index.value(), to.value(), snapshot.files.size(),
+                      bytes >> 10);
+        const OutgoingSnapshot::Options outgoing_options{
+            .id = options_.seed + next_outgoing_++,
+            .group = group,
+            .to = to,
+            .part_bytes = options_.part_bytes,
+            .part_timeout = options_.part_timeout,
+            .attempts_max = options_.attempts_max,
+            .direct_io = options_.direct_io,
+            .bytes_per_second_max = options_.bytes_per_second_max,
+            .wanted = std::move(wanted)};
+        auto outgoing = std::make_unique<OutgoingSnapshot>(outgoing_options, snapshot, files_,
+                                                           clock_, calls_, &sent_);
+        sending_.Spawn(Carry(std::move(outgoing),
+                             [this, group, done = std::move(done)](Status status) mutable {
+                               NoteSent(group, status);
+                               done(std::move(status));
+                             }));
+      });
 }
 
 // It is tried time and again, and said once.

@@ -42,8 +42,8 @@ class Disaster {
         climate_(DrawClimate(random_, options.nodes, /*sharded=*/true)),
         loop_(options.trace_file),
         network_(&loop_, random_.Fork()),
-        cluster_(ClusterOptionsFor(climate_, options, kReplacements, random_.Next()), &loop_,
-                 &network_),
+        cluster_(ClusterOptionsFor(climate_, options, &loop_, kReplacements, random_.Next()),
+                 &loop_, &network_),
         timestamps_(&loop_, &cluster_, random_.Next()),
         snapshots_(&loop_, &cluster_, DisasterKeyspaces(), random_.Next()),
         workload_(

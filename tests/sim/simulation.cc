@@ -141,7 +141,8 @@ class Simulation {
 
  private:
   SimCluster::Options ClusterOptions() {
-    SimCluster::Options options = ClusterOptionsFor(climate_, options_, kSpares, random_.Next());
+    SimCluster::Options options =
+        ClusterOptionsFor(climate_, options_, &loop_, kSpares, random_.Next());
     if (loose()) options.on_end = [this](int node) { losses_.NoteEnd(node); };
     if (options_.sharded) {
       options.before_gateway = [this](Gateway* gateway) { return ownership_.Before(gateway); };

@@ -3,6 +3,7 @@
 #include <initializer_list>
 
 #include "base/logger.h"
+#include "tests/sim/world/sim_logger.h"
 
 namespace flotilla::sim {
 namespace {
@@ -150,7 +151,7 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
 }
 
 SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,
-                                      int spares, std::uint64_t seed) {
+                                      const EventLoop* loop, int spares, std::uint64_t seed) {
   SimCluster::Options options;
   options.founders = run.nodes;
   options.spares = spares;
@@ -160,8 +161,7 @@ SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOp
   options.apply_stalls = climate.apply_stalls;
   options.syncs_take_their_time = climate.syncs_take_their_time;
   options.feeds = climate.feeds;
-  options.logger =
-      run.verbose ? MakeLogger("sim", LogFormat::kText, spdlog::level::debug) : NullLogger();
+  options.logger = run.verbose ? MakeSimLogger(loop) : NullLogger();
   Apply(climate, options.node);
   return options;
 }

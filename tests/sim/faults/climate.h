@@ -97,6 +97,6 @@ void Apply(const Climate& climate, NodeOptions& options);
 
 // The cluster of a run, with `spares` machines for nodes that join later.
 SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,
-                                      int spares, std::uint64_t seed);
+                                      const EventLoop* loop, int spares, std::uint64_t seed);
 
 }  // namespace flotilla::sim

@@ -113,7 +113,7 @@ bool SimCluster::Start(int node) {
   world.clock = member.process.get();
   world.transport = member.transport.get();
   world.env = member.env.get();
-  world.logger = options_.logger;
+  world.logger = options_.logger->clone(AddressOf(node));
   world.seed = random_.Next();
   world.inline_background_work = true;
   world.backup = options_.backup;

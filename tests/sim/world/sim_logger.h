@@ -1,4 +1,4 @@
-// A logger whose lines begin with the simulated time.
+// A logger whose lines begin with the simulated time and its name, which is a node's address.
 #pragma once
 
 #include <spdlog/pattern_formatter.h>
@@ -32,7 +32,7 @@ inline std::shared_ptr<spdlog::logger> MakeSimLogger(const EventLoop* loop) {
   const std::shared_ptr<spdlog::logger> logger =
       MakeLogger("sim", LogFormat::kText, spdlog::level::debug);
   auto formatter = std::make_unique<spdlog::pattern_formatter>();
-  formatter->add_flag<SimTimeFlag>('*', loop).set_pattern("%* %-5l %v");
+  formatter->add_flag<SimTimeFlag>('*', loop).set_pattern("%* %n %-5l %v");
   logger->set_formatter(std::move(formatter));
   return logger;
 }
