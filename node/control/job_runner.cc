@@ -264,9 +264,10 @@ Task<bool> JobRunner::IsSilent(JobRecord job) {
 Task<JobRunner::Step> JobRunner::ChangeMembers(GroupId group, MemberStep change) {
   std::string waits = StepText(change);
   const AdminResult asked = co_await Ask(AdminRequestFor(change.verb, group, change.node));
-  if (!asked.status.ok() && ReasonOf(asked.status) != Reason::kMembershipRefused) {
-    waits += ": " + Failed(asked.status);
-  }
+  // A promotion is refused until the new replica has caught up, which is what the step waits for.
+  const bool expected =
+      ReasonOf(asked.status) == Reason::kMembershipRefused && change.verb != AdminVerb::kRemove;
+  if (!asked.status.ok() && !expected) waits += ": " + Failed(asked.status);
   co_return Again(std::move(waits));
 }
 

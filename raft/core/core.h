@@ -119,6 +119,8 @@ struct FollowerProgress {
   bool recently_active = false;  // heard from within the last two election timeouts
   // It counts as such since the group woke up, and has yet to be heard.
   bool activity_assumed = false;
+  // It needs no snapshot and lacks little of the log, so a commit that needs it is not delayed.
+  bool caught_up = false;
   bool learner = false;
 };
 

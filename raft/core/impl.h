@@ -154,6 +154,7 @@ class Core::Impl {
   void ReplicateToAll(Leading& leading);
   void ReplicateTo(Progress& follower);
   // Of the log, which it has yet to acknowledge.
+  bool IsCaughtUp(const Progress& follower) const;
   std::uint64_t LagBytes(const Progress& follower) const {
     return log_.BytesIn({follower.match.Next(), log_.last().Next()});
   }

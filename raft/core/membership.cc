@@ -56,17 +56,19 @@ MembershipRefusal Core::Impl::ProposeMembership(MembershipChange change) {
     if (!now.learners.contains(node)) continue;
     // A promoted learner that must still catch up would hold up every commit that needs it.
     const Progress* learner = lead->Find(node);
-    if (!learner) continue;
-    if (learner->state != Progress::State::kReplicate ||
-        LagBytes(*learner) > options_.inflight_bytes_max) {
-      return MembershipRefusal::kNotCaughtUp;
-    }
+    if (learner && !IsCaughtUp(*learner)) return MembershipRefusal::kNotCaughtUp;
   }
   Wake();
   lead->idle_ticks = 0;
   AppendConfiguration(FirstStep(now, std::move(change)));
   CommitReached();
   return MembershipRefusal::kNone;
+}
+
+// A follower that has lost its appends is still in the replicating state until it rejects one.
+bool Core::Impl::IsCaughtUp(const Progress& follower) const {
+  return follower.state == Progress::State::kReplicate && follower.match >= log_.start() &&
+         LagBytes(follower) <= options_.inflight_bytes_max;
 }
 
 bool Core::Impl::MembersChanging() const {

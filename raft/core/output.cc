@@ -129,6 +129,7 @@ CoreStatus Core::Impl::Status() const {
     shown.lag_bytes = LagBytes(follower);
     shown.recently_active = follower.recently_active || follower.active_before;
     shown.activity_assumed = follower.activity_assumed;
+    shown.caught_up = IsCaughtUp(follower);
     shown.learner = !follower.voter && !follower.outgoing;
     status.followers.push_back(shown);
   }

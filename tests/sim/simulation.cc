@@ -324,13 +324,16 @@ class Simulation {
   }
 
   bool AwaitMembers() {
-    const MonoTime at_last = loop_.now() + kMembersAtLast;
+    // A removal waits for the voters that need a snapshot. The operator checks that its group
+    // commits meanwhile.
+    const Duration snapshots = SnapshotTimeMax();
+    const MonoTime at_last = loop_.now() + kMembersAtLast + snapshots;
     while (failure_.empty() && !operator_.Settled()) {
       const std::uint64_t done = administrator_.JobsDone();
       Await(
           "changes of members to end after healing",
           [&] { return operator_.Settled() || administrator_.JobsDone() > done; },
-          std::min<Duration>(kMembersWithin, at_last - loop_.now()));
+          std::min<Duration>(kMembersWithin + snapshots, at_last - loop_.now()));
     }
     return failure_.empty();
   }

@@ -151,33 +151,47 @@ void Membership::RemoveSafely(NodeId node, MonoTime deadline, MonoTime patient_u
   UniqueFunction<void(Done)> again = [this, node, deadline, patient_until](Done later) {
     RemoveSafely(node, deadline, patient_until, std::move(later));
   };
-  if (now.voters.contains(node) && !HasActiveMajority(change.voters)) {
-    if (clock_->Now() < patient_until && later_.size() < kWaitingMax) {
-      later_.push_back({.deadline = deadline, .done = std::move(done), .again = std::move(again)});
-      return;
+  const Status spared = now.voters.contains(node) ? CheckQuorum(change.voters, node) : Status();
+  if (spared.ok()) {
+    Change(node, std::move(change), deadline, std::move(done), std::move(again));
+  } else if (clock_->Now() < patient_until && later_.size() < kWaitingMax) {
+    later_.push_back({.deadline = deadline, .done = std::move(done), .again = std::move(again)});
+  } else {
+    done(spared);
+  }
+}
+
+// A configuration takes effect when it is appended. If its majority included a voter that needs a
+// snapshot, nothing would be committed until that was installed, not even a change back.
+Status Membership::CheckQuorum(const std::set<NodeId>& voters, NodeId removed) const {
+  const raft::CoreStatus status = group_->core().Status();
+  std::size_t running = voters.contains(status.leader) ? 1 : 0;
+  std::vector<std::uint64_t> lagging;
+  for (const raft::FollowerProgress& follower : status.followers) {
+    if (!voters.contains(follower.node) || !follower.recently_active || follower.activity_assumed) {
+      continue;
     }
-    done(Error(Reason::kMembershipRefused,
+    ++running;
+    if (!follower.caught_up) lagging.push_back(follower.node.value());
+  }
+  // The core refuses a group without voters.
+  if (voters.empty() || 2 * (running - lagging.size()) > voters.size()) return absl::OkStatus();
+  if (2 * running > voters.size()) {
+    return Error(Reason::kMembershipRefused,
+                 fmt::format("without node {}, group {} could not commit until node {} has caught "
+                             "up: see its lag in `kvctl status`",
+                             removed.value(), id_.value(), lagging.front()));
+  }
+  return Error(Reason::kMembershipRefused,
                fmt::format("without node {}, group {} would not have a majority of running voters: "
                            "start the other voters, or remove the lost ones first",
-                           node.value(), id_.value())));
-    return;
-  }
-  Change(node, std::move(change), deadline, std::move(done), std::move(again));
+                           removed.value(), id_.value()));
 }
 
-std::size_t Membership::CountActive(const std::set<NodeId>& nodes, bool assumed) const {
+bool Membership::MayBeRunning(NodeId node) const {
   const raft::CoreStatus status = group_->core().Status();
-  std::size_t active = nodes.contains(status.leader) ? 1 : 0;
-  for (const raft::FollowerProgress& follower : status.followers) {
-    const bool counts = follower.recently_active && (assumed || !follower.activity_assumed);
-    if (counts && nodes.contains(follower.node)) ++active;
-  }
-  return active;
-}
-
-bool Membership::HasActiveMajority(const std::set<NodeId>& voters) const {
-  // With none left the core has its say.
-  return voters.empty() || 2 * CountActive(voters, /*assumed=*/false) > voters.size();
+  const auto follower = std::ranges::find(status.followers, node, &raft::FollowerProgress::node);
+  return node == status.leader || (follower != status.followers.end() && follower->recently_active);
 }
 
 void Membership::Promote(NodeId node, MonoTime deadline, Done done) {
@@ -249,7 +263,7 @@ void Membership::ReplaceLost(NodeId voter, NodeId by, MonoTime deadline, MonoTim
     ReplaceLost(voter, by, deadline, patient_until, std::move(later));
   };
   // Whoever leads hears a majority: that goes on without one that is not heard.
-  if (voter && CountActive({voter}, /*assumed=*/true) > 0) {
+  if (voter && MayBeRunning(voter)) {
     if (clock_->Now() < patient_until && later_.size() < kWaitingMax) {
       later_.push_back({.deadline = deadline, .done = std::move(done), .again = std::move(again)});
       return;

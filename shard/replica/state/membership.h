@@ -37,7 +37,7 @@ class Membership {
   void Add(NodeId member, NodeUuid uuid, const std::string& address, bool promote,
            MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done);
   // A voter or learner. The leader itself must have handed leadership over before.
-  // MEMBERSHIP_REFUSED when too few of the voters that remain are running.
+  // MEMBERSHIP_REFUSED when too few of the voters that remain are running and caught up.
   void Remove(NodeId node, MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done);
   void Promote(NodeId node, MonoTime deadline, UniqueFunction<void(StatusOr<NodeId>)> done);
   // In one change: `voter` becomes a learner, and the learner `by` votes instead; no `by`: nobody
@@ -77,9 +77,10 @@ class Membership {
   StatusOr<Members> Current() const;
   void RemoveSafely(NodeId node, MonoTime deadline, MonoTime patient_until, Done done);
   void ReplaceLost(NodeId voter, NodeId by, MonoTime deadline, MonoTime patient_until, Done done);
-  // As the leader has heard them lately. `assumed`: or will have, for all that it knows.
-  std::size_t CountActive(const std::set<NodeId>& nodes, bool assumed) const;
-  bool HasActiveMajority(const std::set<NodeId>& voters) const;
+  // Fails unless a majority of `voters`, which remain after a removal, is running and caught up.
+  Status CheckQuorum(const std::set<NodeId>& voters, NodeId removed) const;
+  // The leader has heard the node lately, or has not been active for long enough to tell.
+  bool MayBeRunning(NodeId node) const;
   // `again` is the whole request, for when another change or a new leader is in the way.
   void Change(NodeId node, raft::MembershipChange change, MonoTime deadline, Done done,
               UniqueFunction<void(Done)> again);

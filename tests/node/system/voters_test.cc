@@ -103,6 +103,44 @@ TEST(Members, WhoIsNeededSinceAnotherDiedWhileTheyAllSleptIsNotRemoved) {
   }
 }
 
+TEST(Members, AVoterStaysUntilTheOthersHaveCaughtUp) {
+  NodeOptions options = Impatient();
+  options.balance = false;
+  options.compact_after_bytes = 16 << 10;
+  options.snapshot_bytes_per_second_max = 16 << 10;
+  Cluster cluster(3, 0, options);
+  NodeWorld& world = cluster.world;
+  const int leader = world.AwaitLeader();
+  const int lagging = (leader + 1) % 3;
+  const NodeId needed = world.IdentityOf((leader + 2) % 3);
+  world.cluster().Kill(lagging);
+  Random random(1);
+  for (int key = 0; key < 400; ++key) {
+    std::string incompressible(1000, '\0');
+    for (char& byte : incompressible) byte = static_cast<char>(random.Next());
+    ASSERT_TRUE(world.Put(leader, std::to_string(key), incompressible).status.ok());
+    world.RunFor(milliseconds(100));
+  }
+  ASSERT_TRUE(world.cluster().Start(lagging));
+  world.RunFor(seconds(2));
+
+  const auto remove = [&] {
+    std::optional<Status> removed;
+    world.node(leader).RemoveReplica(kFirstDataGroup, needed, world.loop().now() + seconds(5),
+                                     [&](const Status& status) { removed = status; });
+    EXPECT_TRUE(world.Await([&] { return removed.has_value(); }));
+    return removed.value_or(absl::UnknownError("no response"));
+  };
+  const Status early = remove();
+  EXPECT_EQ(ReasonOf(early), Reason::kMembershipRefused) << early;
+  EXPECT_TRUE(MessageOf(early).contains("has caught up")) << early;
+  EXPECT_TRUE(world.Put(leader, "k", "during the snapshot").status.ok());
+
+  world.RunFor(seconds(60));
+  EXPECT_EQ(remove(), absl::OkStatus());
+  EXPECT_TRUE(world.Put(leader, "k", "after the removal").status.ok());
+}
+
 // What was thought out before it came back, or is asked once more, does nothing.
 TEST(Members, WhoIsThereKeepsItsVoteWhateverIsAsked) {
   ClusterWithLearners cluster(2);

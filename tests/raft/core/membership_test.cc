@@ -120,6 +120,20 @@ TEST(RaftMembership, ALearnerIsPromotedOnlyWhenItHasCaughtUp) {
   EXPECT_EQ(cluster.ChangeMembers(1, {1, 2, 3}), MembershipRefusal::kNone);
 }
 
+TEST(RaftMembership, ALearnerThatLostAppendsWhichAreCompactedIsNotPromoted) {
+  Cluster cluster({.voters = {1, 2}, .learners = {3}});
+  cluster.Elect(1);
+  cluster.Round(5);
+  cluster.Isolate({3});
+  for (int i = 0; i < 10; ++i) cluster.Propose(1, "x");
+  cluster.Settle();
+  cluster.Compact(1, I(8));
+  EXPECT_EQ(cluster.ChangeMembers(1, {1, 2, 3}), MembershipRefusal::kNotCaughtUp);
+  cluster.Heal();
+  cluster.Round(30);
+  EXPECT_EQ(cluster.ChangeMembers(1, {1, 2, 3}), MembershipRefusal::kNone);
+}
+
 TEST(RaftMembership, ALearnerHoldsUpNoWrite) {
   Cluster cluster({.voters = {1}, .learners = {2, 3}});
   cluster.Tick(1, 30);

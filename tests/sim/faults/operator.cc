@@ -17,6 +17,7 @@ constexpr Duration kOperatorPatience = std::chrono::seconds(3);
 constexpr Duration kLinger = std::chrono::seconds(5);
 // Who is let in hears of it sooner.
 constexpr Duration kStrandedAfter = std::chrono::seconds(5);
+constexpr Duration kChangeCommitsWithin = std::chrono::seconds(60);
 constexpr std::size_t kVotersMin = 3;
 // As shard/replica/state/membership.cc has it.
 constexpr std::size_t kDirectoryVotersMax = 5;
@@ -190,6 +191,7 @@ void Operator::NoteInfo(int node, const NodeInfo& info) {
         core.snapshot.index.value(), core.last.value(), core.durable.value(), core.commit.value(),
         group.applied.value(), core.configuration_index.value());
     if (roster_) roster_->Note(group.group, core.configuration);
+    CheckChangeCommits(group.group, core);
     const auto list = [&](std::string_view what, const std::set<NodeId>& nodes) {
       if (nodes.empty()) return;
       said_[node] += fmt::format(", {}", what);
@@ -207,6 +209,17 @@ void Operator::NoteInfo(int node, const NodeInfo& info) {
     view.learners = core.configuration.learners;
     view.addresses.clear();
     for (const MemberInfo& member : group.members) view.addresses[member.address] = member.node;
+  }
+}
+
+void Operator::CheckChangeCommits(GroupId group, const raft::CoreStatus& core) {
+  if (!ended_ || core.role != raft::Role::kLeader || core.configuration_index <= core.commit)
+    return;
+  const auto since =
+      uncommitted_since_.try_emplace({group, core.configuration_index}, loop_->now());
+  if (failure_.empty() && loop_->now() - since.first->second > kChangeCommitsWithin) {
+    failure_ = fmt::format("no progress: group {} does not commit its change of members{}",
+                           group.value(), Describe());
   }
 }
 

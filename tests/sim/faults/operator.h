@@ -14,6 +14,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "base/random.h"
 #include "shard/directory/image.h"
@@ -47,7 +48,9 @@ class Operator {
   bool Settled() const;
   // What it knows and waits for, for people.
   std::string Describe() const;
-  std::string failure() const { return roster_ ? roster_->failure() : ""; }
+  std::string failure() const {
+    return roster_ && failure_.empty() ? roster_->failure() : failure_;
+  }
   void Count(RareEvents& rare) const;
 
  private:
@@ -70,6 +73,8 @@ class Operator {
   void RemoveFormerSelf(int node);
   void Look();
   void NoteInfo(int node, const NodeInfo& info);
+  // After healing, a group must not stall on a configuration that its leader has appended.
+  void CheckChangeCommits(GroupId group, const raft::CoreStatus& core);
   void Plan();
   void PlanHastily(std::vector<int> members);
   void Depart(int node, bool loses_disk, bool comes_back);
@@ -105,6 +110,8 @@ class Operator {
   std::map<int, NodeId> former_;  // who a machine was before
   std::map<int, NodeId> is_;      // and is, by its own word; none: no member yet
   std::map<int, MonoTime> stranded_since_;
+  std::map<std::pair<GroupId, raft::Index>, MonoTime> uncommitted_since_;
+  std::string failure_;
   std::uint64_t changes_ = 0;
   std::optional<RosterLoad> roster_;
 };
