@@ -308,6 +308,7 @@ void Operator::AskToRemove(int node, Departure& departure) {
 void Operator::AskToRemove(int node, Departure& departure, int asked) {
   departure.asking = true;
   const NodeId leaves = departure.node;
+  if (roster_) roster_->NoteLeaving(leaves);
   const auto again = [this, node, leaves] {
     const auto found = departing_.find(node);
     if (found != departing_.end() && found->second.node == leaves) found->second.asking = false;

@@ -78,6 +78,10 @@ Task<> RosterLoad::RunLearner(int machine) {
   ++counts_.learners;
   while (!NodeOf(id)) co_await SleepFor(kRosterPause);
   co_await SleepFor(caller_.UpTo(kLearningTimeMax));
+  if (leaving_.contains(NodeOf(id))) {
+    adding_.erase(machine);
+    co_return;
+  }
   // A removal may be cancelled, which activates the node.
   expected_.erase(id);
   if (!ended_ && caller_.random().Chance(0.15)) {
@@ -125,6 +129,7 @@ Task<> RosterLoad::Promote(std::uint64_t id) {
   for (bool first = true;; first = false) {
     const auto promoted =
         co_await Invoke<epb::MemberPromoteResponse>("cluster/member/promote", &request);
+    if (leaving_.contains(NodeOf(id))) co_return;
     const bool no_learner = promoted.status() == ErrorOf(etcd::Failure::kNotLearner);
     if (promoted.status() == ErrorOf(etcd::Failure::kMemberNotFound) || (first && no_learner)) {
       caller_.Fail(fmt::format("member {:x} cannot be promoted: {}", id, last_error_));
@@ -191,8 +196,7 @@ Task<bool> RosterLoad::CheckMembers(NodeCaller::Target target) {
     const auto member = std::ranges::find(members, id, &epb::Member::id);
     std::string_view wrong;
     if (member == members.end()) {
-      // The operator may be removing a promoted member.
-      if (expected == Expected::kLearner || expected == Expected::kListed) wrong = "is not listed";
+      if (expected != Expected::kGone && !leaving_.contains(NodeOf(id))) wrong = "is not listed";
     } else if (expected == Expected::kGone) {
       wrong = "is listed after its removal";
     } else if (expected == (member->islearner() ? Expected::kPromoted : Expected::kLearner)) {

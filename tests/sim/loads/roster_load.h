@@ -4,7 +4,8 @@
 //
 // It checks that:
 // - a learner has no vote and no replica of a shard before its promotion is requested;
-// - an announced member stays listed, as a learner until it is promoted;
+// - an announced member stays listed until its removal is requested, and is a learner until it is
+//   promoted;
 // - a member is never listed again once its removal was acknowledged;
 // - an alarm is listed from when it is raised until it is disarmed.
 #pragma once
@@ -45,6 +46,9 @@ class RosterLoad {
   bool WasAnnounced(NodeId node) const { return aliases_.contains(node); }
   // Makes one attempt, through the machine `asked`.
   void Remove(int asked, NodeId node, std::function<void(const Status&)> done);
+  // The operator asks for the node's removal, through either API. It also does so for a learner
+  // that was admitted, but has not learned of that for a long time.
+  void NoteLeaving(NodeId node) { leaving_.insert(node); }
   void NoteRemoved(NodeId node);
 
   // The newest directory that any node has shown.
@@ -82,6 +86,7 @@ class RosterLoad {
   const Reject reject_;
   std::shared_ptr<const DirectoryImage> directory_ = std::make_shared<const DirectoryImage>();
   std::set<int> adding_;
+  std::set<NodeId> leaving_;
   // By member id.
   std::map<std::uint64_t, Expected> expected_;
   // They outlast the entries in the roster.
