@@ -317,4 +317,14 @@ void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector
   }
 }
 
+void NoteRemovals(const v1::ListNodesResponse& nodes, ClusterView& view) {
+  for (const v1::NodeDescriptor& node : nodes.descriptors()) {
+    if (node.role() == v1::NODE_ROLE_DECOMMISSIONED &&
+        std::ranges::contains(nodes.nodes(), node.node_id(), &v1::MemberStatus::node_id)) {
+      view.notes.push_back(
+          fmt::format("n{} is being removed: see `kvctl job list`", node.node_id()));
+    }
+  }
+}
+
 }  // namespace flotilla::kvctl

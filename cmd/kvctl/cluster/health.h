@@ -82,4 +82,7 @@ ClusterView ViewOf(const std::vector<NodeAnswer>& answers);
 void CountReplicas(const std::vector<v1::Keyspace>& keyspaces, const std::vector<v1::Shard>& shards,
                    const v1::ListNodesResponse& nodes, ClusterView& view, bool for_people = false);
 
+// Adds a note for each member whose removal has begun.
+void NoteRemovals(const v1::ListNodesResponse& nodes, ClusterView& view);
+
 }  // namespace flotilla::kvctl

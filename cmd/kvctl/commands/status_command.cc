@@ -141,6 +141,7 @@ Status AskForReplicas(Session& session, ClusterView& view) {
   ASSIGN_OR_RETURN(const v1::ListNodesResponse nodes, admin->ListNodes());
   CountReplicas({keyspaces.keyspaces().begin(), keyspaces.keyspaces().end()}, shards, nodes, view,
                 session.ForPeople());
+  NoteRemovals(nodes, view);
   return absl::OkStatus();
 }
 

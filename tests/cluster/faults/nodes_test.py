@@ -4,6 +4,7 @@
 usage: nodes_test.py BIN_DIRECTORY [TEST...]
 """
 
+import os
 import shutil
 import signal
 import subprocess
@@ -124,6 +125,36 @@ class NodesTest(harness.Cluster):
             wait_for("every group to have caught up", self.caught_up)
             self.writes_go_on()
         self.end("3 nodes restarted", 5.0)
+
+
+class SlowSnapshot(harness.Cluster):
+    FLAGS = ("--compact-after", "1MiB", "--snapshot-rate", "1MiB")
+
+    def test_a_removal_waits_for_the_replica_that_it_would_need(self):
+        self.form(3)
+        leader = self.wait_for_leader()
+        lagging, leaving = self.others(leader)
+        lagging.end()
+        rows = self.directory / "rows.csv"
+        rows.write_text("key,value\n" + "".join(
+            f"{key},{os.urandom(50_000).hex()}\n" for key in range(200)))
+        self.kvctl("import", rows, nodes=[leader])
+        self.start(lagging)
+        wait_for("a snapshot", lambda: any("group 2: sending a snapshot" in node.log()
+                                           for node in self.nodes))
+        wait_for("gossip", lambda: self.kvctl("node", "list").stdout.count("alive") == 3)
+
+        removal = subprocess.Popen(
+            [harness.program("kvctl"), "--endpoints", leader.address, "member", "remove",
+             leaving.address], stdout=subprocess.DEVNULL)
+        self.addCleanup(removal.wait)
+        self.addCleanup(removal.kill)
+        wait_for("the job to say why it waits",
+                 lambda: "has caught up" in self.kvctl("job", "list", "-o", "json").stdout)
+        self.kvctl("put", "key", "value", nodes=[leader])
+        self.assertRegex(self.kvctl("status", check=False).stdout, r"n\d is being removed")
+        self.assertEqual(removal.wait(90), 0)
+        self.assertNotIn("is being removed", self.kvctl("status", check=False).stdout)
 
 
 class HotRange(harness.Cluster):
