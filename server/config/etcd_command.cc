@@ -185,6 +185,11 @@ EtcdCommand TranslateEtcdCommand(const std::vector<std::string>& arguments,
     translation.Copy("max-request-bytes", "etcd-request-max", "B");
     translation.Copy("max-txn-ops", "etcd-txn-ops-max");
     CheckEtcdWalDirectory(settings);
+    if (settings.Take("quota-backend-bytes")) {
+      settings.Warn("quota-backend-bytes",
+                    "has no effect: to limit the size, run `kvctl keyspace alter etcd "
+                    "--quota-bytes SIZE`");
+    }
     RefuseOtherEtcdModes(settings);
     TranslateEtcdSecurity(translation, TranslateEtcdUrls(translation, name, HoldsMember(data_dir)));
     TranslateEtcdTiming(translation);

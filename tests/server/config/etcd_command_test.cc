@@ -286,6 +286,11 @@ TEST_F(EtcdCommandTest, RefusesTheWalOfEtcd) {
               ElementsAre(HasSubstr("holds etcd's write-ahead log")));
 }
 
+TEST_F(EtcdCommandTest, TheQuotaNamesItsReplacement) {
+  EXPECT_THAT(Translate("--quota-backend-bytes=8589934592").warnings,
+              ElementsAre(HasSubstr("kvctl keyspace alter etcd --quota-bytes")));
+}
+
 TEST_F(EtcdCommandTest, LoadsAsOptionsOfKvd) {
   const auto load = [](const std::string& line, const Texts& variables = {}) {
     return LoadEtcdConfig(Split(line), variables, "flotilla 1.2.3", "3.6.0");
