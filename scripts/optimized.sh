@@ -37,20 +37,23 @@ fetch_library_sources() {
   )
 }
 
-# build_with_libraries NAME FLAGS: builds build/NAME/bin/kvd, with FLAGS for all of its code.
+# build_with_libraries NAME FLAGS [PROGRAM]: builds kvd, or a program of the tests, into
+# build/NAME/bin, with FLAGS for all of its code.
 build_with_libraries() {
-  local libraries=$PWD/build/$1/libraries
+  local libraries=$PWD/build/$1/libraries program=${3:-kvd} tests=OFF
+  [[ $program == kvd ]] || tests=ON
   cmake -S scripts/libraries -B "$libraries" -G Ninja --log-level=ERROR -Wno-dev \
     -DSOURCES="$optimized_sources" -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS="$2" \
     -DCMAKE_CXX_FLAGS="$2" --toolchain "$PWD/scripts/cmake/ClangToolchain.cmake" >/dev/null
   cmake --build "$libraries"
-  cmake --preset clang -B "build/$1" -DFLOTILLA_TESTS=OFF -DFLOTILLA_INSTALL=OFF \
+  cmake --preset clang -B "build/$1" -DFLOTILLA_TESTS=$tests -DFLOTILLA_INSTALL=OFF \
     -DFLOTILLA_WERROR=OFF -DCMAKE_CXX_FLAGS="$2" -DFLOTILLA_ARCHIVE_DIRECTORY="$libraries/lib" \
     -DCMAKE_EXE_LINKER_FLAGS="-Wl,--thinlto-cache-dir=$PWD/build/$1/lto" >/dev/null
-  cmake --build "build/$1" --target kvd
+  cmake --build "build/$1" --target "$program"
 }
 
-# Builds build/optimized/bin/kvd. A function that has changed since the training gets no profile.
+# optimize [PROGRAM]: builds kvd, or PROGRAM, into build/optimized/bin. A function that has changed
+# since the training gets no profile.
 optimize() {
   require_toolchain
   # shellcheck disable=SC2154  # The lists are in scripts/setup.sh.
@@ -63,7 +66,7 @@ optimize() {
   mkdir -p build/optimized
   [[ -f $profile ]] || { xz -dc "$optimized_profile" >"$profile.new" && mv "$profile"{.new,}; }
   build_with_libraries optimized \
-    "-flto=thin -fprofile-use=$profile $profile_flags -Wno-backend-plugin"
+    "-flto=thin -fprofile-use=$profile $profile_flags -Wno-backend-plugin" "${1:-kvd}"
 }
 
 # Runs the benchmark suite on an instrumented kvd, and replaces the profile in the repository.
