@@ -92,7 +92,7 @@ train() {
 # optimize_command [--test]
 optimize_command() {
   [[ $* == '' || $* == --test ]] || usage_error './dev optimize takes no option but --test'
-  optimize
+  optimize kvd
   [[ $* == --test ]] || return 0
   build_quietly
   # shellcheck disable=SC2154  # It is in scripts/test.sh.

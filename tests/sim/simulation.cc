@@ -326,7 +326,7 @@ class Simulation {
   bool AwaitMembers() {
     // A removal waits for the voters that need a snapshot. The operator checks that its group
     // commits meanwhile.
-    const Duration snapshots = SnapshotTimeMax();
+    const Duration snapshots = SnapshotTimeMax(climate_, cluster_);
     const MonoTime at_last = loop_.now() + kMembersAtLast + snapshots;
     while (failure_.empty() && !operator_.Settled()) {
       const std::uint64_t done = administrator_.JobsDone();
@@ -411,7 +411,7 @@ class Simulation {
       return;
     }
     verify_.End();
-    const Duration caught_up_within = kOrderWithin + SnapshotTimeMax();
+    const Duration caught_up_within = kOrderWithin + SnapshotTimeMax(climate_, cluster_);
     if (!Await("every group to be verified", [this] { return verify_.idle(); }, caught_up_within))
       return;
     const auto agree = [this] {
@@ -424,14 +424,6 @@ class Simulation {
     }
     CountVacuums();
     if (options_.faults) RunDrills();
-  }
-
-  // How long the climate's rate limit makes one snapshot for each of a minority of nodes take.
-  Duration SnapshotTimeMax() const {
-    std::uint64_t bytes = 0;
-    for (const int node : Running()) bytes = std::max(bytes, cluster_.disk(node).used_bytes());
-    return std::chrono::seconds(bytes * (Running().size() / 2) /
-                                climate_.snapshot_bytes_per_second_max);
   }
 
   std::vector<int> Running() const {

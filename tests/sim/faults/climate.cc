@@ -1,5 +1,6 @@
 #include "tests/sim/faults/climate.h"
 
+#include <algorithm>
 #include <initializer_list>
 
 #include "base/logger.h"
@@ -148,6 +149,17 @@ Climate DrawClimate(Random& random, int nodes, bool sharded) {
   if (apart.Chance(0.4)) climate.large_value_bytes = OneOf<std::size_t>(apart, {1, 8, 100});
   DrawFeedLimits(apart, climate);
   return climate;
+}
+
+Duration SnapshotTimeMax(const Climate& climate, const SimCluster& cluster) {
+  std::uint64_t bytes = 0;
+  std::uint64_t running = 0;
+  for (int node = 0; node < cluster.size(); ++node) {
+    if (!cluster.running(node)) continue;
+    bytes = std::max(bytes, cluster.disk(node).used_bytes());
+    ++running;
+  }
+  return std::chrono::seconds(bytes * (running / 2) / climate.snapshot_bytes_per_second_max);
 }
 
 SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,

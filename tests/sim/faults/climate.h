@@ -95,6 +95,9 @@ Climate DrawClimate(Random& random, int nodes, bool sharded);
 // The limits of the climate, and those that are small in all of them.
 void Apply(const Climate& climate, NodeOptions& options);
 
+// How long the climate's rate limit makes one snapshot for each of a minority of nodes take.
+Duration SnapshotTimeMax(const Climate& climate, const SimCluster& cluster);
+
 // The cluster of a run, with `spares` machines for nodes that join later.
 SimCluster::Options ClusterOptionsFor(const Climate& climate, const SimulationOptions& run,
                                       const EventLoop* loop, int spares, std::uint64_t seed);
