@@ -90,7 +90,7 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
                   .calls = calls,
                   .directory = directory,
                   .on_announced = std::bind_front(&RequestRouter::OnAnnounced, this)}),
-      pacers_{NewPacer(kManyCoordinators), NewPacer(kManyCalls)} {
+      pacers_{NewPacer(kManyCoordinators), NewPacer(kManyCalls), NewPacer(kManyGets)} {
   ReceiveForwardedRequests(calls, clock, std::bind_front(&RequestRouter::AcceptForwarded, this),
                            options.forwarded_reads);
   LeaderCache::ServeLookups(*calls, std::bind_front(&ReplicaRegistry::LeaderOf, replicas));
@@ -98,9 +98,9 @@ RequestRouter::RequestRouter(const Options& options, const Clock* clock, Strand*
 
 RequestRouter::~RequestRouter() = default;
 
-WritePacer RequestRouter::NewPacer(const PacingRule& rule) {
+RequestPacer RequestRouter::NewPacer(const PacingRule& rule) {
   return {rule, clock_, strand_,
-          [this](std::vector<Ticket> writes) { Route(std::move(writes), /*paced=*/true); }};
+          [this](std::vector<Ticket> held) { Route(std::move(held), /*paced=*/true); }};
 }
 
 std::shared_ptr<Replica> RequestRouter::FindMember(GroupId group) const {
@@ -318,8 +318,8 @@ void RequestRouter::RouteTo(GroupId group, std::vector<Ticket> tickets, bool pac
   if (replica->leads()) {
     if (group == kDirectoryGroup) {
       cross_shard_.TakeDelegated(tickets);
-    } else if (!paced && std::ranges::any_of(tickets, &Ticket::is_write) && !replica->contended()) {
-      for (WritePacer& pacer : pacers_) pacer.Hold(tickets, open_requests());
+    } else if (!paced && !replica->contended()) {
+      for (RequestPacer& pacer : pacers_) pacer.Hold(tickets, open_requests());
     }
     if (!tickets.empty()) replica->Submit(std::move(tickets));
   } else {
@@ -480,7 +480,7 @@ void RequestRouter::Stop() {
   deadlines_.AbandonAll();
   forwarder_.Clear();
   retries_.Clear();
-  for (WritePacer& pacer : pacers_) pacer.Clear();
+  for (RequestPacer& pacer : pacers_) pacer.Clear();
 }
 
 }  // namespace flotilla

@@ -37,8 +37,8 @@
 #include "shard/routing/leader_announcer.h"
 #include "shard/routing/leader_cache.h"
 #include "shard/routing/local_meters.h"
+#include "shard/routing/request_pacer.h"
 #include "shard/routing/retry_queue.h"
-#include "shard/routing/write_pacer.h"
 
 namespace flotilla {
 
@@ -152,9 +152,9 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   // Sets each ticket's group from the current directory. Returns those that have a single group;
   // the others fail or are served across shards.
   std::vector<Ticket> AssignGroups(std::vector<Ticket> tickets);
-  // `paced`: they come from a WritePacer, and do not wait there again.
+  // `paced`: they come from a RequestPacer, and do not wait there again.
   void Route(std::vector<Ticket> tickets, bool paced);
-  WritePacer NewPacer(const PacingRule& rule);
+  RequestPacer NewPacer(const PacingRule& rule);
   void RouteTo(GroupId group, std::vector<Ticket> tickets, bool paced = false);
   // Gives the local replica the reads that need no leader. Returns the other requests.
   std::vector<Ticket> ReadLocally(const std::shared_ptr<Replica>& replica,
@@ -187,7 +187,7 @@ class RequestRouter final : public Gateway, private Rerouter, private RetryQueue
   RetryQueue retries_;
   Forwarder forwarder_;
   LeaderAnnouncer announcer_;
-  std::array<WritePacer, 2> pacers_;
+  std::array<RequestPacer, 3> pacers_;
 };
 
 }  // namespace flotilla

@@ -1,4 +1,4 @@
-#include "shard/routing/write_pacer.h"
+#include "shard/routing/request_pacer.h"
 
 #include <gtest/gtest.h>
 
@@ -12,9 +12,9 @@ namespace {
 
 using std::chrono::milliseconds;
 
-class WritePacerTest : public ::testing::Test, private Clock, private Strand {
+class RequestPacerTest : public ::testing::Test, private Clock, private Strand {
  protected:
-  explicit WritePacerTest(const PacingRule& rule = kManyCoordinators)
+  explicit RequestPacerTest(const PacingRule& rule = kManyCoordinators)
       : pacer_(rule, this, this, [this](const std::vector<Ticket>& writes) {
           releases_.push_back(writes.size());
           phases_.insert((WallNow() - lateness_) % kManyCoordinators.interval_max);
@@ -24,15 +24,18 @@ class WritePacerTest : public ::testing::Test, private Clock, private Strand {
     return {.command = Bytes(kv::EncodeTxnCommand({.key = "k", .step = kv::TxnResolve{}}))};
   }
 
-  // Returns how many were held.
-  std::size_t Send(std::uint64_t sender, GatewayCall call = Step()) {
-    std::vector<GatewayRequest> requests = Numbered({std::move(call)});
-    requests[0].id = sent_++;
-    std::vector<Ticket> tickets{
-        {.batch = std::make_shared<PendingBatch>(std::move(requests), responses_, nullptr,
-                                                 OracleAsker{NodeId(sender), {}})}};
+  // The copies arrive together. Returns how many were held.
+  std::size_t Send(std::uint64_t sender, const GatewayCall& call = Step(), std::size_t copies = 1) {
+    std::vector<Ticket> tickets;
+    while (tickets.size() < copies) {
+      std::vector<GatewayRequest> requests = Numbered({call});
+      requests[0].id = sent_++;
+      tickets.push_back(
+          {.batch = std::make_shared<PendingBatch>(std::move(requests), responses_, nullptr,
+                                                   OracleAsker{NodeId(sender), {}})});
+    }
     pacer_.Hold(tickets, in_flight_);
-    return 1 - tickets.size();
+    return copies - tickets.size();
   }
   // For a second. Returns how many were held.
   std::size_t Load(std::uint64_t senders, int every_ms = 1) {
@@ -52,7 +55,7 @@ class WritePacerTest : public ::testing::Test, private Clock, private Strand {
   // The size of each release, and their times within the longest interval.
   std::vector<std::size_t> releases_;
   std::set<Duration> phases_;
-  WritePacer pacer_;
+  RequestPacer pacer_;
 
  private:
   MonoTime Now() const override { return loop_.Now(); }
@@ -69,7 +72,7 @@ class WritePacerTest : public ::testing::Test, private Clock, private Strand {
   bool Stopped() const override { return false; }
 };
 
-TEST_F(WritePacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
+TEST_F(RequestPacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
   lateness_ = milliseconds(5);
   Load(9);
   releases_.clear();
@@ -84,7 +87,7 @@ TEST_F(WritePacerTest, ALateNodeReleasesTheStepsOfManySendersTogether) {
   EXPECT_EQ(responses_->by_id.size(), sent_) << "a step is still held";
 }
 
-TEST_F(WritePacerTest, TheIntervalFollowsTheLateness) {
+TEST_F(RequestPacerTest, TheIntervalFollowsTheLateness) {
   lateness_ = milliseconds(1);
   Load(9);
   Load(9);
@@ -94,23 +97,23 @@ TEST_F(WritePacerTest, TheIntervalFollowsTheLateness) {
   EXPECT_EQ(Load(9), 0u);
 }
 
-TEST_F(WritePacerTest, NothingWaitsWithFewSendersOrFewSteps) {
+TEST_F(RequestPacerTest, NothingWaitsWithFewSendersOrFewSteps) {
   lateness_ = milliseconds(5);
   EXPECT_EQ(Load(9, /*every_ms=*/4), 0u);
   loop_.RunFor(milliseconds(300));
   EXPECT_EQ(Load(3), 0u);
 }
 
-TEST_F(WritePacerTest, NothingWaitsAfterAPause) {
+TEST_F(RequestPacerTest, NothingWaitsAfterAPause) {
   lateness_ = milliseconds(5);
   EXPECT_GT(Load(9), 0u);
   loop_.RunFor(milliseconds(300));
   EXPECT_EQ(Send(1), 0u);
 }
 
-class PacedCallsTest : public WritePacerTest {
+class PacedCallsTest : public RequestPacerTest {
  protected:
-  PacedCallsTest() : WritePacerTest(kManyCalls) { lateness_ = milliseconds(1); }
+  PacedCallsTest() : RequestPacerTest(kManyCalls) { lateness_ = milliseconds(1); }
 
   // Returns the size of a release under that load, or 0.
   std::size_t Gathered(int per_ms, std::size_t in_flight) {
@@ -134,6 +137,50 @@ TEST_F(PacedCallsTest, NothingWaitsAtALowRateOrWhileTimersAreOnTime) {
   EXPECT_EQ(Gathered(5, 256), 0u);
   lateness_ = std::chrono::microseconds(100);
   EXPECT_EQ(Gathered(30, 256), 0u);
+}
+
+TEST_F(PacedCallsTest, AFloodOfWritesDelaysNoGet) {
+  EXPECT_GT(Gathered(30, 256), 0u);
+  EXPECT_EQ(Send(0, GetCall{}), 0u);
+}
+
+class PacedGetsTest : public RequestPacerTest {
+ protected:
+  PacedGetsTest() : RequestPacerTest(kManyGets) {
+    lateness_ = milliseconds(1);
+    in_flight_ = 1'024;
+  }
+
+  // Sends two batches every millisecond. Returns how many gets were held.
+  std::size_t Flood(std::size_t batch, std::uint64_t sender = 0) {
+    std::size_t held = 0;
+    for (int i = 0; i < 1'000; ++i) {
+      held += Send(sender, GetCall{}, batch);
+      loop_.RunFor(std::chrono::microseconds(500));
+    }
+    return held;
+  }
+};
+
+TEST_F(PacedGetsTest, SingleGetsAreReleasedTogether) {
+  Flood(8);
+  EXPECT_EQ(Flood(8), 8'000u);
+  EXPECT_EQ(releases_.back(), 32u);
+  EXPECT_EQ(Send(0, PutBy(ClientId())), 0u);
+  loop_.RunFor(kManyGets.interval_max + lateness_);
+  EXPECT_EQ(responses_->by_id.size(), sent_) << "a get is still held";
+}
+
+TEST_F(PacedGetsTest, LargeBatchesDoNotWait) { EXPECT_EQ(Flood(40), 0u); }
+
+TEST_F(PacedGetsTest, ForwardedGetsDoNotWait) { EXPECT_EQ(Flood(8, /*sender=*/2), 0u); }
+
+TEST_F(PacedGetsTest, NothingWaitsWithFewInFlightOrWhileTimersAreOnTime) {
+  in_flight_ = 128;
+  EXPECT_EQ(Flood(8), 0u);
+  in_flight_ = 1'024;
+  lateness_ = {};
+  EXPECT_EQ(Flood(8), 0u);
 }
 
 }  // namespace

@@ -1,7 +1,8 @@
-#include "shard/routing/write_pacer.h"
+#include "shard/routing/request_pacer.h"
 
 #include <algorithm>
 #include <utility>
+#include <variant>
 
 #include "base/turn.h"
 #include "kv/format/txn_command.h"
@@ -15,19 +16,25 @@ constexpr int kIntervalPerLateness = 12;
 constexpr Duration kLatenessMin = std::chrono::microseconds(200);
 // A larger write is worth an entry of its own.
 constexpr std::size_t kPacedWriteBytesMax = 16 << 10;
+// Gets that arrive in larger batches, on average, are worth rounds of their own.
+constexpr std::size_t kPacedGetsPerArrivalMax = 32;
 
 }  // namespace
 
-bool WritePacer::MayWait(const Ticket& ticket) const {
+bool RequestPacer::MayWait(const Ticket& ticket) const {
+  if (rule_.applies == PacingRule::Applies::kToGets) {
+    // Forwarded gets arrive in batches, and their sender usually completes the quorum.
+    return std::holds_alternative<GetCall>(ticket.request().call) && !ticket.batch->sender().node;
+  }
   return ticket.is_write() && ticket.command().size() <= kPacedWriteBytesMax &&
-         (!rule_.only_txn_steps || kv::IsTxnCommand(ticket.command())) &&
+         (rule_.applies == PacingRule::Applies::kToWrites || kv::IsTxnCommand(ticket.command())) &&
          !kv::IsIngestCommand(ticket.command());
 }
 
-void WritePacer::Hold(std::vector<Ticket>& tickets, std::size_t in_flight) {
-  const auto writes = static_cast<std::size_t>(
+void RequestPacer::Hold(std::vector<Ticket>& tickets, std::size_t in_flight) {
+  const auto requests = static_cast<std::size_t>(
       std::ranges::count_if(tickets, [this](const Ticket& one) { return MayWait(one); }));
-  if (writes == 0) return;
+  if (requests == 0) return;
   const MutexLock lock(mutex_);
   const MonoTime now = clock_->Now();
   if (const Duration age = now - window_.begun; age >= kWindow) {
@@ -35,7 +42,7 @@ void WritePacer::Hold(std::vector<Ticket>& tickets, std::size_t in_flight) {
     if (longest_ == Duration::zero()) lateness_ = {};
     window_ = {.begun = now};
   }
-  window_.writes += writes;
+  window_.requests += requests;
   ++window_.arrivals;
   window_.in_flight_max = std::max(window_.in_flight_max, in_flight);
   if (window_.senders.size() < rule_.senders_min)
@@ -59,24 +66,28 @@ void WritePacer::Hold(std::vector<Ticket>& tickets, std::size_t in_flight) {
   });
 }
 
-void WritePacer::Clear() { TakeHeld(); }
+void RequestPacer::Clear() { TakeHeld(); }
 
-std::vector<Ticket> WritePacer::TakeHeld() {
+std::vector<Ticket> RequestPacer::TakeHeld() {
   const MutexLock lock(mutex_);
   return std::exchange(held_, {});
 }
 
-Duration WritePacer::LongestAfter(const Window& window) const {
-  if (window.writes < rule_.writes_min || window.arrivals < rule_.arrivals_min ||
+Duration RequestPacer::LongestAfter(const Window& window) const {
+  if (window.requests < rule_.requests_min || window.arrivals < rule_.arrivals_min ||
       window.senders.size() < rule_.senders_min || window.in_flight_max < rule_.in_flight_min) {
+    return {};
+  }
+  if (rule_.applies == PacingRule::Applies::kToGets &&
+      window.requests > kPacedGetsPerArrivalMax * window.arrivals) {
     return {};
   }
   if (rule_.in_flight_min == 0) return rule_.interval_max;
   return Duration(kWindow) * static_cast<Duration::rep>(2 * window.in_flight_max) /
-         static_cast<Duration::rep>(3 * window.writes);
+         static_cast<Duration::rep>(3 * window.requests);
 }
 
-void WritePacer::StartProbe(MonoTime now) {
+void RequestPacer::StartProbe(MonoTime now) {
   probing_ = true;
   // A constant delay could fall in step with the period of a CPU quota.
   probes_ = (probes_ + 3) % 10;
@@ -90,7 +101,7 @@ void WritePacer::StartProbe(MonoTime now) {
 }
 
 // Each interval divides the longer ones, so that nodes with different ones still release together.
-Duration WritePacer::Interval() const {
+Duration RequestPacer::Interval() const {
   if (lateness_ < kLatenessMin) return {};
   for (const int divisor : {1, 2, 4}) {
     const Duration interval = rule_.interval_max / divisor;

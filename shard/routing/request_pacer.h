@@ -1,14 +1,16 @@
-// WritePacer: gathers many small writes for a leader while its node is short of CPU time.
+// RequestPacer: gathers many small requests for a leader while its node is short of CPU time.
 //
 // A log entry costs syncs, messages and thread switches on every replica, however few writes it
-// has. So a busy node passes writes on at intervals. The interval follows how late the node's
-// timers are, which every hop of a request has to wait anyway. If pacing leaves the CPU idle, the
-// timers are on time again, and it ends.
+// has. A round of ReadIndex costs messages and thread switches, however few reads share it. So a
+// busy node passes requests on at intervals. The interval follows how late the node's timers are,
+// which every hop of a request has to wait anyway. If pacing leaves the CPU idle, the timers are on
+// time again, and it ends.
 //
 // Any thread. `release` runs on the strand, and never under the mutex.
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <set>
 #include <vector>
@@ -21,10 +23,12 @@
 namespace flotilla {
 
 struct PacingRule {
-  bool only_txn_steps = false;
-  // Writes wait only after a WritePacer::kWindow with at least so many writes, calls of Hold() and
-  // nodes that have sent them. With fewer, waiting would gather too little.
-  std::size_t writes_min = 0;
+  enum class Applies : std::uint8_t { kToWrites, kToTxnSteps, kToGets };
+
+  Applies applies = Applies::kToWrites;
+  // Requests wait only after a RequestPacer::kWindow with at least so many of them, calls of Hold()
+  // and nodes that have sent them. With fewer, waiting would gather too little.
+  std::size_t requests_min = 0;
   std::size_t arrivals_min = 0;
   std::size_t senders_min = 0;
   // Unless it is 0, so many requests must have been in flight at once, and an interval may gather
@@ -36,27 +40,33 @@ struct PacingRule {
 
 // Each coordinator batches its own steps, but with more nodes each has fewer for one shard. Three
 // nodes never meet this rule.
-inline constexpr PacingRule kManyCoordinators{.only_txn_steps = true,
-                                              .writes_min = 64,
+inline constexpr PacingRule kManyCoordinators{.applies = PacingRule::Applies::kToTxnSteps,
+                                              .requests_min = 64,
                                               .senders_min = 4,
                                               .interval_max = std::chrono::milliseconds(32)};
 // 10,000 writes a second from clients that do not batch them.
-inline constexpr PacingRule kManyCalls{.writes_min = 1'280,
+inline constexpr PacingRule kManyCalls{.requests_min = 1'280,
                                        .arrivals_min = 128,
                                        .in_flight_min = 192,
                                        .interval_max = std::chrono::milliseconds(4)};
+// The same for gets. They have a rule of their own, so that a flood of writes does not delay them.
+inline constexpr PacingRule kManyGets{.applies = PacingRule::Applies::kToGets,
+                                      .requests_min = 1'280,
+                                      .arrivals_min = 128,
+                                      .in_flight_min = 192,
+                                      .interval_max = std::chrono::milliseconds(2)};
 
-class WritePacer {
+class RequestPacer {
  public:
   static constexpr std::chrono::milliseconds kWindow{128};
 
   // The pointers outlive the object.
-  WritePacer(const PacingRule& rule, const Clock* clock, Strand* strand,
-             std::function<void(std::vector<Ticket>)> release)
+  RequestPacer(const PacingRule& rule, const Clock* clock, Strand* strand,
+               std::function<void(std::vector<Ticket>)> release)
       : rule_(rule), clock_(clock), strand_(strand), release_(std::move(release)) {}
 
-  // Takes the writes that are to wait out of `tickets`, which are for a group that this node leads.
-  // `in_flight` is the number of the node's requests.
+  // Takes the requests that are to wait out of `tickets`, which are for a group that this node
+  // leads. `in_flight` is the number of the node's requests.
   void Hold(std::vector<Ticket>& tickets, std::size_t in_flight);
   // Drops what waits.
   void Clear();
@@ -65,7 +75,7 @@ class WritePacer {
   // What has arrived since `begun`.
   struct Window {
     MonoTime begun;
-    std::size_t writes = 0;
+    std::size_t requests = 0;
     std::size_t arrivals = 0;
     std::size_t in_flight_max = 0;
     std::set<NodeId> senders = {};
@@ -75,7 +85,7 @@ class WritePacer {
   // Zero if the window does not meet the rule.
   Duration LongestAfter(const Window& window) const;
   void StartProbe(MonoTime now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Zero if writes should not wait.
+  // Zero if requests should not wait.
   Duration Interval() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<Ticket> TakeHeld();
 
