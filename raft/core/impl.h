@@ -153,8 +153,8 @@ class Core::Impl {
   void CommitReached();
   void ReplicateToAll(Leading& leading);
   void ReplicateTo(Progress& follower);
-  // Of the log, which it has yet to acknowledge.
   bool IsCaughtUp(const Progress& follower) const;
+  // Of the log, which it has yet to acknowledge.
   std::uint64_t LagBytes(const Progress& follower) const {
     return log_.BytesIn({follower.match.Next(), log_.last().Next()});
   }
