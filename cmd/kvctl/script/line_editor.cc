@@ -128,6 +128,8 @@ std::optional<std::string> LineEditor::Next() {
   int count = 0;
   saw_invalid_byte_ = false;
   ctrl_c_.Clear();
+  // libedit would enter raw mode only after the prompt, and lose a Ctrl-D typed in between.
+  el_set(editor_, EL_PREP_TERM, 1);
   const char* line = el_gets(editor_, &count);
   if (line == nullptr && ctrl_c_.Pressed()) {
     undecoded_.clear();

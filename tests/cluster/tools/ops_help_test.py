@@ -4,24 +4,21 @@
 usage: ops_help_test.py BIN_DIRECTORY [TEST...]
 """
 
-import fcntl
 import functools
 import json
 import os
 import pathlib
-import pty
 import re
-import select
 import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-import termios
 import unittest
 
 import harness
 from harness import wait_for
+from terminal import Terminal
 
 harness.start()
 BINARIES = harness.program("kvctl").parent
@@ -154,49 +151,6 @@ class Reference(unittest.TestCase):
                 zsh.read_until("completion for bash")
 
 
-class Terminal:
-    """A program whose controlling terminal is a pty, so that Ctrl-C sends it SIGINT."""
-
-    def __init__(self, command, home):
-        self.descriptor, child = pty.openpty()
-        self.process = subprocess.Popen(
-            command, stdin=child, stdout=child, stderr=child, start_new_session=True,
-            env={"TERM": "dumb", "HOME": str(home), "PATH": f"{BINARIES}:{os.environ['PATH']}"},
-            preexec_fn=self.take_terminal)
-        os.close(child)
-        self.screen = ""
-
-    @staticmethod
-    def take_terminal():
-        fcntl.ioctl(0, termios.TIOCSCTTY, 0)
-        signal.signal(signal.SIGINT, signal.SIG_DFL)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
-        os.close(self.descriptor)
-
-    def type(self, keys):
-        os.write(self.descriptor, keys.encode())
-
-    def read_until(self, text):
-        def shown():
-            if text not in self.screen and select.select([self.descriptor], [], [], 0)[0]:
-                self.screen += os.read(self.descriptor, 65536).decode(errors="replace")
-            return text in self.screen
-
-        wait_for(f"{text!r} on the terminal", shown, seconds=30, pause=0.005)
-        before, _, self.screen = self.screen.partition(text)
-        return before
-
-    def enter(self, line, prompt):
-        self.type(line + "\r")
-        return self.read_until("\n" + prompt)
-
-
 class KvctlCluster(harness.Cluster):
     def form_with_tls(self):
         """Forms a cluster of one node, and returns the directory of its certificates."""
@@ -283,6 +237,14 @@ class Prompts(KvctlCluster):
         self.assertIn("Usage: kvctl shard split", shell.enter("help shard split", prompt))
         shell.type("\x04")
         self.assertEqual(shell.process.wait(timeout=30), 0)
+
+    def test_a_prompt_appears_only_in_raw_mode(self):
+        """A Ctrl-D that is typed in canonical mode is lost in the switch to raw mode."""
+        self.form(1)
+        for command in ("shell", "txn"):
+            with Terminal([BINARIES / "kvctl", "--endpoints", self.endpoints(), command],
+                          self.directory, suspend_output=True) as terminal:
+                wait_for("raw mode", terminal.in_raw_mode, seconds=20)
 
     def test_the_shell_keeps_its_session_from_one_command_to_the_next(self):
         shell = self.open("shell", "--session", "begin", prompt="kvctl> ")

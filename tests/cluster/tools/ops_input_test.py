@@ -4,57 +4,15 @@
 usage: ops_input_test.py BIN_DIRECTORY [TEST...]
 """
 
-import os
-import pty
-import select
 import subprocess
-import termios
 import unittest
 
 import harness
 from harness import wait_for
+from terminal import Terminal
 
 harness.start()
-IUTF8 = 0o40000  # An input mode of Linux terminals, which termios does not name.
 USAGE = 2  # the exit code of both programs for invalid input
-
-
-class Terminal:
-    """An interactive kvctl on a pseudo-terminal."""
-
-    def __init__(self, command, env):
-        self.descriptor, child = pty.openpty()
-        # As in a real terminal, Backspace erases a whole character even before the editor is ready.
-        modes = termios.tcgetattr(child)
-        modes[0] |= IUTF8
-        termios.tcsetattr(child, termios.TCSANOW, modes)
-        # libedit passes signals on to its process group, which must not include the test.
-        self.process = subprocess.Popen(command, stdin=child, stdout=child, stderr=child, env=env,
-                                        start_new_session=True)
-        os.close(child)
-        self.screen = b""
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        os.close(self.descriptor)
-
-    def read_until(self, text):
-        """Returns the output up to the end of `text`."""
-        def shown():
-            while text not in self.screen and select.select([self.descriptor], [], [], 0)[0]:
-                self.screen += os.read(self.descriptor, 4096)
-            return text in self.screen
-
-        wait_for(f"{text!r} on the terminal", shown, pause=0.01)
-        before, _, self.screen = self.screen.partition(text)
-        return before + text
-
-    def enter(self, keys):
-        """Types a line, and returns the output up to the next prompt."""
-        os.write(self.descriptor, keys + b"\r")
-        self.read_until(b"\n")
-        return self.read_until(b"> ").decode(errors="replace")
 
 
 class Input(harness.Cluster):
@@ -68,12 +26,11 @@ class Input(harness.Cluster):
             input=content, capture_output=True, timeout=60)
         return result.returncode, result.stderr.decode(errors="replace")
 
-    def terminal(self, command, locale):
-        terminal = Terminal(
+    def terminal(self, command, prompt, locale):
+        terminal = self.enterContext(Terminal(
             [harness.program("kvctl"), "--endpoints", self.endpoints(), command],
-            {"LC_ALL": locale, "TERM": "dumb", "HOME": str(self.directory)})
-        self.addCleanup(terminal.close)
-        terminal.read_until(b"> ")
+            self.directory, locale))
+        terminal.read_until(prompt)
         return terminal
 
     def test_every_way_of_saving_a_script_gives_the_same_result(self):
@@ -119,17 +76,17 @@ class Input(harness.Cluster):
         self.form(1)
         text = "Malmö-é€𝄞"
         for locale in ("C", "C.UTF-8", "xx_XX.missing"):
-            shell = self.terminal("shell", locale)
+            shell = self.terminal("shell", "kvctl> ", locale)
             # The backspace erases all bytes of the last character.
-            self.assertIn("ok", shell.enter(f"put {locale} {text}ß\x7f".encode()))
-        self.assertIn("not UTF-8", shell.enter("put latin café!".encode("latin-1")))
-        self.assertIn("column 8: unknown escape", shell.enter(b"put a b\\c"))
+            self.assertIn("ok", shell.enter(f"put {locale} {text}ß\x7f", "kvctl> "))
+        self.assertIn("not UTF-8", shell.enter("put latin café!", "kvctl> ", "latin-1"))
+        self.assertIn("column 8: unknown escape", shell.enter("put a b\\c", "kvctl> "))
 
-        txn = self.terminal("txn", "C")
-        txn.enter(b"BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ;")
+        txn = self.terminal("txn", "txn> ", "C")
+        txn.enter("BEGIN TRANSACTION ISOLATION LEVEL REPEATABLE READ;", "txn*> ")
         listed = self.json("txn", "list")["transactions"]
         self.assertEqual([one["isolation"] for one in listed], ["repeatable read"])
-        self.assertIn("committed", txn.enter(f"put txn {text}; commit".encode()))
+        self.assertIn("committed", txn.enter(f"put txn {text}; commit", "txn> "))
         self.assertEqual(self.rows(), dict.fromkeys(("C", "C.UTF-8", "xx_XX.missing", "txn"), text))
 
     def test_what_kvctl_prints_can_be_given_back(self):
