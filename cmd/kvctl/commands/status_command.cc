@@ -133,7 +133,6 @@ Status AskTheDoctor(Session& session, ClusterView& view) {
 
 // By the directory, which may not answer while something else is wrong.
 Status AskForReplicas(Session& session, ClusterView& view) {
-  if (!view.problems.empty()) return absl::OkStatus();
   ASSIGN_OR_RETURN(auto* const admin, session.Admin());
   ASSIGN_OR_RETURN(const v1::ListKeyspacesResponse keyspaces,
                    admin->Directory(&v1::Directory::Stub::ListKeyspaces, {}));
@@ -145,13 +144,23 @@ Status AskForReplicas(Session& session, ClusterView& view) {
   return absl::OkStatus();
 }
 
+// In an unhealthy cluster the request may fail, which adds nothing to the problems already found.
+void AskForRemovals(Session& session, ClusterView& view) {
+  const StatusOr<client::Admin*> admin = session.Admin();
+  if (!admin.ok() || view.leader_id == 0) return;
+  const auto nodes = (*admin)->With(RespondingMembers(view), kStatusTimeoutMax).ListNodes();
+  if (nodes.ok()) NoteRemovals(*nodes, view);
+}
+
 Status Show(Session& session) {
   const Duration timeout_max = session.flags.timeout_given ? Duration::max() : kStatusTimeoutMax;
   ASSIGN_OR_RETURN(ClusterView view, AskEveryNode(session, timeout_max));
   if (const Status asked = AskTheDoctor(session, view); !asked.ok()) {
     session.Warn(fmt::format("could not ask the doctor: {}", MessageOf(asked)));
   }
-  if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
+  if (!view.problems.empty()) {
+    AskForRemovals(session, view);
+  } else if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
     session.Warn(fmt::format("could not check for under-replicated shards: {}", MessageOf(asked)));
   }
   if (session.FormatFor(true) == Format::kJson) {

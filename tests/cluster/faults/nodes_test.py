@@ -153,6 +153,10 @@ class SlowSnapshot(harness.Cluster):
                  lambda: "has caught up" in self.kvctl("job", "list", "-o", "json").stdout)
         self.kvctl("put", "key", "value", nodes=[leader])
         self.assertRegex(self.kvctl("status", check=False).stdout, r"n\d is being removed")
+        leaving.send(signal.SIGSTOP)
+        self.assertRegex(self.kvctl("status", check=False).stdout,
+                         r"(?s)n\d is being removed.*unhealthy")
+        leaving.send(signal.SIGCONT)
         self.assertEqual(removal.wait(90), 0)
         self.assertNotIn("is being removed", self.kvctl("status", check=False).stdout)
 
