@@ -194,6 +194,10 @@ class Keys(ClientTest):
         client.close()
         self.assertRaises(flotilla.RequestCancelledError, client.put, "k", "v")
 
+    def test_the_http_port_is_recognized(self):
+        with self.assertRaisesRegex(flotilla.UnreachableError, "HTTP port.*--listen"):
+            self.connect(self.cluster.nodes[0].http).get("a", timeout=2)
+
     def test_the_largest_requests_and_responses(self):
         client = self.connect(timeout=60)
         key, value = b"k" * 16 * KIB, os.urandom(8 * MIB)

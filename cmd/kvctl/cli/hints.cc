@@ -44,6 +44,10 @@ std::string HintFor(const Status& status) {
       if (MessageOf(status).find("TLS") != std::string_view::npos) {
         return "check --tls-dir, or --tls-ca, --tls-cert and --tls-key, against the node's options";
       }
+      // The cluster has responded, and could not reach the node that `member add` named.
+      if (MessageOf(status).contains("`--join`")) {
+        return "give the new node's --advertise address, which the other nodes must reach";
+      }
       return "check that kvd is running there, or pass other nodes with --endpoints; `kvd --dev` "
              "starts a local one-node cluster";
     case Reason::kNoQuorum:

@@ -64,6 +64,8 @@ class Messages(harness.Cluster):
         self.assertIn("nothing to revoke", self.kvctl("lease", "revoke", lease, check=False).stderr)
         result = self.kvctl("leader", "transfer", "n9", check=False)
         self.assertIn("there is no node 9", result.stderr)
+        result = self.kvctl("member", "add", f"127.0.0.1:{harness.free_ports(1)[0]}", check=False)
+        self.assertRegex(result.stderr, "start it with `--join`.*\nhint: .*--advertise")
 
     def test_commands_attend_to_the_keyspace_that_was_named(self):
         self.form(2)

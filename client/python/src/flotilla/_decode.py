@@ -63,6 +63,8 @@ def trailer_error(trailer: bytes) -> errors.FlotillaError | None:
 
 
 def transport_error(code: int, message: str) -> errors.FlotillaError:
+    if "http1.x server" in message:
+        message += "; that is an HTTP port, so use the address of the node's --listen"
     return _WITHOUT_REASON.get(code, errors.UnreachableError)(message)
 
 
