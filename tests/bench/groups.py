@@ -57,10 +57,19 @@ class Groups(Measurement):
         time.sleep(seconds)
         return (sum(node.cpu_seconds() for node in self.cluster.nodes) - before) / seconds * 100
 
-    def idle(self):
+    def leads(self):
+        return [self.cluster.total("groups_led", [node]) for node in self.cluster.nodes]
+
+    def idle_cpu(self):
+        """None if leaders have moved meanwhile: after a start, the balancer begins late."""
         self.await_sleep()
+        leads = self.leads()
         time.sleep(15)
-        self.note("CPU of all nodes, idle", f"{self.cpu(20):.1f} % of a core", "3 %")
+        cpu = self.cpu(20)
+        return f"{cpu:.1f} % of a core" if self.leads() == leads else None
+
+    def idle(self):
+        self.note("CPU of all nodes, idle", wait_for("an idle period", self.idle_cpu, 400), "3 %")
         nodes = self.cluster.nodes
         resident = sum(node.process_status("VmRSS") for node in nodes) / 2**20
         self.note("memory of all nodes, idle", f"{resident:.2f} GiB", "4 GiB")
@@ -95,7 +104,7 @@ class Groups(Measurement):
 
     def fail_over(self, what, strike, undo):
         self.await_sleep()
-        led = [self.cluster.total("groups_led", [node]) for node in self.cluster.nodes]
+        led = self.leads()
         victim = self.cluster.nodes[led.index(max(led))]
         others = self.cluster.others(victim)
         began = time.monotonic()

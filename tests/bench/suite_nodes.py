@@ -84,7 +84,8 @@ def start_loaded(run, stack, count):
     # The transactions of flotilla_bench use the keyspace with this name.
     keyspace = cluster.hash_keyspace(2 * count, "pairs")
     target = Target(run, ["--flotilla", cluster.endpoints(), "--flotilla-pids", cluster.pids()])
-    return cluster, target.having(run.scaled(7_000 * count), *keyspace)
+    # Not scaled, because each of up to 2,304 workers needs several keys of its own.
+    return cluster, target.having(7_000 * count, *keyspace)
 
 
 def limit(cluster):
