@@ -42,7 +42,7 @@ fetch_library_sources() {
 build_with_libraries() {
   local libraries=$PWD/build/$1/libraries program=${3:-kvd} tests=OFF
   [[ $program == kvd ]] || tests=ON
-  cmake -S scripts/libraries -B "$libraries" -G Ninja --log-level=ERROR -Wno-dev \
+  cmake -S scripts/libraries -B "$libraries" -G Ninja --log-level=ERROR -Wno-author \
     -DSOURCES="$optimized_sources" -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS="$2" \
     -DCMAKE_CXX_FLAGS="$2" --toolchain "$PWD/scripts/cmake/ClangToolchain.cmake" >/dev/null
   cmake --build "$libraries"
