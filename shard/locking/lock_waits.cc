@@ -64,14 +64,16 @@ std::vector<Ticket> LockWaits::TakeAll() {
   return tickets;
 }
 
-std::vector<Ticket> LockWaits::TakeYounger(kv::TxnId txn) {
+std::vector<Ticket> LockWaits::TakeYounger(const kv::LockHolder& holder) {
   std::vector<Ticket> younger;
   std::lock_guard lock(mutex_);
-  const auto found = waiting_.find(txn);
+  const auto found = waiting_.find(holder.txn);
   if (found == waiting_.end()) return younger;
   std::erase_if(found->second, [&](Ticket& ticket) {
     kv::TxnId own;
-    if (!ticket.is_write() || !kv::PeekTxnId(ticket.command(), own) || own < txn) return false;
+    if (!ticket.is_write() || !kv::PeekTxnId(ticket.command(), own)) return false;
+    // A transaction's id is its start timestamp.
+    if (own < holder.txn || Timestamp(own.value()) > holder.prepared) return false;
     younger.push_back(std::move(ticket));
     return true;
   });

@@ -5,10 +5,10 @@
 // the store says that the transaction holds nothing there any more. Whoever was given nothing to
 // wait for finds its transaction gone already: see Wait().
 //
-// A transaction that is being prepared waits for younger ones as long as it takes, and for older
-// ones for a moment only, in which one that has committed is resolved: of two that stand in each
-// other's way in different groups one is refused, so that no waits go round in circles (wait-die:
-// Rosenkrantz, Stearns, Lewis: System Level Concurrency Control, 1978).
+// A prepare waits for a younger transaction as long as necessary, but only briefly for an older one
+// (wait-die: Rosenkrantz, Stearns, Lewis: System Level Concurrency Control, 1978). The exception is
+// a transaction that began after the holder's prepare. The holder may have committed before that,
+// and is then no conflict however late it is resolved. The deadlock detector covers such waits.
 //
 // Any thread.
 #pragma once
@@ -40,8 +40,8 @@ class LockWaits {
   std::vector<ReportedWait> Waits(std::size_t count) const;
   std::vector<Ticket> TakeOf(kv::TxnId waiter);
 
-  // Steps of younger transactions that have waited for this one long enough.
-  std::vector<Ticket> TakeYounger(kv::TxnId txn);
+  // The waiting steps of transactions that began after the holder, but not after its prepare.
+  std::vector<Ticket> TakeYounger(const kv::LockHolder& holder);
 
   // Those whose requests have got another answer, as at their deadline: their transaction may last.
   void DropAnswered();

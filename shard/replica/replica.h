@@ -151,8 +151,8 @@ class Replica final : private raft::GroupListener, public std::enable_shared_fro
   bool contended() const { return concurrency_.contended(); }
   // The transaction has ended, or has released its locks in this group.
   void Unlock(kv::TxnId txn) { concurrency_.Unlock(txn); }
-  // The intent has outlasted the time needed to resolve it. Refuses the steps of younger
-  // transactions that wait for it.
+  // The intent has outlasted the time needed to resolve it. Refuses the steps of younger,
+  // concurrent transactions that wait for it.
   void RefuseYounger(const kv::Obstacle& obstacle) { concurrency_.RefuseYounger(obstacle); }
   // See ConcurrencyManager for these three.
   void TendLocks(MonoTime now) { concurrency_.ExpireWaits(now); }

@@ -237,7 +237,7 @@ void ConcurrencyManager::DropAnswered() {
 void ConcurrencyManager::RefuseYounger(const kv::Obstacle& obstacle) {
   if (group_.asleep()) DropAnswered();  // An active replica does this in its runs.
   AnswerCollector answers;
-  for (const Ticket& ticket : intent_waits_.TakeYounger(obstacle.holder.txn)) {
+  for (const Ticket& ticket : intent_waits_.TakeYounger(obstacle.holder)) {
     answers.Fail(ticket, kv::Preceded(obstacle));
   }
 }

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "tests/node/system/locking_txns.h"
+#include "tests/node/system/transacting_by_hand.h"
 
 namespace flotilla {
 namespace {
@@ -65,6 +66,38 @@ TEST_F(BlockedCommits, ACommitThatWaitsUntilItsDeadlineIsReportedAsAborted) {
   }
   EXPECT_EQ(CommitReason(holder), "OK");
   for (const char* key : {"a", "b", "z"}) EXPECT_EQ(Read(key), "(none)");
+}
+
+class CommitsBehindIntents : public TransactingByHand {
+ protected:
+  void SetUp() override {
+    TransactingByHand::SetUp();
+    MakeTwoShards();
+  }
+  Txn BeginWritingBothShards(int node) {
+    const Txn txn = Begin(node);
+    for (const char* key : {"a", "z"}) Put(txn, key, "2");
+    return txn;
+  }
+};
+
+TEST_F(CommitsBehindIntents, AnAcknowledgedCommitIsNoConflictBetweenDistantNodes) {
+  constexpr Duration kOneWay = std::chrono::milliseconds(60);
+  world_.network().SetWeather({.latency_min = kOneWay, .latency_max = kOneWay});
+  for (int i = 0; i < 9; ++i) EXPECT_EQ(CommitReason(BeginWritingBothShards(i / 2 % 3)), "OK");
+}
+
+// The younger begins after the older's first prepare, so wait-die does not refuse it.
+TEST_F(CommitsBehindIntents, TheDetectorBreaksADeadlockOfPrepares) {
+  const std::vector parts = {At(keyspace_, "a"), At(keyspace_, "z")};
+  const Txn older = Begin(0);
+  ASSERT_EQ(Prepare(older, parts, 0, 60'000).status, absl::OkStatus());
+  const auto committed = BeginCommit(BeginWritingBothShards(1));
+  world_.RunFor(std::chrono::milliseconds(10));  // It has prepared "z".
+  const MonoTime bound = Soon(std::chrono::milliseconds(500));
+  EXPECT_EQ(Prepare(older, parts, 1, 60'000).status, absl::OkStatus());
+  EXPECT_LT(world_.loop().now(), bound);
+  EXPECT_EQ(ReasonOf(Wait(committed).status()), Reason::kDeadlock);
 }
 
 }  // namespace

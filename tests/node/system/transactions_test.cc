@@ -512,8 +512,11 @@ TEST_F(Transacting, WhatWasRefusedIsNotPreparedLater) {
       return Ask(0, WriteCall{.command = Bytes(kv::EncodeTxnCommand(
                                   {.key = key, .txn = txn->id(), .step = std::move(prepare)}))});
     };
-    ASSERT_TRUE(ask(older, lock).status.ok());
     const Txn txn = Begin(1, kv::Isolation::kReadCommitted);
+    // The read puts the prepare above this start, so that wait-die refuses the younger.
+    ASSERT_TRUE(
+        Ask(0, GetCall{.keyspace = keyspace_, .key = "b", .as_of = txn->start()}).status.ok());
+    ASSERT_TRUE(ask(older, lock).status.ok());
     Put(txn, "b", "refused");
     if (!one_phase) Put(txn, "z", "refused");
     EXPECT_EQ(CommitReason(txn), "TXN_CONFLICT");
