@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include <algorithm>
 #include <map>
 
 #include "cmd/kvctl/cli/app.h"
@@ -145,10 +146,12 @@ Status AskForReplicas(Session& session, ClusterView& view) {
 }
 
 // In an unhealthy cluster the request may fail, which adds nothing to the problems already found.
-void AskForRemovals(Session& session, ClusterView& view) {
+void AskForRemovals(Session& session, Duration timeout_max, ClusterView& view) {
   const StatusOr<client::Admin*> admin = session.Admin();
-  if (!admin.ok() || view.leader_id == 0) return;
-  const auto nodes = (*admin)->With(RespondingMembers(view), kStatusTimeoutMax).ListNodes();
+  const StatusOr<Duration> timeout = session.Timeout();
+  if (!admin.ok() || !timeout.ok() || view.leader_id == 0) return;
+  const auto nodes =
+      (*admin)->With(RespondingMembers(view), std::min(*timeout, timeout_max)).ListNodes();
   if (nodes.ok()) NoteRemovals(*nodes, view);
 }
 
@@ -159,7 +162,7 @@ Status Show(Session& session) {
     session.Warn(fmt::format("could not ask the doctor: {}", MessageOf(asked)));
   }
   if (!view.problems.empty()) {
-    AskForRemovals(session, view);
+    AskForRemovals(session, timeout_max, view);
   } else if (const Status asked = AskForReplicas(session, view); !asked.ok()) {
     session.Warn(fmt::format("could not check for under-replicated shards: {}", MessageOf(asked)));
   }
