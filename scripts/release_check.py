@@ -24,7 +24,7 @@ from typing import TypedDict
 from new_files import ROOT, git, has_commit
 
 RECORD = "tests/release_checks.json"
-CODE = (".", f":!{RECORD}", ":!*.md")
+CODE = (".", f":!{RECORD}", ":!*.md", ":!*.md.in")
 SEED_PARTS, SEEDS_PER_PART = 10, 100
 HUNT_PARTS = 8
 FAILED, INCOMPLETE = 1, 3

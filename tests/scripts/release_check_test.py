@@ -45,6 +45,7 @@ class Runner(ScratchTest):
         self.run_checks(a="true")
         seeds = release_check.all_checks(self.root)
         self.commit("README.md", "text")
+        self.commit("page.md.in", "text")
         self.assertEqual(self.run_checks(a="true"), (0, []))
         self.assertEqual(release_check.all_checks(self.root), seeds)
         self.commit("a.cc", "")
