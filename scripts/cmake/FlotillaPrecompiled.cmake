@@ -14,9 +14,10 @@
 # Sources still include what they use. The debug preset builds without, and `./dev check` compiles
 # each header alone.
 
-set(flotilla_no_unwinding -fno-exceptions -DSPDLOG_NO_EXCEPTIONS)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   set(flotilla_no_unwinding -fignore-exceptions)
+elseif(RocksDB_VERSION VERSION_LESS 10) # Later headers have a `throw`, which this flag refuses.
+  set(flotilla_no_unwinding -fno-exceptions -DSPDLOG_NO_EXCEPTIONS)
 endif()
 
 # flotilla_precompile(KIND HEADERS ... DEPS ...)
