@@ -12,6 +12,7 @@ import re
 import shutil
 import signal
 import sys
+import sysconfig
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "etcd"))
@@ -49,12 +50,14 @@ def write_image(directory):
     """Returns an archive of two images: Debian with the built programs, and a pod sandbox."""
     root = directory / "programs"
     (root / "usr/bin").mkdir(parents=True)
-    (root / "usr/lib").mkdir()
+    # The compiler's libstdc++ must replace Debian's.
+    libraries = root / "usr/lib" / sysconfig.get_config_var("MULTIARCH")
+    libraries.mkdir(parents=True)
     for name in ("kvd", "kvctl"):
         shutil.copy(harness.program(name), root / "usr/bin")
         for library in re.findall(r"=> (/\S+)", harness.run("ldd", harness.program(name))):
             if not (DEBIAN / library[1:]).exists():
-                shutil.copy(library, root / "usr/lib")
+                shutil.copy(library, libraries)
     layers = {"debian.tar": DEBIAN, "programs.tar": root}
     digests = []
     for name, source in layers.items():
