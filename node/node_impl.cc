@@ -1,6 +1,5 @@
 #include "node/node_impl.h"
 
-#include <rocksdb/cache.h>
 #include <spdlog/fmt/fmt.h>
 
 #include <algorithm>
@@ -10,6 +9,7 @@
 
 #include "base/timestamp.h"
 #include "flotilla/internal/recovery.pb.h"
+#include "kv/engine/block_cache.h"
 #include "kv/format/key_codec.h"
 #include "node/group_info.h"
 #include "shard/directory/protection.h"

@@ -94,7 +94,7 @@ KeyspaceBackupPlan PlanKeyspaceBackup(const DirectoryImage& image,
   KeyspaceBackupPlan plan;
   archive::ManifestKeyspace& entry = plan.entry;
   internal::StoredRow row;
-  row.ParseFromString(EncodeProtoRow(keyspace).substr(1));
+  std::ignore = row.ParseFromString(EncodeProtoRow(keyspace).substr(1));
   *entry.mutable_keyspace() = row.keyspace();
   entry.set_key_metadata(image.cluster_version() >= kWholeBackupsVersion);
   Timestamp parent;

@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "base/coding.h"
@@ -47,7 +48,8 @@ class FrameWriter {
     const std::size_t start = out.size();
     out.reserve(start + message_bytes + payload_bytes_);
     out.resize(start + message_bytes);
-    message.SerializeWithCachedSizesToArray(reinterpret_cast<std::uint8_t*>(out.data() + start));
+    std::ignore = message.SerializeWithCachedSizesToArray(
+        reinterpret_cast<std::uint8_t*>(out.data() + start));
     for (const std::string_view payload : payloads_) out.append(payload);
   }
 
