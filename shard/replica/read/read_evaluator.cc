@@ -22,15 +22,17 @@ LockSpan KeyLockSpan(kv::KeyspaceId keyspace, const std::string& key, const Lock
   return {.start = kv::EncodeKey(keyspace, key), .strength = lock.strength};
 }
 
+LockSpan SlotsLockSpan(const kv::ScanRequest& request, const LockRequest& lock) {
+  return {.start = kv::SlotBound(request.keyspace, request.first_slot),
+          .end = kv::SlotBound(request.keyspace, request.past_last_slot),
+          .strength = lock.strength};
+}
+
 // The range that a page covers. It is not clipped to the group's range: the group held all of it
 // when the page was read, but may have split since.
 LockSpan PageLockSpan(const kv::ScanRequest& request, const kv::ScanPage& page,
                       const LockRequest& lock) {
-  if (kv::IsHashed(request.keyspace)) {
-    return {.start = kv::SlotBound(request.keyspace, request.first_slot),
-            .end = kv::SlotBound(request.keyspace, request.past_last_slot),
-            .strength = lock.strength};
-  }
+  if (kv::IsHashed(request.keyspace)) return SlotsLockSpan(request, lock);
   const kv::PageSpan covered = kv::SpanOf(request, page);
   return {.start = kv::RangeStart(request.keyspace, covered.start),
           .end = kv::RangeEnd(request.keyspace, covered.end),
@@ -124,6 +126,14 @@ void ReadEvaluator::LockingScan(const Ticket& read, AnswerCollector& answers,
   if (skips) {
     request.limit =
         static_cast<std::uint32_t>(std::min<std::size_t>(limit + kSkippedMax, kv::kScanRowsMax));
+  } else if (kv::IsHashed(request.keyspace)) {
+    // The commit validates all locked slots, so an intent beyond the page would make it fail too.
+    // No new ones appear once the lock is held.
+    const LockSpan span = SlotsLockSpan(request, lock);
+    const auto intent = concurrency_.locks().Holds(lock.owner.txn, span)
+                            ? store_.locks().IntentIn(span.start, span.end, Timestamp())
+                            : std::nullopt;
+    if (intent) return OnIntent(read, *intent, answers);
   }
   const Timestamp as_of = store_.last_timestamp();
   std::optional<kv::Obstacle> obstacle;

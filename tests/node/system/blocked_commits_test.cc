@@ -100,5 +100,27 @@ TEST_F(CommitsBehindIntents, TheDetectorBreaksADeadlockOfPrepares) {
   EXPECT_EQ(ReasonOf(Wait(committed).status()), Reason::kDeadlock);
 }
 
+// The scan locks the whole shard, so the commit also checks the keys that it did not return.
+TEST_F(CommitsBehindIntents, ALockingScanOfAHashKeyspaceWaitsForAllIntentsOfTheShard) {
+  const kv::KeyspaceId other = keyspace_;
+  keyspace_ = Make({.name = "h", .partitioning = Partitioning::kHash, .shards = 1});
+  PutPlain("a", "0");
+  for (const char* end : {"", "b"}) {
+    const std::vector parts = {At(keyspace_, "y"), At(other, "z")};
+    const Txn earlier = Begin(0);
+    for (const std::uint32_t part : {0, 1})
+      ASSERT_EQ(Prepare(earlier, parts, part, 60'000).status, absl::OkStatus());
+    const Txn txn = Begin(1);
+    const auto page = std::make_shared<std::optional<Status>>();
+    txn->Scan({.keyspace = keyspace_, .end = end}, TxnLock(), Soon(),
+              [page](const StatusOr<kv::ScanPage>& found) { *page = found.status(); });
+    world_.RunFor(std::chrono::milliseconds(10));
+    Settle(0, earlier->id(), parts, true);
+    EXPECT_EQ(Wait(page), absl::OkStatus());
+    Put(txn, "a", "1");
+    EXPECT_EQ(CommitReason(txn), "OK") << end;
+  }
+}
+
 }  // namespace
 }  // namespace flotilla
