@@ -83,8 +83,11 @@ class EtcdImport {
     RETURN_IF_ERROR(CheckCluster());
     EtcdKeyspace keyspace(session_, *admin_, options_, *source_, source_origin_, flags_.replace);
     RETURN_IF_ERROR(keyspace.Check());
-    // A file is cheap to read twice, so it is checked before the first change.
-    if (dry_run_ || flags_.snapshot) {
+    if (!uncopied_accounts_.empty()) {
+      session_.Warn(uncopied_accounts_ + (keyspace.is_tenant() ? "" : ": --users copies them"));
+    }
+    // A file is cheap to read twice, and a copy that exceeds the quota would block all puts.
+    if (dry_run_ || flags_.snapshot || keyspace.quota_bytes() != 0) {
       RETURN_IF_ERROR(Survey(keyspace));
       RETURN_IF_ERROR(CheckFitsQuota(keyspace));
     }
@@ -127,10 +130,9 @@ class EtcdImport {
     ASSIGN_OR_RETURN(auto file, OpenFile());
     const archive::EtcdSnapshot& content = file->content();
     if (!content.users.empty() || !content.roles.empty()) {
-      session_.Warn(
-          fmt::format("the snapshot's users ({}) and roles ({}) are not copied with its keys: "
-                      "--users copies them",
-                      content.users.size(), content.roles.size()));
+      uncopied_accounts_ =
+          fmt::format("the snapshot's users ({}) and roles ({}) are not copied with its keys",
+                      content.users.size(), content.roles.size());
     }
     if (content.orphaned_keys > 0) {
       session_.Warn(fmt::format(
@@ -297,6 +299,8 @@ class EtcdImport {
   // The source, unless that is a snapshot.
   EtcdSource* etcd_ = nullptr;
   Timestamp source_origin_;
+  // A warning, if the snapshot has users or roles.
+  std::string uncopied_accounts_;
   client::Admin* admin_ = nullptr;
   client::ClientOptions options_;
   // The last known revision of the keyspace.

@@ -38,6 +38,7 @@ class EtcdKeyspace {
   // These describe the state at the last of those calls.
   bool exists() const { return found_.has_value(); }
   LeaseSpace lease_space() const { return {found_ ? found_->lease_id_mask() : 0}; }
+  bool is_tenant() const { return found_ && found_->own_leases(); }
   // Zero without a limit.
   std::uint64_t quota_bytes() const { return found_ ? found_->quota().bytes() : 0; }
   bool is_too_low() const { return exists() && revision_ <= floor_; }

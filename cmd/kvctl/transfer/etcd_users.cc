@@ -2,6 +2,8 @@
 
 #include <fmt/ranges.h>
 
+#include <algorithm>
+
 #include "cmd/kvctl/cluster/access_change.h"
 
 namespace flotilla::kvctl {
@@ -19,6 +21,10 @@ Status ImportEtcdUsers(Session& session, const archive::EtcdSnapshot& snapshot,
   if (!result.kept().empty()) {
     session.Warn(fmt::format("these exist already, and stay as they are: {}",
                              Escape(fmt::format("{}", fmt::join(result.kept(), ", ")))));
+  }
+  if (std::ranges::contains(result.added(), "user root")) {
+    session.Warn(fmt::format("etcd's user root {} the whole cluster, with all its keyspaces",
+                             dry_run ? "would administer" : "now administers"));
   }
   if (snapshot.auth_enabled && !status.enabled()) {
     session.Warn("authentication was on in etcd, and is off here: run `etcdctl auth enable`");

@@ -69,6 +69,12 @@ void NoteImport(std::string_view kind, const std::string& name, const StatusOr<b
   }
 }
 
+// A tenant's role and keyspace have its name.
+bool IsTenant(const Policy& policy, const std::string& name) {
+  const internal::StoredRole* const role = auth::FindRole(policy, name);
+  return role != nullptr && role->tenant();
+}
+
 // gRPC limits the size of an error.
 Status ImportRefusal(std::vector<std::string> refused) {
   constexpr std::size_t kShownRefusalsMax = 6;
@@ -86,10 +92,7 @@ Status ImportRefusal(std::vector<std::string> refused) {
 archive::EtcdAccounts Export(const Policy& policy, const std::string& keyspace) {
   archive::EtcdAccounts accounts{.enabled = policy.enabled()};
   // Tenants have nothing to do with this keyspace.
-  const auto is_tenant = [&](const std::string& name) {
-    const internal::StoredRole* const role = auth::FindRole(policy, name);
-    return role != nullptr && role->tenant();
-  };
+  const auto is_tenant = [&](const std::string& name) { return IsTenant(policy, name); };
   std::vector<std::string> roles = RoleNames(policy);
   std::erase_if(roles, is_tenant);
   for (const std::string& name : roles) {
@@ -117,6 +120,12 @@ StatusOr<ImportedAccounts> Import(const v1::ImportEtcdUsersRequest& request,
                                   const std::string& node_names, Policy& policy) {
   Status corrupt = Error(Reason::kBadRequest, "the record of a user or role is corrupt");
   if (request.keyspace().empty()) return Error(Reason::kBadRequest, "the keyspace is missing");
+  if (IsTenant(policy, request.keyspace())) {
+    return Error(Reason::kBadRequest,
+                 fmt::format("{0} is a tenant, and imported users would belong to the whole "
+                             "cluster: add its users with `kvctl user add NAME --role {0}`",
+                             request.keyspace()));
+  }
   if (request.ByteSizeLong() > auth::kPolicyBytesMax)
     return Error(Reason::kBadRequest, "users and roles may take 1 MiB in all");
   ImportedAccounts imported;

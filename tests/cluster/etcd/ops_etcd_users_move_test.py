@@ -112,11 +112,24 @@ class Move(unittest.TestCase):
         cluster.add_user("ann", password="her own password")
         anonymous = ("--tls-ca", cluster.certs / "ca.crt")
         self.assertEqual(self.import_users(cluster, client=anonymous, check=False).returncode, 8)
-        self.assertIn("stay as they are: user ann", self.import_users(cluster).stderr)
+        self.assertRegex(self.import_users(cluster).stderr,
+                         "stay as they are: user ann\n.*root now administers the whole cluster")
         cluster.login("ann", "her own password")
         cluster.login("root", "secret")
         line = cluster.wait_for_audit(action="Auth.ImportEtcdUsers", outcome="OK")
         self.assertNotIn("user_records", line["request"])
+
+    def test_a_tenants_root_does_not_get_the_cluster(self):
+        cluster = auth_rig.start_cluster(self.addCleanup, 1)
+        cluster.kvctl("auth", "enable")
+        cluster.kvctl("tenant", "create", "blue")
+        users = cluster.kvctl("user", "list", "-o", "json").stdout
+        command = ("--keyspace", "blue", "import", "--from-etcd-snapshot", self.snapshot)
+        self.assertRegex(cluster.kvctl(*command).stderr, "are not copied with its keys\n")
+        refused = cluster.kvctl(*command, "--users", check=False)
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("blue is a tenant", refused.stderr)
+        self.assertEqual(cluster.kvctl("user", "list", "-o", "json").stdout, users)
 
     def test_a_name_that_is_not_allowed_changes_nothing(self):
         etcdctl(self.etcd.address, ROOT, "user", "add", "zo\u00eb:pw")

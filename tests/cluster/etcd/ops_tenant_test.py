@@ -182,9 +182,10 @@ class Life(unittest.TestCase):
         snapshot = self.cluster.directory / "source.db"
         harness.run("etcdctl", "--endpoints", source.endpoints[0], "snapshot", "save", snapshot)
         tiny = self.cluster.tenant("tiny", "--quota-bytes", "10")
-        self.assertIn("first raise the quota", self.refusal(
-            "--keyspace", "tiny", "import", "--from-etcd-snapshot", snapshot))
-        self.assertEqual(contents(tiny), {})
+        for origin in ("--from-etcd-snapshot", snapshot), ("--from-etcd", source.endpoints[0]):
+            self.assertIn("first raise the quota",
+                          self.refusal("--keyspace", "tiny", "import", *origin))
+            self.assertEqual(contents(tiny), {})
         for name, *origin in (("live", "--from-etcd", source.endpoints[0]),
                               ("saved", "--from-etcd-snapshot", snapshot)):
             client = self.cluster.tenant(name)
