@@ -22,6 +22,7 @@ namespace {
 constexpr Duration kDecommissionPollPeriod = std::chrono::milliseconds(20);
 // Gossip needs this long to hear of a node that has just started, or to clear a false suspicion.
 constexpr Duration kVoterWaitMax = std::chrono::seconds(2);
+constexpr Duration kVoterProbeTimeout = std::chrono::milliseconds(500);
 
 // The shards whose replication policy the call sets, if any.
 std::optional<ReplicationConcern> ConcernOf(const DirectoryCall& call,
@@ -149,34 +150,45 @@ Task<AdminResult> DirectoryCallService::AskRegistry(AdminVerb verb, NodeId node,
   co_return result;
 }
 
-Status DirectoryCallService::CheckQuorumWithout(NodeId node) const {
+Task<Status> DirectoryCallService::CheckQuorumWithout(NodeId node, MonoTime deadline) {
   const std::shared_ptr<const DirectoryImage> image = world_.directory->image();
   const NodeRecord* known = image->Find(node);
   const bool has_begun = known != nullptr && known->role == NodeRole::kDecommissioned;
   std::set<NodeId> voters = world_.control_plane->CommittedVoters();
-  if (has_begun || voters.erase(node) == 0) return absl::OkStatus();
+  if (has_begun || voters.erase(node) == 0) co_return absl::OkStatus();
   const std::shared_ptr<const gossip::GossipView> gossip = world_.gossip->View();
   std::vector<std::uint64_t> down;
+  std::size_t up = 0;
   for (const NodeId voter : voters) {
     const gossip::Member* member = gossip->Find(voter);
-    if (member == nullptr || member->standing.state != gossip::MemberState::kAlive) {
+    bool responds = member != nullptr && member->standing.state == gossip::MemberState::kAlive;
+    // Gossip takes seconds to notice a crash.
+    if (responds) {
+      const MonoTime until = std::min(deadline, world_.clock->Now() + kVoterProbeTimeout);
+      const AdminResult probed = co_await AskRegistry(AdminVerb::kInspect, voter, until);
+      responds = probed.status.ok();
+    }
+    if (!responds) {
       down.push_back(voter.value());
+    } else if (2 * ++up > voters.size()) {
+      co_return absl::OkStatus();
     }
   }
-  if (down.empty() || 2 * down.size() < voters.size()) return absl::OkStatus();
-  return Error(Reason::kMembershipRefused,
-               fmt::format("node {} is needed for a quorum while n{} {} down: start or remove {} "
-                           "first",
-                           node.value(), fmt::join(down, ", n"), down.size() == 1 ? "is" : "are",
-                           down.size() == 1 ? "that node" : "those nodes"),
-               {{kDownVotersKey, fmt::to_string(fmt::join(down, ","))}});
+  if (voters.empty()) co_return absl::OkStatus();
+  co_return Error(
+      Reason::kMembershipRefused,
+      fmt::format("node {} is needed for a quorum while n{} {} down: start or remove {} "
+                  "first",
+                  node.value(), fmt::join(down, ", n"), down.size() == 1 ? "is" : "are",
+                  down.size() == 1 ? "that node" : "those nodes"),
+      {{kDownVotersKey, fmt::to_string(fmt::join(down, ","))}});
 }
 
 Task<Status> DirectoryCallService::AwaitQuorumWithout(NodeId node, MonoTime deadline) {
   const MonoTime now = world_.clock->Now();
   const MonoTime end = now + std::min<Duration>(kVoterWaitMax, (deadline - now) / 2);
   for (;;) {
-    const Status safe = CheckQuorumWithout(node);
+    const Status safe = co_await CheckQuorumWithout(node, deadline);
     if (safe.ok() || world_.clock->Now() >= end) co_return safe;
     const bool running = co_await SleepFor(kDecommissionPollPeriod);
     if (!running) co_return StoppingError();

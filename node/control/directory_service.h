@@ -58,7 +58,7 @@ class DirectoryCallService {
  private:
   // MEMBERSHIP_REFUSED if the directory's other voters that are up would be no quorum. Such a
   // removal would wait, and take effect when the others return. One that has begun passes.
-  Status CheckQuorumWithout(NodeId node) const;
+  Task<Status> CheckQuorumWithout(NodeId node, MonoTime deadline);
   // The same, but it waits briefly for the check to pass.
   Task<Status> AwaitQuorumWithout(NodeId node, MonoTime deadline);
   // Starts the job that removes the node. NODE_NOT_FOUND if it is no member and has no record.

@@ -5,6 +5,7 @@ usage: ops_messages_test.py BIN_DIRECTORY [TEST...]
 """
 
 import ctypes
+import signal
 import subprocess
 import unittest
 
@@ -96,8 +97,7 @@ class Messages(harness.Cluster):
         self.form(3)
         first, healthy, lost = self.nodes
         wait_for("gossip", lambda: self.kvctl("node", "list").stdout.count("alive") == 3)
-        lost.end()
-        wait_for("the node to be missed", lambda: "is down or unreachable" in first.log())
+        lost.send(signal.SIGKILL)  # The first command comes before gossip has noticed.
         for command in ("member", "remove"), ("node", "decommission"):
             result = self.kvctl(*command, healthy.address, nodes=[first], check=False)
             self.assertEqual(result.returncode, 1)
