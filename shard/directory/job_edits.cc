@@ -295,6 +295,13 @@ DirectoryEdit CancelDrain(const DirectoryImage& image, JobId id, Timestamp now) 
   ended.step.clear();
   DirectoryEdit edit = ForceRole(image, job->from, NodeRole::kActive);
   edit.Add(UpdateJob(image, std::move(ended), now));
+  // A move may finish, but a mere removal would leave its shard with a replica too few.
+  for (const auto& [other_id, other] : image.jobs()) {
+    if (other.kind != JobKind::kMove || other.from != job->from || other.to) continue;
+    JobRecord cancelled = other;
+    cancelled.state = JobState::kCancelling;
+    edit.Add(UpdateJob(image, std::move(cancelled), now));
+  }
   return edit;
 }
 

@@ -210,6 +210,15 @@ TEST_F(Decommissioning, TheNodeIsActiveAgainAsItsJobEnds) {
   EXPECT_EQ(image_.Find(job)->state, JobState::kCancelled);
 }
 
+TEST_F(Decommissioning, ACancelAlsoEndsTheRemovalsOfItsReplicas) {
+  const JobId job = BeginAndRegret();
+  Make(BeginMove(image_, {.group = TheShard(kDefault).group, .from = kLeaves}, "drain", kNow));
+  const JobId removal = image_.jobs().rbegin()->first;
+  ASSERT_NE(removal, job);
+  Make(CancelDrain(image_, job, kNow));
+  EXPECT_EQ(image_.Find(removal)->state, JobState::kCancelling);
+}
+
 // By a node that led the directory when it began to cancel.
 TEST_F(Decommissioning, ALateCancelDoesNotUndoTheNextJob) {
   const JobId first = BeginAndRegret();
