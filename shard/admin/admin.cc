@@ -383,7 +383,8 @@ void Admin::RunThere(NodeId node, AdminRequest request, MonoTime deadline, Done 
 }
 
 void Admin::Again(AdminRequest request, MonoTime deadline, Done done, const Status& why) {
-  if (clock_->Now() + kRetryPause >= deadline || ReasonOf(why) == Reason::kNodeStopping) {
+  // The second pause lets the error reach the caller before its own deadline.
+  if (clock_->Now() + 2 * kRetryPause >= deadline || ReasonOf(why) == Reason::kNodeStopping) {
     if (ReasonOf(why) == Reason::kNotLeader) {
       done(Failed(Error(Reason::kNoQuorum,
                         fmt::format("group {} has no leader: a majority of its members must be "

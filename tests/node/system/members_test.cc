@@ -69,6 +69,20 @@ std::map<GroupId, NodeId> Told(Cluster& cluster, int asked) {
   return leaders;
 }
 
+// gRPC may round the deadline up by 100 ms, and the client would then report a timeout instead.
+TEST(Members, AListWithoutAQuorumFailsBeforeItsDeadline) {
+  Cluster cluster(3);
+  NodeWorld& world = cluster.world;
+  for (const int node : {1, 2}) world.cluster().Kill(node);
+  world.RunFor(seconds(5));
+  std::optional<Status> listed;
+  world.node(0).ListMembers(world.loop().now() + std::chrono::milliseconds(1'010),
+                            [&](const auto& members) { listed = members.status(); });
+  world.RunFor(std::chrono::milliseconds(910));
+  ASSERT_TRUE(listed);
+  EXPECT_EQ(ReasonOf(*listed), Reason::kNoQuorum);
+}
+
 // Nodes that have nothing new to say keep silent about it; but not to a leader who is new.
 TEST(Members, ANewLeaderOfTheDirectoryIsToldEverything) {
   Cluster cluster(3);
