@@ -28,10 +28,12 @@ bool HasHostName(const std::string& address) {
 
 Status FromGrpc(const grpc::Status& status, const std::string& address) {
   const grpc::StatusCode code = status.error_code();
+  ErrorMetadata metadata;
+  if (HasOtherTlsSettings(status)) metadata[kOtherTlsSettingsKey] = "true";
   return Error(code == grpc::StatusCode::DEADLINE_EXCEEDED ? Reason::kDeadlineExceeded
                : code == grpc::StatusCode::UNIMPLEMENTED   ? Reason::kUnimplemented
                                                            : Reason::kUnreachable,
-               fmt::format("{}: {}", address, status.error_message()));
+               fmt::format("{}: {}", address, status.error_message()), metadata);
 }
 
 }  // namespace

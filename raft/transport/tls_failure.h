@@ -17,4 +17,11 @@ inline std::string TlsCauseOf(const grpc::Status& status) {
   return colon == std::string::npos ? message : message.substr(colon + 2);
 }
 
+// Whether the other side runs with other TLS settings. An alias of this node never does.
+inline bool HasOtherTlsSettings(const grpc::Status& status) {
+  const std::string cause = TlsCauseOf(status);
+  return cause.contains("does not use TLS") || cause.contains("needs TLS") ||
+         cause.contains("unknown authority");
+}
+
 }  // namespace flotilla::raft

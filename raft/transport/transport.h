@@ -21,6 +21,9 @@
 
 namespace flotilla::raft {
 
+// In the metadata of an error of CallAddress(): a server is there, but has other TLS settings.
+inline constexpr char kOtherTlsSettingsKey[] = "other_tls_settings";
+
 // A message of one group's core.
 struct GroupMessage {
   GroupId group;

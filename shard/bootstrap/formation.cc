@@ -85,6 +85,8 @@ void Formation::AskAll() {
   for (const std::string& address : Others()) {
     Call(address, raft::PeerMethod::kHello, EncodeHello(mine),
          [this, address](StatusOr<Bytes> answer) {
+           // A node with other TLS settings may belong to the cluster that this one should join.
+           if (MetadataOf(answer.status()).contains(raft::kOtherTlsSettingsKey)) return;
            if (const auto left = attempts_left_.find(address); left != attempts_left_.end()) {
              if (answer.ok() || --left->second == 0) attempts_left_.erase(left);
            }

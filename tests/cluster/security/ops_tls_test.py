@@ -276,7 +276,7 @@ class Mistakes(TlsCase):
         self.assertIn("does not use TLS", self.refusal(UNAVAILABLE, "put", "k", "v"))
         self.assertEqual(self.nodes[0].metric(EXPIRY), 0)
 
-    def test_a_node_logs_once_why_it_cannot_join(self):
+    def test_a_node_logs_once_why_it_cannot_join_and_starts_no_cluster(self):
         self.form(1)
         plaintext = harness.start_cluster(self.addCleanup, 1)
         for number, (expected, join, *flags) in enumerate((
@@ -285,9 +285,10 @@ class Mistakes(TlsCase):
                 ("does not use TLS", plaintext.join, "--tls-dir", self.certs)), 2):
             node = harness.Node(self.directory, number, harness.free_ports(2), flags)
             self.addCleanup(node.end)
-            node.start(join, 0)
+            node.start(join, 1)
             wait_for(expected, lambda node=node, text=expected: text in node.log(), 15)
             time.sleep(1)
+            self.assertNotIn("bootstrapping cluster", node.log())
             self.assertEqual(node.log().count(expected), 1, node.log())
             self.assertNotIn("SSL", node.log())
 
