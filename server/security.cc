@@ -96,6 +96,21 @@ Status Security::OpenAuditLog() {
   return audit_file_ ? audit_file_->OpenFile(audit_path_) : absl::OkStatus();
 }
 
+void Security::WarnOnceOfOpenAccess(spdlog::logger& logger) {
+  if (!warned_of_plaintext_ && control_.policy()->enabled() && !control_.CheckMayEnable().ok()) {
+    warned_of_plaintext_ = true;
+    logger.error(
+        "authentication is on, but this node accepts plaintext, so a client could impersonate a "
+        "node: restart it with --tls-dir and without --tls-mode");
+  }
+  if (!warned_of_anonymous_ && AdmitsAnonymousTls()) {
+    warned_of_anonymous_ = true;
+    logger.warn(
+        "TLS is on, but clients need neither a certificate nor a user, so any client has full "
+        "access: add --tls-client-auth require, or turn authentication on");
+  }
+}
+
 CallGate Security::gate() {
   return {&control_, std::bind_front(&PendingConnections::OnAuthenticated, &pending_),
           plaintext_only_for_peers_};

@@ -38,9 +38,13 @@ class Security {
   auth::Passwords& passwords() { return passwords_; }
   CallGate gate();
 
+  // Call it periodically, because a starting node does not yet know whether authentication is on.
+  // One thread at a time.
+  void WarnOnceOfOpenAccess(spdlog::logger& logger);
+
   // Any thread may call the rest.
   // Whether clients use TLS, but need neither a certificate nor a user.
-  bool AdmitsAnonymousTls() { return admits_without_certificate_ && !control_.policy()->enabled(); }
+  bool AdmitsAnonymousTls() { return admits_without_certificate_ && !control_.enforced(); }
   void OnAuthenticated(const std::string& address) { pending_.OnAuthenticated(address); }
   void OnConnection(int descriptor);
   grpc::Status AdmitPeer(const grpc::CallbackServerContext& context);
@@ -60,6 +64,8 @@ class Security {
   auth::AccessControl control_;
   auth::Passwords passwords_;
   PendingConnections pending_;
+  bool warned_of_plaintext_ = false;
+  bool warned_of_anonymous_ = false;
 };
 
 }  // namespace flotilla

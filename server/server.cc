@@ -205,19 +205,6 @@ StatusOr<std::unique_ptr<Server>> Server::Start(const Config& config, const std:
                                                                     .tls = all.tls.get(),
                                                                     .log = all.log_queue});
   RETURN_IF_ERROR(all.security->OpenAuditLog());
-  if (all.security->control().policy()->enabled() &&
-      !all.security->control().CheckMayEnable().ok()) {
-    all.logger->error(
-        "authentication is on, but this node accepts plaintext, so a client could impersonate a "
-        "node: restart it with --tls-dir and without --tls-mode");
-  }
-  // A node that has yet to join does not know whether the cluster has authentication on.
-  const bool will_join = all.new_member && config.bootstrap_expect == 0;
-  if (!will_join && all.security->AdmitsAnonymousTls()) {
-    all.logger->warn(
-        "TLS is on, but clients need neither a certificate nor a user, so any client has full "
-        "access: add --tls-client-auth require, or turn authentication on");
-  }
   all.host_watch.reset(
       new HostWatch{.ballast = {config.data_dir, config.storage.disk_reserve, all.logger},
                     .memory = {host.memory_bytes, all.node->block_cache(), &all.clock},
@@ -464,6 +451,7 @@ Status Server::Parts::StartHttp() {
 
 // gRPC's health service follows readiness.
 void Server::Parts::WatchHealth() {
+  security->WarnOnceOfOpenAccess(*logger);
   health_reporter->Report(Ready());
   health->After(kHealthPeriod, [this] { WatchHealth(); });
 }

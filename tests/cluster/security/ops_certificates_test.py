@@ -10,6 +10,7 @@ import stat
 import subprocess
 import unittest
 
+import auth_rig
 import etcd_rig
 import grpc
 import harness
@@ -136,9 +137,20 @@ class Closed(Case):
         wait_for("the node", lambda: "listening on" in node.log())
         self.assertNotIn("any client has full access", node.log())
 
+    def test_nor_does_one_that_restarts_with_authentication_on(self):
+        cluster = auth_rig.start_cluster(self.addCleanup, 1)
+        cluster.kvctl("auth", "enable")
+        node, = cluster.nodes
+        node.end()
+        warnings = node.log().count("any client has full access")
+        cluster.start(node)
+        cluster.wait_ready()
+        cluster.kvctl("put", "k", "v")
+        self.assertEqual(node.log().count("any client has full access"), warnings)
+
     def test_tls_alone_is_reported_and_web_pages_are_refused(self):
         self.serve("--etcd-cors", "https://own.example")
-        self.assertIn("any client has full access", self.node.log())
+        wait_for("the warning", lambda: "any client has full access" in self.node.log())
         self.assertIn("anonymous_access", self.findings())
         for origin in "https://other.example", "null", f"https://{self.node.etcd}":
             status, _ = self.gateway("root", Origin=origin).fetch("/v3/kv/put", {"key": b"k"})
