@@ -83,6 +83,10 @@ Status FromGrpc(int code, const std::string& message, const std::string& details
                                      "of a node's --listen",
                                      address));
   }
+  if (reason == Reason::kUnimplemented && message.empty()) {
+    return Error(reason, fmt::format("{} does not know this request: it may run an older release",
+                                     address));
+  }
   if (reason == Reason::kUnreachable) {
     return Error(reason, fmt::format("no connection to {}: {}", address, SystemError(message)));
   }

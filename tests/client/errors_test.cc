@@ -55,6 +55,7 @@ TEST(ClientErrors, AServerWithoutTheApiIsNamed) {
   const Status error = FromGrpc(12, "unknown service flotilla.v1.KV", "", "a:2379");
   EXPECT_EQ(ReasonOf(error), Reason::kUnimplemented);
   EXPECT_TRUE(MessageOf(error).starts_with("a:2379 is not a Flotilla node")) << error;
+  EXPECT_TRUE(MessageOf(FromGrpc(12, "", "", "a:7101")).contains("older release"));
 }
 
 TEST(ClientErrors, GarbageInDetailsIsIgnored) {
