@@ -4,6 +4,7 @@
 import inspect
 import itertools
 import pickle
+import pydoc
 import re
 import socket
 import unittest
@@ -57,6 +58,15 @@ class Surface(unittest.TestCase):
 
         self.assertEqual(surface(flotilla.Client), surface(flotilla.AsyncClient))
         self.assertEqual(surface(flotilla.Transaction), surface(flotilla.AsyncTransaction))
+
+    def test_help_shows_the_public_signatures(self):
+        for kind in flotilla.Client, flotilla.AsyncClient, flotilla.Transaction, flotilla.HeldLock:
+            self.assertNotRegex(pydoc.render_doc(kind), r"Core|\bOp\[|Pages\[")
+        for method, result in ((flotilla.Client.get, "Entry | None"),
+                               (flotilla.Client.scan, "Iterator[Entry]"),
+                               (flotilla.Client.lock, "HeldLock"),
+                               (flotilla.AsyncClient.try_lock, "AsyncHeldLock | None")):
+            self.assertEqual(inspect.signature(method).return_annotation, result)
 
 
 class Errors(unittest.TestCase):

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
-import functools
 import os
 import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Generator
@@ -18,6 +17,7 @@ from . import _operations as operations
 from . import _watch as watches
 from ._asyncio_transport import AsyncChannel, AsyncSignal, Inbox, Tasks
 from ._base import BaseClient, BaseHeldLock, BaseLease, BaseTransaction, BaseWatch
+from ._signatures import describes, made_by, result_of
 from ._transaction import Transact, TransactionState, begin_fields
 from ._transport import Call, Channel, Event, Op, Pages, Signal
 from ._types import Duration, Fence, HolderChange, Isolation, WatchBatch
@@ -119,7 +119,7 @@ class _Rows(AsyncIterator[T]):
 
 def _method(operation: Callable[Concatenate[Any, P], Op[T]]
             ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
-    @functools.wraps(operation)
+    @describes(operation, result_of(operation))
     async def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         result: T = await self._run(operation(self._state, *args, **kwargs))
         return result
@@ -129,7 +129,7 @@ def _method(operation: Callable[Concatenate[Any, P], Op[T]]
 
 def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
               ) -> Callable[Concatenate[Any, P], AsyncIterator[T]]:
-    @functools.wraps(operation)
+    @describes(operation, f"AsyncIterator[{result_of(operation)}]")
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> AsyncIterator[T]:
         return _Rows(operation(self._state, *args, **kwargs), self._run)
 
@@ -167,7 +167,7 @@ class _Opening(Coroutine[Any, Any, T]):
 def _maker(operation: Callable[Concatenate[Any, P], Op[StateT]],
            wrap: Callable[[StateT, AsyncClient], T]
            ) -> Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]:
-    @functools.wraps(operation)
+    @describes(operation, made_by(wrap))
     async def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return wrap(await self._run(operation(self._state, *args, **kwargs)), self)
 
@@ -178,7 +178,7 @@ def _opener(operation: Callable[Concatenate[Any, P], Op[StateT]],
             wrap: Callable[[StateT, AsyncClient], T]) -> Callable[Concatenate[Any, P], _Opening[T]]:
     make = _maker(operation, wrap)
 
-    @functools.wraps(operation)
+    @describes(operation, f"Awaitable[{made_by(wrap)}]")
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> _Opening[T]:
         return _Opening(make(self, *args, **kwargs))
 

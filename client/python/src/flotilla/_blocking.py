@@ -20,6 +20,7 @@ from . import _locks as locks
 from . import _operations as operations
 from . import _watch as watches
 from ._base import BaseClient, BaseHeldLock, BaseLease, BaseTransaction, BaseWatch
+from ._signatures import describes, made_by, result_of
 from ._tls import Tls
 from ._transaction import Transact, TransactionState, begin_fields
 from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Channel, Ended, Event, Linger,
@@ -204,7 +205,7 @@ class _Rows(Iterator[T]):
 
 
 def _method(operation: Callable[Concatenate[Any, P], Op[T]]) -> Callable[Concatenate[Any, P], T]:
-    @functools.wraps(operation)
+    @describes(operation, result_of(operation))
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         result: T = self._run(operation(self._state, *args, **kwargs))
         return result
@@ -214,7 +215,7 @@ def _method(operation: Callable[Concatenate[Any, P], Op[T]]) -> Callable[Concate
 
 def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
               ) -> Callable[Concatenate[Any, P], Iterator[T]]:
-    @functools.wraps(operation)
+    @describes(operation, f"Iterator[{result_of(operation)}]")
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         return _Rows(operation(self._state, *args, **kwargs), self._run)
 
@@ -223,7 +224,7 @@ def _iterator(operation: Callable[Concatenate[Any, P], Pages[T]]
 
 def _opener(operation: Callable[Concatenate[Any, P], Op[StateT]],
             wrap: Callable[[StateT], T]) -> Callable[Concatenate[Any, P], T]:
-    @functools.wraps(operation)
+    @describes(operation, made_by(wrap))
     def method(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return wrap(self._run(operation(self._state, *args, **kwargs)))
 
