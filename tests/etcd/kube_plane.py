@@ -4,6 +4,7 @@ import http.client
 import json
 import re
 import secrets
+import select
 import ssl
 import urllib.parse
 
@@ -48,6 +49,9 @@ class Client:
         plane.add_cleanup(self.connection.close)
 
     def open(self, method, path, body=None, **query):
+        idle = self.connection.sock
+        if idle and select.select([idle], [], [], 0)[0]:  # The server closes idle connections.
+            self.connection.close()
         self.connection.request(method, f"{path}?{urllib.parse.urlencode(query)}",
                                 body and json.dumps(body), self.headers)
         response = self.connection.getresponse()
