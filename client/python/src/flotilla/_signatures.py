@@ -16,7 +16,7 @@ def result_of(operation: Callable[..., Any]) -> str:
 
 
 def made_by(factory: Callable[..., Any]) -> str:
-    return factory.__name__ if isinstance(factory, type) else factory.__annotations__["return"]
+    return factory.__name__ if isinstance(factory, type) else str(factory.__annotations__["return"])
 
 
 def describes(operation: Callable[..., Any], returns: str) -> Callable[[F], F]:
