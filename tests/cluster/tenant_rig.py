@@ -34,7 +34,9 @@ def served_methods():
     factory = message_factory.MessageFactory(descriptor_pool.DescriptorPool())
     for file in files:
         factory.pool.Add(file)
-    types = factory.GetMessages([file.name for file in files])
+    names = [file.name for file in files]
+    types = (factory.GetMessages(names) if hasattr(factory, "GetMessages")  # Until protobuf 6.
+             else message_factory.GetMessageClassesForFiles(names, factory.pool))
     found = {}
     for file in files:
         for service in file.service:

@@ -57,7 +57,8 @@ def to_dict(message):
     fields = {}
     for field, value in message.ListFields():
         convert = to_dict if field.message_type else lambda scalar: scalar
-        repeated = field.label == field.LABEL_REPEATED
+        repeated = (field.is_repeated if hasattr(field, "is_repeated")  # protobuf 7 has no label.
+                    else field.label == field.LABEL_REPEATED)
         fields[field.name] = list(map(convert, value)) if repeated else convert(value)
     return fields
 
