@@ -58,6 +58,7 @@ compose_v2() {
 compose_check() {
   local count program
   program=$(compose_v2) # first, so that a missing micromamba is reported before the long steps
+  install_packages python3 openssl
   docker_ready
   base_image
   micromamba_image

@@ -5,34 +5,29 @@
 test_packages+=(etcd-client etcd-server golang-etcd-server-dev python3-etcd3 python3-websocket
   python3-h2 python3-hpack golang-go)
 
-# run_etcd_test SCRIPT [--etcd] [TEST...]
-run_etcd_test() {
-  install_packages python3 etcd-server etcd-client
-  [[ " $* " == *' --etcd '* ]] || build_programs
-  exec /usr/bin/python3 "tests/etcd/$1" build/bin "${@:2}"
-}
-
 beside_etcd() {
-  install_packages python3 etcd-server golang-go golang-etcd-server-dev strace
+  setup
+  install_packages strace
   build_programs
   PYTHONPATH=tests/cluster exec /usr/bin/python3 tests/beside/beside_etcd.py build/bin "$@"
 }
 
 etcd_sizes() {
-  install_packages python3 python3-etcd3
+  setup
   build_programs
   SIZE_TEST_KEYS=1050000 PYTHONPATH=tests/cluster \
     exec /usr/bin/python3 tests/cluster/etcd/ops_etcd_size_test.py build/bin "$@"
 }
 
 etcd_clients() {
-  install_packages golang-go golang-etcd-server-dev golang-github-stretchr-testify-dev \
-    golang-golang-x-sync-dev patroni python3-etcd postgresql-15
-  require_toolchain
+  setup
+  install_packages golang-github-stretchr-testify-dev golang-golang-x-sync-dev patroni \
+    python3-etcd postgresql-15
   mkdir -p build/tools/etcd3
   cp tests/etcd/node/package{,-lock}.json build/tools/etcd3
   npm ci --prefix build/tools/etcd3 --prefer-offline --ignore-scripts --no-audit >/dev/null
-  run_etcd_test clients_test.py "$@"
+  [[ " $* " == *' --etcd '* ]] || build_programs
+  exec /usr/bin/python3 tests/etcd/clients_test.py build/bin "$@"
 }
 
 install_kubernetes() {
@@ -70,10 +65,9 @@ kubernetes() {
       usage_error "there is no test $word in ${programs[*]}"
     fi
   done
-  install_packages openssl iproute2 curl python3-yaml python3-grpcio python3-etcd3 golang-go \
-    golang-etcd-server-dev
+  setup
+  install_packages python3-yaml
   install_kubernetes
-  install_packages python3 etcd-server etcd-client
   [[ " $* " == *' --etcd '* ]] || build_programs
   for program in "${programs[@]}"; do
     chosen=()
@@ -97,11 +91,10 @@ make_debian_root() {
 
 helm_check() {
   ((EUID == 0)) || usage_error './dev helm runs a kubelet, so it needs root'
-  install_packages python3 openssl iproute2 iptables containerd runc containernetworking-plugins \
-    dnsmasq-base debootstrap etcd-client
+  setup
+  install_packages iptables containerd runc containernetworking-plugins dnsmasq-base debootstrap
   install_kubernetes
   install_helm
-  install_s3_server
   build_programs
   make_debian_root
   exec /usr/bin/python3 tests/helm/helm_test.py build/bin "$@"
