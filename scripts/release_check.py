@@ -2,7 +2,8 @@
 """Runs the long checks that have not yet passed on this code, and records each pass.
 
 tests/release_checks.json has the commit at which each check last passed; commit it. A pass stays
-valid while only that file and Markdown files change, so a run resumes where the last one ended.
+valid while only that file and Markdown files change, so a run resumes where the last one ended. A
+pass of the simulator also outlasts changes to the scripts of the process tests and to deploy/.
 
 Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if some are still due.
 """
@@ -25,6 +26,8 @@ from new_files import ROOT, git, has_commit
 
 RECORD = "tests/release_checks.json"
 CODE = (".", f":!{RECORD}", ":!*.md", ":!*.md.in")
+SIMULATED_CODE = (*CODE, ":!tests/*.py", ":!tests/*.go", ":!deploy", *(
+    f":!scripts/{name}.sh" for name in ("compose", "etcd", "image", "package", "upgrade_check")))
 SEED_PARTS, SEEDS_PER_PART = 10, 100
 HUNT_PARTS = 8
 FAILED, INCOMPLETE = 1, 3
@@ -41,6 +44,11 @@ class Pass(TypedDict):
 class Check:
     name: str
     command: tuple[str, ...]
+    # The files that can change its result, as Git's pathspecs.
+    inputs: tuple[str, ...] = CODE
+
+    def has_changed_since(self, root: Path, commit: str) -> bool:
+        return bool(git(root, "diff", "--name-only", commit, "--", *self.inputs))
 
 
 def all_checks(root: Path) -> list[Check]:
@@ -48,8 +56,12 @@ def all_checks(root: Path) -> list[Check]:
     def dev(name: str, *arguments: str) -> Check:
         return Check(name, ("./dev", *(arguments or [name])))
 
+    def simulated(name: str, *arguments: str) -> Check:
+        return Check(name, ("./dev", *arguments), SIMULATED_CODE)
+
     # Each change of the code gets seeds that no earlier run has tried.
-    first = 1_000_000 + 1_000 * int(git(root, "log", "-1", "--format=%H", "--", *CODE)[:7], 16)
+    changed = git(root, "log", "-1", "--format=%H", "--", *SIMULATED_CODE)
+    first = 1_000_000 + 1_000 * int(changed[:7], 16)
     starts = range(first, first + SEED_PARTS * SEEDS_PER_PART, SEEDS_PER_PART)
     return [
         dev("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
@@ -58,15 +70,15 @@ def all_checks(root: Path) -> list[Check]:
         dev("beside-etcd"), dev("beside-split", "beside-etcd", "--split"),
         dev("etcd-clients"), dev("etcd-sizes"), dev("kubernetes"), dev("helm"),
         dev("optimized", "optimize", "--test"), dev("package-check"), dev("cluster-test"),
-        *(dev(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
+        *(simulated(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),
-        dev("progress", "sim", "--progress", "--seeds", f"{first}..{starts.stop - 1}"),
+        simulated("progress", "sim", "--progress", "--seeds", f"{first}..{starts.stop - 1}"),
         dev("planted-known", "planted", "--known"),
-        *(dev(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
+        *(simulated(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
           for part in range(1, HUNT_PARTS + 1)),
         dev("tsan"),
         dev("asan-units", "asan", "-LE", "^(sim|cluster)$"),
-        dev("asan-seeds", "asan", "-L", "^sim$"),
+        simulated("asan-seeds", "asan", "-L", "^sim$"),
         dev("asan-processes", "asan", "--processes"),
         dev("fuzz"), dev("compose"), dev("portable"),
     ]
@@ -82,10 +94,10 @@ class Record:
         """Read each time, because another run may have recorded a pass meanwhile."""
         return dict(json.loads(self._path.read_text())) if self._path.exists() else {}
 
-    def is_current(self, name: str) -> bool:
-        last = self.passes.get(name)
+    def is_current(self, check: Check) -> bool:
+        last = self.passes.get(check.name)
         return (last is not None and has_commit(self._root, last["commit"])
-                and not git(self._root, "diff", "--name-only", last["commit"], "--", *CODE))
+                and not check.has_changed_since(self._root, last["commit"]))
 
     def seconds(self, name: str) -> int:
         """How long the last pass took, or 0."""
@@ -95,10 +107,10 @@ class Record:
         new = Pass(commit=commit, date=time.strftime("%Y-%m-%d"), seconds=round(seconds))
         self._save(self.passes | {name: new})
 
-    def withdraw(self, name: str) -> None:
+    def withdraw(self, check: Check) -> None:
         """A failure outweighs an earlier pass on the same code."""
-        if self.is_current(name):
-            self._save({other: last for other, last in self.passes.items() if other != name})
+        if self.is_current(check):
+            self._save({name: last for name, last in self.passes.items() if name != check.name})
 
     def _save(self, passes: dict[str, Pass]) -> None:
         new = self._path.with_suffix(".new")
@@ -106,8 +118,8 @@ class Record:
         new.replace(self._path)
 
 
-def has_uncommitted_code(root: Path) -> bool:
-    return bool(git(root, "status", "--porcelain", "--", *CODE))
+def has_uncommitted_code(root: Path, inputs: Sequence[str] = CODE) -> bool:
+    return bool(git(root, "status", "--porcelain", "--", *inputs))
 
 
 def run_command(command: Sequence[str], root: Path, log: Path, seconds: float | None) -> int | None:
@@ -136,7 +148,7 @@ def run_checks(root: Path, checks: Sequence[Check], budget: float | None,
     commit = git(root, "rev-parse", "--short=10", "HEAD").strip()
     end = None if budget is None else time.monotonic() + budget
     outcomes = {}
-    due = [check for check in checks if again or not record.is_current(check.name)]
+    due = [check for check in checks if again or not record.is_current(check)]
     while due:
         began = time.monotonic()
         # One that does not seem to fit still gets the time that is left: it may be faster today.
@@ -153,9 +165,9 @@ def run_checks(root: Path, checks: Sequence[Check], budget: float | None,
             outcomes[check.name] = "interrupted: no time"
         elif status != 0:
             outcomes[check.name] = "FAILED"
-            record.withdraw(check.name)
+            record.withdraw(check)
             print(*log.read_text(errors="replace").splitlines()[-30:], sep="\n", flush=True)
-        elif has_uncommitted_code(root) or git(root, "diff", "--name-only", commit, "--", *CODE):
+        elif has_uncommitted_code(root, check.inputs) or check.has_changed_since(root, commit):
             outcomes[check.name] = "not recorded: the code has changed"
         else:
             record.add(check.name, commit, time.monotonic() - began)
@@ -168,7 +180,7 @@ def report(root: Path, checks: Sequence[Check], outcomes: dict[str, str]) -> int
     states = []
     for check in checks:
         states.append(outcomes.get(check.name)
-                      or ("passed" if record.is_current(check.name) else "due"))
+                      or ("passed" if record.is_current(check) else "due"))
         last = record.passes.get(check.name)
         when = f"{last['commit']} {last['date']} {last['seconds'] / 60:7.1f}" if last else "never"
         print(f"{check.name:16} {when:29}  {states[-1]}")
