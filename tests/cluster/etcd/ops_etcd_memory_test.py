@@ -19,14 +19,23 @@ from memory_rig import ALL, LARGE, PREFACE, TOO_MANY, Memory, frame, request_hea
 
 
 class OneNode(Memory):
-    def test_large_lists_wait_for_each_other_and_small_requests_pass_them(self):
-        self.fill(3000)
+    def lists_answered_before_a_small_request(self):
         lists = [self.channel().unary_unary("/etcdserverpb.KV/Range", None, len).future(
             pb.RangeRequest(**ALL).SerializeToString(), timeout=120) for _ in range(20)]
-        lists[0].result()
+        answered = queue.SimpleQueue()
+        for one in lists:
+            one.add_done_callback(answered.put)
+        answered.get(timeout=120)
         self.assertEqual(len(self.kv.Range(pb.RangeRequest(**ALL, limit=3), timeout=30).kvs), 3)
-        self.assertFalse(all(one.done() for one in lists))
+        count = sum(one.done() for one in lists)
         self.assertGreater(min(one.result() for one in lists), 3000 * 16_000)
+        return count
+
+    def test_large_lists_wait_for_each_other_and_small_requests_pass_them(self):
+        self.fill(3000)
+        # In one queue with the lists it would follow most of them in every round. One round is not
+        # enough, because the threads that copy the lists can delay this one by seconds.
+        self.assertTrue(any(self.lists_answered_before_a_small_request() <= 10 for _ in range(5)))
 
     def check_that_a_stalled_response_gives_way(self, keys, request):
         self.fill(keys)
