@@ -226,7 +226,8 @@ class ProgressScenario {
     progress_.Require(kTransferBound, loop_.now());
     for (int node = 0; node < cluster_.size(); ++node) {
       if (!cluster_.Leads(node, kDirectoryGroup)) continue;
-      cluster_.node(node)->TransferLeadership(kDirectoryGroup, NodeId(), MonoTime::max(),
+      cluster_.node(node)->TransferLeadership(kDirectoryGroup, NodeId(),
+                                              loop_.now() + std::chrono::hours(1),
                                               [](const auto& /*result*/) {});
       if (!RunFor(std::chrono::seconds(1))) return;
     }

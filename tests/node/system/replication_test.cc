@@ -248,7 +248,8 @@ TEST(Leaderships, AreEvenedOutOnlyWhileTheDisksAreFast) {
   const auto image = world.node(0).DirectoryView();
   for (const auto& [group, shard] : image->shards()) {
     world.node(world.AwaitLeader(-1, group))
-        .TransferLeadership(group, world.IdentityOf(0), MonoTime::max(), [](const auto&) {});
+        .TransferLeadership(group, world.IdentityOf(0), world.loop().now() + std::chrono::hours(1),
+                            [](const auto&) {});
   }
   const auto leads_all = [&] {
     return std::ranges::all_of(image->shards(),
