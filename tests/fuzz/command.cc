@@ -2,6 +2,7 @@
 
 #include "kv/format/command.h"
 
+#include "kv/format/txn_command.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace flotilla::fuzz {
@@ -20,10 +21,12 @@ void FuzzBatch(std::string_view payload) {
   kv::CommandBatchWriter writer(reader->first());
   std::string_view encoded;
   Timestamp timestamp;
+  std::uint64_t next = reader->first().value();
   while (reader->Next(encoded, timestamp)) {
     kv::CommandView command;
     kv::DecodeCommand(encoded, command).IgnoreError();
-    CHECK_EQ(timestamp.value(), reader->first().value() + writer.count());
+    CHECK_EQ(timestamp.value(), next);
+    next += kv::TimestampsOf(encoded);
     writer.Add(encoded);
   }
   if (!reader->status().ok()) return;
