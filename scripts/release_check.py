@@ -3,7 +3,7 @@
 
 tests/release_checks.json has the commit at which each check last passed; commit it. A pass stays
 valid while only that file and Markdown files change, so a run resumes where the last one ended. A
-pass of the simulator also outlasts changes to the scripts of the process tests and to deploy/.
+pass of the simulator or of real processes also outlasts changes to tests that it does not run.
 
 Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if some are still due.
 """
@@ -11,6 +11,7 @@ Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if some 
 import argparse
 import contextlib
 import dataclasses
+import functools
 import json
 import os
 import re
@@ -26,7 +27,10 @@ from new_files import ROOT, git, has_commit
 
 RECORD = "tests/release_checks.json"
 CODE = (".", f":!{RECORD}", ":!*.md", ":!*.md.in")
-SIMULATED_CODE = (*CODE, ":!tests/*.py", ":!tests/*.go", ":!deploy", *(
+WITHOUT_TOOLS = (*CODE, ":!tests/fuzz", ":!tests/scripts", ":!scripts/release_check.py")
+PROCESS_CODE = (*WITHOUT_TOOLS, *(
+    f":!tests/sim/{name}" for name in ("faults", "loads", "regression_seeds.txt")))
+SIMULATED_CODE = (*WITHOUT_TOOLS, ":!tests/*.py", ":!tests/*.go", ":!deploy", *(
     f":!scripts/{name}.sh" for name in ("compose", "etcd", "image", "package", "upgrade_check")))
 SEED_PARTS, SEEDS_PER_PART = 10, 100
 HUNT_PARTS = 8
@@ -53,34 +57,34 @@ class Check:
 
 def all_checks(root: Path) -> list[Check]:
     """In the order in which they run. Those that share a build follow each other."""
-    def dev(name: str, *arguments: str) -> Check:
-        return Check(name, ("./dev", *(arguments or [name])))
+    def dev(inputs: tuple[str, ...], name: str, *arguments: str) -> Check:
+        return Check(name, ("./dev", *(arguments or [name])), inputs)
 
-    def simulated(name: str, *arguments: str) -> Check:
-        return Check(name, ("./dev", *arguments), SIMULATED_CODE)
+    mixed, real, simulated = (functools.partial(dev, inputs)
+                              for inputs in (CODE, PROCESS_CODE, SIMULATED_CODE))
 
     # Each change of the code gets seeds that no earlier run has tried.
     changed = git(root, "log", "-1", "--format=%H", "--", *SIMULATED_CODE)
     first = 1_000_000 + 1_000 * int(changed[:7], 16)
     starts = range(first, first + SEED_PARTS * SEEDS_PER_PART, SEEDS_PER_PART)
     return [
-        dev("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
-        dev("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
-        dev("soak"),
-        dev("beside-etcd"), dev("beside-split", "beside-etcd", "--split"),
-        dev("etcd-clients"), dev("etcd-sizes"), dev("kubernetes"), dev("helm"),
-        dev("optimized", "optimize", "--test"), dev("package-check"), dev("cluster-test"),
+        real("upgrade-7cc27e5", "upgrade-check", "--from", "7cc27e5"),
+        real("upgrade-68d4c9f", "upgrade-check", "--from", "68d4c9f"),
+        real("soak"),
+        real("beside-etcd"), real("beside-split", "beside-etcd", "--split"),
+        real("etcd-clients"), real("etcd-sizes"), real("kubernetes"), real("helm"),
+        real("optimized", "optimize", "--test"), real("package-check"), real("cluster-test"),
         *(simulated(f"seeds-{part}", "sim", "--seeds", f"{start}..{start + SEEDS_PER_PART - 1}")
           for part, start in enumerate(starts, 1)),
         simulated("progress", "sim", "--progress", "--seeds", f"{first}..{starts.stop - 1}"),
-        dev("planted-known", "planted", "--known"),
+        mixed("planted-known", "planted", "--known"),
         *(simulated(f"planted-{part}", "planted", "--part", f"{part}/{HUNT_PARTS}")
           for part in range(1, HUNT_PARTS + 1)),
-        dev("tsan"),
-        dev("asan-units", "asan", "-LE", "^(sim|cluster)$"),
+        mixed("tsan"),
+        mixed("asan-units", "asan", "-LE", "^(sim|cluster)$"),
         simulated("asan-seeds", "asan", "-L", "^sim$"),
-        dev("asan-processes", "asan", "--processes"),
-        dev("fuzz"), dev("compose"), dev("portable"),
+        real("asan-processes", "asan", "--processes"),
+        mixed("fuzz"), real("compose"), mixed("portable"),
     ]
 
 

@@ -52,20 +52,20 @@ class Runner(ScratchTest):
         self.assertEqual(self.run_checks(a="true"), (0, ["a"]))
         self.assertNotEqual(release_check.all_checks(self.root), seeds)
 
-    def test_a_change_of_a_process_test_leaves_only_the_simulator_s_passes(self):
-        def current():
-            return {check.name.split("-")[0] for check in release_check.all_checks(self.root)
-                    if record.is_current(check)}
-
-        record = release_check.Record(self.root)
-        for check in (checks := release_check.all_checks(self.root)):
-            record.add(check.name, git(self.root, "rev-parse", "HEAD").strip(), 1)
-        self.commit("tests/cluster/a_test.py", "")
-        self.commit("scripts/etcd.sh", "")
-        self.assertEqual(current(), {"seeds", "progress", "planted", "asan"})
-        self.assertEqual(release_check.all_checks(self.root), checks)
-        self.commit("scripts/sim.py", "")
-        self.assertEqual(current(), set())
+    def test_a_change_voids_the_checks_that_read_the_file(self):
+        watched = {"seeds-1", "soak", "fuzz"}
+        for name, kept in (("tests/cluster/a_test.py", {"seeds-1"}),
+                           ("scripts/etcd.sh", {"seeds-1"}),
+                           ("tests/sim/loads/a.cc", {"soak"}),
+                           ("tests/fuzz/a.cc", {"seeds-1", "soak"}),
+                           ("tests/sim/checks/list_check.cc", set()),
+                           ("kv/a.cc", set())):
+            record = release_check.Record(self.root)
+            for one in watched:
+                record.add(one, git(self.root, "rev-parse", "HEAD").strip(), 1)
+            self.commit(name, "")
+            self.assertEqual({check.name for check in release_check.all_checks(self.root)
+                              if record.is_current(check)}, kept, name)
 
     def test_the_budget_ends_a_check_with_its_children(self):
         began = time.monotonic()
