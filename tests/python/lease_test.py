@@ -10,6 +10,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 import unittest
 from datetime import timedelta
@@ -105,6 +106,42 @@ class Leases(ClientTest):
 
 class AsyncLeases(Leases):
     make = async_client
+
+
+class SlowRevokeProxy(Proxy):
+    """Delays the first Revoke until `proceed` is set."""
+
+    def __init__(self, target):
+        super().__init__(target)
+        self.proceed = threading.Event()
+
+    def _inspect(self, name, payload):
+        inspected = super()._inspect(name, payload)
+        if name == "Revoke" and not self.holding.is_set():
+            self.holding.set()
+            self.proceed.wait(30)
+        return inspected
+
+
+class Revocations(ClientTest):
+    def test_one_succeeds_if_the_block_that_it_ends_overtakes_it(self):
+        for kind in ("lease", "lock"):
+            proxy = SlowRevokeProxy(self.cluster.endpoints())
+            self.addCleanup(proxy.close)
+            client = self.connect(proxy.address)
+            with self.subTest(kind), concurrent.futures.ThreadPoolExecutor(1) as pool:
+                with client.lease(60) if kind == "lease" else client.lock("l", ttl=60) as held:
+                    lease = held if kind == "lease" else held.lease
+                    revocation = pool.submit(client.revoke_lease, lease.id)
+                    self.assertTrue(held.wait_lost(30) and proxy.holding.wait(30))
+                proxy.proceed.set()
+                self.assertIsNone(revocation.exception(30))
+                self.assertRaises(flotilla.LeaseNotFoundError, client.revoke_lease, lease.id)
+
+    def test_one_fails_if_another_client_has_revoked_the_lease(self):
+        with self.client.lease(60) as lease:
+            self.connect().revoke_lease(lease.id)
+            self.assertRaises(flotilla.LeaseNotFoundError, self.client.revoke_lease, lease.id)
 
 
 class Locks(ClientTest):

@@ -79,6 +79,10 @@ def revoke_lease(core: Core, lease: LeaseLike, *, timeout: Duration | None = Non
         state.lose("it was revoked")
     try:
         yield from core.unary("Leases", "Revoke", fields, deadline, Effect.DEDUPLICATED)
+    except errors.LeaseNotFoundError:
+        # Losing the lease can end its `with` block, whose own revocation may overtake this one.
+        if state is None or not state.is_revoking:
+            raise
     except errors.OutcomeUnknownError as error:
         # The lease is gone, presumably through the attempt whose response was lost.
         if not isinstance(error.__cause__, errors.LeaseNotFoundError):
@@ -161,6 +165,7 @@ class LeaseState:
         self.ttl = ttl
         self.renewed_at = sent_at  # When the last successful grant or renewal was sent.
         self.failure: errors.FlotillaError | None = None  # Of the renewals since then.
+        self.is_revoking = False  # Whether revoke() has been called.
         self._core = core
         self._renewer = renewer
         # Makes checking and extending the time atomic, so that a lost lease never comes back.
@@ -179,6 +184,7 @@ class LeaseState:
         """Stops the renewals, ends the lease and deletes its keys. It may have ended before."""
         seconds = self._core.seconds(timeout)
         self.lose("it was revoked")
+        self.is_revoking = True
         if not self._revoked:
             with contextlib.suppress(errors.LeaseNotFoundError):
                 yield from revoke_lease(self._core, self.id, timeout=seconds)
