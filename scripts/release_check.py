@@ -3,7 +3,7 @@
 
 tests/release_checks.json has the commit at which each check last passed; commit it. A pass stays
 valid while only that file and Markdown files change, so a run resumes where the last one ended. A
-pass of the simulator or of real processes also outlasts changes to tests that it does not run.
+pass of the simulator or of real processes also outlasts changes to code that it does not run.
 
 Exit status: 0 if every chosen check has passed, 1 if one has failed, 3 if some are still due.
 """
@@ -30,8 +30,9 @@ CODE = (".", f":!{RECORD}", ":!*.md", ":!*.md.in")
 WITHOUT_TOOLS = (*CODE, ":!tests/fuzz", ":!tests/scripts", ":!scripts/release_check.py")
 PROCESS_CODE = (*WITHOUT_TOOLS, *(
     f":!tests/sim/{name}" for name in ("faults", "loads", "regression_seeds.txt")))
-SIMULATED_CODE = (*WITHOUT_TOOLS, ":!tests/*.py", ":!tests/*.go", ":!deploy", *(
-    f":!scripts/{name}.sh" for name in ("compose", "etcd", "image", "package", "upgrade_check")))
+SIMULATED_CODE = (
+    *WITHOUT_TOOLS, ":!tests/*.py", ":!tests/*.go", ":!deploy", ":!client/python",
+    *(f":!scripts/{name}.sh" for name in ("compose", "etcd", "image", "package", "upgrade_check")))
 SEED_PARTS, SEEDS_PER_PART = 10, 100
 HUNT_PARTS = 8
 FAILED, INCOMPLETE = 1, 3

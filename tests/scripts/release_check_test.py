@@ -56,6 +56,8 @@ class Runner(ScratchTest):
         watched = {"seeds-1", "soak", "fuzz"}
         for name, kept in (("tests/cluster/a_test.py", {"seeds-1"}),
                            ("scripts/etcd.sh", {"seeds-1"}),
+                           ("client/python/a.py", {"seeds-1"}),
+                           ("client/a.cc", set()),
                            ("tests/sim/loads/a.cc", {"soak"}),
                            ("tests/fuzz/a.cc", {"seeds-1", "soak"}),
                            ("tests/sim/checks/list_check.cc", set()),
