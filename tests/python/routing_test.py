@@ -219,7 +219,7 @@ class Batching(ClientTest):
         self.assertGreater(sum(requests), max(500, 1.5 * len(messages)))
 
     def streams(self):
-        """Returns the list of the streams of transactions that are opened from now on."""
+        """Returns the list of the shared streams that are opened from now on."""
         opened, make = [], _pipeline._SharedStream
 
         def recording(*arguments):
@@ -228,6 +228,26 @@ class Batching(ClientTest):
 
         self.enterContext(unittest.mock.patch("flotilla._pipeline._SharedStream", recording))
         return opened
+
+    @unittest.mock.patch("flotilla._pipeline.IDLE_SECONDS", 60)
+    def test_a_single_caller_gets_a_stream_only_after_many_requests(self):
+        streams = self.streams()
+        client = self.connect(self.cluster.nodes[0].address, route_to_leaders=False)
+        for expected in 0, 1:
+            for number in range(_pipeline.LONE_REQUESTS_MAX // 2):
+                client.put("k", str(number))
+                self.assertEqual(client.get("k").value, str(number).encode())
+            self.assertEqual(len(streams), expected)
+
+    @unittest.mock.patch("flotilla._pipeline.IDLE_SECONDS", 60)
+    def test_a_single_caller_that_may_fork_gets_no_stream(self):
+        streams = self.streams()
+        client = self.connect(self.cluster.nodes[0].address, route_to_leaders=False)
+        client.put("k", "v")
+        with unittest.mock.patch.dict("os.environ", GRPC_ENABLE_FORK_SUPPORT="1"):
+            for _ in range(2 * _pipeline.LONE_REQUESTS_MAX):
+                self.assertEqual(client.get("k").value, b"v")
+        self.assertEqual(streams, [])
 
     def test_optimistic_transactions_share_a_stream_and_end_separately(self):
         streams = self.streams()

@@ -21,9 +21,14 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
 
 
+def is_supported() -> bool:
+    """Returns whether the application has enabled gRPC's own support for fork()."""
+    return os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() in ("1", "true")
+
+
 def opening(connection: object) -> None:
     """Registers a connection that is about to be opened, or raises RuntimeError."""
-    if _inherited and os.environ.get("GRPC_ENABLE_FORK_SUPPORT", "").lower() not in ("1", "true"):
+    if _inherited and not is_supported():
         raise RuntimeError(
             "this process was forked while a Flotilla client was connected, which gRPC does not "
             'support; fork before the first request, or use the "spawn" start method')

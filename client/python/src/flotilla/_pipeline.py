@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import itertools
+import math
 import threading
 import time
 from collections.abc import Iterator
 
 from google.protobuf.message import DecodeError
 
+from . import _fork
 from ._background import Background
 from ._proto import Message, message_class
 from ._transport import CLOSED, Channel, Ended, Metadata, Op, Signal, Wait
@@ -20,6 +23,9 @@ TRANSACT = "/flotilla.v1.Transactions/Transact"
 SHARED_BYTES_MAX = 32 << 10
 # An unused stream is closed, because it counts against the user's limit and takes threads.
 IDLE_SECONDS = 2.0
+# A single caller gets a stream after this many requests within IDLE_SECONDS. A stream costs less
+# per request, mainly because gRPC's blocking API starts a thread for each call on an idle channel.
+LONE_REQUESTS_MAX = 32
 # With more requests in flight, a message waits for others: for each request about as long as this
 # library takes to make one.
 _UNDELAYED_REQUESTS = 4
@@ -86,13 +92,18 @@ class Pipeline:
         self._current: _SharedStream | None = None
         # The requests that have calls of their own. A finalizer may end one, so it takes no lock.
         self._lone: set[object] = set()
+        self._lone_starts = collections.deque([-math.inf], LONE_REQUESTS_MAX)
 
     def is_in_use(self) -> bool:
         """Returns whether a new request is to share a stream, and not have a call of its own."""
-        return self._current is not None or bool(self._lone)
+        if self._current is not None or self._lone:
+            return True
+        # With gRPC's fork support, an open stream delays fork() by a second, and can make it hang.
+        return time.monotonic() < self._lone_starts[0] + IDLE_SECONDS and not _fork.is_supported()
 
     @contextlib.contextmanager
     def lone_request(self) -> Iterator[None]:
+        self._lone_starts.append(time.monotonic())
         self._lone.add(mark := object())
         try:
             yield
