@@ -484,6 +484,29 @@ class Programs(ClientTest):
         result = python(program.replace("127.0.0.1:7101", self.cluster.endpoints()))
         self.assertEqual((result.stderr, result.stdout.splitlines()), ("", expected))
 
+    def test_a_closed_async_client_leaves_no_backlog_of_wake_ups(self):
+        """Freeing the last channel deadlocks if gRPC's poller is blocked on a full socket."""
+        result = python(f"""
+import asyncio, contextlib, flotilla, gc, grpc, socket
+def backlog():
+    unread = []
+    for one in gc.get_objects():
+        if isinstance(one, socket.socket) and one.fileno() >= 0:
+            with contextlib.suppress(BlockingIOError):
+                unread.append(len(one.recv(4096, socket.MSG_PEEK | socket.MSG_DONTWAIT)))
+    return sum(unread)
+async def main():
+    async with grpc.aio.insecure_channel("127.0.0.1:1"):  # Keeps the poller. It never connects.
+        async with flotilla.AsyncClient({self.cluster.endpoints()!r}, timeout=30) as client:
+            watches = await asyncio.gather(*(client.watch(str(n)) for n in range(200)))
+        print(len(watches), backlog())
+        await asyncio.sleep(0.2)
+for _ in range(3):
+    asyncio.run(main())
+""")
+        # A busy machine can delay the poller's last events, so the best attempt counts.
+        self.assertIn("200 0", result.stdout.splitlines(), result.stderr)
+
     def test_proxy_variables_are_ignored(self):
         proxy = f"http://127.0.0.1:{harness.free_ports(1)[0]}"
         result = python(

@@ -15,6 +15,11 @@ from ._tls import Tls
 from ._transport import (CHANNEL_OPTIONS, CLOSED, READ_AHEAD, Call, Ended, Event, Linger, Metadata,
                          Stream, merged)
 
+# The most completion events that gRPC has for one call or message.
+_EVENTS_MAX = 6
+# The events of this many messages overfill gRPC's wake-up socket, which holds 278 on Linux.
+_BACKLOG_MESSAGES = 100
+
 
 class Tasks:
     """The background tasks of one client, all on one event loop."""
@@ -22,6 +27,7 @@ class Tasks:
     def __init__(self) -> None:
         self.loop = asyncio.get_running_loop()
         self.pid = os.getpid()
+        self.deliveries = 0  # Responses and ends of calls so far.
         self._running: set[asyncio.Task[None]] = set()
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -68,6 +74,7 @@ class AsyncSignal(Inbox):
 class _Call(Inbox):
     def __init__(self, tasks: Tasks, start: Callable[[], Any]) -> None:
         super().__init__()
+        self._tasks = tasks
         try:
             self._rpc = start()
         except grpc.aio.UsageError:  # The channel is closed.
@@ -75,6 +82,10 @@ class _Call(Inbox):
             self._incoming.append(CLOSED)
         else:
             tasks.start(self._read())
+
+    def _deliver(self, event: Event) -> None:
+        self._tasks.deliveries += 1
+        super()._deliver(event)
 
     async def _read(self) -> None:
         ended = CLOSED
@@ -178,6 +189,15 @@ class AsyncChannel:
 
     def close(self) -> None:
         # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
-        for call in list(self._calls):
+        calls = list(self._calls)
+        for call in calls:
             call.cancel()
-        self._tasks.start(self._channel.close())
+        self._tasks.start(self._close(len(calls)))
+
+    async def _close(self, calls: int) -> None:
+        await self._channel.close()
+        # gRPC's poller thread writes a byte to a socket for each event, and the loop reads one per
+        # iteration. Freeing the last channel joins that thread, which never ends if the socket is
+        # full (grpc/grpc#40989). So this keeps the channel until the loop has emptied the socket.
+        for _ in range(_EVENTS_MAX * (calls + min(self._tasks.deliveries, _BACKLOG_MESSAGES))):
+            await asyncio.sleep(0)
