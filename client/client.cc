@@ -37,7 +37,7 @@ constexpr auto kAlways = Dispatcher::Admission::kAlways;
 
 StatusOr<std::unique_ptr<Client>> Client::Create(const ClientOptions& options) {
   RETURN_IF_ERROR(ValidateOptions(options));
-  auto own = std::make_unique<OwnWorld>(options.tls, options.login);
+  auto own = std::make_unique<OwnWorld>(options);
   auto client = std::make_unique<Client>(options, ClientWorld{.executor = &own->executor,
                                                               .clock = &own->clock,
                                                               .connector = &own->connector,

@@ -10,6 +10,7 @@
 #include "base/address.h"
 #include "base/check.h"
 #include "client/errors.h"
+#include "client/internal/transport/cluster_check.h"
 #include "flotilla/v1/cluster.grpc.pb.h"
 #include "flotilla/v1/directory.grpc.pb.h"
 #include "flotilla/v1/kv.grpc.pb.h"
@@ -52,7 +53,10 @@ class GrpcStream final : public Stream<Requests>,
         arena_block_(new char[kArenaBlockBytes]),
         arena_(ArenaWith(arena_block_.get())) {}
 
-  void Start() {
+  // `cluster` outlives the stream.
+  void Start(ClusterCheck* cluster) {
+    cluster_ = cluster;
+    cluster_->Prepare(address_, context_);
     gate_->Enter();
     self_ = this->shared_from_this();
     stub_.PrepareBidiStreamingCall(&context_, method_, {}, this);
@@ -94,6 +98,9 @@ class GrpcStream final : public Stream<Requests>,
     incoming_.Clear();
     if (parsed.ok() && !newest_) {
       newest_ = Timestamp(std::max<std::uint64_t>(responses->timestamp(), 1));
+      if constexpr (requires { responses->cluster_id(); }) {
+        cluster_->Learn(address_, responses->cluster_id());
+      }
       StepConnected();
     } else if (parsed.ok()) {
       observer_->OnResponses(*responses);
@@ -150,6 +157,7 @@ class GrpcStream final : public Stream<Requests>,
   std::shared_ptr<StreamObserver<Responses>> observer_;
   const std::shared_ptr<Gate> gate_;
   const std::shared_ptr<Login> login_;
+  ClusterCheck* cluster_ = nullptr;
   ByteStub stub_;
   grpc::ClientContext context_;
   std::shared_ptr<GrpcStream> self_;
@@ -180,7 +188,8 @@ class GrpcDirectoryWatch final : public DirectoryWatch,
         gate_(std::move(gate)),
         stub_(NewChannel(address_, kDirectoryWatch, tls, login)) {}
 
-  void Start() {
+  void Start(const ClusterCheck& cluster) {
+    cluster.Prepare(address_, context_);
     gate_->Enter();
     self_ = shared_from_this();
     stub_.async()->WatchDirectory(&context_, &request_, this);
@@ -272,8 +281,12 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
 
 GrpcConnector::GrpcConnector() : GrpcConnector(nullptr) {}
 
-GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login)
-    : gate_(std::make_shared<Gate>()), tls_(std::move(tls)), login_(std::move(login)) {}
+GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login,
+                             const std::vector<std::string>& endpoints)
+    : gate_(std::make_shared<Gate>()),
+      tls_(std::move(tls)),
+      login_(std::move(login)),
+      cluster_(std::make_shared<ClusterCheck>(endpoints)) {}
 
 GrpcConnector::~GrpcConnector() { gate_->WaitUntilEmpty(); }
 
@@ -281,7 +294,7 @@ std::shared_ptr<Connection> GrpcConnector::Connect(const std::string& address,
                                                    std::shared_ptr<ConnectionObserver> observer) {
   auto connection = std::make_shared<GrpcStream<v1::PipelineRequest, v1::PipelineResponse>>(
       kPipelineMethod, address, tls_.get(), login_, std::move(observer), gate_);
-  connection->Start();
+  connection->Start(cluster_.get());
   return connection;
 }
 
@@ -289,7 +302,7 @@ std::shared_ptr<TxnStream> GrpcConnector::ConnectTxns(const std::string& address
                                                       std::shared_ptr<TxnStreamObserver> observer) {
   auto stream = std::make_shared<GrpcStream<v1::TransactRequest, v1::TransactResponse>>(
       kTransactMethod, address, tls_.get(), login_, std::move(observer), gate_);
-  stream->Start();
+  stream->Start(cluster_.get());
   return stream;
 }
 
@@ -299,12 +312,15 @@ void GrpcConnector::ListMembers(const std::string& address, Duration timeout,
   auto call = std::make_shared<MembersCall>(NewChannel(address, {}, tls_.get(), login_.get()));
   call->context.set_deadline(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                                           gpr_time_from_nanos(timeout.count(), GPR_TIMESPAN)));
+  cluster_->Prepare(address, call->context);
   // gRPC wants a copyable function.
   auto shared_done = std::make_shared<MembersCallback>(std::move(done));
   call->stub.async()->ListNodes(
       &call->context, &call->request, &call->response,
-      [call, shared_done, address, gate = gate_](const grpc::Status& status) mutable {
+      [call, shared_done, address, cluster = cluster_,
+       gate = gate_](const grpc::Status& status) mutable {
         if (status.ok()) {
+          cluster->Learn(address, call->context);
           std::vector<MemberAddress> members;
           for (const v1::MemberStatus& member : call->response.nodes()) {
             members.push_back({NodeId(member.node_id()), member.address()});
@@ -323,7 +339,7 @@ std::shared_ptr<DirectoryWatch> GrpcConnector::WatchDirectory(
     const std::string& address, std::shared_ptr<DirectoryObserver> observer) {
   auto watch = std::make_shared<GrpcDirectoryWatch>(address, tls_.get(), login_.get(),
                                                     std::move(observer), gate_);
-  watch->Start();
+  watch->Start(*cluster_);
   return watch;
 }
 

@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/grpc_threads.h"
@@ -36,11 +37,15 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
 std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration watch, Tls* tls,
                                           Login* login);
 
+class ClusterCheck;
+
 class GrpcConnector final : public Connector {
  public:
   GrpcConnector();
-  // Null means plaintext.
-  explicit GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login = nullptr);
+  // Null means plaintext. If there are `endpoints`, it uses another address only for a node of
+  // their cluster.
+  explicit GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login = nullptr,
+                         const std::vector<std::string>& endpoints = {});
   // Blocks until every stream has ended: close the connections before.
   ~GrpcConnector() override;
 
@@ -70,6 +75,7 @@ class GrpcConnector final : public Connector {
   const std::shared_ptr<Gate> gate_;
   const std::shared_ptr<Tls> tls_;
   const std::shared_ptr<Login> login_;
+  const std::shared_ptr<ClusterCheck> cluster_;
 };
 
 }  // namespace flotilla::client

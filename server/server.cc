@@ -256,7 +256,8 @@ void Server::Parts::MakeServices(const std::string& version, const HostLimits& h
     greeting.set_node_id(node->node_id().value());
     greeting.set_cluster_id(node->cluster_id().value());
   };
-  const CallGate gate = security->gate();
+  CallGate gate = security->gate();
+  gate.SetCluster([this] { return node->cluster_id(); });
   services[v1::KV::service_full_name()] =
       MakeKvService(options, &node->gateway(), &clock, &metrics, reader.get(), gate);
   services[v1::Transactions::service_full_name()] = std::make_unique<TransactionsService>(

@@ -22,6 +22,9 @@ flotilla_binary(diary SOURCES programs/diary.cc DEPS flotilla_client_load)
 set_target_properties(bank diary lists PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 flotilla_script_test(transactions_test data/transactions_test.py PROCESSES)
 
+# Advertised addresses that lead to another cluster.
+flotilla_script_test(foreign_address_test faults/foreign_address_test.py PROCESSES)
+
 # Policies of replication, read replicas, and what is lost with a leader.
 flotilla_script_test(replication_cluster_test data/replication_test.py PROCESSES)
 

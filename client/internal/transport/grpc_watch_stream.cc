@@ -15,10 +15,12 @@ constexpr Duration kWatchStatusTimeout = std::chrono::seconds(1);
 }  // namespace
 
 GrpcWatchStream::GrpcWatchStream(std::string address, std::shared_ptr<grpc::Channel> channel,
-                                 const std::stop_token& stop)
+                                 const ClusterCheck& cluster, const std::stop_token& stop)
     : address_(std::move(address)),
       channel_(std::move(channel)),
-      cancel_on_stop_(stop, [this] { context_.TryCancel(); }) {}
+      cancel_on_stop_(stop, [this] { context_.TryCancel(); }) {
+  cluster.Prepare(address_, context_);
+}
 
 GrpcWatchStream::~GrpcWatchStream() {
   if (call_ && !finished_) {

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/status.h"
 #include "client/internal/transport/blocking_world.h"
+#include "client/internal/transport/cluster_check.h"
 #include "flotilla/v1/watch.grpc.pb.h"
 
 namespace flotilla::client {
@@ -19,7 +20,7 @@ class GrpcWatchStream final : public WatchStream {
  public:
   // A stop request ends the stream.
   GrpcWatchStream(std::string address, std::shared_ptr<grpc::Channel> channel,
-                  const std::stop_token& stop);
+                  const ClusterCheck& cluster, const std::stop_token& stop);
   ~GrpcWatchStream() override;
 
   Status Start(const v1::WatchCreate& create, MonoTime deadline) override;

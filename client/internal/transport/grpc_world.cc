@@ -29,8 +29,11 @@ class PoolThread final : public BackgroundThread {
 // It needs no thread: gRPC receives the response while other calls on the channel wait.
 class GrpcMemberRequest final : public MemberRequest {
  public:
-  explicit GrpcMemberRequest(const std::shared_ptr<grpc::Channel>& channel)
-      : call_(v1::Cluster::Stub(channel).AsyncListNodes(&context_, {}, &queue_)) {
+  GrpcMemberRequest(std::string address, const std::shared_ptr<grpc::Channel>& channel,
+                    ClusterCheck* cluster)
+      : address_(std::move(address)), cluster_(cluster) {
+    cluster_->Prepare(address_, context_);
+    call_ = v1::Cluster::Stub(channel).AsyncListNodes(&context_, {}, &queue_);
     call_->Finish(&response_, &status_, this);
   }
   ~GrpcMemberRequest() override {
@@ -47,16 +50,19 @@ class GrpcMemberRequest final : public MemberRequest {
     }
     std::vector<std::string> addresses;
     if (!status_.ok()) return addresses;
+    cluster_->Learn(address_, context_);
     for (const v1::MemberStatus& member : response_.nodes()) addresses.push_back(member.address());
     return addresses;
   }
 
  private:
+  const std::string address_;
+  ClusterCheck* const cluster_;
   grpc::CompletionQueue queue_;
   grpc::ClientContext context_;
   v1::ListNodesResponse response_;
   grpc::Status status_;
-  const std::unique_ptr<grpc::ClientAsyncResponseReader<v1::ListNodesResponse>> call_;
+  std::unique_ptr<grpc::ClientAsyncResponseReader<v1::ListNodesResponse>> call_;
 };
 
 }  // namespace
@@ -100,17 +106,18 @@ Status GrpcWorld::Call(const std::string& address, const UnaryCall& call, MonoTi
                        const std::stop_token& stop) {
   grpc::ClientContext context;
   context.set_deadline(ToGrpcDeadline(deadline));
+  cluster_.Prepare(address, context);
   const std::stop_callback cancel(stop, [&context] { context.TryCancel(); });
   return ExplainGrpcStatus(CallUnary(ChannelTo(address), context, call), address);
 }
 
 std::unique_ptr<WatchStream> GrpcWorld::OpenWatch(const std::string& address,
                                                   const std::stop_token& stop) {
-  return std::make_unique<GrpcWatchStream>(address, ChannelTo(address), stop);
+  return std::make_unique<GrpcWatchStream>(address, ChannelTo(address), cluster_, stop);
 }
 
 std::unique_ptr<MemberRequest> GrpcWorld::RequestMembers(const std::string& address) {
-  return std::make_unique<GrpcMemberRequest>(ChannelTo(address));
+  return std::make_unique<GrpcMemberRequest>(address, ChannelTo(address), &cluster_);
 }
 
 }  // namespace flotilla::client

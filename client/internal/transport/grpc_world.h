@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "client/internal/transport/blocking_world.h"
+#include "client/internal/transport/cluster_check.h"
 #include "client/internal/transport/grpc_calls.h"
 #include "client/options.h"
 
@@ -20,7 +21,10 @@ class GrpcWorld final : public BlockingWorld {
   // It takes the TLS settings and the login from `options`. `ping_after` is the `watch` argument of
   // NewChannel().
   explicit GrpcWorld(const ClientOptions& options, Duration ping_after = {})
-      : tls_(options.tls), login_(options.login), ping_after_(ping_after) {}
+      : tls_(options.tls),
+        login_(options.login),
+        ping_after_(ping_after),
+        cluster_(options.endpoints) {}
 
   // For callers that make gRPC calls of their own.
   std::shared_ptr<grpc::Channel> ChannelTo(const std::string& address);
@@ -45,6 +49,7 @@ class GrpcWorld final : public BlockingWorld {
   const std::shared_ptr<Tls> tls_;
   const std::shared_ptr<Login> login_;
   const Duration ping_after_;
+  ClusterCheck cluster_;
   std::mutex mutex_;
   // Guarded by mutex_.
   std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;

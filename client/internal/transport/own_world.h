@@ -4,12 +4,13 @@
 #include "base/clock.h"
 #include "base/real_executor.h"
 #include "client/grpc_connector.h"
+#include "client/options.h"
 
 namespace flotilla::client {
 
 struct OwnWorld {
-  OwnWorld(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login)
-      : connector(std::move(tls), std::move(login)) {}
+  explicit OwnWorld(const ClientOptions& options)
+      : connector(options.tls, options.login, options.endpoints) {}
 
   RealClock clock;
   RealExecutor executor{1};  // timers only

@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "base/cluster_header.h"
 #include "server/auth/http_access.h"
 
 namespace flotilla {
@@ -81,6 +82,11 @@ CallAdmission CallGate::Admit(const grpc::CallbackServerContext& context, const 
   if (rule == nullptr) return {Error(Reason::kPermissionDenied, "this RPC has no access rule")};
   if (refuses_plaintext_ && !GrpcClientOf(context).tls) {
     return {Error(Reason::kUnreachable, "this node needs TLS, and the connection is plaintext")};
+  }
+  const auto cluster = context.client_metadata().find(kClusterIdHeader);
+  if (cluster_id_ && cluster != context.client_metadata().end() &&
+      cluster->second != std::to_string(cluster_id_().value())) {
+    return {Error(Reason::kUnreachable, "a member's address leads to a node of another cluster")};
   }
   const bool data = rule->kind == AccessRule::Kind::kData;
   if (control_ == nullptr || (data && !stream && !control_->enforced())) return {};

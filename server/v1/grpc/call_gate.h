@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/status.h"
+#include "base/types.h"
 #include "server/auth/access_control.h"
 #include "server/net/grpc_calls.h"
 #include "server/v1/grpc/access_rules.h"
@@ -78,6 +79,9 @@ class CallGate {
         on_authenticated_(std::move(on_authenticated)),
         refuses_plaintext_(refuses_plaintext) {}
 
+  // Refuses the calls whose kClusterIdHeader names another cluster.
+  void SetCluster(std::function<ClusterId()> cluster_id) { cluster_id_ = std::move(cluster_id); }
+
   template <class Request>
   CallAdmission Admit(const grpc::CallbackServerContext& context) const {
     return Admit(context, RuleFor(Request::descriptor()), /*stream=*/false);
@@ -99,6 +103,7 @@ class CallGate {
   auth::AccessControl* control_ = nullptr;
   std::function<void(const std::string&)> on_authenticated_;
   bool refuses_plaintext_ = false;
+  std::function<ClusterId()> cluster_id_;
 };
 
 }  // namespace flotilla

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "base/cluster_header.h"
 #include "kv/types/limits.h"
 #include "raft/transport/grpc_transport.h"
 #include "server/metrics/metrics.h"
@@ -187,6 +188,7 @@ grpc::ServerUnaryReactor* ClusterService::ListNodes(grpc::CallbackServerContext*
                                                     v1::ListNodesResponse* response) {
   GuardedCall* const reactor = gate_.Begin(context, request);
   if (reactor->refused()) return reactor;
+  context->AddInitialMetadata(kClusterIdHeader, std::to_string(node_->cluster_id().value()));
   node_->ListMembers(DeadlineOf(*context, *clock_, options_.default_timeout),
                      [this, response, reactor](const StatusOr<std::vector<MemberInfo>>& members) {
                        if (members.ok()) {

@@ -1,0 +1,10 @@
+// The gRPC metadata with which a client checks where an advertised address leads (docs/api.md).
+#pragma once
+
+namespace flotilla {
+
+// A cluster id in decimal. The response of Cluster.ListNodes has the node's own, and a node refuses
+// a call that has another.
+inline constexpr char kClusterIdHeader[] = "flotilla-cluster-id";
+
+}  // namespace flotilla
