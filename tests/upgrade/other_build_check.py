@@ -33,6 +33,17 @@ class TwoBuilds(harness.Cluster):
         for other in self.others(node):
             other.send(signal.SIGCONT)
 
+    def truncate_logs(self, nodes):
+        """A leader keeps its log for a follower that was active recently, so this may repeat."""
+        end = self.wait_for_leader().metric(f'flotilla_raft_commit_index{{group="{GROUP}"}}')
+
+        def truncated():
+            self.kvctl("group", "snapshot", str(GROUP), *(node.address for node in nodes))
+            return all(node.metric(f'flotilla_raft_snapshot_index{{group="{GROUP}"}}') >= end
+                       for node in nodes)
+
+        wait_for("the logs to be truncated", truncated)
+
     def check(self, sender, receiver):
         self.expected = {}
         self.form(3, prepare=lambda n: setattr(n, "kvd", receiver if n.number == 3 else sender))
@@ -47,7 +58,7 @@ class TwoBuilds(harness.Cluster):
 
         last.end()
         self.write("z")
-        self.kvctl("group", "snapshot", str(GROUP), *(node.address for node in self.others(last)))
+        self.truncate_logs(self.others(last))
         self.start(last)
         wait_for("a snapshot", lambda: any(f"group {GROUP}: sending a snapshot" in node.log()
                                            for node in self.others(last)))
