@@ -281,6 +281,9 @@ std::shared_ptr<grpc::Channel> NewChannel(const std::string& address, Duration w
 
 GrpcConnector::GrpcConnector() : GrpcConnector(nullptr) {}
 
+GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login)
+    : GrpcConnector(std::move(tls), std::move(login), {}) {}
+
 GrpcConnector::GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login,
                              const std::vector<std::string>& endpoints)
     : gate_(std::make_shared<Gate>()),

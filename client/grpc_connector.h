@@ -42,10 +42,11 @@ class ClusterCheck;
 class GrpcConnector final : public Connector {
  public:
   GrpcConnector();
-  // Null means plaintext. If there are `endpoints`, it uses another address only for a node of
-  // their cluster.
-  explicit GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login = nullptr,
-                         const std::vector<std::string>& endpoints = {});
+  // Null means plaintext.
+  explicit GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login = nullptr);
+  // The same, but at any address other than `endpoints` it uses only a node of their cluster.
+  GrpcConnector(std::shared_ptr<Tls> tls, std::shared_ptr<Login> login,
+                const std::vector<std::string>& endpoints);
   // Blocks until every stream has ended: close the connections before.
   ~GrpcConnector() override;
 
