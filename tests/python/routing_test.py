@@ -134,6 +134,28 @@ class Routing(ClientTest):
                 self.received(client), [40, 0, 0]) or attempts.count(second.address) > 1)
         self.assertFalse(foreign.nodes[0].metric("flotilla_pipelined_requests_total"))
 
+    @unittest.mock.patch("flotilla._pipeline.IDLE_SECONDS", 0.05)
+    def test_another_cluster_takes_a_leaders_address_while_the_client_is_idle(self):
+        first, second, _ = self.cluster.nodes
+        self.lead("default", second)
+        client = self.connect(first.address, timeout=60)
+        self.wait_until_received(client, [0, 40, 0], keyspace="default")
+        background = getattr(client, "target", client)._state.background
+        harness.wait_for("the streams to end", lambda: not background._stops)
+        second.end()
+        self.addCleanup(self.cluster.wait_ready)
+        self.addCleanup(self.cluster.start, second)
+        foreign = harness.Measurement()
+        foreign.setUp()
+        self.addCleanup(foreign.doCleanups)
+        with unittest.mock.patch.object(harness, "free_ports", return_value=[
+                int(address.rpartition(":")[2]) for address in (second.address, second.http)]):
+            foreign.form(1)
+        client.status()  # gRPC notices the closed connection only while it polls.
+        client.put("k", "ours", keyspace="default")
+        self.assertEqual(foreign.rows(), {})
+        self.assertEqual(self.cluster.rows("k", nodes=[first]), {"k": "ours"})
+
     def test_a_frozen_leader_is_left_and_each_write_applies_once(self):
         first, second, _ = self.cluster.nodes
         self.lead(self.keyspace, second)

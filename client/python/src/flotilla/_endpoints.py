@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 from . import _encode as encode
 from . import _fork, errors
 from ._pipeline import PIPELINE, TRANSACT, Pipeline
-from ._transport import Channel
+from ._transport import Call, Channel, Linger, Metadata, Stream
 
 _GRPC_TARGET = re.compile(r"(unix|unix-abstract|dns|ipv4|ipv6):(?!\d+$).+")
 _HOST_PORT = re.compile(
@@ -35,6 +35,34 @@ def parse_endpoints(given: str | Iterable[str]) -> list[str]:
     if not addresses:
         raise errors.BadRequestError("no endpoints; give at least one host:port")
     return list(dict.fromkeys(addresses))
+
+
+class _ClusterChannel:
+    """Names the cluster in each call, so that a node of another one refuses it.
+
+    A greeting is not enough, because gRPC reconnects an idle channel without notice.
+    """
+
+    def __init__(self, channel: Channel, cluster_id: Callable[[], int]) -> None:
+        self._channel = channel
+        self._cluster_id = cluster_id
+
+    def _named(self, metadata: Metadata) -> Metadata:
+        cluster_id = self._cluster_id()
+        return (*metadata, ("flotilla-cluster-id", str(cluster_id))) if cluster_id else metadata
+
+    def call(self, method: str, request: bytes, timeout: float, metadata: Metadata) -> Call:
+        return self._channel.call(method, request, timeout, self._named(metadata))
+
+    def stream(self, method: str, timeout: float, metadata: Metadata,
+               linger: Linger | None = None) -> Stream:
+        return self._channel.stream(method, timeout, self._named(metadata), linger)
+
+    def subscribe(self, method: str, request: bytes, metadata: Metadata) -> Call:
+        return self._channel.subscribe(method, request, self._named(metadata))
+
+    def close(self) -> None:
+        self._channel.close()
 
 
 class Connection:
@@ -100,10 +128,15 @@ class Endpoints:
             else:
                 address = address or self.preferred()
                 if address not in self._current:
-                    self._current[address] = Connection(address, self._connect)
+                    self._current[address] = Connection(address, self._channel_to)
                 connection = self._current[address]
             connection.users += 1
             return connection
+
+    def _channel_to(self, address: str) -> Channel:
+        channel = self._connect(address)
+        return (channel if address in self._failed_at
+                else _ClusterChannel(channel, lambda: self._cluster_id))
 
     def reaches(self, node_id: int) -> bool:
         connection = self._working.get(node_id)
