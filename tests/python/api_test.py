@@ -507,6 +507,21 @@ for _ in range(3):
         # A busy machine can delay the poller's last events, so the best attempt counts.
         self.assertIn("200 0", result.stdout.splitlines(), result.stderr)
 
+    def test_an_async_client_that_was_never_closed_can_be_freed(self):
+        for burst in ("client.watch(str(n))", "client.count(prefix=str(n))"):
+            with self.subTest(burst):
+                result = python(f"""
+import asyncio, faulthandler, flotilla, gc
+faulthandler.dump_traceback_later(50, exit=True)
+async def main():
+    client = flotilla.AsyncClient({self.cluster.endpoints()!r}, timeout=30)
+    print(len(await asyncio.gather(*({burst} for n in range(200)))))
+for _ in range(3):
+    asyncio.run(main())
+    gc.collect()
+""")
+                self.assertEqual((result.stdout, result.stderr), ("200\n" * 3, ""))
+
     def test_proxy_variables_are_ignored(self):
         proxy = f"http://127.0.0.1:{harness.free_ports(1)[0]}"
         result = python(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import contextlib
 import os
 import weakref
 from collections.abc import Callable, Coroutine
@@ -21,13 +22,46 @@ _EVENTS_MAX = 6
 _BACKLOG_MESSAGES = 100
 
 
+class _Backlog:
+    """An estimate of the wake-ups that gRPC has sent to the loop, and that the loop has not read.
+
+    gRPC's poller thread writes a byte to a socket for each event, and the loop reads one per
+    iteration. Freeing the last channel or call joins that thread, which never ends if the socket is
+    full (grpc/grpc#40989). So the task of the last call keeps it until the socket is empty.
+    """
+
+    def __init__(self) -> None:
+        self.deliveries = 0  # Responses and ends of calls since the socket was last empty.
+        self._open_calls = 0
+        self._open_calls_max = 0
+
+    def begin_call(self) -> None:
+        self._open_calls += 1
+        self._open_calls_max = max(self._open_calls_max, self._open_calls)
+
+    def end_call(self) -> None:
+        self._open_calls -= 1
+
+    async def drain(self) -> None:
+        """Returns early if a call is open, because that call drains it later."""
+        messages = self._open_calls_max + min(self.deliveries, _BACKLOG_MESSAGES)
+        for _ in range(_EVENTS_MAX * messages):
+            if self._open_calls:
+                return
+            # asyncio.run() cancels the remaining tasks, and waits for them.
+            with contextlib.suppress(asyncio.CancelledError):
+                await asyncio.sleep(0)
+        if not self._open_calls:
+            self.deliveries = self._open_calls_max = 0
+
+
 class Tasks:
     """The background tasks of one client, all on one event loop."""
 
     def __init__(self) -> None:
         self.loop = asyncio.get_running_loop()
         self.pid = os.getpid()
-        self.deliveries = 0  # Responses and ends of calls so far.
+        self.backlog = _Backlog()
         self._running: set[asyncio.Task[None]] = set()
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -74,7 +108,7 @@ class AsyncSignal(Inbox):
 class _Call(Inbox):
     def __init__(self, tasks: Tasks, start: Callable[[], Any]) -> None:
         super().__init__()
-        self._tasks = tasks
+        self._backlog = tasks.backlog
         try:
             self._rpc = start()
         except grpc.aio.UsageError:  # The channel is closed.
@@ -84,18 +118,23 @@ class _Call(Inbox):
             tasks.start(self._read())
 
     def _deliver(self, event: Event) -> None:
-        self._tasks.deliveries += 1
+        self._backlog.deliveries += 1
         super()._deliver(event)
 
     async def _read(self) -> None:
         ended = CLOSED
+        self._backlog.begin_call()
         try:
             await self._read_messages()
         except grpc.RpcError as error:
             ended = Ended.of(error)
+        except asyncio.CancelledError:
+            pass  # The call or this task was cancelled.
         finally:
+            self._backlog.end_call()
             self._deliver(ended)
             self.cancel()
+        await self._backlog.drain()
 
     async def _read_messages(self) -> None:
         self._deliver(await self._rpc or b"")
@@ -189,15 +228,6 @@ class AsyncChannel:
 
     def close(self) -> None:
         # grpc.aio looks for a channel's calls in the stacks of tasks, and misses some.
-        calls = list(self._calls)
-        for call in calls:
+        for call in list(self._calls):
             call.cancel()
-        self._tasks.start(self._close(len(calls)))
-
-    async def _close(self, calls: int) -> None:
-        await self._channel.close()
-        # gRPC's poller thread writes a byte to a socket for each event, and the loop reads one per
-        # iteration. Freeing the last channel joins that thread, which never ends if the socket is
-        # full (grpc/grpc#40989). So this keeps the channel until the loop has emptied the socket.
-        for _ in range(_EVENTS_MAX * (calls + min(self._tasks.deliveries, _BACKLOG_MESSAGES))):
-            await asyncio.sleep(0)
+        self._tasks.start(self._channel.close())
